@@ -1,6 +1,7 @@
 // Tests the deadline of work that a script cannot suspend.
 
 import { assertEquals, assertThrows } from "@std/assert";
+import { REDIS_SCRIPT_MS_MAX } from "../../../src/base/limits.ts";
 import { Deadline, LimitExceeded } from "../../../src/redis/lua/limits.ts";
 import { SteppedClock } from "../stepped_clock.ts";
 
@@ -27,4 +28,20 @@ Deno.test("CPU time is read again only when the rest of it could have been used"
   assertEquals(readings, 2);
   clock.nowMs++;
   assertThrows(() => deadline.check(), LimitExceeded);
+});
+
+Deno.test("a library call's deadline needs both elapsed time and CPU time, if that is known", () => {
+  const clock = new SteppedClock();
+  let cpuSeconds = 5;
+  const [blind, measured] = [{ clock }, { clock, cpuSeconds: () => cpuSeconds }]
+    .map((options) => new Deadline(options));
+  clock.nowMs = REDIS_SCRIPT_MS_MAX / 2;
+  blind.check();
+  clock.nowMs *= 2;
+  assertThrows(() => blind.check(), LimitExceeded);
+  measured.check();
+  cpuSeconds++;
+  measured.check();
+  clock.nowMs *= 2;
+  assertThrows(() => measured.check(), LimitExceeded);
 });

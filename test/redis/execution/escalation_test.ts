@@ -1,19 +1,13 @@
-// Tests what a contended command reserves, and the order in which diverted commands settle.
+// Tests what a contended command reserves.
 
 import { assertEquals } from "@std/assert";
-import { REDIS_RESERVED_ATTEMPTS_MAX } from "../../src/base/limits.ts";
-import type { Failure, NodeService, ReservationQuery } from "../../src/node/service.ts";
-import {
-  type Diversion,
-  type QueuedDivertible,
-  RETURNED,
-  runDiverted,
-  type SpeculationResult,
-} from "../../src/redis/execution/diversion.ts";
-import { Escalation } from "../../src/redis/execution/escalation.ts";
-import type { Keyspace } from "../../src/redis/execution/keyspace.ts";
-import { failureOf } from "../http/fake_node.ts";
-import { SteppedClock } from "./stepped_clock.ts";
+import { REDIS_RESERVED_ATTEMPTS_MAX } from "../../../src/base/limits.ts";
+import type { Failure, NodeService, ReservationQuery } from "../../../src/node/service.ts";
+import { Escalation } from "../../../src/redis/execution/escalation.ts";
+import { Keyspace } from "../../../src/redis/execution/keyspace.ts";
+import { failureOf } from "../../http/fake_node.ts";
+import { get } from "../doubles.ts";
+import { SteppedClock } from "../stepped_clock.ts";
 
 function createEscalation(failure?: Failure) {
   const queries: ReservationQuery[] = [];
@@ -73,29 +67,9 @@ Deno.test("a request goes on without a reservation that is refused, but not with
   assertEquals(await Promise.all(results), [undefined, undefined, failureOf("no-leader")]);
 });
 
-Deno.test("diverted commands settle in order, and none runs after a failure", async () => {
-  const settled: unknown[] = [];
-  const names = ["local", "far", "returned", "local", "lost", "local", "far"];
-  const commands = names.map((name): QueuedDivertible => ({
-    keys: [name],
-    owner: names,
-    done: (result) => void settled.push(result.ok ? result.reply : result.outcome),
-  }));
-  const results: Record<string, SpeculationResult> = {
-    far: { ok: true, reply: "diverted" },
-    returned: RETURNED,
-    lost: failureOf("timeout", "unknown"),
-  };
-  const diversion: Diversion = {
-    noteConflict: () => {},
-    accepts: (_, { keys, returnCount = 0 }) => keys[0] !== "local" && returnCount < 2,
-    execute: (_, [{ keys }]) => Promise.resolve([results[keys[0]]]),
-  };
-  await runDiverted(
-    diversion,
-    7,
-    commands,
-    ({ done, returnCount = 0 }) => done({ ok: true, reply: returnCount }),
-  );
-  assertEquals(settled, [0, "diverted", 2, 0, "unknown", "none", "none"]);
+Deno.test("a reservation names its token, and a key that is only read by an operation is not added", async () => {
+  const { escalation, queries } = createEscalation();
+  escalation.add(["a"], [get("b")]);
+  await escalation.reserve();
+  assertEquals([escalation.reservation.owner, queries[0].accesses.length], ["app", 1]);
 });

@@ -1,0 +1,140 @@
+// Tests the choice of the state on which a batch is executed.
+
+import { assertEquals, assertThrows } from "@std/assert";
+import {
+  READ_RECORDS_MAX,
+  TXN_COMPARES_MAX,
+  TXN_SIZE_BYTES_MAX,
+} from "../../../src/base/limits.ts";
+import { BatchReads } from "../../../src/redis/execution/batch_reads.ts";
+import { MissingKeys } from "../../../src/redis/execution/read_tracker.ts";
+import { NEEDS_TO_YIELD } from "../../../src/redis/execution/slices.ts";
+import type { RecordView } from "../../../src/store/types.ts";
+import { failureOf } from "../../http/fake_node.ts";
+import { asyncSpy, largeRecord, numbered, put, record } from "../doubles.ts";
+import { FakeKeyspace } from "./fake_keyspace.ts";
+
+function createReads(state = {}, ...records: RecordView[]) {
+  const keyspace = Object.assign(new FakeKeyspace(...records), state);
+  const reads = new BatchReads(7, keyspace, keyspace.clock);
+  const choose = (needs = reads.begin(), group = [{ keys: ["k"] }]) =>
+    reads.chooseState(group, needs, {});
+  const noteWritten = (appliedIndex, written, operations = []) =>
+    reads.noteWritten({ appliedIndex }, {
+      operations,
+      written: () => new Map(Object.entries(written)),
+    });
+  return { keyspace, reads, choose, noteWritten };
+}
+
+Deno.test("only a follower with a replica needs the leader's time, which then corrects its own", async () => {
+  assertEquals(
+    [{}, { isLeader: false, hasReplica: false }].map((state) => createReads(state).reads.lacksTime),
+    [false, false],
+  );
+  const { keyspace, reads, choose } = createReads({ isLeader: false });
+  keyspace.script("confirm", { ok: true, appliedIndex: 8, timeMs: 500 });
+  const needs = reads.begin();
+  assertEquals([reads.lacksTime, await reads.confirm(needs), reads.lacksTime], [
+    true,
+    undefined,
+    false,
+  ]);
+  const readSet = await choose(needs);
+  assertEquals([needs.from, readSet.isConfirmed, readSet.timeMs], [8, true, 500]);
+  keyspace.isLeader = true;
+  assertEquals((await choose()).timeMs, 100);
+});
+
+Deno.test("a lagging replica is awaited, and if it stays behind the known keys are read from the leader", async () => {
+  const { keyspace, reads, choose } = createReads({}, record("k"));
+  const needs = { ...reads.begin(), keys: new Set(["k", "more"]), from: 10 };
+  keyspace.script("await", keyspace.applied());
+  assertEquals((await choose(needs)).isLocal, true);
+  const readSet = await choose(needs);
+  assertEquals(
+    [readSet.isLocal, readSet.isConfirmed, readSet.mayHideLongValues, readSet.get("k")],
+    [false, true, true, record("k")],
+  );
+  assertEquals([keyspace.log, keyspace.awaitCollections.calls.length], [[
+    "await 10",
+    "await 10",
+    "read k more",
+  ], 1]);
+});
+
+Deno.test("a read from the leader is limited in keys, with more room for one command, and in bytes", async () => {
+  for (
+    const [commandCount, createKeys] of [
+      [2, (excess) => numbered(READ_RECORDS_MAX + excess)],
+      [1, (excess) => numbered(TXN_COMPARES_MAX + excess)],
+      [1, (excess) => ["k".repeat(TXN_SIZE_BYTES_MAX + excess)]],
+    ]
+  ) {
+    const { reads, choose } = createReads({
+      hasReplica: false,
+      submit: asyncSpy(failureOf("timeout")),
+    });
+    const chooseWith = (excess) =>
+      choose(reads.begin(), Array(commandCount).fill({ keys: createKeys(excess) }));
+    assertEquals([await chooseWith(0), await chooseWith(1)], [{ failure: failureOf("timeout") }, {
+      reply: NEEDS_TO_YIELD,
+    }]);
+  }
+});
+
+Deno.test("fetched items are used only at their revision, and otherwise those of the local replica", async () => {
+  const { keyspace, reads, choose } = createReads({ hasReplica: false }, largeRecord("k"));
+  keyspace.items.set("k", "local");
+  for (const [revision, expected] of [[1, "fetched"], [2, "local"]]) {
+    const readSet = await choose({
+      ...reads.begin(),
+      items: new Map([["k", { revision, lists: "fetched" }]]),
+    });
+    assertEquals([readSet.lists("k"), readSet.lists("absent")], [expected, undefined]);
+  }
+});
+
+Deno.test("committed writes hide the replica's records, even cold ones, until it has applied them", async () => {
+  const { keyspace, choose, noteWritten } = createReads({}, record("a"), record("b"));
+  const readBoth = async () => {
+    const readSet = await choose();
+    return [readSet.getMetadata("a"), readSet.get("b")];
+  };
+  keyspace.cold.set("a", 1);
+  noteWritten(10, { a: record("a", { value: "new" }), b: undefined });
+  assertEquals(await readBoth(), [record("a", { value: "new", revision: 10 }), undefined]);
+  keyspace.appliedIndex = 10;
+  assertEquals(await readBoth(), [record("a", { value: "" }), record("b")]);
+});
+
+Deno.test("the next batch waits for the replica only if it lacks a committed change of items", () => {
+  const edit = { kind: "edit" };
+  for (
+    const [state, index, operation, from] of [[{}, 10, edit, 10], [{}, 9, edit, 0], [
+      {},
+      10,
+      put(),
+      0,
+    ], [{ hasReplica: false }, 10, edit, 0]]
+  ) {
+    const { reads, noteWritten } = createReads(state);
+    noteWritten(index, {}, [operation]);
+    assertEquals(reads.begin().from, from);
+  }
+});
+
+Deno.test("a cold value is missing until it is fetched, and further ones are then guessed", async () => {
+  const { keyspace, reads, choose } = createReads({}, record("a"), record("b"));
+  keyspace.cold.set("a", 1).set("b", 1);
+  const needs = reads.begin();
+  const first = await choose(needs);
+  for (const key of ["a", "far"]) assertThrows(() => first.get(key), MissingKeys);
+  await reads.fetchValues(["a"], needs);
+  const second = await choose(needs);
+  assertEquals([second.get("a"), second.get("b"), [...second.guessed]], [record("a"), undefined, [
+    "b",
+  ]]);
+  keyspace.hasReplica = false;
+  assertEquals(await reads.fetchValues(["b"], needs), undefined);
+});

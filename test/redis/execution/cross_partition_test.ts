@@ -1,0 +1,53 @@
+// Tests the keyspace that presents all partitions as one.
+
+import { assertEquals } from "@std/assert";
+import { Level } from "../../../src/base/levels.ts";
+import { CrossPartitionKeyspace } from "../../../src/redis/execution/cross_partition.ts";
+import { failureOf, FakeNode } from "../../http/fake_node.ts";
+import { asyncSpy, get, hasRevision, put, record, VirtualClock } from "../doubles.ts";
+import { SeededRandom } from "../../sim/random.ts";
+
+function createKeyspace(overrides = {}) {
+  const service = Object.assign(new FakeNode(), overrides);
+  const options = { clock: new VirtualClock(), random: new SeededRandom(1), forward: "forward" };
+  return new CrossPartitionKeyspace({ ...options, service, timeoutMs: 100 });
+}
+
+Deno.test("a capability needs the feature level in every partition", () => {
+  for (const [farLevel, expected] of [[Level.First, false], [Level.Reservations, true]]) {
+    const keyspace = createKeyspace({
+      levelOf: (partition) => partition === 7 ? Level.Reservations : farLevel,
+    });
+    assertEquals([keyspace.supportsLargeCollections(), keyspace.supportsLargeEntries()], [
+      expected,
+      expected,
+    ]);
+  }
+});
+
+Deno.test("only unconditional reads avoid two-phase commit, and both present the reservation", async () => {
+  const readSnapshot = asyncSpy({ ok: true, records: [record("a"), undefined], timeMs: 5 });
+  const transactCrossPartition = asyncSpy(failureOf("timeout"));
+  const keyspace = createKeyspace({ readSnapshot, transactCrossPartition });
+  const submit = (operations, compares) =>
+    keyspace.submit(-1, operations, compares, { reservation: "r" });
+  assertEquals(await submit([get("a"), get("far")], []), {
+    ok: true,
+    succeeded: true,
+    results: [{ kind: "get", revision: 1, record: record("a") }, {
+      kind: "get",
+      revision: 0,
+      record: undefined,
+    }],
+    appliedIndex: 0,
+    timeMs: 5,
+  });
+  assertEquals(await submit([get("a")], [hasRevision("far", 0)]), failureOf("timeout"));
+  assertEquals(await submit([get("a"), put()], []), failureOf("timeout"));
+  const calls = [...readSnapshot.calls, ...transactCrossPartition.calls];
+  assertEquals(calls.map((call) => call.at(-1).reservation), ["r", "r", "r"]);
+  assertEquals(
+    await createKeyspace({ nextFailure: failureOf("no-leader") }).submit(-1, [get()]),
+    failureOf("no-leader"),
+  );
+});

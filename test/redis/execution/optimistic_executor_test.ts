@@ -1,0 +1,367 @@
+// Tests how a partition's queue batches commands, isolates their failures and moves them aside.
+
+import { assertEquals } from "@std/assert";
+import { REDIS_LANE_BATCH_COMMANDS_MAX, REDIS_LANE_STALL_MS } from "../../../src/base/limits.ts";
+import { busy } from "../../../src/node/errors.ts";
+import { ELSEWHERE } from "../../../src/redis/execution/batch_commit.ts";
+import { CROSS_PARTITION_ID } from "../../../src/redis/execution/cross_partition.ts";
+import { RETURNED } from "../../../src/redis/execution/diversion.ts";
+import { openLane, OptimisticExecutor } from "../../../src/redis/execution/optimistic_executor.ts";
+import { NEEDS_TO_YIELD } from "../../../src/redis/execution/slices.ts";
+import { DECLINED } from "../../../src/redis/execution/speculative_command.ts";
+import { ErrorReply, NULL_ARRAY } from "../../../src/redis_data/resp/reply.ts";
+import { failureOf } from "../../http/fake_node.ts";
+import { asyncSpy, largeRecord, numbered, runTurns, spy, until } from "../doubles.ts";
+import {
+  CONFLICT,
+  countingSet,
+  demanding,
+  failing,
+  FakeKeyspace,
+  reading,
+  writing,
+} from "./fake_keyspace.ts";
+
+const TIMEOUT = failureOf("timeout");
+const UNKNOWN = failureOf("timeout", "unknown");
+const REJECTED = new ErrorReply("ERR rejected");
+const FORWARDABLE = { forwardable: { call: { client: { isForwarded: false } } } };
+
+const toReply = (result) => result.ok ? result.reply : result;
+
+function createExecutor(keyspace: FakeKeyspace, overrides = {}) {
+  const runLong = asyncSpy({ replies: ["long"], untidy: [] });
+  const executor = new OptimisticExecutor(keyspace.createOptions({ runLong, ...overrides }));
+  const submit = (command) => executor.submit(7, command, command.owner).then(toReply);
+  return {
+    executor,
+    runLong,
+    submit,
+    submitAll: (...commands) => Promise.all(commands.map(submit)),
+  };
+}
+
+function createLane(keyspace: FakeKeyspace, onConflict = spy("retry")) {
+  keyspace.partitionOf = () => CROSS_PARTITION_ID;
+  const lane = openLane(keyspace.createOptions(), { onConflict });
+  const submit = (command) =>
+    new Promise((done) => lane.add({ owner: {}, ...command, done })).then(toReply);
+  return { lane, submit, submitAll: (...commands) => Promise.all(commands.map(submit)) };
+}
+
+Deno.test("a command that fails is isolated at once, and its neighbours keep their batches", async () => {
+  const keyspace = new FakeKeyspace();
+  const group = [
+    writing("a"),
+    writing("b"),
+    writing("c"),
+    failing(REJECTED),
+    writing("d"),
+    writing("e"),
+  ];
+  assertEquals(await createExecutor(keyspace).submitAll(...group), [
+    "OK",
+    "OK",
+    "OK",
+    REJECTED,
+    "OK",
+    "OK",
+  ]);
+  assertEquals(keyspace.log, ["commit a b c", "validate k", "commit d e"]);
+});
+
+Deno.test("a rejected batch is bisected, and the batch size then doubles until the queue is empty", async () => {
+  const full = failureOf("memory-full");
+  const keyspace = new FakeKeyspace().script("commit", full, full, full);
+  const { submitAll } = createExecutor(keyspace);
+  assertEquals(await submitAll(..."abcde".split("").map((key) => writing(key))), [
+    full,
+    "OK",
+    "OK",
+    "OK",
+    "OK",
+  ]);
+  assertEquals(keyspace.log.splice(0), [
+    "commit a b c d e",
+    "commit a b",
+    "commit a",
+    "commit b",
+    "commit c d",
+    "commit e",
+  ]);
+  await submitAll(...numbered(20).map((key) => writing(key)));
+  assertEquals(keyspace.log, ["commit 20 keys"]);
+});
+
+Deno.test("a failure reaches the owners that have written, and their later commands have no effect", async () => {
+  const keyspace = new FakeKeyspace();
+  const [owner, later] = [{}, []];
+  const { submit, submitAll } = createExecutor(keyspace);
+  keyspace.script(
+    "commit",
+    () => (later.push(submit(writing("b", { owner })), submit(writing("c"))), UNKNOWN),
+  );
+  assertEquals(await submitAll(reading(), writing("a", { owner })), [null, UNKNOWN]);
+  assertEquals(await Promise.all(later), [TIMEOUT, "OK"]);
+  keyspace.script("validate", TIMEOUT);
+  assertEquals(await submitAll(reading(), reading()), [TIMEOUT, TIMEOUT]);
+});
+
+Deno.test("a command stays through one failure of others, and takes its successors along at the second", async () => {
+  const keyspace = new FakeKeyspace();
+  const [owner, later] = [{}, []];
+  const { submit, submitAll } = createExecutor(keyspace);
+  keyspace.script(
+    "commit",
+    () => (later.push(submit(writing("b"))), UNKNOWN),
+    () => (later.push(submit(writing("c", { owner })), submit(writing("d"))), UNKNOWN),
+  );
+  assertEquals(await submitAll(reading("k", { owner }), writing("a")), [TIMEOUT, UNKNOWN]);
+  assertEquals(await Promise.all(later), [UNKNOWN, TIMEOUT, "OK"]);
+});
+
+Deno.test("a cold value that cannot be read fails only the owner that needs it", async () => {
+  const keyspace = new FakeKeyspace().script("load", TIMEOUT, TIMEOUT, TIMEOUT);
+  keyspace.cold.set("k", 1);
+  const { submitAll } = createExecutor(keyspace);
+  assertEquals(await submitAll(reading(), writing("a")), [TIMEOUT, "OK"]);
+  const owner = {};
+  assertEquals(await submitAll(reading("k", { owner }), writing("a", { owner })), [
+    TIMEOUT,
+    TIMEOUT,
+  ]);
+});
+
+Deno.test("an unmet demand is a null reply", async () => {
+  const keyspace = new FakeKeyspace().script("commit", CONFLICT).script("check", false);
+  assertEquals(await createExecutor(keyspace).submit(demanding(writing())), NULL_ARRAY);
+});
+
+Deno.test("a long command holds up only its owner's later commands", async () => {
+  for (const long of [{ keys: [], isLong: true }, failing(NEEDS_TO_YIELD)]) {
+    const [keyspace, owner, onDiscarded, done] = [
+      new FakeKeyspace(),
+      {},
+      spy(),
+      Promise.withResolvers(),
+    ];
+    const { submitAll } = createExecutor(keyspace, { runLong: () => done.promise });
+    const replies = submitAll(
+      writing("a"),
+      { ...long, owner, onDiscarded },
+      writing("b", { owner }),
+      writing("c"),
+    );
+    await until(() => keyspace.log.length === 2);
+    assertEquals([keyspace.log, onDiscarded.calls.length], [["commit a", "commit c"], 1]);
+    done.resolve({ replies: ["long"], untidy: [] });
+    assertEquals(await replies, ["OK", "long", "OK", "OK"]);
+  }
+});
+
+Deno.test("a long command that fails stops its successors, unless it has caused the failure itself", async () => {
+  const full = failureOf("memory-full");
+  for (
+    const [stopped, expected] of [
+      [{ failure: UNKNOWN }, [UNKNOWN, TIMEOUT]],
+      [{ failure: full }, [full, "OK"]],
+      [{ reply: REJECTED }, [REJECTED, "OK"]],
+    ]
+  ) {
+    const owner = {};
+    const { submitAll } = createExecutor(new FakeKeyspace(), { runLong: asyncSpy(stopped) });
+    assertEquals(await submitAll({ isLong: true, owner }, writing("k", { owner })), expected);
+  }
+});
+
+Deno.test("a long command may be declined, and may be forwarded unless it has been already", async () => {
+  const send = asyncSpy({ ok: true, reply: "sent" });
+  assertEquals(
+    await createExecutor(new FakeKeyspace()).submit({ isLong: true, replyIfLong: DECLINED }),
+    DECLINED,
+  );
+  const forwarded = { forwardable: { call: { client: { isForwarded: true } } } };
+  const runLong = asyncSpy((_, canForward) => canForward ? { sendTo: 8 } : { reply: "stays" });
+  for (
+    const [options, more, expected] of [
+      [{ send }, FORWARDABLE, "sent"],
+      [{ send }, forwarded, "stays"],
+      [{ send }, {}, "stays"],
+      [{}, FORWARDABLE, "stays"],
+    ]
+  ) {
+    assertEquals(
+      await createExecutor(new FakeKeyspace(), { runLong, ...options }).submit({
+        isLong: true,
+        ...more,
+      }),
+      expected,
+    );
+  }
+  assertEquals(send.calls, [[8, FORWARDABLE.forwardable]]);
+});
+
+Deno.test("a command that needs another partition or a remote collection runs there if it can", async () => {
+  const [elsewhere, send] = ["elsewhere", "sent"].map((reply) => asyncSpy({ ok: true, reply }));
+  const keyspace = Object.assign(new FakeKeyspace(largeRecord("k")), { hasReplica: false });
+  const far = { ...reading("far"), keys: [] };
+  assertEquals(await createExecutor(keyspace).submit(far), ELSEWHERE);
+  const { submitAll } = createExecutor(keyspace, { elsewhere, send });
+  assertEquals(await submitAll(far, countingSet(FORWARDABLE), failing(REJECTED)), [
+    "elsewhere",
+    "sent",
+    REJECTED,
+  ]);
+});
+
+Deno.test("the sorted sets that a long command leaves untidy are collected", async () => {
+  const keyspace = new FakeKeyspace();
+  await createExecutor(keyspace, { runLong: asyncSpy({ replies: [1], untidy: ["z"] }) }).submit({
+    isLong: true,
+  });
+  await until(() => keyspace.log.includes("validate z"));
+});
+
+Deno.test("commands on a locked key wait in queues of their own, or all do if none names the key", async () => {
+  for (
+    const [locked, expected] of [["b", ["a c", "b waits"]], ["other", [
+      "a waits",
+      "b waits",
+      "c waits",
+    ]]]
+  ) {
+    const keyspace = new FakeKeyspace().script("commit", busy([locked]));
+    await createExecutor(keyspace).submitAll(writing("a"), writing("b"), writing("c"));
+    const commits = keyspace.commits.slice(1).map(({ operations, failFastOnLock }) =>
+      operations.map(({ key }) => key).join(" ") + (failFastOnLock ? "" : " waits")
+    );
+    assertEquals(commits, expected);
+  }
+});
+
+Deno.test("a busy partition fails a command if no key is named, or if the command has waited already", async () => {
+  for (const responses of [[failureOf("busy")], [busy(["k"]), busy(["k"])]]) {
+    assertEquals(
+      await createExecutor(new FakeKeyspace().script("commit", ...responses)).submit(writing()),
+      responses[0],
+    );
+  }
+});
+
+Deno.test("the writers of a reserved key share a side queue while it is contended, and readers stay", async () => {
+  const reserved = { ...busy(["k"]), isReserved: true };
+  const grant = Promise.withResolvers();
+  const keyspace = new FakeKeyspace().script("commit", reserved).script("reserve", grant.promise);
+  const { executor, submit, submitAll } = createExecutor(keyspace);
+  const writers = submitAll(writing(), writing());
+  assertEquals(await submit(reading()), null);
+  await until(() => keyspace.log.includes("reserve k"));
+  const later = submit(writing());
+  assertEquals([await submit(writing("other")), executor.contendedKeyCount], ["OK", 1]);
+  grant.resolve();
+  await Promise.all([writers, later]);
+  const turn = ["commit k", "release"];
+  assertEquals(keyspace.log, [
+    "commit k",
+    "validate k",
+    "reserve k",
+    "commit other",
+    ...turn,
+    "reserve k",
+    ...turn,
+  ]);
+  await until(() => executor.contendedKeyCount === 0);
+});
+
+Deno.test("a reader that meets a reservation in the log waits for it alone", async () => {
+  const keyspace = new FakeKeyspace().script("commit", { ...busy(["k"]), isReserved: true });
+  assertEquals(await createExecutor(keyspace).submit(demanding(reading())), null);
+  assertEquals(keyspace.commits.map(({ failFastOnLock }) => failFastOnLock), [true, false]);
+});
+
+Deno.test("after a conflict, a diversion takes over all commands of the owners that it accepts", async () => {
+  const keyspace = new FakeKeyspace().script("commit", CONFLICT);
+  const noteConflict = spy();
+  const diversion = {
+    noteConflict,
+    accepts: (_, { keys }) => noteConflict.calls.length > 0 && keys[0] === "hot",
+    execute: asyncSpy((_, commands) => commands.map(() => ({ ok: true, reply: "diverted" }))),
+  };
+  const owner = {};
+  const { submitAll } = createExecutor(keyspace, { diversion });
+  assertEquals(await submitAll(writing("hot", { owner }), writing("a"), writing("b", { owner })), [
+    "diverted",
+    "OK",
+    "diverted",
+  ]);
+  assertEquals(keyspace.log, ["commit hot a b", "commit a"]);
+});
+
+Deno.test("a lane limits its batches, and is busy only while it has commands", async () => {
+  const keyspace = new FakeKeyspace();
+  const { lane, submitAll } = createLane(keyspace);
+  const replies = submitAll(
+    ...numbered(REDIS_LANE_BATCH_COMMANDS_MAX + 1).map((key) => writing(key)),
+  );
+  assertEquals(lane.isBusy, true);
+  await replies;
+  await runTurns();
+  assertEquals([
+    keyspace.commits.map(({ operations }) => operations.length),
+    lane.isBusy,
+    lane.isClosed,
+  ], [[REDIS_LANE_BATCH_COMMANDS_MAX, 1], false, false]);
+  assertEquals(keyspace.clock.timerCount, 0);
+});
+
+Deno.test("a lane that fails closes, and returns the commands that the failure need not concern", async () => {
+  for (
+    const [response, group, expected] of [
+      [TIMEOUT, [writing("a"), writing("b")], [RETURNED, RETURNED]],
+      [TIMEOUT, [writing("a")], [TIMEOUT]],
+      [UNKNOWN, [writing("a"), reading()], [UNKNOWN, RETURNED]],
+      [CONFLICT, [writing("a")], [RETURNED]],
+    ]
+  ) {
+    const { lane, submitAll } = createLane(
+      new FakeKeyspace().script("commit", response),
+      spy("close"),
+    );
+    assertEquals([await submitAll(...group), lane.isClosed], [expected, true]);
+  }
+});
+
+Deno.test("a stalled lane keeps only the commands of its commit, until that is known to have failed", async () => {
+  for (
+    const [response, expected] of [[undefined, "OK"], [UNKNOWN, UNKNOWN], [
+      failureOf("memory-full"),
+      RETURNED,
+    ]]
+  ) {
+    const commit = Promise.withResolvers();
+    const keyspace = new FakeKeyspace().script("commit", commit.promise);
+    const { submit } = createLane(keyspace);
+    const first = submit(writing("a"));
+    await runTurns();
+    const second = submit(writing("b"));
+    await keyspace.clock.advance(REDIS_LANE_STALL_MS);
+    assertEquals(await second, RETURNED);
+    commit.resolve(response);
+    assertEquals(await first, expected);
+  }
+});
+
+Deno.test("a lane that stalls in the read after a conflict returns its commands", async () => {
+  const keyspace = Object.assign(new FakeKeyspace(), { hasReplica: false });
+  keyspace.script("commit", CONFLICT).script("read", undefined, new Promise(() => {}));
+  const reply = createLane(keyspace).submit(writing());
+  await runTurns();
+  await keyspace.clock.advance(REDIS_LANE_STALL_MS);
+  assertEquals(await reply, RETURNED);
+});
+
+Deno.test("only a lane closes when an attempt takes long", async () => {
+  const keyspace = new FakeKeyspace();
+  await createExecutor(keyspace).submit(writing());
+  assertEquals(keyspace.clock.delays, []);
+});

@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { ClusterTopology } from "../../src/redis/cluster_topology.ts";
 import { FakeNode } from "../http/fake_node.ts";
+import { spy, VirtualClock } from "./doubles.ts";
 import { joinCluster } from "./fake_cluster.ts";
 import { SteppedClock } from "./stepped_clock.ts";
 
@@ -33,4 +34,33 @@ Deno.test("each token keeps its 32 most recent master names, which must be singl
   for (const name of [...names, "m5", "two words", ""]) topology.noteMasterName(name);
   const kept = names.slice(1).filter((name) => name !== "m5");
   assertEquals(topology.masterNames(), ["own", ...kept, "m5"]);
+});
+
+Deno.test("a known address outlasts a missing report, but not a report without one", async () => {
+  const node = new FakeNode();
+  const clock = new VirtualClock(20);
+  const topology = new ClusterTopology(node, clock);
+  const known = new Map([["a", { report: { redis: "a:7" } }]]);
+  for (
+    const [reports, count] of [[known, 1], [new Map(), 1], [new Map([["a", { report: {} }]]), 0]]
+  ) {
+    node.overview.reports = () => reports;
+    await topology.refresh();
+    assertEquals([topology.masters().length, clock.nowMs, topology.moved("far")], [
+      count,
+      0,
+      undefined,
+    ]);
+  }
+});
+
+Deno.test("a read replica lists itself, but no other read replica", async () => {
+  for (const [nodeId, expected] of [["a", "abcd"], ["e", "abcde"]]) {
+    const node = new FakeNode();
+    joinCluster(node);
+    node.cluster = spy({ ...node.cluster(), nodeId });
+    const topology = new ClusterTopology(node, new VirtualClock());
+    await topology.refresh();
+    assertEquals(topology.masters().map((master) => master.nodeId).join(""), expected);
+  }
 });

@@ -1,0 +1,102 @@
+// Tests which blocked clients a change wakes.
+
+import { assertEquals } from "@std/assert";
+import { BlockedClients } from "../../../src/redis/blocking/blocked_clients.ts";
+import type { RecordView } from "../../../src/store/types.ts";
+import { asyncSpy, record, runTurns, VirtualClock } from "../doubles.ts";
+
+/** Returns wait queues whose keys start with this record, and whose changes the test reports. */
+function createQueues(first?: RecordView) {
+  const polls = new Set();
+  const service = {
+    partitionOf: () => 7,
+    readMany: asyncSpy({ ok: true, appliedIndex: 1, records: [first] }),
+    events: (_partition, _position, { key }) => {
+      const poll = { key, ...Promise.withResolvers() };
+      polls.add(poll);
+      return { result: poll.promise, cancel: () => polls.delete(poll) };
+    },
+  };
+  const blocked = new BlockedClients({ service, clock: new VirtualClock() });
+  const woken: string[] = [];
+  const enter = (name: string, more = {}) => {
+    const waiter = blocked.enter({ keys: ["k"], queue: "pop", ...more });
+    const wait = () => void waiter.waitForWakeup().then(() => woken.push(name));
+    wait();
+    return Object.assign(waiter, { wait });
+  };
+  /** Reports events of the key "k", and returns the clients that have woken since the last call. */
+  const change = async (...kinds: string[]) => {
+    await runTurns(1);
+    for (const poll of [...polls].filter(({ key }) => key === "k")) {
+      polls.delete(poll);
+      poll.resolve({ ok: true, events: kinds.map((kind) => ({ kind })), position: {} });
+    }
+    await runTurns(1);
+    return woken.splice(0).sort();
+  };
+  return { polls, service, enter, change };
+}
+
+Deno.test("the start of a watch wakes the first client if the key exists, and otherwise those that need it", async () => {
+  for (const [first, expected] of [[record("k"), ["a"]], [undefined, ["b"]]]) {
+    const { enter, change } = createQueues(first);
+    enter("a");
+    enter("b", { needsKeys: true });
+    assertEquals(await change(), expected);
+  }
+});
+
+Deno.test("a write wakes the first idle client of each queue, and a deletion only those that need the key", async () => {
+  const { enter, change } = createQueues();
+  const waiters = [
+    enter("a"),
+    enter("b"),
+    enter("reader", { queue: undefined }),
+    enter("group", { queue: "g", needsKeys: true }),
+  ];
+  assertEquals(await change(), ["group", "reader"]);
+  for (const waiter of waiters.slice(2)) waiter.wait();
+  assertEquals(await change("expire"), ["group"]);
+  waiters[3].wait();
+  assertEquals([await change("put"), await change("put")], [["a", "group", "reader"], ["b"]]);
+});
+
+Deno.test("a write during every client's retry makes the first retry once more", async () => {
+  const { enter, change } = createQueues();
+  const waiter = enter("a");
+  assertEquals([await change("put"), await change("put")], [["a"], []]);
+  for (const expected of [["a"], []]) {
+    waiter.wait();
+    assertEquals(await change(), expected);
+  }
+});
+
+Deno.test("a client that leaves passes on an unused wakeup or what it has left", async () => {
+  for (
+    const [isWoken, leavesSomething, expected] of [[false, false, []], [false, true, ["b"]], [
+      true,
+      false,
+      ["a", "b"],
+    ]]
+  ) {
+    const { enter, change } = createQueues();
+    const [first] = [enter("a"), enter("b")];
+    if (isWoken) first.wake();
+    first.leave({ leavesSomething });
+    assertEquals(await change(), expected);
+  }
+});
+
+Deno.test("the clients of a key share one watch, which ends with the last of them", async () => {
+  const { enter, change, polls, service } = createQueues();
+  const waiters = [enter("a"), enter("b", { keys: ["k", "k"] }), enter("c", { queue: "other" })];
+  for (const waiter of waiters) {
+    await change();
+    assertEquals(polls.size, 1);
+    waiter.leave({ leavesSomething: true });
+  }
+  assertEquals([polls.size, service.readMany.calls.length], [0, 1]);
+  enter("d");
+  assertEquals(await change("put"), ["d"]);
+});

@@ -1,0 +1,166 @@
+// Tests the read, execute, write loop of one connection on a scripted socket.
+
+import { assertEquals } from "@std/assert";
+import {
+  REDIS_PIPELINE_MAX,
+  REDIS_PUSHED_SIZE_BYTES_MAX,
+  REDIS_READ_SIZE_BYTES_MAX,
+  REDIS_REPLY_PIECE_SIZE_BYTES,
+  REDIS_REPLY_SIZE_BYTES_MAX,
+} from "../../src/base/limits.ts";
+import { ClientConnection } from "../../src/redis/connection.ts";
+import { REPLY_TOO_LARGE } from "../../src/redis_data/budget.ts";
+import { OK, PushReply } from "../../src/redis_data/resp/reply.ts";
+import { openContext } from "./execution/pipeline_driver.ts";
+import { FakeSocket, runTurns, sizedReply, until } from "./doubles.ts";
+
+async function connect(handlers = {}) {
+  const { context, clock } = await openContext(handlers);
+  const socket = new FakeSocket();
+  const held = { bytes: 0 };
+  const connection = new ClientConnection(context, socket, {
+    id: 1,
+    onHeldChange: (bytes) => held.bytes += bytes,
+  });
+  void connection.run();
+  await runTurns();
+  return { context, clock, socket, held, connection };
+}
+
+const PUSH = new PushReply([1]);
+const PUSHED = "*1\r\n:1\r\n";
+
+Deno.test("the bytes of both directions and the time of the last request are recorded", async () => {
+  const { socket, context, clock, connection, held } = await connect();
+  clock.nowMs = 7;
+  await socket.receive("PING\r\n");
+  clock.nowMs = 9;
+  await socket.receive("PI");
+  const { readBytes, writtenBytes } = context.stats.counts;
+  assertEquals([readBytes, writtenBytes, connection.client.lastUsedMs, held.bytes], [8, 7, 7, 0]);
+});
+
+Deno.test("the pushes of one turn share a write, also while a command is blocked", async () => {
+  for (const request of ["", "BLPOP k 0\r\n"]) {
+    const { socket, clock, connection } = await connect();
+    await socket.receive(request);
+    const { deferCount } = clock;
+    for (let round = 0; round < 2; round++) {
+      for (let i = 0; i < 2; i++) connection.push(PUSH);
+      await runTurns();
+    }
+    assertEquals([socket.written, clock.deferCount - deferCount], [[
+      PUSHED + PUSHED,
+      PUSHED + PUSHED,
+    ], 2]);
+  }
+});
+
+Deno.test("a push during a command is written with the command's reply", async () => {
+  const done = Promise.withResolvers();
+  const { socket, connection } = await connect({ wait: { steps: () => done.promise } });
+  await socket.receive("wait\r\n");
+  connection.push(PUSH);
+  await runTurns();
+  done.resolve(OK);
+  await runTurns();
+  assertEquals(socket.written, [`${PUSHED}+OK\r\n`]);
+});
+
+Deno.test("writes never overlap, and a client counts as stalled while one is in progress", async () => {
+  const { socket, clock, connection, held } = await connect();
+  const gate = Promise.withResolvers();
+  socket.gate = gate.promise;
+  clock.nowMs = 5;
+  for (let i = 0; i < 2; i++) {
+    connection.push(PUSH);
+    await runTurns();
+  }
+  assertEquals([socket.written, connection.stalledMs(8), held.bytes], [[PUSHED], 3, PUSHED.length]);
+  gate.resolve();
+  await runTurns();
+  assertEquals([socket.written, connection.stalledMs(8), held.bytes], [[PUSHED, PUSHED], 0, 0]);
+});
+
+Deno.test("unwritten pushes may fill their limit exactly, and written ones no longer count", async () => {
+  const { socket, connection, held } = await connect();
+  connection.push(PUSH);
+  await runTurns();
+  socket.gate = new Promise(() => {});
+  connection.push(new PushReply([sizedReply(REDIS_PUSHED_SIZE_BYTES_MAX - "*1\r\n".length)]));
+  await runTurns();
+  assertEquals([socket.isClosed, held.bytes], [false, REDIS_PUSHED_SIZE_BYTES_MAX]);
+  connection.push(PUSH);
+  assertEquals([socket.isClosed, held.bytes], [true, 0]);
+});
+
+Deno.test("a failed write closes the connection", async () => {
+  const { socket, connection } = await connect();
+  socket.write = () => Promise.reject(new Error("reset"));
+  connection.push(PUSH);
+  await until(() => socket.isClosed);
+});
+
+Deno.test("a large reply is written a piece per turn, and an oversized one becomes an error", async () => {
+  const { socket, clock } = await connect({
+    sized: { steps: ({ words }) => sizedReply(Number(words[1])) },
+  });
+  await socket.receive(`sized ${REDIS_REPLY_PIECE_SIZE_BYTES + 1}\r\n`);
+  await socket.receive(`sized ${REDIS_REPLY_SIZE_BYTES_MAX + 1}\r\n`);
+  assertEquals([socket.written, clock.deferCount], [[
+    REDIS_REPLY_PIECE_SIZE_BYTES,
+    "x",
+    `-${REPLY_TOO_LARGE.text}\r\n`,
+  ], 1]);
+});
+
+Deno.test("an incomplete request is held and can stall only beyond the size of one read", async () => {
+  const { socket, connection, held } = await connect();
+  const wordOverheadBytes = 32;
+  await socket.receive(
+    `*1\r\n$${2 * REDIS_READ_SIZE_BYTES_MAX}\r\n${
+      "x".repeat(REDIS_READ_SIZE_BYTES_MAX - wordOverheadBytes)
+    }`,
+  );
+  assertEquals([connection.stalledMs(3), held.bytes], [0, 0]);
+  await socket.receive("x");
+  assertEquals([connection.stalledMs(3), held.bytes], [3, REDIS_READ_SIZE_BYTES_MAX + 1]);
+  socket.close();
+  await runTurns();
+  assertEquals([connection.stalledMs(3), held.bytes], [0, 0]);
+});
+
+Deno.test("a long pipeline is executed in parts, without waiting for more input", async () => {
+  const { socket } = await connect({ a: { respond: () => 1 } });
+  await socket.receive("a\n".repeat(REDIS_PIPELINE_MAX + 1));
+  assertEquals(socket.written, [4 * REDIS_PIPELINE_MAX, ":1\r\n"]);
+});
+
+Deno.test("requests that arrive during a blocking command are counted and executed after it", async () => {
+  const { socket, connection, context } = await connect();
+  await socket.receive("PING\r\nBLPOP k 0\r\n");
+  await socket.receive("PING\r\n");
+  assertEquals(socket.written, ["+PONG\r\n"]);
+  connection.client.endWait(1);
+  await runTurns();
+  for (let i = 0; i < 2; i++) await socket.receive("PING\r\n");
+  assertEquals([socket.written.slice(1), context.stats.counts.readBytes], [[
+    ":1\r\n",
+    ...Array(3).fill("+PONG\r\n"),
+  ], 35]);
+});
+
+Deno.test("at shutdown, a last read has 20 ms, and a request that it returns is answered", async () => {
+  for (const [request, written] of [["", []], ["wait\r\n", ["+OK\r\n"]]]) {
+    const done = Promise.withResolvers();
+    const { socket, clock, connection } = await connect({ wait: { steps: () => done.promise } });
+    const finished = connection.finish();
+    await clock.advance(19);
+    await socket.receive(request);
+    await clock.advance(1);
+    assertEquals(socket.isClosed, request === "");
+    done.resolve(OK);
+    await finished;
+    assertEquals([socket.written, socket.isClosed], [written, true]);
+  }
+});

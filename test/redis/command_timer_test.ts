@@ -1,0 +1,70 @@
+// Tests the durations and counts that a connection's commands are charged.
+
+import { assertEquals } from "@std/assert";
+import { CommandTimer } from "../../src/redis/command_timer.ts";
+import { RedisStats } from "../../src/redis/stats.ts";
+import { ErrorReply, OK } from "../../src/redis_data/resp/reply.ts";
+import { createClient, spy, VirtualClock } from "./doubles.ts";
+
+function createTimer(thresholdUs = 0) {
+  const deps = {
+    clock: new VirtualClock(),
+    stats: new RedisStats(0),
+    slowLog: { thresholdUs, add: spy() },
+  };
+  const { client } = createClient();
+  const timer = new CommandTimer(deps, client);
+  const start = (names: string, state = "pending") =>
+    names.split(" ").forEach((name) => timer.start(name, [name], state));
+  const listLogged = () =>
+    deps.slowLog.add.calls.map(([{ name, durationUs }]) => `${name} ${durationUs}`);
+  return { ...deps, client, timer, start, listLogged };
+}
+
+Deno.test("the first reply of a burst is charged the time since the previous reply or the read", () => {
+  const { timer, clock, client, start, listLogged } = createTimer();
+  client.lastUsedMs = 1;
+  start("a b c");
+  for (const followsAtOnce of [false, true, false]) {
+    clock.nowMs += 3;
+    timer.finish(OK, followsAtOnce);
+  }
+  assertEquals(listLogged(), ["a 2000", "b 0", "c 6000"]);
+});
+
+Deno.test("a blocked command is charged nothing, and an immediate reply only if it is the last", () => {
+  const { timer, clock, start, listLogged } = createTimer();
+  start("blocked");
+  start("early last", "replied");
+  timer.block();
+  for (let i = 0; i < 3; i++) {
+    clock.nowMs++;
+    timer.finish(OK, false);
+  }
+  assertEquals(listLogged(), ["blocked 0", "last 2000"]);
+});
+
+Deno.test("calls, failures, rejections and durations are counted by name", () => {
+  const { timer, clock, stats, start } = createTimer();
+  timer.start(undefined, ["nope"], "rejected");
+  start("a", "rejected");
+  start("a a");
+  clock.nowMs = 2;
+  for (const reply of [OK, OK, OK, new ErrorReply("ERR x")]) timer.finish(reply, false);
+  assertEquals([...stats.commands], [["a", {
+    calls: 2,
+    durationUs: 2000,
+    rejectedCalls: 1,
+    failedCalls: 1,
+  }]]);
+});
+
+Deno.test("a command is logged from the threshold on, and never with a negative threshold", () => {
+  for (const [thresholdUs, count] of [[1000, 1], [1001, 0], [-1, 0]]) {
+    const { timer, clock, start, listLogged } = createTimer(thresholdUs);
+    start("a");
+    clock.nowMs = 1;
+    timer.finish(OK, false);
+    assertEquals(listLogged().length, count);
+  }
+});

@@ -1,0 +1,189 @@
+// Tests how the shared context routes, authorizes and attributes a client's commands.
+
+import { assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { TXN_OPERATIONS_MAX } from "../../src/base/limits.ts";
+import { OPEN_ACCESS } from "../../src/redis/access.ts";
+import { CROSS_PARTITION_ID } from "../../src/redis/execution/cross_partition.ts";
+import { failureOf } from "../http/fake_node.ts";
+import { reading, toCommand, writing } from "./execution/fake_keyspace.ts";
+import { intercept, openContext } from "./execution/pipeline_driver.ts";
+import {
+  asyncSpy,
+  createClient,
+  createPrincipal,
+  get,
+  increment,
+  put,
+  remove,
+  spy,
+} from "./doubles.ts";
+
+function createClientWith(state = {}) {
+  return Object.assign(createClient().client, state);
+}
+
+Deno.test("a client's mode decides whether its requests are forwarded, on every path", async () => {
+  for (
+    const [state, forward] of [[{}, "forward"], [{ isClusterMode: true }, "never"], [{
+      readsLocally: true,
+    }, "local-reads"]]
+  ) {
+    const { context, node } = await openContext();
+    const client = createClientWith(state);
+    assertEquals(context.optionsFor(client), { forward, timeoutMs: 1000 });
+    for (
+      const request of [
+        () => context.submit(client, 7, [get()]),
+        () => context.speculate(client, 7, reading()),
+        () => context.speculate(client, 7, reading("k", { isLong: true })),
+      ]
+    ) {
+      node.lastOptions = undefined;
+      await request();
+      assertEquals(node.lastOptions.forward, forward);
+    }
+  }
+});
+
+Deno.test("stale reads across partitions stay local, also if a command discovers the second partition", async () => {
+  const { context, node } = await openContext();
+  const client = createClientWith({ readsLocally: true });
+  const snapshots = intercept(node, "readSnapshot");
+  await context.submit(client, CROSS_PARTITION_ID, [get(), get("far")]);
+  assertEquals(await context.speculate(client, 7, { ...reading("far"), keys: ["k"] }), {
+    ok: true,
+    reply: null,
+  });
+  assertEquals(new Set(snapshots.map(([, { forward }]) => forward)), new Set(["local-reads"]));
+  assertEquals(snapshots.at(-1)[0], ["k", "far"]);
+});
+
+Deno.test("the cluster-mode port serves only the partitions that this node leads", async () => {
+  const { context, node } = await openContext();
+  node.cluster = () => ({
+    nodeId: "a",
+    routing: [{ partition: 7, leader: "b" }, { partition: 8, leader: "a" }],
+  });
+  assertEquals([false, true].map((isClusterMode) => context.partitionsFor({ isClusterMode })), [[
+    7,
+    8,
+  ], [8]]);
+});
+
+Deno.test("only a cluster-mode client of another leader is redirected, after a refresh of the topology", async () => {
+  for (
+    const [isClusterMode, code, isMoved] of [[true, "not-leader", true], [true, "timeout", false], [
+      false,
+      "not-leader",
+      false,
+    ]]
+  ) {
+    const { context, node } = await openContext();
+    const client = createClientWith({ isClusterMode });
+    Object.assign(context.topology, { refresh: asyncSpy(), moved: () => "moved" });
+    node.nextFailure = failureOf(code);
+    const result = await context.submit(client, 7, [get()]);
+    assertEquals([
+      context.failureToReply(client, result, "k") === "moved",
+      context.topology.refresh.calls.length > 0,
+    ], [isMoved, isMoved]);
+  }
+});
+
+Deno.test("only a replica that is late makes a stale reader wait longer", async () => {
+  const ahead = { ok: true, appliedIndex: 5 };
+  for (
+    const [confirmed, isLeader, expected] of [
+      [{ ...ahead, appliedIndex: 0 }, true, true],
+      [ahead, true, false],
+      [ahead, false, true],
+      [failureOf("no-leader"), true, true],
+    ]
+  ) {
+    const { context, node } = await openContext();
+    Object.assign(node, { isLeader, readMany: asyncSpy(confirmed) });
+    assertEquals(await context.awaitLeaderState(7), expected);
+  }
+});
+
+Deno.test("a large collection is found only on a local replica", async () => {
+  const { context, node } = await openContext();
+  node.applied = () => ({ isLong: (key) => key === "large" });
+  const find = (keys) => context.hasLargeCollection(createClientWith(), keys);
+  assertEquals([[], ["k"], ["k", "large"]].map(find), [false, false, true]);
+  node.applied = () => undefined;
+  assertEquals(find(["large"]), false);
+});
+
+Deno.test("a failed increment reads its key again only below the level of exact errors", async () => {
+  for (const [level, readCount] of [[Level.Tiering - 1, 1], [Level.Tiering, 0]]) {
+    const { context, node } = await openContext();
+    node.level = level;
+    const reads = intercept(node, "readMany");
+    await context.submit(createClientWith(), 7, [put(), increment()]);
+    assertEquals(reads.length, readCount);
+  }
+});
+
+Deno.test("a client is the author of exactly the writes that have taken effect", async () => {
+  const { context, node } = await openContext();
+  const client = createClientWith();
+  await context.tracking.begin(client, { noLoop: true });
+  const authors = Object.assign(context.tracking.authors, { record: spy(), expect: spy() });
+  await context.submit(client, 7, [get()]);
+  await context.submit(client, 7, [put({ key: "a" }), get("a"), remove("absent"), increment("a")]);
+  node.nextFailure = failureOf("timeout");
+  await context.submit(client, 7, [put()]);
+  await context.speculate(client, 7, writing("b"));
+  assertEquals([authors.record.calls.map(([, ...change]) => change), authors.expect.calls.length], [
+    [["a", 1], ["b", 2]],
+    3,
+  ]);
+});
+
+Deno.test("a client's keys are confined to its token, and a revocation stops a long request", async () => {
+  const principal = createPrincipal("read write", { prefixes: ["k"] });
+  const access = { ...OPEN_ACCESS, find: () => principal };
+  const { context, node } = await openContext({}, { access });
+  const client = createClientWith({ principal, token: "t" });
+  assertEquals((await context.submit(client, 7, [get("other")])).code, "forbidden");
+  assertEquals((await context.speculate(client, 7, reading("other"))).code, "forbidden");
+  const revoking = toCommand(
+    "k",
+    (txn) => (txn.operate([put()]), access.find = () => undefined, 1),
+    { isLong: true },
+  );
+  assertEquals([(await context.speculate(client, 7, revoking)).code, node.writes], [
+    "forbidden",
+    [],
+  ]);
+});
+
+Deno.test("a request that removes data marks its values as draining from that feature level on", async () => {
+  for (
+    const [level, isDraining] of [[Level.Reservations - 1, undefined], [Level.Reservations, true]]
+  ) {
+    const { context, node } = await openContext();
+    node.level = level;
+    node.applyAlone(put({ key: "old" }));
+    await context.speculate(
+      createClientWith(),
+      7,
+      toCommand("k", (txn) => txn.run({ operations: [put(), remove("old")], reply: () => 1 })),
+    );
+    assertEquals(node.writes[0].command.then[0].isDraining, isDraining);
+  }
+});
+
+Deno.test("the limits of a cross-partition transaction follow the lowest feature level", async () => {
+  const { context, node } = await openContext();
+  node.levelOf = (partition) => partition === 8 ? Level.First : Level.Reservations;
+  const operations = Array(TXN_OPERATIONS_MAX + 1).fill(remove());
+  assertEquals(
+    [7, CROSS_PARTITION_ID].map((partition) =>
+      context.checkEntryLimits(partition, operations) === undefined
+    ),
+    [true, false],
+  );
+});

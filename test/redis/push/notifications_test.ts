@@ -1,0 +1,119 @@
+// Tests keyspace notifications and their cluster-wide setting.
+
+import { assertEquals, assertStrictEquals } from "@std/assert";
+import { Channels } from "../../../src/redis/push/channels.ts";
+import { Notifications } from "../../../src/redis/push/notifications.ts";
+import { CONTENT_TYPES } from "../../../src/redis_data/codec.ts";
+import type { WatchEvent } from "../../../src/store/types.ts";
+import { createClient } from "../doubles.ts";
+import { SteppedClock } from "../stepped_clock.ts";
+import { ALONE, createFeed, putEvent } from "./support.ts";
+
+function createNotifications(broadcast = ALONE, clock = new SteppedClock()) {
+  const { feed, followers } = createFeed();
+  const channels = new Channels(broadcast);
+  const notifications = new Notifications(feed, channels, clock);
+  return { channels, notifications, followers, ...createClient() };
+}
+
+Deno.test("changes are followed only while a subscriber could receive a notification", async () => {
+  for (
+    const [how, name, whileOff, whileOn] of [
+      ["channel", "__keyevent@0__:set", 1, 1],
+      ["pattern", "__key*", 1, 1],
+      ["pattern", "*", 0, 1],
+      ["pattern", "__k*", 0, 1],
+      ["pattern", "news*", 0, 0],
+      ["channel", "__k", 0, 0],
+      ["shard", "__keyevent@0__:set", 0, 0],
+    ] as const
+  ) {
+    const { channels, notifications, followers, client } = createNotifications();
+    const counts: number[] = [];
+    for (
+      const step of [
+        () => channels.subscribe(client, how, name),
+        () => notifications.set("AKE"),
+        () => channels.unsubscribe(client, how, name),
+      ]
+    ) {
+      step();
+      await notifications.ready;
+      counts.push(followers.size);
+    }
+    assertEquals(counts, [whileOff, whileOn, 0], `${how} ${name}`);
+    assertEquals(notifications.ready, undefined);
+  }
+});
+
+Deno.test("flags select the classes of events and the kinds of channels", () => {
+  const { channels, notifications, client, pushes } = createNotifications();
+  channels.subscribe(client, "pattern", "*");
+  const cases: [string, Partial<WatchEvent>, string[]][] = [
+    ["", {}, []],
+    ["A", {}, []],
+    ["AK", {}, ["__keyspace@0__:k set"]],
+    ["AE", { key: "redis-select-2/k", createRevision: 2 }, ["__keyevent@2__:set k"]],
+    ["nE", { createRevision: 2 }, ["__keyevent@0__:new k"]],
+    ["nE", {}, []],
+    ["gE", { expiresAtMs: 5 }, ["__keyevent@0__:expire k"]],
+    ["gE", { kind: "delete" }, ["__keyevent@0__:del k"]],
+    ["gE", { kind: "expire" }, []],
+    ["xE", { kind: "expire" }, ["__keyevent@0__:expired k"]],
+    ["hE", { contentType: CONTENT_TYPES.hash }, ["__keyevent@0__:hset k"]],
+    ["hE", { contentType: CONTENT_TYPES.list }, []],
+  ];
+  for (const [flags, event, expected] of cases) {
+    notifications.set(flags);
+    notifications.changed(putEvent(event));
+    const received = pushes.splice(0).map((push) => (push as string[]).slice(2).join(" "));
+    assertEquals(received, expected, flags);
+  }
+});
+
+Deno.test("nodes converge on the notification flags that were set last", async () => {
+  const listeners: ((message: Uint8Array) => unknown)[] = [];
+  let isConnected = true;
+  const clock = new SteppedClock();
+  const [one, other] = [0, 1].map((i) =>
+    createNotifications({
+      listen: (listener) => void listeners.push(listener),
+      ask: (message) => Promise.resolve(isConnected ? [listeners[1 - i](message)] : []),
+    }, clock)
+  );
+  other.channels.subscribe(other.client, "pattern", "*");
+  clock.nowMs = 1;
+  one.notifications.set("AK");
+  await other.notifications.ready;
+  assertEquals([other.notifications.flags, other.followers.size], ["AK", 1]);
+  [isConnected, clock.nowMs] = [false, 2];
+  other.notifications.set("AE");
+  isConnected = true;
+  one.channels.subscribe(one.client, "pattern", "*");
+  await one.notifications.ready;
+  assertEquals([one.notifications.flags, other.notifications.flags], ["AE", "AE"]);
+});
+
+Deno.test("without flags, explicit subscribers get both kinds of notification, but none for a new key", () => {
+  const { channels, notifications, client, pushes } = createNotifications();
+  channels.subscribe(client, "pattern", "__key*");
+  notifications.changed(putEvent({ createRevision: 2 }));
+  assertEquals(pushes.map((push) => push.slice(2).join(" ")), [
+    "__keyspace@0__:k set",
+    "__keyevent@0__:set k",
+  ]);
+});
+
+Deno.test("a setting of the same age does not replace this node's", () => {
+  const { channels, notifications } = createNotifications();
+  notifications.set("AK");
+  assertEquals(channels.onExchange({ flags: "AE", atMs: 0 }), { flags: "AK", atMs: 0 });
+});
+
+Deno.test("the feed is started once, however many subscribers need it", () => {
+  const { channels, notifications, client } = createNotifications();
+  channels.subscribe(client, "pattern", "__key*");
+  const { ready } = notifications;
+  channels.subscribe(client, "channel", "__keyevent@0__:set");
+  assertStrictEquals(notifications.ready, ready);
+});

@@ -6,8 +6,29 @@ import { utf8Bytes } from "../../src/base/bytes.ts";
 import { CodecError } from "../../src/base/codec.ts";
 import { Level, readEntryLevel } from "../../src/base/levels.ts";
 import { decodeEnvelope, editsFromJson, encodeEnvelope, txnLimits } from "../../src/store/mod.ts";
-import { joinMembers, splitMembers } from "../../src/store/txn/batch.ts";
+import {
+  formatRequest,
+  joinMembers,
+  mayJoinBatch,
+  splitMembers,
+  toRefusedResults,
+} from "../../src/store/txn/batch.ts";
+import { InvariantError } from "../../src/base/assert.ts";
 import { bareKey, Driver, inSession, put, testSeed } from "./support.ts";
+import {
+  after,
+  deleteOf,
+  editOf,
+  getOf,
+  prepareOf,
+  putOf,
+  rangeIs,
+  SET,
+  times,
+  touchOf,
+  txn,
+  valueIs,
+} from "./builders.ts";
 
 const newDriver = () => new Driver(Level.BatchedTransactions);
 const attempt = (number) => ({ node: "n", boot: 1, number });
@@ -241,4 +262,89 @@ Deno.test("a refused member is confirmed only as marked, and its commit changes 
   assertEquals(driver.store.size, 0);
   driver.put("a", "5");
   assertEquals(driver.apply(failing.txn, 0, failing.idempotency).result.kind, "txn-failed");
+});
+
+Deno.test("range comparisons may join a batch from level 24, and edits and prefixes never", () => {
+  const mayJoin = (part) => [23, 24].map((level) => mayJoinBatch(part, level));
+  assertEquals(mayJoin(txn([put("a")], [exists("a")])), [true, true]);
+  assertEquals(mayJoin(txn([], [rangeIs("a", "b")])), [false, true]);
+  assertEquals(mayJoin(txn([], [{ target: "prefix", key: "a", exists: true }])), [false, false]);
+  assertEquals(mayJoin(txn([editOf("a", SET, "[]")])), [false, false]);
+});
+
+Deno.test("a request's identity ignores its owner and its fingerprint", () => {
+  assertEquals(formatRequest({ ...bareKey("k", 2), owner: "12345678" }), "key k");
+  assertEquals(formatRequest(inSession(1, 7, 3)), `session ${"0".repeat(31)}1 7`);
+});
+
+Deno.test("splitting a batch returns each member's mode and refusal", () => {
+  const parts = [
+    { idempotency: bareKey("k"), txn: txn([put("a")], [exists("b")], { onFailure: "continue" }) },
+    { idempotency: undefined, txn: txn([put("c")], [], { onFailure: "undo" }), refusal: "passes" },
+  ];
+  assertEquals(splitMembers(joinMembers(parts, txnLimits())), parts);
+});
+
+Deno.test("a member that exceeds the allowance runs alone only if it had all of it", () => {
+  const driver = newDriver();
+  driver.put("long", "x".repeat(50));
+  const costly = [member([], [valueIs("long", "y", "<")]), member([append("long")])];
+  for (const one of costly) {
+    assertEquals(vote(driver, 1, [one], 10), ["alone"]);
+    assertEquals(vote(driver, 1, [member([append("a")]), one], 10), ["accepted", "deferred"]);
+  }
+});
+
+Deno.test("members are accepted until the work allowance is exceeded, not just reached", () => {
+  const members = [member([append("a")]), member([put("b")])];
+  assertEquals(vote(newDriver(), 1, members, 1), "prepared");
+  assertEquals(vote(newDriver(), 1, members, 0), ["alone", "deferred"]);
+});
+
+Deno.test("the responses of all members share the allowance", () => {
+  const driver = newDriver();
+  driver.put("a");
+  const reads = times(2, () => member([getOf("a")]));
+  assertEquals(vote(driver, 1, reads, 1e6, 400), ["accepted", "deferred"]);
+});
+
+Deno.test("a member sees the removals of its predecessors", () => {
+  const driver = newDriver();
+  driver.put("a", "text");
+  assertEquals(vote(driver, 1, [member([deleteOf("a")]), member([add("a", 1)])]), "prepared");
+});
+
+Deno.test("a member is deferred if a predecessor has written into its compared range", () => {
+  const voteAfter = (key) =>
+    vote(new Driver(Level.Reservations), 1, [member([put(key)]), member([], [rangeIs("b", "d")])]);
+  assertEquals(["a", "b", "d"].map(voteAfter), ["prepared", ["accepted", "deferred"], "prepared"]);
+});
+
+Deno.test("only a conditional touch of a predecessor's key is deferred, from level 24", () => {
+  const voteOn = (level, operation) =>
+    vote(new Driver(level), 1, [member([put("a")]), member([operation])]);
+  const earlier = (key) => ({ ...touchOf(key, after(5)), only: "earlier" });
+  assertEquals(voteOn(24, earlier("a")), ["accepted", "deferred"]);
+  assertEquals(voteOn(23, earlier("a")), "prepared");
+  for (const operation of [earlier("b"), touchOf("a"), putOf("a", "v", { only: "absent" })]) {
+    assertEquals(voteOn(24, operation), "prepared");
+  }
+});
+
+Deno.test("a member whose other attempt holds read locks runs alone", () => {
+  const driver = newDriver();
+  driver.apply(prepareOf(1, txn([getOf("a")])), 0, bareKey("k"));
+  assertEquals(vote(driver, 2, [member([getOf("a")], [], bareKey("k"))]), ["alone"]);
+});
+
+Deno.test("a refused part reports its failure, and every other operation as skipped", () => {
+  const part = txn([put("a"), add("b", 1)]);
+  const skipped = { kind: "skipped", revision: 0 };
+  const failure = { kind: "txn-failed", operation: 1, error: "not-a-number" };
+  assertEquals(toRefusedResults(part), [skipped, skipped]);
+  assertEquals(toRefusedResults(part, failure), [skipped, {
+    kind: "failed",
+    error: "not-a-number",
+  }]);
+  assertThrows(() => toRefusedResults(part, { kind: "none" }), InvariantError);
 });

@@ -1,6 +1,6 @@
 // Tests batched entries: each write behaves as in a separate entry, and no entry names a key twice.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { BATCHED_SIZE_BYTES_MAX, BATCHED_WRITES_MAX } from "../../src/base/limits.ts";
 import { packEntries as joined } from "../../src/replica/entries.ts";
 import fc from "fast-check";
@@ -14,17 +14,26 @@ import {
   isBatchable,
   isBatchedEntry,
 } from "../../src/store/mod.ts";
+import { InvariantError } from "../../src/base/assert.ts";
+import {
+  BatchedEntryBuilder,
+  ChangeCursor,
+  isTouch,
+  openBatchCursor,
+} from "../../src/store/entries/batched_entry.ts";
 import { envelopesOf } from "../sim/batched_entry.ts";
 import {
   anyCommand,
   anyIdempotency,
   anyVocabulary,
+  bareKey,
   Driver,
   inSession,
   put,
   testSeed,
 } from "./support.ts";
 import { scanStore } from "./scan.ts";
+import { batchOf, deleteOf, entryOf, txn } from "./builders.ts";
 
 interface Change {
   readonly timeMs: number;
@@ -163,4 +172,73 @@ Deno.test("a batched entry is limited in count and size, and no write is lost", 
   for (const { data, count } of entriesOf(large)) {
     assert(data.length <= BATCHED_SIZE_BYTES_MAX && count <= 2, `${data.length} bytes`);
   }
+});
+
+Deno.test("only puts, deletes and touches of the first level can be batched", () => {
+  const entries = [put("a"), deleteOf("a"), { kind: "touch", key: "a" }, txn([])].map((command) =>
+    entryOf(command)
+  );
+  assertEquals(entries.map(isBatchable), [true, true, true, false]);
+  assertEquals(entries.map((entry) => isTouch(entry, 0)), [false, false, true, false]);
+  assertEquals([entries[0].with(0, 2), entries[0].with(1, 0)].map(isBatchable), [false, false]);
+  const batch = batchOf(entries[0]);
+  const headers = [batch, batch.with(0, Level.First), batch.with(1, 1)];
+  assertEquals(headers.map(isBatchedEntry), [true, false, false]);
+});
+
+Deno.test("a batched entry takes writes up to exactly its size limit, and any first write", () => {
+  const write = entryOf(put("a"));
+  const admitsAfter = (firstBytes) => {
+    const builder = new BatchedEntryBuilder();
+    assert(builder.admits(entryOf(put("b")), 0, firstBytes));
+    return builder.admits(write, 0, write.length);
+  };
+  const roomBytes = BATCHED_SIZE_BYTES_MAX - 12 - write.length;
+  const sizes = [roomBytes, roomBytes + 1, 2 * BATCHED_SIZE_BYTES_MAX];
+  assertEquals(sizes.map(admitsAfter), [true, false, false]);
+});
+
+Deno.test("the cursor reads each write's fields in place, whatever its identity", () => {
+  const owner = "12345678";
+  const identities = [
+    undefined,
+    bareKey("id"),
+    inSession(1, 2, 1),
+    inSession(1, 3),
+    { ...bareKey("id"), owner },
+    { ...inSession(2, 2), owner },
+    { ...inSession(2, 2), sessionId: "f" + "0".repeat(30) + "2" },
+  ];
+  const writes = identities.map((one, i) => entryOf(put(`${i}`, "v", { ttlMs: 9 }), i, one));
+  const cursor = openBatchCursor(batchOf(...writes));
+  for (const [i, identity] of identities.entries()) {
+    assert(cursor.next());
+    const { isPlain, isPut, session, timeMs, ttlMs, keyAt } = cursor;
+    assertEquals([isPut, timeMs, ttlMs, cursor.bytes[keyAt + 2]], [true, i, 9, 48 + i]);
+    assertEquals(isPlain, identity?.kind !== "key");
+    assertEquals(session, identity?.kind === "session" ? identity : undefined);
+  }
+  assert(!cursor.next());
+});
+
+Deno.test("only unconditional puts and deletes of the first level take the fast path", () => {
+  const isPlain = (write) => {
+    const cursor = new ChangeCursor(runOf([write]));
+    return cursor.next() && cursor.isPlain;
+  };
+  const conditional = put("a", "v", { condition: { kind: "absent" } });
+  const writes = [deleteOf("a"), { kind: "touch", key: "a" }, conditional].map((c) => entryOf(c));
+  assertEquals([...writes, writes[0].with(0, 2)].map(isPlain), [true, false, false, false]);
+});
+
+Deno.test("a write that extends past the end of its entry is never read", () => {
+  const cursor = new ChangeCursor(runOf([entryOf(put("a"))]).subarray(0, -1));
+  assertThrows(() => cursor.next(), InvariantError);
+});
+
+Deno.test("an entry cannot be built without the bytes of an admitted write", () => {
+  const builder = new BatchedEntryBuilder();
+  const write = entryOf(put("a"));
+  builder.admits(write, 0, write.length);
+  assertThrows(() => builder.take(), InvariantError);
 });

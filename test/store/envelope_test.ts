@@ -10,7 +10,31 @@ import {
   type Envelope,
   stampEnvelope,
 } from "../../src/store/mod.ts";
+import { Level } from "../../src/base/levels.ts";
+import { txnLimits } from "../../src/store/commands/limits.ts";
+import {
+  allowLockWait,
+  allowsLockWait,
+  encodeChanges,
+  FIRST_CHANGE_OFFSET,
+  isPrepare,
+  isReservationId,
+  isResolutionEntry,
+  readSettle,
+  RESERVATION_ID_MIN,
+} from "../../src/store/entries/envelope.ts";
+import { joinMembers } from "../../src/store/txn/batch.ts";
 import { anyCommand, anyIdempotency, anyVocabulary, inSession, put, testSeed } from "./support.ts";
+import {
+  ALLOWANCE,
+  attemptOf,
+  entryOf,
+  getOf,
+  prepareOf,
+  rangeIs,
+  settleOf,
+  txn,
+} from "./builders.ts";
 
 const anyEnvelope: fc.Arbitrary<Envelope> = fc.record({
   timeMs: fc.maxSafeNat(),
@@ -139,4 +163,73 @@ Deno.test("encodeEnvelope() throws CodecError on an invalid field, and remains u
   assertThrows(() => encodeEnvelope({ timeMs: 0.1, command: put("k") }), CodecError);
   assertThrows(() => stampEnvelope(encode(put("k"))(), NaN), CodecError);
   assertEquals(decodeEnvelope(encode(put("k", "v"))()).command.kind, "put");
+});
+
+Deno.test("an entry starts with the lowest level that can apply its command", () => {
+  const part = txn([getOf("a")]);
+  const history = txn([], [{ target: "absentSince", key: "a", revision: 1 }]);
+  const ticketed = { allowance: ALLOWANCE, ticket: 1 };
+  const batch = (refusal) =>
+    prepareOf(1, part, { ...ticketed, ...joinMembers([{ txn: part, refusal }], txnLimits()) });
+  const ask = { kind: "ask", attempt: attemptOf(1) };
+  const rows = [
+    [{ kind: "level", level: Level.First }, Level.Levels],
+    [{ kind: "level", level: Level.Owners }, Level.Owners],
+    [prepareOf(1, part, {}), Level.Transactions],
+    [prepareOf(1, part), Level.BindingVotes],
+    [prepareOf(1, history, {}), Level.BindingVotes],
+    [prepareOf(1, txn([], [rangeIs("a", "b")])), Level.RangeComparisons],
+    [prepareOf(1, part, ticketed), Level.BatchedTransactions],
+    [batch(undefined), Level.BatchedTransactions],
+    [batch("passes"), Level.Reservations],
+    [settleOf(1), Level.Transactions],
+    [{ ...settleOf(1), overridesFence: true }, Level.RangeComparisons],
+    [ask, Level.Transactions],
+    [{ ...ask, lost: [2] }, Level.RangeComparisons],
+    [{ kind: "clear", start: "", end: "" }, Level.Leases],
+    [{ kind: "markTiered" }, Level.Tiering],
+    [{ kind: "clockLag", lagMs: 1, isExact: true }, Level.Reservations],
+  ];
+  assertEquals(rows.map(([command]) => entryOf(command)[0]), rows.map(([, level]) => level));
+});
+
+Deno.test("two-phase commit entries are recognized by their header, from their level on", () => {
+  const classify = (entry) => [isPrepare(entry), isResolutionEntry(entry), readSettle(entry)];
+  const rows = [
+    [{ kind: "clearStep", limit: 1 }, false, false],
+    [prepareOf(1, txn([]), {}), true, false],
+    [settleOf(1), false, true, settleOf(1)],
+    [{ kind: "ask", attempt: attemptOf(1) }, false, true],
+    [{ kind: "abandon", partition: 2 }, false, true],
+    [{ kind: "trimHistory", sizeBytes: 0, limit: 1 }, false, false],
+  ];
+  for (const [command, prepares, resolves, settle] of rows) {
+    const entry = entryOf(command);
+    assertEquals(classify(entry), [prepares, resolves, settle]);
+    assertEquals(classify(entry.with(0, Level.Transactions - 1)), [false, false, undefined]);
+  }
+});
+
+Deno.test("reservation IDs are the safe integers from 2^52 on", () => {
+  const fields = [2 ** 52 - 1, 2 ** 52, 2 ** 53 - 1, 2 ** 53];
+  assertEquals(fields.map(isReservationId), [false, true, true, false]);
+});
+
+Deno.test("allowing a lock wait sets an empty time field, and keeps any other", () => {
+  for (const [timeMs, expected] of [[0, 1], [7, 7], [RESERVATION_ID_MIN, RESERVATION_ID_MIN]]) {
+    const changes = encodeChanges([{ timeMs, command: put("a") }]);
+    assertEquals(allowsLockWait(changes, FIRST_CHANGE_OFFSET), timeMs > 0);
+    allowLockWait(changes, FIRST_CHANGE_OFFSET);
+    assert(allowsLockWait(changes, FIRST_CHANGE_OFFSET));
+    assertEquals(decodeEnvelope(changes.subarray(FIRST_CHANGE_OFFSET)).timeMs, expected);
+  }
+});
+
+Deno.test("an entry of level 0 or with an unknown command code is rejected", () => {
+  const entry = entryOf({ kind: "time" });
+  assertEquals(decodeEnvelope(entry), { timeMs: 0, command: { kind: "time" } });
+  assertThrows(() => decodeEnvelope(entry.with(0, 0)), CodecError, "level 0");
+  for (const code of [0, 200]) {
+    assertThrows(() => decodeEnvelope(entry.with(1, code)), CodecError, `unknown code ${code}`);
+  }
 });

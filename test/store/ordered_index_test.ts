@@ -1,11 +1,14 @@
 // Randomized tests of the ordered index against a sorted array. Keys are prefixes of each other or
 // have common prefixes of any length, and are inserted and removed until leaves split and merge.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { KeyView } from "../../src/store/records/key_view.ts";
 import { OrderedIndex } from "../../src/store/records/ordered_index.ts";
+import { InvariantError } from "../../src/base/assert.ts";
+import { INDEX_LEAF_SLOTS, INDEX_LEAF_SLOTS_MIN } from "../../src/base/limits.ts";
 import { generator } from "./random.ts";
 import { testSeed } from "./support.ts";
+import { numbered } from "./builders.ts";
 
 const SHAPES: Record<string, (random: (below: number) => number) => string> = {
   "short": (random) => Array.from({ length: random(11) }, () => "\0a\xff"[random(3)]).join(""),
@@ -72,4 +75,39 @@ Deno.test("SlotOrder.append() accepts only a key that is greater than all others
   }
   assertEquals([...order.from(probeFor(""))], keys.map((_, slot) => slot));
   for (const [slot, key] of keys.entries()) assertEquals(order.find(probeFor(key)), slot);
+});
+
+/** Returns an index of the first `count` numbered keys, and the memory of one leaf. */
+function numberedIndex(count) {
+  const order = new OrderedIndex((slot, into) => into.takeKey(numbered(slot)));
+  for (let slot = 0; slot < count; slot++) order.insert(probeFor(numbered(slot)), slot);
+  const remove = (from, to) => {
+    for (let slot = from; slot < to; slot++) order.remove(probeFor(numbered(slot)));
+    return order.sizeBytes / (4 * (2 + 2 * INDEX_LEAF_SLOTS));
+  };
+  return { order, remove };
+}
+
+Deno.test("an index ends before a key only if the key is greater than its last", () => {
+  const { order } = numberedIndex(3);
+  assertEquals([1, 2, 3].map((i) => order.endsBefore(probeFor(numbered(i)))), [false, false, true]);
+  assert(numberedIndex(0).order.endsBefore(probeFor("")));
+  assertThrows(() => order.remove(probeFor("absent")), InvariantError);
+});
+
+Deno.test("ascending keys fill their leaves, and an empty leaf is freed", () => {
+  const { remove } = numberedIndex(2 * INDEX_LEAF_SLOTS);
+  assertEquals([remove(0, 0), remove(0, INDEX_LEAF_SLOTS)], [2, 1]);
+});
+
+Deno.test("a leaf below its minimum merges with either neighbour if that fills at most 3/4", () => {
+  const [full, min] = [INDEX_LEAF_SLOTS, INDEX_LEAF_SLOTS_MIN];
+  for (const [small, large] of [[0, full], [full, 0]]) {
+    for (const [largeCount, leaves] of [[3 * full / 4 - min + 1, 1], [3 * full / 4 - min + 2, 2]]) {
+      const { remove } = numberedIndex(2 * full);
+      remove(large + largeCount, large + full);
+      assertEquals(remove(small + min, small + full), 2);
+      assertEquals(remove(small, small + 1), leaves);
+    }
+  }
 });

@@ -1,7 +1,11 @@
 // Tests when the record heap frees, recycles and offers its pages, and how slots are reused.
 
-import { assert, assertEquals } from "@std/assert";
-import { HEAP_PAGE_SIZE_BYTES_MIN as PAGE_BYTES } from "../../src/base/limits.ts";
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import {
+  HEAP_PAGE_SIZE_BYTES_MIN as PAGE_BYTES,
+  HEAP_SPARE_PAGES_MAX,
+  KEY_SIZE_BYTES_MAX,
+} from "../../src/base/limits.ts";
 import { CowUint32Array, SEGMENT_WORDS } from "../../src/store/records/cow_uint32_array.ts";
 import {
   type RecordAddress,
@@ -10,6 +14,8 @@ import {
 } from "../../src/store/records/record_heap.ts";
 import { headSize } from "../../src/store/records/record_page.ts";
 import { SlotAllocator } from "../../src/store/records/slot_allocator.ts";
+import { CodecError } from "../../src/base/codec.ts";
+import { times } from "./builders.ts";
 
 const SIZE_BYTES = 1024;
 const PER_PAGE = PAGE_BYTES / SIZE_BYTES;
@@ -131,4 +137,67 @@ Deno.test("freed slots are reused first, then vacated slots from the lowest, the
   const expected = [SEGMENT_WORDS, ...firstSegment, SEGMENT_WORDS + 1, SEGMENT_WORDS + 3];
   assertEquals(allocate(expected.length), expected);
   assertEquals(addresses.sizeBytes, fullBytes);
+});
+
+Deno.test("only a record above half of the largest page gets a page of exactly its size", () => {
+  const HALF_BYTES = 512 * 1024;
+  const observe = (sizeBytes) => {
+    const heap = new RecordHeap();
+    const first = heap.pageOf(heap.reserve(8, "changes"));
+    const large = heap.pageOf(heap.reserve(sizeBytes, "changes"));
+    return [large.bytes.length, heap.pageOf(heap.reserve(8, "changes")) === first];
+  };
+  assertEquals(observe(HALF_BYTES), [HALF_BYTES, false]);
+  assertEquals(observe(HALF_BYTES + 1), [HALF_BYTES + 8, true]);
+});
+
+Deno.test("the pool keeps a limited number of pages", () => {
+  const heap = new RecordHeap();
+  const addresses = times(HEAP_SPARE_PAGES_MAX + 1, () => append(heap, PER_PAGE)).flat();
+  const pages = new Set(addresses.map((address) => heap.pageOf(address)));
+  append(heap, 1);
+  for (const address of addresses) heap.drop(address);
+  heap.settle();
+  heap.settle();
+  const reopened = times(HEAP_SPARE_PAGES_MAX + 1, () => {
+    const [address] = append(heap, 1, "moved");
+    const page = heap.pageOf(address);
+    heap.reserve(PAGE_BYTES - SIZE_BYTES, "moved");
+    heap.drop(address);
+    return pages.has(page);
+  });
+  assertEquals(reopened, [...Array(HEAP_SPARE_PAGES_MAX).fill(true), false]);
+});
+
+Deno.test("a clone never recycles a page of its origin", () => {
+  const heap = new RecordHeap();
+  const addresses = append(heap, PER_PAGE);
+  const clone = heap.clone();
+  for (const address of addresses) clone.drop(address);
+  clone.settle();
+  assert(clone.pageOf(append(clone, 1)[0]) !== heap.pageOf(addresses[0]));
+});
+
+Deno.test("a clone keeps the pins, live sizes and free page numbers of its origin", () => {
+  const heap = new RecordHeap();
+  const freed = append(heap, PER_PAGE);
+  const [pinned, garbage] = append(heap, 2);
+  heap.pin(pinned);
+  for (const address of [...freed, garbage]) heap.drop(address);
+  const { historicBytes, pinnedLiveBytes, pageCount } = heap.clone();
+  assertEquals([historicBytes, pinnedLiveBytes, pageCount], [SIZE_BYTES, SIZE_BYTES, 1]);
+});
+
+Deno.test("eviction goes by the age of pages, not by their reused numbers", () => {
+  const heap = new RecordHeap();
+  const freed = append(heap, PER_PAGE);
+  const [older] = append(heap, PER_PAGE);
+  for (const address of freed) heap.drop(address);
+  assertEquals(append(heap, 1), [freed[0]]);
+  assertEquals(heap.addressIn(heap.closeOldestEvictable(), 0), older);
+});
+
+Deno.test("a tombstone cannot have a key that is too long", () => {
+  const key = new Uint8Array(KEY_SIZE_BYTES_MAX + 1);
+  assertThrows(() => new RecordHeap().writeRemoval(key, 0, key.length, false, 1), CodecError);
 });

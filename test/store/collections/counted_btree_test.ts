@@ -5,9 +5,15 @@ import { assert, assertEquals } from "@std/assert";
 import { bytesFromLatin1, latin1FromRange } from "../../../src/base/bytes.ts";
 import { CountedBTree, nextGeneration } from "../../../src/store/collections/counted_btree.ts";
 import type { Item } from "../../../src/store/collections/btree_leaf.ts";
+import {
+  COLLECTION_LEAF_SIZE_BYTES,
+  COLLECTION_LEAF_SIZE_BYTES_MIN,
+  COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX,
+} from "../../../src/base/limits.ts";
 import { generator } from "../random.ts";
 import { testSeed } from "../support.ts";
 import { itemOf } from "../collections/support.ts";
+import { numbered, times } from "../builders.ts";
 
 type Random = (below: number) => number;
 
@@ -154,4 +160,72 @@ Deno.test("ItemList accounts for its memory, and reports pages that only copies 
   assertEquals(list.sizeBytes, empty);
   assertEquals(outlivedBytes, first.sizeBytes);
   assertEquals(first.size, 100_000);
+});
+
+/** Returns a list of `count` items of `length` bytes. */
+function listOf(count, length, onShared?) {
+  const list = new CountedBTree(nextGeneration(), undefined, onShared);
+  for (let i = 0; i < count; i++) list.insert(i, itemOf(numbered(i), "v".repeat(length - 8)));
+  return list;
+}
+
+Deno.test("a replaced item of the same length is found by its new key, and not in a copy", () => {
+  const original = listOf(40, 1000);
+  const list = new CountedBTree(nextGeneration(), original);
+  for (let i = 0; i < 40; i++) {
+    // The new key sorts just below the old one, and thus below the fence of a leaf's first item.
+    const key = i === 0 ? "k" : `${numbered(i - 1)}~`;
+    list.replace(i, itemOf(key, "w".repeat(999 - key.length)));
+    assertEquals([list.find(bytesFromLatin1(key)), list.found], [i, true]);
+  }
+  assertEquals(read(original), read(listOf(40, 1000)));
+});
+
+Deno.test("an overwrite in place reaches neither a copy's packed nor its oversized item", () => {
+  for (
+    const length of [
+      COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX,
+      COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX + 1,
+    ]
+  ) {
+    const original = listOf(1, length);
+    const list = new CountedBTree(nextGeneration(), original);
+    list.replace(0, itemOf(numbered(0), "w".repeat(length - 8)));
+    assertEquals([read(original)[0].at(-1), read(list)[0].at(-1)], ["v", "w"]);
+  }
+});
+
+Deno.test("a small leaf grows in steps, and only an oversized item gets a page of its own size", () => {
+  const sizes = [[1, 8], [1, 300], [1, 1024], [1, 1025], [2, 1025]].map((shape) =>
+    listOf(...shape).sizeBytes
+  );
+  assertEquals(sizes, [256, 512, 2048, 1025, 2050]);
+});
+
+Deno.test("removals merge neighbouring leaves that fill at most half a page together", () => {
+  const sizeAfter = (length) => {
+    const list = listOf(9, length);
+    list.remove(3, 5);
+    return [list.sizeBytes > COLLECTION_LEAF_SIZE_BYTES, list.itemBytes];
+  };
+  assertEquals([sizeAfter(980), sizeAfter(1024)], [[false, 4 * 980], [true, 4 * 1024]]);
+});
+
+Deno.test("a list that is emptied returns to its smallest size, and reports no page of its own", () => {
+  const list = listOf(20, 1000, () => assert(false));
+  list.remove(0, 20);
+  assertEquals([list.size, list.itemBytes, list.sizeBytes], [0, 0, COLLECTION_LEAF_SIZE_BYTES_MIN]);
+});
+
+Deno.test("a released fork is empty, and the next fork reuses its page", () => {
+  const list = listOf(1, 8);
+  const pages = times(2, () => {
+    const fork = list.fork();
+    fork.insert(1, itemOf("z", ""));
+    const page = fork.at(1).bytes;
+    fork.release();
+    assertEquals([fork.size, fork.itemBytes, list.size], [0, 0, 1]);
+    return page;
+  });
+  assert(pages[0] === pages[1]);
 });

@@ -29,6 +29,20 @@ import { generator } from "../random.ts";
 import { Driver, testSeed } from "../support.ts";
 import { copyInto } from "../../../src/redis_data/conversion.ts";
 import { finish } from "../../../src/redis_data/steps.ts";
+import { DOCUMENT_ITEM_WORK_BYTES } from "../../../src/base/limits.ts";
+import {
+  findLayout,
+  formatScore,
+  hasKeyedItems,
+  isCollectionType,
+  itemsAfter,
+  mayFitDocument,
+  measureDocumentWork,
+  parsePageItems,
+  renderCollectionJson,
+} from "../../../src/store/collections/layouts.ts";
+import { HASH, LIST, listsFrom, SET, SORTED_SET, STREAM_TYPE, TEXT } from "../builders.ts";
+import { itemWith, spliceOf } from "./items.ts";
 
 const random = generator(testSeed());
 
@@ -232,4 +246,122 @@ Deno.test("the JSON writer formats strings and numbers like the inline codec", (
       assertEquals(out.number(one).take(), String(one));
     }
   }
+});
+
+Deno.test("an item is valid only in its own list and with its type's layout", () => {
+  const scoreOf = (number) => latin1FromRange(new NewItem().begin(8).score(number).bytes, 1, 9);
+  const [one, nan] = [1, NaN].map(scoreOf);
+  const rows = [
+    [HASH, [[0, "f", "v"]], [[1, "f", "v"]]],
+    [SET, [[0, "m", ""]], [[1, "m", ""], [0, "m", "v"]]],
+    [LIST, [[0, "", "v"]], [[1, "", "v"], [0, "k", "v"]]],
+    [SORTED_SET, [[0, one, ""], [0, one + "m", ""]], [[0, one, "v"], [0, one.slice(0, 7), ""], [
+      0,
+      nan,
+      "",
+    ]]],
+    [SORTED_SET, [[1, "m", one]], [[2, "m", one], [1, "m", one + "x"], [1, "m", nan]]],
+  ];
+  for (const [type, valid, invalid] of rows) {
+    const isItem = ([list, key, value]) => findLayout(type).isItem(list, itemWith(key, value));
+    assertEquals([valid.filter(isItem), invalid.filter(isItem)], [valid, []]);
+  }
+});
+
+Deno.test("scores without a JSON form are written so that they parse back", () => {
+  assertEquals([Infinity, -Infinity, -0, 0, 1.5].map(formatScore), [
+    "1e999",
+    "-1e999",
+    "-0",
+    "0",
+    "1.5",
+  ]);
+  assertEquals(editsFromJson(SORTED_SET, '[["a","1"]]', true), undefined);
+});
+
+Deno.test("an unknown content type has no items, pages or JSON", () => {
+  const bounds = { itemsMax: 1, sizeBytesMax: 1 };
+  assertEquals([isCollectionType(TEXT), hasKeyedItems(TEXT), mayFitDocument(TEXT, [], 9)], [
+    false,
+    false,
+    false,
+  ]);
+  assertEquals(itemsAfter(TEXT, [], undefined, bounds), undefined);
+  assertEquals([parsePageItems(TEXT, "[]"), editsFromJson(TEXT, "[]", true)], [
+    undefined,
+    undefined,
+  ]);
+});
+
+Deno.test("a page's items are parsed without derived items, and only from valid JSON", () => {
+  assertEquals(parsePageItems(HASH, '{"f":"v"}'), [["f", "v"]]);
+  assertEquals(parsePageItems(SORTED_SET, '[["a",1]]').length, 1);
+  assertEquals(parsePageItems(HASH, "[]"), undefined);
+});
+
+Deno.test("a page resumes after its last key even if that is gone, and a list after its index", () => {
+  const pageAfter = (type, key, place) =>
+    itemsAfter(type, listsFrom(type, '["a","c","d"]'), { list: 0, key, place }, {
+      itemsMax: 9,
+      sizeBytesMax: 99,
+    });
+  const pages = [[SET, "a", 9], [SET, "b", 9], [SET, "d", 0], [LIST, "", 2]].map((one) =>
+    pageAfter(...one)
+  );
+  assertEquals(pages.map(({ document }) => document), ['["c","d"]', '["c","d"]', "[]", '["d"]']);
+});
+
+Deno.test("a page ends exactly at its bounds, within a list and between two lists", () => {
+  const next = (type, json, itemsMax, sizeBytesMax) =>
+    itemsAfter(type, listsFrom(type, json), undefined, { itemsMax, sizeBytesMax }).next;
+  const bounds = [[2, 99], [9, 4], [9, 5], [3, 99]];
+  const second = { list: 0, key: "b", place: 2 };
+  assertEquals(bounds.map((one) => next(SET, '["a","b","c"]', ...one)), [
+    second,
+    second,
+    undefined,
+    undefined,
+  ]);
+  const stream =
+    '{"entries":[["1-0",0,"v"]],"fields":[["f"]],"last":"1-0","added":1,"deleted":"0-0"}';
+  const metadata = { list: 1, key: "", place: 1 };
+  const found = [[1, 99], [9, 41], [9, 42]].map((one) => next(STREAM_TYPE, stream, ...one));
+  assertEquals(found, [metadata, metadata, undefined]);
+});
+
+Deno.test("the JSON may fit unless the number or the size of the items rules that out", () => {
+  const rows = [
+    [LIST, [{ size: 4, itemBytes: 4 }], 12],
+    [SORTED_SET, [{ size: 2, itemBytes: 42 }], 30],
+    [STREAM_TYPE, [undefined, { itemBytes: 30 }, { itemBytes: 10 }, { itemBytes: 99 }], 10],
+  ];
+  for (const [type, lists, leastBytes] of rows) {
+    assertEquals([leastBytes - 1, leastBytes].map((max) => mayFitDocument(type, lists, max)), [
+      false,
+      true,
+    ]);
+  }
+  assertEquals(
+    measureDocumentWork([undefined, { size: 2, itemBytes: 5 }]),
+    5 + 2 * DOCUMENT_ITEM_WORK_BYTES,
+  );
+});
+
+Deno.test("the JSON is rendered up to exactly its limit, also with a missing list", () => {
+  const render = (max) => renderCollectionJson(SET, listsFrom(SET, '["a"]'), max);
+  assertEquals([render(4), render(5), renderCollectionJson(SET, [undefined], 2)], [
+    undefined,
+    '["a"]',
+    "[]",
+  ]);
+});
+
+Deno.test("JSON is inserted by key only into an existing keyed collection", () => {
+  assertEquals(editsFromJson(SET, '["b","a","b"]', false), {
+    edits: spliceOf(0, "by-key", 0, ["a"], ["b"]),
+    itemCount: 2,
+  });
+  assertEquals(editsFromJson(SET, '["a"]', true).edits, spliceOf(0, "end", 0, ["a"]));
+  assertEquals(editsFromJson(LIST, '["a"]', false).edits, spliceOf(0, "end", 0, ["", "a"]));
+  assertEquals(editsFromJson(SET, "[]", true), { edits: new Uint8Array(), itemCount: 0 });
 });

@@ -12,6 +12,22 @@ import {
   txnLimits,
 } from "../../../src/store/mod.ts";
 import { stateHash } from "../../../src/store/state_hash.ts";
+import { precomputeEntry } from "../../../src/store/precompute.ts";
+import { PartitionState } from "../../../src/store/state.ts";
+import {
+  batchOf,
+  editOf,
+  entryOf,
+  getOf,
+  incrementOf,
+  LIST,
+  moveOf,
+  prepareOf,
+  putOf,
+  revisionIs,
+  settleOf,
+} from "../builders.ts";
+import { joined, spliceOf } from "./items.ts";
 
 const COUNT = EDIT_CHANGES_AT_ONCE_MAX + 100;
 const contentType = "application/x-redis-list+json";
@@ -201,4 +217,68 @@ Deno.test("the commit of a large part is evaluated ahead, with TTLs that start a
   pair.timeMs += 50;
   assertEquals(pair.apply({ kind: "settle", attempt, commits: true }).pauses, 4);
   assertEquals(pair.machines[0].store.get("k0").expiresAtMs, 1050);
+});
+
+const STEP_COUNT = EDIT_CHANGES_AT_ONCE_MAX / 4;
+const manyGets = (count) => txn(Array(count).fill(getOf("some key")));
+
+Deno.test("only an entry that is large enough to hold too many changes is decoded ahead", () => {
+  const state = new PartitionState();
+  const isDecoded = (data) => precomputeEntry(state, data)?.decoded.data === data;
+  const padded = (operation, length) => txn([operation, putOf("a", "v".repeat(length))]);
+  const move = moveOf("a", "b");
+  const roomBytes = 2 * EDIT_CHANGES_AT_ONCE_MAX - entryOf(padded(move, 0)).length;
+  const large = putOf("a", "v".repeat(3 * EDIT_CHANGES_AT_ONCE_MAX));
+  const entries = [
+    entryOf(padded(move, roomBytes)),
+    entryOf(padded(move, roomBytes + 1)),
+    entryOf(txn([incrementOf("b"), large])),
+    batchOf(entryOf(large)),
+    entryOf(large).with(0, Level.LargeCollections),
+  ];
+  assertEquals(entries.map(isDecoded), [false, true, false, false, true]);
+});
+
+Deno.test("a part is precomputed only if it has more items than one step takes", () => {
+  const hasSteps = (count) =>
+    precomputeEntry(new PartitionState(), entryOf(prepareOf(1, manyGets(count)))).steps !==
+      undefined;
+  assertEquals([STEP_COUNT, STEP_COUNT + 1].map(hasSteps), [false, true]);
+});
+
+Deno.test("a commit is evaluated ahead only for a single part of level 24 that voted yes", () => {
+  const part = manyGets(STEP_COUNT + 1);
+  const isEvaluated = (changes, fields = {}, commits = true) => {
+    const state = new PartitionState(undefined, Level.Reservations);
+    const command = { ...prepareOf(1, part), ...fields };
+    const entry = new Uint8Array(3 * EDIT_CHANGES_AT_ONCE_MAX).fill(Level.Reservations, 0, 1);
+    state.transactions.prepare({
+      entry,
+      level: state.level,
+      envelope: { timeMs: 0, command },
+      ...changes,
+    });
+    Array.from(precomputeEntry(state, entryOf(settleOf(1, commits))).steps);
+    return state.evaluatedAhead !== undefined;
+  };
+  assert(isEvaluated({}));
+  assert(!isEvaluated({ level: Level.Reservations - 1 }));
+  assert(!isEvaluated({ veto: { kind: "txn-too-large" } }));
+  assert(!isEvaluated({}, { members: [] }));
+  assert(!isEvaluated({}, {}, false));
+});
+
+Deno.test("only the first edit of each key is precomputed, and none of a missing collection", () => {
+  const state = new PartitionState();
+  const many = {
+    ...editOf("a", LIST, "[]"),
+    edits: joined(...Array(EDIT_CHANGES_AT_ONCE_MAX + 1).fill(spliceOf(0, 0, 0))),
+  };
+  const operations = [many, editOf("a", LIST, '["x"]'), editOf("b", LIST, '["x"]', false)];
+  const { decoded, steps } = precomputeEntry(
+    state,
+    entryOf(txn(operations, [..."ab"].map((k) => revisionIs(k, 0)))),
+  );
+  assertEquals([[...steps].length, [...state.records.precomputed.keys()]], [4, ["a"]]);
+  assert(state.records.precomputed.get("a").isResultOf(decoded.envelope.command.then[0].edits, []));
 });

@@ -1,8 +1,10 @@
 // Tests of leases whose keys are locked by prepared transactions.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { txnLimits } from "../../src/store/mod.ts";
+import { isOverdueKey, isPinned } from "../../src/store/lease_pins.ts";
+import { PartitionState } from "../../src/store/state.ts";
 import { Driver, put } from "./support.ts";
 
 const txn = (then, compares = []) => ({
@@ -156,4 +158,20 @@ Deno.test("a key that names several leases is blocked exactly while one of them 
   assertEquals(blocked(), ["name", "k0"]);
   settle(1);
   assertEquals(blocked(), []);
+});
+
+Deno.test("a locked key that has left its lease no longer pins it", () => {
+  const state = new PartitionState(setUp().driver.store.freeze());
+  state.transactions.locks.lock("k1", false);
+  assert(isPinned(state, state.leases.get(1)));
+  state.leases.detach("k1");
+  assert(!isPinned(state, state.leases.get(1)));
+});
+
+Deno.test("a lease is overdue only at its deadline and while any key is locked", () => {
+  const state = new PartitionState(setUp().driver.store.freeze());
+  const isOverdueAt = (timeMs) => isOverdueKey(Object.assign(state, { timeMs }), "k0");
+  assert(!isOverdueAt(100));
+  state.transactions.locks.lock("k1", false);
+  assertEquals([99, 100].map(isOverdueAt), [false, true]);
 });

@@ -7,8 +7,10 @@ import { Level } from "../../src/base/levels.ts";
 import { LEASED_KEYS_MAX, LEASES_MAX } from "../../src/base/limits.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import type { Store, TxnCommand, TxnOperation } from "../../src/store/mod.ts";
+import { Leases } from "../../src/store/leases.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put } from "./support.ts";
 import { scanStore } from "./scan.ts";
+import { recordOf } from "./builders.ts";
 
 const contentType = "text/plain";
 const MINUTE_MS = 60_000;
@@ -203,4 +205,38 @@ Deno.test("below level 23, the history records no expiry for a leased write", ()
   const driver = leased(Level.Tiering - 1);
   driver.apply(txn({ kind: "drop", key: "any", lease: 1 }));
   assertEquals(listEventExpiries(driver.store), [undefined, undefined]);
+});
+
+/** Returns a table with the leases 1 and 2, to which "a" to "c" and the empty key are attached. */
+function twoLeases() {
+  const leases = new Leases();
+  for (const id of [1, 2]) leases.set({ id, key: "name", ttlMs: 5, endMs: 30 - 10 * id });
+  for (const key of "abc") leases.attach({ key, lease: 1, revision: 3 });
+  leases.attach({ key: "", lease: 2, revision: 3 });
+  return leases;
+}
+
+Deno.test("a lease's keys are listed for half-open ranges in both orders", () => {
+  const leases = twoLeases();
+  for (const [start, end, keys] of [["", undefined, "abc"], ["b", "c", "b"]]) {
+    assertEquals([...leases.keysOf(leases.get(1), start, end)], [...keys]);
+    assertEquals([...leases.keysOf(leases.get(1), start, end, true)], [...keys].reverse());
+  }
+});
+
+Deno.test("only the leased revision of a key gets the lease's expiry", () => {
+  const views = [recordOf("a", "v", 3), recordOf("a", "v", 2), recordOf("x", "v", 3)];
+  const expiries = views.map((view) => twoLeases().withLeaseExpiry(view, 5).expiresAtMs);
+  assertEquals(expiries, [25, undefined, undefined]);
+});
+
+Deno.test("a key ends with the earliest lease that it names or is attached to, also in a clone", () => {
+  const leases = twoLeases();
+  const clone = leases.clone();
+  const ends = (table) => ["name", "a", "b", "m"].map((key) => table.findEndMs(key));
+  leases.set({ ...leases.get(2), endMs: 40 });
+  leases.attach({ key: "a", lease: 2, revision: 4 });
+  assertEquals([ends(leases), ends(clone)], [[20, 40, 20, Infinity], [10, 20, 20, Infinity]]);
+  assertEquals(leases.end(leases.get(1)), ["b", "c"]);
+  assertEquals([ends(leases), leases.nextEndMs], [[40, 40, Infinity, Infinity], 40]);
 });

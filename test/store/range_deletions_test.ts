@@ -1,12 +1,16 @@
 // Tests incremental range deletion across concurrent writes, snapshots and leader changes.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../../src/base/limits.ts";
 import { txnLimits } from "../../src/store/mod.ts";
+import { planDeletionStep, RangeDeletions } from "../../src/store/range_deletions.ts";
+import { Records } from "../../src/store/records/records.ts";
+import { LockTable } from "../../src/store/txn/lock_table.ts";
 import { bareKey, Driver, testSeed } from "./support.ts";
 import { scanStore } from "./scan.ts";
+import { recordOf, times } from "./builders.ts";
 
 const key = fc.tuple(fc.nat(3), fc.nat(3)).map(([a, b]) => `${a}${b}`);
 
@@ -84,4 +88,26 @@ Deno.test("a deletion that a lock has stopped holds up later ones only below lev
     driver.apply({ kind: "settle", attempt, commits: false });
     assertEquals(stepAndList(), []);
   }
+});
+
+Deno.test("a step keeps expired keys and those written at or after the deletion's revision", () => {
+  const records = new Records();
+  for (const revision of [4, 5, 6]) records.set(recordOf(`${revision}`, "v", revision));
+  records.set(recordOf("7", "v", 1, { expiresAtMs: 10 }));
+  const plan = (limit) =>
+    planDeletionStep({ id: 5, next: "", end: "" }, records, 10, limit, new LockTable());
+  assertEquals([plan(4), plan(5)], [{ doomed: ["4"], next: "7\0" }, {
+    doomed: ["4"],
+    next: undefined,
+  }]);
+});
+
+Deno.test("a full table drops its oldest finished deletion, and others exactly at their time", () => {
+  const deletions = new RangeDeletions(times(CLEARINGS_MAX, (id) => ({ id })));
+  for (const id of [0, 1, 2]) deletions.finish({ id }, id);
+  assert(deletions.begin({ id: CLEARINGS_MAX }));
+  const retained = () => [0, 1, 2].filter((id) => deletions.get(id) !== undefined);
+  assertEquals([retained(), deletions.current.id], [[1, 2], 3]);
+  deletions.purge(IDEMPOTENCY_RETENTION_MS + 1);
+  assertEquals(retained(), [2]);
 });

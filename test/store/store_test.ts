@@ -6,10 +6,28 @@ import { InvariantError } from "../../src/base/assert.ts";
 import { CodecError } from "../../src/base/codec.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { Level } from "../../src/base/levels.ts";
-import { HISTORY_EVENTS_MAX } from "../../src/base/limits.ts";
+import {
+  EDIT_CHANGES_AT_ONCE_MAX,
+  HEAP_PAGE_SIZE_BYTES_MIN,
+  HISTORY_EVENTS_MAX,
+} from "../../src/base/limits.ts";
 import type { Condition, TxnCompare } from "../../src/store/mod.ts";
 import { Driver, put } from "./support.ts";
 import { scanStore } from "./scan.ts";
+import {
+  after,
+  editOf,
+  entryOf,
+  grantOf,
+  moveOf,
+  prepareOf,
+  putOf,
+  run,
+  SET,
+  txn,
+} from "./builders.ts";
+import { TieredDriver } from "./cold/support.ts";
+import { FILED } from "./cold_support.ts";
 
 const absent: Condition = { kind: "absent" };
 const present: Condition = { kind: "present" };
@@ -204,4 +222,86 @@ Deno.test("Store.apply() rejects an already applied index and a malformed entry"
     InvariantError,
   );
   assertThrows(() => driver.store.apply(2, new Uint8Array(20)), CodecError);
+});
+
+Deno.test("a store's sizes follow its values into the cold tier", () => {
+  const driver = new TieredDriver();
+  const { store } = driver;
+  const observe = () => [store.hasColdValues, store.coldBytes, store.evictableBytes];
+  driver.apply(put("a", FILED));
+  driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: 9 });
+  assertEquals(observe(), [false, 0, HEAP_PAGE_SIZE_BYTES_MIN]);
+  driver.evict();
+  assertEquals(observe(), [true, 41, 0]);
+  assertEquals([store.sizeBytes, store.dataBytes], [
+    store.hotBytes + store.coldIndexBytes,
+    store.sizeBytes + 41,
+  ]);
+});
+
+Deno.test("nothing is evictable below level Tiering", () => {
+  const driver = new TieredDriver(Level.Tiering - 1);
+  driver.apply(put("a", FILED));
+  driver.spill();
+  assertEquals([driver.store.evictableBytes, driver.store.cold.size], [0, 0]);
+});
+
+Deno.test("live records count as historic only once the partition is tiered", () => {
+  const driver = new Driver(Level.Tiering);
+  driver.put("a");
+  assertEquals(driver.store.historicBytes, 0);
+  driver.apply({ kind: "markTiered" });
+  assert(driver.store.historicBytes > 0);
+});
+
+Deno.test("a leader's clock step is awaited only with leases, until its first entry", () => {
+  const driver = new Driver(Level.Leases);
+  driver.put("a");
+  assert(!driver.store.awaitsStep(2));
+  run(driver, [grantOf("name", 9)]);
+  assertEquals([1, 2].map((term) => driver.store.awaitsStep(term)), [false, true]);
+});
+
+Deno.test("a collection's lists are returned until it expires, and frozen lists never change", () => {
+  const driver = new Driver(Level.LargeCollections);
+  const { store } = driver;
+  run(driver, [{ ...editOf("a", SET, '["x"]'), expiry: after(10) }]);
+  const frozen = store.frozenLists("a");
+  run(driver, [editOf("a", SET, '["y"]', false)]);
+  assertEquals([frozen[0].size, store.lists("a")[0].size], [1, 2]);
+  driver.advance(10);
+  assertEquals([store.lists("a"), store.frozenLists("a"), store.isLong("a")], [
+    undefined,
+    undefined,
+    true,
+  ]);
+});
+
+Deno.test("the count of reaped keys survives a snapshot that replaces the state", () => {
+  const driver = new Driver();
+  for (const ttlMs of [10, 20]) driver.put(`${ttlMs}`, "v", { ttlMs });
+  driver.apply({ kind: "expire", limit: 9 }, 10);
+  const state = driver.store.freeze();
+  driver.store.replace(state);
+  driver.store.replace(state);
+  assertEquals(driver.store.expiryCounts, { expiringKeys: 1, expiredKeys: 1 });
+  assertEquals(driver.store.get("20").value, "v");
+});
+
+Deno.test("a prepare that was decoded ahead is decoded again if the state has moved on", () => {
+  const { store } = new Driver(Level.Reservations);
+  const entry = entryOf(prepareOf(1, txn([putOf("a", "v".repeat(3 * EDIT_CHANGES_AT_ONCE_MAX))])));
+  store.precompute(entry);
+  store.applyEnvelope(1, { timeMs: 50, command: { kind: "time" } });
+  store.apply(2, entry);
+  assertEquals(store.transactions.oldest.envelope.timeMs, 50);
+});
+
+Deno.test("an entry that was decoded ahead is never applied in place of another", () => {
+  const { store } = new Driver(Level.Reservations);
+  store.precompute(
+    entryOf(txn([moveOf("x", "y"), putOf("a", "v".repeat(3 * EDIT_CHANGES_AT_ONCE_MAX))])),
+  );
+  store.apply(1, entryOf(put("b")));
+  assertEquals([store.get("a"), store.size], [undefined, 1]);
 });

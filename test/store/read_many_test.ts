@@ -1,0 +1,71 @@
+// Tests the limits of a multi-get, and when it reads in place.
+
+import { assertEquals } from "@std/assert";
+import { KEY_SIZE_BYTES_MAX, READ_IN_PLACE_SIZE_BYTES_MIN } from "../../src/base/limits.ts";
+import { readMany } from "../../src/store/read_many.ts";
+import { Records } from "../../src/store/records/records.ts";
+import { recordOf } from "./builders.ts";
+import { StrictValueLog } from "./cold/support.ts";
+import { FILED } from "./cold_support.ts";
+
+const rangeOf = (start, end, limit = 9, reverse = false) => ({ start, end, limit, reverse });
+
+function recordsOf(...all) {
+  const records = new Records(undefined, new StrictValueLog());
+  for (const record of all) records.set(record);
+  return records;
+}
+
+const read = (records, query) => readMany(records, 10, { keys: [], ranges: [], ...query });
+const three = () =>
+  recordsOf(recordOf("a"), recordOf("b", "v", 1, { expiresAtMs: 10 }), recordOf("c"));
+
+Deno.test("keys and ranges return live records, up to each range's limit", () => {
+  const ranges = [
+    rangeOf("", undefined),
+    rangeOf("", "z", 1, true),
+    rangeOf("", "z", 0),
+    rangeOf("a", "a"),
+  ];
+  const [a, c] = [recordOf("a"), recordOf("c")];
+  const found = read(three(), { keys: ["c", "b", "x"], ranges });
+  assertEquals(found, { records: [c, undefined, undefined], ranges: [[a, c], [c], [], []] });
+});
+
+Deno.test("keys and ranges share the size limit, which counts values only if they are read", () => {
+  const queries = [{ keys: ["a", "c"] }, { keys: ["a"], ranges: [rangeOf("b", undefined)] }];
+  for (const query of queries) {
+    const fits = (sizeBytesMax, ignoresValues) =>
+      read(three(), { ...query, sizeBytesMax, ignoresValues }) !== undefined;
+    assertEquals([fits(4), fits(3), fits(2, true), fits(1, true)], [true, false, true, false]);
+  }
+  assertEquals(read(three(), { keys: ["a"], ignoresValues: true }).records, [recordOf("a", "")]);
+});
+
+Deno.test("a read is in place only on request, with values, and from a minimum size on", () => {
+  const isInPlace = (sizeBytes, fields) => {
+    const records = recordsOf(recordOf("a", "v".repeat(sizeBytes - 1)));
+    return read(records, { keys: ["a"], inPlace: true, ...fields }).release !== undefined;
+  };
+  const min = READ_IN_PLACE_SIZE_BYTES_MIN;
+  assertEquals([isInPlace(min), isInPlace(min - 1), isInPlace(min, { inPlace: undefined })], [
+    true,
+    false,
+    false,
+  ]);
+  const key = "k".repeat(KEY_SIZE_BYTES_MAX);
+  const query = { keys: Array(min / key.length).fill(key), inPlace: true, ignoresValues: true };
+  assertEquals(read(recordsOf(recordOf(key)), query).release, undefined);
+});
+
+Deno.test("cold values are read in place only once all are fetched, and then outlast the fetch", () => {
+  const records = recordsOf(recordOf("cold", FILED));
+  records.evict(Infinity);
+  records.set(recordOf("hot", "v".repeat(READ_IN_PLACE_SIZE_BYTES_MIN)));
+  const query = { keys: ["hot", "absent"], ranges: [rangeOf("cold", "d")], inPlace: true };
+  const { log } = records.cold;
+  const misses = log.trial(() => assertEquals(read(records, query).release, undefined));
+  const found = log.withFetched(misses, () => read(records, query));
+  assertEquals(found.ranges[0][0].value, FILED);
+  found.release();
+});

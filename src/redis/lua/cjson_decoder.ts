@@ -239,7 +239,8 @@ class Reader {
 
   #pushObject(depth: number): void {
     this.#descend(depth);
-    while (!this.#is("T_OBJ_END")) {
+    if (this.#is("T_OBJ_END")) return;
+    for (;;) {
       if (!this.#is("T_STRING")) this.#expected("object key string");
       this.#lua.pushString(this.#state, this.#value as string);
       this.#next();

@@ -114,3 +114,10 @@ Deno.test(defineResults("cjson decodes up to its depth limit", [
 Deno.test("cjson charges each escape, so that the time limit can end a long string", () => {
   assert(countPortions("cjson.decode(ARGV[1])", `"${"\\n".repeat(80_000)}"`) >= 4);
 });
+
+Deno.test(defineResults("cjson rejects a comma at the end of an object", [
+  [
+    `return cjson.decode('{"a": 2,}')`,
+    "error: Expected object key string but found T_OBJ_END at character 9",
+  ],
+]));

@@ -33,8 +33,23 @@ export interface RateLimitResult {
 }
 
 function parseCount(result: TxnOperationResult | undefined): number | undefined {
-  if (result?.op === "number") return Number(result.value);
-  return result?.op === "get" ? Number(result.entry?.value ?? 0) : undefined;
+  return result?.op === "number" ? Number(result.value) : undefined;
+}
+
+/**
+ * Returns the counter that a transaction has read, or null if there is none. The cached result of a
+ * retry omits the counter, so it is read again. Returns undefined if that fails.
+ */
+async function readCounter(
+  kv: Kv,
+  key: string,
+  result: TxnOperationResult | undefined,
+  { signal, timeoutMs }: CallOptions,
+): Promise<{ readonly value: unknown; readonly ttlMs?: number | undefined } | null | undefined> {
+  if (result?.op !== "get") return undefined;
+  if (result.entry !== undefined || !(result.revision > 0)) return result.entry ?? null;
+  // The hit may have been counted, so the call must not fail as if it had no effect.
+  return await kv.get(key, { signal, timeoutMs }).catch(() => undefined);
 }
 
 /**
@@ -69,7 +84,7 @@ export async function rateLimit(
     const { results } = await kv.txn({ then, onFailure: "continue" }, options);
     const count = parseCount(results[0]);
     if (count !== undefined) return { allowed: true, remaining: limit - count, retryAfterMs: 0 };
-    const entry = results[2]?.op === "get" ? results[2].entry : undefined;
+    const entry = await readCounter(kv, key, results[2], options);
     const retryAfterMs = entry?.ttlMs ?? windowMs;
     return {
       allowed: false,
@@ -79,14 +94,14 @@ export async function rateLimit(
   }
   const nowMs = Date.now();
   const index = Math.floor(nowMs / windowMs);
-  const last: TxnOperation = {
-    op: "get",
-    ...encodeKeyFields(latin1OfKey(`${prefix}${index - 1}`)),
-  };
+  const lastKey = `${prefix}${index - 1}`;
+  const last: TxnOperation = { op: "get", ...encodeKeyFields(latin1OfKey(lastKey)) };
   const then = [...hit(`${prefix}${index}`, cost, 2 * windowMs), last];
   const { results } = await kv.txn({ then, onFailure: "continue" }, options);
   const passed = nowMs / windowMs - index;
-  const [current, before] = [parseCount(results[0]) ?? limit + 1, parseCount(results[2]) ?? 0];
+  const current = parseCount(results[0]) ?? limit + 1;
+  const previous = await readCounter(kv, lastKey, results[2], options);
+  const before = previous === undefined ? limit : Number(previous?.value ?? 0);
   const count = current + before * (1 - passed);
   const allowed = count <= limit;
   return {

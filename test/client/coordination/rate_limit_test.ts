@@ -69,3 +69,23 @@ Deno.test("a response without results denies the hit for a whole window", async 
   });
   assertEquals(result, { allowed: false, remaining: 0, retryAfterMs: 70 });
 });
+
+Deno.test("a counter that a replayed result omits is read again, or else counts as used up", async () => {
+  using time = new VirtualTime();
+  time.nowMs = 7500;
+  const rows = [
+    ["fixed", { op: "failed" }, { value: "4", ttlMs: 70 }, [false, 1, 70]],
+    ["fixed", { op: "failed" }, undefined, [false, 0, 1000]],
+    ["sliding", { op: "number", value: "3" }, { value: "2" }, [true, 1, 0]],
+    ["sliding", { op: "number", value: "3" }, { value: "6" }, [false, 0, 500]],
+    ["sliding", { op: "number", value: "3" }, undefined, [false, 0, 500]],
+  ];
+  for (const [window, increment, entry, expected] of rows) {
+    const kv = {
+      txn: () => ({ results: [increment, { op: "touch" }, { op: "get", revision: 9 }] }),
+      get: () => entry ? Promise.resolve(entry) : Promise.reject(new Error("unavailable")),
+    };
+    const result = await rateLimit(kv, "a", { limit: 5, windowMs: 1000, cost: 2, window });
+    assertEquals(Object.values(result), expected);
+  }
+});

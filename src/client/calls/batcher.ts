@@ -338,6 +338,8 @@ class NodeBatchQueue {
     this.#waiting = taken === this.#waiting.length ? [] : this.#waiting.slice(taken);
     if (calls.length > 0) this.#send(calls);
     else this.#rest();
+    // A batch of long polls may stay open for minutes, so the rest cannot wait for its response.
+    if (this.isForWaits) this.#sendNext();
   }
 
   #send(calls: readonly PendingCall[]): void {

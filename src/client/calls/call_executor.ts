@@ -315,7 +315,7 @@ export class CallExecutor {
     }
     while (!this.#enter(call)) {
       if (call.nowMs >= deadlineMs || signal?.aborted) throw abortOrDeadlineError(call);
-      await session.whenMoved(listPartitions(call.request), deadlineMs);
+      await session.whenMoved(listPartitions(call.request), deadlineMs, signal);
       call.nowMs = performance.now();
     }
   }

@@ -8,6 +8,7 @@
 import { SESSION_WINDOW } from "../limits.ts";
 import type { DeadlineTimer } from "./deadline_timer.ts";
 import { IntrusiveList, ListNode } from "./intrusive_list.ts";
+import { onAbort } from "./on_abort.ts";
 
 /** A write in flight in one partition. */
 class OpenWrite extends ListNode {
@@ -61,15 +62,21 @@ export class Session {
     });
   }
 
-  /** Resolves when `tryOpen` is worth retrying, or at the deadline. */
-  whenMoved(partitions: readonly number[], deadlineMs: number): Promise<void> {
+  /** Resolves when `tryOpen` is worth retrying, at the deadline, or when `signal` aborts. */
+  whenMoved(
+    partitions: readonly number[],
+    deadlineMs: number,
+    signal?: AbortSignal,
+  ): Promise<void> {
     return new Promise((resolve) => {
       const end = () => {
         for (const partition of partitions) this.#waiting.get(partition)?.delete(end);
         this.#deadlines.cancel(deadline);
+        forget?.();
         resolve();
       };
       const deadline = this.#deadlines.set(deadlineMs, end);
+      const forget = signal && onAbort(signal, end);
       for (const partition of partitions) {
         const waiting = this.#waiting.get(partition) ?? new Set();
         this.#waiting.set(partition, waiting.add(end));

@@ -372,3 +372,10 @@ Deno.test("where I/O belongs to a request, only the calls of one turn share a qu
   }
   assertEquals(batches.map(({ line }) => line), ['"calls":[1,2]}', '"calls":[3,4]}']);
 });
+
+Deno.test("long polls beyond one batch are sent without waiting for the first batch", async () => {
+  const { batches, send } = setUp();
+  for (let i = 0; i <= BATCH_CALLS_MAX; i++) send(LONG_POLL);
+  await flush();
+  assertEquals(batches.map(({ count }) => count), [BATCH_CALLS_MAX, 1]);
+});

@@ -724,3 +724,19 @@ Deno.test("onCall gets the route and the duration, and only an error of the SDK"
     { method: "GET", route: "/k", attempts: 0, durationMs: 0, error: undefined },
   ]);
 });
+
+Deno.test("an abort ends a write that waits for a full session window", async () => {
+  const deadlines = new ManualTimer();
+  const session = new Session("id", deadlines);
+  while (session.tryOpen(1));
+  const limiter = new ConcurrencyLimiter(1, deadlines);
+  const deps = { deadlines, session, limiter, hooks: {}, mapRefresher: { touch() {} } };
+  const caller = new CallExecutor({ ...routed(), ...deps, timeoutMs: 10_000 });
+  const controller = new AbortController();
+  const write = { method: "PUT", partition: 1, kind: "session" };
+  const call = observe(caller.call(write, { signal: controller.signal }));
+  await flush();
+  controller.abort();
+  await flush();
+  assertEquals(call.error?.code, "aborted");
+});

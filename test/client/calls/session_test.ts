@@ -74,3 +74,11 @@ Deno.test("a cross-partition write acknowledges the minimum over its partitions 
   session.close(both);
   assertEquals(session.header(later, false), `${id};seq=4;ack=3`);
 });
+
+Deno.test("a blocked write wakes when its signal aborts, and leaves no timer", async () => {
+  const [timer, controller] = [new ManualTimer(), new AbortController()];
+  const wait = observe(new Session("id", timer).whenMoved([1], 9, controller.signal));
+  controller.abort();
+  await settle();
+  assertEquals([wait.isDone, timer.pending.size], [true, 0]);
+});

@@ -100,13 +100,18 @@ export function parseIdempotency(
  * Throws `RequestError` if a cross-partition write uses a session without `;scope=all`. The `ack`
  * of such a session is valid for one partition only.
  */
-export function checkScope({ session }: IdempotencyHeaders): void {
-  if (session === null || matchSession(session, null)[4] !== undefined) return;
+export function checkScope(headers: IdempotencyHeaders): void {
+  if (headers.session === null || isScopeAll(headers)) return;
   throw new RequestError(
     "cross-partition",
     "The keys span multiple partitions, but the session acknowledges writes per partition: " +
       "use a separate session with ;scope=all, or an Idempotency-Key",
   );
+}
+
+/** Returns whether the request has a session whose `ack` is valid for all partitions. */
+export function isScopeAll({ session }: IdempotencyHeaders): boolean {
+  return session !== null && matchSession(session, null)[4] !== undefined;
 }
 
 function matchSession(session: string, idempotencyKey: string | null): RegExpExecArray {

@@ -72,6 +72,7 @@ export class JsonRoutes implements ApiDescription {
   }
 
   async page(): Promise<string> {
+    await preloadSchemaRoutes();
     return this.#page ??= loaded!.api.docsPage(await this.#describe());
   }
 

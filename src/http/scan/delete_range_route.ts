@@ -5,7 +5,7 @@
 import { failure } from "../../node/errors.ts";
 import { RequestOutcome } from "../../node/request_outcome.ts";
 import type { Failure, WriteResponse } from "../../node/service.ts";
-import { parseIdempotency } from "../idempotency.ts";
+import { isScopeAll, parseIdempotency } from "../idempotency.ts";
 import { JSON_INIT, toWriteRejection, writeErrorResponse } from "../keys/key_responses.ts";
 import {
   bytesParameter,
@@ -17,7 +17,7 @@ import type { RouteDeps } from "../context.ts";
 import { failureResponse, RequestError } from "../problem.ts";
 import { parseTimeoutMs, RequestHeaders } from "../request_headers.ts";
 import { parseQuery, splitUrl } from "../request_key.ts";
-import { rejectConditionalHeaders } from "../unsupported_headers.ts";
+import { rejectConditionalHeaders, rejectUnsupportedHeaders } from "../unsupported_headers.ts";
 import { SCAN_PATH } from "./scan_route.ts";
 
 /** `Accept` parameter that requests the log index at which each partition finished. */
@@ -36,6 +36,7 @@ export async function handleDeleteRange(
     );
   }
   const headers = new RequestHeaders(request.headers);
+  rejectUnsupportedHeaders(request.headers, "DELETE", headers.contentLength);
   rejectConditionalHeaders(request.headers);
   const bounds = ["prefix", "start", "end"].map((name) => bytesParameter(parameters, name));
   const [prefix, start, end] = bounds;
@@ -49,7 +50,10 @@ export async function handleDeleteRange(
     details: bounds,
     contentType: "",
   };
-  const idempotency = parseIdempotency(headers, digest, identity, new Uint8Array());
+  const given = parseIdempotency(headers, digest, identity, new Uint8Array());
+  // Without `;scope=all`, a session's `ack` holds for one partition, and it is unknown for which.
+  const ignoresAck = given?.kind === "session" && partitions.length > 1 && !isScopeAll(headers);
+  const idempotency = ignoresAck ? { ...given, acknowledgedThrough: 0 } : given;
   const options = { forward: "forward", timeoutMs } as const;
   const isEmpty = range.end !== undefined && range.end <= range.start;
   const responses = isEmpty

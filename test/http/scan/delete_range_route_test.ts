@@ -29,9 +29,22 @@ Deno.test("a range is cleared in each partition that can hold it, unless it is e
     ["", rejected("invalid-parameter", "Specify the keys")],
   ]));
 
-Deno.test("a range deletion rejects conditional headers", () =>
+Deno.test("a range deletion rejects conditions and method overrides", () =>
   assertRows((headers) => clear("prefix=", undefined, headers), [
     [{ "if-match": "*" }, rejected("invalid-condition")],
+    [{ "if-unmodified-since": "Sat, 29 Oct 1994 19:43:31 GMT" }, rejected("invalid-condition")],
+    [{ "x-http-method-override": "GET" }, rejected("invalid-header")],
+  ]));
+
+Deno.test("a session's ack reaches several partitions only with scope=all", () =>
+  assertRows(async (query, scope) => {
+    const headers = { "pontoon-session": `${"a".repeat(32)};seq=3;ack=2${scope}` };
+    const { calls } = await clear(query, undefined, headers);
+    return calls.map((call) => call[4].acknowledgedThrough);
+  }, [
+    ["prefix=", "", [0, 0]],
+    ["prefix=", ";scope=all", [2, 2]],
+    ["prefix={far}", "", [2]],
   ]));
 
 Deno.test("the counts are added unless one is unknown, and any replay is reported", () =>

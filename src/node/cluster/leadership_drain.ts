@@ -23,11 +23,11 @@ export function transferLeaderships(
   let led = false;
   for (const hosted of hosting.all()) {
     if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
-    const { partition } = hosted;
-    const transferee = bestTransferee(
-      hosted.replica.core,
-      (replicaId) => mayLead(partition, replicaId),
-    );
+    const { partition, replica: { core } } = hosted;
+    // A transfer in progress keeps an acceptable target, or two candidates could split the vote.
+    const transferee = bestTransferee(core, (id) =>
+      id === core.leadTransferee && mayLead(partition, id)) ??
+      bestTransferee(core, (id) => mayLead(partition, id));
     if (transferee === undefined) continue;
     hosted.replica.transferLeadership(transferee);
     led = true;

@@ -179,7 +179,7 @@ export class Membership {
     return { ok: true };
   }
 
-  /** Looks for another process with this node's identity. See {@linkcode otherLife}. */
+  /** Looks for another process with this node's identity. See {@linkcode findDuplicateProcess}. */
   otherLife(seeds: readonly Address[]): Promise<Address | undefined> {
     return findDuplicateProcess(this.#deps, seeds);
   }

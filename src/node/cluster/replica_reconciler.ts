@@ -64,8 +64,8 @@ export class ReplicaReconciler {
   }
 
   /**
-   * Returns what the partition's move is waiting for, or undefined if it is progressing or another
-   * node leads the partition.
+   * Returns what the partition's move is waiting for, or undefined if it is progressing. The result
+   * is valid only while this node leads the partition.
    */
   waitingFor(partition: PartitionId): string | undefined {
     return this.#waitReasons.get(partition);

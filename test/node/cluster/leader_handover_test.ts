@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { LeaderHandover } from "../../../src/node/cluster/leader_handover.ts";
-import { handOver } from "../../../src/node/cluster/leadership_drain.ts";
+import { handOver, transferLeaderships } from "../../../src/node/cluster/leadership_drain.ts";
 import { createManualClock } from "../job_harness.ts";
 
 const NODES = ["a", "b", "c"];
@@ -115,4 +115,15 @@ Deno.test("a stopping node does not wait for a group that has lost its last succ
   };
   await handOver(hosting, clock, { nextChange }, () => false);
   assertEquals(clock.nowMs, 100);
+});
+
+Deno.test("a transfer in progress keeps its target, unless that target may not lead", () => {
+  const targets = [];
+  const { hosting, replica, progress } = createHosting((to) => targets.push(to));
+  replica.core.leadTransferee = 3;
+  transferLeaderships(hosting);
+  transferLeaderships(hosting, (_, id) => id !== 3);
+  progress[2].recentActive = false;
+  transferLeaderships(hosting);
+  assertEquals(targets, ["c", "b", "b"]);
 });

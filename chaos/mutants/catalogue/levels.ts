@@ -1,6 +1,6 @@
 // Mutants of feature levels and of batched log entries.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
@@ -23,6 +23,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     name: "level-by-the-map",
     breaks: "an entry is logged only after its feature level is enabled",
     seenIn: "a feature gate that checks the cluster map instead of the partition's log",
+    recipe: killedBy("test/node/hosting/proposer_test.ts")("behind"),
     file: "src/node/hosting/proposer.ts",
     target:
       "return term === this.#replica.term ? Math.max(level, this.#store.level) : this.#store.level;",

@@ -74,6 +74,19 @@ for (const flags of [[], ["--if-absent"]]) {
   });
 }
 
+Deno.test("an import that starts over discards the earlier checkpoint before it writes", async () => {
+  await using target = new Target();
+  await target.import([...LINES, "no line"]);
+  {
+    using _ = afterEachPart(() => Promise.reject(new Error("lost")));
+    assertMatch((await target.import(LINES)).err, /lost/);
+  }
+  assertEquals(await target.list("list"), "a");
+  const { code, err } = await target.import(LINES, "--resume");
+  assertEquals(code, 1);
+  assertMatch(err, /Cannot resume/);
+});
+
 for (const written of [1, 2, 3]) {
   Deno.test(`a write-only token resumes after losing the response to part ${written}`, async () => {
     await using target = new Target();

@@ -113,8 +113,12 @@ export async function importKeys(
   let endBytes = offset;
   let lines = state?.lines ?? 0;
   let isFlushing = false;
+  let mayHaveStaleState = resumable && state === undefined;
   const flush = async () => {
     isFlushing = true;
+    // An earlier run's checkpoint may cover a collection that this run is about to write again.
+    if (mayHaveStaleState) removeState(stateFile);
+    mayHaveStaleState = false;
     await run.flush(checkpoint);
     isFlushing = false;
     if (!run.expectsPart) whole = { endBytes, lines, ...run.save() };

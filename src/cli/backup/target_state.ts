@@ -54,7 +54,7 @@ export function openTargetState(
   const { blocks } = findSegment(whole, restorePoint);
   const { state, endBytes, finder } = blocks === Infinity ? all : scan(blocks);
   const cutMs = finder.finish(state, state !== whole)?.wallMs;
-  const isCommon = cutMs !== undefined || state.partitions.size === 1;
+  const isCommon = cutMs !== undefined || state.partitions.size <= 1;
   const hasChanges = [...finder.partitions].some(([partition, { upTo }]) =>
     upTo.revision > state.partitions.get(partition)!.begin.applied
   );

@@ -7,9 +7,11 @@ import type { WatchEvent } from "../../store/types.ts";
 import { HistoryTailer, type HistoryTailerOptions } from "./history_tailer.ts";
 
 const ALL_KEYS = { kind: "prefix", prefix: "" } as const;
+/** Interval at which a starting node is checked for its first cluster map. */
+const MAP_POLL_MS = 20;
 
 export interface ChangeFeedOptions extends HistoryTailerOptions {
-  readonly service: Pick<NodeService, "dataPartitions" | "readMany" | "events">;
+  readonly service: Pick<NodeService, "hasMap" | "dataPartitions" | "readMany" | "events">;
 }
 
 /**
@@ -76,20 +78,31 @@ class Feed {
 export class ChangeFeed {
   readonly #options: ChangeFeedOptions;
   readonly #feeds = new Map<PartitionId, Feed>();
+  /** All listeners, including those that still wait for the cluster map. */
+  readonly #listeners = new Set<ChangeListener>();
 
   constructor(options: ChangeFeedOptions) {
     this.#options = options;
   }
 
   /**
-   * Subscribes a listener to all keys until `forget` is called. Waits for unreachable partitions.
+   * Subscribes a listener to all keys until `forget` is called. Waits for the first cluster map and
+   * for unreachable partitions.
    */
   async follow(listener: ChangeListener): Promise<void> {
-    const partitions = this.#options.service.dataPartitions();
+    const { service, clock } = this.#options;
+    this.#listeners.add(listener);
+    // Without a map, the list of partitions is empty (invariant: wait-for-first-map).
+    while (!service.hasMap) {
+      await new Promise<void>((resolve) => clock.setTimer(MAP_POLL_MS, resolve));
+      if (!this.#listeners.has(listener)) return;
+    }
+    const partitions = service.dataPartitions();
     await Promise.all(partitions.map((partition) => this.#feedOf(partition).add(listener)));
   }
 
   forget(listener: ChangeListener): void {
+    this.#listeners.delete(listener);
     for (const feed of this.#feeds.values()) feed.remove(listener);
   }
 

@@ -64,3 +64,25 @@ Deno.test("forgetting the last listener ends its wait for an unreachable partiti
   await until(() => listener.changed.calls.length > 0);
   assertEquals(listener.missed.calls, []);
 });
+
+Deno.test("a listener that arrives before the cluster map waits for it, unless it is forgotten", async () => {
+  const [service, clock] = [new FakeNode(), new SteppedClock()];
+  const { partitions } = service;
+  service.partitions = [];
+  const feed = new ChangeFeed({ service, clock, requestTimeoutMs: 1000 });
+  const [kept, forgotten] = [0, 1].map(() => ({ changed: spy(), missed: spy() }));
+  let isFollowing = false;
+  feed.follow(kept).then(() => isFollowing = true);
+  const abandoned = feed.follow(forgotten);
+  await clock.advance(100);
+  assertEquals(isFollowing, false);
+  feed.forget(forgotten);
+  service.partitions = partitions;
+  await clock.advance(100);
+  await abandoned;
+  await until(() => isFollowing);
+  service.applyAlone(put());
+  await until(() => kept.changed.calls.length > 0);
+  assertEquals(forgotten.changed.calls, []);
+  feed.forget(kept);
+});

@@ -3,6 +3,7 @@
 // heartbeats. The simulated CPU is about 30 times slower than a real one, so that short scripts are
 // long enough.
 
+import { REDIS_LONG_SLICE_MS, REDIS_SLICE_STEPS_MAX } from "../../src/base/limits.ts";
 import { FirstSlice, LongSlices } from "../../src/redis/execution/slices.ts";
 import { Store } from "../../src/store/mod.ts";
 import type { Scheduler } from "./clock.ts";
@@ -11,6 +12,11 @@ import type { Scheduler } from "./clock.ts";
 const STEP_MS = 0.2;
 /** Cost of applying one byte of a log entry. */
 const APPLIED_BYTE_MS = 0.0005;
+
+/** Returns the time for which one slice of a long request occupies its node. */
+export function computeSliceMs(): number {
+  return Math.min(REDIS_LONG_SLICE_MS, (REDIS_SLICE_STEPS_MAX + 1) * STEP_MS);
+}
 
 /** Charges the running process until the result is disposed. */
 export function meterCpu(scheduler: Scheduler): Disposable {

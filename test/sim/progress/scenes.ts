@@ -4,6 +4,7 @@
 import { keepReserved } from "../../../src/node/service.ts";
 import { Violation } from "../invariants.ts";
 import { findReservations, replicasOf } from "../cluster_state.ts";
+import { computeSliceMs } from "../cpu_meter.ts";
 import { limit } from "../reach/recorder.ts";
 import { TENANT } from "../api/tenant.ts";
 import type { SimNode } from "../sim_node.ts";
@@ -15,6 +16,8 @@ import type { Load, Stage } from "./stage.ts";
 const BYSTANDER_FACTOR = 3;
 /** Longest delay of a single request of a bystander: a few first attempts, which do not yield. */
 const BYSTANDER_DELAY_MS_MAX = 200;
+/** Turns of the event loop that a write needs. Each may wait for one slice of an endless script. */
+const BYSTANDER_TURNS = 8;
 const BYSTANDER_SAMPLES = 6;
 /** Share of its earlier rate that the load must regain after a reservation, and the time for that. */
 const RECOVERED_SHARE = 0.8;
@@ -64,7 +67,10 @@ async function checkBystander(stage: Stage, disturb: () => Promise<void>): Promi
   }
   const quietMs = median(quiet);
   const detail = `${kind} took ${loaded.map(Math.round)} ms instead of ${quiet.map(Math.round)} ms`;
-  const isFast = loaded.length < BYSTANDER_SAMPLES || median(loaded) <= BYSTANDER_FACTOR * quietMs;
+  const hasEndless = contenders.flat().some((one) => one.startsWith("endless"));
+  const slicesMs = hasEndless ? BYSTANDER_TURNS * computeSliceMs() : 0;
+  const typicalMsMax = Math.max(BYSTANDER_FACTOR * quietMs, quietMs + slicesMs);
+  const isFast = loaded.length < BYSTANDER_SAMPLES || median(loaded) <= typicalMsMax;
   const isSteady = Math.max(...loaded) <= quietMs + BYSTANDER_DELAY_MS_MAX;
   require(isFast && isSteady, "a bystander keeps its latency", detail);
 }

@@ -35,6 +35,11 @@ export interface Environment<Node extends NamedNode = NamedNode> {
   onError(message: string): void;
   /** Returns whether a recent disturbance may have delayed a request, which waives `check`. */
   waives(check: string): boolean;
+  /**
+   * The time at which a program's short deadline last interrupted a commit. Its parts may stay
+   * prepared until recovery resolves them, and no snapshot can be taken meanwhile.
+   */
+  readonly interruptedCommit?: { atMs: number };
 }
 
 /** Connects an SDK client. Returns undefined if the cluster does not respond. */

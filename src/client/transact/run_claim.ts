@@ -63,7 +63,9 @@ export class RunClaim {
         partition: pin === "all" ? this.#caller.routing.partitions[0] : pin,
         forward: true,
         kind: "read",
-        waitMs: 0,
+        // A new attempt would lose its place behind the barriers' cooldown, and restart with the
+        // shortest barrier.
+        waitMs: PIN_WAIT_MS,
       }, { signal, timeoutMs: Math.min(PIN_WAIT_MS, Math.ceil(timeoutMs! / 2)) });
       this.#snapshot = (document as { snapshot: string }).snapshot;
     } catch (error) {

@@ -34,6 +34,17 @@ Deno.test("a run pins its snapshot once, reads from it and releases it once", as
   await assertRejects(() => broken.pin(), RangeError);
 });
 
+Deno.test("a short attempt timeout does not interrupt the wait for a snapshot", async () => {
+  const { caller } = scripted([]);
+  const spareMs: number[] = [];
+  caller.call = ({ waitMs }, options) => {
+    spareMs.push(waitMs! - options!.timeoutMs!);
+    return Promise.reject(sdkError("deadline"));
+  };
+  await new RunClaim(caller, () => ({ timeoutMs: 10_000 }), { pin: "all" }).pin();
+  assertEquals(spareMs, [0]);
+});
+
 Deno.test("a reservation is made once, and released once with or without a commit", async () => {
   for (const commits of [true, false]) {
     const { caller, sent } = scripted([{ reservation: "r" }]);

@@ -106,6 +106,36 @@ Deno.test("a range that keeps changing never falls back to locks, but plain keys
   assertEquals(await run([revision("0b", 0)], ["1a"]), undefined);
 });
 
+Deno.test("beside a range, a comparison that stays true may have a key that keeps changing", async () => {
+  const compares = [range("1b", "1c"), { ...revision("0a", 0), operator: ">" }];
+  const lastCall = 2 * OPTIMISTIC_READ_CHANGES_MAX;
+  for (const isDeleted of [false, true]) {
+    // The writes end with the first call of the read that fetches the compared key.
+    const { run } = setUp(([first], call) => {
+      if (call === lastCall && isDeleted) first.apply({ kind: "delete", key: "0a" });
+      else if (call <= lastCall) first.put("0a", `${call}`);
+    });
+    assertEquals(
+      await run(compares, ["1a"], ["1b"]),
+      isDeleted ? [false, undefined] : [true, "v1"],
+    );
+  }
+  const { run } = setUp(([first], call) => {
+    if (call % 2 === 0) first.put("0b");
+    else first.apply({ kind: "delete", key: "0b" });
+  });
+  const flickering = [range("0b", "0c"), { ...revision("1a", 0), operator: ">" }];
+  assertEquals(await run(flickering, ["1a"]), ["unavailable", "none"]);
+});
+
+Deno.test("a key in a compared range is no phantom when another compared key is fetched", async () => {
+  const positive = (key) => ({ ...revision(key, 0), operator: ">" });
+  const lastCall = 2 * OPTIMISTIC_READ_CHANGES_MAX;
+  const { run } = setUp(([first], call) => call <= lastCall && first.put("0a", "hot"));
+  const compares = [range("1a", "1b"), positive("1a"), positive("0a")];
+  assertEquals(await run(compares, ["0a", "1a"]), [true, "hot", "v1"]);
+});
+
 Deno.test("below level 20, no check is sent to a leader that may not know it", async () => {
   const { run } = setUp(undefined, Level.RevisionFloor);
   assertEquals(await run([revision("0a", 1)], ["1a"]), undefined);

@@ -6,16 +6,23 @@
 // 2. Read: fetch the keys atomically (`optimistic_read.ts`). This is the linearization point.
 // 3. Validate: each partition confirms that its comparisons have been true since step 1.
 //
-// Compared values are never fetched, and a key that is only read may change at any time without
-// failing the validation. Within one partition, steps 1 and 2 run concurrently, and suffice if they
-// see the same applied index.
+// Compared values are normally not fetched, and a key that is only read may change at any time
+// without failing the validation. Within one partition, steps 1 and 2 run concurrently, and suffice
+// if they see the same applied index.
+//
+// A comparison such as `revision > 0` can stay true while its key keeps changing, which step 3
+// cannot prove. If no other path can take over, step 2 then fetches such keys too and evaluates
+// their comparisons, so that only ranges and leases can still fail the validation.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { OPTIMISTIC_READ_CHANGES_MAX, TXN_RESPONSE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { listTxnKeys } from "../../store/commands/operations.ts";
+import { evaluateRecordCompare } from "../../store/comparisons.ts";
+import { listComparedRanges } from "../../store/commands/operations.ts";
 import type { Key, TxnCommand, TxnCompare, TxnOperation } from "../../store/types.ts";
+import { isCollectionMarker } from "../../store/value.ts";
 import type {
   AtomicReadResponse,
   CheckResponse,
@@ -51,6 +58,14 @@ function comparesIdentity({ target }: TxnCompare): boolean {
   return target !== "value" && target !== "prefix" && target !== "absentSince";
 }
 
+type RecordCompare = Parameters<typeof evaluateRecordCompare>[0];
+
+/** Returns whether the comparison depends on one record, and can be true again after a write. */
+function survivesWrites(compare: TxnCompare): compare is RecordCompare {
+  if (compare.target === "revision") return compare.operator !== "=" || compare.revision === 0;
+  return ["value", "exists", "createRevision"].includes(compare.target);
+}
+
 /** Implements `KvService.evaluateReadOnly`. Never rejects. */
 export async function evaluateReadOnly(
   deps: ReadOnlyTxnDeps,
@@ -74,7 +89,9 @@ export async function evaluateReadOnly(
   if (hasOtherPath && (command.else.length > 0 || !command.compares.every(comparesIdentity))) {
     return undefined;
   }
-  const outcome = await new Validation(deps, command, parts, options).run();
+  const validation = new Validation(deps, command, parts, options);
+  let outcome = await validation.run();
+  if (!hasOtherPath) outcome ??= await validation.runFetchingCompared();
   if (outcome === undefined) {
     return hasOtherPath
       ? undefined
@@ -130,6 +147,46 @@ class Validation {
       if (!read.ok) return read;
       const verdict = await this.#check();
       if (verdict === "holds") return this.#respond(true, read);
+      if (verdict !== "changed") return verdict;
+    }
+    return undefined;
+  }
+
+  /**
+   * Continues after `run` has given up, and evaluates the comparisons that survive writes on the
+   * records of step 2. Returns undefined if there are none, or if validation still keeps failing.
+   */
+  async runFetchingCompared(): Promise<Outcome | undefined> {
+    const { compares, then, else: otherwise } = this.#command;
+    const ranges = listComparedRanges(this.#command);
+    // A range comparison needs the revision comparisons that name its keys.
+    const namesRangeKey = ({ target, key }: TxnCompare): boolean =>
+      target === "revision" &&
+      ranges.some(({ start, end }) => start <= key && (end === undefined || key < end));
+    const fetched = compares.filter(survivesWrites).filter((one) => !namesRangeKey(one));
+    if (fetched.length === 0) return undefined;
+    const isChecked = (one: TxnCompare): boolean => !survivesWrites(one) || namesRangeKey(one);
+    this.#parts = this.#parts
+      .map((part) => ({ ...part, compares: part.compares.filter(isChecked) }))
+      .filter((part) => part.compares.length > 0);
+    const gets = [...fetched.map(({ key }) => ({ kind: "get", key }) as const), ...then];
+    for (let changes = 0; changes < OPTIMISTIC_READ_CHANGES_MAX; changes++) {
+      const read = await this.#read(gets);
+      // The compared values do not count against the transaction's size limit.
+      if (!read.ok) return read.code === "read-too-large" ? undefined : read;
+      for (const [i, compare] of fetched.entries()) {
+        // Only its partition can compare a large collection.
+        if (compare.target === "value" && isCollectionMarker(read.records[i]?.value)) {
+          return undefined;
+        }
+        if (evaluateRecordCompare(compare, read.records[i])) continue;
+        const other = await this.#read(otherwise);
+        return other.ok ? this.#respond(false, other) : other;
+      }
+      const verdict = await this.#check();
+      if (verdict === "holds") {
+        return this.#respond(true, { ...read, records: read.records.slice(fetched.length) });
+      }
       if (verdict !== "changed") return verdict;
     }
     return undefined;

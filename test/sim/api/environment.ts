@@ -33,6 +33,8 @@ export interface Environment<Node extends NamedNode = NamedNode> {
   note(who: string, what: string): void;
   /** Reports a failed request, and fails the run if nothing justifies the error. */
   onError(message: string): void;
+  /** Reports that a transaction reached a deadline that was chosen too short for its commit. */
+  onTransactionExpired?(): void;
   /** Returns whether a recent disturbance may have delayed a request, which waives `check`. */
   waives(check: string): boolean;
   /**

@@ -33,3 +33,13 @@ Deno.test("on a recovered cluster, a shrunk limit excuses only its own error", (
   assertEquals(excuses.explain("too-many-leases (429): no"), "the limit that it names");
   assertEquals(excuses.explain(OVERLOADED), undefined);
 });
+
+Deno.test("an expired transaction excuses a failed cut, but not an overload", () => {
+  const excuses = new Excuses(() => 0);
+  excuses.note("an expired transaction", 0);
+  const errors = ["unavailable (503): no consistent cut was found", OVERLOADED];
+  assertEquals(errors.map((error) => excuses.explain(error)), [
+    "an expired transaction",
+    undefined,
+  ]);
+});

@@ -146,7 +146,7 @@ export function orders(env: Environment): Scenario {
         if (error.outcome === "unknown" && env.interruptedCommit !== undefined) {
           env.interruptedCommit.atMs = performance.now();
         }
-        return;
+        return env.onTransactionExpired?.();
       }
       if (error.code !== "out-of-range") throw error;
       if (error.outcome === "none") soldOut.add(order);

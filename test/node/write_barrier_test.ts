@@ -148,3 +148,13 @@ Deno.test("waiting cuts are limited in number, and a reset fails them and lowers
   barrier.reset();
   assertEquals([told().length, barrier.isActive, clock.delaysMs], [CUTS_WAITING_MAX, false, []]);
 });
+
+Deno.test("a cut holds the barrier only until its deadline, and never raises it later", async () => {
+  const { clock, barrier, begin, told } = createBarrier();
+  begin("a", { deadlineMs: 30 });
+  begin("late", { waitMs: 1000, deadlineMs: 100 });
+  await clock.advance(30);
+  assertEquals([told(), barrier.isActive], [["a true"], false]);
+  await clock.advance(90);
+  assertEquals([told(), barrier.isActive], [["late false"], false]);
+});

@@ -19,6 +19,11 @@ interface WriteBarrierDeps {
   readonly store: Pick<Store, "transactions">;
 }
 
+interface BeginOptions extends Pick<CutProbe, "waitMs" | "joins"> {
+  /** The deadline of the cut's request, after which round 2 is unlikely to arrive. */
+  readonly deadlineMs?: number;
+}
+
 /** A cut that waits for its turn. */
 interface WaitingCut {
   readonly start: () => void;
@@ -53,24 +58,30 @@ export class WriteBarrier {
   /**
    * Raises the barrier for at most `durationMs`. `done` runs once: with true in the synchronous
    * step in which the partition is found drained, or with false if the barrier is lowered first or
-   * cannot be raised within `waitMs`.
+   * cannot be raised within `waitMs`. The hold ends by `deadlineMs`, because a longer hold would
+   * only pause writes and lengthen the cooldown for other cuts.
    */
   begin(
     id: string,
     durationMs: number,
     done: (isStill: boolean) => void,
-    { waitMs = 0, joins = false }: Pick<CutProbe, "waitMs" | "joins"> = {},
+    { waitMs = 0, joins = false, deadlineMs = Infinity }: BeginOptions = {},
   ): void {
     const { clock } = this.#deps;
     const isFree = this.#waitingCuts.size === 0 && clock.monotonicMs() >= this.#nextMs;
-    if (this.isActive ? joins : isFree) return this.#raise(id, durationMs, done);
+    const raise = (): void => {
+      const leftMs = deadlineMs - clock.monotonicMs();
+      if (leftMs > 0) this.#raise(id, Math.min(durationMs, leftMs), done);
+      else done(false);
+    };
+    if (this.isActive ? joins : isFree) return raise();
     if (waitMs <= 0 || this.#waitingCuts.size >= CUTS_WAITING_MAX) return done(false);
     const leave = () => {
       timer.cancel();
       this.#waitingCuts.delete(cut);
     };
     const cut: WaitingCut = {
-      start: () => (leave(), this.#raise(id, durationMs, done)),
+      start: () => (leave(), raise()),
       giveUp: () => (leave(), done(false)),
     };
     const timer = clock.setTimer(waitMs, cut.giveUp);

@@ -21,9 +21,10 @@ export function computeSliceMs(): number {
 /** Charges the running process until the result is disposed. */
 export function meterCpu(scheduler: Scheduler): Disposable {
   const stack = new DisposableStack();
-  const meter = (prototype, name: string, costMs: (...args) => number) => {
+  const meter = (owner: object, name: string, costMs: (...args: never[]) => number) => {
+    const prototype = owner as Record<string, (...args: never[]) => unknown>;
     const original = prototype[name];
-    prototype[name] = function (...args: unknown[]) {
+    prototype[name] = function (...args: never[]) {
       scheduler.running?.charge(costMs(...args));
       return original.apply(this, args);
     };
@@ -33,7 +34,7 @@ export function meterCpu(scheduler: Scheduler): Disposable {
     meter(prototype, "count", (steps: number) => steps * STEP_MS);
   }
   for (const name of ["apply", "applyBatched"]) {
-    meter(Store.prototype, name, (_, data: Uint8Array) => data.length * APPLIED_BYTE_MS);
+    meter(Store.prototype, name, (_: unknown, data: Uint8Array) => data.length * APPLIED_BYTE_MS);
   }
   return stack;
 }

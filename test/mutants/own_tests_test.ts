@@ -1,5 +1,6 @@
 // Checks that the mutants that the simulator cannot kill are killed by their dedicated tests.
 
+import { cpSync } from "node:fs";
 import { assert, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
@@ -17,21 +18,15 @@ const KILL =
 const OWN = MUTANTS.filter(hasOwnTest);
 const TURN_SIZE = 20;
 
-/** Returns the `deno` arguments that run a mutant's test. The last is the test file. */
+/** Returns the `deno` arguments that run a mutant's test. */
 function commandOf({ recipe }) {
   return recipe.split(" ").slice(1);
 }
 
 /** Copies the tests and their helpers, which a simulator tree does not include. */
 function copyTests(tree) {
-  const folders = OWN.map((mutant) => commandOf(mutant).at(-1).replace(/\/[^/]*$/, ""));
-  const helpers = ["test/cli", "test/store", "test/http", "test/support", "scripts/support"];
-  for (const folder of new Set([...folders, ...helpers])) {
-    Deno.mkdirSync(`${tree.folder}/${folder}`, { recursive: true });
-    for (const { name, isFile } of Deno.readDirSync(new URL(folder, ROOT))) {
-      const path = `${folder}/${name}`;
-      if (isFile) Deno.copyFileSync(new URL(path, ROOT), `${tree.folder}/${path}`);
-    }
+  for (const folder of ["test", "scripts"]) {
+    cpSync(new URL(folder, ROOT), `${tree.folder}/${folder}`, { recursive: true });
   }
 }
 

@@ -16,7 +16,7 @@ import type { Load, Stage } from "./stage.ts";
 const BYSTANDER_FACTOR = 3;
 /** Longest delay of a single request of a bystander: a few first attempts, which do not yield. */
 const BYSTANDER_DELAY_MS_MAX = 200;
-/** Turns of the event loop that a write needs. Each may wait for one slice of an endless script. */
+/** Turns of the event loop that a write needs. Each may wait for one slice of a long script. */
 const BYSTANDER_TURNS = 8;
 const BYSTANDER_SAMPLES = 6;
 /** Share of its earlier rate that the load must regain after a reservation, and the time for that. */
@@ -67,8 +67,8 @@ async function checkBystander(stage: Stage, disturb: () => Promise<void>): Promi
   }
   const quietMs = median(quiet);
   const detail = `${kind} took ${loaded.map(Math.round)} ms instead of ${quiet.map(Math.round)} ms`;
-  const hasEndless = contenders.flat().some((one) => one.startsWith("endless"));
-  const slicesMs = hasEndless ? BYSTANDER_TURNS * computeSliceMs() : 0;
+  const hasLongScript = contenders.flat().some((one) => /^(long-|endless)/.test(one));
+  const slicesMs = hasLongScript ? BYSTANDER_TURNS * computeSliceMs() : 0;
   const typicalMsMax = Math.max(BYSTANDER_FACTOR * quietMs, quietMs + slicesMs);
   const isFast = loaded.length < BYSTANDER_SAMPLES || median(loaded) <= typicalMsMax;
   const isSteady = Math.max(...loaded) <= quietMs + BYSTANDER_DELAY_MS_MAX;

@@ -90,6 +90,9 @@ Deno.test("findViolations() reports imports against the dependency order", () =>
   assertEquals(messages("src/node/routing/x.ts", 'import type { A } from "../service.ts";'), [
     "the components of node/ may not import src/node/service.ts",
   ]);
+  assertEquals(messages("src/redis/keyspace/x.ts", 'import "../pipeline/pipeline.ts";'), [
+    "redis/keyspace/ may not import redis/pipeline/",
+  ]);
   assertEquals(messages("src/node/metrics.ts", 'import { A } from "./routing/router.ts";'), [
     "the shared files of node/ may not import node/routing/",
   ]);

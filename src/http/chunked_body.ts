@@ -3,7 +3,7 @@
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { RESPONSE_CHUNK_SIZE_BYTES } from "../base/limits.ts";
-import type { StreamedResponse } from "../node/response_budget.ts";
+import type { StreamedResponse } from "../node/api/response_budget.ts";
 
 function* splitIntoChunks(
   bytes: Uint8Array<ArrayBuffer>,

@@ -1,7 +1,7 @@
 // Dependencies shared by all route handlers.
 
 import type { NodeInfo, Scope } from "../auth/mod.ts";
-import type { ResponseBudget } from "../node/response_budget.ts";
+import type { ResponseBudget } from "../node/api/response_budget.ts";
 import type { NodeService } from "../node/service.ts";
 import type { Clock, Digest, Log, Random } from "../platform/ports.ts";
 import type { BodyReader } from "./request_body.ts";

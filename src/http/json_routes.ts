@@ -20,7 +20,7 @@ import { parseQuery, partitionIn } from "./request_key.ts";
 import type { ApiDescription, DocumentRoute, Route, RouteHost } from "./route.ts";
 import type { RouteContext } from "./route_context.ts";
 import { ROUTES } from "./routes.ts";
-import { TimeSlices } from "../node/time_slices.ts";
+import { TimeSlices } from "../node/api/time_slices.ts";
 import { rejectConditionalHeaders, rejectUnsupportedHeaders } from "./unsupported_headers.ts";
 
 const TXN_COMPARES = {

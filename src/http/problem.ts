@@ -3,7 +3,7 @@
 //
 // `PROBLEMS` defines the status, title and retryability of every error code.
 
-import { failure } from "../node/errors.ts";
+import { failure } from "../node/api/errors.ts";
 import type { Failure, ProblemCode } from "../node/service.ts";
 import type { Log } from "../platform/ports.ts";
 

@@ -3,7 +3,7 @@
 // The client's address and abort signal are fetched lazily, because getting them from the HTTP
 // server costs more than serving a short request.
 
-import type { RequestClient } from "../node/response_budget.ts";
+import type { RequestClient } from "../node/api/response_budget.ts";
 import type { RequestEnvironment } from "./access/mod.ts";
 import type { Principal } from "../auth/mod.ts";
 import type { CallGate, RouteContext } from "./route_context.ts";

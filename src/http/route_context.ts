@@ -1,6 +1,6 @@
 // Types for the per-request context that handlers receive with the `Request`.
 
-import type { RequestClient } from "../node/response_budget.ts";
+import type { RequestClient } from "../node/api/response_budget.ts";
 import type { Principal, Role } from "../auth/mod.ts";
 
 /**

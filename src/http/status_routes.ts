@@ -4,7 +4,7 @@
 import { bytesFromLatin1, utf8TextOrUndefined } from "../base/bytes.ts";
 import type { NodeId } from "../base/ids.ts";
 import { findIdleMembers } from "../base/load_view.ts";
-import { failure, unknownMember } from "../node/errors.ts";
+import { failure, unknownMember } from "../node/api/errors.ts";
 import type { Failure, NodeService } from "../node/service.ts";
 import { wantsPage } from "./dashboard/routes.ts";
 import { failureResponse, invalidParameter, RequestError } from "./problem.ts";

@@ -14,8 +14,8 @@ import type {
   RequestOptions,
   WriteResponse,
 } from "../node/service.ts";
-import { WriteSession } from "../node/write_session.ts";
-import type { RequestClient } from "../node/response_budget.ts";
+import { WriteSession } from "../node/api/write_session.ts";
+import type { RequestClient } from "../node/api/response_budget.ts";
 import type { Digest, Random } from "../platform/ports.ts";
 import { expectInlineValue, formatTableFull, plainValue } from "../store/mod.ts";
 import type {

@@ -12,7 +12,11 @@ import {
 import type { Clock, Log } from "../platform/ports.ts";
 import { Database, databaseTag } from "./key_layout.ts";
 import { Databases, type DatabasesOptions, ENTRY_SIZE_BYTES_MAX } from "./databases.ts";
-import type { RequestClient, ResponseBudget, StreamedResponse } from "../node/response_budget.ts";
+import type {
+  RequestClient,
+  ResponseBudget,
+  StreamedResponse,
+} from "../node/api/response_budget.ts";
 import type { NodeService } from "../node/service.ts";
 import {
   atomicWriteOutput,

@@ -6,7 +6,7 @@
 // is harmless, and no backlog builds up for a slow client.
 
 import type { EventsResponse, Failure, NodeService } from "../node/service.ts";
-import type { StreamedResponse } from "../node/response_budget.ts";
+import type { StreamedResponse } from "../node/api/response_budget.ts";
 import type { Clock } from "../platform/ports.ts";
 import { WHOLE_REVISION } from "../store/mod.ts";
 import type { Database } from "./key_layout.ts";

@@ -5,11 +5,11 @@
 import { constants, crc32, zstdCompressSync } from "node:zlib";
 import { assert } from "../base/assert.ts";
 import { COMPRESSION_SAMPLE_BYTES, COMPRESSION_SAMPLED_FROM_BYTES } from "../base/limits.ts";
-import type { Change } from "./api_types.ts";
+import type { Change } from "./api/api_types.ts";
 import type { Clock } from "../platform/ports.ts";
 import { type Command, type CommandValue, storedLength } from "../store/mod.ts";
 import type { TxnCommand, TxnOperation } from "../store/types.ts";
-import { TimeSlices } from "./time_slices.ts";
+import { TimeSlices } from "./api/time_slices.ts";
 
 export interface CompressionOptions {
   /** Minimum size of a value that is compressed. */

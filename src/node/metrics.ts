@@ -5,7 +5,7 @@ import type { PartitionId } from "../base/ids.ts";
 import type { LoadCounts } from "../base/load_view.ts";
 import type { PeerStatus } from "../transport/mod.ts";
 import type { ValueStats } from "../values/mod.ts";
-import type { TieringView } from "./api_types.ts";
+import type { TieringView } from "./api/api_types.ts";
 
 /** State of the node's tiered storage. */
 export interface TieringStats {

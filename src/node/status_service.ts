@@ -3,7 +3,7 @@
 import type { CacheRule } from "../base/cache_rules.ts";
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
 import type { ToleranceView } from "../base/tolerance_view.ts";
-import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api_types.ts";
+import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api/api_types.ts";
 import type { NodeMetrics, NodeStats } from "./metrics.ts";
 import type { ClusterEvent } from "./report/event_log.ts";
 import type { KnownReport } from "./report/report_collector.ts";

@@ -6,15 +6,15 @@
 
 import type { MetaResult } from "../partition/mod.ts";
 import type { ItemsQuery, RecordView } from "../store/types.ts";
-import type * as Api from "./api_types.ts";
+import type * as Api from "./api/api_types.ts";
 import type { ControlRequest, ControlResponse } from "./cluster/control_messages.ts";
-import type { RequestKind } from "./peer_codec.ts";
-import type { ManyReadPiece } from "./read_many_codec.ts";
+import type { RequestKind } from "./peer/peer_codec.ts";
+import type { ManyReadPiece } from "./peer/read_many_codec.ts";
 import type { KeySample } from "./report/hot_keys.ts";
 import type { NodeReport } from "./report/node_report.ts";
-import type { ReservationResponse } from "./reservation_codec.ts";
+import type { ReservationResponse } from "./peer/reservation_codec.ts";
 import type { LeadsResponse } from "./routing/leader_discovery.ts";
-import type * as Wire from "./wire_types.ts";
+import type * as Wire from "./peer/wire_types.ts";
 
 /**
  * Every path from the root of `T` to a primitive, as a string such as `.applied.replayed=true`.

@@ -16,7 +16,7 @@ import type { Address, Connection } from "../platform/ports.ts";
 import { Client, type ConnectionHandle } from "./client.ts";
 import { CommandTimer } from "./command_timer.ts";
 import { UNBLOCKED } from "./blocking/blocking_call.ts";
-import { Pipeline } from "./execution/pipeline.ts";
+import { Pipeline } from "./pipeline/pipeline.ts";
 import { ErrorReply, type PushReply, type Reply } from "../redis_data/resp/reply.ts";
 import { ProtocolError, type Request, RequestParser } from "./protocol/request_parser.ts";
 import { ReplyBuffer } from "../redis_data/resp/reply_encoder.ts";

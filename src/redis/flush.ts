@@ -4,7 +4,7 @@
 import type { LogIndex, PartitionId } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import { TXN_OPERATIONS_MAX, TXN_OPERATIONS_MAX_FORMAT_1 } from "../base/limits.ts";
-import type { RequestOutcome } from "../node/request_outcome.ts";
+import type { RequestOutcome } from "../node/api/request_outcome.ts";
 import type { Failure, NodeService, RequestOptions } from "../node/service.ts";
 import { pageAfter, type PageQuery } from "../store/mod.ts";
 import type { KeyRange } from "../redis_data/databases.ts";

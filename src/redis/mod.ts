@@ -1,4 +1,4 @@
-// Entry point of the Redis frontend. Start reading at `server.ts`, then `execution/pipeline.ts`.
+// Entry point of the Redis frontend. Start reading at `server.ts`, then `pipeline/pipeline.ts`.
 
 export { type Access, OPEN_ACCESS } from "./access.ts";
 export { RedisServer, type RedisServerOptions } from "./server.ts";

@@ -2,7 +2,7 @@
 // stale reports.
 
 import { assert, assertEquals } from "@std/assert";
-import { encodeJsonResponse, openRequest } from "../../src/node/peer_codec.ts";
+import { encodeJsonResponse, openRequest } from "../../src/node/peer/peer_codec.ts";
 import { EventLog } from "../../src/node/report/event_log.ts";
 import type { NodeReport } from "../../src/node/report/node_report.ts";
 import { ReportCollector } from "../../src/node/report/report_collector.ts";

@@ -3,7 +3,7 @@
 
 import { Transport } from "../../src/transport/mod.ts";
 import { readRequest } from "../../src/transport/requests.ts";
-import { RequestKind } from "../../src/node/peer_codec.ts";
+import { RequestKind } from "../../src/node/peer/peer_codec.ts";
 import { DenoClock, DenoNetwork, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { TestCluster } from "../../scripts/support/cluster.ts";
 import { FRAME_HEADER_BYTES, writeFrameHeader } from "../../src/transport/frame.ts";

@@ -18,14 +18,14 @@ import {
   openRequest,
   RequestKind,
   tryDecode,
-} from "../../src/node/peer_codec.ts";
+} from "../../src/node/peer/peer_codec.ts";
 import {
   decodeMultiPageResponse,
   decodePageResponse,
   readMultiPageRequest,
   readPageRequest,
-} from "../../src/node/page_codec.ts";
-import { decodeEventsResponse, readEventsRequest } from "../../src/node/watch_codec.ts";
+} from "../../src/node/peer/page_codec.ts";
+import { decodeEventsResponse, readEventsRequest } from "../../src/node/peer/watch_codec.ts";
 import {
   applyCommand,
   decodeCommand,

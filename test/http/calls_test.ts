@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { RESPONSE_STALLED_MS_MAX } from "../../src/base/limits.ts";
-import { StreamedResponse } from "../../src/node/response_budget.ts";
+import { StreamedResponse } from "../../src/node/api/response_budget.ts";
 import { failureOf } from "./fake_node.ts";
 import { Api, assertProblem } from "./harness.ts";
 

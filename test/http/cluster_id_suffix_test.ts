@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { stripClusterIdSuffix, suffixForNewCursors } from "../../src/http/cluster_id_suffix.ts";
-import { failure } from "../../src/node/errors.ts";
+import { failure } from "../../src/node/api/errors.ts";
 import { Api, assertProblem } from "./harness.ts";
 
 const ZSTD = { "accept-encoding": "zstd" };

@@ -6,7 +6,7 @@ import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX } from "../../src/base/limits.ts";
 import { checkJson, parseDocument } from "../../src/http/json/document.ts";
 import { JsonFault, JsonScan } from "../../src/http/json/scan.ts";
 import { RequestError } from "../../src/http/problem.ts";
-import { TimeSlices } from "../../src/node/time_slices.ts";
+import { TimeSlices } from "../../src/node/api/time_slices.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { testSeed } from "../support/seed.ts";
 import { Api, assertProblem } from "./harness.ts";

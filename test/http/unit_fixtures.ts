@@ -7,7 +7,7 @@ import { RequestError } from "../../src/http/problem.ts";
 import { BodyReader } from "../../src/http/request_body.ts";
 import { RequestHeaders } from "../../src/http/request_headers.ts";
 import { splitUrl } from "../../src/http/request_key.ts";
-import { ResponseBudget } from "../../src/node/response_budget.ts";
+import { ResponseBudget } from "../../src/node/api/response_budget.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 

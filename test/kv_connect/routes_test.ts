@@ -16,7 +16,7 @@ import {
   parseDatabaseTag,
   parseKvConnectPath,
 } from "../../src/kv_connect/routes.ts";
-import { ResponseBudget } from "../../src/node/response_budget.ts";
+import { ResponseBudget } from "../../src/node/api/response_budget.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { flush, VirtualClock } from "../support/virtual_clock.ts";
 import { ScriptedNode, unmet } from "./support.ts";

@@ -4,8 +4,8 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { TXN_OPERATIONS_MAX_FORMAT_1 } from "../../src/base/limits.ts";
 import { ApiService } from "../../src/node/api_service.ts";
-import { failure, featureLevelError, unknownPartition } from "../../src/node/errors.ts";
-import { DISK_FULL } from "../../src/node/hosting/disk_admission.ts";
+import { failure, featureLevelError, unknownPartition } from "../../src/node/api/errors.ts";
+import { DISK_FULL } from "../../src/node/pressure/disk_admission.ts";
 import { NodeMetrics } from "../../src/node/metrics.ts";
 import * as READ_KINDS from "../../src/node/routing/read_kinds.ts";
 import { decodeEnvelope, RESERVATION_ID_MIN } from "../../src/store/entries/envelope.ts";
@@ -22,7 +22,7 @@ import {
   D,
 } from "./fake_members.ts";
 import { createVirtualTime } from "./job_harness.ts";
-import { createRecord, createWritten, FAILURE, READ_AT } from "./peer_messages.ts";
+import { createRecord, createWritten, FAILURE, READ_AT } from "./peer/peer_messages.ts";
 
 /** Keys of partition 1, which has a local replica, and of partition 2, which has none. */
 const [NEAR, FAR] = ["b", "a"];

@@ -1,7 +1,7 @@
 // Test doubles for the units of a node: recorded calls and short command builders.
 
 import { assert } from "@std/assert";
-import { failure } from "../../src/node/errors.ts";
+import { failure } from "../../src/node/api/errors.ts";
 import { flush } from "../support/virtual_clock.ts";
 
 export const OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;

@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { NOT_LEADER } from "../../src/node/errors.ts";
-import { encodeMultiPageRequest, encodePageRequest } from "../../src/node/page_codec.ts";
+import { NOT_LEADER } from "../../src/node/api/errors.ts";
+import { encodeMultiPageRequest, encodePageRequest } from "../../src/node/peer/page_codec.ts";
 import {
   decodeBatchResponse,
   decodeJsonResponse,
@@ -15,9 +15,9 @@ import {
   encodeRequest,
   encodeVotedRead,
   RequestKind,
-} from "../../src/node/peer_codec.ts";
+} from "../../src/node/peer/peer_codec.ts";
 import { handlePeerRequest } from "../../src/node/peer_handlers.ts";
-import { encodeEventsRequest } from "../../src/node/watch_codec.ts";
+import { encodeEventsRequest } from "../../src/node/peer/watch_codec.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
 import { drainMicrotasks } from "../sim/clock.ts";
 import {
@@ -29,7 +29,7 @@ import {
   createLevelLog,
   createSpies,
 } from "./fake_members.ts";
-import { createWritten, FAILURE, READ_AT } from "./peer_messages.ts";
+import { createWritten, FAILURE, READ_AT } from "./peer/peer_messages.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
 const [LED, FOLLOWED, DAMAGED, ABSENT] = [1, 2, 3, 4];

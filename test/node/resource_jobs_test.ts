@@ -12,8 +12,8 @@ import {
   TRIMS_BEGUN_MAX,
   VALUE_FILE_BYTES_MAX,
 } from "../../src/base/limits.ts";
-import { checkDiskAdmission } from "../../src/node/hosting/disk_admission.ts";
-import { HistoryTrimming } from "../../src/node/hosting/history_trimming.ts";
+import { checkDiskAdmission } from "../../src/node/pressure/disk_admission.ts";
+import { HistoryTrimming } from "../../src/node/pressure/history_trimming.ts";
 import { DiskReserve } from "../../src/node/hosting/tiering/disk_reserve.ts";
 import { Scrubbing } from "../../src/node/hosting/tiering/scrubbing.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";

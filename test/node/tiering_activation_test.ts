@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { MemoryGuard } from "../../src/node/hosting/memory_guard.ts";
+import { MemoryGuard } from "../../src/node/pressure/memory_guard.ts";
 import { Activation } from "../../src/node/hosting/tiering/activation.ts";
 import { deriveBudgetBytes } from "../../src/node/hosting/tiering/memory_budget.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";

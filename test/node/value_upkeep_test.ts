@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { VALUE_REPAIRS_SERVED_MAX } from "../../src/base/limits.ts";
 import { PeerRepair } from "../../src/node/hosting/tiering/peer_repair.ts";
-import { encodeValueResponse } from "../../src/node/value_codec.ts";
+import { encodeValueResponse } from "../../src/node/peer/value_codec.ts";
 import { responded } from "./doubles.ts";
 
 const QUERY = { partition: 0, key: "k", revision: 5 };

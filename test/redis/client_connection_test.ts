@@ -11,7 +11,7 @@ import { ClientConnection } from "../../src/redis/connection.ts";
 import { REPLY_TOO_LARGE } from "../../src/redis_data/budget.ts";
 import { OK, PushReply } from "../../src/redis_data/resp/reply.ts";
 import { runTurns } from "../support/virtual_clock.ts";
-import { openContext } from "./execution/pipeline_driver.ts";
+import { openContext } from "./pipeline/pipeline_driver.ts";
 import { FakeSocket, sizedReply, until } from "./doubles.ts";
 
 async function connect(handlers = {}) {

@@ -4,7 +4,7 @@
 import { assert } from "@std/assert";
 import { REDIS_LANE_STALL_MS, REDIS_RESERVE_CONFLICTS_MIN } from "../../src/base/limits.ts";
 import type { Failure } from "../../src/node/service.ts";
-import { executeForwarded } from "../../src/redis/execution/forwarding.ts";
+import { executeForwarded } from "../../src/redis/scheduling/forwarding.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import type { TxnCommand } from "../../src/store/types.ts";
 import { SeededRandom } from "../sim/random.ts";

@@ -4,10 +4,10 @@ import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { TXN_OPERATIONS_MAX } from "../../src/base/limits.ts";
 import { OPEN_ACCESS } from "../../src/redis/access.ts";
-import { CROSS_PARTITION_ID } from "../../src/redis/execution/cross_partition.ts";
+import { CROSS_PARTITION_ID } from "../../src/redis/keyspace/cross_partition.ts";
 import { failureOf } from "../http/fake_node.ts";
-import { reading, toCommand, writing } from "./execution/fake_keyspace.ts";
-import { intercept, openContext } from "./execution/pipeline_driver.ts";
+import { reading, toCommand, writing } from "./keyspace/fake_keyspace.ts";
+import { intercept, openContext } from "./pipeline/pipeline_driver.ts";
 import {
   asyncSpy,
   createClient,

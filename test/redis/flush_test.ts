@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { RequestOutcome } from "../../src/node/request_outcome.ts";
+import { RequestOutcome } from "../../src/node/api/request_outcome.ts";
 import { flushPartition } from "../../src/redis/flush.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { asyncSpy, record } from "./doubles.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { COMMAND_TABLE } from "../../src/redis/commands/table.ts";
-import { checkReplySizeInSlices, LongSlices } from "../../src/redis/execution/slices.ts";
+import { checkReplySizeInSlices, LongSlices } from "../../src/redis/speculation/slices.ts";
 import { withStepBudget } from "../../src/redis_data/budget.ts";
 import { openLargeCollection } from "../../src/redis_data/codec.ts";
 import { MeteredEditBuilder } from "../../src/redis_data/large_collections.ts";

@@ -2,7 +2,7 @@
 // which omits the records that they read.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { decodeWriteResponse, encodeJsonResponse } from "../../src/node/peer_codec.ts";
+import { decodeWriteResponse, encodeJsonResponse } from "../../src/node/peer/peer_codec.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";

@@ -9,7 +9,7 @@ import {
 } from "../../src/base/limits.ts";
 import { OPEN_ACCESS } from "../../src/redis/access.ts";
 import { runTurns } from "../support/virtual_clock.ts";
-import { openContext } from "./execution/pipeline_driver.ts";
+import { openContext } from "./pipeline/pipeline_driver.ts";
 import { createPrincipal, FakeSocket, sizedReply, spy, until } from "./doubles.ts";
 
 async function openServer(handlers = {}, options = {}) {

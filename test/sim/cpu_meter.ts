@@ -4,7 +4,7 @@
 // long enough.
 
 import { REDIS_LONG_SLICE_MS, REDIS_SLICE_STEPS_MAX } from "../../src/base/limits.ts";
-import { FirstSlice, LongSlices } from "../../src/redis/execution/slices.ts";
+import { FirstSlice, LongSlices } from "../../src/redis/speculation/slices.ts";
 import { Store } from "../../src/store/mod.ts";
 import type { Scheduler } from "./clock.ts";
 

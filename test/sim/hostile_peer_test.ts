@@ -2,7 +2,7 @@
 // would crash every node that applies them, on every restart.
 
 import { assertEquals } from "@std/assert";
-import { encodeRequest, RequestKind } from "../../src/node/peer_codec.ts";
+import { encodeRequest, RequestKind } from "../../src/node/peer/peer_codec.ts";
 import { withIdleCluster } from "./idle_cluster.ts";
 
 Deno.test("a malformed forwarded write is rejected without crashing any node", async () => {

@@ -9,7 +9,7 @@ import {
   encodeRequest,
   encodeVotedRead,
   RequestKind,
-} from "../../src/node/peer_codec.ts";
+} from "../../src/node/peer/peer_codec.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 

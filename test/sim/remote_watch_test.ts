@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { INBOUND_REQUESTS_MAX } from "../../src/base/limits.ts";
-import { decodeEventsResponse, encodeEventsRequest } from "../../src/node/watch_codec.ts";
+import { decodeEventsResponse, encodeEventsRequest } from "../../src/node/peer/watch_codec.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 import { withIdleCluster } from "./idle_cluster.ts";
 

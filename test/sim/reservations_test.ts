@@ -10,7 +10,7 @@ import {
   RESERVATION_TOKEN_SHARE,
   RESERVATIONS_MAX,
 } from "../../src/base/limits.ts";
-import { NOT_LEADER } from "../../src/node/errors.ts";
+import { NOT_LEADER } from "../../src/node/api/errors.ts";
 import { keepReserved } from "../../src/node/service.ts";
 import { bareKey } from "../store/support.ts";
 import { dropReservations, findReservations } from "./cluster_state.ts";

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { RequestKind } from "../../src/node/peer_codec.ts";
+import { RequestKind } from "../../src/node/peer/peer_codec.ts";
 import { EventParser } from "../../src/client/watches/sse.ts";
 import { type IdleCluster, withCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";

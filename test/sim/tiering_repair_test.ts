@@ -1,9 +1,9 @@
 // Tests the repair of damaged value files from peers, on simulated clusters.
 
 import { assert, assertEquals } from "@std/assert";
-import { toReadFailure } from "../../src/node/hosting/tiering/value_reads.ts";
+import { toReadFailure } from "../../src/node/serving/value_reads.ts";
 import { ValueReadError } from "../../src/values/mod.ts";
-import { decodeValueResponse, encodeValueResponse } from "../../src/node/value_codec.ts";
+import { decodeValueResponse, encodeValueResponse } from "../../src/node/peer/value_codec.ts";
 import { encodeChanges, encodeEnvelope, FILE_SPAN_BYTES } from "../../src/store/mod.ts";
 import { type IdleOptions, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";

@@ -102,7 +102,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "joint-page-of-a-leader-that-may-be-deposed",
     breaks: "a read sees every write committed before it started",
-    recipe: "deno test -A --filter individually test/node/multi_partition_scan_test.ts",
+    recipe: "deno test -A --filter individually test/node/routing/multi_partition_scan_test.ts",
     file: "src/node/routing/multi_partition_scan.ts",
     target: 'if (outcome === "ready") ready.push(replica);',
     replacement: 'if (outcome !== "stopping") ready.push(replica);',
@@ -110,7 +110,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "joint-page-ends-at-a-locked-key-for-good",
     breaks: "a scan returns every key that exists throughout",
-    recipe: "deno test -A test/node/multi_partition_scan_test.ts",
+    recipe: "deno test -A test/node/routing/multi_partition_scan_test.ts",
     file: "src/store/multi_partition_page.ts",
     target: "const isWhole = head === undefined && locked === undefined;",
     replacement: "const isWhole = head === undefined;",

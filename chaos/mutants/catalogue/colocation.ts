@@ -4,7 +4,7 @@ import type { Mutant } from "../types.ts";
 
 const COLOCATION = {
   recipe: "deno test -A test/sim/txn_colocation_test.ts",
-  file: "src/node/routing/txn_colocation.ts",
+  file: "src/node/txn/txn_colocation.ts",
 };
 const PLACEMENT = {
   recipe: "deno test -A test/sim/leader_placement_test.ts",
@@ -39,7 +39,7 @@ export const COLOCATION_MUTANTS: readonly Mutant[] = [
     ...COLOCATION,
     name: "preview-decides",
     breaks: "only a participant finds a comparison false",
-    file: "src/node/routing/txn_batches.ts",
+    file: "src/node/txn/txn_batches.ts",
     target: "for (const member of members) this.#runAlone(member);",
     replacement: "for (const member of members) finish(member, CONTENDED);",
   },
@@ -61,8 +61,8 @@ export const COLOCATION_MUTANTS: readonly Mutant[] = [
   {
     name: "batch-repeated-without-proof",
     breaks: "a transaction without an idempotency key is applied at most once",
-    recipe: "deno test -A --filter forgotten test/node/txn_batches_test.ts",
-    file: "src/node/routing/txn_attempts.ts",
+    recipe: "deno test -A --filter forgotten test/node/txn/txn_batches_test.ts",
+    file: "src/node/txn/txn_attempts.ts",
     target: 'results.some((result) => result?.kind === "never")',
     replacement: "results.length > 0",
   },

@@ -4,20 +4,20 @@ import type { Mutant } from "../types.ts";
 
 const VOTES = "deno test -A test/store/participant_test.ts";
 const BINDING = "deno test -A test/store/binding_votes_test.ts";
-const PARTICIPANT = "deno test -A test/node/txn_participant_test.ts";
-const COORDINATOR = "deno test -A test/node/txn_coordinator_test.ts";
-const OPTIMISTIC_READ = "deno test -A test/node/optimistic_read_test.ts";
-const CONSISTENT_CUT = "deno test -A test/node/consistent_cut_test.ts";
-const KEPT = "deno test -A test/node/pinned_views_test.ts";
-const PARTITION = "deno test -A test/node/data_partition_test.ts";
-const WRITE_BARRIER = "deno test -A test/node/write_barrier_test.ts";
+const PARTICIPANT = "deno test -A test/node/serving/txn_participant_test.ts";
+const COORDINATOR = "deno test -A test/node/txn/txn_coordinator_test.ts";
+const OPTIMISTIC_READ = "deno test -A test/node/txn/optimistic_read_test.ts";
+const CONSISTENT_CUT = "deno test -A test/node/cuts/consistent_cut_test.ts";
+const KEPT = "deno test -A test/node/serving/pinned_views_test.ts";
+const PARTITION = "deno test -A test/node/serving/data_partition_test.ts";
+const WRITE_BARRIER = "deno test -A test/node/serving/write_barrier_test.ts";
 
 export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "one-look-at-several-partitions",
     breaks: "a multi-partition read is a consistent cut",
     recipe: OPTIMISTIC_READ,
-    file: "src/node/routing/optimistic_read.ts",
+    file: "src/node/txn/optimistic_read.ts",
     target: "if (views.length < 2 || isStale) return buildResponse(views, keys.length);",
     replacement: "if (views.length > 0 || isStale) return buildResponse(views, keys.length);",
   },
@@ -124,7 +124,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "recovered-commit-loses-results",
     breaks: "a committed transaction returns its results",
     recipe: "deno test -A test/sim/commit_results_test.ts",
-    file: "src/node/routing/txn_recovery.ts",
+    file: "src/node/txn/txn_recovery.ts",
     target: '    if (decided !== "committed") return;\n',
     replacement: "",
   },
@@ -141,7 +141,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "history-compared-in-old-prepare",
     breaks: "transactions are atomic",
     recipe: PARTICIPANT,
-    file: "src/node/hosting/txn_participant.ts",
+    file: "src/node/serving/txn_participant.ts",
     target: "if (unprotected.length === 0) return",
     replacement: "if (unprotected.length >= 0) return",
   },
@@ -157,7 +157,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "own-veto-ignored",
     breaks: "transactions are atomic",
     recipe: COORDINATOR,
-    file: "src/node/routing/txn_recovery.ts",
+    file: "src/node/txn/txn_recovery.ts",
     target: "const decision = decided ?? await",
     replacement: 'const decision = decided === "committed" ? decided : await',
   },
@@ -173,7 +173,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "silence-taken-for-a-refusal",
     breaks: "transactions are atomic",
     recipe: COORDINATOR,
-    file: "src/node/routing/txn_recovery.ts",
+    file: "src/node/txn/txn_recovery.ts",
     target:
       'return statuses.every((outcome) => outcome?.kind === "prepared") ? "commit" : undefined;',
     replacement:
@@ -183,7 +183,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "commit-forgotten-early",
     breaks: "transactions are atomic",
     recipe: COORDINATOR,
-    file: "src/node/routing/txn_recovery.ts",
+    file: "src/node/txn/txn_recovery.ts",
     target: "if (!commits || settled.includes(undefined)) return;",
     replacement: "if (!commits || settled.length === 0) return;",
   },
@@ -191,7 +191,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "acknowledged-by-votes",
     breaks: "an acknowledged transaction is visible on all its partitions",
     recipe: COORDINATOR,
-    file: "src/node/routing/txn_attempts.ts",
+    file: "src/node/txn/txn_attempts.ts",
     target: "const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());",
     replacement: "const leftMs = Math.min(0, deadlineMs - clock.monotonicMs());",
   },
@@ -200,7 +200,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are atomic",
     seenIn: "a deposed leader that does not know it",
     recipe: PARTITION,
-    file: "src/node/hosting/write_pipeline.ts",
+    file: "src/node/serving/write_pipeline.ts",
     target:
       '    if (kind === "prepare") return this.#participant.prepare(bytes, deadlineMs, write.done);\n',
     replacement:
@@ -210,7 +210,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "new-leader-blind-to-locks",
     breaks: "pipelined requests keep their order",
     recipe: PARTITION,
-    file: "src/node/hosting/txn_lock_gate.ts",
+    file: "src/node/serving/txn_lock_gate.ts",
     target: "return appliedTerm === term ||",
     replacement: "return appliedTerm <= term ||",
   },
@@ -218,7 +218,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "no-room-to-settle",
     breaks: "locks are eventually released",
     recipe: PARTITION,
-    file: "src/node/hosting/write_pipeline.ts",
+    file: "src/node/serving/write_pipeline.ts",
     target: "return isResolutionEntry(envelope) ? undefined",
     replacement: "return envelope.length === 0 ? undefined",
   },
@@ -226,7 +226,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "asleep-with-locked-keys",
     breaks: "locks are eventually released",
     recipe: PARTITION,
-    file: "src/node/hosting/data_partition.ts",
+    file: "src/node/serving/data_partition.ts",
     target: "this.store.transactions.preparedCount === 0 &&",
     replacement: "this.store.transactions.preparedCount >= 0 &&",
   },
@@ -234,7 +234,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "whole-allowance-for-each-part",
     breaks: "a transaction's work and response size are bounded",
     recipe: COORDINATOR,
-    file: "src/node/routing/txn_parts.ts",
+    file: "src/node/txn/txn_parts.ts",
     target: "Math.ceil(share * whole.workSizeBytesMax)",
     replacement: "whole.workSizeBytesMax",
   },
@@ -242,7 +242,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "younger-one-waits-for-the-older",
     breaks: "transactions neither deadlock nor starve",
     recipe: PARTICIPANT,
-    file: "src/node/hosting/txn_participant.ts",
+    file: "src/node/serving/txn_participant.ts",
     target: "(this.#holders.get(key) ?? -Infinity) >= txnStartMs",
     replacement: "(this.#holders.get(key) ?? -Infinity) <= txnStartMs",
   },
@@ -258,7 +258,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "moment-of-one-look",
     breaks: "a restored backup is a consistent cut",
     recipe: CONSISTENT_CUT,
-    file: "src/node/routing/consistent_cut.ts",
+    file: "src/node/cuts/consistent_cut.ts",
     target: "!second[i].isStill",
     replacement: "second[i] === undefined",
   },
@@ -266,7 +266,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "moment-of-a-lost-answer",
     breaks: "an export is a consistent cut",
     recipe: KEPT,
-    file: "src/node/hosting/pinned_views.ts",
+    file: "src/node/serving/pinned_views.ts",
     target: "!entry?.isProven",
     replacement: "entry === undefined",
   },
@@ -274,7 +274,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "moment-amid-a-transaction",
     breaks: "a restored backup is a consistent cut",
     recipe: WRITE_BARRIER,
-    file: "src/node/hosting/write_barrier.ts",
+    file: "src/node/serving/write_barrier.ts",
     target: "store.transactions.preparedCount === 0",
     replacement: "store.transactions.preparedCount >= 0",
   },

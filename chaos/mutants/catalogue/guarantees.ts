@@ -11,7 +11,7 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     breaks: "a key does not expire early",
     seenIn: "a relative time that is resolved by a node that has just restarted",
     theme,
-    file: "src/redis/execution/batch_commit.ts",
+    file: "src/redis/scheduling/batch_commit.ts",
     target: "    const { replies, writers, operations, compares, done } = executed;\n",
     replacement:
       '        const { replies, writers, compares, done } = executed;\n        const { timeMs } = keyspace.applied(this.#partition) ?? readSet;\n        const operations = executed.operations.map((one) =>\n          "expiry" in one && one.expiry?.kind === "after"\n            ? { ...one, expiry: { kind: "at", timeMs: timeMs + one.expiry.ttlMs } as const }\n            : one\n        );\n',
@@ -30,7 +30,7 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     breaks: "a call whose outcome is none has no effect",
     seenIn: "a request to several partitions that reports the first error",
     theme,
-    file: "src/node/request_outcome.ts",
+    file: "src/node/api/request_outcome.ts",
     target: "    this.#hasEffect = true;",
     replacement: "    this.#hasEffect = false;",
   },
@@ -39,7 +39,7 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     breaks: "a transaction has the same result with any number of partitions",
     seenIn: "a participant that reports its error before all comparisons are known",
     theme,
-    file: "src/node/routing/votes.ts",
+    file: "src/node/txn/votes.ts",
     target: '    case "vetoed":\n',
     replacement:
       '    case "vetoed":\n      if (result.veto.kind === "txn-failed") return { kind: "final", response };\n',

@@ -9,7 +9,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: "leader-local-reads",
     breaks: BREAKS,
     seenIn: "Jepsen, etcd and Consul, 2014; Jepsen, MongoDB stale reads, 2015",
-    file: "src/node/hosting/linearizable_reader.ts",
+    file: "src/node/serving/linearizable_reader.ts",
     target: "    const onOutcome = (outcome: ReadOutcome) => {",
     replacement:
       "    if (this.#replica.isLeader && this.#replica.serving) return done(response());\n    const onOutcome = (outcome: ReadOutcome) => {",

@@ -10,7 +10,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a command is executed at most once",
     seenIn: "optimistic transactions that are retried after any error",
     recipe: together("outcome"),
-    file: "src/redis/execution/batch_commit.ts",
+    file: "src/redis/scheduling/batch_commit.ts",
     target: "    if (!outcome.ok) return { count, failure: outcome, writers };",
     replacement: `    if (!outcome.ok && outcome.outcome === "unknown") {
       return { ok: true, succeeded: false, results: [], appliedIndex: this.#committedIndex, timeMs: 0 };
@@ -22,7 +22,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a read sees every write committed before it started",
     seenIn: "Raft dissertation §6.4: reads that bypass the log",
     recipe: together("deposed"),
-    file: "src/redis/execution/batch_commit.ts",
+    file: "src/redis/scheduling/batch_commit.ts",
     target: "const result = readSet.isConfirmed\n",
     replacement: "const result = readSet.timeMs >= 0\n",
   },
@@ -59,7 +59,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "every pipelined command is executed and gets its reply",
     seenIn: "iterating over a list from which elements are being removed",
     theme: "whole-api",
-    file: "src/redis/execution/pipeline_executor.ts",
+    file: "src/redis/pipeline/pipeline_executor.ts",
     target: "this.#groupByPartition([...items])",
     replacement: "this.#groupByPartition(items)",
   },
@@ -68,7 +68,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a read of an existing key returns its value",
     seenIn: "replayed results that do not retain the records that they read",
     theme: "whole-api",
-    file: "src/redis/execution/partition_batcher.ts",
+    file: "src/redis/keyspace/partition_batcher.ts",
     target: "await restoreOmitted(this.#options, this.#partition, command.then, outcome)",
     replacement: `(void restoreOmitted, outcome.results).map((one) =>
         one.kind === "get" && one.omitted ? { kind: one.kind, revision: 0, record: undefined } : one

@@ -4,7 +4,7 @@ import type { Mutant } from "../types.ts";
 
 const QUEUE = {
   recipe: "deno test -A test/sim/reservations_test.ts",
-  file: "src/node/hosting/reservations.ts",
+  file: "src/node/serving/reservations.ts",
 };
 
 export const RESERVATION_MUTANTS: readonly Mutant[] = [
@@ -43,7 +43,7 @@ export const RESERVATION_MUTANTS: readonly Mutant[] = [
     ...QUEUE,
     name: "coordinator-takes-no-turn",
     breaks: "a transaction gets its turn between reservations",
-    file: "src/node/routing/txn_attempts.ts",
+    file: "src/node/txn/txn_attempts.ts",
     target: 'reserver.acquire("turn", { accesses },',
     replacement: 'reserver.acquire("turn", { accesses: accesses.slice(0, 0) },',
   },
@@ -60,7 +60,7 @@ export const RESERVATION_MUTANTS: readonly Mutant[] = [
     name: "range-deletion-claims-no-key",
     theme: "sustained-load",
     breaks: "a range deletion gets its turn among shared locks",
-    file: "src/node/hosting/range_deleter.ts",
+    file: "src/node/serving/range_deleter.ts",
     target: "queue.waitForLocks(busy([key]), {",
     replacement: "queue.waitForLocks(busy([]), {",
   },

@@ -2,7 +2,7 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
-const readOnly = killedBy("test/node/read_only_txn_test.ts");
+const readOnly = killedBy("test/node/txn/read_only_txn_test.ts");
 const pins = killedBy("test/store/lease_pins_test.ts");
 const options = killedBy("test/sim/transact_options_test.ts");
 const snapshots = killedBy("test/sim/pinned_snapshots_test.ts");
@@ -15,7 +15,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     breaks: "only a transaction that writes locks ranges",
     seenIn: "invariant readers-lock-no-ranges",
     recipe: readOnly("falls"),
-    file: "src/node/routing/read_only_txn.ts",
+    file: "src/node/txn/read_only_txn.ts",
     target: "parts.length === 1 || command.compares.every(comparesRecord);",
     replacement: "parts.length >= 1 || command.compares.every(comparesRecord);",
   },
@@ -105,7 +105,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     breaks: "a read-only transaction sees every write acknowledged before it",
     seenIn: "invariant shared-snapshots",
     recipe: snapshots("joins"),
-    file: "src/node/routing/shared_snapshots.ts",
+    file: "src/node/cuts/shared_snapshots.ts",
     target: "for (const waiter of holders) {",
     replacement: "for (const waiter of group) {",
   },
@@ -113,7 +113,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     name: "first-holder-frees-snapshot",
     breaks: "a read-only transaction runs once on its snapshot",
     recipe: snapshots("holder"),
-    file: "src/node/hosting/pinned_views.ts",
+    file: "src/node/serving/pinned_views.ts",
     target: "--snapshot.holders === 0",
     replacement: "--snapshot.holders >= 0",
   },
@@ -121,7 +121,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     name: "abandoned-snapshot-stays-pinned",
     breaks: "a crashed client delays read-only transactions only briefly",
     recipe: snapshots("abandoned"),
-    file: "src/node/hosting/pinned_views.ts",
+    file: "src/node/serving/pinned_views.ts",
     target: "snapshot.idleMs > HELD_IDLE_MS_MAX",
     replacement: "snapshot.idleMs < -HELD_IDLE_MS_MAX",
   },
@@ -129,7 +129,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     name: "cuts-do-not-queue",
     breaks: "concurrent consistent cuts all finish",
     recipe: snapshots("turns"),
-    file: "src/node/routing/consistent_cut.ts",
+    file: "src/node/cuts/consistent_cut.ts",
     target: "level >= Level.Reservations ?",
     replacement: "level < 0 ?",
   },

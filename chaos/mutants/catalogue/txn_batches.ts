@@ -7,12 +7,12 @@ const VOTES = {
   file: "src/store/txn/batch.ts",
 };
 const QUEUE = {
-  recipe: "deno test -A test/node/txn_lock_queue_test.ts",
-  file: "src/node/hosting/txn_lock_queue.ts",
+  recipe: "deno test -A test/node/serving/txn_lock_queue_test.ts",
+  file: "src/node/serving/txn_lock_queue.ts",
 };
 const BATCHES = {
-  recipe: "deno test -A test/node/txn_batches_test.ts",
-  file: "src/node/routing/txn_batches.ts",
+  recipe: "deno test -A test/node/txn/txn_batches_test.ts",
+  file: "src/node/txn/txn_batches.ts",
 };
 
 export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
@@ -59,7 +59,7 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     ...BATCHES,
     name: "batch-aborted-on-lost-vote",
     breaks: "transactions are atomic",
-    file: "src/node/routing/votes.ts",
+    file: "src/node/txn/votes.ts",
     target: 'kind !== "yes" && kind !== "unknown";',
     replacement: 'kind !== "yes";',
   },
@@ -139,7 +139,7 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     ...BATCHES,
     name: "waiting-transaction-overtaken",
     breaks: "transactions neither deadlock nor starve",
-    file: "src/node/routing/txn_combiner.ts",
+    file: "src/node/txn/txn_combiner.ts",
     target: " && !this.#requested.blocksAny(accesses);",
     replacement: ";",
   },
@@ -170,7 +170,7 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     ...BATCHES,
     name: "ticket-kept-for-an-older-leader",
     breaks: "transactions commit while the feature level rises",
-    file: "src/node/routing/txn_coordinator.ts",
+    file: "src/node/txn/txn_coordinator.ts",
     target: "if (call.hasTickets) call.hasTickets = false;",
     replacement: "if (call.hasTickets) call.hasTickets = true;",
   },

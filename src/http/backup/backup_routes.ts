@@ -28,7 +28,7 @@ import {
   RESPONSE_STALLED_MS_MAX,
   RESPONSE_YIELDS_MS,
 } from "../../base/limits.ts";
-import type { RequestClient } from "../../node/response_budget.ts";
+import type { RequestClient } from "../../node/api/response_budget.ts";
 import type { FetchSteps, NodeService, RequestOptions } from "../../node/service.ts";
 import { Ticker } from "../../node/ticker.ts";
 import { plainLength, type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
@@ -40,7 +40,7 @@ import type { NodeWideDeps } from "../context.ts";
 import { failureResponse, invalidParameter, problem, RequestError } from "../problem.ts";
 import { forwardMode, parseTimeoutMs, RequestHeaders } from "../request_headers.ts";
 import { parseFlag, parseQuery, partitionIn, splitUrl } from "../request_key.ts";
-import { CUT_OFF, failure } from "../../node/errors.ts";
+import { CUT_OFF, failure } from "../../node/api/errors.ts";
 
 export const BLOCKS_TYPE = "application/vnd.pontoon.blocks";
 /** Time after which a dump that no client is reading is released. */

@@ -3,7 +3,7 @@
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { REQUEST_TIMEOUT_MS_MAX } from "../../base/limits.ts";
-import type { RequestClient } from "../../node/response_budget.ts";
+import type { RequestClient } from "../../node/api/response_budget.ts";
 import {
   type AnyProblemCode,
   problemDocument,

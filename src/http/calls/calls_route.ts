@@ -12,7 +12,7 @@ import {
   CALLS_OPEN_LENGTH_MAX,
   CALLS_UNREAD_LENGTH_MAX,
 } from "../../base/limits.ts";
-import type { StreamedResponse } from "../../node/response_budget.ts";
+import type { StreamedResponse } from "../../node/api/response_budget.ts";
 import { errorResponse, RequestError } from "../problem.ts";
 import { RequestHeaders, requireJson } from "../request_headers.ts";
 import { parseQuery } from "../request_key.ts";
@@ -20,7 +20,7 @@ import type { RouteHost } from "../route.ts";
 import type { RouteContext } from "../route_context.ts";
 import type { CallDeps } from "./call.ts";
 import { CallBatch } from "./call_batch.ts";
-import { TimeSlices } from "../../node/time_slices.ts";
+import { TimeSlices } from "../../node/api/time_slices.ts";
 import { checkDepth, checkValueCount, mayHaveTooManyValues } from "../json/document.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 

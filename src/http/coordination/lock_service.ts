@@ -13,8 +13,8 @@ import { prefixEnd } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
 import { waiterPrefix } from "../../base/lock_keys.ts";
 import { SCAN_LIMIT_MAX, SCAN_RESPONSE_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { CUT_OFF, failure } from "../../node/errors.ts";
-import { RequestOutcome } from "../../node/request_outcome.ts";
+import { CUT_OFF, failure } from "../../node/api/errors.ts";
+import { RequestOutcome } from "../../node/api/request_outcome.ts";
 import type {
   Failure,
   NodeService,

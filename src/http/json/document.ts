@@ -17,7 +17,7 @@ import {
   JSON_WHOLE_BYTES_MAX,
 } from "../../base/limits.ts";
 import { RequestError } from "../problem.ts";
-import type { TimeSlices } from "../../node/time_slices.ts";
+import type { TimeSlices } from "../../node/api/time_slices.ts";
 import { type ArrayOffsets, JsonFault, JsonScan } from "./scan.ts";
 
 /** Allowance per array element in addition to its value, for field names and encoded keys. */

@@ -11,7 +11,7 @@ import {
   POST_BODY_SIZE_BYTES_MAX,
   RESPONSE_CHUNK_SIZE_BYTES,
 } from "../../base/limits.ts";
-import type { StreamedResponse } from "../../node/response_budget.ts";
+import type { StreamedResponse } from "../../node/api/response_budget.ts";
 import type { Failure, ItemsResponse, RequestOptions, WriteResponse } from "../../node/service.ts";
 import type { Command, Condition, TxnCompare } from "../../store/types.ts";
 import { hasIdempotencyHeader, parseIdempotency } from "../idempotency.ts";
@@ -52,7 +52,7 @@ import {
 import { parseFlag } from "../request_key.ts";
 import { parseTtlBody, parseTtlMs } from "./ttl.ts";
 import { appendStaleness, parseConsistency } from "../staleness.ts";
-import { TimeSlices } from "../../node/time_slices.ts";
+import { TimeSlices } from "../../node/api/time_slices.ts";
 import { rejectUnsupportedHeaders } from "../unsupported_headers.ts";
 import { plainLength } from "../../store/mod.ts";
 import { chunked } from "../chunked_body.ts";

@@ -6,7 +6,7 @@
 
 import type { RouteConfig, z } from "@hono/zod-openapi";
 import type { PartitionId } from "../../base/ids.ts";
-import type { RequestClient } from "../../node/response_budget.ts";
+import type { RequestClient } from "../../node/api/response_budget.ts";
 import { problem } from "../problem.ts";
 import type { RequestHeaders } from "../request_headers.ts";
 

@@ -2,8 +2,8 @@
 // can hold it. The deletion is not atomic, and a partition that has started continues if the client
 // disconnects.
 
-import { failure } from "../../node/errors.ts";
-import { RequestOutcome } from "../../node/request_outcome.ts";
+import { failure } from "../../node/api/errors.ts";
+import { RequestOutcome } from "../../node/api/request_outcome.ts";
 import type { Failure, WriteResponse } from "../../node/service.ts";
 import { isScopeAll, parseIdempotency } from "../idempotency.ts";
 import { JSON_INIT, toWriteRejection, writeErrorResponse } from "../keys/key_responses.ts";

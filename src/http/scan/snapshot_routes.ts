@@ -2,7 +2,7 @@
 // /keys/moment, which releases a snapshot. A snapshot name is untrusted input: only its creator may
 // release it.
 
-import { ownerTag, parseCutOwner } from "../../node/cut_name.ts";
+import { ownerTag, parseCutOwner } from "../../node/api/cut_name.ts";
 import { JSON_INIT } from "../keys/key_responses.ts";
 import type { RouteDeps } from "../context.ts";
 import { failureResponse, invalidParameter, problem, RequestError } from "../problem.ts";

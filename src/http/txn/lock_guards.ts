@@ -7,9 +7,9 @@ import { prefixEnd } from "../../base/bytes.ts";
 import { Level } from "../../base/levels.ts";
 import { TXN_RANGE_COMPARES_MAX } from "../../base/limits.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
-import type { RequestOptions } from "../../node/api_types.ts";
+import type { RequestOptions } from "../../node/api/api_types.ts";
 import type { Failure, NodeService } from "../../node/service.ts";
-import { splitIntoParts } from "../../node/routing/txn_parts.ts";
+import { splitIntoParts } from "../../node/txn/txn_parts.ts";
 import { maySpanPartitions } from "../../store/mod.ts";
 import type { TxnCommand, TxnCompare } from "../../store/types.ts";
 

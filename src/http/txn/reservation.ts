@@ -3,9 +3,9 @@
 // other writers for at most one lease.
 
 import { TXN_RANGE_COMPARES_MAX } from "../../base/limits.ts";
-import type { RequestOptions, ReservationRef } from "../../node/api_types.ts";
+import type { RequestOptions, ReservationRef } from "../../node/api/api_types.ts";
 import type { NodeService } from "../../node/service.ts";
-import type { TimeSlices } from "../../node/time_slices.ts";
+import type { TimeSlices } from "../../node/api/time_slices.ts";
 import type { Touched } from "../../store/commands/operation.ts";
 import { parseKey } from "../json_fields.ts";
 import { RequestError } from "../problem.ts";

@@ -18,9 +18,9 @@ import {
   moveBlocker,
   type PlacementSetting,
 } from "../../partition/mod.ts";
-import { failure, featureLevelError, unknownMember, unknownPartition } from "../errors.ts";
+import { failure, featureLevelError, unknownMember, unknownPartition } from "../api/errors.ts";
 import { type Accepted, type MetaProposals, toAdminResponse } from "../routing/meta_proposals.ts";
-import type { Failure, MemberChange, ReplicationFactorResponse } from "../api_types.ts";
+import type { Failure, MemberChange, ReplicationFactorResponse } from "../api/api_types.ts";
 import type { Topology } from "../topology.ts";
 import type { Membership } from "./membership.ts";
 import type { ClusterHealth } from "./cluster_health.ts";

@@ -15,10 +15,10 @@ import {
 } from "../../base/limits.ts";
 import type { Random } from "../../platform/ports.ts";
 import type { Key } from "../../store/mod.ts";
-import { type CacheReport, encodeCacheReport } from "../cache_codec.ts";
+import { type CacheReport, encodeCacheReport } from "../peer/cache_codec.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
-import { TimeSlices } from "../time_slices.ts";
-import type { DataPartition } from "../hosting/data_partition.ts";
+import { TimeSlices } from "../api/time_slices.ts";
+import type { DataPartition } from "../serving/data_partition.ts";
 import type { CacheBudget } from "../hosting/cache/cache_budget.ts";
 import { LruSweep } from "../hosting/cache/lru_sweep.ts";
 

@@ -9,8 +9,8 @@ import { Level } from "../../base/levels.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { MetaResult } from "../../partition/mod.ts";
 import { type Accepted, type MetaProposals, toAdminResponse } from "../routing/meta_proposals.ts";
-import { failure } from "../errors.ts";
-import type { Failure, LevelView } from "../api_types.ts";
+import { failure } from "../api/errors.ts";
+import type { Failure, LevelView } from "../api/api_types.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between checks of the members' levels. */

@@ -5,10 +5,10 @@
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { PartitionEntry } from "../../partition/mod.ts";
 import { isRecentlyActive } from "../../replica/followers.ts";
-import { failure, NOT_LEADER, unknownMember, unknownPartition, unreadable } from "../errors.ts";
-import { RequestOutcome } from "../request_outcome.ts";
-import { decodeJsonResponse, encodeTransferRequest, tryDecode } from "../peer_codec.ts";
-import type { Failure } from "../api_types.ts";
+import { failure, NOT_LEADER, unknownMember, unknownPartition, unreadable } from "../api/errors.ts";
+import { RequestOutcome } from "../api/request_outcome.ts";
+import { decodeJsonResponse, encodeTransferRequest, tryDecode } from "../peer/peer_codec.ts";
+import type { Failure } from "../api/api_types.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Delay between attempts to reach the partition's leader. */

@@ -6,7 +6,7 @@ import { META_PARTITION } from "../../base/ids.ts";
 import { LOG_SIZE_BYTES_MAX, WAL_SEGMENT_SIZE_BYTES } from "../../base/limits.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Wal } from "../../wal/mod.ts";
-import { encodeReplicaRequest, RequestKind } from "../peer_codec.ts";
+import { encodeReplicaRequest, RequestKind } from "../peer/peer_codec.ts";
 import { transferLeaderships } from "./leadership_drain.ts";
 import type { Liveness } from "./liveness.ts";
 import type { ClusterHealth } from "./cluster_health.ts";

@@ -22,9 +22,9 @@ import {
   rediscoverPeers,
   takeAnnouncement,
 } from "./address_discovery.ts";
-import { failure, featureLevelError } from "../errors.ts";
+import { failure, featureLevelError } from "../api/errors.ts";
 import { type Accepted, toAdminResponse } from "../routing/meta_proposals.ts";
-import type { Failure } from "../api_types.ts";
+import type { Failure } from "../api/api_types.ts";
 
 const MAP_FETCH_INTERVAL_MS = 1000;
 const JOIN_INTERVAL_MS = 300;

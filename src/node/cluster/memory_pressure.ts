@@ -9,8 +9,8 @@
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { MEMORY_RESUME_SHARE } from "../../base/limits.ts";
-import { encodeMemoryRequest } from "../peer_codec.ts";
-import type { MemoryGuard } from "../hosting/memory_guard.ts";
+import { encodeMemoryRequest } from "../peer/peer_codec.ts";
+import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /**

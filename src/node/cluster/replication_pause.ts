@@ -7,7 +7,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { MemoryGuard } from "../hosting/memory_guard.ts";
+import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between comparisons with the leaders' sizes. */

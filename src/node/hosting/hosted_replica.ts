@@ -5,7 +5,7 @@ import type { MetaMachine, MetaResult } from "../../partition/mod.ts";
 import type { SharedGroupSnapshots } from "../../replica/group_storage.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { StoreMachine } from "../../store/mod.ts";
-import type { DataPartition } from "./data_partition.ts";
+import type { DataPartition } from "../serving/data_partition.ts";
 import type { PartitionTier } from "./tiering/partition_tier.ts";
 
 interface HostedBase {

@@ -6,10 +6,10 @@ import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { STATE_HASH_STEPS_AT_ONCE } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { ValueReadError } from "../../values/mod.ts";
-import { failure } from "../errors.ts";
+import { failure } from "../api/errors.ts";
 import type { HostedReplica } from "./hosted_replica.ts";
 import type { ReplicaManager } from "./replica_manager.ts";
-import type { Failure, HashesResponse, RequestOptions } from "../api_types.ts";
+import type { Failure, HashesResponse, RequestOptions } from "../api/api_types.ts";
 
 /** Selects one replica, to be hashed once it has applied at least `applied`. */
 export interface HashQuery {

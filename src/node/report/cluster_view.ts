@@ -25,7 +25,7 @@ import type {
   MoveView,
   PartitionView,
   ReplicaView,
-} from "../api_types.ts";
+} from "../api/api_types.ts";
 import type { Topology } from "../topology.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import { describeTiering } from "./tiering_stats.ts";

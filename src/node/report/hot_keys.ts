@@ -13,9 +13,9 @@ import {
   HOT_SUMMARY_KEYS_MAX,
 } from "../../base/limits.ts";
 import type { Key } from "../../store/mod.ts";
-import type { Failure } from "../api_types.ts";
-import { failure } from "../errors.ts";
-import { decodeJsonResponse, encodeHotKeysRequest, tryDecode } from "../peer_codec.ts";
+import type { Failure } from "../api/api_types.ts";
+import { failure } from "../api/errors.ts";
+import { decodeJsonResponse, encodeHotKeysRequest, tryDecode } from "../peer/peer_codec.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Time that a member's response may take beyond the sampling itself. */

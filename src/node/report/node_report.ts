@@ -5,15 +5,15 @@ import type { LogIndex, NodeId, PartitionId, ReplicaId, Term } from "../../base/
 import type { LoadCounts } from "../../base/load_view.ts";
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { TieringView } from "../api_types.ts";
+import type { TieringView } from "../api/api_types.ts";
 import type { BrokenLinkReport, LinkCosts } from "../cluster/link_costs.ts";
 import type { Liveness } from "../cluster/liveness.ts";
 import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
-import type { DataPartition } from "../hosting/data_partition.ts";
+import type { DataPartition } from "../serving/data_partition.ts";
 import type { HostedReplica } from "../hosting/hosted_replica.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
-import type { MemoryGuard } from "../hosting/memory_guard.ts";
+import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { SnapshotSend } from "../hosting/snapshot_transfers.ts";
 import type { Router } from "../routing/router.ts";
 import type { Elections } from "./elections.ts";

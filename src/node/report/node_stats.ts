@@ -3,7 +3,7 @@
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
 import { PONTOON_VERSION } from "../config.ts";
-import type { MemoryGuard } from "../hosting/memory_guard.ts";
+import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeStats } from "../metrics.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import type { Router } from "../routing/router.ts";

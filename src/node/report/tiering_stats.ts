@@ -1,6 +1,6 @@
 // Samples the state of a node's tiered storage, for its metrics and its status report.
 
-import type { TieringView } from "../api_types.ts";
+import type { TieringView } from "../api/api_types.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import type { TieringStats } from "../metrics.ts";
 

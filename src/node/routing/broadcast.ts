@@ -7,8 +7,8 @@ import type { NodeId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { BROADCAST_IN_FLIGHT_BYTES_MAX, BROADCAST_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { CallResult } from "../../transport/mod.ts";
-import { decodeJsonResponse, encodeJsonResponse, tryDecode } from "../peer_codec.ts";
-import type { WireBroadcastResponse } from "../wire_types.ts";
+import { decodeJsonResponse, encodeJsonResponse, tryDecode } from "../peer/peer_codec.ts";
+import type { WireBroadcastResponse } from "../peer/wire_types.ts";
 import type { NodeDeps } from "./node_deps.ts";
 
 const BUDGET_MS = 5_000;

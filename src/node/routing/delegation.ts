@@ -16,11 +16,20 @@ import type {
   CrossPartitionTxnResponse,
   Failure,
   RequestOptions,
-} from "../api_types.ts";
-import { failure, isDeclined, NOT_LEADER } from "../errors.ts";
-import { decodeJsonResponse, encodeJsonResponse, parseObject, RequestKind } from "../peer_codec.ts";
-import { decodeTxnResponse, encodeTxnRequest, type ForwardedTxn } from "../txn_forwarding_codec.ts";
-import type { WireDelegatedCutRequest, WireDelegatedCutResponse } from "../wire_types.ts";
+} from "../api/api_types.ts";
+import { failure, isDeclined, NOT_LEADER } from "../api/errors.ts";
+import {
+  decodeJsonResponse,
+  encodeJsonResponse,
+  parseObject,
+  RequestKind,
+} from "../peer/peer_codec.ts";
+import {
+  decodeTxnResponse,
+  encodeTxnRequest,
+  type ForwardedTxn,
+} from "../peer/txn_forwarding_codec.ts";
+import type { WireDelegatedCutRequest, WireDelegatedCutResponse } from "../peer/wire_types.ts";
 import type { NodeDeps } from "./node_deps.ts";
 import type { Operation } from "./operations.ts";
 import type { Router } from "./router.ts";

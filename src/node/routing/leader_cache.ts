@@ -6,7 +6,7 @@ import type { Clock } from "../../platform/ports.ts";
 import type { ReadVote } from "../../raft/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
-import type { DataPartition } from "../hosting/data_partition.ts";
+import type { DataPartition } from "../serving/data_partition.ts";
 import type { Topology } from "../topology.ts";
 
 /** Where to send a request for a partition. */

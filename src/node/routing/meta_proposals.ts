@@ -8,10 +8,10 @@ import {
   requiredLevel,
 } from "../../partition/mod.ts";
 import type { CallResult } from "../../transport/mod.ts";
-import { failure, featureLevelError, unreadable } from "../errors.ts";
-import { decodeJsonResponse, encodeMetaRequest, tryDecode } from "../peer_codec.ts";
-import { RequestOutcome } from "../request_outcome.ts";
-import type { Failure } from "../api_types.ts";
+import { failure, featureLevelError, unreadable } from "../api/errors.ts";
+import { decodeJsonResponse, encodeMetaRequest, tryDecode } from "../peer/peer_codec.ts";
+import { RequestOutcome } from "../api/request_outcome.ts";
+import type { Failure } from "../api/api_types.ts";
 import type { NodeDeps } from "./node_deps.ts";
 
 /** Delay between attempts while the leader does not change. */

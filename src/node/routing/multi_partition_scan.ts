@@ -8,10 +8,10 @@ import { listCoreMembers } from "../../partition/mod.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { type PageQuery, readMultiPartitionPage, type Store } from "../../store/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
-import { tryDecode } from "../peer_codec.ts";
+import { tryDecode } from "../peer/peer_codec.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
-import { readValues, type ValueReader } from "../hosting/tiering/value_reads.ts";
-import { decodeMultiPageResponse, encodeMultiPageRequest } from "../page_codec.ts";
+import { readValues, type ValueReader } from "../serving/value_reads.ts";
+import { decodeMultiPageResponse, encodeMultiPageRequest } from "../peer/page_codec.ts";
 import type {
   Failure,
   MultiPartitionPage,
@@ -21,7 +21,7 @@ import type {
   RequestOptions,
   StaleBounds,
   Staleness,
-} from "../api_types.ts";
+} from "../api/api_types.ts";
 import type { LeaderCache } from "./leader_cache.ts";
 import { PAGE } from "./read_kinds.ts";
 import { forwardBudgetMs, type Router } from "./router.ts";

@@ -2,16 +2,16 @@
 // leader and how it is encoded for a remote one.
 
 import type { PartitionId } from "../../base/ids.ts";
-import { failure, unreadable } from "../errors.ts";
+import { failure, unreadable } from "../api/errors.ts";
 import {
   decodeBatchResponse,
   decodeWriteResponse,
   encodeRequest,
   RequestKind,
-} from "../peer_codec.ts";
-import type { DataPartition } from "../hosting/data_partition.ts";
-import type { RequestOutcome } from "../request_outcome.ts";
-import type { BatchResponse, Failure, WriteResponse } from "../api_types.ts";
+} from "../peer/peer_codec.ts";
+import type { DataPartition } from "../serving/data_partition.ts";
+import type { RequestOutcome } from "../api/request_outcome.ts";
+import type { BatchResponse, Failure, WriteResponse } from "../api/api_types.ts";
 import type { ReadKind } from "./read_kinds.ts";
 
 /** A request that can run locally or be forwarded. */

@@ -4,8 +4,8 @@
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { listCoreMembers } from "../../partition/mod.ts";
-import type { Failure, RequestOptions } from "../api_types.ts";
-import { tryDecode } from "../peer_codec.ts";
+import type { Failure, RequestOptions } from "../api/api_types.ts";
+import { tryDecode } from "../peer/peer_codec.ts";
 import type { NodeDeps } from "./node_deps.ts";
 import type { ReadKind } from "./read_kinds.ts";
 import { forwardBudgetMs, type Router } from "./router.ts";

@@ -6,9 +6,9 @@ import type { NodeId } from "../../base/ids.ts";
 import { READ_MANY_HELD_MAX, READ_MANY_HOLD_MS } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Transport } from "../../transport/mod.ts";
-import { failure } from "../errors.ts";
-import { tryDecode } from "../peer_codec.ts";
-import type { Failure, ReadManyResponse } from "../api_types.ts";
+import { failure } from "../api/errors.ts";
+import { tryDecode } from "../peer/peer_codec.ts";
+import type { Failure, ReadManyResponse } from "../api/api_types.ts";
 import {
   assembleResponse,
   decodePiece,
@@ -17,7 +17,7 @@ import {
   type Items,
   type ManyReadPiece,
   pieceLength,
-} from "../read_many_codec.ts";
+} from "../peer/read_many_codec.ts";
 
 const TOO_MANY_HELD = failure(
   "overloaded",

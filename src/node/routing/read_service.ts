@@ -24,13 +24,13 @@ import type {
   RequestOptions,
   StaleBounds,
   ValidationResponse,
-} from "../api_types.ts";
-import { featureLevelError } from "../errors.ts";
-import type { DataPartition } from "../hosting/data_partition.ts";
+} from "../api/api_types.ts";
+import { featureLevelError } from "../api/errors.ts";
+import type { DataPartition } from "../serving/data_partition.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
-import type { PartitionLoad } from "../hosting/partition_load.ts";
-import { readValues } from "../hosting/tiering/value_reads.ts";
-import type { KvService } from "../kv_service.ts";
+import type { PartitionLoad } from "../serving/partition_load.ts";
+import { readValues } from "../serving/value_reads.ts";
+import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import { scanPages } from "./multi_partition_scan.ts";
 import type { NodeDeps } from "./node_deps.ts";

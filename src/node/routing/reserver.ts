@@ -1,4 +1,4 @@
-// Holder's side of reservations (`hosting/reservations.ts`). It acquires them in the ascending
+// Holder's side of reservations (`serving/reservations.ts`). It acquires them in the ascending
 // order of their partitions, and all keys of one partition at once, so holders cannot deadlock
 // (invariant: reservation-order). It keeps no state afterwards, so any node can renew or release a
 // reservation.
@@ -23,15 +23,15 @@ import type {
   ReservationQuery,
   ReservationRef,
   WriteResponse,
-} from "../api_types.ts";
-import { failure } from "../errors.ts";
-import type { KvService } from "../kv_service.ts";
+} from "../api/api_types.ts";
+import { failure } from "../api/errors.ts";
+import type { KvService } from "../api/kv_service.ts";
 import {
   estimateAccessesSize,
   type ReservationRequest,
   type ReservationResponse,
-} from "../reservation_codec.ts";
-import type { RequestClient } from "../response_budget.ts";
+} from "../peer/reservation_codec.ts";
+import type { RequestClient } from "../api/response_budget.ts";
 import { RESERVATION } from "./read_kinds.ts";
 import type { Router } from "./router.ts";
 

@@ -4,7 +4,7 @@ import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { StalenessTracker } from "./staleness_tracker.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
-import type { StaleBounds, Staleness } from "../api_types.ts";
+import type { StaleBounds, Staleness } from "../api/api_types.ts";
 import type { LeaderIndexProbe } from "./leader_index_probe.ts";
 
 interface Tracked {

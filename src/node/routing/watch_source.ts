@@ -6,12 +6,12 @@ import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchPosition } from "../../store/mod.ts";
-import { failure } from "../errors.ts";
-import { tryDecode } from "../peer_codec.ts";
+import { failure } from "../api/errors.ts";
+import { tryDecode } from "../peer/peer_codec.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
-import type { EventQuery, EventsResponse, Failure, PendingEvents } from "../api_types.ts";
-import { decodeEventsResponse, encodeEventsRequest } from "../watch_codec.ts";
-import { type EventBatch, isAfter, type Waiter } from "../hosting/watch_hub.ts";
+import type { EventQuery, EventsResponse, Failure, PendingEvents } from "../api/api_types.ts";
+import { decodeEventsResponse, encodeEventsRequest } from "../peer/watch_codec.ts";
+import { type EventBatch, isAfter, type Waiter } from "../serving/watch_hub.ts";
 import type { NodeDeps } from "./node_deps.ts";
 
 type WatchSourceDeps = Pick<NodeDeps, "clock" | "hosting" | "leaders" | "topology" | "transport">;

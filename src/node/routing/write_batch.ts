@@ -12,8 +12,8 @@ import type {
   Failure,
   RequestOptions,
   WriteResponse,
-} from "../api_types.ts";
-import type { KvService } from "../kv_service.ts";
+} from "../api/api_types.ts";
+import type { KvService } from "../api/kv_service.ts";
 import type { Router } from "./router.ts";
 
 export interface WriteBatchDeps {

@@ -16,13 +16,13 @@ import {
   txnLimits,
 } from "../../store/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { Change, Failure, RequestOptions, WriteResponse } from "../api_types.ts";
+import type { Change, Failure, RequestOptions, WriteResponse } from "../api/api_types.ts";
 import type { Compressor } from "../compression.ts";
-import { failure, featureLevelError, unknownPartition } from "../errors.ts";
-import { DISK_FULL } from "../hosting/disk_admission.ts";
-import type { KvService } from "../kv_service.ts";
+import { failure, featureLevelError, unknownPartition } from "../api/errors.ts";
+import { DISK_FULL } from "../pressure/disk_admission.ts";
+import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
-import { RequestOutcome } from "../request_outcome.ts";
+import { RequestOutcome } from "../api/request_outcome.ts";
 import type { NodeDeps } from "./node_deps.ts";
 import type { Reserver } from "./reserver.ts";
 import type { Router } from "./router.ts";

@@ -4,9 +4,9 @@
 import { READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { listTxnKeys } from "../../store/commands/operations.ts";
 import type { Key, RecordView, TxnCommand } from "../../store/types.ts";
-import type { CrossPartitionTxnResponse, Failure, RequestOptions } from "../api_types.ts";
-import type { KvService } from "../kv_service.ts";
-import { toTxnResponse } from "../routing/votes.ts";
+import type { CrossPartitionTxnResponse, Failure, RequestOptions } from "../api/api_types.ts";
+import type { KvService } from "../api/kv_service.ts";
+import { toTxnResponse } from "./votes.ts";
 
 /** Runs a transaction that has only `get` operations on a snapshot. */
 export async function readPinned(

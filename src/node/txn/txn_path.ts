@@ -2,8 +2,8 @@
 
 import { readsHistory } from "../../store/txn/legacy_prepare.ts";
 import type { TxnCommand } from "../../store/types.ts";
-import type { TxnMode } from "../api_types.ts";
-import { comparesRecord } from "../routing/read_only_txn.ts";
+import type { TxnMode } from "../api/api_types.ts";
+import { comparesRecord } from "./read_only_txn.ts";
 
 export type TxnPath =
   | "pinned-read"

@@ -13,15 +13,15 @@ import type {
   Failure,
   RequestOptions,
   TxnOptions,
-} from "../api_types.ts";
+} from "../api/api_types.ts";
 import type { Compressor } from "../compression.ts";
-import { failure } from "../errors.ts";
-import type { KvService } from "../kv_service.ts";
+import { failure } from "../api/errors.ts";
+import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
-import { readAndValidate } from "../routing/optimistic_read.ts";
+import { readAndValidate } from "./optimistic_read.ts";
 import type { Reserver } from "../routing/reserver.ts";
-import type { TxnCoordinator } from "../routing/txn_coordinator.ts";
-import { toTxnResponse } from "../routing/votes.ts";
+import type { TxnCoordinator } from "./txn_coordinator.ts";
+import { toTxnResponse } from "./votes.ts";
 import { readPinned } from "./pinned_read.ts";
 import { chooseTxnPath } from "./txn_path.ts";
 
@@ -34,7 +34,7 @@ export interface TxnDeps {
   readonly coordinator: Pick<TxnCoordinator, "transact">;
   readonly reserver: Pick<Reserver, "commit">;
   readonly compressor?: Compressor | undefined;
-  /** Runs `routing/read_only_txn.ts`. */
+  /** Runs `txn/read_only_txn.ts`. */
   evaluateReadOnly(command: TxnCommand, options: TxnOptions): Promise<Result | undefined>;
 }
 

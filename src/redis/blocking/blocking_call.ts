@@ -5,8 +5,8 @@ import type { Key } from "../../store/types.ts";
 import type { BlockingCall, Call } from "../commands/command.ts";
 import { WRONG_TYPE } from "../errors.ts";
 import { EncodedReply, ErrorReply, NULL_ARRAY, type Reply } from "../../redis_data/resp/reply.ts";
-import { type ForwardableCommand, routeKeys } from "../execution/command_speculation.ts";
-import { fromCollectionAccess } from "../execution/speculative_command.ts";
+import { type ForwardableCommand, routeKeys } from "../pipeline/command_speculation.ts";
+import { fromCollectionAccess } from "../speculation/speculative_command.ts";
 import { REDIS_BLOCKING_KEYS_MAX } from "../../base/limits.ts";
 
 /** Maximum timer delay, about 24.8 days. */

@@ -7,7 +7,7 @@ import type { Key } from "../../store/types.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import type { Client } from "../client.ts";
 import type { RedisContext } from "../context.ts";
-import type { SpeculativeCommand } from "../execution/speculative_command.ts";
+import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
 import type { Waiter } from "../blocking/blocked_clients.ts";
 import type { CommandInfo } from "./command_info.ts";
 import type { CollectionAccess, OperationPlan, ReadModifyWrite } from "./plans.ts";

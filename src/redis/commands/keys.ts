@@ -5,7 +5,7 @@ import { isCollectionMarker } from "../../store/mod.ts";
 import type { Key, TxnOperation } from "../../store/types.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError } from "../errors.ts";
-import { copyLargeCollection } from "../execution/large_collection_transfer.ts";
+import { copyLargeCollection } from "../keyspace/large_collection_transfer.ts";
 import { OK, Status } from "../../redis_data/resp/reply.ts";
 import { toCommandValue, typeOf } from "../values.ts";
 import { parseInteger } from "./arguments.ts";
@@ -20,7 +20,7 @@ import {
   type SourceRecord,
   TWO_KEYS,
 } from "./command.ts";
-import { getMetadata } from "../execution/keyspace_results.ts";
+import { getMetadata } from "../keyspace/keyspace_results.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { parseDatabase } from "./connection.ts";
 import { readMany, readMetadata } from "./read_helpers.ts";

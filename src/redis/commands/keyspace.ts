@@ -13,8 +13,8 @@ import type { PageResponse } from "../../node/service.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import { allowedParts, allowsKey } from "../../auth/mod.ts";
-import { RequestOutcome } from "../../node/request_outcome.ts";
-import type { Listing } from "../execution/listing.ts";
+import { RequestOutcome } from "../../node/api/request_outcome.ts";
+import type { Listing } from "../speculation/listing.ts";
 import { flushPartition } from "../flush.ts";
 import { prefixEnd } from "../../base/key_ranges.ts";
 import {
@@ -30,7 +30,7 @@ import { typeOf } from "../values.ts";
 import { parseScanOptions } from "./arguments.ts";
 import { type Call, type Command, family } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { TimeSlices } from "../../node/time_slices.ts";
+import { TimeSlices } from "../../node/api/time_slices.ts";
 import { REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
 import { measureReply } from "../../redis_data/resp/reply_encoder.ts";
 

@@ -9,7 +9,7 @@ import { compileMatcher, literalPrefix } from "../glob.ts";
 import { NOTHING, PushReply, type Reply } from "../../redis_data/resp/reply.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { TimeSlices } from "../../node/time_slices.ts";
+import { TimeSlices } from "../../node/api/time_slices.ts";
 import { replyWithinBudget } from "../../redis_data/budget.ts";
 
 const NO_PERMISSION =

@@ -3,7 +3,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../../store/types.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import { getMetadata } from "../execution/keyspace_results.ts";
+import { getMetadata } from "../keyspace/keyspace_results.ts";
 import type { DecodedCache } from "../collections/decoded_cache.ts";
 import {
   type CollectionAccessor,

@@ -1,8 +1,8 @@
 // SCAN, KEYS, DBSIZE and RANDOMKEY inside a script. The script is suspended while the partitions
 // are read, so it is always a long request.
 //
-// Every page joins the script's read set (`execution/listing.ts`). The result reflects the keys that
-// the script itself has created and deleted.
+// Every page joins the script's read set (`speculation/listing.ts`). The result reflects the keys
+// that the script itself has created and deleted.
 
 import { Cost } from "../../redis_data/budget.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
@@ -10,8 +10,8 @@ import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.
 import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
 import { forEachInSteps, type Steps } from "../../redis_data/steps.ts";
 import type { Key } from "../../store/types.ts";
-import { SpeculationError } from "../execution/speculation_error.ts";
-import type { SpeculativeTxn } from "../execution/speculative_txn.ts";
+import { SpeculationError } from "../speculation/speculation_error.ts";
+import type { SpeculativeTxn } from "../speculation/speculative_txn.ts";
 import type { Command } from "./command.ts";
 import {
   dbsize,

@@ -1,5 +1,5 @@
 // The transaction commands MULTI, EXEC, DISCARD, WATCH and UNWATCH. As in Redis, a command that
-// fails during EXEC does not roll back the others. Execution is in `execution/multi_exec.ts`.
+// fails during EXEC does not roll back the others. Execution is in `pipeline/multi_exec.ts`.
 
 import { REDIS_QUEUED_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Transaction } from "../client.ts";
@@ -13,7 +13,7 @@ import {
 } from "./command.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { OK, type Reply } from "../../redis_data/resp/reply.ts";
-import { chooseExecHandler, watchedVersions } from "../execution/multi_exec.ts";
+import { chooseExecHandler, watchedVersions } from "../pipeline/multi_exec.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { parseDatabase } from "./connection.ts";
 

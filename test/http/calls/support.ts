@@ -1,7 +1,7 @@
 // A scripted node and gate for the tests of `POST /calls`.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
-import { ResponseBudget } from "../../../src/node/response_budget.ts";
+import { ResponseBudget } from "../../../src/node/api/response_budget.ts";
 import { NodeDigest } from "../../../src/platform/deno/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 

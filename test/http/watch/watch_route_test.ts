@@ -8,7 +8,7 @@ import { RequestError } from "../../../src/http/problem.ts";
 import { ProgressTexts } from "../../../src/http/watch/watch_progress.ts";
 import { WatchRoute } from "../../../src/http/watch/watch_route.ts";
 import { HISTORY_GONE_REMEDY } from "../../../src/http/watch/watch_session.ts";
-import { ResponseBudget } from "../../../src/node/response_budget.ts";
+import { ResponseBudget } from "../../../src/node/api/response_budget.ts";
 import { flush, VirtualClock } from "../../support/virtual_clock.ts";
 import { failureOf } from "../fake_node.ts";
 import { assertProblem, readResponse } from "../harness.ts";

@@ -8,10 +8,10 @@ import {
   featureLevelError,
   unknownMember,
   unknownPartition,
-} from "../../../src/node/errors.ts";
+} from "../../../src/node/api/errors.ts";
 import { ALL_HEALTHY, Capacity } from "../../../src/partition/mod.ts";
 import { createMap, createMembers, createTopology, D } from "../fake_members.ts";
-import { FAILURE } from "../peer_messages.ts";
+import { FAILURE } from "../peer/peer_messages.ts";
 
 const ACCEPTED = { ok: true, epoch: 9 };
 

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { LeaderTransfers } from "../../../src/node/cluster/leader_transfers.ts";
-import { failure, unknownMember, unknownPartition } from "../../../src/node/errors.ts";
+import { failure, unknownMember, unknownPartition } from "../../../src/node/api/errors.ts";
 import {
   A,
   B,

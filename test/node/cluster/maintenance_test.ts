@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Maintenance } from "../../../src/node/cluster/maintenance.ts";
-import { openRequest, RequestKind } from "../../../src/node/peer_codec.ts";
+import { openRequest, RequestKind } from "../../../src/node/peer/peer_codec.ts";
 import {
   A,
   B,

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
 import { decodeControl, encodeControl } from "../../../src/node/cluster/control_messages.ts";
 import { Membership } from "../../../src/node/cluster/membership.ts";
-import { failure, featureLevelError } from "../../../src/node/errors.ts";
+import { failure, featureLevelError } from "../../../src/node/api/errors.ts";
 import { encodeMap } from "../../../src/partition/mod.ts";
 import {
   A,
@@ -20,7 +20,7 @@ import {
   E,
 } from "../fake_members.ts";
 import { createVirtualTime } from "../job_harness.ts";
-import { FAILURE } from "../peer_messages.ts";
+import { FAILURE } from "../peer/peer_messages.ts";
 import { createControlNetwork, createMetadata } from "./control_network.ts";
 
 const OTHER_CLUSTER = "2".repeat(32);

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
-import { NodeLoad } from "../../../src/node/hosting/partition_load.ts";
+import { NodeLoad } from "../../../src/node/serving/partition_load.ts";
 import { ReplicaFactory } from "../../../src/node/hosting/replica_factory.ts";
 import { encodeConfiguration } from "../../../src/replica/configuration.ts";
 import { NO_SNAPSHOT } from "../../../src/replica/group_storage.ts";

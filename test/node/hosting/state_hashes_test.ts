@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { STATE_HASH_STEPS_AT_ONCE } from "../../../src/base/limits.ts";
-import { failure } from "../../../src/node/errors.ts";
+import { failure } from "../../../src/node/api/errors.ts";
 import { stateHashes } from "../../../src/node/hosting/state_hashes.ts";
 import { ValueReadError } from "../../../src/values/mod.ts";
 import { peek } from "../doubles.ts";

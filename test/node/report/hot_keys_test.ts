@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
 import { HOT_SAMPLING_MS_MAX, HOT_SAMPLINGS_MAX } from "../../../src/base/limits.ts";
-import { encodeJsonResponse } from "../../../src/node/peer_codec.ts";
+import { encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
 import { HotKeys } from "../../../src/node/report/hot_keys.ts";
 import { A, B, C, createMap, createTopology } from "../fake_members.ts";
 import { createVirtualTime } from "../job_harness.ts";

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
 import { CLUSTER_EVENTS_KEPT_MAX } from "../../../src/base/limits.ts";
-import { encodeJsonResponse, openRequest } from "../../../src/node/peer_codec.ts";
+import { encodeJsonResponse, openRequest } from "../../../src/node/peer/peer_codec.ts";
 import { EventLog } from "../../../src/node/report/event_log.ts";
 import { REPORT_AGE_MS_MAX, ReportCollector } from "../../../src/node/report/report_collector.ts";
 import { drainMicrotasks } from "../../sim/clock.ts";

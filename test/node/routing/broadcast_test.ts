@@ -7,7 +7,7 @@ import {
   decodeJsonResponse,
   encodeJsonResponse,
   encodeLeadsRequest,
-} from "../../../src/node/peer_codec.ts";
+} from "../../../src/node/peer/peer_codec.ts";
 import { Broadcast, isBroadcast } from "../../../src/node/routing/broadcast.ts";
 import {
   BROADCAST_IN_FLIGHT_BYTES_MAX,

@@ -1,8 +1,8 @@
 // Tests of commands that one frontend forwards to the frontend on a partition's leader.
 
 import { assertEquals } from "@std/assert";
-import { failure } from "../../../src/node/errors.ts";
-import { openRequest, RequestKind } from "../../../src/node/peer_codec.ts";
+import { failure } from "../../../src/node/api/errors.ts";
+import { openRequest, RequestKind } from "../../../src/node/peer/peer_codec.ts";
 import { CommandForwarder } from "../../../src/node/routing/command_forwarding.ts";
 import { OPTIONS, peek } from "../doubles.ts";
 

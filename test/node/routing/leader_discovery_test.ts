@@ -1,7 +1,7 @@
 // Tests of when a node polls the other members for their leaders, and of what it learns.
 
 import { assertEquals } from "@std/assert";
-import { encodeJsonResponse } from "../../../src/node/peer_codec.ts";
+import { encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
 import { LeaderDiscovery } from "../../../src/node/routing/leader_discovery.ts";
 import { createStub, repeat, responded } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
-import { readMultiPageRequest } from "../../../src/node/page_codec.ts";
-import { openRequest } from "../../../src/node/peer_codec.ts";
+import { readMultiPageRequest } from "../../../src/node/peer/page_codec.ts";
+import { openRequest } from "../../../src/node/peer/peer_codec.ts";
 import { LeaderIndexProbe } from "../../../src/node/routing/leader_index_probe.ts";
 import { createStub } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

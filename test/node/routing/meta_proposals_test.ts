@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
-import { failure, featureLevelError, unreadable } from "../../../src/node/errors.ts";
-import { encodeJsonResponse } from "../../../src/node/peer_codec.ts";
+import { failure, featureLevelError, unreadable } from "../../../src/node/api/errors.ts";
+import { encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
 import { MetaProposals } from "../../../src/node/routing/meta_proposals.ts";
 import { createStub, peek, responded } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

@@ -1,8 +1,8 @@
 // Tests of the operations that the router runs locally or forwards.
 
 import { assertEquals } from "@std/assert";
-import { unreadable } from "../../../src/node/errors.ts";
-import { encodeBatchResponse } from "../../../src/node/peer_codec.ts";
+import { unreadable } from "../../../src/node/api/errors.ts";
+import { encodeBatchResponse } from "../../../src/node/peer/peer_codec.ts";
 import { ChangesOperation } from "../../../src/node/routing/operations.ts";
 import { OVERLOADED } from "../doubles.ts";
 

@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
-import { failure, NOT_LEADER } from "../../../src/node/errors.ts";
-import { decodeJsonResponse, encodeJsonResponse } from "../../../src/node/peer_codec.ts";
+import { failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
+import { decodeJsonResponse, encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
 import { readMaybePinned } from "../../../src/node/routing/pinned_reads.ts";
 import { createStub, flush, OPTIONS, OVERLOADED, peek, responded } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

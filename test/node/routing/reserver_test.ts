@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
-import { busy } from "../../../src/node/errors.ts";
-import { estimateAccessesSize } from "../../../src/node/reservation_codec.ts";
+import { busy } from "../../../src/node/api/errors.ts";
+import { estimateAccessesSize } from "../../../src/node/peer/reservation_codec.ts";
 import { keepReserved, Reserver } from "../../../src/node/routing/reserver.ts";
 import { RESERVATION_ID_MIN } from "../../../src/store/entries/envelope.ts";
 import {

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { listKeysInScript } from "../../../src/redis/commands/script_scans.ts";
-import { SpeculationError } from "../../../src/redis/execution/speculation_error.ts";
+import { SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
 import { finish } from "../../../src/redis_data/steps.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { recordWith, resolve, show } from "./calls.ts";

@@ -5,7 +5,7 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { REDIS_SCRIPT_MEMORY_BYTES_MAX } from "../../../src/base/limits.ts";
 import { expandEvalsha } from "../../../src/redis/commands/scripting.ts";
 import { COMMAND_TABLE } from "../../../src/redis/commands/table.ts";
-import { SpeculationError } from "../../../src/redis/execution/speculation_error.ts";
+import { SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
 import { LimitExceeded } from "../../../src/redis/lua/limits.ts";
 import { CommandError } from "../../../src/redis_data/command_error.ts";
 import { DeferredString, ErrorReply } from "../../../src/redis_data/resp/reply.ts";

@@ -4,8 +4,8 @@
 // `deno run -A test/sim/contention/single_failure.ts FIRST_SEED COUNT` runs many seeds.
 
 import { assert, assertEquals } from "@std/assert";
-import { openRequest } from "../../../src/node/peer_codec.ts";
-import { readTxnRequest } from "../../../src/node/txn_forwarding_codec.ts";
+import { openRequest } from "../../../src/node/peer/peer_codec.ts";
+import { readTxnRequest } from "../../../src/node/peer/txn_forwarding_codec.ts";
 import { ignoringProcessExit } from "../idle_cluster.ts";
 import { SeededRandom } from "../random.ts";
 import { add, OPTIONS, txn, withServices } from "../service_calls.ts";

@@ -49,12 +49,12 @@ const limitedBy = (caller: string): Place => [
 
 const LIMITS: { readonly [Name in LimitName]?: Place } = {
   REDIS_DOCUMENT_SIZE_BYTES_MAX: [
-    "redis/execution/speculative_txn.ts",
+    "redis/speculation/speculative_txn.ts",
     "const builder = new MeteredEditBuilder();",
     "this.#options.documentSizeBytesMax === LIMIT",
   ],
   RESPONSES_SIZE_BYTES_MAX: [
-    "node/response_budget.ts",
+    "node/api/response_budget.ts",
     "if (this.#waiting.size >= RESPONSES_WAITING_MAX)",
   ],
   APPEND_INFLIGHT_BYTES_MAX: [...INFLIGHTS, "this.#bytes >= LIMIT"],
@@ -110,7 +110,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     'measure === "outlivedBytes"',
   ],
   PINNED_VIEWS_RETAINED_BYTES_MAX: [
-    "node/hosting/pinned_views.ts",
+    "node/serving/pinned_views.ts",
     "if (sizeBytes > 0) this.drop(name, partition);",
     'measure === "outlivedBytes"',
   ],
@@ -269,7 +269,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   QUEUE_CANDIDATES_MAX: ["client/coordination/queue.ts", "return free;", "free.length >= LIMIT"],
   READ_RECORDS_MAX: [
-    "redis/execution/operation_batch.ts",
+    "redis/pipeline/operation_batch.ts",
     "return this.operations.length + count <= max;",
     "this.#onlyReads && isRead(next) && this.operations.length + count > LIMIT",
   ],
@@ -284,7 +284,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "this.#bufferBytes === LIMIT && lengthBytes > LIMIT",
   ],
   REDIS_LANE_BATCH_COMMANDS_MAX: [
-    "redis/execution/optimistic_executor.ts",
+    "redis/scheduling/optimistic_executor.ts",
     "const countMax = this.#mayClose ?",
     "this.#mayClose && this.#waiting.length > LIMIT",
   ],
@@ -294,7 +294,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "length > LIMIT",
   ],
   REDIS_RESERVED_BATCHES: [
-    "redis/execution/batch_commit.ts",
+    "redis/scheduling/batch_commit.ts",
     "if (mustReserve) this.reservingCount--;",
     "this.reservingCount === 1",
   ],
@@ -349,7 +349,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     `this.isExhausted && ${calledFrom("_txn.ts")}`,
   ],
   TXN_RECOVERIES_MAX: [
-    "node/routing/txn_recovery.ts",
+    "node/txn/txn_recovery.ts",
     "if (--left === 0) break;",
     "left === 1",
   ],
@@ -414,25 +414,25 @@ const BUGS: Readonly<Record<string, Place>> = {
     'binds && txn.compares.some(({ target }) => target === "absentSince")',
   ],
   "cross-partition-limits-are-shared": [
-    "node/routing/txn_coordinator.ts",
+    "node/txn/txn_coordinator.ts",
     "let allowances = allot(",
   ],
   "cross-partition-collection-is-fetched": [
-    "redis/execution/long_request.ts",
+    "redis/scheduling/long_request.ts",
     "const fetched = await keyspace.fetchItems(",
   ],
   "pipeline-splits-after-large-reads": [
-    "redis/execution/reply_queue.ts",
+    "redis/pipeline/reply_queue.ts",
     "if (!this.isFull) return;",
     "this.isFull",
   ],
-  "ttl-stays-relative": ["redis/execution/write_set.ts", 'return { kind: "after", ttlMs };'],
+  "ttl-stays-relative": ["redis/speculation/write_set.ts", 'return { kind: "after", ttlMs };'],
   "omitted-record-is-restored": [
-    "redis/execution/omitted_records.ts",
+    "redis/keyspace/omitted_records.ts",
     'results[place] = { kind: "get", revision, record };',
   ],
   "mset-stays-atomic": [
-    "redis/execution/blind_writes.ts",
+    "redis/keyspace/blind_writes.ts",
     "if (ATOMIC in operation)",
     "ATOMIC in operation",
   ],
@@ -441,7 +441,7 @@ const BUGS: Readonly<Record<string, Place>> = {
     "if (!isUnderstated) return error;",
     "isUnderstated",
   ],
-  "node-outcome-stays-unknown": ["node/request_outcome.ts", "return this.#unknown ??"],
+  "node-outcome-stays-unknown": ["node/api/request_outcome.ts", "return this.#unknown ??"],
   "partly-rejected-clear-is-unknown": [
     "http/scan/delete_range_route.ts",
     "const cause = failed.ok",

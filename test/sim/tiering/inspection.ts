@@ -5,7 +5,7 @@
 // marks. A state hash therefore also proves that every value of the state is on the disk.
 
 import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
-import type { PinnedViews } from "../../../src/node/hosting/pinned_views.ts";
+import type { PinnedViews } from "../../../src/node/serving/pinned_views.ts";
 import {
   type ColdValue,
   type ColdValues,

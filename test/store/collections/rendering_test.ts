@@ -7,7 +7,7 @@ import {
   PAST_VERSIONS_BYTES_MAX,
   PAST_VERSIONS_PER_RUN_MAX,
 } from "../../../src/base/limits.ts";
-import { WatchHub } from "../../../src/node/hosting/watch_hub.ts";
+import { WatchHub } from "../../../src/node/serving/watch_hub.ts";
 import { CONTENT_TYPES } from "../../../src/redis_data/codec.ts";
 import {
   CollectionEditBuilder,

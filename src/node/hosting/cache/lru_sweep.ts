@@ -9,7 +9,7 @@ import type { Revision } from "../../../base/ids.ts";
 import { AFTER_ALL_KEYS, type KeyRange } from "../../../base/key_ranges.ts";
 import type { Clock, Random } from "../../../platform/ports.ts";
 import type { Key } from "../../../store/mod.ts";
-import type { DataPartition } from "../data_partition.ts";
+import type { DataPartition } from "../../serving/data_partition.ts";
 import { RecentReads } from "./recent_reads.ts";
 
 const SAMPLE_SIZE = 512;

@@ -7,7 +7,7 @@
 import { EVICTION_STEP_BYTES, EVICTION_WAIT_MS_MAX } from "../../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../../platform/ports.ts";
 import type { ValueStore } from "../../../values/mod.ts";
-import { TimeSlices } from "../../time_slices.ts";
+import { TimeSlices } from "../../api/time_slices.ts";
 import type { DiskReserve } from "./disk_reserve.ts";
 import type { MemoryBudget } from "./memory_budget.ts";
 

@@ -21,7 +21,7 @@ import type { CheckpointGate } from "./checkpoint_gate.ts";
 import { fetchSteps } from "./fetched_steps.ts";
 import type { DiskReserve } from "./disk_reserve.ts";
 import type { MemoryBudget } from "./memory_budget.ts";
-import { WriteVerifier } from "./write_verifier.ts";
+import { WriteVerifier } from "../../serving/write_verifier.ts";
 
 /** Approximate size of a cold record in an image, beyond its entry in a value file. */
 const IMAGE_RECORD_BYTES = 32;

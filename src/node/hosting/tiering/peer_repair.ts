@@ -16,7 +16,7 @@ import {
   encodeValueRequest,
   type PeerValue,
   type ValueQuery,
-} from "../../value_codec.ts";
+} from "../../peer/value_codec.ts";
 import type { HostedData } from "../hosted_replica.ts";
 
 interface PeerRepairDeps {

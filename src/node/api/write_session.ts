@@ -1,0 +1,44 @@
+// Idempotency session for a frontend's writes to one partition, so that a resent write takes effect
+// only once (invariant: frontend-sessions). Each write acknowledges all sequence numbers below the
+// oldest one in flight, which lets the partition drop their cached results.
+
+import { hexFromBytes } from "../../base/bytes.ts";
+import type { Random } from "../../platform/ports.ts";
+import { FINGERPRINT_SIZE_BYTES } from "../../store/mod.ts";
+import type { Idempotency } from "../../store/types.ts";
+
+const SESSION_ID_SIZE_BYTES = 16;
+/**
+ * A constant fingerprint. It suffices because a node never reuses a sequence number for another
+ * command.
+ */
+const FINGERPRINT = new Uint8Array(FINGERPRINT_SIZE_BYTES);
+
+export class WriteSession {
+  readonly #sessionId: string;
+  #sequence = 0;
+  /** Sequence numbers of the writes in flight, in ascending order. */
+  readonly #open = new Set<number>();
+
+  constructor(random: Random) {
+    this.#sessionId = hexFromBytes(random.bytes(SESSION_ID_SIZE_BYTES));
+  }
+
+  /** Runs `write` with a new sequence number, which stays in flight until `write` completes. */
+  async run<Result>(write: (idempotency: Idempotency) => Promise<Result>): Promise<Result> {
+    const sequence = ++this.#sequence;
+    this.#open.add(sequence);
+    const [oldestOpen] = this.#open;
+    try {
+      return await write({
+        kind: "session",
+        sessionId: this.#sessionId,
+        sequence,
+        acknowledgedThrough: oldestOpen - 1,
+        fingerprint: FINGERPRINT,
+      });
+    } finally {
+      this.#open.delete(sequence);
+    }
+  }
+}

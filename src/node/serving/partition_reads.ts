@@ -1,0 +1,332 @@
+// Serves the reads of one data partition: linearizable reads, reads of the local state or of a
+// pinned view, and the probes of a consistent cut.
+
+import { assert } from "../../base/assert.ts";
+import { Level } from "../../base/levels.ts";
+import { REQUEST_TIMEOUT_MS_MAX, WRITE_BARRIER_MS_MAX } from "../../base/limits.ts";
+import type { ReadVote } from "../../raft/mod.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type {
+  Applied,
+  ItemsQuery,
+  ManyReadQuery,
+  Page,
+  PageQuery,
+  ReadSet,
+  Store,
+} from "../../store/mod.ts";
+import type { ComparisonCheck } from "../../store/types.ts";
+import type {
+  CheckResponse,
+  CutProbe,
+  CutProbeResult,
+  Failure,
+  ItemsResponse,
+  PageResponse,
+  ReadManyResponse,
+  ReadResponse,
+  ValidationResponse,
+} from "../api/api_types.ts";
+import { busy, failure, NOT_LEADER } from "../api/errors.ts";
+import { LinearizableReader, type ReadablePartition } from "./linearizable_reader.ts";
+import type { PartitionLoad } from "./partition_load.ts";
+import type { PinnedView, PinnedViews } from "./pinned_views.ts";
+import { readValues, type ValueReader } from "./value_reads.ts";
+import type { TxnLockQueue } from "./txn_lock_queue.ts";
+import type { WriteBarrier } from "./write_barrier.ts";
+
+const GONE = failure(
+  "history-gone",
+  "none",
+  "the snapshot is no longer available: restart the scan",
+);
+
+type View = Pick<PinnedView, "store" | "appliedIndex" | "timeMs">;
+
+interface PartitionReadsDeps {
+  readonly partition: ReadablePartition & {
+    readonly estimatedTimeMs: number;
+    readonly level: number;
+    readonly load: PartitionLoad;
+  };
+  readonly queue: TxnLockQueue;
+  readonly barrier: WriteBarrier;
+  readonly pinnedViews: PinnedViews;
+  readonly values: ValueReader;
+}
+
+export class PartitionReads {
+  readonly #partition: PartitionReadsDeps["partition"];
+  readonly #replica: Replica<Applied>;
+  readonly #store: Store;
+  readonly #reader: LinearizableReader;
+  readonly #barrier: WriteBarrier;
+  readonly #pinnedViews: PinnedViews;
+  readonly #values: ValueReader;
+
+  constructor({ partition, queue, barrier, pinnedViews, values }: PartitionReadsDeps) {
+    this.#partition = partition;
+    this.#replica = partition.replica;
+    this.#store = partition.store;
+    this.#reader = new LinearizableReader(partition, queue, values);
+    this.#barrier = barrier;
+    this.#pinnedViews = pinnedViews;
+    this.#values = values;
+  }
+
+  /** The local state. It is valid only until the next entry is applied. */
+  get #current(): View {
+    const { appliedIndex, estimatedTimeMs: timeMs } = this.#partition;
+    return { store: this.#store, appliedIndex, timeMs };
+  }
+
+  /** Reads a key linearizably. */
+  read(
+    key: string,
+    deadlineMs: number,
+    done: (response: ReadResponse | Failure) => void,
+    vote?: ReadVote,
+  ): void {
+    const response = () => this.#store.isLockedForReading(key) ? busy([key]) : this.readLocal(key);
+    this.#reader.serve(deadlineMs, response, (found) => {
+      if (found.ok) this.#partition.load.countRead(key, found.record);
+      done(found);
+    }, vote);
+  }
+
+  /** Returns this partition's pinned view of a consistent cut, if this node has it. */
+  pinnedView(snapshotId: string): PinnedView | undefined {
+    return this.#pinnedViews.get(snapshotId, this.#replica.group);
+  }
+
+  /** Reads from a pinned view, which may be dropped while the read waits for cold values. */
+  #readPinned<Result>(
+    snapshotId: string,
+    deadlineMs: number,
+    read: (view: PinnedView) => Result | Failure,
+    done: (response: Result | Failure) => void,
+  ): void {
+    const found = readValues(this.#values, () => {
+      const view = this.pinnedView(snapshotId);
+      return view === undefined ? GONE : read(view);
+    }, deadlineMs);
+    if (found instanceof Promise) void found.then(done);
+    else done(found);
+  }
+
+  /** Reads a scan page, linearizably or from the pinned view that the query names. */
+  page(
+    query: PageQuery,
+    deadlineMs: number,
+    finish: (response: PageResponse | Failure) => void,
+    vote?: ReadVote,
+  ): void {
+    const done = (found: PageResponse | Failure) => {
+      if (found.ok && query.limit > 0) this.#partition.load.countPage(found.records);
+      finish(found);
+    };
+    if (query.snapshotId !== undefined) {
+      const read = (view: PinnedView) => this.pageLocal(query, view);
+      return this.#readPinned(query.snapshotId, deadlineMs, read, done);
+    }
+    const response = () => {
+      const page = this.#store.page(query, "stop");
+      return page.locked === undefined ? this.#pageResponse(page) : busy([page.locked]);
+    };
+    this.#reader.serve(deadlineMs, response, done, vote);
+  }
+
+  /** Reads several keys and ranges linearizably at one applied index. */
+  readMany(
+    query: ManyReadQuery,
+    deadlineMs: number,
+    finish: (response: ReadManyResponse | Failure) => void,
+    vote?: ReadVote,
+  ): void {
+    const done = (found: ReadManyResponse | Failure) => {
+      if (found.ok) this.#partition.load.countReadMany(query.keys, found);
+      finish(found);
+    };
+    if (query.snapshotId !== undefined) {
+      const read = (view: PinnedView) => this.readManyLocal(query, view);
+      return this.#readPinned(query.snapshotId, deadlineMs, read, done);
+    }
+    // At older levels, a sender cannot say that it does not want to wait.
+    const waits = !query.failsFast && this.#partition.level >= Level.BatchedTransactions;
+    const response = () => this.#readManyLocal(query);
+    this.#reader.serve(deadlineMs, response, done, vote, waits && query.keys);
+  }
+
+  /** Checks, after a new ReadIndex, that keys have not changed since they were read. */
+  unchanged(
+    seen: ReadSet,
+    deadlineMs: number,
+    done: (response: ValidationResponse | Failure) => void,
+    vote?: ReadVote,
+  ): void {
+    const response = () => ({ ok: true, unchanged: this.#store.isUnchanged(seen) }) as const;
+    this.#reader.serve(deadlineMs, response, done, vote);
+  }
+
+  /** Checks that keys still have their revisions in the local state, ignoring locks. */
+  unchangedLocal({ keys }: ReadSet): ValidationResponse {
+    const unchanged = keys.every(({ key, revision }) =>
+      (this.#store.metadata(key)?.revision ?? 0) === revision
+    );
+    return { ok: true, unchanged };
+  }
+
+  /** Evaluates comparisons linearizably, unless a prepared transaction may change the result. */
+  check(
+    query: ComparisonCheck,
+    deadlineMs: number,
+    done: (response: CheckResponse | Failure) => void,
+  ): void {
+    const response = (): CheckResponse | Failure => {
+      const { compares } = query;
+      const locked = this.#store.lockedFor({ kind: "txn", compares, then: [], else: [] });
+      if (locked.length > 0) return busy(locked);
+      return {
+        ok: true,
+        verdict: this.#store.check(query),
+        appliedIndex: this.#partition.appliedIndex,
+      };
+    };
+    const keys = query.compares.map(({ key }) => key);
+    this.#reader.serve(deadlineMs, response, done, undefined, keys);
+  }
+
+  /**
+   * Runs one round of the consistent-cut protocol (`cuts/consistent_cut.ts`). Round 1 raises the
+   * write barrier, waits for the partition to drain and optionally pins a view. Round 2 confirms
+   * leadership with a ReadIndex, checks that the applied index has not moved and lowers the
+   * barrier.
+   */
+  probeCut(
+    { id, holdMs, waitMs = 0, joins, since, keeps }: CutProbe,
+    deadlineMs: number,
+    done: (response: CutProbeResult | Failure) => void,
+  ): void {
+    const { group } = this.#replica;
+    const view = (isStill: boolean): CutProbeResult => {
+      const { appliedIndex, timeMs } = this.#current;
+      if (!isStill) this.#pinnedViews.drop(id, group);
+      else if (since !== undefined) this.#pinnedViews.prove(id, group);
+      return { ok: true, appliedIndex, timeMs, isStill };
+    };
+    if (since === undefined) {
+      if (!this.#replica.isLeader) return done(NOT_LEADER);
+      return this.#barrier.begin(
+        id,
+        Math.min(holdMs, WRITE_BARRIER_MS_MAX),
+        (isStill) => {
+          assert(
+            !isStill || this.#store.transactions.preparedCount === 0,
+            "a cut must not divide a transaction",
+          );
+          const seen = view(isStill);
+          const isKept = !isStill || !keeps ||
+            this.#pinnedViews.keep(id, group, this.#store, seen);
+          if (!isKept) this.#barrier.end(id);
+          done(
+            isKept ? seen : failure(
+              "overloaded",
+              "none",
+              "too many snapshot scans are open: read them to their end or release them",
+            ),
+          );
+        },
+        { waitMs: Math.min(waitMs, REQUEST_TIMEOUT_MS_MAX), joins, deadlineMs },
+      );
+    }
+    const response = () => view(this.#partition.appliedIndex === since);
+    this.#reader.serve(deadlineMs, response, (found) => {
+      this.#barrier.end(id);
+      done(found);
+    });
+  }
+
+  #readManyLocal(query: ManyReadQuery): ReadManyResponse | Failure {
+    const found = this.readManyLocal(query);
+    if (!found.ok) return found;
+    const locked = this.#store.lockedAmong(query, found);
+    if (locked.length > 0) {
+      found.release?.();
+      return busy(locked);
+    }
+    return found;
+  }
+
+  /** Reads keys and ranges from the local state, without a ReadIndex and ignoring locks. */
+  readManyLocal(query: ManyReadQuery, view: View = this.#current): ReadManyResponse | Failure {
+    const { store, appliedIndex, timeMs } = view;
+    const found = store.readMany(query);
+    return found === undefined
+      ? failure("read-too-large", "none", store.explainRejectedRead(query))
+      : { ok: true, partition: this.#replica.group, appliedIndex, timeMs, ...found };
+  }
+
+  /**
+   * Reads a key from the local state, with the applied index of the same instant (invariant:
+   * applied-index-order). Like `pageLocal`, it must run inside `readValues`.
+   */
+  readLocal(key: string): ReadResponse {
+    return {
+      ok: true,
+      partition: this.#replica.group,
+      appliedIndex: this.#partition.appliedIndex,
+      timeMs: this.#partition.estimatedTimeMs,
+      record: this.#store.read(key),
+    };
+  }
+
+  /**
+   * Reads a page of a large collection, linearizably or from the pinned view that the query names.
+   */
+  items(
+    query: ItemsQuery,
+    deadlineMs: number,
+    finish: (response: ItemsResponse | Failure) => void,
+    vote?: ReadVote,
+  ): void {
+    const done = (found: ItemsResponse | Failure) => {
+      if (found.ok) this.#partition.load.countRead(query.key, found.record);
+      finish(found);
+    };
+    if (query.snapshotId !== undefined) {
+      const read = (view: PinnedView) => this.itemsLocal(query, view);
+      return this.#readPinned(query.snapshotId, deadlineMs, read, done);
+    }
+    const response = (): ItemsResponse | Failure =>
+      this.#store.isLockedForReading(query.key) ? busy([query.key]) : this.itemsLocal(query);
+    this.#reader.serve(deadlineMs, response, done, vote);
+  }
+
+  /** Reads a page of a large collection from the local state, ignoring locks. */
+  itemsLocal(query: ItemsQuery, view: View = this.#current): ItemsResponse {
+    const { store, appliedIndex, timeMs } = view;
+    const partition = this.#replica.group;
+    return { ok: true, partition, appliedIndex, timeMs, ...store.readItems(query) };
+  }
+
+  /** Reads a scan page from the local state, without a ReadIndex and ignoring locks. */
+  pageLocal(query: PageQuery, view: View = this.#current): PageResponse {
+    return this.#pageResponse(view.store.page(query, "pass"), view);
+  }
+
+  #pageResponse(
+    { records, count, expiringCount, resume }: Page,
+    at: View = this.#current,
+  ): PageResponse {
+    return {
+      ok: true,
+      partition: this.#replica.group,
+      appliedIndex: at.appliedIndex,
+      timeMs: at.timeMs,
+      records,
+      count,
+      ...(expiringCount === undefined ? {} : { expiringCount }),
+      ...(resume === undefined ? {} : { resume }),
+    };
+  }
+}

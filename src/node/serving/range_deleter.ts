@@ -1,0 +1,127 @@
+// Drives incremental range deletions on a partition's leader. It proposes one step at a time,
+// including for deletions that an earlier leader started, and responds to the waiting clients when
+// a deletion completes. The store implements the steps.
+//
+// A step stops at a locked key. Transactions that share a lock might never all release it at once,
+// so the deletion then waits in the lock queue like a write (invariant: plain-requests-first).
+
+import { assert } from "../../base/assert.ts";
+import { CLEAR_BATCH_KEYS } from "../../base/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { Applied, Key, Store } from "../../store/mod.ts";
+import { busy, failure } from "../api/errors.ts";
+import type { Failure } from "../api/api_types.ts";
+import type { PartitionTime } from "./partition_time.ts";
+import type { Proposer } from "./proposer.ts";
+import type { TxnLockGate } from "./txn_lock_gate.ts";
+import type { TxnLockQueue } from "./txn_lock_queue.ts";
+
+interface RangeClearingDeps {
+  readonly clock: Clock;
+  readonly partition: { readonly appliedIndex: number };
+  readonly store: Store;
+  readonly time: PartitionTime;
+  readonly proposer: Proposer;
+  readonly gate: Pick<TxnLockGate, "checkLocks">;
+  readonly queue: Pick<TxnLockQueue, "waitForLocks">;
+}
+
+/** A client that waits for a range deletion to complete. */
+interface Waiter {
+  readonly applied: Applied;
+  readonly id: number;
+  readonly deadlineMs: number;
+  readonly done: (response: Applied | Failure) => void;
+}
+
+export class RangeDeleter {
+  readonly #deps: RangeClearingDeps;
+  #stepsInFlight = 0;
+  /** The keys for which a step waits in the lock queue. */
+  readonly #awaitedKeys = new Set<Key>();
+  #waiters: Waiter[] = [];
+
+  constructor(deps: RangeClearingDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Responds to waiters and proposes the next step. Call on every tick, and when leadership may
+   * have changed.
+   */
+  tick(): void {
+    const { clock, store, time } = this.#deps;
+    if (this.#waiters.length > 0) this.#response(clock.monotonicMs());
+    if (this.#stepsInFlight > 0 || !store.isClearing || !time.isLeading) return;
+    const pending = store.listPendingDeletions();
+    for (const { lockedKey } of pending) if (lockedKey !== undefined) this.#awaitLock(lockedKey);
+    if (pending.some(({ lockedKey }) => lockedKey === undefined)) this.#step();
+  }
+
+  #step(): void {
+    this.#stepsInFlight++;
+    this.#deps.proposer.proposeOwn({ kind: "clearStep", limit: CLEAR_BATCH_KEYS }, (result) => {
+      this.#stepsInFlight--;
+      assert(this.#stepsInFlight >= 0, "a proposal must end only once");
+      // A rejected step, for example during a leadership transfer, is retried on the next tick.
+      if (result !== undefined) this.tick();
+    });
+  }
+
+  /**
+   * Proposes a step as soon as the key is free. If the queue gives up, the next tick asks again.
+   */
+  #awaitLock(key: Key): void {
+    if (this.#awaitedKeys.has(key)) return;
+    this.#awaitedKeys.add(key);
+    const { gate, queue } = this.#deps;
+    queue.waitForLocks(busy([key]), {
+      accesses: [{ start: key, isRange: false, writes: true }],
+      sizeBytes: key.length,
+      deadlineMs: Infinity,
+      attempt: () => {
+        const locked = gate.checkLocks([{ kind: "delete", key }]);
+        if (locked !== undefined) return locked;
+        this.#awaitedKeys.delete(key);
+        this.#step();
+      },
+      reject: () => this.#awaitedKeys.delete(key),
+    });
+  }
+
+  /** Waits for a range deletion that this or an earlier attempt started. `done` runs once. */
+  await(applied: Applied, id: number, deadlineMs: number, done: Waiter["done"]): void {
+    this.#waiters.push({ applied, id, deadlineMs, done });
+    this.tick();
+  }
+
+  /**
+   * Responds to the waiters whose deletion has completed, whose deadline has passed or whose leader
+   * has changed.
+   */
+  #response(nowMs: number): void {
+    const { partition, store, time } = this.#deps;
+    const waiting = this.#waiters;
+    this.#waiters = [];
+    for (const waiter of waiting) {
+      const { id, deadlineMs, done } = waiter;
+      // The keys still existed at the index of the entry that started the deletion.
+      const applied = {
+        ...waiter.applied,
+        appliedIndex: Math.max(waiter.applied.appliedIndex, partition.appliedIndex),
+      };
+      const clearing = store.clearing(id);
+      if (clearing === undefined) done({ ...applied, result: { kind: "cleared", id } });
+      else if (clearing.forgottenMs !== undefined) {
+        const { deletedCount } = clearing;
+        done({ ...applied, result: { kind: "cleared", id, deletedCount } });
+      } else if (!time.isLeading) done(unfinished("the new leader continues the deletion"));
+      else if (deadlineMs <= nowMs) done(unfinished("the deletion continues"));
+      else this.#waiters.push(waiter);
+    }
+  }
+}
+
+function unfinished(more: string): Failure {
+  return failure("timeout", "unknown", `the range was not cleared within the deadline; ${more}`);
+}

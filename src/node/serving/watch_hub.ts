@@ -1,0 +1,203 @@
+// Serves watches from one replica: reads its watch history, and wakes waiters when a matching
+// change is applied. Watchers therefore see only committed changes. The hub buffers no events; it
+// only gives a waiter the position from which to read the bounded, replicated history.
+
+import { assert } from "../../base/assert.ts";
+import type { LogIndex } from "../../base/ids.ts";
+import {
+  WATCH_BATCH_EVENTS_MAX,
+  WATCH_BATCH_SIZE_BYTES_MAX,
+  WATCH_EXAMINED_MAX,
+} from "../../base/limits.ts";
+import {
+  COLLECTION_MARKER,
+  CollectionRenderer,
+  isCollectionMarker,
+  type Store,
+  type WatchPosition,
+  WHOLE_REVISION,
+} from "../../store/mod.ts";
+import type { WatchEvent, WatchFilter } from "../../store/types.ts";
+import type { EventQuery } from "../api/api_types.ts";
+
+/** The events found after a position. */
+export interface EventBatch {
+  readonly events: readonly WatchEvent[];
+  /** Position up to which the history was examined. */
+  readonly position: WatchPosition;
+  /** Whether the read reached the end of the history. */
+  readonly complete: boolean;
+  /**
+   * Set if rendering collections used up the read's budget, so other work should run before the
+   * next read.
+   */
+  readonly isCostly?: true;
+}
+
+/** A wait for the next change that matches a filter. */
+export interface Waiter {
+  readonly filter: WatchFilter;
+  /**
+   * Called once, with the position just before the matching change, or with undefined if the
+   * replica's state was replaced and the caller must read again.
+   */
+  readonly wake: (from: WatchPosition | undefined) => void;
+}
+
+/** Returns the bounds of one read of the history. */
+function readBounds() {
+  return {
+    eventsMax: WATCH_BATCH_EVENTS_MAX,
+    examinedMax: WATCH_EXAMINED_MAX,
+    sizeBytesMax: WATCH_BATCH_SIZE_BYTES_MAX,
+  };
+}
+
+/** Returns whether `a` is later than `b`. */
+export function isAfter(a: WatchPosition, b: WatchPosition): boolean {
+  return a.revision > b.revision || (a.revision === b.revision && a.subIndex > b.subIndex);
+}
+
+export class WatchHub {
+  readonly #store: Store;
+  readonly #appliedIndex: () => LogIndex;
+  /** Waiters by key and by prefix. A change costs one lookup per distinct prefix length. */
+  readonly #byKey = new Map<string, Set<Waiter>>();
+  readonly #byPrefix = new Map<string, Set<Waiter>>();
+  /** Number of watched prefixes of each length. */
+  readonly #lengths = new Map<number, number>();
+  #listening = false;
+  #closed = false;
+
+  constructor(store: Store, appliedIndex: () => LogIndex) {
+    this.#store = store;
+    this.#appliedIndex = appliedIndex;
+  }
+
+  /** Returns the position after everything applied so far. */
+  head(): WatchPosition {
+    const revision: number = this.#appliedIndex(); // (invariant: revision-offset)
+    return { revision, subIndex: WHOLE_REVISION };
+  }
+
+  /**
+   * Reads a bounded batch of events after a position. Returns undefined if they are no longer
+   * retained.
+   */
+  read({ position, filter }: EventQuery): EventBatch | undefined {
+    const piece = this.#store.history(position, filter, readBounds());
+    if (piece === undefined) return undefined;
+    const { events, resume } = piece;
+    const cut = filter.documents && this.#showDocuments(events, filter.documents);
+    if (cut !== undefined) return cut;
+    if (resume !== undefined) return { events, position: resume, complete: false };
+    const head = this.head();
+    return { events, position: isAfter(position, head) ? position : head, complete: true };
+  }
+
+  /**
+   * Replaces the markers of large collections in `events` with their JSON values. Returns the batch
+   * so far if that reaches the limits of one read.
+   */
+  #showDocuments(events: WatchEvent[], which: "all" | "latest"): EventBatch | undefined {
+    const store = this.#store;
+    const renderer = new CollectionRenderer(WATCH_BATCH_SIZE_BYTES_MAX);
+    let sizeBytes = 0;
+    for (const [i, event] of events.entries()) {
+      if (!isCollectionMarker(event.value)) continue;
+      const version = store.versionAfter(event, which);
+      const value = version &&
+        renderer.render(event.contentType!, version, store.documentSizeBytesMax);
+      // A watcher has no use for the edits in the marker.
+      events[i] = { ...event, value: value ?? COLLECTION_MARKER };
+      sizeBytes += value?.length ?? 0;
+      if (!renderer.isExhausted && sizeBytes < WATCH_BATCH_SIZE_BYTES_MAX) continue;
+      const position = { revision: event.revision, subIndex: event.subIndex };
+      return { events: events.slice(0, i + 1), position, complete: false, isCostly: true };
+    }
+    return undefined;
+  }
+
+  /** Registers a waiter. The caller must have read the history up to `head()`. */
+  wait(waiter: Waiter): void {
+    if (this.#closed) return waiter.wake(undefined);
+    const [index, name] = this.#placeOf(waiter.filter);
+    const others = index.get(name);
+    if (others !== undefined) others.add(waiter);
+    else {
+      index.set(name, new Set([waiter]));
+      if (index === this.#byPrefix) this.#count(name.length, 1);
+    }
+    if (this.#listening) return;
+    this.#listening = true;
+    this.#store.listen((event) => this.#onChange(event));
+  }
+
+  /** Removes a waiter without waking it. */
+  cancel(waiter: Waiter): void {
+    const [index, name] = this.#placeOf(waiter.filter);
+    const waiters = index.get(name);
+    if (waiters?.delete(waiter) && waiters.size === 0) this.#remove(index, name);
+  }
+
+  /** Wakes all waiters to read again. Call when a snapshot has replaced the state. */
+  replaced(): void {
+    const waiting = [...this.#byKey.values(), ...this.#byPrefix.values()].flatMap((
+      set,
+    ) => [...set]);
+    this.#byKey.clear();
+    this.#byPrefix.clear();
+    this.#lengths.clear();
+    this.#rest();
+    for (const { wake } of waiting) wake(undefined);
+  }
+
+  /** Wakes all current and future waiters. Call when the replica leaves this node. */
+  close(): void {
+    this.#closed = true;
+    this.replaced();
+  }
+
+  #placeOf(filter: WatchFilter): [Map<string, Set<Waiter>>, string] {
+    return filter.kind === "key" ? [this.#byKey, filter.key] : [this.#byPrefix, filter.prefix];
+  }
+
+  #count(length: number, change: number): void {
+    const count = (this.#lengths.get(length) ?? 0) + change;
+    assert(count >= 0, "a watched prefix must be removed only once");
+    if (count === 0) this.#lengths.delete(length);
+    else this.#lengths.set(length, count);
+  }
+
+  #remove(index: Map<string, Set<Waiter>>, name: string): void {
+    index.delete(name);
+    if (index === this.#byPrefix) this.#count(name.length, -1);
+    if (this.#byKey.size === 0 && this.#byPrefix.size === 0) this.#rest();
+  }
+
+  #rest(): void {
+    this.#listening = false;
+    this.#store.listen(undefined);
+  }
+
+  /**
+   * Wakes the waiters that match an event while its entry is being applied. They resume just before
+   * the event.
+   */
+  #onChange({ key, revision, subIndex }: WatchEvent): void {
+    const from = subIndex === 0
+      ? { revision: revision - 1, subIndex: WHOLE_REVISION }
+      : { revision, subIndex: subIndex - 1 };
+    this.#wakeAll(this.#byKey, key, from);
+    for (const length of [...this.#lengths.keys()]) {
+      if (length <= key.length) this.#wakeAll(this.#byPrefix, key.slice(0, length), from);
+    }
+  }
+
+  #wakeAll(index: Map<string, Set<Waiter>>, name: string, from: WatchPosition): void {
+    const waiters = index.get(name);
+    if (waiters === undefined) return;
+    this.#remove(index, name);
+    for (const { wake } of waiters) wake(from);
+  }
+}

@@ -1,0 +1,156 @@
+// Write barrier for the consistent-cut protocol (`cuts/consistent_cut.ts`; invariant:
+// consistent-cut).
+//
+// While the barrier is up, the leader queues new writes in order, rejects prepares and skips its
+// internal proposals. Commits and aborts of prepared transactions still pass, so the partition
+// drains. A timer always lowers the barrier, even if the cut's coordinator fails, and a cooldown
+// keeps repeated cuts from starving writes. Cuts that meet the barrier or its cooldown wait, and
+// all share the next barrier.
+
+import { assert } from "../../base/assert.ts";
+import { CUTS_WAITING_MAX, WRITE_BARRIER_MS_MAX } from "../../base/limits.ts";
+import type { CutProbe } from "../api/api_types.ts";
+import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { Applied, Store } from "../../store/mod.ts";
+
+interface WriteBarrierDeps {
+  readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
+  readonly replica: Pick<Replica<Applied>, "appliedIndex" | "core" | "pendingProposals">;
+  readonly store: Pick<Store, "transactions">;
+}
+
+interface BeginOptions extends Pick<CutProbe, "waitMs" | "joins"> {
+  /** The deadline of the cut's request, after which round 2 is unlikely to arrive. */
+  readonly deadlineMs?: number;
+}
+
+/** A cut that waits for its turn. */
+interface WaitingCut {
+  readonly start: () => void;
+  readonly giveUp: () => void;
+}
+
+/** Interval between checks of whether the partition has drained. */
+const CHECK_INTERVAL_MS = 1;
+/** Minimum cooldown between two barriers. */
+const COOLDOWN_MS_MIN = 50;
+/** Minimum cooldown as a multiple of the previous barrier's duration. */
+const COOLDOWN_FACTOR = 3;
+
+export class WriteBarrier {
+  readonly #deps: WriteBarrierDeps;
+  /** The cut attempts that hold the barrier, with the timers that end their holds. */
+  readonly #holders = new Map<string, TimerHandle>();
+  #waiting: (() => void)[] = [];
+  readonly #waitingCuts = new Set<WaitingCut>();
+  #cooldown: TimerHandle | undefined;
+  #startedMs = 0;
+  #nextMs = -Infinity;
+
+  constructor(deps: WriteBarrierDeps) {
+    this.#deps = deps;
+  }
+
+  get isActive(): boolean {
+    return this.#holders.size > 0;
+  }
+
+  /**
+   * Raises the barrier for at most `durationMs`. `done` runs once: with true in the synchronous
+   * step in which the partition is found drained, or with false if the barrier is lowered first or
+   * cannot be raised within `waitMs`. The hold ends by `deadlineMs`, because a longer hold would
+   * only pause writes and lengthen the cooldown for other cuts.
+   */
+  begin(
+    id: string,
+    durationMs: number,
+    done: (isStill: boolean) => void,
+    { waitMs = 0, joins = false, deadlineMs = Infinity }: BeginOptions = {},
+  ): void {
+    const { clock } = this.#deps;
+    const isFree = this.#waitingCuts.size === 0 && clock.monotonicMs() >= this.#nextMs;
+    const raise = (): void => {
+      const leftMs = deadlineMs - clock.monotonicMs();
+      if (leftMs > 0) this.#raise(id, Math.min(durationMs, leftMs), done);
+      else done(false);
+    };
+    if (this.isActive ? joins : isFree) return raise();
+    if (waitMs <= 0 || this.#waitingCuts.size >= CUTS_WAITING_MAX) return done(false);
+    const leave = () => {
+      timer.cancel();
+      this.#waitingCuts.delete(cut);
+    };
+    const cut: WaitingCut = {
+      start: () => (leave(), raise()),
+      giveUp: () => (leave(), done(false)),
+    };
+    const timer = clock.setTimer(waitMs, cut.giveUp);
+    this.#waitingCuts.add(cut);
+    this.#awaitCooldown();
+  }
+
+  /** Starts the waiting cuts when the cooldown ends. */
+  #awaitCooldown(): void {
+    const { clock } = this.#deps;
+    this.#cooldown?.cancel();
+    if (this.isActive || this.#waitingCuts.size === 0) return;
+    this.#cooldown = clock.setTimer(Math.max(0, this.#nextMs - clock.monotonicMs()), () => {
+      for (const cut of [...this.#waitingCuts]) cut.start();
+    });
+  }
+
+  #raise(id: string, durationMs: number, done: (isStill: boolean) => void): void {
+    const { clock } = this.#deps;
+    this.#cooldown?.cancel();
+    const nowMs = clock.monotonicMs();
+    if (!this.isActive) this.#startedMs = nowMs;
+    const leftMs = Math.max(0, this.#startedMs + WRITE_BARRIER_MS_MAX - nowMs);
+    const timer = clock.setTimer(Math.min(durationMs, leftMs), () => this.end(id));
+    this.#holders.get(id)?.cancel();
+    this.#holders.set(id, timer);
+    const check = () => {
+      if (this.#holders.get(id) !== timer) return done(false);
+      if (this.#isDrained) return done(true);
+      clock.setTimer(CHECK_INTERVAL_MS, check);
+    };
+    check();
+  }
+
+  /**
+   * Whether the partition is drained: every proposal is applied, and no transaction is prepared.
+   */
+  get #isDrained(): boolean {
+    const { replica, store } = this.#deps;
+    return replica.pendingProposals === 0 && replica.core.lastIndex === replica.appliedIndex &&
+      store.transactions.preparedCount === 0;
+  }
+
+  /** Queues `write` to run when the barrier is lowered. */
+  enqueue(write: () => void): void {
+    assert(this.isActive, "only a raised barrier ever runs its queued writes");
+    this.#waiting.push(write);
+  }
+
+  /**
+   * Ends a cut's hold, or by default all holds. After the last hold, it lowers the barrier and runs
+   * the queued writes.
+   */
+  end(id?: string): void {
+    if (id === undefined) return [...this.#holders.keys()].forEach((cutId) => this.end(cutId));
+    this.#holders.get(id)?.cancel();
+    if (!this.#holders.delete(id) || this.isActive) return;
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.#nextMs = nowMs + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * (nowMs - this.#startedMs));
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const write of waiting) write();
+    this.#awaitCooldown();
+  }
+
+  /** Fails the waiting cuts and lowers the barrier. Call when the replica's role changes. */
+  reset(): void {
+    for (const cut of this.#waitingCuts) cut.giveUp();
+    this.end();
+  }
+}

@@ -1,0 +1,169 @@
+// Coordinator placement. A transaction is forwarded to a node where unrelated transactions can share
+// a batch without waiting for other coordinators' locks: the leader of all its partitions, or the
+// meta group's leader, which acts like FoundationDB's commit proxy.
+//
+// That node also previews the transaction on its applied state, to keep members out of a batch
+// that would abort or delay it. The participants still decide (invariant: previews-are-advisory).
+
+import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import { type ClusterStatus, findLeaderPlacement, lostVoters } from "../../partition/mod.ts";
+import { type Store, touchedBy } from "../../store/mod.ts";
+import type { TxnCompare } from "../../store/types.ts";
+import { getCoarseClock } from "../coarse_clock.ts";
+import { timeoutMultiplier } from "../timeout_multiplier.ts";
+import type { Delegate, Delegation } from "../routing/delegation.ts";
+import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
+import type { Call } from "./txn_attempts.ts";
+import type { Part } from "./txn_parts.ts";
+
+export interface ColocationDeps extends NodeDeps {
+  readonly delegation: Pick<Delegation, "isActive">;
+  readonly health: { status(): ClusterStatus };
+  readonly leaderDiscovery: Pick<LeaderDiscovery, "isStalled">;
+}
+
+/** Round-trip time up to which a node counts as near. Zones are within it, and regions are not. */
+const NEAR_MS_MAX = 10;
+/**
+ * The same for a node that has been near. Overload lengthens round trips too, and would last if it
+ * ended the pool, because single transactions cost several times as much.
+ */
+const STILL_NEAR_MS_MAX = 100;
+/** Time that a pooled transaction needs to outwait the failover of another member's partition. */
+const POOLED_TIMEOUT_MS_MIN = 1800;
+const POOLS_AGE_MS_MAX = 100;
+/** The pool of all partitions that survive the failure of any one node. */
+const SHARED_POOL = META_PARTITION;
+
+type Request = Pick<Call, "parts" | "txnStartMs" | "deadlineMs">;
+
+export class TxnColocation {
+  readonly #deps: ColocationDeps;
+  readonly #near = new Set<NodeId>();
+  #timeoutMsMin = POOLED_TIMEOUT_MS_MIN;
+  #pools = { untilMs: -Infinity, byPartition: [] as readonly (PartitionId | undefined)[] };
+
+  constructor(deps: ColocationDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Returns who should coordinate a client's transaction, unless that is this node. The proxy is
+   * worth its hop only if this node `isBusy` with concurrent transactions.
+   */
+  findCoordinator(request: Request, mayShare: boolean, isBusy: boolean): Delegate | undefined {
+    const { delegation, nodeId, topology } = this.#deps;
+    const { parts } = request;
+    if (delegation.isActive) return parts[0]?.partition;
+    if (!mayShare) return undefined;
+    const leader = this.#findLeader(parts);
+    const isGathered = leader !== undefined && findLeaderPlacement(topology.map) === "gathered";
+    const proxy = isBusy && !isGathered ? this.#findProxy() : undefined;
+    const usesProxy = proxy !== undefined && this.#isNear(proxy) &&
+      this.#findCommonPool(request) !== undefined;
+    const coordinator = usesProxy ? proxy : leader;
+    return coordinator === nodeId ? undefined : coordinator;
+  }
+
+  /** Returns whether this node should coordinate another node's transaction. */
+  accepts(parts: readonly Part[]): boolean {
+    const { leaders, nodeId } = this.#deps;
+    return parts.length > 0 &&
+      (this.#findProxy() === nodeId || leaders.leaderOf(parts[0].partition) === nodeId) &&
+      parts.every(({ partition }) => leaders.route(partition).kind !== "unknown");
+  }
+
+  #findLeader(parts: readonly Part[]): NodeId | undefined {
+    const { leaders, topology } = this.#deps;
+    if (topology.map.level < Level.Reservations || parts.length === 0) return undefined;
+    const leader = leaders.leaderOf(parts[0].partition);
+    const leadsAll = parts.every(({ partition }) => leaders.leaderOf(partition) === leader);
+    return leadsAll ? leader : undefined;
+  }
+
+  #findProxy(): NodeId | undefined {
+    const { leaders, topology } = this.#deps;
+    return topology.map.level >= Level.OneCluster ? leaders.metaLeader() : undefined;
+  }
+
+  #isNear(other: NodeId): boolean {
+    const { nodeId, transport } = this.#deps;
+    if (other === nodeId) return true;
+    const distanceMs = transport.distanceMs(other);
+    // A distance of 0 has not been measured yet.
+    if (distanceMs === 0 || distanceMs > STILL_NEAR_MS_MAX) this.#near.delete(other);
+    else if (distanceMs <= NEAR_MS_MAX) this.#near.add(other);
+    return this.#near.has(other) && transport.isUsable(other);
+  }
+
+  /** Returns the pool whose unrelated transactions this one may join at this node. */
+  findPool(request: Request): PartitionId | undefined {
+    const { nodeId } = this.#deps;
+    const isPooling = this.#findProxy() === nodeId || this.#findLeader(request.parts) === nodeId;
+    return isPooling ? this.#findCommonPool(request) : undefined;
+  }
+
+  #findCommonPool({ parts, txnStartMs, deadlineMs }: Request): PartitionId | undefined {
+    const nowMs = getCoarseClock(this.#deps.clock).monotonicMs();
+    if (nowMs >= this.#pools.untilMs) {
+      this.#pools = { untilMs: nowMs + POOLS_AGE_MS_MAX, byPartition: this.#listPools() };
+      this.#timeoutMsMin = POOLED_TIMEOUT_MS_MIN * timeoutMultiplier(this.#deps.topology.map);
+    }
+    if (deadlineMs - txnStartMs < this.#timeoutMsMin) return undefined;
+    const { byPartition } = this.#pools;
+    const pool = byPartition[parts[0]?.partition];
+    return parts.every(({ partition }) => byPartition[partition] === pool) ? pool : undefined;
+  }
+
+  /**
+   * Returns each partition's pool. A partition has none if a voter is unhealthy, or if a distant
+   * leader would delay the others. With fewer than three voters, it shares a pool only with the
+   * partitions that lose their quorums together with it (invariant: pools-spread-no-failure).
+   */
+  #listPools(): (PartitionId | undefined)[] {
+    const { health, leaderDiscovery, leaders, nodeId: own, topology, transport } = this.#deps;
+    const status = health.status();
+    const isHealthy = ({ nodeId }: { readonly nodeId: NodeId }) =>
+      (nodeId === own || transport.isUsable(nodeId)) && !status.full.has(nodeId) &&
+      !leaderDiscovery.isStalled(nodeId);
+    return topology.map.partitions.map((entry) => {
+      const { partition, replicas } = entry;
+      const leader = leaders.leaderOf(partition);
+      if (leader === undefined || !this.#isNear(leader)) return undefined;
+      if (!replicas.every(isHealthy) || lostVoters(entry, status).length > 0) return undefined;
+      return replicas.length >= 3 ? SHARED_POOL : topology.index.replicaSets[partition];
+    });
+  }
+
+  /** Returns whether no part that this node leads would meet a lock or reservation. */
+  isUncontended(parts: readonly Part[]): boolean {
+    return parts.every(({ partition, compares, then }) => {
+      // A follower still has the locks of the last batch.
+      const hosted = this.#deps.hosting.data(partition);
+      if (!hosted?.replica.isLeader || !hosted.replica.serving) return true;
+      const { reservations, store: { transactions: { locks } } } = hosted.data;
+      if (locks.size === 0 && !reservations.mayBlock) return true;
+      const accesses = touchedBy({ kind: "txn", compares, then, else: [] });
+      return !accesses.some(({ start, writes }) =>
+        writes ? locks.has(start) : locks.isWriting(start)
+      ) && !(reservations.mayBlock && reservations.check(accesses) !== undefined);
+    });
+  }
+
+  /** Returns a part that has a comparison that is false on this node's applied state. */
+  findFalsePart(parts: readonly Part[]): Part | undefined {
+    return parts.find(({ partition, compares }) => {
+      const hosted = compares.length === 0 ? undefined : this.#deps.hosting.data(partition);
+      return hosted?.replica.serving && compares.some((one) => isFalse(hosted.data.store, one));
+    });
+  }
+}
+
+/** Evaluates a comparison, unless that would take a scan or a value on disk. */
+function isFalse(store: Store, compare: TxnCompare): boolean {
+  if (compare.target === "range") return false;
+  if (compare.target === "value" && store.coldSizeBytes(compare.key) > 0) return false;
+  return !store.holds(compare);
+}

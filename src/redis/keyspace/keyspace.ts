@@ -1,0 +1,210 @@
+// The Redis frontend's access to partitions: the local replicas, the leaders through one batcher
+// each (`partition_batcher.ts`), and all partitions at once (`cross_partition.ts`).
+
+import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import { TXN_COMPARES_MAX } from "../../base/limits.ts";
+import type {
+  AppliedState,
+  Failure,
+  ReadManyResponse,
+  RequestOptions,
+  ValidationResponse,
+} from "../../node/service.ts";
+import { WriteSession } from "../../node/api/write_session.ts";
+import { isCollectionMarker, type Lists } from "../../store/mod.ts";
+import type { Key, ReadSet, RecordView, TxnCompare } from "../../store/types.ts";
+import { PartitionBatcher } from "./partition_batcher.ts";
+import { type FetchedItems, fetchItems } from "./large_collection_transfer.ts";
+import { commitAcross, CROSS_PARTITION_ID, readAcross } from "./cross_partition.ts";
+import {
+  isRead,
+  type KeyspaceOptions,
+  type KeyspaceResult,
+  listKeys,
+  type Submission,
+} from "./keyspace_results.ts";
+
+/** Maximum time to wait for the local replica to reach a required log index. */
+const CATCH_UP_MS_MAX = 50;
+
+export class Keyspace {
+  /** Whether it serves stale reads, which ignore locks and never need a log entry. */
+  readonly isStale: boolean;
+  /** Whether a request's keys must share a partition, as in cluster mode. */
+  readonly isConfined: boolean;
+  readonly requestOptions: RequestOptions;
+  readonly #options: KeyspaceOptions;
+  readonly #batchers = new Map<PartitionId, PartitionBatcher>();
+  /** The session of cross-partition commits. */
+  readonly #session: WriteSession;
+
+  constructor(options: KeyspaceOptions) {
+    const { forward, timeoutMs, random } = this.#options = options;
+    this.isStale = forward === "local-reads";
+    this.isConfined = forward === "never";
+    this.requestOptions = { forward, timeoutMs };
+    this.#session = new WriteSession(random);
+  }
+
+  /**
+   * Returns the local replica's applied state, or undefined if there is none or it cannot be
+   * validated. The replicas of different partitions do not form a consistent state.
+   */
+  applied(partition: PartitionId): AppliedState | undefined {
+    if (partition === CROSS_PARTITION_ID) return undefined;
+    // Below this feature level, a remote leader cannot validate a follower's reads.
+    const isOfUse = this.leads(partition) || this.levelOf(partition) >= Level.SnapshotReads;
+    const state = isOfUse ? this.#options.service.applied(partition) : undefined;
+    return state && this.isStale ? { ...state, isLocked: () => false } : state;
+  }
+
+  /** Returns the partition's feature level, or the lowest of all for `CROSS_PARTITION_ID`. */
+  levelOf(partition: PartitionId): number {
+    const { service } = this.#options;
+    if (partition !== CROSS_PARTITION_ID) return service.levelOf(partition);
+    return Math.min(...service.dataPartitions().map((one) => service.levelOf(one)));
+  }
+
+  /** Returns whether this node leads the partition, and so has the authoritative partition time. */
+  leads(partition: PartitionId): boolean {
+    return this.#options.service.leads(partition);
+  }
+
+  homeOf(key: Key): PartitionId {
+    return this.#options.service.partitionOf(key);
+  }
+
+  /**
+   * Returns the items of a large collection, if the local replica has the revision that was read.
+   */
+  lists({ key, revision }: RecordView, isFrozen = false): Lists | undefined {
+    const state = this.#options.service.applied(this.homeOf(key));
+    if (state?.metadata(key)?.revision !== revision) return undefined;
+    return isFrozen ? state.frozenLists(key) : state.lists(key);
+  }
+
+  /** Returns the local replica's state once it has applied `index`, unless it is absent or late. */
+  async awaitApplied(partition: PartitionId, index: LogIndex): Promise<AppliedState | undefined> {
+    for (let waitedMs = 0; waitedMs < CATCH_UP_MS_MAX; waitedMs++) {
+      const state = this.applied(partition);
+      if (state === undefined || state.appliedIndex >= index) return state;
+      await this.pause(1);
+    }
+    return undefined;
+  }
+
+  /** Waits briefly until the local replicas have applied these records of large collections. */
+  async awaitCollections(records: Iterable<RecordView | undefined>): Promise<void> {
+    // A follower learns of a commit shortly after the leader has served it.
+    for (const record of records) {
+      if (record === undefined || !isCollectionMarker(record.value)) continue;
+      if (this.hasApplied(record) !== false) continue;
+      const index: number = record.revision; // (invariant: revision-offset)
+      if (await this.awaitApplied(this.homeOf(record.key), index) === undefined) return;
+    }
+  }
+
+  pause(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#options.clock.setTimer(delayMs, () => resolve()));
+  }
+
+  /**
+   * Returns whether the local replica has applied the record's revision, or undefined without a
+   * replica.
+   */
+  hasApplied({ key, revision }: RecordView): boolean | undefined {
+    const state = this.#options.service.applied(this.homeOf(key));
+    const index: number = revision; // (invariant: revision-offset)
+    return state && state.appliedIndex >= index;
+  }
+
+  /** Reads the items of a large collection from its partition's leader. */
+  fetchItems(
+    record: RecordView,
+    items: Map<Key, FetchedItems>,
+    snapshotId?: string,
+  ): ReturnType<typeof fetchItems> {
+    return fetchItems(this.#options, record, items, snapshotId);
+  }
+
+  /**
+   * Performs an empty linearizable read to learn the partition's current applied index and time.
+   */
+  confirm(partition: PartitionId): Promise<ReadManyResponse | Failure> {
+    return this.read(partition, []);
+  }
+
+  /**
+   * Reads keys of one partition outside any batch: linearizably, or in the snapshot `snapshotId`.
+   */
+  read(
+    partition: PartitionId,
+    keys: readonly Key[],
+    snapshotId?: string,
+  ): Promise<ReadManyResponse | Failure> {
+    const query = { keys, ranges: [], ...(snapshotId !== undefined && { snapshotId }) };
+    return this.#options.service.readMany(partition, query, this.requestOptions);
+  }
+
+  /**
+   * Returns whether the comparisons hold. Each partition evaluates its share in its log; no key is
+   * written.
+   */
+  async check(
+    compares: readonly TxnCompare[],
+    failFastOnLock: boolean,
+  ): Promise<boolean | Failure> {
+    const results = await Promise.all(Array.from(
+      Map.groupBy(compares, ({ key }) => this.homeOf(key)),
+      ([partition, own]) =>
+        this.submit(partition, { operations: [], compares: own, failFastOnLock }),
+    ));
+    if (results.some((result) => result.ok && !result.succeeded)) return false;
+    const failure = results.find((result) => !result.ok);
+    return failure === undefined || { ...failure, outcome: "none" };
+  }
+
+  /** Returns whether comparisons in any partitions all hold at one moment. */
+  async holds(compares: readonly TxnCompare[]): Promise<boolean> {
+    const command = { kind: "txn", compares, then: [], else: [] } as const;
+    const options = { ...this.requestOptions, unlogged: true };
+    const response = await this.#options.service.transact(command, undefined, options);
+    return response.ok && response.result.kind === "txn" && response.result.succeeded;
+  }
+
+  /**
+   * Validates a read set: asks the leader whether the keys still have the revisions that were read.
+   */
+  async unchanged(partition: PartitionId, seen: ReadSet): Promise<ValidationResponse | Failure> {
+    const { service } = this.#options;
+    // Every piece is validated after the last read, so all keys had their revisions at that moment.
+    for (let end = TXN_COMPARES_MAX;; end += TXN_COMPARES_MAX) {
+      const piece = { ...seen, keys: seen.keys.slice(end - TXN_COMPARES_MAX, end) };
+      const result = await service.validateReadSet(partition, piece, this.requestOptions);
+      if (!result.ok || !result.unchanged || end >= seen.keys.length) return result;
+    }
+  }
+
+  /**
+   * Executes operations: at most `TXN_COMPARES_MAX` if all are reads, otherwise as many as fit in one
+   * log entry of each partition. Never rejects.
+   */
+  submit(partition: PartitionId, submission: Submission): Promise<KeyspaceResult> {
+    if (partition === CROSS_PARTITION_ID) {
+      const { operations, compares, reservation } = submission;
+      // No single node could serve a client that was redirected.
+      const options = this.isConfined
+        ? { ...this.#options, forward: "forward" } as const
+        : this.#options;
+      return !compares?.length && operations.every(isRead)
+        ? readAcross(options, listKeys(operations), reservation)
+        : commitAcross(options, this.#session, submission);
+    }
+    let batcher = this.#batchers.get(partition);
+    if (batcher === undefined) {
+      this.#batchers.set(partition, batcher = new PartitionBatcher(partition, this.#options));
+    }
+    return batcher.submit(submission);
+  }
+}

@@ -1,0 +1,295 @@
+// Per-partition batcher for store operations. Submissions from all connections queue up while
+// earlier batches are in flight, and are then sent as one read, or as one transaction under an
+// idempotency session of this node (invariant: frontend-sessions). Blind writes to a partition that
+// this node leads bypass the queue (`blind_writes.ts`).
+
+import type { PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import {
+  READ_RECORDS_MAX,
+  REDIS_BATCH_SIZE_BYTES_MAX,
+  REDIS_BATCHES_IN_FLIGHT_MAX,
+  REDIS_READ_RESULTS_SIZE_BYTES_MAX,
+  TXN_OPERATIONS_MAX,
+} from "../../base/limits.ts";
+import { failure } from "../../node/api/errors.ts";
+import type { Change, Failure } from "../../node/service.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { TxnCommand, TxnOperationResult } from "../../store/types.ts";
+import { WriteSession } from "../../node/api/write_session.ts";
+import { asBlindWrite, toOperationResult } from "./blind_writes.ts";
+import {
+  isCausedByRequest,
+  isMetadataRead,
+  isRead,
+  type KeyspaceOptions,
+  type KeyspaceResult,
+  listAccesses,
+  listKeys,
+  payloadSizeBytes,
+  retryUntilDeadline,
+  type Submission,
+  toKeyspaceResult,
+  toReadResult,
+} from "./keyspace_results.ts";
+import { restoreOmitted } from "./omitted_records.ts";
+
+interface Pending extends Submission {
+  /** Monotonic time after which the caller no longer waits for the result. */
+  readonly deadlineMs: number;
+  readonly done: (outcome: KeyspaceResult) => void;
+}
+
+/** Sends a batch. If `isQueued`, it occupies a place of its queue and so must not wait for keys. */
+type SendBatch = (
+  group: readonly Pending[],
+  timeoutMs: number,
+  isQueued: boolean,
+) => Promise<void>;
+
+/**
+ * Queue of reads or of writes for one partition. It accumulates while the in-flight limit is
+ * reached.
+ */
+class Queue {
+  readonly #clock: Clock;
+  readonly #operationsMax: number;
+  readonly #sendBatch: SendBatch;
+  #waiting: Pending[] = [];
+  #inFlight = 0;
+  #isDue = false;
+
+  constructor(clock: Clock, operationsMax: number, carry: SendBatch) {
+    this.#clock = clock;
+    this.#operationsMax = operationsMax;
+    this.#sendBatch = carry;
+  }
+
+  add(submission: Pending): void {
+    this.#waiting.push(submission);
+    if (this.#isDue || this.#inFlight >= REDIS_BATCHES_IN_FLIGHT_MAX) return;
+    this.#isDue = true;
+    // Defer to the end of this event-loop turn, so that other connections' submissions join the
+    // batch.
+    this.#clock.defer(() => {
+      this.#isDue = false;
+      this.#send();
+    });
+  }
+
+  #send(): void {
+    while (this.#waiting.length > 0 && this.#inFlight < REDIS_BATCHES_IN_FLIGHT_MAX) {
+      const group = takeBatch(this.#waiting, this.#operationsMax);
+      const leftMs = group[0].deadlineMs - this.#clock.monotonicMs();
+      if (leftMs <= 0) {
+        for (const { done } of group) done(QUEUE_TIMEOUT);
+        continue;
+      }
+      this.#inFlight++;
+      this.#sendBatch(group, leftMs, true).finally(() => {
+        this.#inFlight--;
+        this.#send();
+      });
+    }
+  }
+}
+
+const QUEUE_TIMEOUT = failure(
+  "overloaded",
+  "none",
+  "the request timed out in the partition's queue; nothing was done",
+);
+
+/** Batches the reads, the metadata reads and the writes of one partition, in separate queues. */
+export class PartitionBatcher {
+  readonly #partition: PartitionId;
+  readonly #options: KeyspaceOptions;
+  readonly #reads: Queue;
+  readonly #metadataReads: Queue;
+  readonly #writes: Queue;
+  readonly #session: WriteSession;
+  /** Whether a read that may wait for locks occupies a place of its queue. */
+  #hasWaitingRead = false;
+
+  constructor(partition: PartitionId, options: KeyspaceOptions) {
+    this.#partition = partition;
+    this.#options = options;
+    this.#session = new WriteSession(options.random);
+    this.#reads = new Queue(options.clock, READ_RECORDS_MAX, this.#read);
+    this.#metadataReads = new Queue(options.clock, READ_RECORDS_MAX, this.#read);
+    this.#writes = new Queue(
+      options.clock,
+      TXN_OPERATIONS_MAX,
+      this.#write,
+    );
+  }
+
+  /** Executes a submission. Never rejects. */
+  submit(submission: Submission): Promise<KeyspaceResult> {
+    const { service, clock, timeoutMs } = this.#options;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    if (!submission.compares?.length && service.leads(this.#partition)) {
+      const changes = submission.operations.map(asBlindWrite);
+      if (changes.every((change) => change !== undefined)) {
+        return this.#writeBlind(submission, changes, deadlineMs);
+      }
+    }
+    return this.#add(submission, deadlineMs);
+  }
+
+  #add(submission: Submission, deadlineMs: number): Promise<KeyspaceResult> {
+    const { compares, operations } = submission;
+    return new Promise((done) => {
+      const pending = { ...submission, deadlineMs, done };
+      // A conditional submission is never batched, so queueing it would only add latency.
+      if (compares?.length) void this.#write([pending], this.#options.timeoutMs, false);
+      else if (!operations.every(isRead)) this.#writes.add(pending);
+      else (operations.every(isMetadataRead) ? this.#metadataReads : this.#reads).add(pending);
+    });
+  }
+
+  async #writeBlind(
+    { operations, failFastOnLock = false }: Submission,
+    changes: readonly Change[],
+    deadlineMs: number,
+  ): Promise<KeyspaceResult> {
+    const { service, clock, forward, timeoutMs, onWrite } = this.#options;
+    const results: TxnOperationResult[] = [];
+    let [appliedIndex, timeMs] = [0, 0];
+    for (
+      const response of await service.writeBatch(changes, { forward, timeoutMs, failFastOnLock })
+    ) {
+      if (response.ok) {
+        results.push(toOperationResult(response));
+        [appliedIndex, timeMs] = [response.applied.appliedIndex, response.timeMs ?? 0];
+        continue;
+      }
+      onWrite?.(this.#partition, appliedIndex);
+      // `unavailable` means that the proposal was lost in a leader change and not applied, so the
+      // rest can be retried.
+      const rest = response.code === "unavailable" && clock.monotonicMs() < deadlineMs
+        ? await this.#add({ operations: operations.slice(results.length) }, deadlineMs)
+        : response;
+      if (rest.ok) return { ...rest, results: [...results, ...rest.results] };
+      return results.length === 0 ? rest : { ...rest, outcome: "unknown" };
+    }
+    onWrite?.(this.#partition, appliedIndex);
+    return { ok: true, succeeded: true, results, appliedIndex, timeMs };
+  }
+
+  readonly #read: SendBatch = async (group, timeoutMs, isQueued) => {
+    const { service, forward } = this.#options;
+    const keys = group.flatMap(({ operations }) => listKeys(operations));
+    // If a batch exceeds this size, its submissions are retried individually.
+    const sizeBytesMax = group.length > 1
+      ? REDIS_READ_RESULTS_SIZE_BYTES_MAX
+      : group[0].readBytesMax;
+    const takesBound = service.leads(this.#partition) ||
+      service.levelOf(this.#partition) >= Level.SnapshotReads;
+    const ignoresValues = group[0].operations.every(isMetadataRead);
+    const query = { keys, ranges: [], ignoresValues, ...(takesBound ? { sizeBytesMax } : {}) };
+    // A single read waits for locks in its place, because a retry would fetch cold values again.
+    // Only one read does so at a time, which leaves a place for other clients.
+    const failFastOnLock = group.length > 1 || group[0].failFastOnLock ||
+      isQueued && this.#hasWaitingRead;
+    const waitsInPlace = isQueued && !failFastOnLock;
+    if (waitsInPlace) this.#hasWaitingRead = true;
+    const options = { forward, timeoutMs, failFastOnLock };
+    const result = await service.readMany(this.#partition, query, options);
+    if (waitsInPlace) this.#hasWaitingRead = false;
+    if (!result.ok) {
+      const mayRetry = isQueued && !waitsInPlace;
+      return this.#handleFailure(group, result, mayRetry, this.#read);
+    }
+    const { records, appliedIndex, timeMs } = result;
+    let at = 0;
+    for (const { operations, done } of group) {
+      const results = operations.map(() => toReadResult(records[at++]));
+      done({ ok: true, succeeded: true, results, appliedIndex, timeMs });
+    }
+  };
+
+  readonly #write: SendBatch = async (group, timeoutMs, isQueued) => {
+    const { service } = this.#options;
+    const command: TxnCommand = {
+      kind: "txn",
+      compares: group[0].compares ?? [],
+      then: group.flatMap((submission) => submission.operations),
+      else: [],
+      onFailure: "continue",
+    };
+    const failFastOnLock = isQueued || group[0].failFastOnLock;
+    const { reservation } = group[0];
+    const response = await this.#session.run((idempotency) =>
+      retryUntilDeadline(
+        { ...this.#options, timeoutMs },
+        (options) =>
+          service.write(command, idempotency, { ...options, failFastOnLock, reservation }),
+      )
+    );
+    if (response.ok) this.#options.onWrite?.(this.#partition, response.applied.appliedIndex);
+    const outcome = response.ok
+      ? toKeyspaceResult(response.applied.result, response.applied.appliedIndex, response.timeMs)
+      : response;
+    if (!outcome.ok) {
+      return this.#handleFailure(group, outcome, isQueued, this.#write);
+    }
+    const results = outcome.results.some((result) => result.kind === "get" && result.omitted)
+      ? await restoreOmitted(this.#options, this.#partition, command.then, outcome)
+      : outcome.results;
+    let at = 0;
+    for (const { operations, done } of group) {
+      done({ ...outcome, results: results.slice(at, at += operations.length) });
+    }
+  };
+
+  /**
+   * Handles a failed batch. If one member may have caused the failure, the members are retried
+   * separately. Otherwise all of them get the failure.
+   */
+  async #handleFailure(
+    group: readonly Pending[],
+    failure: Failure,
+    isQueued: boolean,
+    carry: SendBatch,
+  ): Promise<void> {
+    const { code, keys: locked = [] } = failure;
+    const mayWait = code === "busy" && isQueued && !group[0].failFastOnLock;
+    if (group.length === 1 && !mayWait) return group[0].done(failure);
+    const again = (rest: readonly Pending[], staysQueued = true): Promise<void> => {
+      const leftMs = rest[0].deadlineMs - this.#options.clock.monotonicMs();
+      return carry(rest, Math.max(1, leftMs), staysQueued);
+    };
+    if (code === "busy") {
+      // A locked key must not delay other clients, so the submissions that use it wait outside the
+      // queue.
+      const { held = [], free = [] } = Object.groupBy(
+        group,
+        ({ operations }) =>
+          listAccesses(operations).some(({ start }) => locked.includes(start)) ? "held" : "free",
+      );
+      for (const submission of held.length > 0 ? held : group) void again([submission], false);
+      if (held.length > 0 && free.length > 0) await again(free);
+    } else if (isCausedByRequest(failure)) {
+      for (const submission of group) await again([submission]);
+    } else for (const { done } of group) done(failure);
+  }
+}
+
+/**
+ * Removes and returns the longest prefix of the queue that fits in one batch, at least one
+ * submission.
+ */
+function takeBatch(waiting: Pending[], operationsMax: number): Pending[] {
+  let count = 0;
+  let operationCount = 0;
+  let sizeBytes = 0;
+  for (const { operations } of waiting) {
+    operationCount += operations.length;
+    for (const operation of operations) sizeBytes += payloadSizeBytes(operation);
+    const isFull = operationCount > operationsMax || sizeBytes > REDIS_BATCH_SIZE_BYTES_MAX;
+    if (count > 0 && isFull) break;
+    count++;
+  }
+  return waiting.splice(0, count);
+}

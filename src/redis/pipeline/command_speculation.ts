@@ -1,0 +1,172 @@
+// Prepares a command for optimistic execution: builds its speculative form, finds the key by which
+// it is routed, and decides whether another node can execute it.
+
+import type { PartitionId } from "../../base/ids.ts";
+import type { Key } from "../../store/types.ts";
+import { MissingKeys, ReadTracker } from "../speculation/read_tracker.ts";
+import type { WatchedVersion } from "../client.ts";
+import type { Call, Command, QueuedCommand, StaticHandler } from "../commands/command.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import type { RedisContext } from "../context.ts";
+import { CROSS_PARTITION } from "../errors.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
+import { FirstSlice, NEEDS_TO_YIELD } from "../speculation/slices.ts";
+import { SpeculationError } from "../speculation/speculation_error.ts";
+import { SpeculativeTxn } from "../speculation/speculative_txn.ts";
+import { checkReplySize, OverBudget, withBudget } from "../../redis_data/budget.ts";
+import {
+  type Forwardable,
+  fromCollectionAccess,
+  fromOperationPlan,
+  type SpeculationResult,
+  type SpeculativeCommand,
+} from "../speculation/speculative_command.ts";
+
+/** A queued command that its connection's node has already evaluated. */
+export interface EvaluatedCommand {
+  readonly reply: Reply;
+  /** Applies the command's effect once the transaction has committed. */
+  after?(): void;
+}
+
+/** The data needed to forward a command to another node. See `forwarding.ts`. */
+export interface ForwardableCommand extends Forwardable {
+  readonly call: Call;
+  /** For EXEC, the queued commands. `watched` has the keys that must not have changed. */
+  readonly queued?: readonly QueuedCommand[];
+  readonly watched?: ReadonlyMap<Key, WatchedVersion>;
+  /** The queued commands that concern the connection or its node, at their indexes in `queued`. */
+  readonly local?: readonly (EvaluatedCommand | undefined)[];
+  /**
+   * Receives the arguments that a blocking command must use when it retries, such as XREAD with `$`
+   * resolved.
+   */
+  noteWords?(words: readonly string[]): void;
+}
+
+/**
+ * Returns whether a command behaves the same on every node. Commands that reply locally use the
+ * state of their connection or node, and so do the cursors of HSCAN, SSCAN and ZSCAN.
+ */
+export function isPortable(command: Command): boolean {
+  return "respond" in command
+    ? ["ping", "echo", "time"].includes(command.name)
+    : !command.name.endsWith("scan");
+}
+
+/**
+ * Returns whether a command is read-only and names all its keys, so that it can be batched with
+ * plain reads.
+ */
+export function isPlainRead({ flags, findsKeys }: Command): boolean {
+  return flags.includes("readonly") && findsKeys !== true;
+}
+
+/** Builds the speculative form of a command that uses keys. Throws `CommandError`. */
+export function toSpeculativeCommand(
+  command: Exclude<StaticHandler, { respond: unknown } | { steps: unknown }>,
+  call: Call,
+): SpeculativeCommand | Promise<SpeculativeCommand> {
+  if ("speculate" in command) return command.speculate(call);
+  if ("work" in command) return fromOperationPlan(command.work(call));
+  if ("edit" in command) return fromCollectionAccess(command.edit(call));
+  const revision = command.revise(call);
+  return {
+    keys: revision.keys,
+    execute: (txn) => txn.slices.run(() => txn.revise(revision)),
+  };
+}
+
+const NO_LIMITS = { valueSizeBytesMax: Infinity, documentSizeBytesMax: Infinity };
+
+/**
+ * Returns the speculative command with at least one key, if it uses any, so that it can be routed.
+ * A script need not declare its keys, so it is run until it accesses the first, or turns out to be
+ * long.
+ */
+export function withRoutingKey(
+  speculation: SpeculativeCommand,
+  context: RedisContext,
+): SpeculativeCommand | Promise<SpeculativeCommand> {
+  if (speculation.keys.length > 0 || speculation.isLong) return speculation;
+  const locate = () => {
+    const run = runWithoutRecords(speculation, context);
+    if (run instanceof MissingKeys) return { ...speculation, keys: run.keys };
+    return run.reply === NEEDS_TO_YIELD ? { ...speculation, isLong: true } : speculation;
+  };
+  const { pacer } = context.scripts;
+  return pacer.isPaused ? pacer.whenReady(locate) : locate();
+}
+
+function runWithoutRecords(
+  speculation: SpeculativeCommand,
+  { clock }: RedisContext,
+): MissingKeys | { readonly reply: Reply; readonly txn?: SpeculativeTxn } {
+  const txn = new SpeculativeTxn(ReadTracker.empty(), NO_LIMITS, new FirstSlice(clock));
+  try {
+    const reply = withBudget(() => speculation.execute(txn) as Reply);
+    checkReplySize(reply);
+    return { reply, txn };
+  } catch (error) {
+    if (error instanceof MissingKeys) return error;
+    if (error instanceof OverBudget) return { reply: NEEDS_TO_YIELD };
+    if (error instanceof SpeculationError) return { reply: error.reply };
+    throw error;
+  }
+}
+
+/**
+ * Returns the partition of the keys, `CROSS_PARTITION_ID` if they span partitions, or undefined if
+ * there are no keys. In cluster mode, throws `CommandError` instead of returning
+ * `CROSS_PARTITION_ID`.
+ */
+export function routeKeys({ client, context }: Call, keys: Iterable<Key>): PartitionId | undefined {
+  let partition: PartitionId | undefined;
+  for (const key of keys) {
+    const own = context.service.partitionOf(key);
+    if (own === (partition ??= own)) continue;
+    if (client.isClusterMode) throw new CommandError(CROSS_PARTITION);
+    return CROSS_PARTITION_ID;
+  }
+  return partition;
+}
+
+/** Executes a command from `withRoutingKey` outside a pipeline's batches. Throws `CommandError`. */
+export async function executeSpeculation(
+  call: Call,
+  speculation: SpeculativeCommand,
+): Promise<SpeculationResult> {
+  const { client, context } = call;
+  const partition = routeKeys(call, speculation.keys);
+  if (partition !== undefined) return await context.speculate(client, partition, speculation);
+  if (!speculation.isLong) {
+    const run = await context.scripts.pacer.whenReady(() =>
+      runWithoutRecords(speculation, context)
+    );
+    // It may run more slowly than in `withRoutingKey`, or its path may depend on chance.
+    if (!(run instanceof MissingKeys) && run.reply !== NEEDS_TO_YIELD) {
+      run.txn?.done(0);
+      return { ok: true, reply: run.reply };
+    }
+  }
+  return await context.speculate(client, CROSS_PARTITION_ID, { ...speculation, isLong: true });
+}
+
+/** Returns whether a request may write, and depends on no state of its connection or node. */
+export function isWorthOffloading(
+  { call: { client, context, words }, queued }: ForwardableCommand,
+): boolean {
+  // Client tracking records the reads and the authors of writes on the connection's node.
+  if (client.isForwarded || client.tracked !== undefined) return false;
+  const requests = queued ?? [{ command: context.commands.named(words[0])!, words }];
+  return requests.some(({ command }) => mayWrite(command)) &&
+    requests.every(({ command, words }) =>
+      isPortable(command) &&
+      (!command.name.startsWith("evalsha") || context.scripts.cache.peek(words[1]) !== undefined)
+    );
+}
+
+function mayWrite({ name, flags }: Command): boolean {
+  return flags.includes("write") || name === "eval" || name === "evalsha";
+}

@@ -1,0 +1,462 @@
+// Executes the queued commands of MULTI/EXEC. If all of them map to store operations, they are
+// submitted as one transaction. If any depends on current values, or if keys are watched, all are
+// executed optimistically as one unit (see `optimistic_executor.ts`).
+//
+// A transaction that contains a multi-step command on the keyspace, such as FLUSHALL or KEYS, is
+// not atomic. It is split at those commands, and each part is atomic. Other multi-step commands,
+// such as AUTH, split nothing: they run after the part that contains them.
+
+import { assert } from "../../base/assert.ts";
+import type { LogIndex } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import { hashSlot } from "../../base/slot.ts";
+import {
+  READ_RECORDS_MAX,
+  REDIS_READ_RESULTS_SIZE_BYTES_MAX,
+  REDIS_REPLY_PIECE_SIZE_BYTES,
+  REDIS_REPLY_SIZE_BYTES_MAX,
+  REDIS_ROUTED_PER_STEP,
+  TXN_OPERATIONS_MAX,
+} from "../../base/limits.ts";
+import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
+import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
+import type { WatchedVersion } from "../client.ts";
+import type {
+  Call,
+  Command,
+  OperationPlan,
+  QueuedCommand,
+  StaticHandler,
+} from "../commands/command.ts";
+import { extractKeys } from "../commands/command_info.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { recordOf } from "../commands/read_helpers.ts";
+import { fromOperationPlan, type SpeculativeCommand } from "../speculation/speculative_command.ts";
+import {
+  type EvaluatedCommand,
+  executeSpeculation,
+  type ForwardableCommand,
+  isPortable,
+  routeKeys,
+  toSpeculativeCommand,
+  withRoutingKey,
+} from "./command_speculation.ts";
+import { CROSS_SLOT } from "../errors.ts";
+import { getMetadata, isMetadataRead, isRead } from "../keyspace/keyspace_results.ts";
+import { NULL_ARRAY, type Reply, type RespVersion } from "../../redis_data/resp/reply.ts";
+import type { SpeculativeTxn } from "../speculation/speculative_txn.ts";
+import { buildReply, errorReply } from "../replies.ts";
+import { checkValueSizes } from "../values.ts";
+import {
+  checkReplySize,
+  CommittedReplies,
+  Cost,
+  OverBudget,
+  REPLY_TOO_LARGE,
+  replyWithinBudget,
+  spend,
+  withBudget,
+} from "../../redis_data/budget.ts";
+import {
+  encodeReplyInSteps,
+  measureReply,
+  rememberListSize,
+} from "../../redis_data/resp/reply_encoder.ts";
+import { andThen, checkReplySizeInSlices } from "../speculation/slices.ts";
+import { commitWriteOnly, isWriteOnly } from "../speculation/write_only.ts";
+import { TimeSlices } from "../../node/api/time_slices.ts";
+
+/** Watched keys with the versions that WATCH saw. */
+type Watched = ReadonlyMap<Key, WatchedVersion>;
+
+/** Throws CROSSSLOT unless all keys share a hash slot, as cluster mode requires. */
+export function checkSlots(keys: readonly Key[]): void {
+  if (keys.length < 2) return;
+  const slot = hashSlot(keys[0]);
+  if (keys.some((key) => hashSlot(key) !== slot)) throw new CommandError(CROSS_SLOT);
+}
+
+/**
+ * Reads the current versions of keys in any partitions, for WATCH. Throws `CommandError` if a read
+ * fails.
+ */
+export async function watchedVersions(
+  call: Call,
+  keys: readonly Key[],
+): Promise<Map<Key, WatchedVersion>> {
+  const { context, client } = call;
+  const byPartition = Map.groupBy(keys, (key) => context.service.partitionOf(key));
+  const versions = new Map<Key, WatchedVersion>();
+  await Promise.all(Array.from(byPartition, async ([partition, own]) => {
+    const outcome = await context.submit(client, partition, { operations: own.map(getMetadata) });
+    if (!outcome.ok) throw new CommandError(context.failureToReply(client, outcome, own[0]).text);
+    const { results, appliedIndex: seenAt } = outcome;
+    own.forEach((key, i) => {
+      versions.set(key, { revision: recordOf(results[i])?.revision ?? 0, seenAt });
+    });
+  }));
+  return versions;
+}
+
+// ---------------------------------------------------------------------------------------------
+// EXEC
+
+/** A command that does not depend on current values. */
+interface OperationStep extends SpeculativeCommand {
+  readonly work: OperationPlan;
+}
+
+/** One planned command of a transaction: either a known reply or work to execute. */
+type Step = EvaluatedCommand | OperationStep | SpeculativeCommand;
+
+/**
+ * Evaluates a keyless command. Reports such as INFO and CLIENT LIST are charged to the budget by
+ * their size.
+ */
+function replyInTransaction(command: Extract<Command, { respond: unknown }>, call: Call): Reply {
+  const isReport = ["server", "cluster"].includes(command.group) || command.name === "client|list";
+  if (!isReport) return command.respond(call);
+  spend(Cost.key);
+  const reply = command.respond(call);
+  spend(checkReplySize(reply) * Cost.element);
+  return reply;
+}
+
+/** Returns the call of a queued command, which shares only the client with the call of EXEC. */
+function toCall({ client, context }: Call, { words, database }: QueuedCommand): Call {
+  return { client, context, words, database };
+}
+
+function planStep(call: Call, queued: QueuedCommand): Step | Promise<Step> {
+  const { command } = queued;
+  const own = toCall(call, queued);
+  try {
+    if ("respond" in command) {
+      const reply = replyWithinBudget(() => replyInTransaction(command, own));
+      return { reply, after: () => command.after?.(own) };
+    }
+    if ("work" in command) {
+      const work = command.work(own);
+      const fault = checkValueSizes(work, call.context.service.valueSizeBytesMax);
+      if (fault !== undefined) return { reply: fault };
+      return { ...fromOperationPlan(work), work };
+    }
+    assert(
+      !("steps" in command || "choose" in command),
+      "multi-step commands run separately, and EXEC is never queued",
+    );
+    const speculation = toSpeculativeCommand(command, own);
+    const step = andThen(speculation, (ready) => withRoutingKey(ready, call.context));
+    return step instanceof Promise ? step.catch(failedStep) : step;
+  } catch (error) {
+    return failedStep(error);
+  }
+}
+
+/** Converts an error to the reply of one command, without aborting the rest of the transaction. */
+function failedStep(error: unknown): Step {
+  if (error instanceof OverBudget) return { reply: error.reply };
+  return { reply: errorReply(error) };
+}
+
+/** Chooses the execution path for the queued commands of an EXEC. */
+export function chooseExecHandler(
+  call: Call,
+  queued: readonly QueuedCommand[],
+  watched: Watched,
+): StaticHandler {
+  if (queued.some(({ command }) => "steps" in command)) {
+    return { steps: () => executeInParts(call, queued, watched) };
+  }
+  // An absent key may have been created and deleted since WATCH. Only the watch history shows that,
+  // and it must be read after the client's earlier commands have been applied (invariant:
+  // watch-absent-keys).
+  const watchesAbsent = watched.values().some(({ revision }) => revision === 0);
+  // Many commands are planned in time slices.
+  if (watchesAbsent || queued.length > REDIS_ROUTED_PER_STEP) {
+    return { steps: () => executeAtomically(call, queued, watched) };
+  }
+  const steps = withBudget(() => queued.map((request) => planStep(call, request)));
+  const work = watched.size === 0 ? mergeOperations(steps) : undefined;
+  if (work !== undefined) {
+    const countMax = work.operations.every(isRead) ? READ_RECORDS_MAX : TXN_OPERATIONS_MAX;
+    if (work.operations.length <= countMax) return { work: () => work };
+    if (isWriteOnly(work)) {
+      return { steps: () => executeAtomically(call, queued, watched, steps as Step[]) };
+    }
+  }
+  return { speculate: async () => buildExec(call, queued, await Promise.all(steps), watched) };
+}
+
+function isMergeable(step: Step | Promise<Step>): step is EvaluatedCommand | OperationStep {
+  return "reply" in step || "work" in step;
+}
+
+/**
+ * Merges the steps into one list of store operations. Returns undefined if a command depends on
+ * current values.
+ */
+function mergeOperations(steps: readonly (Step | Promise<Step>)[]): OperationPlan | undefined {
+  if (!steps.every(isMergeable)) return undefined;
+  const operations = steps.flatMap((step) => "work" in step ? step.work.operations : []);
+  if (discardsWhatItReads(operations) || repeatsValues(operations)) return undefined;
+  return {
+    operations,
+    takesFailures: true,
+    after: () => steps.forEach((step) => "reply" in step && step.after?.()),
+    reply: (results, timeMs) => {
+      let at = 0;
+      const committed = new CommittedReplies(steps.length);
+      for (const step of steps) {
+        if ("reply" in step) committed.add(step.reply);
+        else {
+          const own = results.slice(at, at += step.work.operations.length);
+          committed.add(replyWithinBudget(() => buildReply(step.work, own, timeMs)));
+        }
+      }
+      return committed.replies;
+    },
+  };
+}
+
+/** Number of times that a transaction may use values again before they are better read once. */
+const REPEATS_MAX = 8;
+
+/** Whether the store would copy the same values many times, as for GETRANGE on one large string. */
+function repeatsValues(operations: readonly TxnOperation[]): boolean {
+  if (operations.length <= REPEATS_MAX) return false;
+  const keys = operations.flatMap((operation) =>
+    operation.kind === "splice" || operation.kind === "get" && !isMetadataRead(operation)
+      ? operation.key
+      : []
+  );
+  return keys.length - new Set(keys).size > REPEATS_MAX;
+}
+
+/**
+ * Whether a key is read and then replaced or deleted. After a failover, such a value may be neither
+ * in the replayed result nor in the store, so it is read before the commit, as GETDEL reads it.
+ */
+function discardsWhatItReads(operations: readonly TxnOperation[]): boolean {
+  const read = new Set<Key>();
+  return operations.some((operation) => {
+    if (operation.kind === "get") read.add(operation.key);
+    return (operation.kind === "put" || operation.kind === "delete") && read.has(operation.key);
+  });
+}
+
+/**
+ * Returns a comparison that holds while a watched absent key stays absent. Returns undefined if the
+ * key was written after `seenAt`, or if the watch history cannot rule that out.
+ */
+async function stillAbsent(
+  { context, client }: Call,
+  key: Key,
+  seenAt: LogIndex,
+): Promise<TxnCompare | undefined> {
+  const service = context.serviceFor(client);
+  const partition = service.partitionOf(key);
+  const revision: number = seenAt; // (invariant: revision-offset)
+  let position: WatchPosition = { revision, subIndex: WHOLE_REVISION };
+  for (;;) {
+    const result = await service.events(partition, position, { kind: "key", key }, false).result;
+    if (!result.ok || result.events.some(({ kind }) => kind === "put")) return undefined;
+    const isEnd = result.position.revision === position.revision;
+    position = result.position;
+    if (isEnd) break;
+  }
+  return service.levelOf(partition) >= Level.Absences
+    ? { target: "absentSince", key, revision: position.revision }
+    : { target: "exists", key, exists: false };
+}
+
+/**
+ * Returns whether a command must run on its connection's node, even if its transaction is
+ * forwarded. A message reaches all subscribers from any node, so the committing node publishes it.
+ */
+function isLocal({ command }: QueuedCommand): boolean {
+  return "respond" in command && !isPortable(command) && !command.name.endsWith("publish");
+}
+
+const NOTHING_DONE: SpeculativeCommand = { keys: [], execute: () => NULL_ARRAY };
+
+async function buildExec(
+  call: Call,
+  queued: readonly QueuedCommand[],
+  steps: readonly Step[],
+  watched: Watched,
+): Promise<SpeculativeCommand> {
+  const absent = [...watched].filter(([, { revision }]) => revision === 0);
+  const absences = await Promise.all(
+    absent.map(([key, { seenAt }]) => stillAbsent(call, key, seenAt)),
+  );
+  const demands = absences.filter((compare) => compare !== undefined);
+  if (demands.length < absences.length) return NOTHING_DONE;
+  const named = queued.flatMap(({ command, words }) => extractKeys(command, words));
+  const more = steps.flatMap((step) => "reply" in step || "work" in step ? [] : step.keys);
+  const local = steps.map((step, i) => "reply" in step && isLocal(queued[i]) ? step : undefined);
+  const forwardable: ForwardableCommand = { call, queued, watched, local };
+  return {
+    keys: [...new Set([...watched.keys(), ...named, ...more])],
+    forwardable,
+    isLong: steps.some((step) => "isLong" in step && step.isLong),
+    execute: (txn) =>
+      andThen(txn.slices.run(() => txn.areUnchanged(watched)), (areUnchanged) => {
+        if (!areUnchanged) return NULL_ARRAY;
+        txn.demand(demands);
+        return runSteps(steps, txn, call.client.resp, [], 0);
+      }),
+  };
+}
+
+/**
+ * Runs the steps that have no reply yet. It checks the size of each reply before it builds the
+ * next, so that the work stops at the limit.
+ */
+function runSteps(
+  steps: readonly Step[],
+  txn: SpeculativeTxn,
+  resp: RespVersion,
+  replies: Reply[],
+  sizeBytes: number,
+): Reply | Promise<Reply> {
+  const { slices } = txn;
+  const count = (replyBytes: number) => {
+    sizeBytes += replyBytes;
+    if (sizeBytes > REDIS_REPLY_SIZE_BYTES_MAX) throw new OverBudget(REPLY_TOO_LARGE);
+  };
+  const add = (reply: Reply) => {
+    replies.push(reply);
+    return andThen(checkReplySizeInSlices(slices, reply), (replyBytes) => {
+      const isOneOfMany = sizeBytes > REDIS_READ_RESULTS_SIZE_BYTES_MAX && replyBytes < sizeBytes &&
+        replyBytes > REDIS_REPLY_PIECE_SIZE_BYTES && typeof reply === "object";
+      if (!slices.mayYield || !isOneOfMany) return count(replyBytes);
+      // Millions of strings that are kept until the commit would make garbage collections long.
+      return andThen(slices.run(() => encodeReplyInSteps(reply, resp)), (encoded) => {
+        replies[replies.length - 1] = encoded;
+        count(encoded.text.length);
+      });
+    });
+  };
+  while (replies.length < steps.length) {
+    const step = steps[replies.length];
+    if ("reply" in step && step.after !== undefined) txn.afterCommit(step.after);
+    const added = andThen("reply" in step ? step.reply : step.execute(txn), add);
+    if (added instanceof Promise) {
+      return added.then(() => runSteps(steps, txn, resp, replies, sizeBytes));
+    }
+  }
+  rememberListSize(replies, sizeBytes);
+  return replies;
+}
+
+// ---------------------------------------------------------------------------------------------
+// EXEC in parts
+
+/** Returns whether a command reads or writes stored data, or may do so as a script. */
+function usesData({ command, words }: QueuedCommand): boolean {
+  const { name, flags } = command;
+  return flags.includes("readonly") || flags.includes("write") || name.startsWith("eval") ||
+    name.endsWith("keysinslot") || extractKeys(command, words).length > 0;
+}
+
+/**
+ * Splits a transaction into parts, as lists of indexes in execution order. Each multi-step command
+ * is a part of its own. One that uses no data moves behind the last command that does, up to the
+ * next multi-step command with data, so that the commands around it stay atomic.
+ */
+function splitIntoParts(queued: readonly QueuedCommand[]): number[][] {
+  // The first part checks the watched keys, even if it has no commands.
+  const parts: number[][] = [[]];
+  const isMultiStep = (at: number) => "steps" in queued[at].command;
+  const add = (at: number) =>
+    isMultiStep(at) || parts.at(-1)!.length === 1 && isMultiStep(parts.at(-1)![0])
+      ? parts.push([at])
+      : parts.at(-1)!.push(at);
+  /** Commands without data since the last command with data. */
+  const recent: number[] = [];
+  const postponed: number[] = [];
+  const endPart = () => [...postponed.splice(0), ...recent.splice(0)].forEach(add);
+  queued.forEach((request, at) => {
+    if (!usesData(request)) return void recent.push(at);
+    if (isMultiStep(at)) endPart();
+    for (const earlier of recent.splice(0)) {
+      if (isMultiStep(earlier)) postponed.push(earlier);
+      else add(earlier);
+    }
+    add(at);
+  });
+  endPart();
+  return parts;
+}
+
+const USES_LOADED_SCRIPT = /^(?:evalsha|script\|exists)/;
+
+/** Executes a transaction with multi-step commands. The replies are in the order of the queue. */
+async function executeInParts(
+  call: Call,
+  queued: readonly QueuedCommand[],
+  watched: Watched,
+): Promise<Reply> {
+  const execute = async (part: readonly number[], watched: Watched = new Map()): Promise<Reply> => {
+    const own = part.map((at) => queued[at]);
+    return own.length === 1 && "steps" in own[0].command
+      ? [await own[0].command.steps(toCall(call, own[0]))]
+      : await executeAtomically(call, own, watched);
+  };
+  // SCRIPT LOAD may be postponed behind a command that needs its script. Loading is idempotent, so
+  // it also runs in advance. Its regular run reports any error.
+  const lastUse = queued.findLastIndex(({ command }) => USES_LOADED_SCRIPT.test(command.name));
+  for (let at = 0; at < lastUse; at++) {
+    if (queued[at].command.name === "script|load") await execute([at]).catch(errorReply);
+  }
+  const parts = splitIntoParts(queued);
+  const committed = new CommittedReplies(queued.length);
+  const slices = new TimeSlices(call.context.clock);
+  for (const part of parts) {
+    if (slices.isOver) await slices.rest();
+    const isFirst = part === parts[0];
+    const reply = await execute(part, isFirst ? watched : undefined).catch(errorReply);
+    // An error for the entire EXEC means that nothing was applied, so later errors are per command.
+    if (isFirst && !Array.isArray(reply)) return reply;
+    part.forEach((_, i) => committed.add(Array.isArray(reply) ? reply[i] : reply));
+  }
+  const replies = [...committed.replies];
+  parts.flat().forEach((at, i) => replies[at] = committed.replies[i]);
+  return replies;
+}
+
+/**
+ * Executes the commands atomically, in time slices and without the pipeline's batching. `steps` has
+ * the commands that are already planned.
+ */
+async function executeAtomically(
+  call: Call,
+  queued: readonly QueuedCommand[],
+  watched: Watched,
+  steps: Step[] = [],
+): Promise<Reply> {
+  const slices = new TimeSlices(call.context.clock);
+  let roomBytes = REDIS_REPLY_SIZE_BYTES_MAX;
+  for (const request of queued.slice(steps.length)) {
+    if (slices.isOver) await slices.rest();
+    const planned = withBudget(() => planStep(call, request));
+    const step = planned instanceof Promise ? await planned : planned;
+    if ("reply" in step && (roomBytes -= measureReply(step.reply, 2, roomBytes)) < 0) {
+      return REPLY_TOO_LARGE;
+    }
+    steps.push(step);
+  }
+  // Each of the following stages passes over all commands.
+  const isLarge = queued.length > REDIS_ROUTED_PER_STEP;
+  if (isLarge) await slices.rest();
+  const speculation = await buildExec(call, queued, steps, watched);
+  if (isLarge) await slices.rest();
+  const work = watched.size === 0 ? mergeOperations(steps) : undefined;
+  const result = work !== undefined && isWriteOnly(work)
+    ? await commitWriteOnly(call, routeKeys(call, speculation.keys)!, work)
+    : await executeSpeculation(call, speculation);
+  return result.ok
+    ? result.reply
+    : call.context.failureToReply(call.client, result, speculation.keys[0]);
+}

@@ -1,0 +1,161 @@
+// The replies of one connection's pipeline. They are sent in request order, and the values that wait
+// in them are bounded by backpressure.
+
+import {
+  REDIS_BACKLOG_SIZE_BYTES_MAX,
+  REDIS_READ_RESULTS_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
+import { RequestOutcome } from "../../node/api/request_outcome.ts";
+import type { StartState } from "../command_timer.ts";
+import type { Call, CommandClient, CommandContext, OperationPlan } from "../commands/command.ts";
+import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
+import { isRead, listKeys } from "../keyspace/keyspace_results.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import type { PendingCommand } from "./operation_batch.ts";
+import { buildReply } from "../replies.ts";
+import { replyWithinBudget } from "../../redis_data/budget.ts";
+import { TimeSlices } from "../../node/api/time_slices.ts";
+
+/** A request that is executed optimistically. */
+export interface SpeculativeItem {
+  speculation: SpeculativeCommand | Promise<SpeculativeCommand>;
+  readonly call: Call;
+  /** The store operations behind `speculation`, if they need no reads (`write_only.ts`). */
+  readonly writeOnly?: OperationPlan;
+  /** Reply, or undefined until it is known. */
+  reply: Reply | undefined;
+}
+
+/** Destination of replies. */
+export interface Output {
+  /**
+   * Announces a request, with its command's name if it has one. Called once per request, in order.
+   */
+  expect(name: string | undefined, words: readonly string[], state: StartState): void;
+  /**
+   * Queues a reply. Called once per request, in order. `followsAtOnce` is set if nothing was
+   * awaited since the previous reply.
+   */
+  respond(reply: Reply, followsAtOnce?: boolean): void;
+  /** Returns the size of the replies that have not been written yet. */
+  unsentBytes(): number;
+  /** Resolves when the queued replies are written, with false if the client has disconnected. */
+  waitForDrain(): Promise<boolean>;
+}
+
+/** A command that starts once all earlier commands have taken effect. */
+interface DeferredCommand {
+  begin(): Promise<Reply>;
+  reply?: Reply;
+}
+
+export type Item = { readonly reply: Reply } | PendingCommand | SpeculativeItem | DeferredCommand;
+
+export class ReplyQueue {
+  /** Requests whose replies have not been sent to the output yet, in order. */
+  readonly items: Item[] = [];
+  isDisconnected = false;
+  /** Whether too many reply bytes are queued behind an unfinished earlier request. */
+  isBacklogFull = false;
+  readonly #context: CommandContext;
+  readonly #client: CommandClient;
+  readonly #output: Output;
+  /** Size of the values read since the output was last drained. */
+  #readBytes = 0;
+  /** Sizes of the replies produced by speculative execution, by item. */
+  readonly #replyBytes = new WeakMap<object, number>();
+
+  constructor(context: CommandContext, client: CommandClient, output: Output) {
+    this.#context = context;
+    this.#client = client;
+    this.#output = output;
+  }
+
+  /** Whether no further command may run before `applyBackpressure`. */
+  get isFull(): boolean {
+    return this.#readBytes >= REDIS_READ_RESULTS_SIZE_BYTES_MAX;
+  }
+
+  countReply(item: object, sizeBytes: number): void {
+    this.#readBytes += sizeBytes;
+    this.#replyBytes.set(item, sizeBytes);
+  }
+
+  /**
+   * Sends the replies of the leading items, up to the first unfinished item. Building replies takes
+   * time and memory, so this yields to the event loop and waits for the client to read.
+   */
+  async sendFinishedReplies(): Promise<void> {
+    const slices = new TimeSlices(this.#context.clock);
+    for (;;) {
+      let count = 0;
+      let pauses = false;
+      for (const item of this.items) {
+        pauses = this.#isBackedUp || slices.isOver;
+        if (pauses) break;
+        const reply = "work" in item ? this.#replyTo(item) : item.reply;
+        if (reply === undefined) break;
+        this.#output.respond(reply, count++ > 0);
+      }
+      this.items.splice(0, count);
+      if (this.#isBackedUp) await this.#drain();
+      if (!pauses) return;
+      await slices.rest();
+    }
+  }
+
+  /** Sends the reply of a request that has run alone. */
+  async send(reply: Reply): Promise<void> {
+    this.#output.respond(reply);
+    if (this.#isBackedUp) await this.#drain();
+  }
+
+  get #isBackedUp(): boolean {
+    return !this.isDisconnected && this.#output.unsentBytes() >= REDIS_READ_RESULTS_SIZE_BYTES_MAX;
+  }
+
+  async #drain(): Promise<void> {
+    this.isDisconnected ||= !await this.#output.waitForDrain();
+  }
+
+  /**
+   * Counts `readBytes` more bytes as read. At the limit, applies backpressure by draining the
+   * output.
+   */
+  async applyBackpressure(readBytes = 0): Promise<void> {
+    this.#readBytes += readBytes;
+    if (!this.isFull) return;
+    this.#readBytes = 0;
+    await this.sendFinishedReplies();
+    let backlogBytes = 0;
+    for (const item of this.items) {
+      backlogBytes += this.#replyBytes.get(item) ?? ("work" in item ? item.readBytes : 0);
+    }
+    this.isBacklogFull = backlogBytes > REDIS_BACKLOG_SIZE_BYTES_MAX;
+    await this.#drain();
+  }
+
+  /** Returns a task's reply, or undefined if it is not known yet. */
+  #replyTo(task: PendingCommand): Reply | undefined {
+    const { work, results, missing, failure, reply, isBegun, timeMs } = task;
+    if (reply !== undefined || missing > 0) return reply;
+    if (failure === undefined) {
+      for (const result of results) {
+        if (result.kind === "get") this.countLookup(result.revision !== 0);
+      }
+      work.after?.();
+      return replyWithinBudget(() => buildReply(work, results, timeMs));
+    }
+    // If another batch applied a part of this write, the failure must not claim that nothing was
+    // applied.
+    const outcome = new RequestOutcome();
+    if (isBegun && !work.operations.every(isRead)) outcome.recordEffect();
+    if (outcome.isNone && "reply" in failure) return failure.reply;
+    const [key] = listKeys(work.operations);
+    return this.#context.failureToReply(this.#client, outcome.report(failure), key);
+  }
+
+  countLookup(isThere: boolean): void {
+    this.#context.stats.counts[isThere ? "hits" : "misses"]++;
+  }
+}

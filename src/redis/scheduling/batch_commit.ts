@@ -1,0 +1,377 @@
+// Optimistic concurrency control for one batch of a queue (`optimistic_executor.ts`):
+//
+// 1. Choose the state (`batch_reads.ts`). If execution then needs other keys, or cold values, fetch
+//    them and start again.
+// 2. Execute the commands in order on a private overlay (`speculative_batch.ts`). This yields the
+//    replies, the read set with its revisions, and the write set. Side effects such as PUBLISH are
+//    deferred.
+// 3. Commit the write set as one store transaction, conditional on every revision in the read set
+//    (invariant: validated-read-set). Its log entry is the linearization point of the batch. A
+//    batch without writes usually needs no entry: unless the leader confirmed the state after the
+//    commands arrived, the leader validates the read set (invariant: validated-read-only-reply).
+// 4. On success, run the side effects. On a conflict, go back to step 1 with a newer state.
+//    Commands that keep conflicting move to another queue, or reserve their keys.
+//
+// The state of step 1 may be stale. That costs a retry but is safe, because step 3 rejects any
+// result that depends on stale data. A batch is re-executed only if its transaction is known not to
+// have been applied. Until then, the same transaction is resent under its session (invariant:
+// reexecute-only-after-abort).
+
+import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import {
+  REDIS_CONFLICTS_MAX,
+  REDIS_READ_ROUNDS_MAX,
+  REDIS_RESERVE_CONFLICTS_MIN,
+  REDIS_RESERVED_BATCHES,
+  REDIS_TRY_MS_MAX,
+  TXN_COMPARES_MAX,
+} from "../../base/limits.ts";
+import { busy, failure } from "../../node/api/errors.ts";
+import type { Failure } from "../../node/service.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { ErrorReply } from "../../redis_data/resp/reply.ts";
+import type { Key, TxnOperation } from "../../store/types.ts";
+import { CROSS_PARTITION } from "../errors.ts";
+import type { Pacer } from "../lua/pacer.ts";
+import type { DecodedCache } from "../collections/decoded_cache.ts";
+import { countBatch } from "./batch_load.ts";
+import { BatchReads } from "./batch_reads.ts";
+import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
+import { Escalation } from "./escalation.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { KeyspaceSuccess, Submission } from "../keyspace/keyspace_results.ts";
+import { LeaderClock } from "../keyspace/leader_clock.ts";
+import { ReadTracker } from "../speculation/read_tracker.ts";
+import { NEEDS_TO_YIELD } from "../speculation/slices.ts";
+import {
+  type BatchNeedsKeys,
+  type BatchRejected,
+  type BatchResult,
+  executeBatch,
+} from "../speculation/speculative_batch.ts";
+import type { Caller, SpeculativeCommand } from "../speculation/speculative_command.ts";
+import { NEEDS_REMOTE_COLLECTION, type SpeculationLimits } from "../speculation/speculative_txn.ts";
+
+export interface BatchCommitOptions {
+  readonly clock: Clock;
+  readonly keyspace: Keyspace;
+  readonly valueSizeBytesMax: number;
+  readonly decodedCache: DecodedCache;
+  readonly pacer: Pacer;
+  /** The caller of commands that have none, because the node requires no authentication. */
+  readonly anonymous: Caller;
+  /**
+   * Returns the JSON size above which a collection becomes a large collection, if the partition
+   * supports that.
+   */
+  documentSizeBytesMax(): number;
+}
+
+/** The queue's part in the attempts of a batch. */
+export interface BatchHooks<Command> {
+  /** Whether the batch may wait for locked or reserved keys. Otherwise it stops with `busy`. */
+  readonly mayWait: boolean;
+  /** Whether the queue has given up its commands, which may already be running elsewhere. */
+  isClosed(): boolean;
+  onAttempt(): void;
+  /** Reports that the first `count` commands may take effect from now on. */
+  onExecuted(count: number): void;
+  /** Reports the batch's `count`th conflict. Returns whether its commands leave the queue. */
+  onConflict(group: readonly Command[], count: number, changed: readonly Key[]): boolean;
+  /** Returns the keys of the operations for which a lane is taking turns. */
+  findContended(operations: readonly TxnOperation[]): readonly Key[];
+  /** Returns whether the command can be forwarded to another node. */
+  canForward(command: Command): boolean;
+}
+
+/** A batch whose first `count` commands have failed. */
+export interface BatchFailed {
+  readonly count: number;
+  readonly failure: Failure;
+  /** For each of these commands, whether it has written. Absent if they were not executed. */
+  readonly writers?: readonly boolean[];
+  /** Whether a cold value could not be read, which concerns only the commands that need it. */
+  readonly isOfValue?: boolean;
+}
+
+/** Reason why the first `count` commands of a batch did not complete. */
+export type Stopped =
+  | BatchRejected
+  | BatchFailed
+  /** The command needs a large collection of this partition and must be forwarded to its leader. */
+  | { readonly count: 1; readonly sendTo: PartitionId };
+
+/** Result of a batch that had no effect, and whose commands move to other queues. */
+const ABANDONED = { count: 0, isAbandoned: true } as const;
+
+type Outcome = BatchResult | Stopped | typeof ABANDONED;
+
+/**
+ * Failure for a commit that diverged from the speculative execution, whose replies must not be
+ * sent.
+ */
+export const COMMIT_DIVERGED = failure(
+  "internal",
+  "unknown",
+  "an operation failed at commit after it succeeded in speculative execution",
+);
+/** Sentinel for a batch in which a watched key was touched. The client that watched it gets nil. */
+export const DEMAND_UNMET = new ErrorReply("ERR a watched key was touched");
+/**
+ * The reply of a script that uses keys of other partitions, unless it can run again across them.
+ */
+export const ELSEWHERE = new ErrorReply(`${CROSS_PARTITION}; nothing was done`);
+export const TOO_MANY_CONFLICTS = new ErrorReply(
+  "TRYAGAIN too many conflicts with concurrent writes to the same keys; nothing was done",
+);
+
+/**
+ * Maximum pause between polls of locked keys. It makes the retries last long enough for transaction
+ * recovery to resolve the locks of a crashed coordinator.
+ */
+const LOCKED_PAUSE_MS_MAX = 20;
+
+/** Returns what the feature level of `partition` allows a transaction. */
+export function chooseLimits(
+  options: BatchCommitOptions,
+  partition: PartitionId,
+): SpeculationLimits {
+  const level = options.keyspace.levelOf(partition);
+  return {
+    valueSizeBytesMax: options.valueSizeBytesMax,
+    documentSizeBytesMax: level >= Level.LargeCollections
+      ? options.documentSizeBytesMax()
+      : Infinity,
+    marksDraining: level >= Level.Reservations,
+  };
+}
+
+/** Executes and commits the batches of one queue, one at a time. */
+export class BatchCommitter<Command extends SpeculativeCommand> {
+  /** Number of further batches that reserve their keys before their first commit. */
+  reservingCount = 0;
+  readonly #partition: PartitionId;
+  readonly #options: BatchCommitOptions;
+  readonly #hooks: BatchHooks<Command>;
+  readonly #leaderClock: LeaderClock;
+  /** Index of the queue's last commit. A batch on an older state would conflict with it. */
+  #committedIndex: LogIndex = 0;
+  /** The reservation of the current batch, once it needs one. */
+  #escalation: Escalation | undefined;
+
+  constructor(partition: PartitionId, options: BatchCommitOptions, hooks: BatchHooks<Command>) {
+    this.#partition = partition;
+    this.#options = options;
+    this.#hooks = hooks;
+    this.#leaderClock = new LeaderClock(options.clock);
+  }
+
+  /** Releases the keys that the last batch has reserved. Call it after every `commit`. */
+  release(): void {
+    this.#escalation?.release();
+    this.#escalation = undefined;
+  }
+
+  /** Executes and commits a prefix of the group atomically, and retries on conflicts. */
+  async commit(group: readonly Command[]): Promise<Outcome> {
+    const { clock, keyspace, pacer } = this.#options;
+    const hooks = this.#hooks;
+    const reads = new BatchReads(this.#partition, keyspace, this.#leaderClock);
+    reads.from = this.#committedIndex;
+    const mustReserve = this.reservingCount > 0;
+    if (mustReserve) this.reservingCount--;
+    let mustConfirm = false;
+    let abortCount = 0;
+    /** Number of commits that an expiry of a key may have made fail. */
+    let expiryCount = 0;
+    /** Read set of the last aborted attempt. */
+    let aborted: ReadTracker | undefined;
+    /** Read set of the previous attempt if it missed keys, and the first of them. */
+    let lastRound: { readonly readSet: ReadTracker; readonly key: Key } | undefined;
+    for (let conflicts = 0, rounds = 0; conflicts < REDIS_CONFLICTS_MAX;) {
+      if (hooks.isClosed()) return ABANDONED;
+      hooks.onAttempt();
+      if (rounds === REDIS_READ_ROUNDS_MAX) return { count: group.length, reply: NEEDS_TO_YIELD };
+      if (mustConfirm || reads.lacksTime) {
+        const failure = await reads.confirm();
+        if (failure !== undefined) return { count: group.length, failure };
+        mustConfirm = false;
+      }
+      const readSet = await reads.chooseState(group, this.#submitOptions);
+      if (!(readSet instanceof ReadTracker)) return { count: group.length, ...readSet };
+      if (pacer.isPaused && keyspace.applied(this.#partition) !== undefined) {
+        // A local state is a live view of the replica, so it cannot be kept across a pause.
+        await pacer.whenReady(() => {});
+        continue;
+      }
+      const attempt = () => {
+        if (hooks.isClosed()) return ABANDONED;
+        const executed = this.#speculate(group, reads, readSet);
+        if ("replies" in executed) hooks.onExecuted(executed.replies.length);
+        return executed;
+      };
+      const executed = pacer.isPaused ? await pacer.whenReady(attempt) : attempt();
+      if ("isAbandoned" in executed) return executed;
+      if ("missing" in executed) {
+        // A key's name can depend on a value that keeps changing. Rounds then never find all keys.
+        if (lastRound !== undefined && !readSet.hasRead(lastRound.key)) {
+          const changed = lastRound.readSet.changedIn(readSet);
+          if (changed.length > 0 && hooks.onConflict(group, ++abortCount, changed)) {
+            return ABANDONED;
+          }
+          if (changed.length > 0 && abortCount >= REDIS_RESERVE_CONFLICTS_MIN) {
+            return { count: group.length, reply: NEEDS_TO_YIELD };
+          }
+        }
+        lastRound = { readSet, key: executed.missing.values().next().value! };
+        for (const key of executed.missing) reads.keys.add(key);
+        // Do not let the batch grow, or each round could discover the missing keys of further
+        // commands.
+        group = group.slice(0, executed.count);
+        const failure = readSet.source.isLocal &&
+          await reads.fetchValues(executed.missing, clock.monotonicMs());
+        if (failure) return { count: group.length, failure, isOfValue: true };
+        rounds++;
+        continue;
+      }
+      lastRound = undefined;
+      if ("reply" in executed && executed.reply === NEEDS_REMOTE_COLLECTION) {
+        const record = readSet.withoutItems!;
+        // The replica has moved on since the record was read.
+        if (keyspace.hasApplied(record)) {
+          conflicts++;
+          continue;
+        }
+        if (executed.count > 1) return executed;
+        if (hooks.canForward(group[0])) return { count: 1, sendTo: keyspace.homeOf(record.key) };
+        // Only a long request fetches the items.
+        return { count: 1, reply: NEEDS_TO_YIELD };
+      }
+      if ("reply" in executed && (executed.count > 1 || executed.reply === NEEDS_TO_YIELD)) {
+        return executed;
+      }
+      if (
+        "reply" in executed ||
+        executed.operations.length === 0 && (!readSet.needsLogEntry || keyspace.isStale)
+      ) {
+        const result = readSet.isConfirmed
+          ? { ok: true, unchanged: readSet.locked.length === 0 } as const
+          : await keyspace.unchanged(this.#partition, readSet.seen());
+        if (!result.ok) return { count: group.length, failure: result };
+        if (result.unchanged) {
+          if ("done" in executed) {
+            executed.done(0);
+            countBatch(group, executed, readSet);
+          }
+          return executed;
+        }
+        const { locked } = readSet;
+        if (locked.length > 0 && !hooks.mayWait) {
+          return { count: group.length, failure: busy(locked) };
+        }
+        if (locked.length > 0) await keyspace.pause(Math.min(conflicts, LOCKED_PAUSE_MS_MAX));
+        // A frequently written key might never pass validation, so retry on a state that the leader
+        // has confirmed.
+        mustConfirm = true;
+        conflicts++;
+        continue;
+      }
+      const writes = executed.operations.length > 0;
+      if (!writes && readSet.size > TXN_COMPARES_MAX) {
+        return { count: group.length, reply: NEEDS_TO_YIELD };
+      }
+      if (!mustReserve || !writes || this.#escalation !== undefined) {
+        const outcome = await this.#submit(executed, readSet);
+        if (outcome === executed) countBatch(group, executed, readSet);
+        if ("count" in outcome || "replies" in outcome) return outcome;
+        // An aborted two-phase commit reports no time. Only a long request holds back expiries.
+        if (readSet.nextExpiryMs <= (outcome.timeMs || readSet.timeMs + REDIS_TRY_MS_MAX)) {
+          expiryCount++;
+        }
+        if (expiryCount > REDIS_RESERVE_CONFLICTS_MIN) {
+          return { count: executed.replies.length, reply: NEEDS_TO_YIELD };
+        }
+        reads.from = outcome.appliedIndex;
+        conflicts++;
+        const changed = aborted?.changedIn(readSet) ?? [];
+        aborted = readSet;
+        if (hooks.onConflict(group, ++abortCount, changed)) return ABANDONED;
+        if (!writes || abortCount < REDIS_RESERVE_CONFLICTS_MIN && !mustReserve) continue;
+        // The partition's shared queue never waits, so its contended commands leave it.
+        if (!hooks.mayWait) return stopAtContended(executed, changed);
+        this.reservingCount = REDIS_RESERVED_BATCHES;
+      }
+      // A reservation belongs to one token.
+      const { caller = this.#options.anonymous } = group[0];
+      const other = group.findIndex((command) => command.caller?.owner !== caller.owner);
+      if (other > 0 && other < executed.replies.length) {
+        group = group.slice(0, other);
+        continue;
+      }
+      for (const command of group) command.onDiscarded?.();
+      group = group.slice(0, executed.replies.length);
+      hooks.onAttempt();
+      const escalation = this.#escalation ??= new Escalation(caller, clock);
+      escalation.add(readSet.keys, executed.operations);
+      const failure = await escalation.reserve(keyspace.requestOptions);
+      if (failure !== undefined) return { count: group.length, failure, writers: executed.writers };
+      reads.from = Math.max(reads.from, escalation.indexOf(this.#partition));
+    }
+    return { count: group.length, reply: TOO_MANY_CONFLICTS };
+  }
+
+  get #submitOptions(): Omit<Submission, "operations"> {
+    return { failFastOnLock: !this.#hooks.mayWait, reservation: this.#escalation?.reservation };
+  }
+
+  /** Sends the batch's transaction (steps 3 and 4). Returns the store's result after a conflict. */
+  async #submit(
+    executed: BatchResult,
+    readSet: ReadTracker,
+  ): Promise<BatchResult | Stopped | KeyspaceSuccess> {
+    const { keyspace } = this.#options;
+    const { replies, writers, operations, compares, done } = executed;
+    const count = replies.length;
+    const contended = this.#hooks.findContended(operations);
+    if (contended.length > 0) return stopAtContended(executed, contended);
+    const submission = { ...this.#submitOptions, operations, compares, isMerged: count > 1 };
+    const outcome = await keyspace.submit(this.#partition, submission);
+    if (!outcome.ok) return { count, failure: outcome, writers };
+    this.#leaderClock.set(outcome.timeMs);
+    if (outcome.results.some(({ kind }) => kind === "failed")) {
+      return { count, failure: COMMIT_DIVERGED };
+    }
+    if (outcome.succeeded) {
+      this.#committedIndex = outcome.appliedIndex;
+      done(outcome.appliedIndex);
+      return executed;
+    }
+    // A retry resolves a conflict, but not an unmet demand.
+    const isMet = await keyspace.check(readSet.demands, !this.#hooks.mayWait);
+    if (isMet === false) return { count, reply: DEMAND_UNMET };
+    return isMet === true ? outcome : { count, failure: isMet };
+  }
+
+  #speculate(
+    group: readonly SpeculativeCommand[],
+    reads: BatchReads,
+    readSet: ReadTracker,
+  ): BatchResult | BatchRejected | BatchNeedsKeys {
+    const { clock, keyspace, decodedCache } = this.#options;
+    const partition = this.#partition;
+    const spansPartitions = partition === CROSS_PARTITION_ID;
+    const limits = { ...chooseLimits(this.#options, partition), decodedCache, spansPartitions };
+    const executed = executeBatch(group, readSet, { ...limits, clock, keyspace, partition });
+    if (!("missing" in executed)) return executed;
+    // Only the first missing key is certainly needed. The others may follow from a wrong guess.
+    const missing = [...executed.missing];
+    if (!reads.isOwn(missing[0])) return { count: group.length, reply: ELSEWHERE };
+    return { ...executed, missing: new Set(missing.filter((key) => reads.isOwn(key))) };
+  }
+}
+
+/** Stops a batch, so that the commands that write these keys take turns in a lane. */
+function stopAtContended({ replies, writers }: BatchResult, keys: readonly Key[]): BatchFailed {
+  return { count: replies.length, writers, failure: { ...busy(keys), isReserved: true } };
+}

@@ -1,0 +1,109 @@
+// The keys on which batches have recently conflicted, and the lanes in which their commands meet.
+// `optimistic_executor.ts` has the rule that uses them.
+
+import type { PartitionId } from "../../base/ids.ts";
+import { REDIS_CONTENDED_KEYS_MAX, REDIS_CONTENDED_MS } from "../../base/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { Key } from "../../store/types.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+
+interface LaneState {
+  /** Whether the lane has failed or stalled, and takes no more commands. */
+  readonly isClosed: boolean;
+  /** Whether any command is queued or in flight. */
+  readonly isBusy: boolean;
+}
+
+interface Entry<Lane> {
+  readonly lane: Lane;
+  readonly untilMs: number;
+  /** The time until which the key's commands belong on its leader's node. */
+  offloadedUntilMs: number;
+}
+
+export class ContendedKeys<Lane extends LaneState> {
+  readonly #clock: Clock;
+  readonly #keyspace: Pick<Keyspace, "homeOf" | "confirm">;
+  readonly #openLane: () => Lane;
+  /** Entries in the order of expiry. */
+  readonly #entries = new Map<Key, Entry<Lane>>();
+  /** Partitions that may have made a lane fail, with whether a probe is in flight. */
+  readonly #suspects = new Map<PartitionId, boolean>();
+
+  constructor(clock: Clock, keyspace: Pick<Keyspace, "homeOf" | "confirm">, openLane: () => Lane) {
+    this.#clock = clock;
+    this.#keyspace = keyspace;
+    this.#openLane = openLane;
+  }
+
+  /** Drops the entries that have expired or exceed the limit, and returns whether none is left. */
+  prune(): boolean {
+    for (const [key, { untilMs }] of this.#entries) {
+      const fits = this.#entries.size <= REDIS_CONTENDED_KEYS_MAX;
+      if (fits && untilMs > this.#clock.monotonicMs()) return false;
+      this.#entries.delete(key);
+    }
+    return true;
+  }
+
+  /** Number of keys whose lane has commands. */
+  get busyCount(): number {
+    return [...this.#entries.values()].filter(({ lane }) => lane.isBusy).length;
+  }
+
+  /** Gives the keys one lane, which also merges lanes that conflict, and returns it. */
+  mark(keys: readonly Key[], offloads = false): Lane {
+    // Sorting makes commands with the same keys choose the same lane.
+    const lane = this.findLane(keys.toSorted()) ?? this.#openLane();
+    const untilMs = this.#clock.monotonicMs() + REDIS_CONTENDED_MS;
+    for (const key of keys) {
+      const offloadedUntilMs = offloads ? untilMs : this.#entries.get(key)?.offloadedUntilMs ?? 0;
+      this.#entries.delete(key);
+      this.#entries.set(key, { lane, untilMs, offloadedUntilMs });
+    }
+    this.prune();
+    return lane;
+  }
+
+  findLane(keys: readonly Key[]): Lane | undefined {
+    return keys.values().map((key) => this.#entries.get(key)?.lane)
+      .find((lane) => lane?.isClosed === false);
+  }
+
+  /** Returns the lane that commands on the keys may join now (invariant: lane-isolation). */
+  admit(keys: readonly Key[]): Lane | undefined {
+    const lane = this.findLane(keys);
+    if (lane === undefined) return undefined;
+    const suspect = keys.find((key) => this.#suspects.has(this.#keyspace.homeOf(key)));
+    if (suspect !== undefined) return void this.suspect([suspect]);
+    // A busy lane has prevented a conflict, so its keys are still contended.
+    return lane.isBusy ? this.mark(keys.filter((key) => this.#entries.has(key))) : lane;
+  }
+
+  /** Keeps the partitions of the keys out of all lanes, until each has responded to a probe. */
+  suspect(keys: readonly Key[]): void {
+    for (const partition of new Set(keys.map((key) => this.#keyspace.homeOf(key)))) {
+      if (this.#suspects.get(partition)) continue;
+      this.#suspects.set(partition, true);
+      this.#keyspace.confirm(partition).then(({ ok }) =>
+        ok ? this.#suspects.delete(partition) : this.#suspects.set(partition, false)
+      );
+    }
+  }
+
+  /** Returns the partition at whose leader a command on the keys meets those of other nodes. */
+  findMeetingPoint(keys: readonly Key[]): PartitionId | undefined {
+    const isOffloaded = (key: Key) =>
+      this.#entries.has(key) &&
+      this.#entries.get(key)!.offloadedUntilMs > this.#clock.monotonicMs();
+    // Every node chooses the first key.
+    const [key] = keys.filter(isOffloaded).sort();
+    return key === undefined ? undefined : this.#keyspace.homeOf(key);
+  }
+
+  stopOffloading(keys: readonly Key[]): void {
+    for (const key of keys) {
+      if (this.#entries.has(key)) this.#entries.get(key)!.offloadedUntilMs = 0;
+    }
+  }
+}

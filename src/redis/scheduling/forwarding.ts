@@ -1,0 +1,265 @@
+// Forwards commands to the partition's leader, because they need a large collection of which this
+// node has no replica, or to avoid conflicts (`optimistic_executor.ts`). The leader executes them as the
+// client's principal and returns the encoded reply. A command is forwarded at most once (invariant:
+// command-forwarded-once).
+//
+// The sender first waits only for the usual timeout, so that it notices a lost leader. If the
+// command turns out to be long, the leader returns it without effect, and the sender repeats it
+// with the timeout of a long request.
+//
+//   request   u32 length, JSON header; per command u32 argument count; per argument u32 length, bytes
+//   response  u32 length, JSON header; the reply in RESP
+
+import { utf8Bytes, utf8TextOrUndefined } from "../../base/bytes.ts";
+import { BytesReader, BytesWriter } from "../../base/codec.ts";
+import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import { REDIS_FORWARDED_SIZE_BYTES_MAX, REDIS_LONG_TOTAL_MS_MAX } from "../../base/limits.ts";
+import { failure } from "../../node/api/errors.ts";
+import type { Failure, RequestOptions } from "../../node/service.ts";
+import type { Key } from "../../store/types.ts";
+import type { Principal, Role } from "../../auth/mod.ts";
+import { Client, NO_CONNECTION, type WatchedVersion } from "../client.ts";
+import type {
+  Call,
+  Command,
+  CommandClient,
+  CommandContext,
+  QueuedCommand,
+  ResolvedCommand,
+  StaticHandler,
+} from "../commands/command.ts";
+import { inDatabase } from "../commands/database_prefix.ts";
+import { expandEvalsha } from "../commands/scripting.ts";
+import { EncodedReply, ErrorReply, NULL_ARRAY } from "../../redis_data/resp/reply.ts";
+import { errorReply } from "../replies.ts";
+import { TOO_LARGE_TO_FORWARD } from "./forwarded_limits.ts";
+import {
+  DECLINED,
+  NEEDS_MORE_TIME,
+  type SpeculationResult,
+} from "../speculation/speculative_command.ts";
+import {
+  executeSpeculation,
+  type ForwardableCommand,
+  toSpeculativeCommand,
+  withRoutingKey,
+} from "../pipeline/command_speculation.ts";
+import { chooseExecHandler } from "../pipeline/multi_exec.ts";
+import { measureReply, replyText } from "../../redis_data/resp/reply_encoder.ts";
+
+/** Result of an offloaded command that had no effect, and must run on its connection's node. */
+export const RETURNED = failure("unavailable", "none", "the command was not executed");
+
+/** Transport between the Redis frontends of different nodes. */
+export interface CommandForwarder {
+  /** Sends a request to the Redis frontend of the partition's leader. */
+  ask(
+    partition: PartitionId,
+    request: Uint8Array,
+    options: RequestOptions,
+  ): Promise<{ readonly ok: true; readonly bytes: Uint8Array } | Failure>;
+  listen(listener: (request: Uint8Array) => Promise<Uint8Array>): void;
+}
+
+/** JSON header of a request. The property names are part of the wire format. */
+interface RequestHeader {
+  readonly id: number;
+  readonly resp: Client["resp"];
+  /** The client's principal. The property name is part of the wire format. */
+  readonly holder: Omit<Principal, "roles"> & { readonly roles: readonly Role[] } | undefined;
+  /** Database of each command. */
+  readonly databases: readonly number[];
+  /** Watched keys. Present exactly if the commands belong to an EXEC. */
+  readonly watched: readonly (readonly [Key, WatchedVersion])[] | undefined;
+  /**
+   * Replies in RESP of the commands that the sender has evaluated itself, and null for the others.
+   * Older nodes ignore them.
+   */
+  readonly replies?: readonly (string | null)[];
+  /** Whether the receiver may decline, which it reports as the failure `unavailable`. */
+  readonly isOptional?: boolean;
+  /** Whether the receiver must respond with `isLong` instead of running a long request. */
+  readonly isBrief?: boolean;
+  /** Present if the sender is a read replica, which needs `acknowledged` in the response. */
+  readonly isReadReplica?: true;
+  /** Present if the client tracks the reads of its scripts, and needs `reads` in the response. */
+  readonly tracksScripts?: true;
+}
+
+/** JSON header of a response. The property names are part of the wire format. */
+interface ResponseHeader {
+  readonly failure?: Failure;
+  readonly error?: string;
+  /** Whether the reply is nil. */
+  readonly isNothing?: boolean;
+  readonly words?: readonly string[];
+  /** Whether the command had no effect, because it is long and the request has `isBrief`. */
+  readonly isLong?: boolean;
+  /** By partition, log indexes that include the command's writes. Older nodes omit them. */
+  readonly acknowledged?: readonly (readonly [PartitionId, LogIndex])[];
+  /** The keys that scripts have read, or null if there are too many. Older nodes omit them. */
+  readonly reads?: readonly Key[] | null;
+}
+
+/** Number of keys above which a response lists none, and the client's whole cache is invalidated. */
+const LISTED_READS_MAX = 256;
+
+function writeHead(head: RequestHeader | ResponseHeader): BytesWriter {
+  const text = utf8Bytes(JSON.stringify(head));
+  return new BytesWriter(text.length + 1024).u32(text.length).raw(text);
+}
+
+function readHead<Head>(reader: BytesReader): Head {
+  return JSON.parse(utf8TextOrUndefined(reader.raw(reader.u32())) ?? "");
+}
+
+function encodeRequest(forwarded: ForwardableCommand, isBrief: boolean): Uint8Array {
+  const { call, queued, watched, local = [], isOptional } = forwarded;
+  const { client: { id, resp, principal, tracked }, context, words, database } = call;
+  const commands = queued ?? [{ words, database }];
+  const writer = writeHead({
+    id,
+    resp,
+    holder: principal && { ...principal, roles: [...principal.roles] },
+    databases: commands.map(({ database }) => database),
+    watched: watched && [...watched],
+    replies: local.some((evaluated) => evaluated !== undefined)
+      ? local.map((evaluated) => evaluated === undefined ? null : replyText(evaluated.reply, resp))
+      : undefined,
+    isOptional,
+    isBrief,
+    isReadReplica: context.service.isReadReplica || undefined,
+    tracksScripts: tracked?.tracksScripts || undefined,
+  });
+  for (const { words } of commands) {
+    const sent = expandEvalsha(context, words);
+    writer.u32(sent.length);
+    for (const word of sent) writer.u32(word.length).latin1(word);
+  }
+  return writer.take();
+}
+
+/** Forwards a command to the partition's leader. Never rejects. */
+export async function forwardCommand(
+  forwarder: CommandForwarder,
+  partition: PartitionId,
+  forwarded: ForwardableCommand,
+  timeoutMs: number,
+  isBrief = true,
+): Promise<SpeculationResult> {
+  const request = encodeRequest(forwarded, isBrief);
+  if (request.length > REDIS_FORWARDED_SIZE_BYTES_MAX) {
+    return forwarded.isOptional ? RETURNED : { ok: true, reply: TOO_LARGE_TO_FORWARD };
+  }
+  const result = await forwarder.ask(partition, request, { forward: "forward", timeoutMs });
+  if (!result.ok) return result;
+  const reader = new BytesReader(result.bytes);
+  const head = readHead<ResponseHeader>(reader);
+  const { failure, error, isNothing = false, words, isLong, acknowledged = [] } = head;
+  const { client, context } = forwarded.call;
+  for (const [written, index] of acknowledged) context.noteWrite(written, index);
+  if (head.reads !== undefined) context.tracking.readsElsewhere(client, head.reads);
+  if (failure !== undefined) return failure;
+  if (isLong && isBrief) {
+    // The commit starts within the limit, and has the usual timeout.
+    const longMs = REDIS_LONG_TOTAL_MS_MAX + 2 * timeoutMs;
+    return await forwardCommand(forwarder, partition, forwarded, longMs, false);
+  }
+  if (words !== undefined) forwarded.noteWords?.(words);
+  const hasCommitted = error === undefined && !isNothing;
+  if (hasCommitted) { for (const evaluated of forwarded.local ?? []) evaluated?.after?.(); }
+  const reply = error === undefined
+    ? new EncodedReply(reader.latin1(reader.remaining), isNothing)
+    : new ErrorReply(error);
+  return { ok: true, reply };
+}
+
+/** Executes a request that another node has forwarded, and returns the encoded response. */
+export async function executeForwarded(
+  context: CommandContext,
+  request: Uint8Array,
+): Promise<Uint8Array> {
+  const reader = new BytesReader(request);
+  const head = readHead<RequestHeader>(reader);
+  const { id, resp, holder: principal, databases, watched, replies, isOptional } = head;
+  const client: CommandClient = new Client(
+    id,
+    "",
+    "",
+    false,
+    context.clock.monotonicMs(),
+    NO_CONNECTION,
+  );
+  client.resp = resp;
+  client.isOffloaded = isOptional === true;
+  if (head.tracksScripts) client.scriptReads = new Set();
+  client.mustBeBrief = head.isBrief === true;
+  client.principal = principal && { ...principal, roles: new Set(principal.roles) };
+  const commands = databases.map((database, i): QueuedCommand => {
+    const words = Array.from({ length: reader.u32() }, () => reader.latin1(reader.u32()));
+    const reply = replies?.[i];
+    if (typeof reply === "string") return { ...withFixedReply(context, reply), database };
+    const named = context.commands.named(words[0])!;
+    return inDatabase(database, { command: named.variant?.(words) ?? named, words });
+  });
+  for (const { command, words, database } of commands) {
+    if ("respond" in command) continue;
+    const preparing = command.prepare?.({ client, context, words, database });
+    if (preparing !== undefined) await preparing;
+  }
+  const [{ command, words, database }] = commands;
+  const call: Call = { client, context, words, database };
+  const respond = (result: SpeculationResult, words?: readonly string[]) =>
+    encodeResponse(client, result, words, head.isReadReplica && [...context.acknowledged]);
+  if (watched !== undefined) {
+    return respond(await executeHandler(call, chooseExecHandler(call, commands, new Map(watched))));
+  }
+  const blockingCall = command.blockingCall?.(call);
+  if (blockingCall === undefined) {
+    return respond(await executeHandler(call, command as StaticHandler));
+  }
+  const { keys } = blockingCall;
+  const result = await executeHandler(call, { edit: () => blockingCall.edit(keys) });
+  // An error has consumed nothing, and its text depends on whether the client has been waiting.
+  if (client.isOffloaded && result.ok && result.reply instanceof ErrorReply) {
+    return respond(RETURNED);
+  }
+  return respond(result, blockingCall.words?.());
+}
+
+/** Returns a command without keys or effects whose reply is `text`, in RESP. */
+function withFixedReply({ commands }: CommandContext, text: string): ResolvedCommand {
+  const respond = () => new EncodedReply(text, false);
+  return { command: { ...commands.named("ping")!, respond } as Command, words: ["PING"] };
+}
+
+async function executeHandler(call: Call, handler: StaticHandler): Promise<SpeculationResult> {
+  try {
+    if ("steps" in handler) return { ok: true, reply: await handler.steps(call) };
+    if ("respond" in handler) return { ok: true, reply: handler.respond(call) };
+    const speculation = await toSpeculativeCommand(handler, call);
+    return await executeSpeculation(call, await withRoutingKey(speculation, call.context));
+  } catch (error) {
+    return { ok: true, reply: errorReply(error) };
+  }
+}
+
+function encodeResponse(
+  { resp, scriptReads }: Client,
+  result: SpeculationResult,
+  words: readonly string[] | undefined,
+  acknowledged: ResponseHeader["acknowledged"],
+): Uint8Array {
+  if (!result.ok) return writeHead({ failure: result }).take();
+  const { reply } = result;
+  if (reply === DECLINED) return writeHead({ failure: RETURNED }).take();
+  if (reply === NEEDS_MORE_TIME) return writeHead({ isLong: true }).take();
+  const reads = scriptReads && (scriptReads.size > LISTED_READS_MAX ? null : [...scriptReads]);
+  if (reply instanceof ErrorReply) return writeHead({ error: reply.text, acknowledged }).take();
+  if (measureReply(reply, resp, REDIS_FORWARDED_SIZE_BYTES_MAX) > REDIS_FORWARDED_SIZE_BYTES_MAX) {
+    return writeHead({ error: TOO_LARGE_TO_FORWARD.text, acknowledged }).take();
+  }
+  const text = replyText(reply, resp);
+  const isNothing = reply === null || reply === NULL_ARRAY;
+  return writeHead({ isNothing, words, acknowledged, reads }).latin1(text).take();
+}

@@ -1,0 +1,423 @@
+// Optimistic concurrency control for a request that needs more than one time slice. It follows the
+// steps of `batch_commit.ts`, with these differences:
+//
+// - The request runs alone and yields (`slices.ts`). It fetches the keys that it discovers while it
+//   is suspended, in any partition (`long_reads.ts`).
+// - It may see a mix of states, so a reply without writes is validated, and so is an error
+//   (invariant: long-request-validation).
+// - Its first attempt holds up nobody, so an endless script costs only CPU time. After one
+//   conflict, a request that writes reserves its keys and listed ranges (`listing.ts`), and has
+//   their expiry held back if they keep expiring. A request that only reads never reserves: it
+//   runs again on a pinned snapshot.
+// - It can be cancelled, except while it commits.
+
+import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import {
+  REDIS_CONFLICTS_MAX,
+  REDIS_LISTING_TURN_MS_MAX,
+  REDIS_LONG_HELD_BYTES_MAX,
+  REDIS_LONG_TOTAL_MS_MAX,
+  TXN_COMPARES_MAX,
+} from "../../base/limits.ts";
+import { failure } from "../../node/api/errors.ts";
+import type { RequestClient } from "../../node/api/response_budget.ts";
+import type { Failure } from "../../node/service.ts";
+import type { TimerHandle } from "../../platform/ports.ts";
+import type { Key } from "../../store/types.ts";
+import { failureReply } from "../errors.ts";
+import {
+  type BatchCommitOptions,
+  chooseLimits,
+  COMMIT_DIVERGED,
+  DEMAND_UNMET,
+  ELSEWHERE,
+  type Stopped,
+  TOO_MANY_CONFLICTS,
+} from "./batch_commit.ts";
+import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
+import { checkEntryLimits, type EntryLimits } from "../keyspace/entry_limits.ts";
+import { Escalation } from "./escalation.ts";
+import type { FetchedItems } from "../keyspace/large_collection_transfer.ts";
+import { Listing } from "../speculation/listing.ts";
+import { LongReads, type Snapshot, TOO_MUCH_HELD } from "./long_reads.ts";
+import type { LongTicket, LongTurns } from "./long_turns.ts";
+import { MissingKeys, ReadTracker } from "../speculation/read_tracker.ts";
+import { LongSlices, OutOfTime } from "../speculation/slices.ts";
+import {
+  type BatchRejected,
+  type BatchResult,
+  executeInSlices,
+} from "../speculation/speculative_batch.ts";
+import type { Caller, SpeculativeCommand } from "../speculation/speculative_command.ts";
+import { SpeculationError } from "../speculation/speculation_error.ts";
+import { NEEDS_REMOTE_COLLECTION, SpeculativeTxn } from "../speculation/speculative_txn.ts";
+
+export interface LongRequestOptions extends BatchCommitOptions {
+  readonly turns: LongTurns;
+  /** Returns whether the node is shutting down. */
+  isStopping(): boolean;
+}
+
+const TOO_LATE = failure(
+  "overloaded",
+  "none",
+  `the long request did not finish within ${REDIS_LONG_TOTAL_MS_MAX} ms; nothing was done`,
+);
+const STOPPING = failure("stopping", "none", "the node is stopping; nothing was done");
+const ABANDONED = failure("overloaded", "none", "the client has disconnected; nothing was done");
+const KILLED = failure(
+  "conflict",
+  "none",
+  "Script killed by user with SCRIPT KILL; nothing was done",
+);
+
+/** Number of deferred effects, such as PUBLISH, that run in one turn of the event loop. */
+const EFFECTS_PER_TURN = 128;
+
+/** Executes and commits a long request. Never rejects. */
+export async function runLongRequest(
+  options: LongRequestOptions,
+  speculation: SpeculativeCommand,
+  canForward: boolean,
+): Promise<BatchResult | Stopped> {
+  const request = new LongRequest(options, speculation, canForward);
+  // A request waits for its admission first, because a holder of a reservation must not wait.
+  await options.turns.admit(request);
+  try {
+    return await request.run();
+  } finally {
+    request.release();
+    options.turns.leave(request);
+  }
+}
+
+/** An attempt that had no effect. It has found keys or items, or what it read has changed. */
+type Retry = "discovered" | "conflict";
+
+type Outcome = BatchResult | Stopped | Failure | Retry;
+
+interface Attempt {
+  readonly reads: LongReads;
+  readonly readSet: ReadTracker;
+  readonly listing: Listing;
+  readonly startedMs: number;
+  /** Whether it assumes a two-phase commit, and so copies the large collections that it renames. */
+  readonly spansPartitions: boolean;
+}
+
+class LongRequest implements LongTicket {
+  readonly owner: string | undefined;
+  readonly #options: LongRequestOptions;
+  readonly #speculation: SpeculativeCommand;
+  readonly #canForward: boolean;
+  readonly #deadlineMs: number;
+  readonly #caller: Caller;
+  readonly #escalation: Escalation;
+  /** The keys that are known before an attempt, which fetches them together. */
+  readonly #keys: Set<Key>;
+  /** The keys that have restarted an attempt, whose values the next attempts fetch first. */
+  readonly #missed = new Set<Key>();
+  /** The partitions of the keys, and those that have been listed. */
+  readonly #partitions = new Set<PartitionId>();
+  readonly #listed = new Set<PartitionId>();
+  readonly #items = new Map<Key, FetchedItems>();
+  /** The failure that has aborted the running attempt. */
+  #failure: Failure | undefined;
+  #hasRunOutOfTime = false;
+  /** The snapshot that the attempts read, after one without writes has failed validation. */
+  #snapshot: Snapshot | undefined;
+  /** Whether a listing could not be compared, so that later attempts ignore it. */
+  #waivesListing = false;
+  #turnTimer: TimerHandle | undefined;
+  #isCommitting = false;
+  #isKilled = false;
+
+  constructor(options: LongRequestOptions, speculation: SpeculativeCommand, canForward: boolean) {
+    const { clock, anonymous } = this.#options = options;
+    this.#speculation = speculation;
+    this.#canForward = canForward;
+    this.#deadlineMs = clock.monotonicMs() + REDIS_LONG_TOTAL_MS_MAX;
+    this.#caller = speculation.caller ?? anonymous;
+    this.owner = this.#caller.owner;
+    this.#escalation = new Escalation(this.#caller, clock);
+    this.#keys = new Set(speculation.keys);
+  }
+
+  get isOver(): boolean {
+    return this.#findObstacle() !== undefined;
+  }
+
+  kill(): boolean {
+    return this.#isKilled ||= !this.#isCommitting;
+  }
+
+  release(): void {
+    this.#turnTimer?.cancel();
+    this.#escalation.release();
+    if (this.#snapshot !== undefined) this.#caller.service().releaseSnapshot(this.#snapshot.id);
+    this.#snapshot = undefined;
+  }
+
+  /** Makes the next attempt read a new snapshot. If there is none, it reads the replicas again. */
+  async #pin(read: Iterable<Key> = []): Promise<"conflict"> {
+    for (const key of read) this.#keys.add(key);
+    this.release();
+    const { keyspace, clock } = this.#options;
+    const large = [...this.#keys].filter((key) =>
+      keyspace.applied(keyspace.homeOf(key))?.isLong(key)
+    );
+    // While writes are paused, the local replicas reach the snapshot's state too.
+    const whileStill = (indexes: ReadonlyMap<PartitionId, LogIndex>) =>
+      Promise.all(large.map(async (key) => {
+        const partition = keyspace.homeOf(key);
+        const state = await keyspace.awaitApplied(partition, indexes.get(partition)!);
+        const record = state?.metadata(key);
+        const lists = record && keyspace.lists(record, true);
+        if (lists) this.#items.set(key, { revision: record.revision, lists, sizeBytes: 0 });
+      }));
+    const sentMs = clock.monotonicMs();
+    const cut = await this.#caller.service().pinSnapshot(
+      [...this.#partitions.union(this.#listed)],
+      { ...keyspace.requestOptions, whileStill },
+    );
+    if (cut.ok) this.#snapshot = { ...cut, sentMs, receivedMs: clock.monotonicMs() };
+    return "conflict";
+  }
+
+  /** Makes the next attempt run under a reservation, for which it may wait as long as it may run. */
+  async #reserve(attempt: Attempt, { operations }: BatchResult): Promise<Failure | "conflict"> {
+    const { readSet, listing, startedMs } = attempt;
+    for (const key of readSet.keys) this.#keys.add(key);
+    this.release();
+    const nowMs = this.#options.clock.monotonicMs();
+    // A key has expired during this attempt, or would during the next.
+    this.#escalation.holdsExpiry ||=
+      readSet.nextExpiryMs - readSet.timeMs <= 2 * (nowMs - startedMs);
+    this.#escalation.add(readSet.keys, operations, this.#waivesListing ? [] : listing.requested);
+    // A reservation uses no other property of its client.
+    const client = Object.defineProperty({} as RequestClient, "hasGone", {
+      get: () => this.isOver,
+    });
+    const options = { forward: "forward", timeoutMs: this.#deadlineMs - nowMs, client } as const;
+    const failure = await this.#escalation.reserve(options);
+    return this.#findObstacle() ?? failure ?? "conflict";
+  }
+
+  async run(): Promise<BatchResult | Stopped> {
+    for (let conflicts = 0; conflicts < REDIS_CONFLICTS_MAX;) {
+      const result = this.#findObstacle() ?? await this.#attempt();
+      this.#isCommitting = false;
+      if (result === "conflict") conflicts++;
+      else if (result !== "discovered") {
+        return "ok" in result ? { count: 1, failure: result } : result;
+      }
+    }
+    return { count: 1, reply: TOO_MANY_CONFLICTS };
+  }
+
+  /** Returns why the request cannot continue, if there is a reason. */
+  #findObstacle(): Failure | undefined {
+    if (this.#isKilled) return KILLED;
+    if (this.#options.isStopping()) return STOPPING;
+    if (this.#speculation.line?.isAbandoned()) return ABANDONED;
+    const denial = this.#caller.checkRevoked();
+    if (denial !== undefined) return denial;
+    return this.#options.clock.monotonicMs() > this.#deadlineMs ? TOO_LATE : undefined;
+  }
+
+  /** Records the partitions of the keys. Returns whether the request may use them. */
+  #use(keys: Iterable<Key>): boolean {
+    for (const key of keys) this.#partitions.add(this.#options.keyspace.homeOf(key));
+    return this.#partitions.size <= 1 || !this.#options.keyspace.isConfined;
+  }
+
+  /** Returns where a transaction on the partitions commits. */
+  #findTarget(partitions = this.#partitions): EntryLimits {
+    const partition = partitions.size === 1 ? [...partitions][0] : CROSS_PARTITION_ID;
+    return { keyspace: this.#options.keyspace, partition };
+  }
+
+  async #attempt(): Promise<Outcome> {
+    const { keyspace, clock } = this.#options;
+    if (!this.#use(this.#keys)) return { count: 1, reply: ELSEWHERE };
+    const startedMs = clock.monotonicMs();
+    const reads = new LongReads(keyspace, clock, this.#items, this.#snapshot);
+    this.#failure = await reads.fetch(this.#keys, false) ?? await reads.fetch(this.#missed, true);
+    if (this.#failure !== undefined) return await this.#handleFailure(this.#failure);
+    const readSet = new ReadTracker(reads, { appliedIndex: 0, timeMs: reads.timeMs }, false);
+    const listing = new Listing(keyspace, readSet, this.#snapshot?.id);
+    const spansPartitions = this.#partitions.size > 1;
+    const attempt = { reads, readSet, listing, startedMs, spansPartitions };
+    const executed = await this.#execute(attempt);
+    for (const partition of listing.partitions) this.#listed.add(partition);
+    // Nothing is awaited between this check and the start of a commit.
+    this.#failure ??= this.#findObstacle() ?? listing.lost;
+    if (this.#failure !== undefined) return await this.#handleFailure(this.#failure);
+    if ("missing" in executed) {
+      for (const key of executed.missing) {
+        [this.#keys, this.#missed].forEach((keys) => keys.add(key));
+      }
+      return "discovered";
+    }
+    return "reply" in executed || executed.operations.length === 0
+      ? await this.#validate(attempt, executed)
+      : await this.#write(attempt, executed);
+  }
+
+  async #handleFailure(failure: Failure): Promise<Failure | Retry> {
+    return failure.code === "history-gone" ? await this.#pin() : failure;
+  }
+
+  #execute(
+    { reads, readSet, listing, spansPartitions }: Attempt,
+  ): ReturnType<typeof executeInSlices> {
+    const { clock, turns, keyspace } = this.#options;
+    const abortOn = (failure: Failure | undefined) => {
+      if ((this.#failure ??= failure)) throw new SpeculationError(failureReply(this.#failure));
+    };
+    const declared = new Set(this.#speculation.keys);
+    const unread = declared.values();
+    const slices = new LongSlices({
+      clock,
+      awaitTurn: async () => {
+        if (txn.heldBytes > REDIS_LONG_HELD_BYTES_MAX) abortOn(TOO_MUCH_HELD);
+        await turns.awaitTurn();
+        abortOn(this.#findObstacle());
+      },
+      fetch: async (keys) => {
+        // Without a partition the attempt has no time, so its first key starts another attempt.
+        if (this.#partitions.size === 0) throw new MissingKeys(keys);
+        for (const key of keys) this.#keys.add(key);
+        if (!this.#use(keys)) throw new SpeculationError(ELSEWHERE);
+        abortOn(await reads.fetch(keys, true) ?? this.#findObstacle());
+        if (declared.has(keys[0])) await reads.readAhead(unread);
+      },
+    });
+    // The request may still discover keys of any partition.
+    const scope = keyspace.isConfined ? this.#findTarget().partition : CROSS_PARTITION_ID;
+    const limits = { ...chooseLimits(this.#options, scope), spansPartitions, listing };
+    const txn = new SpeculativeTxn(readSet, limits, slices);
+    return executeInSlices(this.#speculation, txn, readSet, () => this.#findTarget());
+  }
+
+  /** Returns whether the attempt has listed ranges that must be compared. */
+  #comparesListing({ listing }: Attempt): boolean {
+    const { keyspace } = this.#options;
+    // Below that level there is neither a reservation nor a snapshot to end a series of conflicts.
+    return listing.partitions.length > 0 && !this.#waivesListing && !keyspace.isStale &&
+      keyspace.levelOf(CROSS_PARTITION_ID) >= Level.Reservations;
+  }
+
+  /** Validates an error or a reply without writes. */
+  async #validate(attempt: Attempt, executed: BatchResult | BatchRejected): Promise<Outcome> {
+    const { reads, readSet, listing } = attempt;
+    const { keyspace } = this.#options;
+    const retry = () => this.#pin(readSet.keys);
+    const comparesListing = this.#snapshot === undefined && this.#comparesListing(attempt);
+    if ("reply" in executed) {
+      if (executed.reply === NEEDS_REMOTE_COLLECTION) return await this.#findItems(attempt);
+      // A mix of states may have made the script endless, which is worth one more attempt.
+      if (executed.reply instanceof OutOfTime && this.#hasRunOutOfTime) return executed;
+      this.#hasRunOutOfTime ||= executed.reply instanceof OutOfTime;
+    } else if (this.#snapshot !== undefined) {
+      const isMet = await keyspace.check(readSet.demands, false);
+      if (isMet !== true) return isMet === false ? { count: 1, reply: DEMAND_UNMET } : isMet;
+    } else if (readSet.needsLogEntry && !keyspace.isStale) {
+      if (comparesListing || readSet.size > TXN_COMPARES_MAX) return await retry();
+      return await this.#commit(attempt, executed) ?? await retry();
+    }
+    let isValid: boolean | Failure;
+    if (comparesListing) {
+      const listed = listing.isTooLarge ? undefined : listing.toCompares();
+      const compares = listed && [...readSet.compares(), ...listed];
+      isValid = compares !== undefined && compares.length <= TXN_COMPARES_MAX &&
+        await keyspace.holds(compares);
+    } else isValid = await reads.validate(readSet.seen());
+    if (isValid !== true) return isValid === false ? await retry() : isValid;
+    return "done" in executed ? await this.#finish(executed, 0) : executed;
+  }
+
+  /** Commits a result with writes, or else reserves what the attempt has used. */
+  async #write(attempt: Attempt, executed: BatchResult): Promise<Outcome> {
+    const { operations } = executed;
+    const { listing, spansPartitions } = attempt;
+    const retry = () => this.#reserve(attempt, executed);
+    // Two-phase commit cannot move a large collection, so the next attempt copies it.
+    const moves = operations.some(({ kind }) => kind === "move");
+    if (moves && !spansPartitions && this.#partitions.size > 1) return "discovered";
+    if (!this.#comparesListing(attempt)) {
+      return await this.#commit(attempt, executed) ?? await retry();
+    }
+    const listed = listing.isTooLarge ? [] : listing.toCompares();
+    if (listed === undefined) return await retry();
+    const compares = [...executed.compares, ...listed];
+    const partitions = this.#partitions.union(new Set(listing.partitions));
+    const target = this.#findTarget(partitions);
+    const fits = !listing.isTooLarge && !(moves && partitions.size > 1) &&
+      checkEntryLimits(operations, compares, target) === undefined;
+    if (fits) {
+      const outcome = await this.#commit(attempt, executed, compares, target);
+      if (outcome === undefined) return await retry();
+      if (!("ok" in outcome) || outcome.code !== "conflict") return outcome;
+    }
+    // The listing is too large to compare. Only one short turn isolates it.
+    const reserved = await retry();
+    this.#waivesListing = true;
+    this.#escalation.forgetRanges();
+    const endTurn = () => this.#escalation.release();
+    this.#turnTimer = this.#options.clock.setTimer(REDIS_LISTING_TURN_MS_MAX, endTurn);
+    return reserved;
+  }
+
+  /** Sends the transaction. Returns undefined if it had no effect, because of other writers. */
+  async #commit(
+    { readSet }: Attempt,
+    executed: BatchResult,
+    compares = executed.compares,
+    { partition } = this.#findTarget(),
+  ): Promise<BatchResult | Stopped | Failure | undefined> {
+    const { keyspace } = this.#options;
+    const { reservation } = this.#escalation;
+    this.#isCommitting = true;
+    const { operations } = executed;
+    const outcome = await keyspace.submit(partition, { operations, compares, reservation });
+    if (outcome.ok && outcome.results.some(({ kind }) => kind === "failed")) return COMMIT_DIVERGED;
+    if (outcome.ok && outcome.succeeded) return await this.#finish(executed, outcome.appliedIndex);
+    this.#isCommitting = false;
+    if (!outcome.ok) return outcome.outcome === "none" && outcome.isReserved ? undefined : outcome;
+    this.release();
+    const isMet = await keyspace.check(readSet.demands, false);
+    return isMet === true ? undefined : isMet === false ? { count: 1, reply: DEMAND_UNMET } : isMet;
+  }
+
+  /** Runs the deferred effects in slices, after the other writers have been let go. */
+  async #finish(executed: BatchResult, appliedIndex: LogIndex): Promise<BatchResult> {
+    this.#isCommitting = true;
+    this.release();
+    while (!executed.done(appliedIndex, EFFECTS_PER_TURN)) await this.#options.turns.awaitTurn();
+    return executed;
+  }
+
+  /** Forwards a request that needs a large collection of another node, or else fetches its items. */
+  async #findItems(attempt: Attempt): Promise<Stopped | Failure | Retry> {
+    const { keyspace } = this.#options;
+    const record = attempt.readSet.withoutItems!;
+    const hasReplica = keyspace.hasApplied(record) === true;
+    const snapshotId = this.#snapshot?.id;
+    for (const key of attempt.readSet.keys) this.#keys.add(key);
+    // The replica has moved on since the record was read.
+    if (hasReplica && snapshotId === undefined) return "conflict";
+    if (!hasReplica && this.#canForward) return { count: 1, sendTo: keyspace.homeOf(record.key) };
+    // The next snapshot freezes this collection too. Only a replica that lags misses it again.
+    if (hasReplica && !this.#missed.has(record.key)) {
+      this.#missed.add(record.key);
+      return await this.#pin();
+    }
+    const fetched = await keyspace.fetchItems(record, this.#items, snapshotId);
+    if (typeof fetched === "string") return fetched === "fetched" ? "discovered" : "conflict";
+    if ("failure" in fetched) return await this.#handleFailure(fetched.failure);
+    if (!hasReplica) return { count: 1, ...fetched };
+    return this.#canForward ? { count: 1, sendTo: keyspace.homeOf(record.key) } : await this.#pin();
+  }
+}

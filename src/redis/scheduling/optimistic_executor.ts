@@ -1,0 +1,458 @@
+// The queues of Redis commands whose effect depends on current values: collection commands,
+// read-modify-write commands, MULTI/EXEC and Lua scripts.
+//
+// Such commands never enter the Raft log. The frontend executes them speculatively and replicates
+// only their writes, so replicas need no Redis logic and scripts need not be deterministic. A queue
+// has one batch in progress at a time (`batch_commit.ts`). Commands of one batch see each other's
+// writes, so a hot key causes no conflicts within a queue. All connections share one queue for each
+// partition. For commands across partitions (`cross_partition.ts`), each has a private queue.
+//
+// Contention has one rule: a command that conflicts moves closer to the other writers of its keys
+// (`contended_keys.ts`). From a private queue, it moves to the keys' lane on its node. After two
+// conflicts in a shared queue, it is offloaded to the keys' leader. If it can get no closer, it runs
+// in the lane and reserves its keys (`escalation.ts`).
+//
+// A partition's queue never waits for one client, and one client's failure is not another's
+// (invariant: failure-isolation):
+//
+// - If one command may have caused a failure, such as an exceeded limit or a full memory, the batch
+//   is bisected until that command runs alone.
+// - If a command fails for any other reason, its owner's queued commands fail too, so that none
+//   takes effect without its predecessor (invariant: connection-order).
+// - A command that is long (`long_request.ts`), goes to another node (`forwarding.ts`) or meets
+//   locked keys moves to a private queue.
+//
+// A command always moves together with its owner's other commands (invariant: diverted-in-order).
+
+import type { PartitionId } from "../../base/ids.ts";
+import {
+  REDIS_LANE_BATCH_COMMANDS_MAX,
+  REDIS_LANE_STALL_MS,
+  REDIS_RESERVE_CONFLICTS_MIN,
+  REDIS_RESERVED_BATCHES,
+} from "../../base/limits.ts";
+import type { Failure } from "../../node/service.ts";
+import type { TimerHandle } from "../../platform/ports.ts";
+import { NULL_ARRAY } from "../../redis_data/resp/reply.ts";
+import type { Key, TxnOperation } from "../../store/types.ts";
+import {
+  type BatchCommitOptions,
+  BatchCommitter,
+  type BatchFailed,
+  DEMAND_UNMET,
+  ELSEWHERE,
+  type Stopped,
+} from "./batch_commit.ts";
+import { ContendedKeys } from "./contended_keys.ts";
+import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
+import { isCausedByRequest, listKeys } from "../keyspace/keyspace_results.ts";
+import { NEEDS_TO_YIELD } from "../speculation/slices.ts";
+import { SortedSetGc } from "../speculation/sorted_set_gc.ts";
+import type { BatchRejected, BatchResult } from "../speculation/speculative_batch.ts";
+import type {
+  Forwardable,
+  SpeculationResult,
+  SpeculativeCommand,
+} from "../speculation/speculative_command.ts";
+
+interface QueuedCommand extends SpeculativeCommand {
+  /**
+   * The submitter, whose commands execute in order. An owner submits its commands for a queue in
+   * one turn, and submits no more until all have settled.
+   */
+  readonly owner: object;
+  /** Executes the command outside any batch. Only a private queue calls it. */
+  readonly runAlone?: () => Promise<SpeculationResult>;
+  /** Whether the command has stayed in its queue through the failure of another. */
+  readonly hasSeenFailure?: boolean;
+  /** Whether the command has joined a lane, which it does only once. */
+  readonly hasJoinedLane?: boolean;
+  done(result: SpeculationResult): void;
+}
+
+/** Access to the frontends of the partitions' leaders. */
+export interface Leaders {
+  send(partition: PartitionId, forwardable: Forwardable): Promise<SpeculationResult>;
+  /** Returns whether another node leads the partition, and would execute the command alike. */
+  mayOffload(partition: PartitionId, forwardable: Forwardable): boolean;
+}
+
+export interface OptimisticExecutorOptions extends BatchCommitOptions {
+  /** If omitted, every command runs on this node. */
+  readonly leaders?: Leaders;
+  /** Executes a command that needs more than one time slice. */
+  runLong(speculation: SpeculativeCommand, canForward: boolean): Promise<BatchResult | Stopped>;
+}
+
+/** What the queues of one partition, or all cross-partition queues, have in common. */
+interface QueueDeps extends OptimisticExecutorOptions {
+  readonly partition: PartitionId;
+  readonly contended: ContendedKeys<CommandQueue>;
+  readonly executor: OptimisticExecutor;
+}
+
+/** Failures that concern only the leader's frontend, which may decline or not be running at all. */
+const DECLINING_CODES: ReadonlySet<string> = new Set(["unavailable", "overloaded", "stopping"]);
+
+export class OptimisticExecutor {
+  readonly options: OptimisticExecutorOptions;
+  readonly #shared = new Map<PartitionId, CommandQueue>();
+  readonly #private = new WeakMap<object, CommandQueue>();
+  readonly #crossPartition: QueueDeps;
+
+  constructor(options: OptimisticExecutorOptions) {
+    this.options = options;
+    this.#crossPartition = this.#createDeps(CROSS_PARTITION_ID);
+  }
+
+  #createDeps(partition: PartitionId): QueueDeps {
+    const openLane = () => new CommandQueue(deps, "lane");
+    const contended = new ContendedKeys(this.options.clock, this.options.keyspace, openLane);
+    const deps: QueueDeps = { ...this.options, partition, contended, executor: this };
+    return deps;
+  }
+
+  /** Number of keys whose lane has commands. */
+  get contendedKeyCount(): number {
+    return [this.#crossPartition, ...this.#shared.values().map(({ deps }) => deps)]
+      .reduce((sum, { contended }) => sum + contended.busyCount, 0);
+  }
+
+  /**
+   * Executes a command after its owner's earlier commands. All its keys must belong to `partition`,
+   * unless that is `CROSS_PARTITION_ID`. Never rejects.
+   */
+  submit(
+    partition: PartitionId,
+    speculation: SpeculativeCommand,
+    owner: object = speculation,
+    line = speculation.line,
+  ): Promise<SpeculationResult> {
+    const spans = partition === CROSS_PARTITION_ID;
+    let queue = spans ? this.#private.get(owner) : this.#shared.get(partition);
+    if (queue === undefined && spans) {
+      this.#private.set(owner, queue = new CommandQueue(this.#crossPartition, "private"));
+    } else if (queue === undefined) {
+      this.#shared.set(
+        partition,
+        queue = new CommandQueue(this.#createDeps(partition), "partition"),
+      );
+    }
+    return new Promise((done) => queue.add({ ...speculation, owner, line, done }));
+  }
+}
+
+/**
+ * Who shares a queue: all clients of a partition, the users of contended keys, or nobody. All but
+ * the partition's queue may wait for locked or reserved keys.
+ */
+type QueueKind = "partition" | "lane" | "private";
+
+/** Executes commands in order, one batch at a time. */
+class CommandQueue {
+  readonly deps: QueueDeps;
+  isBusy = false;
+  isClosed = false;
+  readonly #kind: QueueKind;
+  /** Whether it is a lane whose commands use different partitions (invariant: lane-isolation). */
+  readonly #mayClose: boolean;
+  readonly #committer: BatchCommitter<QueuedCommand>;
+  #waiting: QueuedCommand[] = [];
+  /**
+   * Maximum number of commands in the next batch. It recovers gradually after a bisection, because
+   * the next commands often fail as well.
+   */
+  #batchMax = Infinity;
+  readonly #gc = new SortedSetGc((speculation) =>
+    this.deps.executor.submit(this.deps.partition, speculation)
+  );
+  /** Number of leading commands that may be taking effect, and so cannot leave. */
+  #committingCount = 0;
+  #stallTimer: TimerHandle | undefined;
+
+  constructor(deps: QueueDeps, kind: QueueKind) {
+    this.deps = deps;
+    this.#kind = kind;
+    this.#mayClose = kind === "lane" && deps.partition === CROSS_PARTITION_ID;
+    this.#committer = new BatchCommitter(deps.partition, deps, {
+      mayWait: kind !== "partition",
+      isClosed: () => this.isClosed,
+      onAttempt: () => this.#beginAttempt(),
+      onExecuted: (count) => this.#committingCount = count,
+      onConflict: (group, count, changed) => this.#noteConflict(group, count, changed),
+      findContended: (operations) => this.#findContended(operations),
+      canForward: (command) => this.#canForward(command),
+    });
+  }
+
+  add(command: QueuedCommand): void {
+    this.#waiting.push(this.#kind === "lane" ? { ...command, hasJoinedLane: true } : command);
+    if (this.isBusy) return;
+    this.isBusy = true;
+    // Defer to the end of this event-loop turn, so that other connections' commands join the batch.
+    this.deps.clock.defer(() => void this.#run());
+  }
+
+  async #run(): Promise<void> {
+    for (this.#divert(); this.#waiting.length > 0; this.#divert()) {
+      await this.#next();
+      this.#committingCount = 0;
+      if (this.isClosed) this.#close();
+    }
+    this.#stallTimer?.cancel();
+    this.#batchMax = Infinity;
+    this.isBusy = false;
+  }
+
+  /** Moves the commands on contended keys closer to their other writers. */
+  #divert(): void {
+    if (this.deps.contended.prune()) return;
+    if (this.#kind !== "private") {
+      return this.#move(this.#waiting.filter((command) => this.#findLeader(command) !== undefined));
+    }
+    const lane = this.#findLane();
+    if (lane !== undefined) this.#move(this.#waiting, () => lane);
+  }
+
+  /** Returns the partition to whose leader the command should be offloaded now, if there is one. */
+  #findLeader(command: QueuedCommand): PartitionId | undefined {
+    const { keys, forwardable, offload, isLong, runAlone } = command;
+    const { contended, leaders } = this.deps;
+    if (!forwardable || !offload || isLong || runAlone) return undefined;
+    const partition = contended.findMeetingPoint(keys);
+    if (partition === undefined || !leaders?.mayOffload(partition, forwardable)) return undefined;
+    return offload.isAllowed() ? partition : undefined;
+  }
+
+  /** Returns the lane that the commands of a private queue should join, if there is one. */
+  #findLane(): CommandQueue | undefined {
+    const [first] = this.#waiting;
+    const staysPrivate = first === undefined || first.isLong || first.runAlone ||
+      this.#waiting.some((one) => one.hasJoinedLane || this.#findLeader(one) !== undefined);
+    return staysPrivate ? undefined : this.deps.contended.admit(listDeclared(this.#waiting));
+  }
+
+  /** Records a batch's `count`th conflict, and returns whether the batch must give up its commands. */
+  #noteConflict(group: readonly QueuedCommand[], count: number, changed: readonly Key[]): boolean {
+    const isShared = this.#kind !== "private";
+    if (this.isClosed || isShared && count < REDIS_RESERVE_CONFLICTS_MIN) return this.isClosed;
+    const changedKeys = new Set(changed);
+    const named = group.map(({ keys }) => keys.filter((key) => changedKeys.has(key)));
+    // A script need not declare the contended key, and is then recognized by its other keys.
+    const marked = named.some(({ length }) => length > 0) ? named : group.map(({ keys }) => keys);
+    for (const keys of marked) if (keys.length > 0) this.deps.contended.mark(keys, isShared);
+    return group.some((command) => this.#findLeader(command) !== undefined) ||
+      !isShared && this.#findLane() !== undefined;
+  }
+
+  get #isTakingTurns(): boolean {
+    return this.isBusy && this.#committer.reservingCount > 0;
+  }
+
+  /** Returns the written keys that a partition's queue leaves to a lane which is taking turns. */
+  #findContended(operations: readonly TxnOperation[]): Key[] {
+    const { contended } = this.deps;
+    if (this.#kind !== "partition" || contended.prune()) return [];
+    return listKeys(operations).filter((key) => {
+      const lane = contended.findLane([key]);
+      return lane !== undefined && lane.#isTakingTurns;
+    });
+  }
+
+  /** Marks the start of an attempt. A lane closes if the attempt takes too long. */
+  #beginAttempt(): void {
+    this.#committingCount = 0;
+    if (!this.#mayClose) return;
+    this.#stallTimer?.cancel();
+    this.#stallTimer = this.deps.clock.setTimer(REDIS_LANE_STALL_MS, () => this.#close());
+  }
+
+  /** Closes a lane. The owners without a command in its commit continue in private queues. */
+  #close(): void {
+    this.isClosed = true;
+    const staying = new Set(
+      this.#waiting.slice(0, this.#committingCount).map(({ owner }) => owner),
+    );
+    const leaving = this.#waiting.filter(({ owner }) => !staying.has(owner));
+    this.deps.contended.suspect(listDeclared(leaving));
+    this.#move(leaving);
+  }
+
+  #canForward({ forwardable }: SpeculativeCommand): boolean {
+    return this.deps.leaders !== undefined && forwardable?.call.client.isForwarded === false;
+  }
+
+  /** Completes as many leading commands as fit in one batch, or moves some to another queue. */
+  async #next(): Promise<void> {
+    const [first] = this.#waiting;
+    if (first.runAlone !== undefined) return await this.#runAlone(first.runAlone);
+    if (first.isLong) return await this.#runAlone(() => this.#runLong(first));
+    const isPrivate = this.#kind === "private";
+    const leader = isPrivate ? this.#findLeader(first) : undefined;
+    if (leader !== undefined) return await this.#offload(first, leader);
+    const countMax = this.#mayClose ? REDIS_LANE_BATCH_COMMANDS_MAX : Infinity;
+    const alone = this.#waiting.findIndex((one, i) =>
+      i > 0 && (one.isLong || one.runAlone || isPrivate && this.#findLeader(one) !== undefined)
+    );
+    for (let most = Math.min(alone < 0 ? Infinity : alone, countMax, this.#batchMax);;) {
+      const done = await this.#committer.commit(this.#waiting.slice(0, most));
+      this.#committer.release();
+      if ("replies" in done) {
+        const { replies, untidy } = done;
+        const settled = this.#waiting.splice(0, replies.length);
+        settled.forEach(({ done }, i) => done({ ok: true, reply: replies[i] }));
+        for (const key of untidy) void this.#gc.begin(key);
+        this.#batchMax *= 2;
+        return;
+      }
+      if ("isAbandoned" in done) return;
+      const { count } = done;
+      // Only the commands of the commit are in doubt, even if the lane has closed since.
+      if ("failure" in done && done.failure.outcome === "unknown") return this.#fail(done);
+      if (this.isClosed) return;
+      this.#committingCount = 0;
+      if ("failure" in done && !isCausedByRequest(done.failure)) return this.#handleFailure(done);
+      if (count === 1) return await this.#finishFirst(done);
+      // Bisect to isolate the command that caused the failure.
+      if ("blamesLast" in done && done.blamesLast) most = count - 1;
+      else most = this.#batchMax = count >>> 1;
+    }
+  }
+
+  /** Settles the first command, which has stopped a batch of its own, or runs it in another way. */
+  async #finishFirst(stopped: Stopped): Promise<void> {
+    const [first] = this.#waiting;
+    const { executor, keyspace } = this.deps;
+    const reply = "reply" in stopped ? stopped.reply : undefined;
+    if (reply === NEEDS_TO_YIELD) await this.#runAlone(() => this.#runLong(first));
+    else if (reply === ELSEWHERE && !keyspace.isConfined) {
+      await this.#runAlone(() => executor.submit(CROSS_PARTITION_ID, first));
+    } else if ("sendTo" in stopped) {
+      await this.#runAlone(() => this.#forward(first, stopped.sendTo));
+    } else this.#waiting.shift()!.done(toResult(stopped));
+  }
+
+  #forward(command: SpeculativeCommand, partition: PartitionId): Promise<SpeculationResult> {
+    return this.deps.leaders!.send(partition, command.forwardable!);
+  }
+
+  async #runLong(command: SpeculativeCommand): Promise<SpeculationResult> {
+    if (command.replyIfLong !== undefined) return { ok: true, reply: command.replyIfLong };
+    const done = await this.deps.runLong(command, this.#canForward(command));
+    if ("sendTo" in done) return await this.#forward(command, done.sendTo);
+    if (!("replies" in done)) return toResult(done);
+    for (const key of done.untidy) void this.#gc.begin(key);
+    return { ok: true, reply: done.replies[0] };
+  }
+
+  /** Sends the first command to a leader, which may decline it (invariant: command-forwarded-once). */
+  async #offload(first: QueuedCommand, partition: PartitionId): Promise<void> {
+    const { leaders, contended } = this.deps;
+    const result = await leaders!.send(partition, { ...first.forwardable!, isOptional: true });
+    if (result.ok) first.offload!.onReply?.(result.reply);
+    else if (result.outcome === "none" && DECLINING_CODES.has(result.code)) {
+      // The later commands stay too, so that they run as one batch.
+      this.#waiting = this.#waiting.map((command) => ({ ...command, offload: undefined }));
+      return;
+    } else contended.stopOffloading(first.keys);
+    this.#settleFirst(result);
+  }
+
+  /** Executes the first command with `run`, in a private queue, because that may take long. */
+  async #runAlone(run: () => Promise<SpeculationResult>): Promise<void> {
+    const [first] = this.#waiting;
+    if (this.#kind !== "private") {
+      this.#waiting[0] = { ...first, runAlone: run };
+      return this.#move([first]);
+    }
+    this.#settleFirst(first.mayLeave?.() === false ? { ok: true, reply: null } : await run());
+  }
+
+  #settleFirst(result: SpeculationResult): void {
+    if (result.ok || isCausedByRequest(result)) this.#waiting.shift()!.done(result);
+    else this.#fail({ count: 1, failure: result });
+  }
+
+  /** Handles a batch that had no effect, because of the state of its keys or of the cluster. */
+  #handleFailure(failed: BatchFailed): void {
+    const { count, failure, isOfValue } = failed;
+    if (failure.code === "busy" && failure.keys !== undefined && this.#kind === "partition") {
+      return this.#setAside(failed, failure.keys);
+    }
+    // The failure may concern a partition that only some of the commands use.
+    if (this.#mayClose && count > 1) return this.#close();
+    const tried = this.#waiting.slice(0, count);
+    if (isOfValue && tried.some(({ owner }) => owner !== tried[0].owner)) return this.#move(tried);
+    this.#fail(failed);
+  }
+
+  /**
+   * Fails the commands of those owners that have written in the failed batch, or else of all its
+   * owners. The other commands stay, but through one failure only, which bounds their wait.
+   */
+  #fail({ count, failure, writers = [] }: BatchFailed): void {
+    const tried = this.#waiting.slice(0, count);
+    const writing = tried.filter((_, i) => writers[i]);
+    const owners = new Set((writing.length > 0 ? writing : tried).map(({ owner }) => owner));
+    const notApplied: Failure = { ...failure, outcome: "none" };
+    const expired = new Set<object>();
+    const staying: QueuedCommand[] = [];
+    // The other commands of a lane may not need the partition that has failed.
+    this.isClosed ||= this.#mayClose;
+    this.#waiting.forEach((command, i) => {
+      // No command may take effect without its predecessor (invariant: connection-order).
+      if (owners.has(command.owner)) return command.done(i < count ? failure : notApplied);
+      if (!command.hasSeenFailure && !expired.has(command.owner)) {
+        return void staying.push({ ...command, hasSeenFailure: true });
+      }
+      expired.add(command.owner);
+      command.done(notApplied);
+    });
+    this.#waiting = staying;
+  }
+
+  /** Moves the commands that need locked or contended keys to queues that may wait for them. */
+  #setAside({ count, failure, writers }: BatchFailed, keys: readonly Key[]): void {
+    // A reservation holds up only writes.
+    const tried = this.#waiting.slice(0, count)
+      .filter((_, i) => !failure.isReserved || writers?.[i] !== false);
+    const blocked = new Set(keys);
+    const naming = tried.filter((command) => command.keys.some((key) => blocked.has(key)));
+    // A script need not declare its keys. If no command declares one of the keys, any may use it.
+    if (naming.length === 0) return this.#move(tried.length > 0 ? tried : [this.#waiting[0]]);
+    if (!failure.isReserved) return this.#move(naming);
+    // Owners that each took their own turn at a contended key would lose their batching.
+    this.#move(naming, (command) => {
+      const lane = this.deps.contended.mark(command.keys.filter((key) => blocked.has(key)), true);
+      if (!lane.#isTakingTurns) lane.#committer.reservingCount = REDIS_RESERVED_BATCHES;
+      return lane;
+    });
+  }
+
+  /** Moves all waiting commands of each owner of `commands` to another queue, by default private. */
+  #move(
+    commands: readonly QueuedCommand[],
+    chooseQueue = (_: QueuedCommand) => new CommandQueue(this.deps, "private"),
+  ): void {
+    const queues = new Map<object, CommandQueue>();
+    for (const command of commands) {
+      if (!queues.has(command.owner)) queues.set(command.owner, chooseQueue(command));
+    }
+    this.#waiting = this.#waiting.filter((command) => {
+      const queue = queues.get(command.owner);
+      if (queue === undefined) return true;
+      command.onDiscarded?.();
+      queue.add(command);
+      return false;
+    });
+  }
+}
+
+function toResult(stopped: BatchRejected | BatchFailed): SpeculationResult {
+  if ("failure" in stopped) return stopped.failure;
+  return { ok: true, reply: stopped.reply === DEMAND_UNMET ? NULL_ARRAY : stopped.reply };
+}
+
+function listDeclared(commands: readonly QueuedCommand[]): Key[] {
+  return commands.flatMap(({ keys }) => keys);
+}

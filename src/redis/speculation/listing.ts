@@ -1,0 +1,107 @@
+// The ranges that one attempt of a script has listed, as a part of its read set (invariant:
+// listing-is-a-read). As in `kv.transact`, the commit compares the revision of every listed key,
+// and a range comparison proves that there is no other.
+
+import type { PartitionId, Revision } from "../../base/ids.ts";
+import { containsKey, type KeyRange, mergeRanges, prefixEnd } from "../../base/key_ranges.ts";
+import {
+  KEY_SIZE_BYTES_MAX,
+  REDIS_LISTED_KEYS_MAX,
+  TXN_RANGE_COMPARES_MAX,
+} from "../../base/limits.ts";
+import { isWithinOneTag } from "../../base/slot.ts";
+import type { Failure, PageResponse } from "../../node/service.ts";
+import type { PageQuery } from "../../store/mod.ts";
+import type { Key, TxnCompare } from "../../store/types.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import { type ReadTracker, unchanged } from "./read_tracker.ts";
+
+/** Returns a bound that a log entry can hold, and that has the same keys on either side. */
+function toBound(bound: Key | undefined): Key {
+  if (bound !== undefined && bound.length <= KEY_SIZE_BYTES_MAX) return bound;
+  return prefixEnd(bound?.slice(0, KEY_SIZE_BYTES_MAX) ?? "") ?? "\xff".repeat(KEY_SIZE_BYTES_MAX);
+}
+
+export class Listing {
+  /** The ranges that the script has asked for, which the next attempt may list further. */
+  requested: KeyRange[] = [];
+  /** Whether the script has listed more than a commit can compare. */
+  isTooLarge = false;
+  /** The failure of a page whose snapshot is gone. */
+  lost: Failure | undefined;
+  readonly #keyspace: Pick<Keyspace, "homeOf">;
+  readonly #readSet: ReadTracker;
+  readonly #snapshotId: string | undefined;
+  readonly #ranges = new Map<PartitionId, KeyRange[]>();
+  readonly #revisions = new Map<Key, Revision>();
+  /** Whether a key has appeared in a range that was listed earlier. */
+  #hasPhantom = false;
+
+  constructor(keyspace: Pick<Keyspace, "homeOf">, readSet: ReadTracker, snapshotId?: string) {
+    this.#keyspace = keyspace;
+    this.#readSet = readSet;
+    this.#snapshotId = snapshotId;
+  }
+
+  get partitions(): PartitionId[] {
+    return [...this.#ranges.keys()];
+  }
+
+  /** Reads a page with `scan`, and records the range that the page covers. */
+  async readPage(
+    partition: PartitionId,
+    query: PageQuery,
+    scan: (query: PageQuery) => Promise<PageResponse | Failure>,
+  ): Promise<PageResponse | Failure> {
+    const requested = { start: toBound(query.start), end: toBound(query.end) };
+    const isForeign = isWithinOneTag(requested.start, requested.end) &&
+      this.#keyspace.homeOf(requested.start) !== partition;
+    if (isForeign || requested.start >= requested.end) {
+      return { ok: true, partition, appliedIndex: 0, timeMs: 0, records: [], count: 0 };
+    }
+    const ranges = this.#ranges.get(partition) ?? [];
+    this.#ranges.set(partition, ranges);
+    this.requested = mergeRanges([...this.requested, requested]);
+    const want = this.isTooLarge ? query.want : "keys";
+    const snapshotId = this.#snapshotId;
+    const page = await scan({ ...query, want, ...snapshotId !== undefined && { snapshotId } });
+    if (!page.ok) return page.code === "history-gone" ? this.lost = page : page;
+    if (want === "count") return page;
+    // A key that is left out here fails the range comparison unless it has expired by then.
+    const records = page.records.filter((record) => this.#readSet.noteExpiry(record));
+    for (const { key, revision } of this.isTooLarge ? [] : records) {
+      if (this.#revisions.has(key)) continue;
+      this.#hasPhantom ||= ranges.some((range) => containsKey(range, key));
+      this.#revisions.set(key, revision);
+    }
+    const { resume } = page;
+    const covered = resume === undefined
+      ? requested
+      : query.reverse
+      ? { ...requested, start: resume }
+      : { ...requested, end: toBound(`${resume}\0`) };
+    const merged = mergeRanges([...ranges, covered]);
+    this.isTooLarge ||= this.#revisions.size > REDIS_LISTED_KEYS_MAX ||
+      merged.length > TXN_RANGE_COMPARES_MAX;
+    if (!this.isTooLarge) this.#ranges.set(partition, merged);
+    return { ...page, records, count: records.length };
+  }
+
+  /**
+   * Returns the comparisons to add to those of the read set, or undefined if the attempt has seen
+   * a key that its listing lacks. Comparing that key would hide the phantom.
+   */
+  toCompares(): TxnCompare[] | undefined {
+    const readSet = this.#readSet;
+    const isPhantom = (key: Key) =>
+      readSet.peek(key) !== undefined && !this.#revisions.has(key) &&
+      this.#ranges.get(this.#keyspace.homeOf(key))?.some((range) => containsKey(range, key));
+    if (this.#hasPhantom || Iterator.from(readSet.keys).some(isPhantom)) return undefined;
+    const unread = this.#revisions.entries()
+      .filter(([key, revision]) => readSet.peek(key)?.revision !== revision);
+    const ranges = [...this.#ranges].flatMap(([partition, own]) =>
+      own.map(({ start, end }) => ({ target: "range", key: start, end, partition }) as const)
+    );
+    return [...unchanged(unread), ...ranges];
+  }
+}

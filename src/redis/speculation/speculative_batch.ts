@@ -1,0 +1,169 @@
+// Speculative execution of a batch of commands, in order, on one shared overlay. It produces the
+// replies and the transaction to commit, and does not modify the store. A long request is a batch
+// of its own, which yields.
+
+import { REDIS_ROUTED_PER_STEP, REDIS_TRY_MS_MAX } from "../../base/limits.ts";
+import type { LogIndex } from "../../base/ids.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
+import { MissingKeys, type ReadTracker } from "./read_tracker.ts";
+import type { SpeculativeCommand } from "./speculative_command.ts";
+import { checkEntryLimits, type EntryLimits } from "../keyspace/entry_limits.ts";
+import { FirstSlice, NEEDS_TO_YIELD } from "./slices.ts";
+import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
+import { SpeculationError } from "./speculation_error.ts";
+import { type SpeculationLimits, SpeculativeTxn } from "./speculative_txn.ts";
+import { checkReplySize, OverBudget, spentFraction, withBudget } from "../../redis_data/budget.ts";
+
+/** Result of executing a prefix of a batch. */
+export interface BatchResult {
+  readonly replies: readonly Reply[];
+  /** For each command, whether it has written. */
+  readonly writers: readonly boolean[];
+  /** Write set, to be committed if `compares` hold. */
+  readonly operations: readonly TxnOperation[];
+  readonly compares: readonly TxnCompare[];
+  /** Sorted sets that need garbage collection after the commit. */
+  readonly untidy: readonly Key[];
+  /**
+   * Runs the deferred side effects. Call it after the commit, with the entry's index if there were
+   * writes. Returns false if it has stopped after `countMax` effects, and must be called again.
+   */
+  done(appliedIndex: LogIndex, countMax?: number): boolean;
+}
+
+/**
+ * Reason why the first `count` commands cannot run as one batch. If `count` is 1, `reply` is that
+ * command's reply.
+ */
+export interface BatchRejected {
+  readonly count: number;
+  readonly reply: ErrorReply;
+  /** Whether the commands before the last one have run without an error. */
+  readonly blamesLast?: boolean;
+}
+
+/** Fraction of the work budget after which no further command joins a batch. */
+const BATCH_BUDGET_FRACTION = 0.25;
+
+/** Keys that must be fetched before the first `count` commands can be executed. */
+export interface BatchNeedsKeys {
+  readonly count: number;
+  readonly missing: ReadonlySet<Key>;
+}
+
+export interface BatchOptions extends SpeculationLimits, EntryLimits {
+  readonly clock: Clock;
+}
+
+/**
+ * Executes commands until they fill a log entry or have run for `REDIS_TRY_MS_MAX` (invariant:
+ * bounded-speculation).
+ */
+export function executeBatch(
+  group: readonly SpeculativeCommand[],
+  readSet: ReadTracker,
+  options: BatchOptions,
+): BatchResult | BatchRejected | BatchNeedsKeys {
+  return withBudget(() => executeWithinBudget(group, readSet, options));
+}
+
+function executeWithinBudget(
+  group: readonly SpeculativeCommand[],
+  readSet: ReadTracker,
+  options: BatchOptions,
+): BatchResult | BatchRejected | BatchNeedsKeys {
+  const { clock } = options;
+  const slice = new FirstSlice(clock);
+  const txn = new SpeculativeTxn(readSet, options, slice);
+  const endMs = clock.monotonicMs() + REDIS_TRY_MS_MAX;
+  const replies: Reply[] = [];
+  const writers: boolean[] = [];
+  const missing = new Set<Key>();
+  let count = 0;
+  try {
+    for (const speculation of group) {
+      if (count > 0 && (txn.isFull || clock.monotonicMs() >= endMs)) break;
+      if (spentFraction() > BATCH_BUDGET_FRACTION) break;
+      count++;
+      try {
+        if (count > 1) txn.endCommand();
+        slice.restart();
+        const { writeCount } = txn;
+        const reply = speculation.execute(txn) as Reply;
+        checkReplySize(reply);
+        replies.push(reply);
+        writers.push(txn.writeCount > writeCount);
+      } catch (error) {
+        // Continue with the other commands to discover their keys too, since each fetch costs a
+        // round trip.
+        if (error instanceof MissingKeys) { for (const key of error.keys) missing.add(key); }
+        else if (missing.size === 0) throw error;
+      }
+    }
+    for (const key of readSet.guessed) missing.add(key);
+    if (missing.size > 0) return { count, missing };
+    return buildResult(txn, readSet, txn.operations(), options, replies, writers);
+  } catch (error) {
+    if (readSet.guessed.size > 0) return { count, missing: readSet.guessed };
+    const reply = error instanceof OverBudget ? NEEDS_TO_YIELD : toErrorReply(error);
+    return { count, reply, blamesLast: replies.length < count };
+  } finally {
+    txn.release();
+  }
+}
+
+/** Executes one command on a transaction whose slices may yield. Its keys decide its limits. */
+export async function executeInSlices(
+  speculation: SpeculativeCommand,
+  txn: SpeculativeTxn,
+  readSet: ReadTracker,
+  findLimits: () => EntryLimits,
+): Promise<BatchResult | BatchRejected | BatchNeedsKeys> {
+  const { slices } = txn;
+  try {
+    const reply = await speculation.execute(txn);
+    checkReplySize(reply);
+    await slices.run(() => txn.closeAll());
+    await slices.rest();
+    const operations = txn.operations();
+    if (operations.length > REDIS_ROUTED_PER_STEP) await slices.rest();
+    const writers = [txn.writeCount > 0];
+    const result = buildResult(txn, readSet, operations, findLimits(), [reply], writers);
+    await slices.rest();
+    return result;
+  } catch (error) {
+    if (error instanceof MissingKeys) return { count: 1, missing: new Set(error.keys) };
+    return { count: 1, reply: toErrorReply(error) };
+  } finally {
+    txn.release();
+  }
+}
+
+function buildResult(
+  txn: SpeculativeTxn,
+  readSet: ReadTracker,
+  operations: readonly TxnOperation[],
+  limits: EntryLimits,
+  replies: readonly Reply[],
+  writers: readonly boolean[],
+): BatchResult | BatchRejected {
+  const compares = operations.length > 0 || readSet.needsLogEntry ? readSet.compares() : [];
+  const reply = operations.length > 0 ? checkEntryLimits(operations, compares, limits) : undefined;
+  if (reply !== undefined) return { count: replies.length, reply };
+  return {
+    replies,
+    writers,
+    operations: readSet.translate(operations),
+    compares,
+    untidy: txn.keysNeedingGc(),
+    done: (appliedIndex, countMax) => txn.done(appliedIndex, countMax),
+  };
+}
+
+function toErrorReply(error: unknown): ErrorReply {
+  if (error instanceof SpeculationError || error instanceof OverBudget) return error.reply;
+  // This is a bug in the server. The batch contains other clients' commands, which continue
+  // without the failing one.
+  return new ErrorReply(`ERR the command failed, and nothing was done: ${error}`);
+}

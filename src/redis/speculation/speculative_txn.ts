@@ -1,0 +1,763 @@
+// Speculative transaction: executes commands on a private overlay above the read set, using the
+// store's own transaction code. The replies are therefore those that the store would give, provided
+// that the records read are unchanged at commit.
+//
+// Collections are decoded on first use and re-encoded only when their key is read as a record or
+// the write set is built.
+
+import { NO_BYTES } from "../../base/bytes.ts";
+import { Slab } from "../../base/codec.ts";
+import { Level } from "../../base/levels.ts";
+import {
+  REDIS_BATCH_SIZE_BYTES_MAX,
+  REDIS_CONVERTED_SIZE_BYTES_MAX,
+  REDIS_ROUTED_PER_STEP,
+  REDIS_SUFFIX_LENGTH_MIN,
+  TXN_COMPARES_MAX,
+  TXN_OPERATIONS_MAX,
+  TXN_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
+import {
+  buildLists,
+  type CollectionEditBuilder,
+  isCollectionMarker,
+  type Lists,
+  Overlay,
+  plainLength,
+  plainRecord,
+  runExtendedTxn,
+  storedLength,
+  storesValue,
+  txnLimits,
+} from "../../store/mod.ts";
+import type {
+  Key,
+  MoveOperation,
+  PartitionTimeMs,
+  RecordView,
+  TxnCompare,
+  TxnLimits,
+  TxnOperation,
+  TxnOperationResult,
+} from "../../store/types.ts";
+import type { LogIndex } from "../../base/ids.ts";
+import {
+  hasEffect,
+  isMetadataRead,
+  listAccesses,
+  listKeys,
+  toReadResult,
+} from "../keyspace/keyspace_results.ts";
+import type { Listing } from "./listing.ts";
+import type { ReadTracker } from "./read_tracker.ts";
+import type {
+  CollectionAccess,
+  OperationPlan,
+  ReadModifyWrite,
+  SourceRecord,
+} from "../commands/plans.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { NO_LOCAL_REPLICA, WRONG_TYPE } from "../errors.ts";
+import { copyLargeCollection } from "../keyspace/large_collection_transfer.ts";
+import { SpeculationError } from "./speculation_error.ts";
+import type { Slices } from "./slices.ts";
+import { WriteSet } from "./write_set.ts";
+import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
+import { buildReply, errorReply, replying } from "../replies.ts";
+import {
+  type CollectionAccessor,
+  decodeRecord,
+  sizeBytesIn,
+  textIn,
+  type ValueType,
+  valueTypeOf,
+} from "../collections/accessor.ts";
+import type { DecodedCache } from "../collections/decoded_cache.ts";
+import { LargeSortedSet, MeteredEditBuilder } from "../../redis_data/large_collections.ts";
+import { LargeStream } from "../../redis_data/large_stream.ts";
+import {
+  type AnyCollection,
+  type CollectionKind,
+  type CollectionKinds,
+  CONTENT_TYPES,
+  countMembers,
+  emptyCollection,
+  encodeCollection,
+  isEmptyCollection,
+  isLargeCollection,
+  JSON_STRING_OVERHEAD_BYTES,
+  type Kind,
+  kindOf,
+  type LargeCollection,
+  measureJson,
+  openLargeCollection,
+} from "../../redis_data/codec.ts";
+import { finish, isSteps, type MaybeSteps, type Steps } from "../../redis_data/steps.ts";
+import { checkValueSizes, readString } from "../values.ts";
+import { Cost, runIndivisible, spend } from "../../redis_data/budget.ts";
+import { BYTES_TYPE } from "../../base/content_type.ts";
+import { copyInto } from "../../redis_data/conversion.ts";
+import { PatchedString } from "../../redis_data/patched_string.ts";
+import { DrainDetector, type Extent, measureExtent } from "../keyspace/drain_detector.ts";
+
+/** Sentinel reply: the commands need a large collection that this node does not have. */
+export const NEEDS_REMOTE_COLLECTION = new ErrorReply(NO_LOCAL_REPLICA);
+const TOO_LONG = new ErrorReply(
+  "ERR the value would exceed the cluster's size limit; nothing was done",
+);
+
+export const TXN_TOO_LARGE = new ErrorReply("ERR the command reads or writes too much");
+
+/** A decoded collection, including the changes made so far. */
+interface OpenCollection {
+  readonly kind: Kind;
+  readonly collection: AnyCollection;
+  isChanged: boolean;
+  /** `none` if the collection replaces the key's previous value, which clears the TTL. */
+  readonly expiry: "keep" | "none";
+  /** Whether it was decoded from a JSON value that is too large to stay inline. */
+  readonly isOversized?: boolean;
+}
+
+export interface SpeculationLimits {
+  readonly valueSizeBytesMax: number;
+  /** JSON size above which a collection becomes a large collection. */
+  readonly documentSizeBytesMax: number;
+  /** Cache of decoded collections. Without it, every collection is decoded from its JSON. */
+  readonly decodedCache?: DecodedCache;
+  /**
+   * Whether the result is committed by two-phase commit, which cannot `move` a large collection.
+   */
+  readonly spansPartitions?: boolean;
+  /** Whether the feature level has the mark of a draining write. */
+  readonly marksDraining?: boolean;
+  /** The reader of key ranges, which only a long request has. */
+  readonly listing?: Listing;
+}
+
+/** Callback invoked before a key is read or written. May throw {@linkcode SpeculationError}. */
+type KeyObserver = (key: Key, writes: boolean) => void;
+
+/** Placeholder revision of speculative writes, greater than any real revision. */
+const NEXT_REVISION = Number.MAX_SAFE_INTEGER;
+
+const KEEP = { kind: "keep" } as const;
+
+/** Estimated memory of a key in the read set or of a deferred effect, without its strings. */
+const HELD_BYTES_PER_KEY = 256;
+
+/** Allocator for encoded collections, which live only until the log has copied them. */
+const slab = new Slab();
+
+export class SpeculativeTxn implements CollectionAccessor {
+  readonly timeMs: PartitionTimeMs;
+  /** Time slices of the running request, through which each of its commands must run. */
+  readonly slices: Slices;
+  readonly listing: Listing | undefined;
+  /** A count that grows with every write, and so shows whether a command has written. */
+  writeCount = 0;
+  /** Size of the arguments that scripts have passed, and that are retained until the commit. */
+  argumentBytes = 0;
+  readonly #readSet: ReadTracker;
+  readonly #overlay: Overlay;
+  readonly #limits: TxnLimits;
+  readonly #options: SpeculationLimits;
+  readonly #changes: WriteSet;
+  readonly #drain = new DrainDetector();
+  /** Sizes of the open collections, by which a command's removals are detected. */
+  readonly #extents = new Map<Key, Extent>();
+  readonly #after: ((appliedIndex: LogIndex) => void)[] = [];
+  #observer: KeyObserver | undefined;
+  readonly #builders: CollectionEditBuilder[] = [];
+  /**
+   * Decoded collections. Invariant: a changed collection is newer than the overlay's record of its
+   * key.
+   */
+  readonly #opened = new Map<Key, OpenCollection>();
+  /** Keys at which the current command has started a new collection. */
+  readonly #started: Key[] = [];
+  /** Keys of inline collections that the current command may have left too large. */
+  readonly #oversized: Key[] = [];
+  /** Keys of collections that stay inline, because their items would not fit in a log entry. */
+  readonly #staysInline = new Set<Key>();
+  /** Strings that are open for access by byte. Their changes are newer than the overlay. */
+  readonly #strings = new Map<Key, PatchedString>();
+
+  constructor(readSet: ReadTracker, limits: SpeculationLimits, slices: Slices) {
+    const { valueSizeBytesMax, documentSizeBytesMax } = this.#options = limits;
+    this.slices = slices;
+    this.listing = limits.listing;
+    this.#readSet = readSet;
+    this.timeMs = readSet.timeMs;
+    this.#limits = txnLimits(valueSizeBytesMax);
+    const get = (key: Key) => readSet.get(key);
+    const table = { get, range: () => [] };
+    // From this level on, the error of an increment says whether the key holds a collection.
+    const level = Level.Tiering;
+    this.#overlay = new Overlay(table, this.timeMs, NEXT_REVISION, undefined, 0, undefined, level);
+    this.#changes = new WriteSet({
+      before: get,
+      overlay: this.#overlay,
+      takeEdits: (key) => this.#takeEdits(key),
+      staysInline: (key) => this.#staysInline.has(key),
+      maySplice: readSet.source.isLocal || documentSizeBytesMax === Infinity,
+      valueSizeBytesMax,
+      documentSizeBytesMax,
+    });
+  }
+
+  /** Total size of the values read. */
+  get readBytes(): number {
+    return this.#readSet.sizeBytes;
+  }
+
+  get #editsBytes(): number {
+    return this.#builders.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  }
+
+  /** Approximate size of the records, edits and deferred effects that the transaction holds. */
+  get heldBytes(): number {
+    return this.readBytes + (this.#readSet.size + this.#after.length) * HELD_BYTES_PER_KEY +
+      this.#changes.sizeBytes + this.#editsBytes;
+  }
+
+  /** Whether the transaction is large enough that no further command should join it. */
+  get isFull(): boolean {
+    return this.#changes.sizeBytes + this.#editsBytes + this.readBytes >=
+        REDIS_BATCH_SIZE_BYTES_MAX ||
+      this.#changes.keyCount + this.#opened.size + this.#strings.size >= TXN_OPERATIONS_MAX / 2 ||
+      this.#readSet.size >= TXN_COMPARES_MAX / 2;
+  }
+
+  /** Reports every key that the current request accesses from now on to `observer` as well. */
+  observe(observer: KeyObserver): void {
+    const outer = this.#observer;
+    this.#observer = outer === undefined ? observer : (key, writes) => {
+      outer(key, writes);
+      observer(key, writes);
+    };
+  }
+
+  /**
+   * Returns a key's record, including speculative writes. Throws {@linkcode MissingKeys} or
+   * {@linkcode SpeculationError}.
+   */
+  get(key: Key): RecordView | undefined {
+    this.#observer?.(key, false);
+    this.#close(key);
+    return this.#overlay.get(key);
+  }
+
+  /** Like `get`, for a caller that ignores the value. */
+  #getMetadata(key: Key): RecordView | undefined {
+    if (this.#changes.has(key) || this.#opened.has(key) || this.#strings.has(key)) {
+      return this.get(key);
+    }
+    this.#observer?.(key, false);
+    return this.#readSet.getMetadata(key);
+  }
+
+  /**
+   * Executes operations that all ignore their values. Returns undefined if any other is present.
+   */
+  #readMetadata(operations: readonly TxnOperation[]): TxnOperationResult[] | undefined {
+    if (!operations.every(isMetadataRead)) return undefined;
+    spend(operations.length * 2 * Cost.key);
+    if (this.slices.mayYield) {
+      this.need(operations.map(({ key }) => key).filter((key) => !this.#readSet.hasMetadata(key)));
+    }
+    return operations.map(({ key }) => toReadResult(this.#getMetadata(key)));
+  }
+
+  /**
+   * Separates two commands of a batch, so that the write set keeps a key that the first has created
+   * even if a later one deletes it. Throws {@linkcode SpeculationError}.
+   */
+  endCommand(): void {
+    this.#observer = undefined;
+    for (const key of this.#started.splice(0)) {
+      if (this.#readSet.get(key) === undefined) this.#close(key);
+    }
+    this.#changes.endCommand();
+    this.#drain.endRequest();
+  }
+
+  /** Returns whether a key that is known to have existed has been deleted by a command. */
+  isDeleted(key: Key): boolean {
+    const opened = this.#opened.get(key);
+    if (opened?.isChanged) return isEmptyCollection(opened.collection);
+    return this.#changes.has(key) && this.get(key) === undefined;
+  }
+
+  /** Returns the records of the keys that commands have created. */
+  createdRecords(): RecordView[] {
+    return [...new Set([...this.#changes.keys(), ...this.#started])]
+      .filter((key) => this.#readSet.getMetadata(key) === undefined)
+      .flatMap((key) => this.get(key) ?? []);
+  }
+
+  /** Returns the keys that existed before the execution, and that commands have deleted. */
+  listDeletedKeys(): Key[] {
+    return [...new Set([...this.#changes.keys(), ...this.#opened.keys()])]
+      .filter((key) => this.#readSet.getMetadata(key) !== undefined && this.isDeleted(key));
+  }
+
+  /** Registers a side effect that runs only once this execution has been committed or validated. */
+  afterCommit(step: (appliedIndex: LogIndex) => void): void {
+    this.#after.push(step);
+  }
+
+  /** Returns whether the keys still have these revisions. Revision 0 means absent. */
+  areUnchanged(watched: ReadonlyMap<Key, { readonly revision: number }>): boolean {
+    // Edits of a large collection do not reach the overlay, so its revision does not reflect them.
+    return watched.entries().every(([key, { revision }]) =>
+      (this.#getMetadata(key)?.revision ?? 0) === revision && !this.#changes.has(key)
+    );
+  }
+
+  /** Adds comparisons that must hold at commit, even if nothing is written. */
+  demand(compares: readonly TxnCompare[]): void {
+    for (const { key } of compares) this.#observer?.(key, false);
+    this.#readSet.demands.push(...compares);
+  }
+
+  /**
+   * Executes operations. Returns undefined, without effect, if they exceed the transaction limits.
+   */
+  operate(operations: readonly TxnOperation[]): readonly TxnOperationResult[] | undefined {
+    const found = this.#readMetadata(operations);
+    if (found !== undefined) return found;
+    this.#readKeys(operations);
+    const results = this.#apply(operations);
+    results?.forEach((result, i) => {
+      if (hasEffect(result)) this.#drain.noteWrite(operations[i].kind === "delete");
+    });
+    return results;
+  }
+
+  #readKeys(operations: readonly TxnOperation[]): void {
+    if (this.#observer !== undefined) {
+      for (const { start, writes } of listAccesses(operations)) this.#observer(start, writes);
+    }
+    // A long request fetches the missing keys of a command together.
+    const keys = listKeys(operations);
+    if (this.slices.mayYield) this.#readSet.need(keys);
+    for (const key of keys) this.get(key);
+  }
+
+  run(work: OperationPlan): Reply {
+    const fault = checkValueSizes(work, this.#limits.valueSizeBytesMax);
+    if (fault !== undefined) return fault;
+    const results = this.operate(work.operations);
+    if (results === undefined) return TXN_TOO_LARGE;
+    if (work.after !== undefined) this.afterCommit(work.after);
+    return buildReply(work, results, this.timeMs);
+  }
+
+  /** Like `run`, but a command with very many keys pauses between them. */
+  runInSteps(work: OperationPlan): MaybeSteps<Reply> {
+    const isBulk = work.divisible && work.operations.length > REDIS_ROUTED_PER_STEP;
+    return isBulk ? this.#runBulk(work) : this.run(work);
+  }
+
+  *#runBulk(work: OperationPlan): Steps<Reply> {
+    const { operations } = work;
+    const pieces: (readonly TxnOperation[])[] = [];
+    // A missing record starts the command again, so all keys are read before the first write.
+    for (let at = 0; at < operations.length; at += REDIS_ROUTED_PER_STEP) {
+      const piece = operations.slice(at, at + REDIS_ROUTED_PER_STEP);
+      if (!piece.every(isMetadataRead)) this.#readKeys(piece);
+      pieces.push(piece);
+      yield;
+    }
+    const fault = checkValueSizes(work, this.#limits.valueSizeBytesMax);
+    if (fault !== undefined) return fault;
+    const results: (readonly TxnOperationResult[])[] = [];
+    for (const piece of pieces) {
+      const own = this.operate(piece);
+      if (own === undefined) throw new SpeculationError(TXN_TOO_LARGE);
+      results.push(own);
+      yield;
+    }
+    return buildReply(work, results.flat(), this.timeMs);
+  }
+
+  revise({ keys, decide }: ReadModifyWrite): Reply {
+    return replying(() => {
+      const records = keys.map((key) => this.#sourceOf(key));
+      const work = decide(records, this.timeMs, (key) => this.#itemsOf(key));
+      if (!this.#options.spansPartitions) return this.run(work);
+      return this.run({
+        ...work,
+        operations: work.operations.flatMap((operation) => this.#spanning(operation)),
+      });
+    });
+  }
+
+  #sourceOf(key: Key): SourceRecord | undefined {
+    const record = this.get(key);
+    return record && { ...plainRecord(record), expiry: this.#changes.expiryOf(record) };
+  }
+
+  /** Turns a move into a copy and a delete. Throws `CommandError` if the value is too large. */
+  #spanning(operation: TxnOperation): TxnOperation[] {
+    if (operation.kind !== "move") return [operation];
+    const { key, from } = operation;
+    const copy = copyLargeCollection(key, this.#sourceOf(from)!, this.#itemsOf(from));
+    return [copy, { kind: "delete", key: from }];
+  }
+
+  /** Executes a command on collections. A bulk command pauses between its steps. */
+  editInSteps({ keys, run }: CollectionAccess): MaybeSteps<Reply> {
+    // A long request starts the command again after a fetch, so nothing may have changed by then.
+    if (this.slices.mayYield) this.need(keys);
+    try {
+      const reply = run(this, this.timeMs);
+      // Most commands take one step and need no generator.
+      return isSteps(reply) || this.#oversized.length > 0 ? this.#finishEdit(reply) : reply;
+    } catch (error) {
+      return errorReply(error);
+    }
+  }
+
+  *#finishEdit(reply: MaybeSteps<Reply>): Steps<Reply> {
+    try {
+      const result = isSteps(reply) ? yield* reply : reply;
+      // A later command that reads the record would otherwise encode it as JSON, without a pause.
+      for (const key of this.#oversized.splice(0)) yield* this.#convert(key);
+      return result;
+    } catch (error) {
+      return errorReply(error);
+    }
+  }
+
+  /**
+   * Applies operations to the overlay. Returns undefined, without effect, if they exceed the
+   * limits.
+   */
+  #apply(operations: readonly TxnOperation[]): readonly TxnOperationResult[] | undefined {
+    if (operations.length === 0) return [];
+    spend(operations.length * 2 * Cost.key);
+    const moved: [Key, OpenCollection][] = [];
+    for (const operation of operations) {
+      if (operation.kind === "move") moved.push([operation.key, this.#beginMove(operation)]);
+    }
+    const { result } = runExtendedTxn(
+      {
+        kind: "txn",
+        compares: [],
+        then: operations,
+        else: [],
+        onFailure: "continue",
+        limits: this.#limits,
+      },
+      this.#overlay,
+      () => true,
+    );
+    // The write set is built from the latest records, so the earlier versions need not be retained.
+    this.#overlay.changes.length = 0;
+    if (result.kind !== "txn") return undefined;
+    const { results } = result;
+    results.forEach((operationResult, i) => {
+      const operation = operations[i];
+      if (!hasEffect(operationResult) || !("key" in operation)) return;
+      this.writeCount++;
+      // A partial write copies the whole value.
+      const after = operation.kind === "touch" ? undefined : this.#overlay.get(operation.key);
+      const perByte = operation.kind === "splice" ? Cost.patchedByte : Cost.copiedByte;
+      if (after !== undefined) spend(plainLength(after.value) * perByte);
+      this.#changes.note(operation);
+      const isKept = operation.kind === "touch" && this.#overlay.get(operation.key) !== undefined;
+      if (isKept) return;
+      this.#opened.delete(operation.key);
+      this.#strings.delete(operation.key);
+    });
+    for (const [key, opened] of moved) this.#opened.set(key, opened);
+    return results;
+  }
+
+  /** Detaches a large collection from its source key, with the edits made so far. */
+  #beginMove(move: MoveOperation): OpenCollection {
+    const { contentType } = this.#overlay.get(move.from)!;
+    const kind = kindOf(contentType)!;
+    const collection = this.find(move.from, kind)!;
+    this.#changes.beginMove(move);
+    this.#opened.delete(move.from);
+    return { kind, collection, isChanged: false, expiry: "keep" };
+  }
+
+  // ---------------------------------------------------------------------------- collections
+
+  need(keys: Iterable<Key>): void {
+    const needed = [...keys];
+    for (const key of needed) this.#observer?.(key, false);
+    this.#readSet.need(needed);
+  }
+
+  heldBy(key: Key): ValueType | undefined {
+    return valueTypeOf(this.get(key));
+  }
+
+  text(key: Key): string | undefined {
+    return textIn(this.get(key));
+  }
+
+  sizeBytes(key: Key): number | undefined {
+    const record = this.get(key);
+    const lists = record !== undefined && isCollectionMarker(record.value)
+      ? this.#itemsOf(key)
+      : [];
+    const listsBytes = lists.reduce((sum, list) => sum + (list?.sizeBytes ?? 0), 0);
+    return record && sizeBytesIn(record)! + listsBytes;
+  }
+
+  find<K extends Kind>(key: Key, kind: K): CollectionKinds[K] | undefined {
+    this.#observer?.(key, false);
+    const opened = this.#opened.get(key);
+    if (opened?.kind === kind && !isEmptyCollection(opened.collection)) {
+      return opened.collection as CollectionKinds[K];
+    }
+    const record = this.get(key);
+    const collection = record !== undefined && isCollectionMarker(record.value)
+      ? this.#openLargeCollection(record, kind)
+      : record && this.#options.decodedCache?.take(record, kind) || decodeRecord(record, kind);
+    if (collection !== undefined) {
+      const isOversized = plainLength(record!.value) > this.#options.documentSizeBytesMax;
+      this.#opened.set(key, { kind, collection, isChanged: false, expiry: "keep", isOversized });
+      this.#extents.set(key, measureExtent(collection));
+    }
+    return collection;
+  }
+
+  #openLargeCollection<K extends Kind>(
+    { key, contentType }: RecordView,
+    kind: K,
+  ): CollectionKinds[K] {
+    if (kindOf(contentType) !== kind) throw new CommandError(WRONG_TYPE);
+    const made = this.#changes.madeBy(key);
+    const lists = made === undefined ? this.#readSet.lists(key) : buildLists(made.edits);
+    if (lists === undefined) throw new SpeculationError(NEEDS_REMOTE_COLLECTION);
+    spend(made === undefined ? Cost.key : made.edits.length * Cost.step);
+    const builder = new MeteredEditBuilder(lists);
+    this.#builders.push(builder);
+    return openLargeCollection(kind, builder);
+  }
+
+  /**
+   * Returns the items of a large collection, including speculative edits. Throws
+   * {@linkcode SpeculationError}.
+   */
+  #itemsOf(key: Key): Lists {
+    const collection = this.find(key, kindOf(this.get(key)!.contentType)!) as LargeCollection;
+    if (collection instanceof LargeStream) collection.flush();
+    return collection.builder.lists;
+  }
+
+  #takeEdits(key: Key): Uint8Array {
+    const opened = this.#opened.get(key);
+    if (!opened?.isChanged || !isLargeCollection(opened.collection)) return NO_BYTES;
+    if (opened.collection instanceof LargeStream) opened.collection.flush();
+    return opened.collection.builder.take();
+  }
+
+  open<K extends CollectionKind>(key: Key, kind: K): CollectionKinds[K] {
+    const found = this.find(key, kind);
+    if (found !== undefined) return found;
+    const collection = emptyCollection(kind);
+    this.#extents.delete(key);
+    this.#strings.delete(key);
+    this.#staysInline.delete(key);
+    this.#opened.set(key, { kind, collection, isChanged: false, expiry: "none" });
+    this.#started.push(key);
+    return collection;
+  }
+
+  openString(key: Key): PatchedString {
+    this.#observer?.(key, false);
+    let opened = this.#strings.get(key);
+    if (opened === undefined) {
+      const record = this.get(key);
+      opened = new PatchedString(readString(record) ?? "");
+      this.#opened.delete(key);
+      this.#strings.set(key, opened);
+    }
+    return opened;
+  }
+
+  changed(key: Key): void {
+    this.writeCount++;
+    this.#observer?.(key, true);
+    const opened = this.#opened.get(key);
+    if (opened === undefined) {
+      if (this.#strings.has(key)) this.#started.push(key);
+      return this.#drain.noteWrite(false);
+    }
+    const extent = measureExtent(opened.collection);
+    const before = this.#extents.get(key) ?? { count: 0, added: undefined };
+    this.#drain.noteChange(before, extent);
+    this.#extents.set(key, extent);
+    opened.isChanged = true;
+    const { collection, isOversized } = opened;
+    if (isLargeCollection(collection)) return;
+    const leastBytes = countMembers(collection) * JSON_STRING_OVERHEAD_BYTES;
+    if (isOversized || leastBytes > this.#options.documentSizeBytesMax) this.#oversized.push(key);
+  }
+
+  touch(key: Key): void {
+    if (!this.#opened.get(key)?.isChanged) this.operate([{ kind: "touch", key, expiry: KEEP }]);
+    this.#observer?.(key, true);
+    this.writeCount++;
+  }
+
+  replace<K extends Kind>(key: Key, kind: K, collection: CollectionKinds[K]): void {
+    this.writeCount++;
+    this.#observer?.(key, true);
+    this.get(key);
+    this.#strings.delete(key);
+    this.#staysInline.delete(key);
+    this.#opened.set(key, { kind, collection, isChanged: true, expiry: "none" });
+    this.#started.push(key);
+    this.#oversized.push(key);
+    this.#extents.set(key, measureExtent(collection));
+    this.#drain.noteWrite(false);
+  }
+
+  /**
+   * Turns a changed inline collection into a large one if its JSON is certain to be too long. No
+   * command may hold the collection. Returns a lower bound of the size of JSON that is short enough.
+   * Throws {@linkcode SpeculationError}.
+   */
+  *#convert(key: Key): Steps<number | void> {
+    const opened = this.#opened.get(key);
+    if (!opened?.isChanged || this.#staysInline.has(key)) return;
+    const { kind, collection, expiry } = opened;
+    if (isLargeCollection(collection) || isEmptyCollection(collection)) return;
+    const leastBytes = measureJson(collection);
+    if (leastBytes <= this.#options.documentSizeBytesMax) return leastBytes;
+    if (leastBytes > TXN_SIZE_BYTES_MAX) throw new SpeculationError(TOO_LONG);
+    const roomBytes = opened.isOversized ? this.#changes.roomBytes : REDIS_CONVERTED_SIZE_BYTES_MAX;
+    const builder = new MeteredEditBuilder();
+    this.#builders.push(builder);
+    for (const pause of copyInto(builder, collection)) {
+      if (builder.sizeBytes > roomBytes) break;
+      yield pause;
+    }
+    const edits = builder.take();
+    if (edits.length > roomBytes) return void this.#staysInline.add(key);
+    const edit = { key, contentType: CONTENT_TYPES[kind], edits, expiry: { kind: expiry } };
+    if (this.#apply([{ kind: "edit", isNew: true, ...edit }]) === undefined) {
+      throw new SpeculationError(TOO_LONG);
+    }
+    const large = openLargeCollection(kind, builder);
+    this.#opened.set(key, { kind, collection: large, isChanged: false, expiry: "keep" });
+  }
+
+  /** Writes the changes of a string to the overlay, as a splice if they lie close together. */
+  #closeString(key: Key, opened: PatchedString): void {
+    const [start, end] = opened.changedRange ?? [];
+    if (start === undefined || end === undefined) return;
+    const contentType = this.#overlay.get(key)?.contentType ?? BYTES_TYPE;
+    const operation: TxnOperation = end - start <= REDIS_SUFFIX_LENGTH_MIN
+      ? { kind: "splice", key, contentType, offset: start, bytes: opened.toBytes(start, end) }
+      : { kind: "put", key, contentType, value: opened.toBytes(0, opened.length), expiry: KEEP };
+    const [result] = this.#apply([operation]) ?? [];
+    if (result === undefined || !hasEffect(result)) throw new SpeculationError(TOO_LONG);
+  }
+
+  /**
+   * Encodes the key's collection or string into the overlay if it changed. Throws
+   * {@linkcode SpeculationError}.
+   */
+  #close(key: Key, leastBytes: number | void): void {
+    const string = this.#strings.get(key);
+    if (string !== undefined) return this.#closeString(key, string);
+    const opened = this.#opened.get(key);
+    if (opened === undefined || !opened.isChanged) return;
+    const { kind, collection, expiry } = opened;
+    if (isEmptyCollection(collection)) {
+      opened.isChanged = false;
+      return void this.#apply([{ kind: "delete", key }]);
+    }
+    // The edits of a large collection are collected when the write set is built.
+    if (isLargeCollection(collection)) return this.#changes.noteEdited(key);
+    if ((leastBytes ?? measureJson(collection)) > TXN_SIZE_BYTES_MAX) {
+      throw new SpeculationError(TOO_LONG);
+    }
+    const value = runIndivisible(
+      () => slab.latin1(encodeCollection(collection)),
+      ({ length }) =>
+        length * Cost.documentByte + countMembers(collection) *
+          (length > this.#options.documentSizeBytesMax ? Cost.storedMember : Cost.element),
+    );
+    if (this.#options.documentSizeBytesMax === Infinity || this.#staysInline.has(key)) {
+      // A value that was stored under a higher limit may still shrink.
+      const beforeBytes = plainLength(this.#overlay.get(key)?.value ?? "");
+      const longest = Math.max(beforeBytes, this.#limits.valueSizeBytesMax);
+      if (value.length > longest) throw new SpeculationError(TOO_LONG);
+    }
+    const contentType = CONTENT_TYPES[kind];
+    this.#apply([{ kind: "put", key, value, contentType, expiry: { kind: expiry } }]);
+    this.#opened.set(key, { kind, collection, isChanged: false, expiry: "keep" });
+  }
+
+  // ---------------------------------------------------------------------------- results
+
+  /**
+   * Runs the deferred side effects and caches the decoded collections. Call it after the commit,
+   * with the index of the log entry if there were writes. Returns false if more than `countMax`
+   * effects were left.
+   */
+  done(appliedIndex: LogIndex, countMax = Infinity): boolean {
+    const own: number = appliedIndex; // (invariant: revision-offset)
+    for (const step of this.#after.splice(0, countMax)) step(appliedIndex);
+    if (this.#after.length > 0) return false;
+    const { decodedCache } = this.#options;
+    if (decodedCache === undefined) return true;
+    for (const [key, { kind, collection }] of this.#opened) {
+      const record = this.#overlay.get(key);
+      if (record === undefined || isLargeCollection(collection) || isEmptyCollection(collection)) {
+        continue;
+      }
+      const revision = record.revision === NEXT_REVISION ? own : record.revision;
+      const sizeBytes = storedLength(record.value);
+      if (sizeBytes > this.#options.documentSizeBytesMax) continue;
+      decodedCache.keep(key, { kind, collection, revision, sizeBytes });
+    }
+    return true;
+  }
+
+  /** Encodes the changed collections, which leaves little work for `operations`. */
+  *closeAll(): Steps<void> {
+    for (const key of [...this.#opened.keys(), ...this.#strings.keys()]) {
+      this.#close(key, yield* this.#convert(key));
+      yield;
+    }
+  }
+
+  /**
+   * Returns the write set, to be committed if the read set is unchanged. Throws
+   * {@linkcode SpeculationError}.
+   */
+  operations(): TxnOperation[] {
+    finish(this.closeAll());
+    const operations = this.#changes.operations();
+    if (!this.#drain.isDraining || !this.#options.marksDraining) return operations;
+    return operations.map((one) => storesValue(one) ? { ...one, isDraining: true } : one);
+  }
+
+  /**
+   * Returns the changed large sorted sets that need garbage collection (see `sorted_set_gc.ts`).
+   */
+  keysNeedingGc(): Key[] {
+    return Array.from(this.#opened)
+      .filter(([, { collection, isChanged }]) =>
+        isChanged && collection instanceof LargeSortedSet && collection.hasOrphans
+      )
+      .map(([key]) => key);
+  }
+
+  /** Releases the working copies of large collections, which must not be used afterwards. */
+  release(): void {
+    for (const builder of this.#builders) builder.release();
+  }
+}

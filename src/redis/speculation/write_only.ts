@@ -1,0 +1,41 @@
+// Commits a transaction that only sets, deletes or expires keys, without reading them first. It has
+// no comparisons, so it cannot conflict, however often its keys change or expire. A cache
+// invalidation is the typical case.
+
+import type { PartitionId } from "../../base/ids.ts";
+import { TXN_OPERATIONS_MAX } from "../../base/limits.ts";
+import { TimeSlices } from "../../node/api/time_slices.ts";
+import type { TxnOperation } from "../../store/types.ts";
+import type { Call, OperationPlan } from "../commands/command.ts";
+import { buildReply } from "../replies.ts";
+import { markAtomic } from "../keyspace/blind_writes.ts";
+import type { SpeculationResult } from "./speculative_command.ts";
+
+/** Returns whether an operation returns no value and cannot fail. */
+function isPlainWrite(operation: TxnOperation): boolean {
+  if (operation.kind === "touch") return true;
+  return (operation.kind === "put" || operation.kind === "delete") && !operation.previous;
+}
+
+export function isWriteOnly({ operations }: OperationPlan): boolean {
+  return operations.length > 0 && operations.every(isPlainWrite);
+}
+
+/** Commits a plan for which `isWriteOnly` holds. `partition` may be `CROSS_PARTITION_ID`. */
+export async function commitWriteOnly(
+  { client, context }: Call,
+  partition: PartitionId,
+  work: OperationPlan,
+): Promise<SpeculationResult> {
+  const error = context.checkEntryLimits(partition, work.operations);
+  if (error !== undefined) return { ok: true, reply: error };
+  const operations = work.operations.map(markAtomic);
+  // Encoding and applying a large entry each take a turn of the event loop of their own.
+  const slices = operations.length > TXN_OPERATIONS_MAX ? new TimeSlices(context.clock) : undefined;
+  if (slices !== undefined) await slices.rest();
+  const outcome = await context.submit(client, partition, { operations });
+  if (!outcome.ok) return outcome;
+  if (slices !== undefined) await slices.rest();
+  work.after?.();
+  return { ok: true, reply: buildReply(work, outcome.results, outcome.timeMs) };
+}

@@ -1,0 +1,65 @@
+// Tests of how a leader drives range deletions, and responds to their clients.
+
+import { assertEquals } from "@std/assert";
+import { busy, failure } from "../../../src/node/api/errors.ts";
+import { RangeDeleter } from "../../../src/node/serving/range_deleter.ts";
+import { createStub, repeat, writing } from "../doubles.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
+
+function createDeleter(...pending) {
+  const clock = new VirtualClock();
+  const step = createStub();
+  const waiters = [];
+  const state = { isLeading: true, deletion: {}, locked: undefined };
+  const store = {
+    isClearing: pending.length > 0,
+    listPendingDeletions: () => pending,
+    clearing: () => state.deletion,
+  };
+  const deleter = new RangeDeleter({
+    clock,
+    store,
+    time: state,
+    partition: { appliedIndex: 8 },
+    proposer: { proposeOwn: (_, done) => step().then(done) },
+    gate: { checkLocks: () => state.locked },
+    queue: { waitForLocks: (_, waiter) => waiters.push(waiter) },
+  });
+  const stepsAfterTick = () => (deleter.tick(), step.open().length);
+  return { clock, step, waiters, state, store, deleter, stepsAfterTick };
+}
+
+Deno.test("a deletion waits in the lock queue once per key, and steps when the key is free", async () => {
+  const { step, waiters, state, stepsAfterTick } = createDeleter({ lockedKey: "k" });
+  assertEquals([stepsAfterTick(), stepsAfterTick(), waiters.length], [0, 0, 1]);
+  waiters[0].reject();
+  assertEquals([stepsAfterTick(), waiters[1].accesses], [0, [writing("k")]]);
+  state.locked = busy(["k"]);
+  assertEquals([waiters[1].attempt(), step.open().length], [busy(["k"]), 0]);
+  state.locked = undefined;
+  assertEquals([waiters[1].attempt(), step.open().length], [undefined, 1]);
+  await step.answer({ kind: "none" });
+  assertEquals(waiters.length, 3);
+});
+
+Deno.test("a client waits until its deletion ends, its deadline passes or the leader changes", () => {
+  const cleared = (rest) => ({ appliedIndex: 8, result: { kind: "cleared", id: 3, ...rest } });
+  const unfinished = (more) =>
+    failure("timeout", "unknown", `the range was not cleared within the deadline; ${more}`);
+  const rows = [
+    [{ deletion: undefined }, 0, cleared()],
+    [{ deletion: { forgottenMs: 1, deletedCount: 4 } }, 0, cleared({ deletedCount: 4 })],
+    [{ isLeading: false }, 0, unfinished("the new leader continues the deletion")],
+    [{}, 100, unfinished("the deletion continues")],
+    [{}, 99, undefined],
+  ];
+  for (const [change, nowMs, expected] of rows) {
+    const { clock, state, deleter } = createDeleter();
+    const responses = [];
+    deleter.await({ appliedIndex: 3 }, 3, 100, (response) => responses.push(response));
+    Object.assign(state, change);
+    clock.nowMs = nowMs;
+    repeat(2, () => deleter.tick());
+    assertEquals(responses, expected ? [expected] : []);
+  }
+});

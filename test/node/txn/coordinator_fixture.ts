@@ -1,0 +1,57 @@
+// A transaction coordinator whose participants respond when the test says so.
+
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { busy } from "../../../src/node/api/errors.ts";
+import { TxnCoordinator } from "../../../src/node/txn/txn_coordinator.ts";
+import { decodeEnvelope } from "../../../src/store/mod.ts";
+import { put } from "../../store/support.ts";
+import { appliedAs, CallLog, createStub, OPTIONS, txn } from "../doubles.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
+
+export const PREPARED = appliedAs({ kind: "prepared" });
+export const RESERVED = { ...busy(["1x"]), isReserved: true };
+export const BOTH = txn([put("1x"), put("2x")]);
+
+/** Returns a partition's vote that a comparison is false. */
+export function falseIn(partition) {
+  return appliedAs({ kind: "txn", succeeded: false, revision: 7, results: [] }, partition);
+}
+
+/** Creates node a's coordinator. A key's first digit is its partition. */
+export function createCoordinator({ level = NEWEST_LEVEL, colocation, delegation } = {}) {
+  const clock = new VirtualClock();
+  const calls = new CallLog();
+  const prepare = createStub((partition, bytes) => {
+    const { command, timeMs } = decodeEnvelope(bytes);
+    return { ...command, partition, timeMs };
+  });
+  const write = createStub((partition, bytes) => {
+    const { kind, commits } = decodeEnvelope(bytes).command;
+    return `${kind !== "settle" ? kind : commits ? "commit" : "abort"} ${partition}`;
+  });
+  const acquire = createStub((_, { accesses }, { timeoutMs }) => {
+    return `${accesses.map(({ start }) => start).join(" ")} ${timeoutMs}`;
+  });
+  const readAtomically = createStub((keys) => keys);
+  const coordinator = new TxnCoordinator({
+    clock,
+    colocation,
+    delegation,
+    nodeId: "a",
+    bootNonce: 1,
+    valueSizeBytesMax: 1024,
+    random: { float: () => 0.5 },
+    router: { prepare, write },
+    reserver: { acquire, ...calls.spies("renewReservation", "releaseReservation") },
+    refusal: () => {},
+    service: {
+      partitionOf: (key) => Number(key[0]),
+      dataPartitions: () => [1, 2],
+      levelOf: () => level,
+      readAtomically,
+    },
+  });
+  const run = (command, { idempotency, ...options } = {}) =>
+    coordinator.transact(command, idempotency, { ...OPTIONS, ...options });
+  return { clock, calls, prepare, write, acquire, readAtomically, coordinator, run };
+}

@@ -1,0 +1,184 @@
+// Tests the records that one attempt of a long request reads.
+
+import { assertEquals } from "@std/assert";
+import { REDIS_BATCH_SIZE_BYTES_MAX, REDIS_LONG_HELD_BYTES_MAX } from "../../../src/base/limits.ts";
+import { LongReads, TOO_MUCH_HELD } from "../../../src/redis/scheduling/long_reads.ts";
+import type { RecordView } from "../../../src/store/types.ts";
+import { failureOf } from "../../http/fake_node.ts";
+import { largeRecord, numbered, record, spy } from "../doubles.ts";
+import { FakeKeyspace } from "../keyspace/fake_keyspace.ts";
+
+const TIMEOUT = failureOf("timeout");
+
+function createReads(state = {}, ...records: RecordView[]) {
+  const { snapshot, fetched = new Map() } = state;
+  const keyspace = Object.assign(new FakeKeyspace(...records), state);
+  return { keyspace, reads: new LongReads(keyspace, keyspace.clock, fetched, snapshot) };
+}
+
+Deno.test("a partition is confirmed at its first use, and the earliest time counts", async () => {
+  const { keyspace, reads } = createReads({}, record("k"));
+  assertEquals([reads.timeMs, reads.has("k")], [0, false]);
+  keyspace.script("confirm", TIMEOUT, undefined, { ok: true, appliedIndex: 1, timeMs: 50 });
+  assertEquals(await reads.fetch(["k"], true), TIMEOUT);
+  for (const keys of [["k"], ["other", "far"]]) {
+    assertEquals(await reads.fetch(keys, true), undefined);
+  }
+  assertEquals([reads.timeMs, reads.get("k"), keyspace.log], [50, record("k"), [
+    "confirm 7",
+    "confirm 7",
+    "confirm 8",
+  ]]);
+});
+
+Deno.test("a cold value stays on disk until it is asked for", async () => {
+  const { keyspace, reads } = createReads(
+    { cold: new Map([["k", 1]]) },
+    record("k"),
+    record("hot"),
+  );
+  await reads.fetch(["k"], false);
+  assertEquals([reads.has("k"), reads.findColdMetadata("k"), reads.findColdMetadata("hot")], [
+    false,
+    record("k", { value: "" }),
+    undefined,
+  ]);
+  await reads.fetch(["k", "hot"], true);
+  assertEquals([reads.has("k"), reads.get("k"), keyspace.log], [true, record("k"), [
+    "confirm 7",
+    "load k",
+  ]]);
+});
+
+Deno.test("keys come from the leader if the replica is late, or stops during a fetch", async () => {
+  const late = createReads({}, record("k"));
+  late.keyspace.script("confirm", { ok: true, appliedIndex: 10, timeMs: 0 });
+  await late.reads.fetch(["k"], false);
+  assertEquals([late.keyspace.log, late.keyspace.awaitCollections.calls], [[
+    "confirm 7",
+    "await 10",
+    "read k",
+  ], [[[record("k")]]]]);
+  const { keyspace, reads } = createReads({ cold: new Map([["k", 1]]) }, record("k"));
+  keyspace.script("load", () => (keyspace.hasReplica = false, []));
+  await reads.fetch(["k"], true);
+  assertEquals([reads.get("k"), keyspace.log], [record("k"), ["confirm 7", "load k", "read k"]]);
+});
+
+Deno.test("a read that is too large is halved, down to one key", async () => {
+  const tooLarge = failureOf("read-too-large");
+  for (
+    const [responses, expected, log] of [
+      [[tooLarge], undefined, ["read a b c d", "read a b", "read c d"]],
+      [[tooLarge, tooLarge, tooLarge], tooLarge, ["read a b c d", "read a b", "read a"]],
+      [[TIMEOUT], TIMEOUT, ["read a b c d"]],
+    ]
+  ) {
+    const { keyspace, reads } = createReads({ hasReplica: false });
+    keyspace.script("read", ...responses);
+    assertEquals([await reads.fetch("abcd", true), keyspace.log.slice(1)], [expected, log]);
+  }
+});
+
+Deno.test("the fetched values may fill their limit exactly", async () => {
+  const huge = record("a", { value: { zstd: { length: REDIS_LONG_HELD_BYTES_MAX } } });
+  const { reads } = createReads({ hasReplica: false }, huge, record("b"));
+  assertEquals([await reads.fetch(["a"], true), await reads.fetch(["b"], true)], [
+    undefined,
+    TOO_MUCH_HELD,
+  ]);
+});
+
+Deno.test("a large collection is frozen when it is read, and other records stay live", async () => {
+  const { keyspace, reads } = createReads(
+    { lists: spy("frozen") },
+    largeRecord("k"),
+    record("small"),
+  );
+  await reads.fetch(["k"], false);
+  for (const key of ["k", "small"]) reads.get(key);
+  keyspace.records.clear();
+  assertEquals([reads.get("k"), reads.lists("k"), reads.get("small")], [
+    largeRecord("k"),
+    "frozen",
+    undefined,
+  ]);
+  assertEquals(keyspace.lists.calls, [[largeRecord("k"), true]]);
+});
+
+Deno.test("items from an earlier attempt are used only at their revision", async () => {
+  for (const [revision, expected] of [[1, "fetched"], [2, undefined]]) {
+    const { reads } = createReads({
+      hasReplica: false,
+      fetched: new Map([["k", { revision, lists: "fetched" }]]),
+    }, largeRecord("k"));
+    await reads.fetch(["k"], true);
+    assertEquals(reads.lists("k"), expected);
+  }
+});
+
+Deno.test("reading ahead takes the next cold keys, up to a batch of bytes or 256 keys", async () => {
+  const half = REDIS_BATCH_SIZE_BYTES_MAX / 2;
+  for (
+    const [keys, sizeBytes, expected] of [
+      [["a", "hot", "b"], 1, "load a b"],
+      [["a", "b", "c"], half, "load a b"],
+      [numbered(300), 1, "load 256 keys"],
+    ]
+  ) {
+    const { keyspace, reads } = createReads({
+      cold: new Map(keys.map((key) => [key, key === "hot" ? 0 : sizeBytes])),
+    });
+    await reads.fetch(["hot"], false);
+    await reads.readAhead(keys.values());
+    assertEquals(keyspace.log, ["confirm 7", expected]);
+  }
+});
+
+Deno.test("an attempt on a snapshot reads only its partitions, and needs no validation", async () => {
+  const snapshot = { id: "s", partitions: new Map([[7, { appliedIndex: 1, timeMs: 50 }]]) };
+  const { keyspace, reads } = createReads({ snapshot });
+  assertEquals([await reads.fetch(["k"], false), (await reads.fetch(["far"], false)).code], [
+    undefined,
+    "history-gone",
+  ]);
+  assertEquals([reads.timeMs, await reads.validate({ keys: [{ key: "k" }] }), keyspace.log], [
+    50,
+    true,
+    ["read k in s"],
+  ]);
+});
+
+Deno.test("reads are validated unless they saw one unlocked state of one partition", async () => {
+  for (
+    const [disturb, isValidated] of [
+      [() => {}, false],
+      [(keyspace) => keyspace.appliedIndex++, true],
+      [(keyspace) => keyspace.locked.add("b"), true],
+      [(_, reads) => reads.fetch(["far"], false), true],
+      [(keyspace, reads) => (keyspace.cold.set("b", 1), reads.fetch(["b"], true)), true],
+    ]
+  ) {
+    const { keyspace, reads } = createReads();
+    await reads.fetch(["a"], false);
+    reads.get("a");
+    await disturb(keyspace, reads);
+    reads.get("b");
+    assertEquals([
+      await reads.validate({ keys: [{ key: "a" }] }),
+      keyspace.log.includes("validate a"),
+    ], [true, isValidated]);
+  }
+});
+
+Deno.test("validation needs every partition to be unchanged, and reports a failure first", async () => {
+  const changed = { ok: true, unchanged: false };
+  for (
+    const [responses, expected] of [[[undefined, changed], false], [[changed, TIMEOUT], TIMEOUT]]
+  ) {
+    const { keyspace, reads } = createReads();
+    keyspace.script("validate", ...responses);
+    await reads.fetch(["k", "far"], false);
+    assertEquals(await reads.validate({ keys: [{ key: "k" }, { key: "far" }] }), expected);
+  }
+});

@@ -1,0 +1,319 @@
+// Tests the attempts of a request that needs more than one time slice.
+
+import { assert, assertEquals } from "@std/assert";
+import {
+  REDIS_CONFLICTS_MAX,
+  REDIS_LONG_HELD_BYTES_MAX,
+  REDIS_LONG_TOTAL_MS_MAX,
+  TXN_COMPARES_MAX,
+} from "../../../src/base/limits.ts";
+import {
+  COMMIT_DIVERGED,
+  DEMAND_UNMET,
+  ELSEWHERE,
+  TOO_MANY_CONFLICTS,
+} from "../../../src/redis/scheduling/batch_commit.ts";
+import { CROSS_PARTITION_ID } from "../../../src/redis/keyspace/cross_partition.ts";
+import { TOO_MUCH_HELD } from "../../../src/redis/scheduling/long_reads.ts";
+import { runLongRequest } from "../../../src/redis/scheduling/long_request.ts";
+import { LongTurns } from "../../../src/redis/scheduling/long_turns.ts";
+import { OutOfTime } from "../../../src/redis/speculation/slices.ts";
+import { ErrorReply } from "../../../src/redis_data/resp/reply.ts";
+import { buildLists } from "../../../src/store/mod.ts";
+import type { RecordView } from "../../../src/store/types.ts";
+import { failureOf } from "../../http/fake_node.ts";
+import { editsOfSet, largeRecord, numbered, record, spy } from "../doubles.ts";
+import {
+  CONFLICT,
+  countingSet,
+  demanding,
+  failing,
+  FakeKeyspace,
+  reading,
+  reporting,
+  toCommand,
+  writing,
+} from "../keyspace/fake_keyspace.ts";
+
+const TIMEOUT = failureOf("timeout");
+const CHANGED = { ok: true, unchanged: false };
+const GONE = failureOf("history-gone");
+
+/** Returns the reply of the request, or why it has stopped. */
+async function run(keyspace: FakeKeyspace, command, options = {}, canForward = false) {
+  const { replies, reply, failure, sendTo } = await runLongRequest(
+    keyspace.createOptions(options),
+    command,
+    canForward,
+  );
+  return replies === undefined ? reply ?? failure ?? { sendTo } : replies[0];
+}
+
+function createRemote(...records: RecordView[]): FakeKeyspace {
+  return Object.assign(new FakeKeyspace(...records), { hasReplica: false });
+}
+
+Deno.test("a long request commits or validates, runs its side effects, and frees its admission", async () => {
+  for (
+    const [command, reply, log, index] of [[writing(), "OK", "commit k", 9], [
+      reading(),
+      null,
+      "validate k",
+      0,
+    ]]
+  ) {
+    const [keyspace, onDone] = [createRemote(), spy()];
+    const turns = new LongTurns(keyspace.clock);
+    assertEquals(await run(keyspace, reporting(command, onDone), { turns }), reply);
+    assertEquals([keyspace.log, onDone.calls, turns.size], [
+      ["confirm 7", "read k", log],
+      [[index]],
+      0,
+    ]);
+  }
+});
+
+Deno.test("a long request does not start if its client has gone, the node stops or its token is revoked", async () => {
+  const keyspace = new FakeKeyspace();
+  const caller = { checkRevoked: () => failureOf("forbidden") };
+  const results = [
+    await run(keyspace, writing("k", { line: { isAbandoned: () => true } })),
+    await run(keyspace, writing(), { isStopping: () => true }),
+    await run(keyspace, writing("k", { caller })),
+  ];
+  assertEquals([results.map(({ code }) => code), keyspace.log], [[
+    "overloaded",
+    "stopping",
+    "forbidden",
+  ], []]);
+});
+
+Deno.test("a long request may use its total time exactly, and is aborted at its next turn after that", async () => {
+  for (const [excess, expected] of [[0, "OK"], [1, "overloaded"]]) {
+    const keyspace = new FakeKeyspace();
+    keyspace.script(
+      "confirm",
+      () => void (keyspace.clock.nowMs = REDIS_LONG_TOTAL_MS_MAX + excess),
+    );
+    const result = await run(keyspace, writing());
+    assertEquals([result.code ?? result, keyspace.commits.length], [expected, 1 - excess]);
+  }
+});
+
+Deno.test("a long request may hold its limit of memory exactly", async () => {
+  for (const [excess, expected] of [[0, 1], [1, TOO_MUCH_HELD]]) {
+    const value = { zstd: { length: REDIS_LONG_HELD_BYTES_MAX - 256 + excess } };
+    assertEquals(
+      await run(
+        new FakeKeyspace(record("k", { value })),
+        toCommand("k", (txn) => (txn.get("k"), 1)),
+      ),
+      expected,
+    );
+  }
+});
+
+Deno.test("a failure of any step ends a long request", async () => {
+  const diverged = { ...CONFLICT, succeeded: true, results: [{ kind: "failed" }] };
+  for (
+    const [keyspace, command, expected] of [
+      [createRemote().script("confirm", TIMEOUT), reading(), TIMEOUT],
+      [
+        createRemote().script("read", undefined, TIMEOUT),
+        { ...reading("a"), keys: ["k"] },
+        TIMEOUT,
+      ],
+      [createRemote().script("validate", TIMEOUT), reading(), TIMEOUT],
+      [createRemote().script("commit", TIMEOUT), writing(), TIMEOUT],
+      [createRemote().script("commit", diverged), writing(), COMMIT_DIVERGED],
+      [createRemote().script("commit", CONFLICT).script("reserve", TIMEOUT), writing(), TIMEOUT],
+    ]
+  ) assertEquals(await run(keyspace, command), expected);
+});
+
+Deno.test("keys of a second partition commit across partitions, except in cluster mode", async () => {
+  for (const keys of [["k", "far"], ["k"]]) {
+    const command = { ...writing("far"), keys };
+    const keyspace = new FakeKeyspace();
+    const confined = Object.assign(new FakeKeyspace(), { isConfined: true });
+    assertEquals([await run(confined, command), await run(keyspace, command)], [ELSEWHERE, "OK"]);
+    await run(keyspace, writing());
+    assertEquals(keyspace.commits.map(({ partition }) => partition), [CROSS_PARTITION_ID, 7]);
+  }
+});
+
+Deno.test("a request without declared keys starts again at its first key, with that partition's time", async () => {
+  const keyspace = new FakeKeyspace(record("k"));
+  keyspace.cold.set("k", 1);
+  const body = spy((txn) => [txn.get("k").value, txn.timeMs]);
+  assertEquals([await run(keyspace, toCommand("", body)), body.calls.length], [["abc", 100], 2]);
+});
+
+Deno.test("the fetch of a declared cold key also loads the next declared keys", async () => {
+  for (const [key, loads] of [["a", ["load a", "load b"]], ["other", ["load other"]]]) {
+    const keyspace = new FakeKeyspace();
+    keyspace.cold.set("a", 1).set("b", 1).set("other", 1);
+    await run(keyspace, { ...reading(key), keys: ["a", "b"] });
+    assertEquals(keyspace.log.slice(1, -1), loads);
+  }
+});
+
+Deno.test("a writer reserves its keys after one conflict, and fetches all that it has read together", async () => {
+  const keyspace = createRemote().script("commit", CONFLICT, CONFLICT);
+  assertEquals(await run(keyspace, { ...writing("a"), keys: ["k"] }), "OK");
+  const retry = ["reserve a", "confirm 7", "read k a", "commit a", "release"];
+  assertEquals(keyspace.log, ["confirm 7", "read k", "read a", "commit a", ...retry, ...retry]);
+  assertEquals(keyspace.commits.map(({ reservation }) => reservation?.id), [undefined, 1, 1]);
+});
+
+Deno.test("a long request gives up after a bounded number of conflicts", async () => {
+  const keyspace = new FakeKeyspace(largeRecord("k"));
+  assertEquals([await run(keyspace, countingSet()), keyspace.log.length], [
+    TOO_MANY_CONFLICTS,
+    REDIS_CONFLICTS_MAX,
+  ]);
+});
+
+Deno.test("a reader that fails validation runs again on a snapshot, or without one if there is none", async () => {
+  for (
+    const [name, responses, log] of [
+      ["pin", [], ["pin 7", "read k in s", "unpin"]],
+      ["pin", [TIMEOUT], ["pin 7", "confirm 7", "read k", "validate k"]],
+      ["read", [undefined, GONE], [
+        "pin 7",
+        "read k in s",
+        "unpin",
+        "pin 7",
+        "read k in s",
+        "unpin",
+      ]],
+    ]
+  ) {
+    const keyspace = createRemote().script("validate", CHANGED).script(name, ...responses);
+    assertEquals([await run(keyspace, reading()), keyspace.log.slice(3)], [null, log]);
+  }
+});
+
+Deno.test("a snapshot also serves the keys that the failed attempt has discovered", async () => {
+  const keyspace = new FakeKeyspace();
+  const command = toCommand(
+    "k",
+    (txn) => (txn.get("k"), keyspace.appliedIndex++, txn.get("a") ?? null),
+  );
+  await run(keyspace.script("validate", CHANGED), command);
+  assertEquals(keyspace.log, ["confirm 7", "validate k a", "pin 7", "read k a in s", "unpin"]);
+});
+
+Deno.test("a read of an expired key goes through the log unless it is stale, and is pinned after a conflict", async () => {
+  for (const [isStale, log] of [[true, []], [false, ["commit", "pin 7", "read k in s", "unpin"]]]) {
+    const keyspace = Object.assign(new FakeKeyspace(record("k", { expiresAtMs: 100 })), {
+      isStale,
+    });
+    assertEquals(
+      [await run(keyspace.script("commit", CONFLICT), reading()), keyspace.log.slice(1)],
+      [null, log],
+    );
+  }
+});
+
+Deno.test("a read whose comparisons exceed one log entry runs on a snapshot", async () => {
+  for (const [excess, expected] of [[0, "commit"], [1, "pin 7"]]) {
+    const keyspace = new FakeKeyspace().script("read", TIMEOUT);
+    const keys = numbered(TXN_COMPARES_MAX + excess);
+    await run(
+      keyspace,
+      demanding(toCommand("k", (txn) => (keys.forEach((key) => txn.get(key)), 1))),
+    );
+    assertEquals(keyspace.log[1], expected);
+  }
+});
+
+Deno.test("demands are checked after a conflict, and again for a result from a snapshot", async () => {
+  for (const [isMet, expected] of [[true, null], [false, DEMAND_UNMET], [TIMEOUT, TIMEOUT]]) {
+    for (const checks of [[isMet], [true, isMet]]) {
+      const keyspace = new FakeKeyspace().script("commit", CONFLICT).script("check", ...checks);
+      assertEquals(await run(keyspace, demanding(reading())), expected);
+    }
+  }
+});
+
+Deno.test("running out of time on a mixed state earns one more attempt, which is not validated", async () => {
+  for (
+    const [reply, isValidatedTwice] of [[new OutOfTime(), false], [new ErrorReply("ERR x"), true]]
+  ) {
+    const keyspace = createRemote().script("validate", CHANGED).script("pin", TIMEOUT);
+    assertEquals([await run(keyspace, failing(reply)), keyspace.log.at(-1) === "validate k"], [
+      reply,
+      isValidatedTwice,
+    ]);
+    assert(keyspace.log.includes("pin 7"));
+  }
+});
+
+Deno.test("a writer that has waited in vain behind a reservation takes its own turn", async () => {
+  const reserved = { ...failureOf("busy"), outcome: "none", isReserved: true };
+  const keyspace = new FakeKeyspace().script("commit", reserved);
+  assertEquals([await run(keyspace, writing()), keyspace.log[2]], ["OK", "reserve k"]);
+});
+
+Deno.test("a request can be killed while it waits for its turn, but not while it commits", async () => {
+  for (
+    const [step, outcome, commitCount] of [["reserve", "killed", 1], ["commit", "committing", 2]]
+  ) {
+    const keyspace = new FakeKeyspace().script("commit", CONFLICT);
+    const turns = new LongTurns(keyspace.clock);
+    const kill = () => void assertEquals(turns.killOldest(), outcome);
+    keyspace.script(step, ...step === "commit" ? [CONFLICT, kill] : [kill]);
+    const result = await run(keyspace, writing(), { turns });
+    assertEquals([result === "OK", keyspace.commits.length], [step === "commit", commitCount]);
+  }
+});
+
+Deno.test("a move is repeated as a copy if the request turns out to span partitions", async () => {
+  for (const [other, kinds] of [["k", ["move"]], ["far", ["edit", "delete"]]]) {
+    const keyspace = new FakeKeyspace(largeRecord("k"));
+    keyspace.items.set("k", buildLists(editsOfSet("a")));
+    const decide = () => ({ operations: [{ kind: "move", from: "k", key: "to" }], reply: () => 1 });
+    await run(
+      keyspace,
+      toCommand("k", (txn) => (txn.get(other), txn.revise({ keys: ["k"], decide }))),
+    );
+    assertEquals(
+      keyspace.commits.flatMap(({ operations }) => operations.map(({ kind }) => kind)),
+      kinds,
+    );
+  }
+});
+
+Deno.test("a request on a remote collection is forwarded if it can be, or else fetches the items", async () => {
+  const tooMuch = new ErrorReply("ERR too much");
+  assertEquals(await run(createRemote(largeRecord("k")), countingSet(), {}, true), { sendTo: 7 });
+  for (
+    const [responses, expected] of [
+      [["changed"], 1],
+      [Array(REDIS_CONFLICTS_MAX).fill("changed"), TOO_MANY_CONFLICTS],
+      [Array(REDIS_CONFLICTS_MAX).fill("fetched"), 1],
+      [[{ failure: TIMEOUT }], TIMEOUT],
+      [[{ reply: tooMuch }], tooMuch],
+    ]
+  ) {
+    assertEquals(
+      await run(createRemote(largeRecord("k")).script("items", ...responses), countingSet()),
+      expected,
+    );
+  }
+});
+
+Deno.test("a collection that no snapshot has frozen is fetched, or awaits the next if it is too large", async () => {
+  const pinned = ["unpin", "pin 7", "read k in s"];
+  for (
+    const [response, log] of [
+      [undefined, ["items k in s", "read k in s", "unpin"]],
+      [{ reply: new ErrorReply("ERR too much") }, ["items k in s", ...pinned]],
+    ]
+  ) {
+    const keyspace = new FakeKeyspace(largeRecord("k")).script("confirm", GONE);
+    assertEquals(await run(keyspace.script("items", response), countingSet()), 1);
+    assertEquals(keyspace.log.slice(3, 6 + log.length), [...pinned, ...log]);
+  }
+});

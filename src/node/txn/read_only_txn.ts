@@ -12,15 +12,16 @@
 //
 // A comparison such as `revision > 0` can stay true while its key keeps changing, which step 3
 // cannot prove. If no other path can take over, step 2 then fetches such keys too and evaluates
-// their comparisons, so that only ranges and leases can still fail the validation.
+// their comparisons. Only a key that comes and goes in a range can then fail the validation, which
+// is repeated until the deadline.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import { containsKey } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
 import { OPTIMISTIC_READ_CHANGES_MAX, TXN_RESPONSE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { listTxnKeys } from "../../store/commands/operations.ts";
+import { listComparedRanges, listTxnKeys } from "../../store/commands/operations.ts";
 import { evaluateRecordCompare } from "../../store/comparisons.ts";
-import { listComparedRanges } from "../../store/commands/operations.ts";
 import type { Key, TxnCommand, TxnCompare, TxnOperation } from "../../store/types.ts";
 import { isCollectionMarker } from "../../store/value.ts";
 import type {
@@ -49,6 +50,7 @@ export interface ReadOnlyTxnDeps {
 type Outcome = CrossPartitionTxnResponse | Failure;
 
 const NOTHING_READ: AtomicReadResponse = { ok: true, records: [], applied: new Map(), timeMs: 0 };
+const KEEPS_CHANGING = failure("unavailable", "none", "the compared keys keep changing");
 
 /** Returns whether a snapshot of keys, which may fall back to locks, can decide the comparison. */
 export function comparesRecord({ target }: TxnCompare): boolean {
@@ -65,6 +67,22 @@ type RecordCompare = Parameters<typeof evaluateRecordCompare>[0];
 function survivesWrites(compare: TxnCompare): compare is RecordCompare {
   if (compare.target === "revision") return compare.operator !== "=" || compare.revision === 0;
   return ["value", "exists", "createRevision"].includes(compare.target);
+}
+
+/**
+ * Returns the part without the comparisons that survive writes. Its ranges are split around the
+ * keys that those comparisons name, so that such a key is neither a phantom nor a change.
+ */
+function withoutFetched(part: Part): Part {
+  const named = part.compares.filter((one) => one.target === "revision" && survivesWrites(one))
+    .map(({ key }) => key).sort();
+  const ranges = listComparedRanges(part).flatMap((range) => {
+    const gaps = named.filter((key) => containsKey(range, key));
+    return [range.start, ...gaps.map((key) => `${key}\0`)]
+      .map((key, i) => ({ target: "range", key, end: gaps[i] ?? range.end }) as const);
+  });
+  const others = part.compares.filter((one) => one.target !== "range" && !survivesWrites(one));
+  return { ...part, compares: [...ranges.filter(({ key, end }) => key < end), ...others] };
 }
 
 /**
@@ -96,13 +114,8 @@ export async function evaluateReadOnly(
   const validation = new Validation(deps, command, parts, options);
   let outcome = await validation.run();
   if (!hasOtherPath) outcome ??= await validation.runFetchingCompared();
-  if (outcome === undefined) {
-    return hasOtherPath
-      ? undefined
-      : failure("unavailable", "none", "the compared keys keep changing");
-  }
   // A log entry has other size limits, and reports them as a transaction's result.
-  const isTooLarge = !outcome.ok && outcome.code === "read-too-large";
+  const isTooLarge = outcome?.ok === false && outcome.code === "read-too-large";
   return isTooLarge && parts.length === 1 ? undefined : outcome;
 }
 
@@ -158,30 +171,21 @@ class Validation {
 
   /**
    * Continues after `run` has given up, and evaluates the comparisons that survive writes on the
-   * records of step 2. Returns undefined if there are none, or if validation still keeps failing.
+   * records of step 2.
    */
-  async runFetchingCompared(): Promise<Outcome | undefined> {
+  async runFetchingCompared(): Promise<Outcome> {
     const { compares, then, else: otherwise } = this.#command;
-    const ranges = listComparedRanges(this.#command);
-    // A range comparison needs the revision comparisons that name its keys.
-    const namesRangeKey = ({ target, key }: TxnCompare): boolean =>
-      target === "revision" &&
-      ranges.some(({ start, end }) => start <= key && (end === undefined || key < end));
-    const fetched = compares.filter(survivesWrites).filter((one) => !namesRangeKey(one));
-    if (fetched.length === 0) return undefined;
-    const isChecked = (one: TxnCompare): boolean => !survivesWrites(one) || namesRangeKey(one);
-    this.#parts = this.#parts
-      .map((part) => ({ ...part, compares: part.compares.filter(isChecked) }))
-      .filter((part) => part.compares.length > 0);
+    const fetched = compares.filter(survivesWrites);
+    this.#parts = this.#parts.map(withoutFetched).filter((part) => part.compares.length > 0);
     const gets = [...fetched.map(({ key }) => ({ kind: "get", key }) as const), ...then];
-    for (let changes = 0; changes < OPTIMISTIC_READ_CHANGES_MAX; changes++) {
+    while (this.#deps.clock.monotonicMs() < this.#deadlineMs) {
       const read = await this.#read(gets);
       // The compared values do not count against the transaction's size limit.
-      if (!read.ok) return read.code === "read-too-large" ? undefined : read;
+      if (!read.ok) return read.code === "read-too-large" ? KEEPS_CHANGING : read;
       for (const [i, compare] of fetched.entries()) {
         // Only its partition can compare a large collection.
         if (compare.target === "value" && isCollectionMarker(read.records[i]?.value)) {
-          return undefined;
+          return KEEPS_CHANGING;
         }
         if (evaluateRecordCompare(compare, read.records[i])) continue;
         const other = await this.#read(otherwise);
@@ -193,7 +197,7 @@ class Validation {
       }
       if (verdict !== "changed") return verdict;
     }
-    return undefined;
+    return KEEPS_CHANGING;
   }
 
   /**

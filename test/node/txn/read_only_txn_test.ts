@@ -42,7 +42,7 @@ function setUp(aroundRead = () => {}, level = Level.RangeComparisons) {
     const { store, index: appliedIndex } = drivers[partition];
     return Promise.resolve({ ok: true, verdict: store.check(query), appliedIndex });
   };
-  const deps = { clock: { monotonicMs: () => 0 }, service, router: { read } };
+  const deps = { clock: { monotonicMs: () => calls }, service, router: { read } };
   const run = async (compares, then, otherwise = [], since = undefined) => {
     const command = { kind: "txn", compares, then: gets(then), else: gets(otherwise) };
     const response = await evaluateReadOnly(deps, command, OPTIONS, since);
@@ -135,6 +135,27 @@ Deno.test("a key in a compared range is no phantom when another compared key is 
   const { run } = setUp(([first], call) => call <= lastCall && first.put("0a", "hot"));
   const compares = [range("1a", "1b"), positive("1a"), positive("0a")];
   assertEquals(await run(compares, ["0a", "1a"]), [true, "hot", "v1"]);
+});
+
+Deno.test("keys that a compared range names may change all the time, but hide no phantom", async () => {
+  const positive = (key) => ({ ...revision(key, 0), operator: ">" });
+  const compares = [range("0", "2"), positive("0a"), positive("0a"), revision("1a", 1)];
+  for (const phantom of [undefined, "0", "0a\0", "1b"]) {
+    const { run } = setUp((drivers, call) => {
+      drivers[0].put("0a", "hot");
+      if (phantom && call === 2 * OPTIMISTIC_READ_CHANGES_MAX) drivers[phantom[0]].put(phantom);
+    });
+    assertEquals(await run(compares, ["0a"]), phantom ? [false] : [true, "hot"], phantom);
+  }
+});
+
+Deno.test("a reader outlasts a key that comes and goes in its range", async () => {
+  const { run } = setUp(([first], call) => {
+    if (call >= 100) return;
+    if (call % 2 === 0) first.put("0b");
+    else first.apply({ kind: "delete", key: "0b" });
+  });
+  assertEquals(await run([range("0b", "0c")], ["1a"]), [true, "v1"]);
 });
 
 Deno.test("below level 20, no check is sent to a leader that may not know it", async () => {

@@ -3,7 +3,7 @@
 // consistent-cut, pinned-views).
 
 import { assert, assertEquals } from "@std/assert";
-import { PINNED_VIEWS_MAX } from "../../src/base/limits.ts";
+import { PINNED_VIEWS_MAX, WRITE_BARRIER_MS_MAX } from "../../src/base/limits.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -203,5 +203,30 @@ Deno.test("finished and released snapshot scans are unpinned on every leader", a
     }
     const { keys } = await call(0, `/keys?moment=${open.moment}&cursor=${open.cursor}`);
     assertEquals(keys.length, 1, "an unfinished scan keeps its snapshot");
+  });
+});
+
+Deno.test("between distant nodes, a cut under writes needs no second attempt", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 3 }, async (cluster) => {
+    const { nodes, network, scheduler } = cluster;
+    for (const from of nodes) for (const to of nodes) network.slow(from.name, to.name, 25);
+    const durationsMs: number[] = [];
+    const write = (key: string) => async () => {
+      while (durationsMs.length < 4) await call(nodes[1], "PUT", `/key/${key}`, 1);
+    };
+    const cut = async () => {
+      while (durationsMs.length < 4) {
+        await pause(cluster, 2000);
+        const sentMs = scheduler.nowMs;
+        const found = await call(nodes[0], "GET", "/cluster/moment");
+        durationsMs.push(found === undefined ? Infinity : scheduler.nowMs - sentMs);
+      }
+    };
+    await runConcurrently(cluster, [
+      ...ACCOUNTS.map((key): [SimNode, () => Promise<void>] => [nodes[1], write(key)]),
+      [nodes[0], cut],
+    ]);
+    // The first cut measures the distance.
+    assert(Math.max(...durationsMs.slice(1)) < WRITE_BARRIER_MS_MAX, String(durationsMs));
   });
 });

@@ -92,8 +92,10 @@ export class HttpClient {
     const isShort = this.#deadlines.chance(this.#load?.shortDeadlineChance ?? 0);
     const timeoutMs = isShort ? this.#deadlines.pick(SHORT_TIMEOUTS_MS) : SERVER_TIMEOUT_MS;
     const request = buildRequest(call, timeoutMs, leaving?.connection.signal);
+    const ownTimeoutMs = Number(call.headers?.["pontoon-timeout-ms"] ?? SERVER_TIMEOUT_MS);
     // A call's own timeout may also be too short to outwait an election.
-    const isHurried = isShort || Number(call.headers?.["pontoon-timeout-ms"]) < SERVER_TIMEOUT_MS;
+    const isHurried = isShort || ownTimeoutMs < SERVER_TIMEOUT_MS;
+    const waitMs = TIMEOUT_MS + Math.max(0, ownTimeoutMs - SERVER_TIMEOUT_MS);
     const sentMs = scheduler.nowMs;
     return new Promise((resolve) => {
       let open = true;
@@ -109,7 +111,7 @@ export class HttpClient {
         resolve(attempt);
       };
       const lost = (reason: string) => settle({ kind: "unknown", reason });
-      const timeout = scheduler.schedule(TIMEOUT_MS, () => lost("no answer"));
+      const timeout = scheduler.schedule(waitMs, () => lost("no answer"));
       scheduler.schedule(this.#delayMs(), () => {
         const process = node.process;
         const handler = process?.handler;

@@ -77,7 +77,10 @@ export class ListAppendWorkload {
   async #list(): Promise<void> {
     const random = this.#host.random.stream("listers");
     const steps = KEYS.map((key) => ["r", key, null] as const);
-    const call = { method: "GET", path: "/keys?prefix=spread&moment=new", headers: {} };
+    // On slow links, one write barrier and its cooldown outlast the usual timeout of these clients.
+    const isSlow = this.#host.options.networkDelayMsMean > 5;
+    const headers: Record<string, string> = isSlow ? { "pontoon-timeout-ms": "5000" } : {};
+    const call = { method: "GET", path: "/keys?prefix=spread&moment=new", headers };
     while (!this.#isStopped) {
       await this.#http.think(random.between(0, 10 * PAUSE_MS));
       const process = this.#processes++;

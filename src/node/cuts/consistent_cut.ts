@@ -55,6 +55,8 @@ export interface CutCoordinatorDeps {
  * because slow disks take longer to drain.
  */
 const HOLD_MS = 100;
+/** Duration of a barrier in units of round 2, which grows with the distance between the nodes. */
+const HOLD_ROUNDS = 8;
 /**
  * Minimum pause between attempts. The actual pause is random, up to twice this, so that competing
  * cuts do not collide again.
@@ -66,6 +68,8 @@ const QUEUE_TIME_SHARE = 0.75;
 export class CutCoordinator {
   readonly #deps: CutCoordinatorDeps;
   #last = 0;
+  /** Duration of the latest round 2. */
+  #roundMs = 0;
 
   constructor(deps: CutCoordinatorDeps) {
     this.#deps = deps;
@@ -90,7 +94,9 @@ export class CutCoordinator {
     const level = Math.min(...partitions.map((partition) => service.levelOf(partition)));
     if (level < Level.ConsistentCuts) return featureLevelError(Level.ConsistentCuts, level);
     let contended: Failure | undefined;
-    for (let holdMs = HOLD_MS;; holdMs = Math.min(2 * holdMs, WRITE_BARRIER_MS_MAX)) {
+    for (let holdMs = HOLD_MS;; holdMs *= 2) {
+      // A barrier that is too short pauses writes in vain, and its cooldown delays the next one.
+      holdMs = Math.min(WRITE_BARRIER_MS_MAX, Math.max(holdMs, HOLD_ROUNDS * this.#roundMs));
       const id = formatCutName(`${nodeId}-${bootNonce}-${++this.#last}`, owner, holders);
       const waits = level >= Level.Reservations ? { waitMs: holdMs, joins: true } : {};
       const probe = { id, holdMs, keeps, ...waits };
@@ -123,6 +129,7 @@ export class CutCoordinator {
     if (whileStill !== undefined && failed === undefined && first.every(({ isStill }) => isStill)) {
       await whileStill(new Map(first.map(({ appliedIndex }, i) => [partitions[i], appliedIndex])));
     }
+    const sentMs = this.#deps.clock.monotonicMs();
     // Round 2 runs even if the attempt has failed, because it lowers the barriers.
     const secondRound = Promise.all(all.flatMap((view, i) => {
       if (!view.ok) return [];
@@ -132,6 +139,7 @@ export class CutCoordinator {
     const responses = await secondRound;
     const lost = responses.find((view) => !view.ok);
     if (lost !== undefined) return lost;
+    this.#roundMs = Math.floor(this.#deps.clock.monotonicMs() - sentMs);
     const second = responses as CutProbeResult[];
     const restless = partitions.slice(0, first.length)
       .filter((_, i) => !first[i].isStill || !second[i].isStill);

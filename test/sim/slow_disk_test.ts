@@ -1,8 +1,10 @@
 // Tests leader placement with slow disks. Leadership moves to nodes with faster disks, and returns
-// only after the slow disk has been fast for a while.
+// only after the slow disk has been fast for a while. Watches avoid a slow disk too.
 
 import { assert, assertEquals } from "@std/assert";
+import { APPEND_INFLIGHT_MAX } from "../../src/base/limits.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
+import { sleep, withSdkCluster } from "./sdk_cluster.ts";
 
 const SLOW_MS = 20_000;
 
@@ -79,5 +81,30 @@ Deno.test("leadership does not move when all disks are slow", async () => {
     const before = elections();
     await writeFor(cluster, 20_000);
     assertEquals(elections(), before);
+  });
+});
+
+Deno.test("watches receive changes while a follower's disk is stalled", async () => {
+  await withSdkCluster({ nodes: 4, partitions: 1 }, async ({ cluster, fetch }) => {
+    const voters = cluster.nodes.filter((node) => cluster.replicaCounts(node)[node.name] === 1);
+    const leader = voters.find(({ name }) => cluster.leaderCounts()[name] === 1)!;
+    const slow = voters.find((node) => node !== leader)!;
+    const put = (key: string) =>
+      fetch(`http://${leader.name}:80/key/${key}`, { method: "PUT", body: "v" });
+    // The node without a replica spreads its watches over the three that have one.
+    const nodes = [...cluster.nodes, ...cluster.nodes, ...cluster.nodes];
+    const texts = nodes.map(() => "");
+    for (const [i, { name }] of nodes.entries()) {
+      const { body } = await fetch(`http://${name}:80/watch?prefix=watched`);
+      void (async () => {
+        for await (const bytes of body!) texts[i] += new TextDecoder().decode(bytes);
+      })();
+    }
+    slow.slowSyncs(SLOW_MS, SLOW_MS);
+    // These writes fill the window of entries that the follower has not acknowledged.
+    for (let i = 0; i <= APPEND_INFLIGHT_MAX; i++) await put("other");
+    await put("watched");
+    await sleep(3000);
+    assertEquals(nodes.filter((_, i) => !texts[i].includes("watched")).map(({ name }) => name), []);
   });
 });

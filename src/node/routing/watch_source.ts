@@ -1,11 +1,15 @@
 // Reads a partition's watch events from the local replica if it is established, and otherwise by
 // long-polling another node's replica. Positions are the same on all replicas, so switching the
 // source neither loses nor duplicates events.
+//
+// A follower with a slow disk falls behind without bound, because its leader waits for its
+// acknowledgements. Its node polls the leader instead.
 
-import type { PartitionId } from "../../base/ids.ts";
+import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchPosition } from "../../store/mod.ts";
+import type { Wal } from "../../wal/mod.ts";
 import { failure } from "../api/errors.ts";
 import { tryDecode } from "../peer/peer_codec.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
@@ -14,7 +18,9 @@ import { decodeEventsResponse, encodeEventsRequest } from "../peer/watch_codec.t
 import { type EventBatch, isAfter, type Waiter } from "../serving/watch_hub.ts";
 import type { NodeDeps } from "./node_deps.ts";
 
-type WatchSourceDeps = Pick<NodeDeps, "clock" | "hosting" | "leaders" | "topology" | "transport">;
+interface WatchSourceDeps extends Omit<NodeDeps, "log" | "nodeId"> {
+  readonly wal: Pick<Wal, "diskSlow">;
+}
 
 /** Duration of a long poll to another node. */
 export const REMOTE_WAIT_MS = 10_000;
@@ -119,8 +125,8 @@ async function pollRemoteEvents(
   partition: PartitionId,
   query: EventQuery,
   waitMs: number,
+  node = leaders.replicaElsewhere(partition),
 ): Promise<EventsResponse | Failure> {
-  const node = leaders.replicaElsewhere(partition);
   if (node !== undefined) {
     const knowsDocuments = topology.map.level >= Level.CollectionDocuments;
     const filter = knowsDocuments ? query.filter : { ...query.filter, documents: undefined };
@@ -145,6 +151,20 @@ export function isEstablished({ replica }: HostedData): boolean {
   return voters.includes(replica.id) || replica.isOnReadReplica && replica.admitted;
 }
 
+/** Returns the leader if it is another node that can be reached, and the local disk is slow. */
+function findFasterSource(deps: WatchSourceDeps, partition: PartitionId): NodeId | undefined {
+  const route = deps.wal.diskSlow ? deps.leaders.route(partition) : undefined;
+  return route?.kind === "remote" ? route.nodeId : undefined;
+}
+
+/** Ends the waits on replicas with a faster source, also those of other nodes. Call on every tick. */
+export function divertWatchers(deps: WatchSourceDeps): void {
+  for (const hosted of deps.wal.diskSlow ? deps.hosting.all() : []) {
+    if (hosted.kind !== "data" || !findFasterSource(deps, hosted.partition)) continue;
+    hosted.data.hub.replaced();
+  }
+}
+
 /** Returns the partition's events after a position. With `waits`, it waits for at least one. */
 export function eventsFrom(
   deps: WatchSourceDeps,
@@ -153,8 +173,9 @@ export function eventsFrom(
   waits: boolean,
 ): PendingEvents {
   const hosted = deps.hosting.following(partition);
-  if (hosted === undefined || !isEstablished(hosted)) {
-    const result = pollRemoteEvents(deps, partition, query, waits ? REMOTE_WAIT_MS : 0);
+  const leader = findFasterSource(deps, partition);
+  if (hosted === undefined || !isEstablished(hosted) || leader !== undefined) {
+    const result = pollRemoteEvents(deps, partition, query, waits ? REMOTE_WAIT_MS : 0, leader);
     return { result, seen: () => undefined, cancel: () => {} };
   }
   const pending = new LocalEvents(hosted, query, deps.clock);

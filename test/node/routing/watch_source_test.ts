@@ -209,6 +209,7 @@ function startRemote({ node = "b", level = NEWEST_LEVEL, waits = true } = {}) {
     leaders: { replicaElsewhere: () => node ?? undefined, nextChange },
     topology: { map: { level } },
     transport: { request },
+    wal: { diskSlow: false },
   };
   return { request, nextChange, result: eventsFrom(deps, 1, FROM_START, waits).result };
 }

@@ -107,14 +107,17 @@ export class ClusterTopology {
   }
 
   /**
-   * Returns a MOVED redirect to the leader of the key's partition, or undefined if its address is
-   * unknown.
+   * Returns a MOVED redirect to the leader of the key's partition. Without a known leader, it names
+   * a reachable replica, which learns of one first. Returns undefined if the address is unknown.
    */
   moved(key: Key): ErrorReply | undefined {
-    const { routing } = this.#service.cluster();
+    const { members, routing } = this.#service.cluster();
     const partition = this.#service.partitionOf(key);
-    const leader = routing.find((entry) => entry.partition === partition)?.leader;
-    const address = leader === undefined ? undefined : this.#addresses.get(leader);
+    const entry = routing.find((entry) => entry.partition === partition);
+    const target = entry?.leader ??
+      members.find(({ nodeId, reachable }) => reachable && entry?.replicas.includes(nodeId))
+        ?.nodeId;
+    const address = target === undefined ? undefined : this.#addresses.get(target);
     return address === undefined ? undefined : new ErrorReply(`MOVED ${hashSlot(key)} ${address}`);
   }
 }

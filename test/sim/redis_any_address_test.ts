@@ -195,3 +195,23 @@ Deno.test("an event reaches the cluster-mode port of its leader, and every stand
     assertEquals([masters.sort(), standalone.length], [KEYS.toSorted(), 3 * KEYS.length]);
   });
 });
+
+Deno.test("a node that knows no leader of a slot redirects to a node that does", async () => {
+  await withIdleCluster({ ...OPTIONS, nodes: 4, partitions: 1 }, async (cluster) => {
+    const users = await connectToAll(cluster, 91);
+    let at = cluster.nodes.findIndex((node) => cluster.replicaCounts(node)[node.name] === 0);
+    const node = cluster.nodes[at];
+    node.crash();
+    cluster.scheduler.schedule(0, () => node.start());
+    await cluster.until("a restart", 5000, () => !!node.process?.running?.node.api.ready().ready);
+    users[at] = await RedisUser.connect(cluster, node, 91);
+    assertEquals(cluster.view(node).routing[0].leader, undefined);
+    let reply = await users[at].call("SET", "k", "v");
+    for (let redirects = 0; reply !== "OK"; redirects++) {
+      assert(redirects < 2, reply);
+      assertMatch(reply, /^error: MOVED 7629 n\d:91$/);
+      at = Number(reply.at(-4));
+      reply = await users[at].call("SET", "k", "v");
+    }
+  });
+});

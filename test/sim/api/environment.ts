@@ -17,6 +17,8 @@ export interface FailedRequest {
   readonly node?: NamedNode | undefined;
   /** Time since the request was sent. By default, only a request that timed out was sent earlier. */
   readonly elapsedMs?: number | undefined;
+  /** Age of the cursor that the request used. An idle watch keeps its cursor for long. */
+  readonly cursorAgeMs?: number | undefined;
 }
 
 export interface Environment<Node extends NamedNode = NamedNode> {

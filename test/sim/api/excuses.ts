@@ -47,6 +47,11 @@ const EXPLAINS = {
   "shrunk limits under load": isBusy,
 } as const;
 export type Disturbance = keyof typeof EXPLAINS;
+/** The disturbances that invalidate older cursors, however late a client resumes from one. */
+const DROP_HISTORY: readonly Disturbance[] = [
+  "a full memory",
+  "dropped histories or raised revisions",
+];
 
 function findOpenFault(message: string): string | undefined {
   const name = Object.keys(OPEN_FAULTS).find((name) => OPEN_FAULTS[name].test(message));
@@ -143,7 +148,8 @@ export class Excuses {
     return isDisturbed;
   }
 
-  #findCause(message: string, { node, elapsedMs }: FailedRequest): string | undefined {
+  #findCause(message: string, request: FailedRequest): string | undefined {
+    const { node, elapsedMs, cursorAgeMs = 0 } = request;
     const sentMs = this.#nowMs - (elapsedMs ?? (hasTimedOut(message) ? TIMEOUT_MS_MAX : 0));
     // A node that is cut off must say so at once.
     const hasWaited = WAITED.test(message) ||
@@ -152,7 +158,9 @@ export class Excuses {
     const isAffected = sentMs <= this.outages.untilMs(node?.name) && !isTooSlow;
     if (isAffected && TRANSIENT.test(message)) return "a fault";
     for (const [cause, untilMs] of this.#untilMs) {
-      if (sentMs <= untilMs && EXPLAINS[cause](message)) return cause;
+      const isCursorLost = DROP_HISTORY.includes(cause) && message.startsWith("history-gone");
+      const fromMs = Math.min(sentMs, this.#nowMs - (isCursorLost ? cursorAgeMs : 0));
+      if (fromMs <= untilMs && EXPLAINS[cause](message)) return cause;
     }
     return undefined;
   }

@@ -52,3 +52,19 @@ Deno.test("a disturbance excuses only the errors that it can cause, until it has
     await listExcused(FAILOVER_MS + 1);
     assertEquals(explain(), [undefined, undefined, undefined, limit]);
   }, { LEASES_MAX: 1 }));
+
+Deno.test("a dropped history explains only the loss of a cursor that is older", () =>
+  withExcuses(async ({ excuses, listExcused }) => {
+    const cause = "dropped histories or raised revisions";
+    excuses.note(cause, 0);
+    await listExcused(10_000);
+    const explain = (cursorAgeMs) => excuses.explain("history-gone (410)", { cursorAgeMs });
+    assertEquals([explain(10_000), explain(5000)], [cause, undefined]);
+  }));
+
+Deno.test("a shrunk limit explains its error after the SDK has retried it", () =>
+  withExcuses(({ excuses }) => {
+    const message =
+      "deadline (0): Deadline exceeded: 4 attempts, last error: too-many-leases (429)";
+    assertEquals(excuses.explain(message), "the limit that it names");
+  }, { LEASES_MAX: 1 }));

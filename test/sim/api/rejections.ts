@@ -13,11 +13,13 @@ export const TRANSIENT = new RegExp(
 const TXN_TOO_LARGE =
   "txn-too-large|read, write or return too many bytes|fits in one log entry|reads or writes too much";
 /**
- * The SDK retries this error, so an attempt may start just before the deadline and time out at the
+ * The SDK retries these errors, so an attempt may start just before the deadline and time out at the
  * client or the node. The client's other calls may stay queued behind it.
  */
-const TABLE_FULL = "idempotency.table|" +
+const RETRIED =
   "^deadline .* (the attempt timed out|attempts, last error: timeout|the call was still queued)";
+const TABLE_FULL = `idempotency.table|${RETRIED}`;
+const TOO_MANY_LEASES = `too-many-leases|${RETRIED}`;
 const LEADER_OVERLOADED = "leader has too many requests in flight";
 const UNRESOLVED = "too many unresolved transactions";
 const TOO_MANY_SCANS = "too many snapshot scans are open";
@@ -40,8 +42,8 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
   IDEMPOTENCY_OUTCOMES_MAX: TABLE_FULL,
   IDEMPOTENCY_SESSIONS_MAX: TABLE_FULL,
   IDEMPOTENCY_SESSIONS_MAX_SHARED: TABLE_FULL,
-  LEASED_KEYS_MAX: "^too-many-leases",
-  LEASES_MAX: "^too-many-leases",
+  LEASED_KEYS_MAX: TOO_MANY_LEASES,
+  LEASES_MAX: TOO_MANY_LEASES,
   LOCKED_RANGES_MAX: UNRESOLVED,
   SNAPSHOTS_PER_TOKEN_MAX: TOO_MANY_SCANS,
   PINNED_VIEWS_MAX: TOO_MANY_SCANS,
@@ -63,6 +65,8 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
     "ranges contain more than # keys|range-too-large|fits in one log entry|reads or writes too much",
   TXN_READ_SIZE_BYTES_MAX: TXN_TOO_LARGE,
   TXN_WORK_SIZE_BYTES_MAX: TXN_TOO_LARGE,
+  // A single write exceeds this limit while an entry waits for a cold value.
+  UNAPPLIED_SIZE_BYTES_MAX: LEADER_OVERLOADED,
   UNCOMMITTED_SIZE_BYTES_MAX: LEADER_OVERLOADED,
 };
 

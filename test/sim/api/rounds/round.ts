@@ -29,9 +29,12 @@ export interface Round {
 const failedRequests = new WeakMap<Error, FailedRequest | undefined>();
 
 /** Reports the failed request that ended a round, and rethrows a failed check. */
-export function endRound(env: Environment, error: unknown): void {
+export function endRound(env: Environment, error: unknown, request?: FailedRequest): void {
   if (!(error instanceof PontoonError)) throw error;
-  env.onError(`${error.code} (${error.status}): ${error.message}`, failedRequests.get(error));
+  env.onError(
+    `${error.code} (${error.status}): ${error.message}`,
+    request ?? failedRequests.get(error),
+  );
 }
 
 export function inRounds(

@@ -198,7 +198,9 @@ export class PipelineExecutor {
     partition: PartitionId,
     partitionWork: readonly PartitionWork[],
   ): Promise<void> {
-    if (partitionWork.every(isBatch)) return await this.#executeBatches(partition, partitionWork);
+    const isPlain = (work: PartitionWork): work is OperationBatchBuilder =>
+      isBatch(work) && !this.#context.hidesWrongType(partition, work.operations);
+    if (partitionWork.every(isPlain)) return await this.#executeBatches(partition, partitionWork);
     // Several transactions are executed optimistically, because they then share one commit.
     const [first] = partitionWork;
     if (partitionWork.length === 1 && !isBatch(first) && first.writeOnly !== undefined) {

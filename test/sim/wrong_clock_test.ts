@@ -245,6 +245,26 @@ for (const rate of [0.9, 1.1]) {
       assertEquals(await lock(), 200);
     }));
 
+  Deno.test(`a lock excludes others through restarts after a long term at ${rate}`, () =>
+    withScene(0, async (scene) => {
+      await scene.lead(scene.wrong);
+      scene.drift(rate);
+      await scene.wait(60_000);
+      const lock = async () =>
+        (await scene.cluster.post(scene.leader, "/lock", { name: "l", ttl: 30 })).status;
+      const endMs = scene.nowMs + 30_000;
+      assertEquals(await lock(), 200);
+      await scene.crash(scene.wrong);
+      assertEquals(await lock(), 409);
+      await scene.restart(0, scene.cluster.nodes);
+      await scene.lead(scene.wrong);
+      await scene.wait(endMs - DRIFTING_EARLY_MS_MAX - scene.nowMs);
+      assertEquals(await lock(), 409);
+      // The lock's lease does not count the time without a leader.
+      await scene.wait(10_000);
+      assertEquals(await lock(), 200);
+    }));
+
   Deno.test(`a clock that begins to run at ${rate} while a node is down ends no TTL early`, () =>
     withScene(0, async (scene) => {
       const [third] = scene.cluster.nodes;

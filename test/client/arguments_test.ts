@@ -101,8 +101,7 @@ Deno.test("with strict, every method rejects a misspelled option, and a write re
     () => kv.set("a", 1, wrong({ ifRevison: 1 })),
     () => kv.set("a", 1, wrong({ ttl_ms: 1 })),
     () => kv.set("a", 1, wrong({ expirationTtl: 60 })),
-    () => kv.set("a", 1, wrong({ idempotencyKey: "k" })),
-    () => kv.get("a", wrong({ snapshot: "s" })),
+    () => kv.set("a", 1, wrong({ only: "absent" })),
     () => kv.get("a", wrong({ consistancy: "stale" })),
     () => kv.delete("a", wrong({ ifrevision: 1 })),
     () => kv.increment("a", 1, wrong({ intial: 1 })),
@@ -126,6 +125,16 @@ Deno.test("with strict, every method rejects a misspelled option, and a write re
     await assertRejects(async () => await call(), TypeError, "Unknown option", String(call));
   }
   assertEquals(cluster.seen, []);
+});
+
+Deno.test("with strict, the options of a transaction or a list can be passed to other methods", async () => {
+  await using kv = await new FakeCluster().connect({ strict: true });
+  const shared = wrong({ timeoutMs: 5000, idempotencyKey: "k", snapshot: true });
+  await kv.set("a", "v", shared);
+  await kv.batch([{ op: "put", key: "b", value: 1 }], shared);
+  assertEquals((await kv.get("a", shared)).value, "v");
+  await kv.delete("a", shared);
+  assertEquals((await kv.get("a")).value, null);
 });
 
 Deno.test("without strict, one object can be several arguments, and carry the caller's own fields", async () => {

@@ -17,6 +17,8 @@ type Labels = Record<string, string>;
 type Kind = "gauge" | "counter" | "histogram";
 type Sample = MetricValue<string>;
 
+const kindOf = (suffix: string): Kind => suffix.endsWith("_total") ? "counter" : "gauge";
+
 function sample(name: string, value: number, labels: Labels = {}): Sample {
   return { metricName: name, value, labels } as Sample;
 }
@@ -74,9 +76,8 @@ class Families {
       suffix: string,
       help: string,
       value: (thing: Thing) => number | boolean | null | undefined,
-      type: Kind = "gauge",
     ): void =>
-      this.add(type, suffix, help, (name) =>
+      this.add(kindOf(suffix), suffix, help, (name) =>
         things.flatMap((thing) => {
           const found = value(thing) ?? undefined;
           return found === undefined ? [] : [sample(name, +found, labelsOf(thing))];
@@ -409,18 +410,12 @@ function addLinks(families: Families, links: NodeStats["links"]): void {
   const each = families.each(links, ({ to }) => ({ peer: to }));
   each("link_up", "1 while the link to the peer is connected.", ({ up }) => up);
   each("link_queued_bytes", "Bytes queued for sending to the peer.", (link) => link.queuedBytes);
-  each("link_sent_bytes_total", "Bytes sent to the peer.", (link) => link.writtenBytes, "counter");
-  each(
-    "link_received_bytes_total",
-    "Bytes received from the peer.",
-    (link) => link.readBytes,
-    "counter",
-  );
+  each("link_sent_bytes_total", "Bytes sent to the peer.", (link) => link.writtenBytes);
+  each("link_received_bytes_total", "Bytes received from the peer.", (link) => link.readBytes);
   each(
     "link_dropped_messages_total",
     "Raft messages dropped because the queue was full.",
     (link) => link.droppedMessages,
-    "counter",
   );
   each(
     "link_round_trip_seconds",

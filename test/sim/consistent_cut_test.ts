@@ -7,6 +7,7 @@ import { PINNED_VIEWS_MAX, WRITE_BARRIER_MS_MAX } from "../../src/base/limits.ts
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
+import { eventsAfter } from "../store/events.ts";
 
 const ACCOUNTS = Array.from({ length: 6 }, (_, i) => `account${i}`);
 const OPENING = 1000;
@@ -37,7 +38,7 @@ function valuesAt(cluster: IdleCluster, { partitions }: Cut): Map<string, number
       .sort((a, b) => b.replica.appliedIndex - a.replica.appliedIndex);
     assert(newest.kind === "data" && newest.replica.appliedIndex >= applied);
     const start = { revision: 0, subIndex: WHOLE_REVISION };
-    for (const event of newest.data.store.eventsAfter(start, 1_000_000)!) {
+    for (const event of eventsAfter(newest.data.store, start, 1_000_000)!) {
       if (event.revision <= applied) values.set(event.key, Number(event.value));
     }
   }

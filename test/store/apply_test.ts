@@ -19,6 +19,7 @@ import {
 } from "./builders.ts";
 import { FILED, spilled } from "./cold_support.ts";
 import { bareKey, Driver, put } from "./support.ts";
+import { eventsAfter } from "./events.ts";
 
 const resultsOf = (results) => times(results.length, (i) => results.at(i).result);
 const created = (revision) => ({ kind: "put", created: true, revision });
@@ -147,7 +148,7 @@ Deno.test("evict removes only victims that are unchanged and unlocked, and says 
   assertEquals(driver.hash(), hash);
   assertEquals(keys.filter((key) => driver.store.get(key)), ["changed", "persisted", "locked"]);
   assertEquals(
-    driver.store.eventsAfter(position, 10).map(({ kind, key, evicted }) => [kind, key, evicted]),
+    eventsAfter(driver.store, position, 10).map(({ kind, key, evicted }) => [kind, key, evicted]),
     [["delete", "plain", true], ["expire", "expired", undefined]],
   );
 });

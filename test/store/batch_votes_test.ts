@@ -29,6 +29,7 @@ import {
   txn,
   valueIs,
 } from "./builders.ts";
+import { eventsAfter } from "./events.ts";
 
 const newDriver = () => new Driver(Level.BatchedTransactions);
 const attempt = (number) => ({ node: "n", boot: 1, number });
@@ -87,7 +88,7 @@ Deno.test("one entry commits all members, each at its own revision", () => {
   const expected = [["1", 3], ["3", 4], ["6", 5]];
   assertEquals(result.results.map(({ value, revision }) => [value, revision]), expected);
   assertEquals([appliedIndex, driver.store.transactions.locks.size], [5, 0]);
-  const events = driver.store.eventsAfter({ revision: 2, subIndex: 0 }, 10);
+  const events = eventsAfter(driver.store, { revision: 2, subIndex: 0 }, 10);
   assertEquals(events.map(({ revision, subIndex }) => [revision, subIndex]), [[3, 0], [4, 0], [
     5,
     0,

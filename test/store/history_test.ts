@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { HISTORY_EVENTS_MAX } from "../../src/base/limits.ts";
 import { Driver } from "./support.ts";
+import { eventsAfter } from "./events.ts";
 
 const KiB = 1024;
 
@@ -17,21 +18,21 @@ Deno.test("trimming the history frees its memory and keeps the latest events", (
   driver.apply({ kind: "trimHistory", sizeBytes: 250 * KiB, limit: 20 });
   assert(store.stats().historyBytes > 1900 * KiB, "one entry must drop at most `limit` events");
   driver.apply({ kind: "trimHistory", sizeBytes: 250 * KiB, limit: 20 });
-  assertEquals(store.eventsAfter({ revision: 0, subIndex: 0 }, 9), undefined);
-  assertEquals(store.eventsAfter({ ...last, revision: last.revision - 2 }, 9)?.length, 2);
+  assertEquals(eventsAfter(store, { revision: 0, subIndex: 0 }, 9), undefined);
+  assertEquals(eventsAfter(store, { ...last, revision: last.revision - 2 }, 9)?.length, 2);
   assert(store.historicBytes < 250 * KiB, `${store.historicBytes}`);
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: 20 });
   assertEquals(store.historicBytes, 0);
   assertEquals(
-    store.eventsAfter(last, 9),
+    eventsAfter(store, last, 9),
     [],
     "a watcher that is up to date must be able to resume",
   );
-  assertEquals(store.eventsAfter({ ...last, revision: last.revision - 1 }, 9), undefined);
+  assertEquals(eventsAfter(store, { ...last, revision: last.revision - 1 }, 9), undefined);
   driver.reload();
-  assertEquals(driver.store.eventsAfter(last, 9), []);
+  assertEquals(eventsAfter(driver.store, last, 9), []);
   driver.put("b", "1");
-  assertEquals(driver.store.eventsAfter(last, 9)?.map(({ key }) => key), ["b"]);
+  assertEquals(eventsAfter(driver.store, last, 9)?.map(({ key }) => key), ["b"]);
 });
 
 Deno.test("a history whose ring has wrapped around can be trimmed to nothing and reused", () => {
@@ -40,5 +41,5 @@ Deno.test("a history whose ring has wrapped around can be trimmed to nothing and
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: HISTORY_EVENTS_MAX });
   const last = { revision: driver.index - 1, subIndex: 0 };
   for (const key of ["b", "c"]) driver.put(key, "1");
-  assertEquals(driver.store.eventsAfter(last, 9)?.map(({ key }) => key), ["b", "c"]);
+  assertEquals(eventsAfter(driver.store, last, 9)?.map(({ key }) => key), ["b", "c"]);
 });

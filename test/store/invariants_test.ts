@@ -15,6 +15,7 @@ import { IdempotencyTable } from "../../src/store/idempotency_table.ts";
 import type { Command, CommandResult, Idempotency, WatchEvent } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put, type PutExtra } from "./support.ts";
 import { scanStore } from "./scan.ts";
+import { eventsAfter } from "./events.ts";
 
 // ------------------------------------------------------------------- sessions and idempotency keys
 
@@ -388,7 +389,7 @@ Deno.test("logical-expiry: expired keys are reaped in bounded batches, oldest fi
   for (let left = count; left > 0; left -= limit) {
     const { result } = driver.apply({ kind: "expire", limit });
     assertEquals(result, { kind: "expired", count: limit });
-    const events = driver.store.eventsAfter({ revision: driver.index - 1, subIndex: 1e9 }, 1e6)!;
+    const events = eventsAfter(driver.store, { revision: driver.index - 1, subIndex: 1e9 }, 1e6)!;
     assertEquals(events.length, limit);
     for (const { key, kind } of events) {
       const due = 1 + (Number(key.slice(1)) * 7919) % count;
@@ -435,15 +436,15 @@ Deno.test("replicated-watch-history: resuming at any (revision, sub-index) skips
     }));
     driver.apply({ kind: "txn", compares: [], then: operations, else: [] });
   }
-  const all = driver.store.eventsAfter({ revision: 0, subIndex: 0 }, 1e6)!;
+  const all = eventsAfter(driver.store, { revision: 0, subIndex: 0 }, 1e6)!;
   assertEquals(all.length, 73);
   all.forEach((position, i) => {
-    assertEquals(driver.store.eventsAfter(position, 1e6), all.slice(i + 1));
-    assertEquals(driver.store.eventsAfter(position, 2), all.slice(i + 1, i + 3));
+    assertEquals(eventsAfter(driver.store, position, 1e6), all.slice(i + 1));
+    assertEquals(eventsAfter(driver.store, position, 2), all.slice(i + 1, i + 3));
   });
   const between = { revision: all[10].revision, subIndex: 1e9 };
   const next = all.findIndex((event) => event.revision > between.revision);
-  assertEquals(driver.store.eventsAfter(between, 1e6), all.slice(next));
+  assertEquals(eventsAfter(driver.store, between, 1e6), all.slice(next));
 });
 
 /**
@@ -451,16 +452,16 @@ Deno.test("replicated-watch-history: resuming at any (revision, sub-index) skips
  */
 function assertNoGap(driver: Driver, everything: readonly WatchEvent[]): void {
   const { history } = driver.store.freeze();
-  const kept = driver.store.eventsAfter(history.floor, 1e9)!;
+  const kept = eventsAfter(driver.store, history.floor, 1e9)!;
   assertEquals(kept.length, history.count);
   assertEquals(kept, everything.slice(everything.length - kept.length));
   const dropped = everything.length - kept.length;
   for (const i of [dropped - 1, dropped, dropped + 300, everything.length - 1]) {
-    const resumed = driver.store.eventsAfter(everything[i], 1e9);
+    const resumed = eventsAfter(driver.store, everything[i], 1e9);
     assertEquals(resumed?.length, everything.length - i - 1);
   }
   for (const i of [0, dropped - 2]) {
-    assertEquals(driver.store.eventsAfter(everything[i], 1e9), undefined);
+    assertEquals(eventsAfter(driver.store, everything[i], 1e9), undefined);
   }
 }
 
@@ -490,19 +491,19 @@ Deno.test("replicated-watch-history: the byte limit drops the oldest events and 
   const chunks = imageOf(driver.store);
   assertEquals(loaded(chunks).freeze().history.sizeBytes, history.sizeBytes);
   assertEquals(
-    driver.store.eventsAfter(everything.at(-16)!, 100)?.map((event) => event.revision),
+    eventsAfter(driver.store, everything.at(-16)!, 100)?.map((event) => event.revision),
     everything.slice(-15).map((event) => event.revision),
   );
-  assertEquals(driver.store.eventsAfter(everything.at(-17)!, 100), undefined);
+  assertEquals(eventsAfter(driver.store, everything.at(-17)!, 100), undefined);
 });
 
 Deno.test("replicated-watch-history: a watch resumes on a replica that loaded a snapshot", () => {
   const driver = new Driver();
   for (let i = 0; i < 10; i++) driver.put(`k${i}`, "v", { ttlMs: 5 } as PutExtra, i);
   const position = { revision: 4, subIndex: 0 };
-  const before = driver.store.eventsAfter(position, 100);
+  const before = eventsAfter(driver.store, position, 100);
   driver.reload();
-  assertEquals(driver.store.eventsAfter(position, 100), before);
+  assertEquals(eventsAfter(driver.store, position, 100), before);
 });
 
 // ------------------------------------------------------------------------------------------ ranges

@@ -11,6 +11,7 @@ import { Leases } from "../../src/store/leases.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put } from "./support.ts";
 import { scanStore } from "./scan.ts";
 import { recordOf } from "./builders.ts";
+import { eventsAfter } from "./events.ts";
 
 const contentType = "text/plain";
 const MINUTE_MS = 60_000;
@@ -32,7 +33,7 @@ function renew(lease: number): TxnOperation {
 }
 
 function listEventExpiries(store: Store): (number | undefined)[] {
-  return store.eventsAfter({ revision: 0, subIndex: 0 }, 10)!
+  return eventsAfter(store, { revision: 0, subIndex: 0 }, 10)!
     .filter(({ kind }) => kind === "put").map(({ expiresAtMs }) => expiresAtMs);
 }
 

@@ -8,6 +8,7 @@ import type { Command, Idempotency, WatchEvent } from "../../src/store/mod.ts";
 import { Model } from "./model.ts";
 import { anyCommand, Driver, inSession, testSeed } from "./support.ts";
 import { scanStore } from "./scan.ts";
+import { eventsAfter } from "./events.ts";
 
 // Keys, revisions and times come from small sets, so that commands interact.
 const key = fc.constantFrom("a", "b", "c", "d", "\x00", "\xff", "ab", "b\x80");
@@ -93,7 +94,7 @@ Deno.test("Store matches the reference model on random logs", () => {
       assertEquals(driver.store.timeMs, model.timeMs);
       assertEquals(driver.store.size, model.records.size);
     }
-    const events = driver.store.eventsAfter({ revision: 0, subIndex: 0 }, 1e6);
+    const events = eventsAfter(driver.store, { revision: 0, subIndex: 0 }, 1e6);
     assertEquals(plain(events), plain(model.shownEvents()));
   });
   fc.assert(property, { seed: testSeed(), numRuns: 150 });

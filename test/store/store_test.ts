@@ -28,6 +28,7 @@ import {
 } from "./builders.ts";
 import { TieredDriver } from "./cold/support.ts";
 import { FILED } from "./cold_support.ts";
+import { eventsAfter } from "./events.ts";
 
 const absent: Condition = { kind: "absent" };
 const present: Condition = { kind: "present" };
@@ -208,7 +209,7 @@ Deno.test("Store.listen() is called with every event, in order", () => {
   driver.put("a", "1", { ttlMs: 10 });
   driver.put("a", "2", {}, 10);
   driver.apply({ kind: "delete", key: "a" });
-  assertEquals(heard, driver.store.eventsAfter({ revision: 0, subIndex: 0 }, 10));
+  assertEquals(heard, eventsAfter(driver.store, { revision: 0, subIndex: 0 }, 10));
   driver.store.listen(undefined);
   driver.put("a", "3");
   assertEquals(heard.length, 4);

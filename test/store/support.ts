@@ -23,6 +23,7 @@ import {
 } from "../../src/store/mod.ts";
 
 import { extendedTxn } from "./txn_generators.ts";
+import { eventsAfter } from "./events.ts";
 
 export { testSeed } from "../support/seed.ts";
 
@@ -57,7 +58,7 @@ export class Driver {
 
   /** Returns the kind and key of each event of the last entry. */
   lastEvents(): string[] {
-    const events = this.store.eventsAfter({ revision: this.index - 1, subIndex: 1e9 }, 1e6)!;
+    const events = eventsAfter(this.store, { revision: this.index - 1, subIndex: 1e9 }, 1e6)!;
     assertEquals(events.map((event) => event.subIndex), events.map((_, i) => i));
     return events.map((event) => `${event.kind} ${event.key}`);
   }

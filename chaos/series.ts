@@ -42,6 +42,15 @@ const POWER_CUTS: Step = {
   quietMs: [800, 1400],
 };
 
+/** A second vote in one term needs luck, so there are several attempts. */
+const VOTER_CRASHES: Step = {
+  nemeses: ["restart-voter"],
+  only: ["register"],
+  schedule: "sequential",
+  timeLimitMs: 11_000,
+  quietMs: [300, 500],
+};
+
 /** A sequential step lasts until each nemesis has had its turn, even beyond its time limit. */
 const STEPS: readonly Step[] = [
   TOUR,
@@ -91,23 +100,21 @@ const STEPS: readonly Step[] = [
   },
   // No node restarts in this run, because a replay of its log would repair a diverged copy.
   {
-    nemeses: ["cut-new-leader", "slow-new-leader"],
+    nemeses: ["cut-new-leader", "slow-new-leader", "late-replies"],
     only: ["register", "durability"],
     schedule: "sequential",
     timeLimitMs: 11_000,
     quietMs: [300, 500],
     leadsInTurn: true,
   },
-  // A second vote in one term needs luck, so there are several attempts.
+  VOTER_CRASHES,
+  // Power cuts come late, because they would hide the other bugs of a system that never syncs.
   {
-    nemeses: ["restart-voter"],
-    only: ["register"],
-    schedule: "sequential",
-    timeLimitMs: 11_000,
-    quietMs: [300, 500],
+    ...POWER_CUTS,
+    nemeses: ["power-cut-failover", "power-cut-comeback", "power-cut-all"],
+    quietMs: BRIEF_PAUSE_MS,
   },
-  // An acknowledged write is at risk only if a majority loses its power.
-  { ...POWER_CUTS, nemeses: ["power-cut-all", "power-cut-majority"] },
+  { ...VOTER_CRASHES, nemeses: ["power-cut-voter"] },
   {
     nemeses: ["clock-skew", "kill-leader"],
     only: ["ttl"],

@@ -30,8 +30,9 @@ export interface SeriesHooks {
 
 /** Faults that a system or a machine may not allow, in which case their runs are dropped. */
 const OPTIONAL_FAULTS = {
+  votes: { title: "Power cuts after a vote", nemeses: ["power-cut-voter"] },
   clocks: { title: "Clock faults", nemeses: ["clock-jump"] },
-  power: { title: "Power cuts", nemeses: ["power-cut-all", "power-cut-majority"] },
+  power: { title: "Power cuts", nemeses: ["power-cut-all", "power-cut-voter"] },
   elections: {
     title: "Faults aimed at elections",
     nemeses: ELECTION_NEMESES.map(({ name }) => name),
@@ -40,9 +41,10 @@ const OPTIONAL_FAULTS = {
 
 type OptionalFaults = keyof typeof OPTIONAL_FAULTS;
 
-function findOptionalFaults({ nemeses }: RunOptions): OptionalFaults | undefined {
+/** Returns the groups that a run depends on, with the narrowest first. */
+function listOptionalFaults({ nemeses }: RunOptions): OptionalFaults[] {
   return (Object.keys(OPTIONAL_FAULTS) as OptionalFaults[])
-    .find((group) => OPTIONAL_FAULTS[group].nemeses.some((name) => nemeses.includes(name)));
+    .filter((group) => OPTIONAL_FAULTS[group].nemeses.some((name) => nemeses.includes(name)));
 }
 
 function hasChangedLeader({ elections = [] }: RunResults): boolean {
@@ -103,14 +105,14 @@ export async function runSeries(
   const { byOffers } = command;
   if (command.replan === undefined) return (await run(command.runs[0]!, "", undefined)).valid;
   /** Reasons why optional faults are left out. */
-  const obstacles = new Map<OptionalFaults | undefined, string>();
+  const obstacles = new Map<OptionalFaults, string>();
   for (const [group, find] of [["clocks", clockObstacle], ["power", powerObstacle]] as const) {
-    const planned = command.runs.find((one) => findOptionalFaults(one) === group);
+    const planned = command.runs.find((one) => listOptionalFaults(one).includes(group));
     const obstacle = planned && find?.(planned.system);
     if (obstacle !== undefined) obstacles.set(group, obstacle);
   }
   const feasible = (plan: readonly RunOptions[]) =>
-    plan.filter((one) => !obstacles.has(findOptionalFaults(one)));
+    plan.filter((one) => !listOptionalFaults(one).some((group) => obstacles.has(group)));
   const replan = (found: readonly Feature[], net?: RunOptions["net"]) =>
     feasible(command.replan!(found, net));
   let runs = feasible(command.runs);
@@ -166,11 +168,11 @@ export async function runSeries(
       announce();
       continue;
     }
-    const optional = findOptionalFaults(options);
-    if (optional !== undefined && results.valid === "unknown" && !results.interrupted) {
-      obstacles.set(optional, results.reason);
+    const optional = listOptionalFaults(options);
+    if (optional.length > 0 && results.valid === "unknown" && !results.interrupted) {
+      obstacles.set(optional[0]!, results.reason);
     } else done.push(results);
-    const isElectionNext = runs.slice(started, started + jobs).map(findOptionalFaults)
+    const isElectionNext = runs.slice(started, started + jobs).flatMap(listOptionalFaults)
       .includes("elections");
     if (isElectionNext && done.length > 0 && !done.some(hasChangedLeader)) {
       obstacles.set("elections", "the system has reported no change of its leader (see --leader)");
@@ -180,7 +182,7 @@ export async function runSeries(
     const isFutile = isBypassed ||
       (done.length === 1 && results.problem !== undefined && results.counts.ok === 0);
     if (results.valid === false || results.interrupted || isFutile) verdict = results.valid;
-    if (results.valid === false && optional === "power") {
+    if (results.valid === false && optional.includes("power")) {
       print("If the system need not survive a loss of power, add --omit power-cut");
     }
     const unproven = workloadsOf(runs).find((name) => !hasPassed(name) && !retried.has(name));
@@ -211,7 +213,7 @@ export async function runSeries(
   }
   for (const line of describeOmissions(runs, done, offers)) print(line);
   for (const [group, reason] of obstacles) {
-    print(`${OPTIONAL_FAULTS[group!].title} were not tested: ${reason}`);
+    print(`${OPTIONAL_FAULTS[group].title} were not tested: ${reason}`);
   }
   if (!obstacles.has("clocks") && workloadsOf(runs).includes("ttl") && !runs.some(hasLastingSkew)) {
     print(

@@ -17,6 +17,7 @@ import { nodeNames } from "./targets.ts";
 /** One-way delay. A round trip must stay below the shortest common election timeout, 150 ms. */
 const DELAY: LinkEffect = { kind: "slow", delayMs: 45, jitterMs: 5 };
 const CUT: LinkEffect = { kind: "blackhole" };
+const HOLD: LinkEffect = { kind: "hold" };
 const POLL_MS = 10;
 const ELECTION_TIMEOUT_MS = 5000;
 /** Time under the delay before the leader is deposed, so that it leaves writes in flight. */
@@ -25,6 +26,8 @@ const BUILD_UP_MS = 400;
 const READS_MS = 400;
 /** Time in which a new leader can acknowledge writes under the delay. */
 const SERVICE_MS = 500;
+/** Time for a resumed leader to take in its reads, and again for its late replies. */
+const QUEUE_MS = 100;
 /** Head start of a restarted candidate over the restarted voters, as a share of an election. */
 const HEAD_START_SHARE = 1 / 3;
 
@@ -89,9 +92,9 @@ class Election {
   }
 
   /** Cuts off `node`, and only delays all other links. */
-  async isolate(node: SystemNode | undefined): Promise<void> {
+  async isolate(node: SystemNode | undefined, effect = CUT): Promise<void> {
     const isCut = ({ from, to }: Link) => from === node?.name || to === node?.name;
-    await this.arena.system.links!.set(this.links.filter(isCut), CUT);
+    await this.arena.system.links!.set(this.links.filter(isCut), effect);
     await this.arena.system.links!.set(this.links.filter((link) => !isCut(link)), this.#ambient);
   }
 
@@ -114,14 +117,15 @@ class Election {
     return true;
   }
 
-  /** Waits until `node` reports `termMin` or later, for at most `timeoutMs`. */
-  async awaitTerm(node: SystemNode, termMin: number, timeoutMs: number): Promise<void> {
+  /** Returns whether `node` reports `termMin` or later within `timeoutMs`. */
+  async awaitTerm(node: SystemNode, termMin: number, timeoutMs: number): Promise<boolean> {
     const { system, stopped } = this.arena;
     const endMs = performance.now() + timeoutMs;
     for (; !stopped() && performance.now() < endMs; await sleep(POLL_MS)) {
       const [status] = await system.status(node) ?? [];
-      if (status !== undefined && status.term >= termMin) return;
+      if (status !== undefined && status.term >= termMin) return true;
     }
+    return false;
   }
 
   aimReads(node: SystemNode): void {
@@ -173,13 +177,20 @@ function stage(
   };
 }
 
-/** Exposes a leader that serves reads before it knows which entries are committed. */
+/**
+ * Exposes a leader that serves reads before it knows which entries are committed. A minority is left
+ * behind first. It can then confirm the new leader several round trips before it has caught up.
+ */
 const SLOW_NEW_LEADER = stage({
   name: "slow-new-leader",
   summary: "Isolates the leader, delays its successor's links, and sends it only reads",
   needs: ["slow-links"],
 }, async (election) => {
   const followers = election.others(election.leader);
+  const behind = nodeNames(followers.slice(0, Math.floor(followers.length / 2)));
+  const { system } = election.arena;
+  await system.links!.set(between(behind, [election.leader.name]), CUT);
+  await election.wait(BUILD_UP_MS);
   await election.isolate(election.leader);
   election.withholdWrites(followers);
   if (await election.awaitNext(followers)) await election.wait(READS_MS);
@@ -206,15 +217,40 @@ const CUT_NEW_LEADER = stage({
 });
 
 /**
+ * Exposes a leader that takes a reply from the past as proof that it still leads, or a node that
+ * acts on a message of an earlier term. A partition would drop those messages.
+ */
+const LATE_REPLIES = stage({
+  name: "late-replies",
+  summary: "Pauses the leader, and delivers the replies to it after its successor has written",
+  needs: ["slow-links", "pauses"],
+}, async (election) => {
+  const { system } = election.arena;
+  const previous = election.leader;
+  await election.isolate(previous, HOLD);
+  await system.pause(previous);
+  try {
+    if (!await election.awaitNext(election.others(previous))) return;
+    await election.wait(SERVICE_MS);
+  } finally {
+    system.resume(previous);
+  }
+  election.aimReads(previous);
+  await election.wait(QUEUE_MS);
+  // The replies must arrive before the successor's requests, which would depose the leader.
+  await system.links!.set(election.links.filter(({ from }) => from === previous.name), undefined);
+  await election.wait(QUEUE_MS);
+});
+
+/**
  * Exposes a vote that is not durable. The voters restart right after they have elected a leader,
  * which is paused. They then meet the previous leader, which has missed that term and campaigns in
  * it. If it wins, the term has two leaders, and the voters follow one and then the other.
  */
-const RESTART_VOTER = stage({
-  name: "restart-voter",
-  summary: "Restarts the voters just after an election, and lets another candidate ask them",
-  needs: ["links", "processes", "pauses"],
-}, async (election) => {
+async function crashVoters(
+  election: Election,
+  crash: (voter: SystemNode) => Promise<unknown>,
+): Promise<void> {
   const { system } = election.arena;
   const previous = election.leader;
   await system.kill(previous);
@@ -226,12 +262,18 @@ const RESTART_VOTER = stage({
     const rounds = term - election.leaders[0]!.term;
     const voters = election.others(previous, winner);
     await election.isolate(winner);
-    await Promise.all([system.pause(winner), ...voters.map((node) => system.kill(node))]);
+    await Promise.all([system.pause(winner), ...voters.map(crash)]);
     await system.restart(previous);
     // After split votes, the candidate must first campaign alone through the terms in between.
-    if (rounds > 1) await election.awaitTerm(previous, term - 1, 2 * electionMs);
-    await election.wait(HEAD_START_SHARE * electionMs / rounds);
+    const isPoised = await election.awaitTerm(previous, term - 1, Math.min(rounds, 2) * electionMs);
+    if (isPoised) {
+      await election.wait(HEAD_START_SHARE * electionMs / rounds);
+      // The candidate must not time out, and so skip the term, while the voters are starting.
+      await system.pause(previous);
+    }
     for (const node of voters) await system.restart(node);
+    if (isPoised) await Promise.all(voters.map((node) => election.awaitTerm(node, 0, electionMs)));
+    system.resume(previous);
     if (!await election.awaitNext(election.others(winner), term)) return;
     await election.wait(SERVICE_MS);
     await election.isolate(election.leader);
@@ -244,10 +286,28 @@ const RESTART_VOTER = stage({
       await system.restart(node);
     }
   }
+}
+
+const RESTART_VOTER = stage({
+  name: "restart-voter",
+  summary: "Restarts the voters just after an election, and lets another candidate ask them",
+  needs: ["links", "processes", "pauses"],
+}, (election) => crashVoters(election, (voter) => election.arena.system.kill(voter)));
+
+/** Exposes a vote that is written but not synced. */
+const POWER_CUT_VOTER = stage({
+  name: "power-cut-voter",
+  summary: "Cuts the voters' power just after an election, and lets another candidate ask them",
+  needs: [...RESTART_VOTER.needs, "power"],
+}, (election) => {
+  const { system, random } = election.arena;
+  return crashVoters(election, (voter) => system.machines!.cutPower(voter, random));
 });
 
 export const ELECTION_NEMESES: readonly Nemesis[] = [
   SLOW_NEW_LEADER,
   CUT_NEW_LEADER,
+  LATE_REPLIES,
   RESTART_VOTER,
+  POWER_CUT_VOTER,
 ];

@@ -7,7 +7,7 @@ import { LAG, LINK_NEMESES, LOST_REPLIES } from "./links.ts";
 import { CLOCK_REWIND, CLOCK_SKEW, MACHINE_NEMESES } from "./clock_and_disk.ts";
 import { MEMBER_NEMESES } from "./members.ts";
 import { PARTITION_FOLLOWER, PARTITION_NEMESES, PARTITION_SINGLES } from "./network_partitions.ts";
-import { POWER_NEMESES, POWER_SINGLES } from "./power.ts";
+import { POWER_NEMESES, POWER_QUORUMS, POWER_SINGLES } from "./power.ts";
 import { PROCESS_NEMESES, PROCESS_SINGLES } from "./processes.ts";
 import { PAUSE_FAILOVER, RESTART_FAILOVER } from "./deposed_leader.ts";
 import { ELECTION_NEMESES } from "./elections.ts";
@@ -33,6 +33,7 @@ export const NEMESES: readonly Nemesis[] = [
   ...MAIN_NEMESES,
   ...PROCESS_SINGLES,
   ...POWER_SINGLES,
+  ...POWER_QUORUMS,
   ...DAMAGE_SINGLES,
   ...PARTITION_SINGLES,
   PARTITION_FOLLOWER,

@@ -1,7 +1,7 @@
 // Nemeses that lose unsynced writes: power loss and fsync failure. A node must exit when an fsync
 // fails, because the data that it covered may be lost (invariant: failed-sync-is-fatal).
 
-import { pick } from "../random.ts";
+import { pick, shuffled } from "../random.ts";
 import type {
   ActiveFault,
   Machines,
@@ -12,11 +12,13 @@ import type {
 } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { sleepUnlessAborted } from "../sleep.ts";
-import { type Choice, CHOICES, choose, nodeNames } from "./targets.ts";
+import { type Choice, CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
 /** Fsync delay before the power cut, so that unsynced writes accumulate. */
 const SLOW_SYNC_MS = 60;
 const SLOW_FOR_MS = 150;
+/** Time for which only a bare majority receives the writes. */
+const BEHIND_MS = 400;
 const EXIT_TIMEOUT_MS = 5000;
 
 function lost(losses: readonly PowerCutLoss[]): { bit: boolean; detail: string } {
@@ -61,12 +63,44 @@ async function cut(
   };
 }
 
-async function cutPower(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
+/** Slows the syncs of `targets` for a moment, and then cuts their power. */
+async function slowAndCut(
+  arena: NemesisContext,
+  targets: readonly SystemNode[],
+  detail: string,
+): Promise<ActiveFault> {
   const machines = arena.system.machines!;
-  const targets = await choose(arena, choice);
   for (const node of targets) await machines.steer(node, { syncDelayMs: SLOW_SYNC_MS });
   await sleepUnlessAborted(SLOW_FOR_MS, arena.stopped);
-  return await cut(arena, machines, targets, choice);
+  return await cut(arena, machines, targets, detail);
+}
+
+async function cutPower(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
+  return await slowAndCut(arena, await choose(arena, choice), choice);
+}
+
+/**
+ * Makes the last writes depend on the disk of a single node, the witness. A bare majority
+ * acknowledges them and loses its power. The witness then recovers with the nodes that missed those
+ * writes. After a plain power cut, any node that did sync can win the election and hide the loss.
+ */
+async function cutBareMajority(
+  arena: NemesisContext,
+  witness: "leader" | "follower",
+): Promise<ActiveFault> {
+  const { system, random, stopped } = arena;
+  const { node: leader } = await findLeader(arena);
+  const followers = shuffled(random, system.nodes.filter((node) => node !== leader));
+  const behind = followers.splice(0, Math.floor(followers.length / 2));
+  const majority = witness === "leader" ? [...followers, leader] : [leader, ...followers];
+  const [absent, witnesses] = [majority.slice(0, behind.length), majority.slice(behind.length)];
+  await Promise.all(behind.map((node) => system.kill(node)));
+  await sleepUnlessAborted(BEHIND_MS, stopped);
+  const returning = [...witnesses, ...behind];
+  const detail = `a bare majority, after which ${nodeNames(returning).join(", ")} recover first`;
+  const fault = await slowAndCut(arena, majority, detail);
+  for (const node of returning) await system.restart(node);
+  return { ...fault, deposed: absent[0] && { node: absent[0], isGuess: false } };
 }
 
 const POWER_CUT: Nemesis = {
@@ -85,6 +119,22 @@ export const POWER_SINGLES: readonly Nemesis[] = CHOICES.map((choice) => ({
   summary: `Power loss, always of: ${choice}`,
   inject: (arena) => cutPower(arena, choice),
 }));
+
+/** Variants of `power-cut` that expose a follower or a leader that counts an unsynced write. */
+export const POWER_QUORUMS: readonly Nemesis[] = [
+  {
+    ...POWER_CUT,
+    name: "power-cut-failover",
+    summary: "Power loss of a bare majority, of which only a follower returns for the election",
+    inject: (arena) => cutBareMajority(arena, "follower"),
+  },
+  {
+    ...POWER_CUT,
+    name: "power-cut-comeback",
+    summary: "Power loss of a bare majority, of which only the leader returns for the election",
+    inject: (arena) => cutBareMajority(arena, "leader"),
+  },
+];
 
 const FAILING_SYNC: Nemesis = {
   name: "failing-sync",

@@ -29,7 +29,7 @@ class Cluster {
     return !this.down.has(node) &&
       this.nodes.some((other) =>
         other !== node && !this.down.has(other) &&
-        this.effects.get(`${node.name}>${other.name}`) !== "blackhole"
+        !["blackhole", "hold"].includes(this.effects.get(`${node.name}>${other.name}`)!)
       );
   }
 
@@ -74,6 +74,11 @@ Deno.test("each new leader gets only reads, while its link to its voter is slow"
   const [slow, cut] = await Promise.all([inject("slow-new-leader"), inject("cut-new-leader")]);
   assertEquals(slow.reads, ["n2 only: blackhole, slow"]);
   assertEquals(cut.reads, ["n2", "n3", "n1"].map((name) => `${name} only: blackhole, slow`));
+});
+
+Deno.test("a deposed leader gets reads while the replies to it are still held", async () => {
+  const { reads } = await inject("late-replies");
+  assertEquals(reads, ["n2: hold, slow", "n1: hold, hold"]);
 });
 
 Deno.test("a voter restarts in the term in which it voted, and meets another candidate", async () => {

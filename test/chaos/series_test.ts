@@ -136,6 +136,16 @@ Deno.test("a series aims at elections only if the leader has changed, and says s
   assertEquals(changing.runs.filter(aims).length, 3);
   const fixed = await series(() => ({ elections: [{ leader: "n1" }] }));
   assertEquals([fixed.valid, fixed.runs.some(aims)], [true, false]);
+  const rootless = await series(
+    () => ({ elections: [{ leader: "n1" }, { leader: "n2" }] }),
+    ...["--system", "cmd:./rootless {port}"],
+  );
+  assertEquals(
+    [changing, fixed, rootless].map(({ runs }) =>
+      runs.some(({ nemeses }) => nemeses.includes("power-cut-voter"))
+    ),
+    [true, false, false],
+  );
   assertStringIncludes(fixed.output, "Faults aimed at elections were not tested");
 });
 

@@ -67,6 +67,8 @@ export interface Tracked {
 
 /** Operations on the connection that are available to commands. */
 export interface ConnectionHandle {
+  /** Whether it stands for a connection on another node. */
+  readonly isRemote?: boolean;
   /** Sends an out-of-band push message. */
   push(reply: PushReply): void;
   /**
@@ -84,6 +86,7 @@ export interface ConnectionHandle {
 
 /** Stub connection of a forwarded command, whose real connection is on the forwarding node. */
 export const NO_CONNECTION: ConnectionHandle = {
+  isRemote: true,
   push: () => {},
   watchForDisconnect: () => {},
   finish: () => Promise.resolve(),
@@ -171,7 +174,7 @@ export class Client<Queued = unknown> {
 
   /** Whether this client represents a command that another node has forwarded. */
   get isForwarded(): boolean {
-    return this.line === NO_CONNECTION;
+    return this.line.isRemote === true;
   }
 
   /** Stops watching all keys. */

@@ -1,6 +1,6 @@
 // Queries between the Redis frontends of a cluster, for the state that no log replicates:
-// subscriptions, cursors, scripts and sentinels. A query is a JSON object whose first property names
-// its topic. Delivery is best effort, so a caller must cope with missing responses.
+// subscriptions, cursors, scripts, sentinels and forwarded requests. A query is a JSON object whose
+// first property names its topic. Delivery is best effort, so responses may be missing.
 
 import { Level } from "../base/levels.ts";
 
@@ -17,6 +17,7 @@ const TOPIC_LEVELS = {
   script: Level.OneCluster,
   loadScript: Level.OneCluster,
   flushScripts: Level.OneCluster,
+  abandon: Level.OneCluster,
 } as const;
 
 type Topic = keyof typeof TOPIC_LEVELS;

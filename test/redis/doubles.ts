@@ -103,6 +103,7 @@ export function createClient(id = 1, isClusterMode = false) {
   const pushes: unknown[] = [];
   const client = new Client(id, "client:1", "node:1", isClusterMode, 0, {
     ...NO_CONNECTION,
+    isRemote: false,
     push: ({ items }) => void pushes.push(items),
     close: () => void pushes.push("closed"),
   });

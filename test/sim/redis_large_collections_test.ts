@@ -1,6 +1,8 @@
 // Tests cross-partition Redis commands on large collections.
 
 import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { REDIS_LONG_GRACE_MS } from "../../src/base/limits.ts";
 import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import { RedisUser } from "./redis_user.ts";
@@ -100,6 +102,48 @@ Deno.test("a forwarded EXEC runs its connection commands on the connection's nod
       assertEquals(await user.call("GET", "where"), "three", node.name);
     }
   }));
+
+Deno.test("every node runs all parts of an EXEC that changes a large collection and lists keys", () =>
+  withIdleCluster({ nodes: 4, partitions: 1, redis: true, seed: 1 }, async (cluster) => {
+    const owner = await RedisUser.connect(cluster, cluster.nodes[0]);
+    await owner.call("RPUSH", "list", ...members(12_000));
+    const push = ["RPUSH", "list", "a"];
+    for (const [i, node] of cluster.nodes.entries()) {
+      const user = await RedisUser.connect(cluster, node);
+      const replies = await user.transaction([push, ["KEYS", "*"], push, push]);
+      assertEquals(replies, [12_001 + 3 * i, ["list"], 12_002 + 3 * i, 12_003 + 3 * i], node.name);
+    }
+  }));
+
+for (const end of ["CLIENT KILL", "a disconnect"]) {
+  Deno.test(`${end} ends a long script that was forwarded to another node`, async () => {
+    await preloadInterpreter();
+    await withIdleCluster({ nodes: 4, partitions: 1, redis: true, seed: 1 }, async (cluster) => {
+      const { api } = cluster.nodes[0].process!.running!.node;
+      await cluster.until("the newest level", 30_000, () => api.levelOf(0) >= Level.OneCluster);
+      const node = cluster.nodes.find(({ process }) =>
+        process!.running!.node.api.applied(api.partitionOf("list")) === undefined
+      )!;
+      const runner = await RedisUser.connect(cluster, node);
+      const admin = await RedisUser.connect(cluster, node);
+      await admin.call("RPUSH", "list", ...members(12_000));
+      const id = await runner.call("CLIENT", "ID") as number;
+      // Each listing takes a round trip, so the script lasts without using much CPU time.
+      const script = `redis.call('RPUSH', KEYS[1], 'last')
+        local untilS = redis.call('TIME')[1] + ARGV[1]
+        repeat redis.call('KEYS', 'none') until redis.call('TIME')[1] + 0 > untilS`;
+      const graceMs = end === "CLIENT KILL" ? 0 : REDIS_LONG_GRACE_MS;
+      runner.send("EVAL", script, 1, "list", graceMs / 1000 + 2);
+      await cluster.run(200);
+      if (end === "CLIENT KILL") assertEquals(await admin.call("CLIENT", "KILL", "ID", id), 1);
+      else runner.close();
+      await cluster.run(graceMs + 4000);
+      assertEquals(await admin.call("LLEN", "list"), 12_000);
+      await admin.call("EVAL", script, 1, "list", 0);
+      assertEquals(await admin.call("LLEN", "list"), 12_001);
+    });
+  });
+}
 
 Deno.test("INCR reports the type that it met, although another client replaces the key", () =>
   withIdleCluster({ nodes: 3, partitions: 1, redis: true, seed: 1 }, async (cluster) => {

@@ -51,6 +51,15 @@ export class RedisUser {
     return (await this.pipeline([request]))[0];
   }
 
+  /** Sends a request without waiting for its reply. */
+  send(...request: Request): void {
+    this.#process.run(() => void this.#client.pipeline([request]).catch(() => {}));
+  }
+
+  close(): void {
+    this.#process.run(() => this.#client.close());
+  }
+
   /** Returns the next message of a subscription. */
   async next(): Promise<unknown> {
     return shown(await this.#await(() => this.#client.reply()));

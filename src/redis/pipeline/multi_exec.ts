@@ -182,7 +182,7 @@ export function chooseExecHandler(
     const countMax = work.operations.every(isRead) ? READ_RECORDS_MAX : TXN_OPERATIONS_MAX;
     if (work.operations.length <= countMax) return { work: () => work };
     if (isWriteOnly(work)) {
-      return { steps: () => executeAtomically(call, queued, watched, steps as Step[]) };
+      return { steps: () => executeAtomically(call, queued, watched, { steps: steps as Step[] }) };
     }
   }
   return { speculate: async () => buildExec(call, queued, await Promise.all(steps), watched) };
@@ -402,7 +402,7 @@ async function executeInParts(
     const own = part.map((at) => queued[at]);
     return own.length === 1 && "steps" in own[0].command
       ? [await own[0].command.steps(toCall(call, own[0]))]
-      : await executeAtomically(call, own, watched);
+      : await executeAtomically(call, own, watched, { isPart: true });
   };
   // SCRIPT LOAD may be postponed behind a command that needs its script. Loading is idempotent, so
   // it also runs in advance. Its regular run reports any error.
@@ -428,13 +428,14 @@ async function executeInParts(
 
 /**
  * Executes the commands atomically, in time slices and without the pipeline's batching. `steps` has
- * the commands that are already planned.
+ * the commands that are already planned. A part of a transaction is never forwarded, because the
+ * reply would arrive as one encoded piece, which cannot join the replies of the other parts.
  */
 async function executeAtomically(
   call: Call,
   queued: readonly QueuedCommand[],
   watched: Watched,
-  steps: Step[] = [],
+  { steps = [], isPart = false }: { readonly steps?: Step[]; readonly isPart?: boolean } = {},
 ): Promise<Reply> {
   const slices = new TimeSlices(call.context.clock);
   let roomBytes = REDIS_REPLY_SIZE_BYTES_MAX;
@@ -455,7 +456,7 @@ async function executeAtomically(
   const work = watched.size === 0 ? mergeOperations(steps) : undefined;
   const result = work !== undefined && isWriteOnly(work)
     ? await commitWriteOnly(call, routeKeys(call, speculation.keys)!, work)
-    : await executeSpeculation(call, speculation);
+    : await executeSpeculation(call, { ...speculation, ...isPart && { forwardable: undefined } });
   return result.ok
     ? result.reply
     : call.context.failureToReply(call.client, result, speculation.keys[0]);

@@ -5,7 +5,8 @@
 //
 // The sender first waits only for the usual timeout, so that it notices a lost leader. If the
 // command turns out to be long, the leader returns it without effect, and the sender repeats it
-// with the timeout of a long request.
+// with the timeout of a long request. If the client goes meanwhile, the sender tells all nodes,
+// because the partition may have another leader by then.
 //
 //   request   u32 length, JSON header; per command u32 argument count; per argument u32 length, bytes
 //   response  u32 length, JSON header; the reply in RESP
@@ -16,6 +17,7 @@ import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { REDIS_FORWARDED_SIZE_BYTES_MAX, REDIS_LONG_TOTAL_MS_MAX } from "../../base/limits.ts";
 import { failure } from "../../node/api/errors.ts";
 import type { Failure, RequestOptions } from "../../node/service.ts";
+import { Ticker } from "../../node/ticker.ts";
 import type { Key } from "../../store/types.ts";
 import type { Principal, Role } from "../../auth/mod.ts";
 import { Client, NO_CONNECTION, type WatchedVersion } from "../client.ts";
@@ -80,6 +82,8 @@ interface RequestHeader {
   readonly isOptional?: boolean;
   /** Whether the receiver must respond with `isLong` instead of running a long request. */
   readonly isBrief?: boolean;
+  /** The ID by which the sender can abandon a long request. */
+  readonly longId?: string;
   /** Present if the sender is a read replica, which needs `acknowledged` in the response. */
   readonly isReadReplica?: true;
   /** Present if the client tracks the reads of its scripts, and needs `reads` in the response. */
@@ -104,6 +108,9 @@ interface ResponseHeader {
 /** Number of keys above which a response lists none, and the client's whole cache is invalidated. */
 const LISTED_READS_MAX = 256;
 
+/** Interval at which the sender of a long request checks on its client, and repeats its report. */
+const ABANDON_POLL_MS = 100;
+
 function writeHead(head: RequestHeader | ResponseHeader): BytesWriter {
   const text = utf8Bytes(JSON.stringify(head));
   return new BytesWriter(text.length + 1024).u32(text.length).raw(text);
@@ -113,7 +120,7 @@ function readHead<Head>(reader: BytesReader): Head {
   return JSON.parse(utf8TextOrUndefined(reader.raw(reader.u32())) ?? "");
 }
 
-function encodeRequest(forwarded: ForwardableCommand, isBrief: boolean): Uint8Array {
+function encodeRequest(forwarded: ForwardableCommand, longId: string | undefined): Uint8Array {
   const { call, queued, watched, local = [], isOptional } = forwarded;
   const { client: { id, resp, principal, tracked }, context, words, database } = call;
   const commands = queued ?? [{ words, database }];
@@ -127,7 +134,8 @@ function encodeRequest(forwarded: ForwardableCommand, isBrief: boolean): Uint8Ar
       ? local.map((evaluated) => evaluated === undefined ? null : replyText(evaluated.reply, resp))
       : undefined,
     isOptional,
-    isBrief,
+    isBrief: longId === undefined,
+    longId,
     isReadReplica: context.service.isReadReplica || undefined,
     tracksScripts: tracked?.tracksScripts || undefined,
   });
@@ -145,9 +153,9 @@ export async function forwardCommand(
   partition: PartitionId,
   forwarded: ForwardableCommand,
   timeoutMs: number,
-  isBrief = true,
+  longId?: string,
 ): Promise<SpeculationResult> {
-  const request = encodeRequest(forwarded, isBrief);
+  const request = encodeRequest(forwarded, longId);
   if (request.length > REDIS_FORWARDED_SIZE_BYTES_MAX) {
     return forwarded.isOptional ? RETURNED : { ok: true, reply: TOO_LARGE_TO_FORWARD };
   }
@@ -160,10 +168,15 @@ export async function forwardCommand(
   for (const [written, index] of acknowledged) context.noteWrite(written, index);
   if (head.reads !== undefined) context.tracking.readsElsewhere(client, head.reads);
   if (failure !== undefined) return failure;
-  if (isLong && isBrief) {
+  if (isLong && longId === undefined) {
+    const id = String(context.random.float());
+    const poll = new Ticker(context.clock, ABANDON_POLL_MS, () => {
+      if (client.line.isAbandoned()) void context.channels.peers.ask({ abandon: id });
+    });
+    poll.start();
     // The commit starts within the limit, and has the usual timeout.
     const longMs = REDIS_LONG_TOTAL_MS_MAX + 2 * timeoutMs;
-    return await forwardCommand(forwarder, partition, forwarded, longMs, false);
+    return forwardCommand(forwarder, partition, forwarded, longMs, id).finally(() => poll.stop());
   }
   if (words !== undefined) forwarded.noteWords?.(words);
   const hasCommitted = error === undefined && !isNothing;
@@ -188,7 +201,7 @@ export async function executeForwarded(
     "",
     false,
     context.clock.monotonicMs(),
-    NO_CONNECTION,
+    { ...NO_CONNECTION, isAbandoned: () => context.abandoned.has(head.longId ?? "") },
   );
   client.resp = resp;
   client.isOffloaded = isOptional === true;

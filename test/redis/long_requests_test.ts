@@ -2,7 +2,12 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { REDIS_LONG_GRACE_MS } from "../../src/base/limits.ts";
+import {
+  REDIS_HELD_SIZE_BYTES_MAX,
+  REDIS_LONG_GRACE_MS,
+  REDIS_LONG_REQUESTS_MAX,
+  REDIS_SCRIPT_MEMORY_BYTES_MAX,
+} from "../../src/base/limits.ts";
 import type { ReservationQuery } from "../../src/node/service.ts";
 import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
@@ -255,6 +260,42 @@ Deno.test("a script's messages are published over several turns of the event loo
   );
   assertEquals(published, times(5000, String));
   assert(countInFirstTurn < 1000, `${countInFirstTurn} messages in one turn`);
+});
+
+Deno.test("long requests that wait count against the memory of all connections", async () => {
+  const clock = new SwitchClock();
+  await using test = await TestRedisServer.open({ clock });
+  const start = async (...words: string[]) => {
+    const size = test.door.longTurns.size;
+    const reply = (await test.client()).call(...words).catch(() => "closed");
+    await waitFor(() => test.door.longTurns.size > size);
+    return { reply };
+  };
+  const started = [];
+  for (let i = 0; i < REDIS_LONG_REQUESTS_MAX; i++) {
+    started.push(await start("EVAL", `${ENDLESS} return 1`, "0"));
+  }
+  const argument = "x".repeat(REDIS_HELD_SIZE_BYTES_MAX / 32);
+  for (let i = 0; i < 32; i++) {
+    started.push(await start("EVAL", `${LINGER} return 1`, "0", argument));
+  }
+  // The node asks its waiting requests at intervals whether they are over.
+  await clock.advance(1000);
+  clock.isOver = true;
+  const replies = await Promise.all(started.map(({ reply }) => reply));
+  assertEquals(replies.filter((reply) => reply !== 1), ["closed"]);
+});
+
+Deno.test("a script whose deferred messages exceed its memory fails, and publishes none", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const [client, subscriber] = [await test.client(), await test.client()];
+  await subscriber.call("SUBSCRIBE", "c");
+  const script = `local message = ('x'):rep(ARGV[1] / 100)
+    for i = 1, 101 do redis.call('PUBLISH', 'c', message) end`;
+  const publish = () => client.call("EVAL", script, 0, REDIS_SCRIPT_MEMORY_BYTES_MAX);
+  await assertRejects(publish, ServerError, "memory");
+  await client.call("PUBLISH", "c", "first");
+  assertEquals(await subscriber.reply(), ["message", "c", "first"]);
 });
 
 Deno.test("a transaction that only writes has no comparisons", async () => {

@@ -113,6 +113,15 @@ Deno.test("a long request may hold its limit of memory exactly", async () => {
   }
 });
 
+Deno.test("deferred effects count against the memory of a long request", async () => {
+  const effect = spy();
+  const command = toCommand("k", (txn) => {
+    for (let i = 0; i < REDIS_LONG_HELD_BYTES_MAX / 100; i++) txn.afterCommit(effect);
+    return 1;
+  });
+  assertEquals([await run(new FakeKeyspace(), command), effect.calls], [TOO_MUCH_HELD, []]);
+});
+
 Deno.test("a failure of any step ends a long request", async () => {
   const diverged = { ...CONFLICT, succeeded: true, results: [{ kind: "failed" }] };
   for (

@@ -3,7 +3,7 @@
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { EXPIRY_HOLD_MS } from "../../src/base/limits.ts";
+import { EXPIRY_HOLD_MS, REDIS_LISTED_KEYS_MAX } from "../../src/base/limits.ts";
 import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
 import { TestClient } from "../redis/client.ts";
 import { Incarnation } from "./clock.ts";
@@ -68,6 +68,23 @@ for (const [i, [name, count]] of Object.entries(COUNTS).entries()) {
       assertEquals((await Promise.all(replies)).toSorted(), [0, 0, 0, 0, 1, 1]);
     }));
 }
+
+Deno.test("slow scripts that list too many keys to compare are atomic, and hold up only a commit", () =>
+  simulate(2, async ({ connect, repeat }) => {
+    const [other, ...clients] = await Promise.all(times(4, (i) => connect(i % 3)));
+    await other.call("MSET", ...times(REDIS_LISTED_KEYS_MAX + 1, (i) => [`k${i}`, 1]).flat());
+    // Each further listing takes a round trip, so the script lasts without using much CPU time.
+    const script = `local n = #redis.call('KEYS', '*slot:*')
+      local untilS = redis.call('TIME')[1] + 3
+      repeat redis.call('KEYS', 'none') until redis.call('TIME')[1] + 0 >= untilS
+      if n >= 2 then return 0 end redis.call('SET', ARGV[1], 1) return 1`;
+    const stop = repeat(50, (i) => other.call("SET", `unrelated:${i}`, 1));
+    assertEquals(await clients[0].call("EVAL", script, 0, "slot:first"), 1);
+    const longestMs = await stop();
+    const replies = clients.map((client, i) => client.call("EVAL", script, 0, `slot:${i}`));
+    assertEquals((await Promise.all(replies)).toSorted(), [0, 0, 1]);
+    assert(longestMs < 200, `an unrelated write took ${longestMs} ms`);
+  }));
 
 Deno.test("a read-only listing sees one state while a key moves between partitions", () =>
   simulate(3, async ({ connect, repeat }) => {

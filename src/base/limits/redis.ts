@@ -124,11 +124,9 @@ export const REDIS_RESERVED_BATCHES = 16;
 export const REDIS_RESERVED_ATTEMPTS_MAX = 3;
 /**
  * Maximum number of keys in the ranges that a script lists, if its commit is to compare them. A
- * script that lists more reads a snapshot, or takes a turn if it writes.
+ * script that lists more reads a snapshot, or reserves the ranges for its commit if it writes.
  */
 export const REDIS_LISTED_KEYS_MAX = 40_000;
-/** Maximum duration of that turn. Other writers of the ranges then go ahead. */
-export const REDIS_LISTING_TURN_MS_MAX = 2_000;
 /**
  * Difference between the times of two partitions up to which a deadline moves between them
  * unchanged. Beyond it, the deadline moves as a duration.

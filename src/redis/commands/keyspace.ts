@@ -69,7 +69,7 @@ async function page(
  * Returns a function that maps a record to the client's name for its key, or to undefined if it
  * does not match.
  */
-function visible(call: Call, pattern: string): (record: RecordView) => Key | undefined {
+function visible(call: Call, pattern: string): (record: { key: Key }) => Key | undefined {
   const matches = compileMatcher(pattern);
   const { database } = call;
   const prefixLength = prefixOfDatabase(database).length;
@@ -79,8 +79,14 @@ function visible(call: Call, pattern: string): (record: RecordView) => Key | und
   };
 }
 
-/** Returns the ranges that can hold keys which match the pattern and which the client may see. */
-function visibleRanges({ client, database }: Call, pattern = ""): KeyRange[] {
+/**
+ * Returns the ranges that can hold keys which match the pattern and which the client may see. Inside
+ * a script, the pattern joins the script's read set.
+ */
+function visibleRanges(call: ListingCall, pattern = "*"): KeyRange[] {
+  const { client, database, listing } = call;
+  const nameOf = visible(call, pattern);
+  listing?.matchers.set(`${database} ${pattern}`, (key) => nameOf({ key }) !== undefined);
   const prefix = prefixOfDatabase(database) + literalPrefix(pattern);
   const limit = prefixEnd(prefix);
   return rangesOfDatabase(database).map(({ start, end }) => ({

@@ -14,6 +14,7 @@ import type {
 import { WriteSession } from "../../node/api/write_session.ts";
 import { isCollectionMarker, type Lists } from "../../store/mod.ts";
 import type { Key, ReadSet, RecordView, TxnCompare } from "../../store/types.ts";
+import { visitHistory } from "./history.ts";
 import { PartitionBatcher } from "./partition_batcher.ts";
 import { type FetchedItems, fetchItems } from "./large_collection_transfer.ts";
 import { commitAcross, CROSS_PARTITION_ID, readAcross } from "./cross_partition.ts";
@@ -171,6 +172,23 @@ export class Keyspace {
     const options = { ...this.requestOptions, unlogged: true };
     const response = await this.#options.service.transact(command, undefined, options);
     return response.ok && response.result.kind === "txn" && response.result.succeeded;
+  }
+
+  /** Returns whether the watch history shows that no selected key has changed after `index`. */
+  async isUntouched(
+    partition: PartitionId,
+    index: LogIndex,
+    selects: (key: Key) => boolean,
+  ): Promise<boolean> {
+    const { clock, timeoutMs } = this.#options;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const now = await this.confirm(partition);
+    if (!now.ok) return false;
+    const [after, through]: number[] = [index, now.appliedIndex]; // (invariant: revision-offset)
+    const query = { filter: { kind: "prefix", prefix: "" }, after, through, deadlineMs } as const;
+    let isTouched = false;
+    const visit = ({ key }: { readonly key: Key }) => isTouched ||= selects(key);
+    return await visitHistory(this.#options, partition, query, visit) && !isTouched;
   }
 
   /**

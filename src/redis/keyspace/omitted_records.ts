@@ -5,17 +5,14 @@
 // command that read it fails.
 
 import type { PartitionId, Revision } from "../../base/ids.ts";
-import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key, RecordView, TxnOperation, TxnOperationResult } from "../../store/types.ts";
+import { visitHistory } from "./history.ts";
 import {
   hasEffect,
   type KeyspaceOptions,
   type KeyspaceSuccess,
   retryUntilDeadline,
 } from "./keyspace_results.ts";
-
-/** Polling interval while the replica that serves the history has not yet applied a revision. */
-const CATCH_UP_PAUSE_MS = 10;
 
 interface OmittedRead {
   /** The index of the operation in its transaction. */
@@ -88,27 +85,19 @@ function omittedReads(
  * unavailable.
  */
 async function versionsAt(
-  { service, clock }: KeyspaceOptions,
+  options: KeyspaceOptions,
   partition: PartitionId,
   key: Key,
   revision: Revision,
   deadlineMs: number,
 ): Promise<RecordView[]> {
   const versions: RecordView[] = [];
-  let position: WatchPosition = { revision: revision - 1, subIndex: WHOLE_REVISION };
-  while (clock.monotonicMs() < deadlineMs) {
-    const result = await service.events(partition, position, { kind: "key", key }, false).result;
-    if (!result.ok) break;
-    for (const event of result.events) {
-      if (event.kind !== "put" || event.revision !== revision) continue;
-      const { value = "", contentType = "", createRevision = 0, expiresAtMs } = event;
-      versions.push({ key, value, contentType, revision, createRevision, expiresAtMs });
-    }
-    const next = result.position;
-    if (next.revision > revision) return versions;
-    if (next.revision === revision && next.subIndex === WHOLE_REVISION) return versions;
-    if (next.revision === revision && next.subIndex !== position.subIndex) position = next;
-    else await new Promise<void>((resolve) => clock.setTimer(CATCH_UP_PAUSE_MS, resolve));
-  }
-  return [];
+  const filter = { kind: "key", key } as const;
+  const query = { filter, after: revision - 1, through: revision, deadlineMs };
+  const isComplete = await visitHistory(options, partition, query, (event) => {
+    if (event.kind !== "put" || event.revision !== revision) return;
+    const { value = "", contentType = "", createRevision = 0, expiresAtMs } = event;
+    versions.push({ key, value, contentType, revision, createRevision, expiresAtMs });
+  });
+  return isComplete ? versions : [];
 }

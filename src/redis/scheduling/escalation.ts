@@ -87,8 +87,13 @@ export class Escalation {
     this.#ranges = mergeRanges(ranges);
   }
 
-  forgetRanges(): void {
-    this.#ranges = [];
+  /** Returns whether the reservation covers the ranges, and has lasted since it was granted. */
+  async stillCovers(ranges: readonly KeyRange[]): Promise<boolean> {
+    const isCovered = mergeRanges([...this.#ranges, ...ranges]).every(({ start, end }, i) =>
+      start === this.#ranges[i]?.start && end === this.#ranges[i].end
+    );
+    return isCovered && this.reservation !== undefined &&
+      await this.#caller.service().renewReservation(this.reservation);
   }
 
   /** Waits for the request's turn. A holder never waits, so this releases the earlier keys first. */

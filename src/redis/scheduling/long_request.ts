@@ -15,7 +15,6 @@ import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import {
   REDIS_CONFLICTS_MAX,
-  REDIS_LISTING_TURN_MS_MAX,
   REDIS_LONG_HELD_BYTES_MAX,
   REDIS_LONG_TOTAL_MS_MAX,
   TXN_COMPARES_MAX,
@@ -23,7 +22,6 @@ import {
 import { failure } from "../../node/api/errors.ts";
 import type { RequestClient } from "../../node/api/response_budget.ts";
 import type { Failure } from "../../node/service.ts";
-import type { TimerHandle } from "../../platform/ports.ts";
 import type { Key } from "../../store/types.ts";
 import { failureReply } from "../errors.ts";
 import {
@@ -127,9 +125,6 @@ class LongRequest implements LongTicket {
   #hasRunOutOfTime = false;
   /** The snapshot that the attempts read, after one without writes has failed validation. */
   #snapshot: Snapshot | undefined;
-  /** Whether a listing could not be compared, so that later attempts ignore it. */
-  #waivesListing = false;
-  #turnTimer: TimerHandle | undefined;
   #isCommitting = false;
   #isKilled = false;
 
@@ -153,7 +148,6 @@ class LongRequest implements LongTicket {
   }
 
   release(): void {
-    this.#turnTimer?.cancel();
     this.#escalation.release();
     if (this.#snapshot !== undefined) this.#caller.service().releaseSnapshot(this.#snapshot.id);
     this.#snapshot = undefined;
@@ -194,7 +188,7 @@ class LongRequest implements LongTicket {
     // A key has expired during this attempt, or would during the next.
     this.#escalation.holdsExpiry ||=
       readSet.nextExpiryMs - readSet.timeMs <= 2 * (nowMs - startedMs);
-    this.#escalation.add(readSet.keys, operations, this.#waivesListing ? [] : listing.requested);
+    this.#escalation.add(readSet.keys, operations, listing.requested);
     // A reservation uses no other property of its client.
     const client = Object.defineProperty({} as RequestClient, "hasGone", {
       get: () => this.isOver,
@@ -305,7 +299,7 @@ class LongRequest implements LongTicket {
   #comparesListing({ listing }: Attempt): boolean {
     const { keyspace } = this.#options;
     // Below that level there is neither a reservation nor a snapshot to end a series of conflicts.
-    return listing.partitions.length > 0 && !this.#waivesListing && !keyspace.isStale &&
+    return listing.partitions.length > 0 && !keyspace.isStale &&
       keyspace.levelOf(CROSS_PARTITION_ID) >= Level.Reservations;
   }
 
@@ -361,13 +355,13 @@ class LongRequest implements LongTicket {
       if (outcome === undefined) return await retry();
       if (!("ok" in outcome) || outcome.code !== "conflict") return outcome;
     }
-    // The listing is too large to compare. Only one short turn isolates it.
-    const reserved = await retry();
-    this.#waivesListing = true;
-    this.#escalation.forgetRanges();
-    const endTurn = () => this.#escalation.release();
-    this.#turnTimer = this.#options.clock.setTimer(REDIS_LISTING_TURN_MS_MAX, endTurn);
-    return reserved;
+    // The listing is too large to compare, so a reservation keeps it true until the commit. Unless
+    // the attempt ran under that reservation, the history must show that it is still true.
+    if (!await this.#escalation.stillCovers(listing.requested)) {
+      const reserved = await retry();
+      if (reserved !== "conflict" || !await listing.isCurrent()) return reserved;
+    }
+    return this.#findObstacle() ?? await this.#commit(attempt, executed) ?? await retry();
   }
 
   /** Sends the transaction. Returns undefined if it had no effect, because of other writers. */

@@ -1,9 +1,16 @@
 // The ranges that one attempt of a script has listed, as a part of its read set (invariant:
 // listing-is-a-read). As in `kv.transact`, the commit compares the revision of every listed key,
-// and a range comparison proves that there is no other.
+// and a range comparison proves that there is no other. Ranges that are too large for that are
+// checked against the watch history instead.
 
-import type { PartitionId, Revision } from "../../base/ids.ts";
-import { containsKey, type KeyRange, mergeRanges, prefixEnd } from "../../base/key_ranges.ts";
+import type { LogIndex, PartitionId, Revision } from "../../base/ids.ts";
+import {
+  containsKey,
+  type KeyRange,
+  mergeRanges,
+  overlapsAny,
+  prefixEnd,
+} from "../../base/key_ranges.ts";
 import {
   KEY_SIZE_BYTES_MAX,
   REDIS_LISTED_KEYS_MAX,
@@ -25,19 +32,23 @@ function toBound(bound: Key | undefined): Key {
 export class Listing {
   /** The ranges that the script has asked for, which the next attempt may list further. */
   requested: KeyRange[] = [];
+  /** By pattern, the tests for the keys of those ranges on which the script's result can depend. */
+  readonly matchers = new Map<string, (key: Key) => boolean>();
   /** Whether the script has listed more than a commit can compare. */
   isTooLarge = false;
   /** The failure of a page whose snapshot is gone. */
   lost: Failure | undefined;
-  readonly #keyspace: Pick<Keyspace, "homeOf">;
+  readonly #keyspace: Keyspace;
   readonly #readSet: ReadTracker;
   readonly #snapshotId: string | undefined;
   readonly #ranges = new Map<PartitionId, KeyRange[]>();
   readonly #revisions = new Map<Key, Revision>();
+  /** For each partition, the applied index of its first page. */
+  readonly #firstIndexes = new Map<PartitionId, LogIndex>();
   /** Whether a key has appeared in a range that was listed earlier. */
   #hasPhantom = false;
 
-  constructor(keyspace: Pick<Keyspace, "homeOf">, readSet: ReadTracker, snapshotId?: string) {
+  constructor(keyspace: Keyspace, readSet: ReadTracker, snapshotId?: string) {
     this.#keyspace = keyspace;
     this.#readSet = readSet;
     this.#snapshotId = snapshotId;
@@ -66,6 +77,7 @@ export class Listing {
     const snapshotId = this.#snapshotId;
     const page = await scan({ ...query, want, ...snapshotId !== undefined && { snapshotId } });
     if (!page.ok) return page.code === "history-gone" ? this.lost = page : page;
+    if (!this.#firstIndexes.has(partition)) this.#firstIndexes.set(partition, page.appliedIndex);
     if (want === "count") return page;
     // A key that is left out here fails the range comparison unless it has expired by then.
     const records = page.records.filter((record) => this.#readSet.noteExpiry(record));
@@ -85,6 +97,18 @@ export class Listing {
       merged.length > TXN_RANGE_COMPARES_MAX;
     if (!this.isTooLarge) this.#ranges.set(partition, merged);
     return { ...page, records, count: records.length };
+  }
+
+  /** Returns whether no key that matches a pattern has changed since the listing began. */
+  async isCurrent(): Promise<boolean> {
+    const selects = (key: Key) =>
+      overlapsAny([{ start: key, end: `${key}\0` }], this.requested) &&
+      this.matchers.values().some((matches) => matches(key));
+    const results = await Promise.all(Array.from(
+      this.#firstIndexes,
+      ([partition, index]) => this.#keyspace.isUntouched(partition, index, selects),
+    ));
+    return results.every((isUntouched) => isUntouched);
   }
 
   /**

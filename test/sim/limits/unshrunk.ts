@@ -133,7 +133,6 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "no workload exceeds it yet",
     "VALUE_SCOPE_BYTES_MAX",
     "PINNED_FILE_BYTES_MAX",
-    "REDIS_LISTING_TURN_MS_MAX",
     "REDIS_PARTITION_SKEW_MS_MAX",
     "REDIS_LISTED_KEYS_MAX",
     "REDIS_LONG_HELD_BYTES_MAX",

@@ -22,6 +22,7 @@ const NODE_PERMISSIONS = [
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
 const MAIN = [nodeScript("src/main.ts")];
 const CONFIG = `${ROOT}/deno.json`;
+const LOG_TAIL_LINES = 8;
 
 /** One node of a {@linkcode TestCluster}. */
 export interface TestNode {
@@ -164,7 +165,11 @@ export class TestCluster implements AsyncDisposable {
   async ready(timeoutMs = 60_000): Promise<void> {
     for (const node of this.nodes) {
       if (node.process === undefined) continue;
-      await until(`${node.name} is ready (${node.logFile})`, timeoutMs, () => isReady(node.http));
+      await until(`${node.name} is ready`, timeoutMs, () => isReady(node.http)).catch((error) => {
+        // The logs are deleted with the cluster.
+        const tails = this.nodes.map(({ logFile }) => readTail(logFile));
+        throw new Error([error.message, ...tails].join("\n"));
+      });
     }
   }
 
@@ -199,6 +204,11 @@ export class TestCluster implements AsyncDisposable {
     await Promise.all(this.nodes.map((node) => this.kill(node)));
     if (this.#ownsDir) Deno.removeSync(this.dir, { recursive: true });
   }
+}
+
+function readTail(logFile: string): string {
+  const lines = existsSync(logFile) ? Deno.readTextFileSync(logFile).trim().split("\n") : [];
+  return [`${logFile}:`, ...lines.slice(-LOG_TAIL_LINES)].join("\n");
 }
 
 export async function clusterView(http: string): Promise<ClusterView | undefined> {

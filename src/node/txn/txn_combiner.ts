@@ -28,9 +28,16 @@ import type { Key } from "../../store/types.ts";
  * Time after which a turn no longer holds back other transactions. A turn that waits for an
  * unreachable partition would otherwise block keys that no partition has locked.
  */
-const TURN_MS_MAX = 250;
-/** Maximum time that pooled transactions wait for the last batch, whose voters may be distant. */
-const POOL_WAIT_MS_MAX = 50;
+const TURN_MS = 250;
+/** Time that pooled transactions wait for the last batch, whose voters may be distant. */
+const POOL_WAIT_MS = 50;
+/**
+ * Both times grow by up to this factor while pooled batches are slow. Otherwise overload would
+ * shrink the batches and send them into each other's locks, and so sustain itself.
+ */
+const SLOWDOWN_MAX = 8;
+/** Duration of pooled turns up to which there is no slowdown. */
+const QUICK_TURN_MS = 100;
 /**
  * Number of waiting transactions from which a batch overlaps the last batch's commit. Every batch
  * costs two entries per partition, so smaller ones lose more CPU time than the overlap saves.
@@ -60,7 +67,7 @@ export interface CombinerDeps<Item> {
 
 interface Turn {
   readonly accesses: readonly Touched[];
-  readonly endMs: number;
+  readonly startMs: number;
 }
 
 export class TxnCombiner<Item extends Combinable> {
@@ -75,6 +82,8 @@ export class TxnCombiner<Item extends Combinable> {
   #awaited: Turn | undefined;
   /** The next start of pooled items. It is set while any wait for nothing else. */
   #poolTimer: TimerHandle | undefined;
+  /** Moving average of the pooled turns' durations, as a multiple of `QUICK_TURN_MS`. */
+  #slowdown = 1;
 
   constructor(deps: CombinerDeps<Item>) {
     this.#deps = deps;
@@ -104,7 +113,7 @@ export class TxnCombiner<Item extends Combinable> {
     const { clock } = this.#deps;
     this.#poolTimer ??= this.#awaited === undefined
       ? clock.defer(() => this.#openPool())
-      : clock.setTimer(POOL_WAIT_MS_MAX, () => this.#openPool());
+      : clock.setTimer(POOL_WAIT_MS * this.#slowdown, () => this.#openPool());
   }
 
   #openPool(): void {
@@ -120,14 +129,19 @@ export class TxnCombiner<Item extends Combinable> {
 
   async #start(batch: readonly Item[], isPooled: boolean): Promise<void> {
     const accesses = batch.flatMap((item) => item.accesses);
-    const turn = { accesses, endMs: this.#deps.clock.monotonicMs() + TURN_MS_MAX };
+    const turn = { accesses, startMs: this.#deps.clock.monotonicMs() };
     this.#turns.add(turn);
     this.#running.add(accesses);
     if (isPooled) this.#awaited = turn;
     const onVoted = () => {
       if (this.#awaited === turn && this.#waiting.length >= OVERLAP_MEMBERS_MIN) this.#openPool();
     };
-    this.#end(turn, await this.#deps.run(batch, onVoted));
+    const deferred = await this.#deps.run(batch, onVoted);
+    if (isPooled) {
+      const slowdown = (this.#deps.clock.monotonicMs() - turn.startMs) / QUICK_TURN_MS;
+      this.#slowdown += (Math.min(Math.max(1, slowdown), SLOWDOWN_MAX) - this.#slowdown) / 4;
+    }
+    this.#end(turn, deferred);
   }
 
   /** Frees the turn's keys, and starts the items that have waited for it. */
@@ -175,7 +189,7 @@ export class TxnCombiner<Item extends Combinable> {
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
     for (const turn of this.#turns) {
-      if (turn.endMs > nowMs) return;
+      if (nowMs - turn.startMs < TURN_MS * this.#slowdown) return;
       this.#end(turn, []);
     }
   }

@@ -1,6 +1,6 @@
 // Tests of when the combiner starts transactions, and of which ones share a batch.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { TxnCombiner } from "../../../src/node/txn/txn_combiner.ts";
 import {
   TXN_BATCH_MEMBERS_MAX,
@@ -89,4 +89,28 @@ Deno.test("a pool's groups are packed whole into batches of bounded size", async
   for (const name of "abccdef") addPooled(name, { sizeBytes: TXN_BATCH_SIZE_BYTES_MAX / 2 });
   await run.answer([]);
   assertEquals(run.open(), [["b"], ["c", "c"], ["d", "e"], ["f"]]);
+});
+
+Deno.test("under lasting overload, pooled batches stay large and never overlap on a key", async () => {
+  const clock = new VirtualClock();
+  const running = new Set();
+  const batches = [];
+  async function run(batch) {
+    const keys = batch.map(({ accesses }) => accesses[0].start);
+    const locked = [...running].flat();
+    batches.push({ meetsLock: keys.some((key) => locked.includes(key)) });
+    running.add(keys);
+    await new Promise((resolve) => clock.setTimer(600, resolve));
+    running.delete(keys);
+    return [];
+  }
+  const combiner = new TxnCombiner({ clock, run, isUncontended: () => true });
+  for (let i = 0; i < 1000; i++) {
+    if (i === 500) batches.length = 0;
+    combiner.add({ accesses: [writing(`k${i % 50}`)], sizeBytes: 1, pool: 1 });
+    combiner.tick();
+    await clock.advance(10);
+  }
+  assertEquals(batches.filter(({ meetsLock }) => meetsLock), []);
+  assert(batches.length > 0 && batches.length < 50, `500 items took ${batches.length} batches`);
 });

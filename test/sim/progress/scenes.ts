@@ -16,8 +16,11 @@ import type { Load, Stage } from "./stage.ts";
 const BYSTANDER_FACTOR = 3;
 /** Longest delay of a single request of a bystander: a few first attempts, which do not yield. */
 const BYSTANDER_DELAY_MS_MAX = 200;
-/** Turns of the event loop that a write needs. Each may wait for one slice of a long script. */
-const BYSTANDER_TURNS = 8;
+/**
+ * Slices of a long script by which the typical latency may grow instead. A write needs several
+ * turns of the event loop, and each may wait for the rest of a slice.
+ */
+const BYSTANDER_SLICES = 4;
 const BYSTANDER_SAMPLES = 6;
 /** Share of its earlier rate that the load must regain after a reservation, and the time for that. */
 const RECOVERED_SHARE = 0.8;
@@ -52,7 +55,6 @@ async function checkBystander(stage: Stage, disturb: () => Promise<void>): Promi
   await send();
   const quiet: number[] = [];
   while (quiet.length < BYSTANDER_SAMPLES) quiet.push(await send());
-  const elections = stage.cluster.invariants.elections;
   const loaded: number[] = [];
   let isOver = false;
   const sample = async () => {
@@ -62,13 +64,10 @@ async function checkBystander(stage: Stage, disturb: () => Promise<void>): Promi
   if (contenders.flat().includes("long-listing-all")) {
     return countWaiver("a bystander keeps its latency (a script may reserve all keys)");
   }
-  if (stage.cluster.invariants.elections > elections) {
-    return countWaiver("a bystander keeps its latency (leaders were balanced)");
-  }
   const quietMs = median(quiet);
   const detail = `${kind} took ${loaded.map(Math.round)} ms instead of ${quiet.map(Math.round)} ms`;
   const hasLongScript = contenders.flat().some((one) => /^(long-|endless)/.test(one));
-  const slicesMs = hasLongScript ? BYSTANDER_TURNS * computeSliceMs() : 0;
+  const slicesMs = hasLongScript ? BYSTANDER_SLICES * computeSliceMs() : 0;
   const typicalMsMax = Math.max(BYSTANDER_FACTOR * quietMs, quietMs + slicesMs);
   const isFast = loaded.length < BYSTANDER_SAMPLES || median(loaded) <= typicalMsMax;
   const isSteady = Math.max(...loaded) <= quietMs + BYSTANDER_DELAY_MS_MAX;

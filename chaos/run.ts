@@ -29,6 +29,7 @@ import { awaitFailover, FAILOVER_TIMEOUT_MS } from "./nemeses/failover.ts";
 import { toOperations } from "./operations.ts";
 import { describeRefusals, findPortClash, probeService } from "./recovery.ts";
 import { HistoryFile } from "./history_file.ts";
+import { startWatchdog } from "./interrupt_watchdog.ts";
 import { type CheckResult, checkRunInWorker, isViolation, selectPart } from "./check.ts";
 import type { PartialCheck } from "./check_thread.ts";
 import { untilViolation } from "./online_check.ts";
@@ -252,7 +253,14 @@ class Run implements RunView {
       tree?.remove();
     }
     this.phase = "checking";
-    return await this.#conclude(problem);
+    const lastWords = `chaos: the history is too long for a report in time: ${this.#history.path}`;
+    using _watchdog = this.calls.length > INTERRUPTED_CALLS_MAX
+      ? await startWatchdog(lastWords, this.#interrupted)
+      : undefined;
+    const record = await this.#conclude(problem);
+    this.phase = "writing the report";
+    writeReport(record, this.#out);
+    return record;
   }
 
   /**
@@ -903,8 +911,5 @@ export async function run(options: RunOptions, hooks: RunHooks): Promise<RunReco
   resetDirectory(hooks.out);
   const one = new Run(options, hooks);
   hooks.onStart?.(one);
-  const record = await one.go();
-  one.phase = "writing the report";
-  writeReport(record, hooks.out);
-  return record;
+  return await one.go();
 }

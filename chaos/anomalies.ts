@@ -252,6 +252,22 @@ function formatAnomaly({ anomaly = UNNAMED, message }: Violation): string {
   return `${anomaly[0]!.toUpperCase()}${anomaly.slice(1)}: ${detail}`;
 }
 
+/** Returns sentences for a few anomalies, starting with one of each kind. */
+function listExamples(
+  all: readonly Violation[],
+  byPlace: ReadonlyMap<number, RecordedCall>,
+): string[] {
+  const firsts = [...Map.groupBy(all, ({ anomaly }) => anomaly).values()].map(([one]) => one!);
+  return [...new Set([...firsts, ...all])].slice(0, EXAMPLES_MAX).map((one, n) => {
+    // Each example numbers its transactions from T1. The report lists only those of the first.
+    const starts = (one.evidence && n > 0 ? one.calls : []).flatMap((place, i) => {
+      const call = byPlace.get(place);
+      return call === undefined ? [] : `T${i + 1} began at ${(call.atMs / 1000).toFixed(3)} s`;
+    });
+    return `${formatAnomaly(one)}${starts.length === 0 ? "" : ` (${starts.join(", ")})`}.`;
+  });
+}
+
 /** Returns the anomalies of a run, or undefined if it has no violation. */
 export function summarizeAnomalies(
   judgement: CheckResult,
@@ -271,7 +287,7 @@ export function summarizeAnomalies(
     headline: `${formatAnomaly(all[0]!)}${context}.`,
     counts,
     calls: places,
-    examples: all.slice(0, EXAMPLES_MAX).map((one) => `${formatAnomaly(one)}.`),
+    examples: listExamples(all, byPlace),
     ...evidence && { evidence },
   };
 }

@@ -192,8 +192,15 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
     word: verdictWord(record.valid),
     results,
     figures: [...computeStats(record), ...record.figures ?? []],
-    subtitle: `${describeSystem(options)} · ${counted(options.nodes, "node")} · workload ` +
-      `${options.workload} · nemesis ${nemesesText(options.nemeses)} · seed ${options.seed}`,
+    subtitle: [
+      describeSystem(options),
+      ...Object.entries(options.settings ?? {}).map(([name, value]) => `${name}=${value}`),
+      ...options.consistency === undefined ? [] : [`checked for ${options.consistency}`],
+      counted(options.nodes, "node"),
+      `workload ${options.workload}`,
+      `nemesis ${nemesesText(options.nemeses)}`,
+      `seed ${options.seed}`,
+    ].join(" · "),
     durationMs: Math.max(record.elapsedMs, 1),
     nodes,
     kinds,

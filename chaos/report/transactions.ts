@@ -17,6 +17,7 @@ import { escapeHtml } from "./html.ts";
 const STYLE = `${CYCLE_STYLE}
 #cycle { padding: 16px 16px 0; --stripe: var(--track); --mark: var(--accent); --bad: var(--violated);
   --done: var(--ok); --open: var(--info); }
+#transactions td:has(pre) { width: 58%; }
 #transactions pre { margin: 0; white-space: pre-wrap; overflow-wrap: anywhere; font-size: 12.5px; }`;
 
 const OUTCOMES = { ok: "committed", fail: "reported as failed", info: "outcome unknown" };

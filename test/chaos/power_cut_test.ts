@@ -2,8 +2,10 @@
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { findPowerObstacle, LoopDisks } from "../../chaos/disks/loop_disks.ts";
 import { shutDown } from "../../chaos/disks/shutdown.ts";
+import { shellQuote } from "../../chaos/options.ts";
 import { lacks } from "../support/needs.ts";
 import { ChaosProcess, processesWith, until } from "./chaos_process.ts";
 import { runEnough } from "./run_enough.ts";
@@ -105,6 +107,23 @@ for (const [setting, expected] of [["1", true], ["2", false]] as const) {
     },
   });
 }
+
+Deno.test({
+  name: "a power cut of a bare majority exposes Raft followers that acknowledge before they sync",
+  ignore: LACKS,
+  async fn() {
+    const store = fileURLToPath(new URL("./planted/raft.ts", import.meta.url));
+    const program = [Deno.execPath(), "run", "-A", store].map(shellQuote).join(" ");
+    const { valid, reason } = await runEnough({
+      system: `cmd:${program} {port} {name} {named-peers} {data} unsynced-append`,
+      ...{ nodes: 3, workload: "durability", concurrency: 9, keys: 5, rate: 100, clients: "mixed" },
+      ...{ nemeses: ["power-cut-failover"], schedule: "sequential", quietMs: [500, 900] },
+      ...{ net: "proxy", expect: [], timeLimitMs: 6000, recoveryMs: 30_000, seed: 1 },
+    }, true);
+    assertEquals(valid, false, reason);
+    assertMatch(reason, /^(Lost write|Stale read).*a power cut of/);
+  },
+});
 
 Deno.test({
   name: "a killed runner leaves no loop device, even with a paused node on it",

@@ -4,8 +4,10 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { RECEIPT_TYPE } from "../../src/base/content_type.ts";
 import { Level } from "../../src/base/levels.ts";
+import { MEMORY_SHORT_SHARE } from "../../src/base/limits.ts";
 import { ignoringProcessExit, withIdleCluster } from "./idle_cluster.ts";
 import { RedisUser } from "./redis_user.ts";
+import { sleep, withSdkCluster } from "./sdk_cluster.ts";
 import { OPTIONS, put, txn, withServices } from "./service_calls.ts";
 
 const MiB = 1024 * 1024;
@@ -61,6 +63,25 @@ Deno.test("a cache takes five times the memory without a rejection, and stays mo
     assertEquals(count(cached.slice(-FULL / 8)), FULL / 8);
     const hashes = await Promise.all(apis.map((api) => api.stateHashes(undefined, OPTIONS)));
     assertEquals(new Set(hashes.map((found) => JSON.stringify(found.partitions))).size, 1);
+  }));
+
+Deno.test("a small cache with several partitions is not crowded out by its watch history", () =>
+  withCaches({ "c/": "allkeys-lru" }, { memoryMaxBytes: LIMIT_BYTES / 2 }, async (rig) => {
+    const keys = names("c/", 1.5 * FULL);
+    await rig.fill(keys);
+    const share = rig.count(keys) / (FULL / 2);
+    assert(share > 0.6, `the data fills ${share} of the limit`);
+  }));
+
+Deno.test("a node at its limit neither rejects nor warns while it holds cache entries", () =>
+  withCaches({ "c/": "allkeys-lru" }, {}, async ({ apis, cluster, fill, sleep }) => {
+    await fill(names("c/", FULL / 2));
+    // Without a quorum, nothing is evicted.
+    cluster.nodes.slice(1).forEach((node) => node.crash());
+    cluster.nodes[0].residentBytes = LIMIT_BYTES;
+    await sleep(10_000);
+    const { isFull, fill: share } = apis[0].stats().memory;
+    assert(!isFull && share < MEMORY_SHORT_SHARE, `the node reports a fill of ${share}`);
   }));
 
 for (const role of ["leader", "follower"]) {
@@ -154,6 +175,21 @@ Deno.test("a full read replica causes no eviction", () =>
     )
   ));
 
+Deno.test("a small read replica stops at its own limit while the voters evict", () =>
+  ignoringProcessExit(() =>
+    withCaches(
+      { "c/": "allkeys-lru" },
+      { memoryMaxBytesOf: { r: LIMIT_BYTES / 4 } },
+      async ({ cluster, fill, sleep }) => {
+        await fill(names("c/", FULL / 8));
+        const replica = cluster.join("r", "read-replica");
+        await sleep(3000);
+        await fill(names("c/more", 1.5 * FULL), {}, () => sleep(100));
+        assert(replica.process.running.node.api.stats().memory.isFull);
+      },
+    )
+  ));
+
 Deno.test("tiered nodes move values to disk instead of evicting them", () =>
   withCaches(
     { "c/": "allkeys-lru" },
@@ -199,6 +235,9 @@ Deno.test("CONFIG SET makes one database a cache, whose evictions Redis clients 
     assertEquals([await policy(user), await policy(durable)], ["volatile-lru", "noeviction"]);
     await subscriber.call("SUBSCRIBE", "__keyspace@1__:large");
     await durable.call("SET", "other", "v", "EX", 600);
+    const tracker = await RedisUser.connect(cluster, cluster.nodes[1]);
+    await tracker.pipeline([["HELLO", 3], ["SELECT", 1], ["CLIENT", "TRACKING", "ON", "NOLOOP"]]);
+    await tracker.pipeline([["SET", "tracked", "v", "EX", 600], ["GET", "tracked"]]);
     await user.pipeline([
       ["SADD", "large", ...names("member", 5000)],
       ["EXPIRE", "large", 600],
@@ -213,10 +252,47 @@ Deno.test("CONFIG SET makes one database a cache, whose evictions Redis clients 
     assertEquals(await durable.call("GET", "other"), "v");
     assertEquals(await user.pipeline([["SADD", "large", "x"], ["SCARD", "large"]]), [1, 1]);
     await cluster.run(1000);
-    const evicted = 1.5 * FULL + 3 - await user.call("DBSIZE");
+    const evicted = 1.5 * FULL + 4 - await user.call("DBSIZE");
     assertStringIncludes(await user.call("INFO", "stats"), `evicted_keys:${evicted}\r`);
+    assertEquals(tracker.client.pushes, [["invalidate", ["tracked"]]]);
     const events = [];
     while (events.at(-1) !== "evicted") events.push((await subscriber.next())[2]);
     assert(!events.includes("del"), events.join());
+  });
+});
+
+Deno.test("watches mark an eviction, and the SDK's caches drop the key", () => {
+  const options = { nodes: 3, partitions: 1, memoryMaxBytes: LIMIT_BYTES / 4 };
+  return withSdkCluster(options, async ({ connect, fetch }) => {
+    await using writer = await connect();
+    await using kv = await connect();
+    await using lazy = await connect();
+    await writer.admin.setCache("c/", "allkeys-lru");
+    await writer.set("c/old/a", "v");
+    await using _all = await kv.cache({ prefix: "c/old/" });
+    await using _read = await lazy.cache({ prefix: "c/old/", keep: "read" });
+    const readBoth = () =>
+      Promise.all(
+        [kv, lazy].map(async (one) => (await one.get("c/old/a", { consistency: "stale" }))?.value),
+      );
+    assertEquals(await readBoth(), ["v", "v"]);
+    const events = kv.watch({ prefix: "c/old/" })[Symbol.asyncIterator]();
+    const first = events.next();
+    const { body } = await fetch("http://n1:80/watch?prefix=c/old/");
+    await sleep(200);
+    for (const key of names("c/", FULL / 2)) await writer.set(key, value);
+
+    const { type, key, evicted } = (await first).value;
+    assertEquals({ type, key, evicted }, { type: "delete", key: "c/old/a", evicted: true });
+    await events.return();
+    let text = "";
+    for await (const chunk of body) {
+      if (/event: ?delete[^}]*\}/.test(text += latin1FromBytes(chunk))) break;
+    }
+    assertMatch(text, /"key":"c\/old\/a","revision":\d+,"evicted":true/);
+    await sleep(2000);
+    assertEquals(await readBoth(), [undefined, undefined]);
+    const metrics = await (await fetch("http://n1:80/metrics")).text();
+    assertMatch(metrics, /^pontoon_evicted_keys_total [1-9]/m);
   });
 });

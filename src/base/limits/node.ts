@@ -252,8 +252,6 @@ export const CACHE_RULES_MAX = 64;
  * evicted. The rest absorbs garbage and bursts of writes.
  */
 export const CACHE_DATA_SHARE = 0.8;
-/** Time without an eviction after which a full node rejects writes instead of delaying them. */
-export const CACHE_STALL_MS_MAX = 3_000;
 /** Maximum number of steps of 1,000 keys that one partition's eviction takes before the next's. */
 export const CACHE_ROUND_STEPS_MAX = 100;
 /** Maximum number of read times per partition, of 4 bytes each. Further keys share them. */

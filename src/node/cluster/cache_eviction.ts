@@ -19,19 +19,25 @@ import { type CacheReport, encodeCacheReport } from "../peer/cache_codec.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import { TimeSlices } from "../api/time_slices.ts";
 import type { DataPartition } from "../serving/data_partition.ts";
-import type { CacheBudget } from "../hosting/cache/cache_budget.ts";
+import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import { LruSweep } from "../hosting/cache/lru_sweep.ts";
 
 /** Interval between reports, unless eviction is under way. */
 const TELL_INTERVAL_MS = 250;
+/** Number of ticks without a prospect of eviction after which a full node rejects writes. */
+const FRUITLESS_TICKS_MAX = 60;
 /** Number of victims after which a round ends, which bounds the entries that it proposes. */
 const ROUND_KEYS_MAX = 8_000;
 /** Memory of the watch history above which trimming it comes before eviction. */
 const HISTORIC_BYTES_MAX = 4 * HISTORY_BYTES_SHORT;
+/** Fraction of a small partition's size to which its history is trimmed. It holds evicted values. */
+const HISTORY_SHARE = 1 / 16;
 
 interface CacheEvictionDeps extends NodeDeps {
   readonly random: Random;
-  readonly budget: CacheBudget;
+  readonly memory: Pick<MemoryGuard, "cacheBudget" | "evictedKeys">;
+  /** Whether leaders evict for this node, which they do not for a read replica. */
+  readonly isVoter: boolean;
 }
 
 interface Cache {
@@ -47,18 +53,30 @@ export class CacheEviction {
   /** The end of the queue of rounds. They run one at a time, so that they share the time slices. */
   #rounds: Promise<void> = Promise.resolve();
   #nextTellMs = 0;
-  /** Whether any rule allows eviction. */
-  isOn = false;
+  #evictedKeys = 0;
+  /** Number of consecutive ticks in which this node needed eviction and had no prospect of it. */
+  #fruitlessTicks = 0;
+  #isOn = false;
 
   constructor(deps: CacheEvictionDeps) {
     this.#deps = deps;
   }
 
-  /** Adopts the map's rules, and sends this node's reports if they are due. Call once per tick. */
+  /** Returns whether any rule allows eviction. It follows the map even before the first tick. */
+  isOn(): boolean {
+    if (this.#deps.topology.map.caches !== this.#rules) this.#adoptRules();
+    return this.#isOn;
+  }
+
+  /** Sends this node's reports if they are due. Call once per tick. */
   tick(): void {
-    const { budget, clock, hosting, leaders, nodeId, topology, transport } = this.#deps;
-    if (topology.map.caches !== this.#rules) this.#adoptRules();
-    if (!this.isOn) return;
+    const { clock, hosting, leaders, memory, nodeId, transport } = this.#deps;
+    if (!this.isOn()) return;
+    const budget = memory.cacheBudget;
+    this.#fruitlessTicks = budget.excessShare === 0 || this.#hasProspect()
+      ? 0
+      : this.#fruitlessTicks + 1;
+    budget.isExhausted = this.#fruitlessTicks >= FRUITLESS_TICKS_MAX;
     const isDue = clock.monotonicMs() >= this.#nextTellMs;
     if (isDue) this.#nextTellMs = clock.monotonicMs() + TELL_INTERVAL_MS;
     else if (budget.excessShare === 0 || !budget.canMakeRoom) return;
@@ -84,13 +102,13 @@ export class CacheEviction {
     const { hosting, topology } = this.#deps;
     for (const { partition, appliedIndex, hashes } of replicas) {
       const data = hosting.data(partition)?.data;
-      if (!this.isOn || !data?.replica.isLeader) continue;
+      if (!this.isOn() || !data?.replica.isLeader) continue;
       const cache = this.#openCache(data);
       for (const hash of hashes) cache.sweep.reads.addHash(hash);
       const isVoter = topology.map.partitions[partition].replicas.some((r) => r.nodeId === from);
       if (!(share > 0) || !isVoter || appliedIndex < cache.evictedIndex) continue;
       const { store } = data;
-      data.trimHistory(HISTORY_BYTES_SHORT);
+      data.trimHistory(Math.min(HISTORY_BYTES_SHORT, Math.ceil(HISTORY_SHARE * store.dataBytes)));
       if (Math.min(store.historicBytes, store.stats().historyBytes) > HISTORIC_BYTES_MAX) continue;
       cache.sweep.share = share;
       cache.evictedIndex = Infinity;
@@ -98,11 +116,27 @@ export class CacheEviction {
     }
   }
 
+  /**
+   * Returns whether keys were evicted since the last call, or one replica, in turn, holds an entry.
+   * Evictions alone would not do: they pause while this node lags or a leader is missing.
+   */
+  #hasProspect(): boolean {
+    const { hosting, isVoter, memory } = this.#deps;
+    if (!isVoter) return false;
+    const before = this.#evictedKeys;
+    this.#evictedKeys = memory.evictedKeys;
+    if (this.#evictedKeys > before) return true;
+    const partitions = Array.from(hosting.stores(), ([partition]) => partition);
+    const data = hosting.data(partitions[this.#fruitlessTicks % partitions.length])?.data;
+    return data !== undefined && this.#openCache(data).sweep.hasEntry(EXPIRE_BATCH_KEYS);
+  }
+
   #adoptRules(): void {
     const { hosting, topology } = this.#deps;
     this.#rules = topology.map.caches;
-    this.isOn = listCacheRanges(this.#rules ?? []).length > 0;
+    this.#isOn = listCacheRanges(this.#rules ?? []).length > 0;
     this.#caches = new WeakMap();
+    this.#fruitlessTicks = 0;
     hosting.load.forgetCacheReads();
   }
 

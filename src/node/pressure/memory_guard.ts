@@ -113,6 +113,8 @@ export class MemoryGuard {
   readonly cacheBudget: CacheBudget;
   /** Whether the memory is used up, but the eviction of cache entries will make room. */
   awaitsEviction = false;
+  /** Number of keys that the local replicas had evicted at the last measurement. */
+  evictedKeys = 0;
   readonly #deps: MemoryGuardDeps;
   readonly #maxBytes: number;
   readonly #resident: ResidentMemory;
@@ -121,6 +123,8 @@ export class MemoryGuard {
   readonly #reserveStartBytes = new Map<PartitionId, number>();
   #isFull = false;
   #fill = 0;
+  /** The fill that operators see. It leaves out what a cache will give up. */
+  #reportedFill = 0;
   #memoryFill = 0;
   /** Number of replicas at the last warning that the limit is too small. */
   #reportedReplicas = 0;
@@ -168,7 +172,7 @@ export class MemoryGuard {
   get state(): MemoryState {
     return {
       maxBytes: this.#maxBytes === Infinity ? undefined : this.#maxBytes,
-      fill: this.#fill,
+      fill: this.#reportedFill,
       isFull: this.#isFull || this.#fullPartitions.size > 0,
     };
   }
@@ -257,11 +261,11 @@ export class MemoryGuard {
     let partitionFill = 0;
     let replicas = 0;
     let liveBytes = 0;
-    let evictedKeys = 0;
+    this.evictedKeys = 0;
     for (const [partition, store] of this.#deps.hosting.stores()) {
       const { sizeBytes, fill } = store;
       liveBytes += store.dataBytes - store.coldBytes;
-      evictedKeys += store.evictedKeys;
+      this.evictedKeys += store.evictedKeys;
       replicas++;
       dataBytes += sizeBytes;
       const share = fill / PARTITION_FILL_MAX;
@@ -278,9 +282,8 @@ export class MemoryGuard {
     this.#overheadBytes = Math.min(this.#overheadBytes ?? Infinity, usedBytes - dataBytes);
     if (usedBytes >= MEMORY_SHORT_SHARE * this.#maxBytes) this.#trim();
     this.#peakDataBytes = Math.max(this.#peakDataBytes, dataBytes);
-    const hasCaches = this.#deps.caches?.isOn() ?? false;
-    // Garbage alone must not shorten the history of a tiered node, or delay the writes of a cache.
-    const collectedFrom = this.#deps.tiering || hasCaches ? MEMORY_SHORT_SHARE : bound;
+    // Garbage alone must not shorten the history of a tiered node.
+    const collectedFrom = this.#deps.tiering ? MEMORY_SHORT_SHARE : bound;
     const isCollected = usedBytes >= collectedFrom * this.#maxBytes &&
       this.#collectGarbage(usedBytes - dataBytes);
     if (isCollected) {
@@ -289,19 +292,19 @@ export class MemoryGuard {
       this.#keptBytes = usedBytes - dataBytes;
     }
     let memoryFill = (usedBytes - this.#evictExcess(usedBytes, dataBytes)) / this.#maxBytes;
+    const hasCaches = this.#deps.caches?.isOn() ?? false;
     this.cacheBudget.update({
-      nowMs: this.#deps.clock.monotonicMs(),
       hasCaches,
       usedBytes,
       isCollected,
       allocatedBytes: dataBytes,
       liveBytes,
       movableBytes: hasCaches ? this.#measureMovable() : 0,
-      evictedKeys,
     });
-    this.awaitsEviction = this.cacheBudget.canMakeRoom && memoryFill >= 1;
+    const { canMakeRoom } = this.cacheBudget;
+    this.awaitsEviction = canMakeRoom && memoryFill >= 1;
     // A higher fill would empty the watch history, through which clients learn of evictions.
-    if (this.cacheBudget.canMakeRoom) memoryFill = Math.min(memoryFill, MEMORY_SHORT_SHARE);
+    if (canMakeRoom) memoryFill = Math.min(memoryFill, MEMORY_SHORT_SHARE);
     const isFull = memoryFill >= bound;
     if (isFull !== this.#isFull) {
       this.#isFull = isFull;
@@ -322,6 +325,9 @@ export class MemoryGuard {
     }
     this.#memoryFill = memoryFill;
     this.#fill = Math.max(memoryFill, partitionFill);
+    this.#reportedFill = canMakeRoom
+      ? Math.max(Math.min(memoryFill, EVICTION_SHARE), partitionFill)
+      : this.#fill;
     if (this.#fill >= MEMORY_SHORT_SHARE) this.#deps.makeRoom();
   }
 

@@ -150,7 +150,7 @@ export function nodeReport(
     ...(memoryBytes === undefined ? {} : { memoryBytes }),
     memoryFill: memory.state.fill,
     memoryFull: memory.state.isFull,
-    evictedKeys: memory.cacheBudget.evictedKeys,
+    evictedKeys: memory.evictedKeys,
     ...measureRoom(hosting, memory),
     ...describeTiering(hosting),
     logBytes: wal.sizeBytes + wal.retainedBytes,

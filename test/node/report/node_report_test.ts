@@ -26,7 +26,7 @@ function reportOf(hosted, options = {}) {
     meters: new NodeMetrics(),
     topology: createTopology(createMap()),
     hosting,
-    memory: { state: {}, cacheBudget: {}, dataBytesMax },
+    memory: { state: {}, dataBytesMax },
     liveness: {},
     linkCosts: { listOwn: () => [] },
     router: {},

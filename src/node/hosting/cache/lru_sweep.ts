@@ -9,6 +9,7 @@ import type { Revision } from "../../../base/ids.ts";
 import { AFTER_ALL_KEYS, type KeyRange } from "../../../base/key_ranges.ts";
 import type { Clock, Random } from "../../../platform/ports.ts";
 import type { Key } from "../../../store/mod.ts";
+import type { StoredRecord } from "../../../store/records/record_page.ts";
 import type { DataPartition } from "../../serving/data_partition.ts";
 import { RecentReads } from "./recent_reads.ts";
 
@@ -59,35 +60,51 @@ export class LruSweep {
    * victim stays in the store until its entry is applied, so a later pass may meet it again.
    */
   step(keysMax: number, victims: Map<Key, Revision>): void {
-    const { store, reservations } = this.#partition;
+    const { store } = this.#partition;
     const { clock, random } = this.#ports;
     if (clock.monotonicMs() < this.#pausedUntilMs) this.share = 0;
-    for (const { start, end } of this.#ranges) {
-      if (end <= this.#cursor) continue;
-      const from = start > this.#cursor ? start : this.#cursor;
-      const to = end === AFTER_ALL_KEYS ? undefined : end;
-      for (const record of store.recordsIn({ start: from, end: to, reverse: false })) {
-        const { key, revision } = record;
-        this.#cursor = key;
-        if (this.share <= 0 || keysMax-- === 0) return;
-        this.#pass.visitedKeys++;
-        if (!isCacheEntry(this.#rules, record) || victims.has(key)) continue;
-        if (store.isHeld(key) || reservations.isReserved(key)) continue;
-        const lastUse = this.reads.findLastUse(record);
-        const sizeBytes = store.measureMemory(record);
-        if (lastUse > this.#horizon) {
-          this.#keep(lastUse, sizeBytes);
-          continue;
-        }
-        // Rounding up would evict a large value from every partition, however small the excess.
-        const ownShare = sizeBytes / Math.max(this.#cacheBytes, sizeBytes);
-        const isChosen = random.float() * ownShare < this.share;
-        this.share -= ownShare;
-        if (!isChosen) return;
-        victims.set(key, revision);
+    for (const record of this.#listRecords(this.#cursor)) {
+      const { key, revision } = record;
+      this.#cursor = key;
+      if (this.share <= 0 || keysMax-- === 0) return;
+      this.#pass.visitedKeys++;
+      if (!this.#isEvictable(record) || victims.has(key)) continue;
+      const lastUse = this.reads.findLastUse(record);
+      const sizeBytes = store.measureMemory(record);
+      if (lastUse > this.#horizon) {
+        this.#keep(lastUse, sizeBytes);
+        continue;
       }
+      // Rounding up would evict a large value from every partition, however small the excess.
+      const ownShare = sizeBytes / Math.max(this.#cacheBytes, sizeBytes);
+      const isChosen = random.float() * ownShare < this.share;
+      this.share -= ownShare;
+      if (!isChosen) return;
+      victims.set(key, revision);
     }
     this.#endPass();
+  }
+
+  /** Returns whether one of the first `keysMax` keys of the cache ranges can be evicted. */
+  hasEntry(keysMax: number): boolean {
+    return this.#listRecords("").take(keysMax).some((record) => this.#isEvictable(record));
+  }
+
+  *#listRecords(from: Key): Generator<StoredRecord> {
+    for (const { start, end } of this.#ranges) {
+      if (end <= from) continue;
+      yield* this.#partition.store.recordsIn({
+        start: start > from ? start : from,
+        end: end === AFTER_ALL_KEYS ? undefined : end,
+        reverse: false,
+      });
+    }
+  }
+
+  #isEvictable(record: StoredRecord): boolean {
+    const { store, reservations } = this.#partition;
+    return isCacheEntry(this.#rules, record) && !store.isHeld(record.key) &&
+      !reservations.isReserved(record.key);
   }
 
   /** Adds an entry to the pass's reservoir sample. */

@@ -31,6 +31,7 @@ import { RESERVATION_MUTANTS } from "./catalogue/reservations.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
 import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
 import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
+import { EVICTION_MUTANTS } from "./catalogue/eviction.ts";
 import { TXN_BATCH_MUTANTS } from "./catalogue/txn_batches.ts";
 import { MAINTENANCE_MUTANTS } from "./catalogue/maintenance.ts";
 import { PARTIAL_FAILURE_MUTANTS } from "./catalogue/partial_failures.ts";
@@ -61,6 +62,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COLLECTION_MUTANTS,
   ...CROSS_PARTITION_MUTANTS,
   ...TXN_BATCH_MUTANTS,
+  ...EVICTION_MUTANTS,
   ...RESERVATION_MUTANTS,
   ...COLOCATION_MUTANTS,
   ...TRANSACT_MUTANTS,

@@ -49,8 +49,8 @@ export function drawReadReplicas(schedule: SimSchedule): SimSchedule {
   const readers = {
     scanners,
     staleReaders: staleReaders || 1,
-    // The watchers need the whole history, which tiered runs drop.
-    watchers: tiering ? watchers : watchers || 1,
+    // The watchers need the whole history, which tiering and eviction drop.
+    watchers: tiering || options.eviction ? watchers : watchers || 1,
   };
   return {
     ...schedule,

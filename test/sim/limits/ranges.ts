@@ -7,8 +7,17 @@ import { toStreamName, withCurrentNames } from "../released_names.ts";
 import type { LimitName } from "./names.ts";
 import { LIMITS_UNDER_TOOLS, TOOL_VALUES } from "./tool_ranges.ts";
 
+/** Limits that only the theme `eviction` reaches. */
+const EVICTION_VALUES = {
+  CACHE_READS_SENT_MAX: [1, 4],
+  CACHE_READ_SLOTS_MAX: [2, 16],
+  CACHE_ROUND_STEPS_MAX: [1, 2],
+  CACHE_RULES_MAX: [2],
+} as const;
+
 export const SMALL_VALUES = {
   ...TOOL_VALUES,
+  ...EVICTION_VALUES,
   // HTTP and Deno KV
   RESPONSE_CHUNK_SIZE_BYTES: [64, 512],
   BATCH_READS_SIZE_BYTES: [16, 256],
@@ -351,7 +360,15 @@ function withRelated(limits: LimitOverrides): LimitOverrides {
 /** Shrinks a random subset of the limits, because one small limit can mask another. */
 export function drawLimits(random: SeededRandom): LimitOverrides {
   const share = random.pick([0.1, 0.3, 0.6]);
-  return drawSubset(random, (name) => name in TOOL_VALUES ? 0 : share);
+  return drawSubset(random, (name) => name in TOOL_VALUES || name in EVICTION_VALUES ? 0 : share);
+}
+
+/** Draws the limits of the theme `eviction`. Its small memory needs small pages and little waste. */
+export function drawEvictionLimits(random: SeededRandom): LimitOverrides {
+  return drawSubset(random, (name) => {
+    if (/^HEAP_(PAGE_SIZE|WASTE)_BYTES_MIN$/.test(name)) return 1;
+    return name in EVICTION_VALUES ? 0.3 : 0;
+  });
 }
 
 /** Like `drawLimits`, for the theme `tools`. Most seeds have large collections and small pages. */

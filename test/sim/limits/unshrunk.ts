@@ -39,13 +39,6 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "TRIM_BATCH_EVENTS",
   ],
   [
-    "random runs declare no cache prefix, so only scripted tests evict",
-    "CACHE_READS_SENT_MAX",
-    "CACHE_READ_SLOTS_MAX",
-    "CACHE_ROUND_STEPS_MAX",
-    "CACHE_RULES_MAX",
-  ],
-  [
     "it bounds the cluster's shape, and a value below the simulated shape prevents the bootstrap",
     "GOSSIP_MEMBERS_MAX",
     "INBOUND_LINKS_MAX",

@@ -97,8 +97,7 @@ export class Retries {
   /** Releases its turn in the reservation queues, if it has one. */
   releaseTurn: (() => void) | undefined;
 
-  /** `onVoted` is called whenever an attempt has all its votes. */
-  constructor(readonly startMs: number, readonly onVoted?: () => void) {}
+  constructor(readonly startMs: number) {}
 
   endTurn(): void {
     this.releaseTurn?.();

@@ -47,7 +47,7 @@ export interface BatchDeps {
   readonly limits: TxnLimits;
   readonly colocation?: Pick<TxnColocation, "findPool" | "isUncontended" | "findFalsePart">;
   /** Runs the call as a single transaction, until its deadline. */
-  runAlone(call: Call, onVoted?: () => void): Promise<Result>;
+  runAlone(call: Call): Promise<Result>;
 }
 
 /**
@@ -107,7 +107,7 @@ export class TxnBatches {
     this.#deps = deps;
     this.#combiner = new TxnCombiner<Member>({
       clock: deps.clock,
-      run: (members, onVoted) => this.#runTurn(members, onVoted),
+      run: (members) => this.#runTurn(members),
       isUncontended: ({ call }) => deps.colocation!.isUncontended(call.parts),
     });
   }
@@ -145,8 +145,8 @@ export class TxnBatches {
   }
 
   /** Runs the members' turn, and returns the deferred members. */
-  #runTurn(batch: readonly Member[], onVoted: () => void): Promise<readonly Member[]> {
-    const retries = new Retries(this.#deps.clock.monotonicMs(), onVoted);
+  #runTurn(batch: readonly Member[]): Promise<readonly Member[]> {
+    const retries = new Retries(this.#deps.clock.monotonicMs());
     return this.#retry(batch, retries).finally(() => retries.endTurn());
   }
 
@@ -165,7 +165,7 @@ export class TxnBatches {
       }
       const members = batch.filter((member) => !member.isDone && !deferred.has(member));
       if (members.length <= 1) retries.endTurn();
-      if (members.length === 1) await this.#runAlone(members[0], retries.onVoted);
+      if (members.length === 1) await this.#runAlone(members[0]);
       if (members.length <= 1) return batch.filter((member) => deferred.has(member));
       const deadlineMs = Math.max(...members.map(({ call }) => call.deadlineMs));
       const isBusy = await this.#attempt(members, deferred, retries, deadlineMs);
@@ -254,9 +254,9 @@ export class TxnBatches {
     return await awaitTurn(members.filter(isHeldUp), deadlineMs);
   }
 
-  async #runAlone(member: Member, onVoted?: () => void): Promise<void> {
+  async #runAlone(member: Member): Promise<void> {
     if (member.isDone) return;
-    const response = this.#deps.runAlone(member.call, onVoted);
+    const response = this.#deps.runAlone(member.call);
     finish(member, response);
     await response;
   }
@@ -319,7 +319,6 @@ export class TxnBatches {
       });
     }
     const votes = await attempts.collectVotes(attempt, participants, pending, deadlineMs);
-    retries.onVoted?.();
     if (votes.some(isNo)) {
       leaveFlight();
       this.#dropObjected(shares, votes, deferred);

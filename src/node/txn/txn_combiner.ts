@@ -6,8 +6,7 @@
 // transaction overtakes an earlier one with which it conflicts (invariant: batch-order).
 //
 // Transactions that belong to the same pool at this node (`txn_colocation.ts`) share a batch even
-// without a conflict. They wait for the end of the last pooled batch. If many wait once
-// it has its votes, they are prepared while it commits, and the entries of both share a sync.
+// without a conflict. They wait for the end of the last pooled batch.
 //
 // The participants' locks provide the isolation, so the combiner affects only performance.
 
@@ -38,11 +37,6 @@ const POOL_WAIT_MS = 50;
 const SLOWDOWN_MAX = 8;
 /** Duration of pooled turns up to which there is no slowdown. */
 const QUICK_TURN_MS = 100;
-/**
- * Number of waiting transactions from which a batch overlaps the last batch's commit. Every batch
- * costs two entries per partition, so smaller ones lose more CPU time than the overlap saves.
- */
-const OVERLAP_MEMBERS_MIN = 32;
 
 export interface Combinable {
   /** One access for each comparison and operation. A range only reads, and has an end. */
@@ -56,11 +50,8 @@ export interface Combinable {
 
 export interface CombinerDeps<Item> {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer" | "defer">;
-  /**
-   * Runs one turn, and returns the items that need another. It calls `onVoted` once the turn has
-   * its votes, and never rejects.
-   */
-  run(batch: readonly Item[], onVoted: () => void): Promise<readonly Item[]>;
+  /** Runs one turn, and returns the items that need another. It never rejects. */
+  run(batch: readonly Item[]): Promise<readonly Item[]>;
   /** Returns whether a pooled item is unlikely to delay the other items of its batch. */
   isUncontended(item: Item): boolean;
 }
@@ -133,10 +124,7 @@ export class TxnCombiner<Item extends Combinable> {
     this.#turns.add(turn);
     this.#running.add(accesses);
     if (isPooled) this.#awaited = turn;
-    const onVoted = () => {
-      if (this.#awaited === turn && this.#waiting.length >= OVERLAP_MEMBERS_MIN) this.#openPool();
-    };
-    const deferred = await this.#deps.run(batch, onVoted);
+    const deferred = await this.#deps.run(batch);
     if (isPooled) {
       const slowdown = (this.#deps.clock.monotonicMs() - turn.startMs) / QUICK_TURN_MS;
       this.#slowdown += (Math.min(Math.max(1, slowdown), SLOWDOWN_MAX) - this.#slowdown) / 4;

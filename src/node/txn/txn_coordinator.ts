@@ -245,8 +245,8 @@ export class TxnCoordinator {
   }
 
   /** Runs the call as a single transaction, retrying until its deadline. */
-  #runAlone(call: Call, onVoted?: () => void): Promise<Result> {
-    const retries = new Retries(this.#deps.clock.monotonicMs(), onVoted);
+  #runAlone(call: Call): Promise<Result> {
+    const retries = new Retries(this.#deps.clock.monotonicMs());
     return this.#retry(call, retries).finally(() => retries.endTurn());
   }
 
@@ -337,7 +337,6 @@ export class TxnCoordinator {
       for (const vote of pending) vote.then((cast) => cast.kind === "final" && resolve([cast]));
       Promise.all(pending).then(resolve);
     });
-    retries.onVoted?.();
     const final = votes.find((vote) => vote.kind === "final");
     if (final !== undefined) {
       abort();

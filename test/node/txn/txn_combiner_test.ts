@@ -14,14 +14,13 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 
 function createCombiner() {
   const clock = new VirtualClock();
-  const voted = [];
-  const run = createStub((batch, onVoted) => (voted.push(onVoted), batch.map(({ name }) => name)));
+  const run = createStub((batch) => batch.map(({ name }) => name));
   const combiner = new TxnCombiner({ clock, run, isUncontended: (item) => !item.isContended });
   /** Adds an item that writes the given keys, by default only its name. */
   const add = (name, keys = [name], rest = {}) =>
     combiner.add({ name, accesses: [...keys].map(writing), sizeBytes: 1, ...rest });
   const addPooled = (name, rest = {}) => add(name, [name], { pool: 1, ...rest });
-  return { clock, run, voted, combiner, add, addPooled };
+  return { clock, run, combiner, add, addPooled };
 }
 
 Deno.test("an item waits for running and waiting conflicts, and follows the deferred items", async () => {

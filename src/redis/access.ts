@@ -16,14 +16,6 @@ export interface Access {
   end(principal: Principal): void;
 }
 
-/** Access without authentication: every client may run every command. */
-export const OPEN_ACCESS: Access = {
-  requiresAuth: () => false,
-  find: () => undefined,
-  begin: () => undefined,
-  end: () => {},
-};
-
 /** Returns the principal's name as a Redis user name: UTF-8 bytes in a latin1 string. */
 export function encodeUserName({ name }: Principal): string {
   return latin1FromBytes(utf8Bytes(name));

@@ -5,8 +5,13 @@
 import { bytesFromLatin1, isUtf8 } from "../base/bytes.ts";
 import { Slab } from "../base/codec.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../base/content_type.ts";
-import type { CommandValue, StoredValue } from "../store/mod.ts";
-import { commandValueLength, expectInlineValue, plainLength } from "../store/mod.ts";
+import {
+  type CommandValue,
+  commandValueLength,
+  expectInlineValue,
+  plainLength,
+  type StoredValue,
+} from "../store/mod.ts";
 import type { ContentType, RecordView } from "../store/types.ts";
 import type { OperationPlan } from "./commands/plans.ts";
 import { CommandError } from "../redis_data/command_error.ts";

@@ -16,8 +16,7 @@
 // | 60     | 4     | crc32 of bytes 0..60                                               |
 
 import { crc32 } from "node:zlib";
-import { DiskError } from "../platform/ports.ts";
-import type { Disk, DiskFile } from "../platform/ports.ts";
+import { type Disk, DiskError, type DiskFile } from "../platform/ports.ts";
 import { getU64, MARK_FORMAT_VERSION, readPreamble, setU64, viewOf } from "./format.ts";
 import { type LogPosition, WalError } from "./types.ts";
 

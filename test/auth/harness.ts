@@ -7,7 +7,7 @@ import { AccessControl, TokenTable } from "../../src/http/access/mod.ts";
 import { createApp } from "../../src/http/app.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log } from "../../src/platform/ports.ts";
-import { OPEN_ACCESS } from "../../src/redis/mod.ts";
+import { OPEN_ACCESS } from "../redis/open_access.ts";
 import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
 import { INDEX_ONLY_QUERY } from "../../src/store/mod.ts";
 import { rawRequest } from "../http/harness.ts";

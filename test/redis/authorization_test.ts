@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { ROLES } from "../../src/auth/mod.ts";
-import { OPEN_ACCESS } from "../../src/redis/access.ts";
+import { OPEN_ACCESS } from "./open_access.ts";
 import {
   admit,
   checkRights,

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { DenoClock } from "../../src/platform/deno/mod.ts";
-import { OPEN_ACCESS } from "../../src/redis/mod.ts";
+import { OPEN_ACCESS } from "./open_access.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { TestRedisServer } from "./harness.ts";
 

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { TXN_OPERATIONS_MAX } from "../../src/base/limits.ts";
-import { OPEN_ACCESS } from "../../src/redis/access.ts";
+import { OPEN_ACCESS } from "./open_access.ts";
 import { CROSS_PARTITION_ID } from "../../src/redis/keyspace/cross_partition.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { reading, toCommand, writing } from "./keyspace/fake_keyspace.ts";

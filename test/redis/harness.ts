@@ -2,7 +2,8 @@
 // connect to it over an in-memory network.
 
 import process from "node:process";
-import { OPEN_ACCESS, RedisServer, type RedisServerOptions } from "../../src/redis/mod.ts";
+import { RedisServer, type RedisServerOptions } from "../../src/redis/mod.ts";
+import { OPEN_ACCESS } from "./open_access.ts";
 import { DenoClock, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log, TimerHandle } from "../../src/platform/ports.ts";
 import { txnLimits } from "../../src/store/mod.ts";

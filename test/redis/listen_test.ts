@@ -1,7 +1,7 @@
 // Tests the start of the server when its ports can or cannot be bound.
 
 import { assertEquals } from "@std/assert";
-import { OPEN_ACCESS } from "../../src/redis/access.ts";
+import { OPEN_ACCESS } from "./open_access.ts";
 import { startRedisServer } from "../../src/redis/listen.ts";
 import { FakeNode } from "../http/fake_node.ts";
 import { SeededRandom } from "../sim/random.ts";

@@ -7,7 +7,7 @@ import {
   REDIS_STALLED_MS_MAX,
   REDIS_SWEEP_INTERVAL_MS,
 } from "../../src/base/limits.ts";
-import { OPEN_ACCESS } from "../../src/redis/access.ts";
+import { OPEN_ACCESS } from "./open_access.ts";
 import { runTurns } from "../support/virtual_clock.ts";
 import { openContext } from "./pipeline/pipeline_driver.ts";
 import { createPrincipal, FakeSocket, sizedReply, spy, until } from "./doubles.ts";

@@ -1,16 +1,16 @@
 // Implements the write commands `kv put`, `kv del`, `kv txn` and `kv batch`.
 
 import type { Command } from "commander";
-import type {
-  BatchOperation,
-  BatchResult,
-  Entry,
-  Key,
-  Kv,
-  TxnDocument,
-  TxnOperationResult,
+import {
+  type BatchOperation,
+  type BatchResult,
+  type Entry,
+  type Key,
+  type Kv,
+  PontoonError,
+  type TxnDocument,
+  type TxnOperationResult,
 } from "../../client/mod.ts";
-import { PontoonError } from "../../client/mod.ts";
 import { OPERATION_HELP } from "../../client/txn.ts";
 import { parseExactJson } from "../../base/lossless_json.ts";
 import {

@@ -21,9 +21,8 @@ import {
 } from "../../partition/mod.ts";
 import type { Platform } from "../../platform/ports.ts";
 import type { StateMachine } from "../../replica/state_machine.ts";
-import type { ReplicaObserver } from "../../replica/replica.ts";
+import { Replica, type ReplicaObserver } from "../../replica/replica.ts";
 import { ProposalBatcher } from "../../replica/batching/proposal_batcher.ts";
-import { Replica } from "../../replica/replica.ts";
 import type { Scheduler } from "../../replica/scheduler.ts";
 import { loadSnapshot } from "../../replica/snapshot_loader.ts";
 import type { SnapshotStore } from "../../snapshot/mod.ts";

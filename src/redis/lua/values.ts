@@ -4,7 +4,6 @@
 import { assert } from "../../base/assert.ts";
 import { REDIS_REPLY_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { OverBudget, REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
-import type { RespVersion } from "../../redis_data/resp/reply.ts";
 import {
   DoubleReply,
   EncodedReply,
@@ -16,6 +15,7 @@ import {
   PairsReply,
   PushReply,
   type Reply,
+  type RespVersion,
   SetReply,
   Status,
   VerbatimReply,

@@ -4,8 +4,7 @@
 // A cold key counts as missing instead, and the batch runs again after a fetch. A fetched value is
 // used only while its key has the same revision (invariant: reads-fetch-first).
 
-import { REDIS_BATCH_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { VALUE_SCOPE_BYTES_MAX } from "../../base/limits.ts";
+import { REDIS_BATCH_SIZE_BYTES_MAX, VALUE_SCOPE_BYTES_MAX } from "../../base/limits.ts";
 import { failure } from "../../node/api/errors.ts";
 import type { AppliedState, Failure } from "../../node/service.ts";
 import { storedLength } from "../../store/mod.ts";

@@ -3,7 +3,7 @@
 import { bytesFromLatin1 } from "../../../src/base/bytes.ts";
 import { TEXT_TYPE } from "../../../src/base/content_type.ts";
 import { COMMAND_TABLE } from "../../../src/redis/commands/table.ts";
-import { OPEN_ACCESS } from "../../../src/redis/mod.ts";
+import { OPEN_ACCESS } from "../open_access.ts";
 import { replyText } from "../../../src/redis_data/resp/reply_encoder.ts";
 import { ReplyParser } from "../../../src/redis_data/resp/reply_parser.ts";
 import { plain } from "../comparable_replies.ts";

@@ -107,16 +107,16 @@ export class ClusterTopology {
   }
 
   /**
-   * Returns a MOVED redirect to the leader of the key's partition. Without a known leader, it names
-   * a reachable replica, which learns of one first. Returns undefined if the address is unknown.
+   * Returns a MOVED redirect to the leader of the key's partition. A node with neither a known leader
+   * nor a replica names a reachable replica. Returns undefined if the address is unknown.
    */
   moved(key: Key): ErrorReply | undefined {
-    const { members, routing } = this.#service.cluster();
+    const { members, routing, nodeId: own } = this.#service.cluster();
     const partition = this.#service.partitionOf(key);
     const entry = routing.find((entry) => entry.partition === partition);
+    const others = entry === undefined || entry.replicas.includes(own) ? [] : entry.replicas;
     const target = entry?.leader ??
-      members.find(({ nodeId, reachable }) => reachable && entry?.replicas.includes(nodeId))
-        ?.nodeId;
+      members.find(({ nodeId, reachable }) => reachable && others.includes(nodeId))?.nodeId;
     const address = target === undefined ? undefined : this.#addresses.get(target);
     return address === undefined ? undefined : new ErrorReply(`MOVED ${hashSlot(key)} ${address}`);
   }

@@ -49,6 +49,15 @@ export class ListAppendWorkload {
     this.#begin(() => this.#transact(steps, LAST_ATTEMPTS_MAX));
   }
 
+  /**
+   * Header for the nodes' default timeout, if cuts are taken over slow links. The simulator's usual
+   * timeout is shorter than a full write barrier and its cooldown, or than three attempts there.
+   */
+  get #timeout(): Record<string, string> {
+    const { listers, networkDelayMsMean } = this.#host.options;
+    return listers && networkDelayMsMean > 5 ? { "pontoon-timeout-ms": "5000" } : {};
+  }
+
   #begin(work: () => Promise<void>): void {
     this.busy++;
     work().catch((error) => this.#host.onViolation(`${error}`)).finally(() => this.busy--);
@@ -77,10 +86,7 @@ export class ListAppendWorkload {
   async #list(): Promise<void> {
     const random = this.#host.random.stream("listers");
     const steps = KEYS.map((key) => ["r", key, null] as const);
-    // On slow links, one write barrier and its cooldown outlast the usual timeout of these clients.
-    const isSlow = this.#host.options.networkDelayMsMean > 5;
-    const headers: Record<string, string> = isSlow ? { "pontoon-timeout-ms": "5000" } : {};
-    const call = { method: "GET", path: "/keys?prefix=spread&moment=new", headers };
+    const call = { method: "GET", path: "/keys?prefix=spread&moment=new", headers: this.#timeout };
     while (!this.#isStopped) {
       await this.#http.think(random.between(0, 10 * PAUSE_MS));
       const process = this.#processes++;
@@ -120,6 +126,7 @@ export class ListAppendWorkload {
     const reads = steps.every(([f]) => f === "r");
     const isKeyed = !reads && this.#random.chance(this.#host.options.keyedChance);
     const headers = {
+      ...this.#timeout,
       "content-type": "application/json",
       "content-length": String(body.length),
       ...(isKeyed ? { "idempotency-key": `spread-${process}` } : {}),

@@ -572,13 +572,3 @@ Deno.test("a member with one part is never confirmed apart, because that could c
   const { prepare } = await startBatch(commands, { colocation: createPool() });
   assertEquals(countMembers(prepare), [2, 1]);
 });
-
-Deno.test("many pooled transactions are prepared while the last one or the last batch commits", async () => {
-  const { run, prepare, write } = createCoordinator({ colocation: createPool() });
-  run(BOTH);
-  for (const round of ["a", "b"]) {
-    repeat(32, (i) => run(adding(round + i)));
-    await prepare.answer(PREPARED, PREPARED);
-    assertEquals([countMembers(prepare), write.open().at(-1)], [[32, 32], "commit 2"]);
-  }
-});

@@ -45,25 +45,6 @@ export function majorityIndex(indexes: LogIndex[], count: number): LogIndex {
   return indexes[count - majoritySize(count)];
 }
 
-/** Returns the index committed by one majority. `acked` returns undefined if unknown. */
-export function majorityCommittedIndex(
-  config: MajorityConfig,
-  acked: (id: ReplicaId) => LogIndex | undefined,
-): LogIndex {
-  return majorityIndex(config.map((id) => acked(id) ?? 0), config.length);
-}
-
-/** Returns the index committed by both majorities. */
-export function jointCommittedIndex(
-  config: JointConfig,
-  acked: (id: ReplicaId) => LogIndex | undefined,
-): LogIndex {
-  return Math.min(
-    majorityCommittedIndex(config.incoming, acked),
-    majorityCommittedIndex(config.outgoing, acked),
-  );
-}
-
 /** Returns the vote result for one majority. IDs missing from `votes` have not voted yet. */
 export function majorityVoteResult(
   config: MajorityConfig,

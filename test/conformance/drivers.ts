@@ -4,15 +4,14 @@
 import { Changer, ConfChangeError } from "../../src/raft/changer.ts";
 import type { Progress } from "../../src/raft/progress.ts";
 import {
-  jointCommittedIndex,
   jointVoteResult,
-  majorityCommittedIndex,
   type MajorityConfig,
   majorityVoteResult,
   VoteResult,
 } from "../../src/raft/quorum.ts";
 import { progressStatus } from "../../src/raft/status.ts";
 import { EMPTY_CONFIG, Tracker } from "../../src/raft/tracker.ts";
+import { jointCommittedIndex, majorityCommittedIndex } from "../raft/committed_index.ts";
 import { describeConfig, describeProgress, parseConfChanges } from "./describe.ts";
 import type { Block } from "./script.ts";
 

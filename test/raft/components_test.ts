@@ -16,14 +16,9 @@ import {
   RawNode,
 } from "../../src/raft/mod.ts";
 import { Progress, ProgressState } from "../../src/raft/progress.ts";
-import {
-  jointCommittedIndex,
-  jointVoteResult,
-  majorityCommittedIndex,
-  majorityVoteResult,
-  VoteResult,
-} from "../../src/raft/quorum.ts";
+import { jointVoteResult, majorityVoteResult, VoteResult } from "../../src/raft/quorum.ts";
 import { Tracker } from "../../src/raft/tracker.ts";
+import { jointCommittedIndex, majorityCommittedIndex } from "./committed_index.ts";
 import { bytes, confState, newStorage } from "./harness.ts";
 
 const { AddVoter, AddLearner, Remove } = ConfChangeType;

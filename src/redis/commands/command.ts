@@ -117,6 +117,9 @@ type Properties = CommandInfo & {
   readonly reveals?: (words: readonly string[]) => boolean;
 };
 
+/** A handler with the properties that follow from it. Related commands share its builder. */
+export type Behavior = Handler & Pick<Properties, "arity" | "flags"> & Partial<Properties>;
+
 /** The key positions that most commands have. */
 export const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
 export const TWO_KEYS = { first: 1, last: 2, step: 1 } as const;

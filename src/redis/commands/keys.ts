@@ -103,7 +103,7 @@ function copy({ words, client }: Call, database: number): ReadModifyWrite {
   };
 }
 
-const BASE = { group: "generic", since: "1.0.0" } as const;
+const BASE = { group: "generic", since: "1.0.0", keys: ALL_KEYS } as const;
 
 function copyIn(database: number): Command {
   return {
@@ -127,7 +127,6 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     arity: -2,
     flags: ["write"],
     summary: "Deletes keys and returns the number deleted.",
-    keys: ALL_KEYS,
     work: remove,
   },
   {
@@ -136,7 +135,6 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     flags: ["write", "fast"],
     since: "4.0.0",
     summary: "Deletes keys and returns the number deleted.",
-    keys: ALL_KEYS,
     work: remove,
   },
   {
@@ -144,7 +142,6 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     arity: -2,
     flags: ["readonly", "fast"],
     summary: "Returns how many of the keys exist.",
-    keys: ALL_KEYS,
     work: count,
   },
   {
@@ -153,7 +150,6 @@ export const KEY_COMMANDS: readonly Command[] = family(BASE, [
     flags: ["readonly", "fast"],
     since: "3.2.1",
     summary: "Returns how many of the keys exist, without modifying them.",
-    keys: ALL_KEYS,
     work: count,
   },
   {

@@ -7,7 +7,7 @@ import type { Client, SubscriptionKind } from "../client.ts";
 import { rejectIfCutOff } from "../cut_off.ts";
 import { compileMatcher, literalPrefix } from "../glob.ts";
 import { NOTHING, PushReply, type Reply } from "../../redis_data/resp/reply.ts";
-import type { Call, Command } from "./command.ts";
+import { type Call, type Command, family } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { TimeSlices } from "../../node/api/time_slices.ts";
 import { replyWithinBudget } from "../../redis_data/budget.ts";
@@ -103,35 +103,28 @@ function counts(how: SubscriptionKind): (call: Call) => Promise<Reply> {
   };
 }
 
-const LISTENS = {
+const BASE = {
   group: "pubsub",
   since: "2.0.0",
   flags: ["pubsub", "noscript", "no_multi", "loading", "stale"],
 } as const;
-const PUBLISHES = {
-  group: "pubsub",
-  since: "2.0.0",
-  flags: ["pubsub", "loading", "stale", "fast"],
-} as const;
-const ASKS = { group: "pubsub", since: "2.8.0", flags: ["pubsub", "loading", "stale"] } as const;
+const PUBLISHES = { flags: ["pubsub", "loading", "stale", "fast"] } as const;
+const ASKS = { since: "2.8.0", flags: ["pubsub", "loading", "stale"] } as const;
 
-export const PUBSUB_COMMANDS: readonly Command[] = [
+export const PUBSUB_COMMANDS: readonly Command[] = family(BASE, [
   {
-    ...LISTENS,
     name: "subscribe",
     arity: -2,
     summary: "Subscribes to channels.",
     steps: subscribing("channel"),
   },
   {
-    ...LISTENS,
     name: "psubscribe",
     arity: -2,
     summary: "Subscribes to the channels that match patterns.",
     steps: subscribing("pattern"),
   },
   {
-    ...LISTENS,
     name: "ssubscribe",
     arity: -2,
     since: "7.0.0",
@@ -139,21 +132,18 @@ export const PUBSUB_COMMANDS: readonly Command[] = [
     steps: subscribing("shard"),
   },
   {
-    ...LISTENS,
     name: "unsubscribe",
     arity: -1,
     summary: "Unsubscribes from channels.",
     steps: unsubscribing("channel"),
   },
   {
-    ...LISTENS,
     name: "punsubscribe",
     arity: -1,
     summary: "Unsubscribes from patterns.",
     steps: unsubscribing("pattern"),
   },
   {
-    ...LISTENS,
     name: "sunsubscribe",
     arity: -1,
     since: "7.0.0",
@@ -212,4 +202,4 @@ export const PUBSUB_COMMANDS: readonly Command[] = [
     summary: "Returns the number of subscribed patterns.",
     steps: async (call) => (await visibleNames(call, "pattern")).length,
   },
-];
+]);

@@ -8,6 +8,7 @@ import {
   type Call,
   type CollectionAccess,
   type Command,
+  family,
   TWO_KEYS,
 } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
@@ -106,16 +107,16 @@ const BASE = {
   since: "2.0.0",
   reveals: () => true,
 } as const;
-const SORTED = { ...BASE, group: "sorted-set", since: "5.0.0" } as const;
+const SORTED = { group: "sorted-set", since: "5.0.0" } as const;
 const MANY = {
+  arity: -5,
   flags: [...BASE.flags, "movablekeys"],
   since: "7.0.0",
   keysOf: (words: readonly string[]) => countedKeysIfAny(words, 2),
 } as const;
 
-export const BLOCKING_COMMANDS: readonly Command[] = [
+export const BLOCKING_COMMANDS: readonly Command[] = family(BASE, [
   {
-    ...BASE,
     name: "blpop",
     arity: -3,
     summary: "Pops the first element of the first non-empty list, blocking until one is available.",
@@ -123,7 +124,6 @@ export const BLOCKING_COMMANDS: readonly Command[] = [
     ...popping("list", popFirstList("left")),
   },
   {
-    ...BASE,
     name: "brpop",
     arity: -3,
     summary: "Pops the last element of the first non-empty list, blocking until one is available.",
@@ -131,15 +131,12 @@ export const BLOCKING_COMMANDS: readonly Command[] = [
     ...popping("list", popFirstList("right")),
   },
   {
-    ...BASE,
     ...MANY,
     name: "blmpop",
-    arity: -5,
     summary: "Pops elements from the first non-empty list, blocking until one is available.",
     ...poppingMany("list", popFirstList),
   },
   {
-    ...BASE,
     name: "blmove",
     arity: 6,
     flags: ["denyoom", ...BASE.flags],
@@ -149,7 +146,6 @@ export const BLOCKING_COMMANDS: readonly Command[] = [
     ...moving((words) => [words[3], words[4]]),
   },
   {
-    ...BASE,
     name: "brpoplpush",
     arity: 4,
     flags: ["denyoom", ...BASE.flags],
@@ -179,8 +175,7 @@ export const BLOCKING_COMMANDS: readonly Command[] = [
     ...SORTED,
     ...MANY,
     name: "bzmpop",
-    arity: -5,
     summary: "Pops members from the first non-empty sorted set, blocking until one is available.",
     ...poppingMany("zset", popFirstScored),
   },
-];
+]);

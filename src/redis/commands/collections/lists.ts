@@ -11,6 +11,7 @@ import { NULL_ARRAY, OK, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseInteger, parseIntegerAtLeast } from "../arguments.ts";
 import {
+  type Behavior,
   type Call,
   type CollectionAccess,
   type Command,
@@ -113,12 +114,13 @@ function* search(
   return all.slice(0, countMax);
 }
 
-function pushing(end: End, needsList = false): (call: Call) => CollectionAccess {
-  return writeCommand("list", function* (list, { words }) {
+function pushing(end: End, needsList = false): Behavior {
+  const edit = writeCommand("list", function* (list, { words }) {
     if (needsList && list.length === 0) return { reply: 0, did: false };
     yield* push(list, end, words.slice(2));
     return { reply: list.length, did: true };
   });
+  return { arity: -3, flags: ["write", "denyoom", "fast"], edit };
 }
 
 /** Parses a non-negative count. Throws `CommandError`. */
@@ -126,8 +128,8 @@ function positive(text: string): number {
   return parseIntegerAtLeast(text, 0, "value is out of range, must be positive");
 }
 
-function popping(end: End): (call: Call) => CollectionAccess {
-  return (call) => {
+function popping(end: End): Behavior {
+  const edit = (call: Call): CollectionAccess => {
     const { words } = call;
     if (words.length > 3) throw wrongArguments(words[0]);
     const count = words[2] === undefined ? undefined : positive(words[2]);
@@ -138,6 +140,7 @@ function popping(end: End): (call: Call) => CollectionAccess {
       return { reply, did: taken.length > 0 };
     })(call);
   };
+  return { arity: -2, flags: ["write", "fast"], reveals: () => true, edit };
 }
 
 export function move(from: Key, to: Key, out: End, into: End): CollectionAccess {
@@ -230,56 +233,40 @@ function position(call: Call): CollectionAccess {
   })(call);
 }
 
-const WRITES = ["write", "denyoom", "fast"] as const;
-
 export const LIST_COMMANDS: readonly Command[] = family(
   { group: "list", keys: ONE_KEY, since: "1.0.0" },
   [
     {
       name: "lpush",
-      arity: -3,
-      flags: WRITES,
       summary: "Prepends elements to a list.",
-      edit: pushing("left"),
+      ...pushing("left"),
     },
     {
       name: "rpush",
-      arity: -3,
-      flags: WRITES,
       summary: "Appends elements to a list.",
-      edit: pushing("right"),
+      ...pushing("right"),
     },
     {
       name: "lpushx",
-      arity: -3,
-      flags: WRITES,
       since: "2.2.0",
       summary: "Prepends elements to a list if it exists.",
-      edit: pushing("left", true),
+      ...pushing("left", true),
     },
     {
       name: "rpushx",
-      arity: -3,
-      flags: WRITES,
       since: "2.2.0",
       summary: "Appends elements to a list if it exists.",
-      edit: pushing("right", true),
+      ...pushing("right", true),
     },
     {
       name: "lpop",
-      arity: -2,
-      flags: ["write", "fast"],
       summary: "Removes and returns the first elements.",
-      reveals: () => true,
-      edit: popping("left"),
+      ...popping("left"),
     },
     {
       name: "rpop",
-      arity: -2,
-      flags: ["write", "fast"],
       summary: "Removes and returns the last elements.",
-      reveals: () => true,
-      edit: popping("right"),
+      ...popping("right"),
     },
     {
       name: "llen",

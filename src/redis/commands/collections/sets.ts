@@ -8,6 +8,7 @@ import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseIntegerAtLeast } from "../arguments.ts";
 import {
   ALL_KEYS,
+  type Behavior,
   type Call,
   type CollectionAccess,
   type Command,
@@ -81,8 +82,8 @@ function* combineSets(
   return yield* combine(yield* mapInSteps(keys, find, Cost.key));
 }
 
-function combining(combine: Combine): (call: Call) => CollectionAccess {
-  return ({ words }) => {
+function combining(combine: Combine): Behavior {
+  const edit = ({ words }: Call): CollectionAccess => {
     const keys = words.slice(1);
     return {
       keys,
@@ -92,10 +93,11 @@ function combining(combine: Combine): (call: Call) => CollectionAccess {
       },
     };
   };
+  return { arity: -2, flags: ["readonly"], keys: ALL_KEYS, edit };
 }
 
-function storing(combine: Combine): (call: Call) => CollectionAccess {
-  return ({ words }) => {
+function storing(combine: Combine): Behavior {
+  const edit = ({ words }: Call): CollectionAccess => {
     const [, into, ...keys] = words;
     return {
       keys: [into, ...keys],
@@ -106,6 +108,7 @@ function storing(combine: Combine): (call: Call) => CollectionAccess {
       },
     };
   };
+  return { arity: -3, flags: ["write", "denyoom"], keys: ALL_KEYS, reveals: () => true, edit };
 }
 
 function intersectionSize({ words }: Call): CollectionAccess {
@@ -237,54 +240,33 @@ export const SET_COMMANDS: readonly Command[] = family(
     },
     {
       name: "sinter",
-      arity: -2,
-      flags: ["readonly"],
       summary: "Returns the intersection of sets.",
-      keys: ALL_KEYS,
-      edit: combining(intersection),
+      ...combining(intersection),
     },
     {
       name: "sunion",
-      arity: -2,
-      flags: ["readonly"],
       summary: "Returns the union of sets.",
-      keys: ALL_KEYS,
-      edit: combining(union),
+      ...combining(union),
     },
     {
       name: "sdiff",
-      arity: -2,
-      flags: ["readonly"],
       summary: "Returns the difference of sets.",
-      keys: ALL_KEYS,
-      edit: combining(difference),
+      ...combining(difference),
     },
     {
       name: "sinterstore",
-      arity: -3,
-      flags: ["write", "denyoom"],
       summary: "Stores the intersection of sets.",
-      keys: ALL_KEYS,
-      reveals: () => true,
-      edit: storing(intersection),
+      ...storing(intersection),
     },
     {
       name: "sunionstore",
-      arity: -3,
-      flags: ["write", "denyoom"],
       summary: "Stores the union of sets.",
-      keys: ALL_KEYS,
-      reveals: () => true,
-      edit: storing(union),
+      ...storing(union),
     },
     {
       name: "sdiffstore",
-      arity: -3,
-      flags: ["write", "denyoom"],
       summary: "Stores the difference of sets.",
-      keys: ALL_KEYS,
-      reveals: () => true,
-      edit: storing(difference),
+      ...storing(difference),
     },
     {
       name: "sintercard",

@@ -7,6 +7,7 @@ import { type Scored, SortedSet } from "../../../redis_data/sorted_set.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseInteger } from "../arguments.ts";
 import {
+  type Behavior,
   type Call,
   type CollectionAccess,
   type Command,
@@ -99,16 +100,15 @@ function* select(set: CollectionKinds["zset"], options: RangeOptions): Steps<Sco
   return isReverse ? found.reverse() : found;
 }
 
-function ranging(
-  fixed?: { readonly by: By; readonly isReverse: boolean },
-): (call: Call) => CollectionAccess {
-  return (call) => {
+function ranging(fixed?: { readonly by: By; readonly isReverse: boolean }): Behavior {
+  const edit = (call: Call): CollectionAccess => {
     const options = parseRangeOptions(call.words.slice(2), fixed);
     return readCommand("zset", [], function* (set): Steps<Reply> {
       const found = yield* select(set, options);
       return options.withScores ? yield* scoredReply(found) : found.map(({ member }) => member);
     })(call);
   };
+  return { arity: -4, flags: ["readonly"], edit };
 }
 
 function storing({ words: [, into, from, ...rest] }: Call): CollectionAccess {
@@ -126,18 +126,19 @@ function storing({ words: [, into, from, ...rest] }: Call): CollectionAccess {
 
 type RangeParser = (start: string, end: string) => Range;
 
-function counting(rangeOf: RangeParser): (call: Call) => CollectionAccess {
-  return (call) => {
+function counting(rangeOf: RangeParser): Behavior {
+  const edit = (call: Call): CollectionAccess => {
     const range = rangeOf(call.words[2], call.words[3]);
     return readCommand("zset", 0, (set) => {
       const [from, to] = range(set);
       return Math.max(0, to - from);
     })(call);
   };
+  return { arity: 4, flags: ["readonly", "fast"], edit };
 }
 
-function removing(rangeOf: RangeParser): (call: Call) => CollectionAccess {
-  return (call) => {
+function removing(rangeOf: RangeParser): Behavior {
+  const edit = (call: Call): CollectionAccess => {
     const range = rangeOf(call.words[2], call.words[3]);
     return writeCommand("zset", (set) => {
       const [from, to] = range(set);
@@ -146,59 +147,47 @@ function removing(rangeOf: RangeParser): (call: Call) => CollectionAccess {
       return { reply: to - from, did: true };
     })(call);
   };
+  return { arity: 4, flags: ["write"], edit };
 }
 
 const byRank: RangeParser = (start, end) => rankRange(start, end, false);
-const READS = ["readonly"] as const;
 
 export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = family(
   { group: "sorted-set", keys: ONE_KEY, since: "2.8.9" },
   [
     {
       name: "zrange",
-      arity: -4,
-      flags: READS,
       since: "1.2.0",
       summary: "Returns the members in a range.",
-      edit: ranging(),
+      ...ranging(),
     },
     {
       name: "zrevrange",
-      arity: -4,
-      flags: READS,
       since: "1.2.0",
       summary: "Returns the members in a range of ranks, highest score first.",
-      edit: ranging({ by: "rank", isReverse: true }),
+      ...ranging({ by: "rank", isReverse: true }),
     },
     {
       name: "zrangebyscore",
-      arity: -4,
-      flags: READS,
       since: "1.0.5",
       summary: "Returns the members in a range of scores.",
-      edit: ranging({ by: "score", isReverse: false }),
+      ...ranging({ by: "score", isReverse: false }),
     },
     {
       name: "zrevrangebyscore",
-      arity: -4,
-      flags: READS,
       since: "2.2.0",
       summary: "Returns the members in a range of scores, highest first.",
-      edit: ranging({ by: "score", isReverse: true }),
+      ...ranging({ by: "score", isReverse: true }),
     },
     {
       name: "zrangebylex",
-      arity: -4,
-      flags: READS,
       summary: "Returns the members in a lexicographic range.",
-      edit: ranging({ by: "text", isReverse: false }),
+      ...ranging({ by: "text", isReverse: false }),
     },
     {
       name: "zrevrangebylex",
-      arity: -4,
-      flags: READS,
       summary: "Returns the members in a lexicographic range, in reverse order.",
-      edit: ranging({ by: "text", isReverse: true }),
+      ...ranging({ by: "text", isReverse: true }),
     },
     {
       name: "zrangestore",
@@ -212,41 +201,31 @@ export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = family(
     },
     {
       name: "zcount",
-      arity: 4,
-      flags: ["readonly", "fast"],
       since: "2.0.0",
       summary: "Counts the members in a range of scores.",
-      edit: counting(parseScoreRange),
+      ...counting(parseScoreRange),
     },
     {
       name: "zlexcount",
-      arity: 4,
-      flags: ["readonly", "fast"],
       summary: "Counts the members in a lexicographic range.",
-      edit: counting(parseLexRange),
+      ...counting(parseLexRange),
     },
     {
       name: "zremrangebyrank",
-      arity: 4,
-      flags: ["write"],
       since: "2.0.0",
       summary: "Removes the members in a range of ranks.",
-      edit: removing(byRank),
+      ...removing(byRank),
     },
     {
       name: "zremrangebyscore",
-      arity: 4,
-      flags: ["write"],
       since: "1.2.0",
       summary: "Removes the members in a range of scores.",
-      edit: removing(parseScoreRange),
+      ...removing(parseScoreRange),
     },
     {
       name: "zremrangebylex",
-      arity: 4,
-      flags: ["write"],
       summary: "Removes the members in a lexicographic range.",
-      edit: removing(parseLexRange),
+      ...removing(parseLexRange),
     },
   ],
 );

@@ -167,6 +167,11 @@ export function popFirstScored(word: string): PopFirst<[string, Reply]> {
   });
 }
 
+function readScore(set: CollectionKinds["zset"], member: string): Reply {
+  const score = set.score(member);
+  return score === undefined ? null : scoreReply(score);
+}
+
 function rank(isReverse: boolean): (call: Call) => CollectionAccess {
   return readCommand("zset", null, (set, { words }) => {
     const found = set.rank(words[2]);
@@ -223,10 +228,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: 3,
       flags: READS,
       summary: "Returns a member's score.",
-      edit: readCommand("zset", null, (set, { words }) => {
-        const score = set.score(words[2]);
-        return score === undefined ? null : scoreReply(score);
-      }),
+      edit: readCommand("zset", null, (set, { words }) => readScore(set, words[2])),
     },
     {
       name: "zmscore",
@@ -234,10 +236,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "6.2.0",
       summary: "Returns the scores of several members.",
-      edit: memberReadCommand("zset", null, (set, member) => {
-        const score = set.score(member);
-        return score === undefined ? null : scoreReply(score);
-      }),
+      edit: memberReadCommand("zset", null, readScore),
     },
     {
       name: "zrank",

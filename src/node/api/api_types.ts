@@ -85,6 +85,9 @@ export interface Failure {
   readonly epoch?: number;
 }
 
+/** Callback that receives the response to a request, or its failure. */
+export type Respond<Response> = (response: Response | Failure) => void;
+
 /** The response to a write that was committed and applied. */
 export interface WriteResponse {
   readonly ok: true;

@@ -105,10 +105,11 @@ export class ReplicaReconciler {
     });
     switch (step.kind) {
       case "change":
+      case "leaveJoint":
         return this.#change(replica, nowMs, {
           kind: "v2",
           transition: ConfChangeTransition.Auto,
-          changes: step.changes.map(({ type, replicaId }) => ({
+          changes: (step.kind === "change" ? step.changes : []).map(({ type, replicaId }) => ({
             type: type === "addVoter"
               ? ConfChangeType.AddVoter
               : type === "addLearner"
@@ -116,13 +117,6 @@ export class ReplicaReconciler {
               : ConfChangeType.Remove,
             replicaId,
           })),
-          context: encodeEpoch(step.epoch),
-        });
-      case "leaveJoint":
-        return this.#change(replica, nowMs, {
-          kind: "v2",
-          transition: ConfChangeTransition.Auto,
-          changes: [],
           context: encodeEpoch(step.epoch),
         });
       case "transfer":

@@ -11,18 +11,14 @@ import {
 } from "../peer/peer_codec.ts";
 import type { DataPartition } from "../serving/data_partition.ts";
 import type { RequestOutcome } from "../api/request_outcome.ts";
-import type { BatchResponse, Failure, WriteResponse } from "../api/api_types.ts";
+import type { BatchResponse, Failure, Respond, WriteResponse } from "../api/api_types.ts";
 import type { ReadKind } from "./read_kinds.ts";
 
 /** A request that can run locally or be forwarded. */
 export interface Operation<Result> {
   readonly partition: PartitionId;
   /** Runs the operation on the local leader. `done` runs once. */
-  local(
-    partition: DataPartition,
-    deadlineMs: number,
-    done: (response: Result | Failure) => void,
-  ): void;
+  local(partition: DataPartition, deadlineMs: number, done: Respond<Result>): void;
   encode(): Uint8Array;
   decode(bytes: Uint8Array): Result | Failure;
   /** Whether it is safe to resend after an attempt whose outcome is unknown. */
@@ -73,11 +69,7 @@ export class WriteOperation implements Operation<WriteResponse> {
     this.#isGiven = true;
   }
 
-  local(
-    data: DataPartition,
-    deadlineMs: number,
-    done: (response: WriteResponse | Failure) => void,
-  ): void {
+  local(data: DataPartition, deadlineMs: number, done: Respond<WriteResponse>): void {
     // A proposal takes ownership of its bytes, so a second attempt needs a copy.
     const envelope = this.#isGiven ? this.envelope.slice() : this.envelope;
     this.#isGiven = true;
@@ -110,11 +102,7 @@ export class ChangesOperation implements Operation<BatchResponse> {
     readonly repeatable: boolean,
   ) {}
 
-  local(
-    data: DataPartition,
-    deadlineMs: number,
-    done: (response: BatchResponse | Failure) => void,
-  ): void {
+  local(data: DataPartition, deadlineMs: number, done: Respond<BatchResponse>): void {
     data.writes.writeMany(this.encoded, this.count, deadlineMs, done);
   }
 
@@ -147,11 +135,7 @@ export class ReadOperation<Query, Result> implements Operation<Result> {
     readonly query: Query,
   ) {}
 
-  local(
-    data: DataPartition,
-    deadlineMs: number,
-    done: (response: Result | Failure) => void,
-  ): void {
+  local(data: DataPartition, deadlineMs: number, done: Respond<Result>): void {
     this.kind.run(data, this.query, deadlineMs, done);
   }
 

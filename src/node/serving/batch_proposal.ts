@@ -30,6 +30,10 @@ export interface ChangesDeps {
 
 export class BatchProposal implements Changes<Applied | undefined>, BatchResponse {
   readonly ok = true;
+  readonly data: Uint8Array;
+  readonly count: number;
+  readonly shares: boolean;
+  readonly deadlineMs: number;
   readonly #deps: ChangesDeps;
   /** Completed runs, ordered by position in the batch. */
   readonly #ended: Ended[] = [];
@@ -39,24 +43,12 @@ export class BatchProposal implements Changes<Applied | undefined>, BatchRespons
   #failedCount = 0;
 
   constructor(deps: ChangesDeps) {
+    this.data = deps.data;
+    this.count = deps.count;
+    this.shares = deps.shares;
+    this.deadlineMs = deps.deadlineMs;
     this.#deps = deps;
     this.#left = deps.count;
-  }
-
-  get data(): Uint8Array {
-    return this.#deps.data;
-  }
-
-  get count(): number {
-    return this.#deps.count;
-  }
-
-  get shares(): boolean {
-    return this.#deps.shares;
-  }
-
-  get deadlineMs(): number {
-    return this.#deps.deadlineMs;
   }
 
   applied(

@@ -9,7 +9,7 @@ import type { Replica } from "../../replica/replica.ts";
 import type { Applied, Store, StoreMachine, Victim } from "../../store/mod.ts";
 import { hasWriteLocks } from "../../store/txn/conflicts.ts";
 import type { ClusterClock } from "../../transport/cluster_clock.ts";
-import type { AppliedState, Failure } from "../api/api_types.ts";
+import type { AppliedState, Respond } from "../api/api_types.ts";
 import { NOT_LEADER } from "../api/errors.ts";
 import type { ReservationRequest, ReservationResponse } from "../peer/reservation_codec.ts";
 import { ExpiryHolds } from "./expiry_holds.ts";
@@ -246,7 +246,7 @@ export class DataPartition {
   reserve(
     request: ReservationRequest,
     deadlineMs: number,
-    done: (response: ReservationResponse | Failure) => void,
+    done: Respond<ReservationResponse>,
   ): void {
     if (!this.replica.isLeader || !this.#time.isLeading) return done(NOT_LEADER);
     this.reservations.handle(request, deadlineMs, done);

@@ -5,7 +5,7 @@ import type { ReadVote } from "../../raft/mod.ts";
 import type { ReadOutcome } from "../../replica/reads.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Applied, Key, Store } from "../../store/mod.ts";
-import type { Failure } from "../api/api_types.ts";
+import type { Failure, Respond } from "../api/api_types.ts";
 import { NOT_LEADER, readFailure } from "../api/errors.ts";
 import { readValues, type ValueReader } from "./value_reads.ts";
 import type { TxnLockQueue } from "./txn_lock_queue.ts";
@@ -26,14 +26,12 @@ export interface ReadablePartition {
 export class LinearizableReader {
   readonly #partition: ReadablePartition;
   readonly #replica: Replica<Applied>;
-  readonly #store: Store;
   readonly #queue: TxnLockQueue;
   readonly #values: ValueReader;
 
   constructor(partition: ReadablePartition, queue: TxnLockQueue, values: ValueReader) {
     this.#partition = partition;
     this.#replica = partition.replica;
-    this.#store = partition.store;
     this.#queue = queue;
     this.#values = values;
   }
@@ -49,13 +47,13 @@ export class LinearizableReader {
   serve<Result extends { readonly ok: true }>(
     deadlineMs: number,
     response: () => Result | Failure,
-    done: (response: Result | Failure) => void,
+    done: Respond<Result>,
     vote?: ReadVote,
     waitsFor: readonly Key[] | false = NO_KEYS,
   ): void {
     const onOutcome = (outcome: ReadOutcome) => {
       if (outcome !== "ready") return done(readFailure(outcome));
-      if (!this.#store.hasColdValues) {
+      if (!this.#partition.store.hasColdValues) {
         const first = response();
         if (!waitsFor || !isLockConflict(first)) return done(first);
       }
@@ -73,7 +71,7 @@ export class LinearizableReader {
   #readWhenAvailable<Result extends { readonly ok: true }>(
     deadlineMs: number,
     response: () => Result | Failure,
-    done: (response: Result | Failure) => void,
+    done: Respond<Result>,
     waitsFor: readonly Key[] | false,
   ): void {
     const confirmedIndex = this.#partition.appliedIndex;

@@ -25,6 +25,7 @@ import type {
   PageResponse,
   ReadManyResponse,
   ReadResponse,
+  Respond,
   ValidationResponse,
 } from "../api/api_types.ts";
 import { busy, failure, NOT_LEADER } from "../api/errors.ts";
@@ -81,12 +82,7 @@ export class PartitionReads {
   }
 
   /** Reads a key linearizably. */
-  read(
-    key: string,
-    deadlineMs: number,
-    done: (response: ReadResponse | Failure) => void,
-    vote?: ReadVote,
-  ): void {
+  read(key: string, deadlineMs: number, done: Respond<ReadResponse>, vote?: ReadVote): void {
     const response = () => this.#store.isLockedForReading(key) ? busy([key]) : this.readLocal(key);
     this.#reader.serve(deadlineMs, response, (found) => {
       if (found.ok) this.#partition.load.countRead(key, found.record);
@@ -104,7 +100,7 @@ export class PartitionReads {
     snapshotId: string,
     deadlineMs: number,
     read: (view: PinnedView) => Result | Failure,
-    done: (response: Result | Failure) => void,
+    done: Respond<Result>,
   ): void {
     const found = readValues(this.#values, () => {
       const view = this.pinnedView(snapshotId);
@@ -115,12 +111,7 @@ export class PartitionReads {
   }
 
   /** Reads a scan page, linearizably or from the pinned view that the query names. */
-  page(
-    query: PageQuery,
-    deadlineMs: number,
-    finish: (response: PageResponse | Failure) => void,
-    vote?: ReadVote,
-  ): void {
+  page(query: PageQuery, deadlineMs: number, finish: Respond<PageResponse>, vote?: ReadVote): void {
     const done = (found: PageResponse | Failure) => {
       if (found.ok && query.limit > 0) this.#partition.load.countPage(found.records);
       finish(found);
@@ -140,7 +131,7 @@ export class PartitionReads {
   readMany(
     query: ManyReadQuery,
     deadlineMs: number,
-    finish: (response: ReadManyResponse | Failure) => void,
+    finish: Respond<ReadManyResponse>,
     vote?: ReadVote,
   ): void {
     const done = (found: ReadManyResponse | Failure) => {
@@ -161,7 +152,7 @@ export class PartitionReads {
   unchanged(
     seen: ReadSet,
     deadlineMs: number,
-    done: (response: ValidationResponse | Failure) => void,
+    done: Respond<ValidationResponse>,
     vote?: ReadVote,
   ): void {
     const response = () => ({ ok: true, unchanged: this.#store.isUnchanged(seen) }) as const;
@@ -177,11 +168,7 @@ export class PartitionReads {
   }
 
   /** Evaluates comparisons linearizably, unless a prepared transaction may change the result. */
-  check(
-    query: ComparisonCheck,
-    deadlineMs: number,
-    done: (response: CheckResponse | Failure) => void,
-  ): void {
+  check(query: ComparisonCheck, deadlineMs: number, done: Respond<CheckResponse>): void {
     const response = (): CheckResponse | Failure => {
       const { compares } = query;
       const locked = this.#store.lockedFor({ kind: "txn", compares, then: [], else: [] });
@@ -205,7 +192,7 @@ export class PartitionReads {
   probeCut(
     { id, holdMs, waitMs = 0, joins, since, keeps }: CutProbe,
     deadlineMs: number,
-    done: (response: CutProbeResult | Failure) => void,
+    done: Respond<CutProbeResult>,
   ): void {
     const { group } = this.#replica;
     const view = (isStill: boolean): CutProbeResult => {
@@ -286,7 +273,7 @@ export class PartitionReads {
   items(
     query: ItemsQuery,
     deadlineMs: number,
-    finish: (response: ItemsResponse | Failure) => void,
+    finish: Respond<ItemsResponse>,
     vote?: ReadVote,
   ): void {
     const done = (found: ItemsResponse | Failure) => {

@@ -22,6 +22,9 @@ import type { WriteBarrier } from "./write_barrier.ts";
 /** Timeout of the leader's internal proposals. */
 const OWN_TIMEOUT_MS = 5000;
 
+/** Callback that receives the outcome of a proposal. */
+export type OnOutcome = (outcome: ProposalOutcome<Applied | undefined>) => void;
+
 interface ProposerDeps {
   readonly clock: Clock;
   readonly replica: Replica<Applied>;
@@ -118,21 +121,13 @@ export class Proposer {
   }
 
   /** Stamps and proposes an encoded command. Takes ownership of the bytes. */
-  propose(
-    envelope: Uint8Array,
-    deadlineMs: number,
-    done: (outcome: ProposalOutcome<Applied | undefined>) => void,
-  ): void {
+  propose(envelope: Uint8Array, deadlineMs: number, done: OnOutcome): void {
     this.updateLag();
     this.#proposeAsIs(envelope, deadlineMs, done);
   }
 
   /** Works like `propose`, but never puts a `clockLag` entry first. */
-  #proposeAsIs(
-    envelope: Uint8Array,
-    deadlineMs: number,
-    done: (outcome: ProposalOutcome<Applied | undefined>) => void,
-  ): void {
+  #proposeAsIs(envelope: Uint8Array, deadlineMs: number, done: OnOutcome): void {
     if (this.#isLagUnknown) return done({ kind: "none", reason: "not-leader" });
     stampEnvelope(envelope, this.#time.stampMs());
     const shares = this.#logLevel >= Level.BatchedEntries && isBatchable(envelope);

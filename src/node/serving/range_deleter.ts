@@ -10,7 +10,7 @@ import { CLEAR_BATCH_KEYS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Applied, Key, Store } from "../../store/mod.ts";
 import { busy, failure } from "../api/errors.ts";
-import type { Failure } from "../api/api_types.ts";
+import type { Failure, Respond } from "../api/api_types.ts";
 import type { PartitionTime } from "./partition_time.ts";
 import type { Proposer } from "./proposer.ts";
 import type { TxnLockGate } from "./txn_lock_gate.ts";
@@ -31,7 +31,7 @@ interface Waiter {
   readonly applied: Applied;
   readonly id: number;
   readonly deadlineMs: number;
-  readonly done: (response: Applied | Failure) => void;
+  readonly done: Respond<Applied>;
 }
 
 export class RangeDeleter {

@@ -28,7 +28,7 @@ import {
 } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Touched } from "../../store/commands/operation.ts";
-import type { Failure } from "../api/api_types.ts";
+import type { Failure, Respond } from "../api/api_types.ts";
 import { failure } from "../api/errors.ts";
 import {
   estimateAccessesSize,
@@ -181,7 +181,7 @@ export class Reservations {
   handle(
     request: ReservationRequest,
     deadlineMs: number,
-    done: (response: ReservationResponse | Failure) => void,
+    done: Respond<ReservationResponse>,
   ): void {
     const { action, id, owner, accesses, holdsExpiry } = request;
     const { clock, memory } = this.#deps;

@@ -15,7 +15,6 @@
 import { assert } from "../../base/assert.ts";
 import { EDIT_CHANGES_AT_ONCE_MAX, TXN_LEFT_OVER_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
-import type { ProposalOutcome } from "../../replica/proposals.ts";
 import {
   type Applied,
   decodeEnvelope,
@@ -32,7 +31,8 @@ import { readsHistory, withoutHistory } from "../../store/txn/legacy_prepare.ts"
 import { isBinding } from "../../store/txn/participant_state.ts";
 import type { PrepareCommand } from "../../store/types.ts";
 import { busy, failure, proposalFailure } from "../api/errors.ts";
-import type { Failure, WriteResponse } from "../api/api_types.ts";
+import type { Failure, Respond, WriteResponse } from "../api/api_types.ts";
+import type { OnOutcome } from "./proposer.ts";
 import type { TxnLockGate } from "./txn_lock_gate.ts";
 import { PREPARE_WAIT_MS_MAX, type TxnLockQueue } from "./txn_lock_queue.ts";
 import type { WriteBarrier } from "./write_barrier.ts";
@@ -45,11 +45,7 @@ export interface TxnParticipantDeps {
   readonly barrier: Pick<WriteBarrier, "isActive">;
   /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
   refusal(envelope: Uint8Array): Failure | undefined;
-  propose(
-    envelope: Uint8Array,
-    deadlineMs: number,
-    done: (outcome: ProposalOutcome<Applied | undefined>) => void,
-  ): void;
+  propose(envelope: Uint8Array, deadlineMs: number, done: OnOutcome): void;
   toResponse(applied: Applied): WriteResponse | Failure;
 }
 
@@ -78,7 +74,7 @@ interface Vote {
   readonly txnStartMs: number;
   readonly deadlineMs: number;
   readonly waitsUntilMs: number;
-  readonly done: (response: WriteResponse | Failure) => void;
+  readonly done: Respond<WriteResponse>;
 }
 
 type PrepareRequest = Pick<Vote, "envelope" | "command" | "deadlineMs" | "done">;
@@ -95,11 +91,7 @@ export class TxnParticipant {
   }
 
   /** Handles an encoded `prepare`, and takes ownership of the bytes. `done` receives the vote. */
-  prepare(
-    envelope: Uint8Array,
-    deadlineMs: number,
-    done: (response: WriteResponse | Failure) => void,
-  ): void {
+  prepare(envelope: Uint8Array, deadlineMs: number, done: Respond<WriteResponse>): void {
     if (envelope.length <= DECODED_AT_ONCE_BYTES_MAX) return this.#vote(envelope, deadlineMs, done);
     // The node has already decoded a forwarded prepare once in this turn, to validate it.
     this.#deps.clock.setTimer(0, () => this.#vote(envelope, deadlineMs, done));

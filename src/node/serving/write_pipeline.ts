@@ -34,11 +34,11 @@ import {
   touchedBy,
 } from "../../store/mod.ts";
 import { listAccesses } from "../../store/txn/conflicts.ts";
-import type { BatchResponse, Failure, WriteResponse } from "../api/api_types.ts";
+import type { BatchResponse, Failure, Respond, WriteResponse } from "../api/api_types.ts";
 import { busy, featureLevelError, NOT_LEADER, proposalFailure } from "../api/errors.ts";
 import { BatchProposal } from "./batch_proposal.ts";
 import type { PartitionLoad } from "./partition_load.ts";
-import type { Proposer } from "./proposer.ts";
+import type { OnOutcome, Proposer } from "./proposer.ts";
 import type { RangeDeleter } from "./range_deleter.ts";
 import type { Reservations } from "./reservations.ts";
 import type { WriteVerifier } from "./write_verifier.ts";
@@ -71,7 +71,7 @@ interface SingleWrite {
   readonly kind: "write" | "prepare" | "resolution";
   readonly bytes: Uint8Array;
   readonly deadlineMs: number;
-  readonly done: (response: WriteResponse | Failure) => void;
+  readonly done: Respond<WriteResponse>;
 }
 
 interface Batch {
@@ -79,7 +79,7 @@ interface Batch {
   readonly bytes: Uint8Array;
   readonly count: number;
   readonly deadlineMs: number;
-  readonly done: (response: BatchResponse | Failure) => void;
+  readonly done: Respond<BatchResponse>;
 }
 
 type Write = SingleWrite | Batch;
@@ -233,11 +233,7 @@ export class WritePipeline {
     );
   }
 
-  #propose(
-    envelope: Uint8Array,
-    deadlineMs: number,
-    done: (outcome: ProposalOutcome<Applied | undefined>) => void,
-  ): void {
+  #propose(envelope: Uint8Array, deadlineMs: number, done: OnOutcome): void {
     this.#deps.proposer.propose(envelope, deadlineMs, (outcome) => {
       if (outcome.kind === "applied" && outcome.result !== undefined) {
         this.#deps.load.countEntry(envelope, outcome.result);

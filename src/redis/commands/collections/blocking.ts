@@ -67,7 +67,7 @@ function blockingHandlers(
 
 /** Builds the handlers of a single-element blocking pop. A score follows its member. */
 function popping(queue: "list" | "zset", pop: PopFirst<string | readonly Reply[]>) {
-  return blockingHandlers(queue, (words) => ({
+  const handlers = blockingHandlers(queue, (words) => ({
     keys: words.slice(1, -1),
     from: (keys) =>
       function* (collections) {
@@ -77,6 +77,7 @@ function popping(queue: "list" | "zset", pop: PopFirst<string | readonly Reply[]
         return typeof item === "string" ? [key, item] : [key, ...item];
       },
   }), -1);
+  return { arity: -3, keys: KEYS_BEFORE_TIME, ...handlers };
 }
 
 /**
@@ -118,16 +119,12 @@ const MANY = {
 export const BLOCKING_COMMANDS: readonly Command[] = family(BASE, [
   {
     name: "blpop",
-    arity: -3,
     summary: "Pops the first element of the first non-empty list, blocking until one is available.",
-    keys: KEYS_BEFORE_TIME,
     ...popping("list", popFirstList("left")),
   },
   {
     name: "brpop",
-    arity: -3,
     summary: "Pops the last element of the first non-empty list, blocking until one is available.",
-    keys: KEYS_BEFORE_TIME,
     ...popping("list", popFirstList("right")),
   },
   {
@@ -158,17 +155,13 @@ export const BLOCKING_COMMANDS: readonly Command[] = family(BASE, [
   {
     ...SORTED,
     name: "bzpopmin",
-    arity: -3,
     summary: "Pops the member with the lowest score, blocking until one is available.",
-    keys: KEYS_BEFORE_TIME,
     ...popping("zset", popFirstScored("min")),
   },
   {
     ...SORTED,
     name: "bzpopmax",
-    arity: -3,
     summary: "Pops the member with the highest score, blocking until one is available.",
-    keys: KEYS_BEFORE_TIME,
     ...popping("zset", popFirstScored("max")),
   },
   {

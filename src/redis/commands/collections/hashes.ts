@@ -81,24 +81,13 @@ const randomField = sampleCommand("hash", (hash) => hash, ([field]) => field, {
 
 const WRITES = ["write", "denyoom", "fast"] as const;
 const READS = ["readonly", "fast"] as const;
+const SETS = { arity: -4, flags: WRITES, summary: "Sets fields of a hash.", edit: settingFields };
 
 export const HASH_COMMANDS: readonly Command[] = family(
   { group: "hash", keys: ONE_KEY, since: "2.0.0" },
   [
-    {
-      name: "hset",
-      arity: -4,
-      flags: WRITES,
-      summary: "Sets fields of a hash.",
-      edit: settingFields,
-    },
-    {
-      name: "hmset",
-      arity: -4,
-      flags: WRITES,
-      summary: "Sets fields of a hash.",
-      edit: settingFields,
-    },
+    { ...SETS, name: "hset" },
+    { ...SETS, name: "hmset" },
     {
       name: "hsetnx",
       arity: 4,

@@ -6,7 +6,14 @@ import { PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
 import { type Scored, SortedSet } from "../../../redis_data/sorted_set.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseIntegerAtLeast } from "../arguments.ts";
-import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "../command.ts";
+import {
+  type Behavior,
+  type Call,
+  type CollectionAccess,
+  type Command,
+  family,
+  ONE_KEY,
+} from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import {
   accessAllKeys,
@@ -144,8 +151,8 @@ function* take(set: CollectionKinds["zset"], isHighest: boolean, count: number):
   return isHighest ? taken.reverse() : taken;
 }
 
-function popping(isHighest: boolean): (call: Call) => CollectionAccess {
-  return (call) => {
+function popping(isHighest: boolean): Behavior {
+  const edit = (call: Call): CollectionAccess => {
     const { words } = call;
     if (words.length > 3) throw wrongArguments(words[0]);
     const count = words[2] === undefined
@@ -157,6 +164,7 @@ function popping(isHighest: boolean): (call: Call) => CollectionAccess {
       return { reply, did: taken.length > 0 };
     })(call);
   };
+  return { arity: -2, flags: ["write", "fast"], since: "5.0.0", reveals: () => true, edit };
 }
 
 export function popFirstScored(word: string): PopFirst<[string, Reply]> {
@@ -172,12 +180,13 @@ function readScore(set: CollectionKinds["zset"], member: string): Reply {
   return score === undefined ? null : scoreReply(score);
 }
 
-function rank(isReverse: boolean): (call: Call) => CollectionAccess {
-  return readCommand("zset", null, (set, { words }) => {
+function rank(isReverse: boolean): Behavior {
+  const edit = readCommand("zset", null, (set, { words }) => {
     const found = set.rank(words[2]);
     if (found === undefined) return null;
     return isReverse ? set.size - 1 - found : found;
   });
+  return { arity: 3, flags: READS, since: "2.0.0", edit };
 }
 
 const randomMember = sampleCommand("zset", (set) => set, ({ member }) => member, {
@@ -240,37 +249,23 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
     },
     {
       name: "zrank",
-      arity: 3,
-      flags: READS,
-      since: "2.0.0",
       summary: "Returns a member's rank in ascending order.",
-      edit: rank(false),
+      ...rank(false),
     },
     {
       name: "zrevrank",
-      arity: 3,
-      flags: READS,
-      since: "2.0.0",
       summary: "Returns a member's rank in descending order.",
-      edit: rank(true),
+      ...rank(true),
     },
     {
       name: "zpopmin",
-      arity: -2,
-      flags: ["write", "fast"],
-      since: "5.0.0",
       summary: "Removes and returns the members with the lowest scores.",
-      reveals: () => true,
-      edit: popping(false),
+      ...popping(false),
     },
     {
       name: "zpopmax",
-      arity: -2,
-      flags: ["write", "fast"],
-      since: "5.0.0",
       summary: "Removes and returns the members with the highest scores.",
-      reveals: () => true,
-      edit: popping(true),
+      ...popping(true),
     },
     {
       name: "zmpop",

@@ -39,3 +39,7 @@ Deno.test("a batch outwaits a failover", async () => {
 Deno.test("a transaction with a short timeout does not share another partition's failover", async () => {
   for (const seed of [700002, 700007, 700024]) await runSingleFailure(seed);
 });
+
+Deno.test("a transaction without an idempotency key does not time out behind a stalled disk", async () => {
+  for (const seed of [810965, 820760, 820896]) await runSingleFailure(seed);
+});

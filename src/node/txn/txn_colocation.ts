@@ -33,11 +33,16 @@ const NEAR_MS_MAX = 10;
 const STILL_NEAR_MS_MAX = 100;
 /** Time that a pooled transaction needs to outwait the failover of another member's partition. */
 const POOLED_TIMEOUT_MS_MIN = 1800;
+/**
+ * The same without an idempotency key. No retry could then reveal the outcome, so the transaction
+ * must also outwait the replacement of a leader whose disk has stalled.
+ */
+const UNREPEATABLE_TIMEOUT_MS_MIN = 4500;
 const POOLS_AGE_MS_MAX = 100;
 /** The pool of all partitions that survive the failure of any one node. */
 const SHARED_POOL = META_PARTITION;
 
-type Request = Pick<Call, "parts" | "txnStartMs" | "deadlineMs">;
+type Request = Pick<Call, "parts" | "idempotency" | "txnStartMs" | "deadlineMs">;
 
 export class TxnColocation {
   readonly #deps: ColocationDeps;
@@ -105,13 +110,16 @@ export class TxnColocation {
     return isPooling ? this.#findCommonPool(request) : undefined;
   }
 
-  #findCommonPool({ parts, txnStartMs, deadlineMs }: Request): PartitionId | undefined {
+  #findCommonPool(request: Request): PartitionId | undefined {
+    const { parts, idempotency, txnStartMs, deadlineMs } = request;
     const nowMs = getCoarseClock(this.#deps.clock).monotonicMs();
     if (nowMs >= this.#pools.untilMs) {
       this.#pools = { untilMs: nowMs + POOLS_AGE_MS_MAX, byPartition: this.#listPools() };
       this.#timeoutMsMin = POOLED_TIMEOUT_MS_MIN * timeoutMultiplier(this.#deps.topology.map);
     }
-    if (deadlineMs - txnStartMs < this.#timeoutMsMin) return undefined;
+    const timeoutMs = deadlineMs - txnStartMs;
+    if (timeoutMs < this.#timeoutMsMin) return undefined;
+    if (idempotency === undefined && timeoutMs < UNREPEATABLE_TIMEOUT_MS_MIN) return undefined;
     const { byPartition } = this.#pools;
     const pool = byPartition[parts[0]?.partition];
     return parts.every(({ partition }) => byPartition[partition] === pool) ? pool : undefined;

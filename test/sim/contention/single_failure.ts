@@ -89,8 +89,8 @@ export async function runSingleFailure(seed: number, kind?: string): Promise<num
       const read = await survivors[0].readAtomically(allKeys, { ...OPTIONS, timeoutMs: 15_000 });
       assert(read.ok, `${name}: ${read.detail}`);
       for (const [i, { partitions, keys, timeoutMs, response }] of sent.entries()) {
-        // A follower's stalled disk can delay its own partitions for longer than the least timeout.
-        const failing = failure === "stall" && timeoutMs === TIMEOUTS_MS[0] ? hosted : led;
+        // A follower's failure can delay its own partitions for longer than the least timeout.
+        const failing = timeoutMs === TIMEOUTS_MS[0] ? hosted : led;
         const isBystander = !exposed.has(keys[0]) &&
           !partitions.some((one) => failing.includes(one));
         if (isBystander) assert(response.ok, `${name}: ${response.outcome}: ${response.detail}`);

@@ -278,9 +278,18 @@ Deno.test("a prepare waits only briefly for a leader, and not for locks", async 
   assertEquals(await peek(locked), busy(["k"]));
   state.kind = "unknown";
   const leaderless = router.prepare(1, ENVELOPE, OPTIONS);
-  assertEquals(clock.pendingMs, [500]);
-  await clock.step();
+  await clock.advance(OPTIONS.timeoutMs - 100);
   assertEquals((await peek(leaderless)).code, "no-leader");
+});
+
+Deno.test("a prepare follows a leader that steps down after holding it for long", async () => {
+  const { clock, router, request } = createRouter("remote");
+  const response = router.prepare(1, ENVELOPE, { ...OPTIONS, timeoutMs: 5000 });
+  await clock.advance(3000);
+  await request.answer(responded(encodeWriteResponse(NOT_LEADER)));
+  await clock.advance(100);
+  await request.answer(responded(encodeWriteResponse(DONE)));
+  assertEquals(await peek(response), DONE);
 });
 
 Deno.test("a request ends when its client disconnects or the node stops", async () => {

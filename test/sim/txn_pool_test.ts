@@ -41,5 +41,5 @@ Deno.test("a transaction with a short timeout does not share another partition's
 });
 
 Deno.test("a transaction without an idempotency key does not time out behind a stalled disk", async () => {
-  for (const seed of [810965, 820760, 820896]) await runSingleFailure(seed);
+  for (const seed of [810965, 820760, 820896, 830299, 830740]) await runSingleFailure(seed);
 });

@@ -15,7 +15,7 @@ import type { Liveness } from "./liveness.ts";
  * interval must not be a multiple of the election timeout.
  */
 const INTERVAL_MS = 150;
-/** Pause after an attempt. A transfer that fails pauses its group for an election timeout. */
+/** A group's pause after an attempt. A failed transfer stops its writes for an election timeout. */
 const RETRY_MS = 1000;
 /** Time for which the disk must be slow, by which the other members have reported their disks. */
 const SLOW_FOR_MS = 2500;
@@ -37,6 +37,8 @@ function isBetter(a: Rank, b: Rank): boolean {
 
 export class LeaderHandover {
   readonly #deps: HandoverDeps;
+  /** The time of each group's last attempt. */
+  readonly #attemptedMs = new Map<PartitionId, number>();
   #nextMs = 0;
   #lastFastMs = 0;
 
@@ -58,12 +60,13 @@ export class LeaderHandover {
         .filter((other) => isBetter(this.#rank(other), own)),
     );
     if (better.size === 0) return;
-    const hasStarted = transferLeaderships(hosting, (partition, replicaId) => {
+    const started = transferLeaderships(hosting, (partition, replicaId) => {
+      if (nowMs - (this.#attemptedMs.get(partition) ?? -Infinity) < RETRY_MS) return false;
       const transferee = topology.nodeOf(partition, replicaId);
       return transferee !== undefined && better.has(transferee) &&
         this.#canWin(transferee, partition);
     });
-    if (hasStarted) this.#nextMs = nowMs + RETRY_MS;
+    for (const partition of started) this.#attemptedMs.set(partition, nowMs);
   }
 
   /** Ranks a member. `planLeaders` must not undo a transfer to a better rank. */

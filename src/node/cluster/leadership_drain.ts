@@ -14,13 +14,13 @@ const CHECK_INTERVAL_MS = 100;
 
 /**
  * Starts a leadership transfer for every group that this node leads. The target is the live voter
- * with the longest log among those that `mayLead` accepts. Returns whether any transfer started.
+ * with the longest log among those that `mayLead` accepts. Returns the groups whose transfer began.
  */
 export function transferLeaderships(
   hosting: ReplicaManager,
   mayLead: (partition: PartitionId, replicaId: ReplicaId) => boolean = () => true,
-): boolean {
-  let led = false;
+): PartitionId[] {
+  const started: PartitionId[] = [];
   for (const hosted of hosting.all()) {
     if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
     const { partition, replica: { core } } = hosted;
@@ -30,9 +30,9 @@ export function transferLeaderships(
       bestTransferee(core, (id) => mayLead(partition, id));
     if (transferee === undefined) continue;
     hosted.replica.transferLeadership(transferee);
-    led = true;
+    started.push(partition);
   }
-  return led;
+  return started;
 }
 
 /**
@@ -45,7 +45,7 @@ export async function handOver(
   leaders: LeaderCache,
   isCoordinating: () => boolean,
 ): Promise<void> {
-  const hasStarted = transferLeaderships(hosting);
+  const hasStarted = transferLeaderships(hosting).length > 0;
   const isBusy = () => hasStarted && leadsForOthers(hosting) || isCoordinating();
   const deadlineMs = clock.monotonicMs() + HANDOVER_MS_MAX;
   while (clock.monotonicMs() < deadlineMs && isBusy()) {

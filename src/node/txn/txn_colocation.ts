@@ -35,9 +35,10 @@ const STILL_NEAR_MS_MAX = 100;
 const POOLED_TIMEOUT_MS_MIN = 1800;
 /**
  * The same without an idempotency key. No retry could then reveal the outcome, so the transaction
- * must also outwait the replacement of a leader whose disk has stalled.
+ * must also outwait the replacement of a leader whose disk has stalled. The timeout multiplier does
+ * not lengthen that time.
  */
-const UNREPEATABLE_TIMEOUT_MS_MIN = 4500;
+const UNREPEATABLE_TIMEOUT_MS_MIN = 4800;
 const POOLS_AGE_MS_MAX = 100;
 /** The pool of all partitions that survive the failure of any one node. */
 const SHARED_POOL = META_PARTITION;

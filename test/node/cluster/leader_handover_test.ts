@@ -24,7 +24,7 @@ function createHosting(onTransfer: (to: string) => void) {
 }
 
 /** Ticks every 50 ms for 4 s. Each word of `faults`, such as `slow:a`, impairs one node or link. */
-function listTransfers(faults: string, startMs = 0, voterCount = 3): string {
+function listTransfers(faults: string, voterCount = 3): string {
   const has = (fault: string, id: string) => faults.split(" ").includes(`${fault}:${id}`);
   const clock = new VirtualClock();
   const transfers: string[] = [];
@@ -51,7 +51,7 @@ function listTransfers(faults: string, startMs = 0, voterCount = 3): string {
       nodeOf: (_: number, id: number) => NODES[id - 1],
     },
   } as never);
-  for (clock.nowMs = startMs; clock.nowMs < 4000; clock.nowMs += 50) handover.tick();
+  for (clock.nowMs = 0; clock.nowMs < 4000; clock.nowMs += 50) handover.tick();
   return transfers.join();
 }
 
@@ -73,7 +73,7 @@ Deno.test("leadership goes only to a less impaired voter that can win an electio
 });
 
 Deno.test("half of the votes cannot win an election", () => {
-  assertEquals(listTransfers("slow:a stalled:a slow:c stalled:c", 0, 2), "");
+  assertEquals(listTransfers("slow:a stalled:a slow:c stalled:c", 2), "");
 });
 
 Deno.test("a transfer in progress keeps its target, unless that target may not lead", () => {

@@ -54,7 +54,7 @@ export async function poll(
     avoided: partialNodes,
     judge: (response, node) => {
       responder = node;
-      // A node whose replica lags says so only at the end of the body.
+      // A node whose replica lags reports the error only at the end of the body.
       const at = response.text.lastIndexOf("event: error\ndata: ");
       const error = at >= 0 && cutShort(new EventParser().push(response.text.slice(at)).pop());
       if (error && error.retryable) return { kind: "retry", where: "other", waitMs: 0, error };
@@ -68,7 +68,7 @@ export async function poll(
   const requested = "key" in selector || partition ? 1 : caller.routing.partitions.length;
   const complete = Object.keys(applied).length >= requested;
   if (!complete) {
-    // A node is asked again only after all others, so the search then starts over.
+    // A node responds twice only after all others were tried, so the search then starts over.
     if (partialNodes.has(responder!)) partialNodes.clear();
     partialNodes.add(responder!);
   }

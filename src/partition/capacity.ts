@@ -11,7 +11,7 @@ import type { Member, PartitionEntry } from "./map.ts";
  */
 const COLD_KEY_BYTES_MIN = 16;
 
-/** What a member reports about its memory. */
+/** A member's report of its memory. */
 export interface MemberCapacity {
   /** Memory for further data, or undefined if it is unlimited or unknown. */
   readonly roomBytes: number | undefined;
@@ -33,7 +33,7 @@ export class Capacity {
   /** The largest replica of each partition. */
   readonly #sizes = new Map<PartitionId, ReplicaSize>();
 
-  /** `silent` lists the members that did not report. Any other absent member has room. */
+  /** `silent` lists the members that did not report. Any other absent member is unlimited. */
   constructor(
     members: ReadonlyMap<NodeId, MemberCapacity> = new Map(),
     silent: readonly NodeId[] = [],

@@ -43,7 +43,7 @@ interface CursorResponse {
 export class Cursors {
   /**
    * The positions by principal name and cursor, oldest first; no inner map is empty. Cursors can be
-   * guessed, and a position is a key, so each principal has cursors of its own.
+   * guessed, and a position is a key, so each principal has separate cursors.
    */
   readonly #byOwner = new Map<string | undefined, Positions>();
   readonly #peers: PeerQueries | undefined;
@@ -73,7 +73,7 @@ export class Cursors {
     this.#count++;
   }
 
-  /** Asks the peers for another node's cursor. Returns undefined if there is nothing to fetch. */
+  /** Fetches another node's cursor. Returns undefined if there is nothing to fetch. */
   fetch({ principal }: Owner, cursor: string): Promise<void> | undefined {
     const query: CursorQuery = { cursor, owner: principal?.name };
     if (this.#lookUp(query) !== undefined) return undefined;
@@ -93,7 +93,7 @@ export class Cursors {
     return { partition: Math.floor((Number(cursor) - FIRST_CURSOR) / SERIALS), after: undefined };
   }
 
-  /** Returns what this node knows of a cursor, or undefined if only another node can tell. */
+  /** Returns what this node knows of a cursor, or undefined if only another node can resolve it. */
   #lookUp({ cursor, owner }: CursorQuery): CursorResponse | undefined {
     const own = this.#byOwner.get(owner);
     if (own?.has(cursor)) return { position: own.get(cursor) };

@@ -1,8 +1,8 @@
-// What Redis clients see of a node that is cut off (invariant: cut-off-is-one-state). Commands on
-// keys fail by themselves. This module ends the waits that would otherwise stay silent, and turns
-// away the clients that look for another node only when their connection closes.
+// Handling of Redis clients on a cut-off node (invariant: cut-off-is-one-state). Commands on keys
+// already fail elsewhere. This module interrupts waits that would otherwise hang, and disconnects
+// the clients that fail over only when their connection closes.
 //
-// A connection that has sent READONLY has asked for stale data, and keeps its subscriptions.
+// A connection that has sent READONLY accepts stale data, and keeps its subscriptions.
 
 import type { PartitionId } from "../base/ids.ts";
 import { CUT_OFF } from "../node/service.ts";
@@ -12,7 +12,7 @@ import type { Client } from "./client.ts";
 import type { RedisContext } from "./context.ts";
 import { failureReply } from "./errors.ts";
 
-/** Interval of the checks. It also paces a client that keeps returning. */
+/** Interval between checks. It also paces a client that keeps reconnecting. */
 const CHECK_INTERVAL_MS = 1000;
 
 const CUT_OFF_REPLY = failureReply(CUT_OFF);
@@ -27,13 +27,13 @@ export function rejectIfCutOff(context: RedisContext, client: Client): void {
   if (context.service.isCutOff && !client.isReadOnly) throw new CommandError(CUT_OFF_REPLY.text);
 }
 
-/** Sentinel clients cannot be told from others. A read replica is never their master. */
+/** Sentinel clients look like any other client. A read replica is never their master. */
 function turnsAwaySentinelClients(context: RedisContext): boolean {
   return context.sentinel.isInUse && !context.service.isReadReplica && isCutOff(context);
 }
 
 /**
- * Closes the connection of a client that greets a cut-off sentinel. Lettuce asks only the first
+ * Closes the connection of a client that greets a cut-off sentinel. Lettuce queries only the first
  * sentinel whose handshake succeeds, and redis-py skips a sentinel only if the connection fails.
  */
 export function closeIfTurnedAway(context: RedisContext, client: Client): void {

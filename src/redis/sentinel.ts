@@ -83,7 +83,7 @@ export class Sentinel {
    */
   noteMasterName(name: string, principal = ""): void {
     if (!MASTER_NAME.test(name)) return;
-    // The master must learn at once that it has Sentinel clients.
+    // The master must learn immediately that it has Sentinel clients.
     if (!this.isInUse) this.#query = undefined;
     const others = this.#names.get(principal)?.filter((other) => other !== name) ?? [];
     this.#names.set(principal, [...others, name].slice(-MASTER_NAMES_KEPT));
@@ -112,7 +112,7 @@ export class Sentinel {
     return undefined;
   }
 
-  /** Keeps the subscribers of `+switch-master` informed. Call it about once a second. */
+  /** Keeps the subscribers of `+switch-master` informed. Call it about once per second. */
   check(): void {
     const channels = this.#channels;
     if (channels.hasSubscriber(SWITCH_MASTER_CHANNEL)) this.noteMasterName(DEFAULT_MASTER_NAME);
@@ -124,7 +124,7 @@ export class Sentinel {
   async #update(): Promise<Instance | undefined> {
     const leader = this.#findLeader();
     if (leader === undefined) return undefined;
-    // The leader may fail before it has told its endpoint.
+    // The leader may fail before it has reported its endpoint.
     this.#master ??= { nodeId: leader, ...this.toConnectable(leader, { host: "::", port: 0 }) };
     await this.#queryOthers(leader);
     if (leader !== this.#findLeader()) return undefined;
@@ -166,7 +166,7 @@ export class Sentinel {
     return this.#query.done;
   }
 
-  /** Returns the leader's state. If it has no Redis port, the first member with one stands in. */
+  /** Returns the leader's state. If it has no Redis port, the first member with one replaces it. */
   #chooseMaster(leader: NodeId): SentinelState | undefined {
     const { members, nodeId: own } = this.#service.cluster();
     const findState = (nodeId: NodeId) =>

@@ -1,9 +1,9 @@
 // Cooperative yielding for bulk commands. A command whose work grows with its input is a generator
 // that pauses between steps of about `REDIS_STEP_UNITS` work units (`budget.ts`).
 //
-// The command does not know whether a pause is real. A first attempt runs all steps at once, under
-// one budget. A long request gives each step a budget of its own, and yields to the event loop in
-// between. A step must therefore leave no state in module variables.
+// The command does not know whether a pause is real. A first attempt runs all steps without
+// yielding, under one budget. A long request gives each step a separate budget, and yields to the
+// event loop in between. A step must therefore leave no state in module variables.
 
 import { REDIS_STEP_MEMBERS } from "../base/limits.ts";
 import { Cost, isPauseDue, spend } from "./budget.ts";
@@ -19,7 +19,7 @@ export function isSteps<T>(work: MaybeSteps<T>): work is Steps<T> {
   return typeof work === "object" && Object.prototype.isPrototypeOf.call(GENERATOR, work as object);
 }
 
-/** Runs all steps at once, under the open budget. */
+/** Runs all steps without yielding, under the open budget. */
 export function finish<T>(work: MaybeSteps<T>): T {
   if (!isSteps(work)) return work;
   for (;;) {
@@ -28,7 +28,7 @@ export function finish<T>(work: MaybeSteps<T>): T {
   }
 }
 
-/** Passes a result to `next`, at once unless it takes steps. */
+/** Passes a result to `next`, synchronously unless `work` is a generator. */
 export function afterSteps<T, U>(
   work: MaybeSteps<T>,
   next: (value: T) => MaybeSteps<U>,

@@ -1,4 +1,4 @@
-// Link-state announcements: each node tells its peers which of its own links are broken, so that a
+// Link-state announcements: each node sends its peers the list of its broken links, so that a
 // peer can choose a relay and compare how well nodes are connected. An announcement replaces the
 // previous one on the same link. A link starts with an empty list, so a full mesh sends none.
 

@@ -215,7 +215,7 @@ interface StopDocument {
 }
 
 /**
- * Asks the members about a zone. An approval settles it, because what is unknown counts against.
+ * Checks that a zone can stop. One member's approval suffices, as unknown state counts as failed.
  */
 async function checkZoneStop(context: Context, zone: string): Promise<void> {
   const path = `/health/stoppable?zone=${encodeURIComponent(zone)}`;
@@ -232,7 +232,7 @@ async function checkZoneStop(context: Context, zone: string): Promise<void> {
   reportStop(context, `Zone ${zone}`, response);
 }
 
-/** Asks a node whether every partition would keep its quorum without it. */
+/** Checks on a node that every partition would keep its quorum without that node. */
 async function checkStop(context: Context, endpoint: Endpoint): Promise<void> {
   reportStop(context, endpoint.name, await queryNode(context, endpoint, "/health/stoppable"));
 }

@@ -200,7 +200,7 @@ class Agent {
     return recording;
   }
 
-  /** Tells a wrong configuration, which shows at the start, from a failure that may pass. */
+  /** Distinguishes a misconfiguration, which shows at startup, from a transient failure. */
   #isFatal({ failure, isRestorable }: Recording): boolean {
     if (isStoreError(failure, "expired")) return true;
     return failure !== undefined && this.#current === undefined && !isRestorable &&
@@ -309,7 +309,7 @@ class Agent {
     }
   }
 
-  /** Deletes the oldest expired generation of a full repository, and says whether it did. */
+  /** Deletes the oldest expired generation of a full repository, and returns whether it did. */
   async #makeRoom(clusterId: string): Promise<boolean> {
     const [oldest] = await this.#findExpired(clusterId);
     if (oldest === undefined || oldest.manifest.generation === this.#lastFreed) return false;

@@ -33,7 +33,7 @@ export interface RecordingOptions extends Pick<BackupOptions, "parallel" | "skip
 }
 
 export class Recording {
-  /** Promise that resolves when the recording and its uploads have ended. It never rejects. */
+  /** Promise that resolves when the recording and its uploads have finished. It never rejects. */
   readonly ended: Promise<void>;
   isOver = false;
   /** The reason why the generation ended without its final cut, if it did. */
@@ -42,7 +42,7 @@ export class Recording {
   published: Generation | undefined;
   /** The state of all blocks that have been written. */
   state: BackupState | undefined;
-  /** A context of its own, so that `stop` ends only this recording. */
+  /** A separate context, so that `stop` ends only this recording. */
   readonly #context: Context;
   readonly #repository: Repository;
   readonly #options: RecordingOptions;

@@ -96,7 +96,7 @@ async function* mapAhead<T, R>(
   }
 }
 
-/** Maps several items at a time. A failure is thrown once the running calls have ended. */
+/** Maps several items at a time. A failure is thrown once the running calls have settled. */
 export function mapAll<T, R>(items: readonly T[], map: (item: T) => Promise<R>): Promise<R[]> {
   return Array.fromAsync(mapAhead(items, map));
 }
@@ -104,9 +104,9 @@ export function mapAll<T, R>(items: readonly T[], map: (item: T) => Promise<R>):
 export class Repository implements Disposable {
   /** The location as the user gave it, without a trailing slash. */
   readonly url: string;
-  /** Number of requests that have failed, including those that were retried. */
+  /** Number of failed requests, including retried requests. */
   failureCount = 0;
-  /** Callback that deletes something of a cluster if the store is full, and says whether it did. */
+  /** Callback that deletes a cluster's old data if the store is full. Returns whether it did. */
   makeRoom: (clusterId: string) => Promise<boolean> = () => Promise.resolve(false);
   readonly #context: Context;
   readonly #store: ObjectStore;
@@ -161,7 +161,7 @@ export class Repository implements Disposable {
     }
   }
 
-  /** Returns the matching entries of a folder in order. Each page is retried by itself. */
+  /** Returns the matching entries of a folder in order. Each page is retried separately. */
   async #list(folder: string, pattern: RegExp): Promise<RegExpExecArray[]> {
     const found = new Set<string>();
     let token: string | undefined;
@@ -354,7 +354,7 @@ export class Repository implements Disposable {
       if (manifest.state !== "expired") await mark();
     } catch (error) {
       if (isStoreError(error, "conflict")) return false;
-      // A store without room even for the mark must be emptied all the same.
+      // The deletion must proceed even if the store is too full for the mark.
       if (!isStoreError(error, "full")) throw error;
       const found = await this.#retry((store) => store.read(folder + MANIFEST));
       if (!isSameVersion(found, version)) return false;

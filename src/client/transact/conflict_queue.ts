@@ -1,6 +1,6 @@
 // Queue of a client's conflicting transactions, in arrival order. A transaction waits for every
-// earlier one that writes a key that it reads. They would otherwise all run at once, and all but
-// one in vain. The queue is advisory, because the commit still validates the reads.
+// earlier one that writes a key that it reads. They would otherwise all run concurrently, and only
+// one would commit. The queue is advisory, because the commit still validates the reads.
 
 import { containsKey } from "../../base/key_ranges.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
@@ -28,7 +28,7 @@ export interface Turn {
 
 /**
  * Time that a turn lasts beyond the expected duration of a run. A callback that hangs delays the
- * others only this long.
+ * others by at most this margin.
  */
 const TURN_MARGIN_MS = 1000;
 

@@ -1,5 +1,5 @@
-// What one run of a transaction holds in the cluster: a pinned snapshot or a reservation. Both only
-// prevent conflicts. A run that cannot get them reads optimistically.
+// The cluster resource that one run of a transaction holds: a pinned snapshot or a reservation.
+// Both only prevent conflicts. A run that cannot get them reads optimistically.
 
 import type { CallExecutor } from "../calls/call_executor.ts";
 import { withQuery } from "../encoding/key.ts";
@@ -14,7 +14,7 @@ import { sendTxn } from "./send_txn.ts";
 /** Minimum interval between two background renewals of the lease, which lasts a second. */
 const RENEWAL_INTERVAL_MS = 200;
 
-/** Longest wait for a snapshot, which never comes while any of its partitions has no leader. */
+/** Timeout for pinning a snapshot, which is impossible while a partition has no leader. */
 const PIN_WAIT_MS = 2000;
 
 export class RunClaim {

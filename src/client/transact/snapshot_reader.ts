@@ -176,7 +176,7 @@ export class SnapshotReader {
         found.set(latin1OfKey(entry.key), { ...entry, knowsTtl: true });
         this.#claim.renew();
       }
-      // The scan may have ended at its limit, so the result may be incomplete.
+      // The scan may have stopped at its limit, so the result may be incomplete.
       this.#checkKeyCount(found.size + this.#ownKeyCount);
       const { result, covered } = select(found);
       for (const [key, read] of found) {
@@ -204,7 +204,7 @@ export class SnapshotReader {
     return result;
   }
 
-  /** Ends the run, and throws its first failure. The loss of its snapshot counts as a conflict. */
+  /** Aborts the run, and throws its first failure. A lost snapshot counts as a conflict. */
   #fail(error: unknown): never {
     const isGone = error instanceof PontoonError && error.code === "history-gone";
     this.#failure ??= { error: isGone ? new StaleRead() : error };
@@ -231,7 +231,7 @@ export class SnapshotReader {
       } catch (error) {
         if (keys.length === 1 || !isTooLarge(error)) throw error;
       }
-      // One response renders only so many collections, and marks the others as too large.
+      // A response renders collections up to a limit, and marks the others as too large.
       const missed = keys.filter((key, i) => {
         const isRead = i < found.length && (keys.length === 1 || !found[i].long);
         if (isRead) this.reads.add(key, found[i]);

@@ -24,7 +24,7 @@ export class MultiplexedStream {
   #isOver = false;
 
   /**
-   * @param onEnd called once, when the last watch has ended or the client has disconnected
+   * @param onEnd called once, when the last watch has finished or the client has disconnected
    * @param beats whether the stream starts with a heartbeat, and has another on every tick
    */
   constructor(onEnd: () => void, beats = false) {
@@ -38,7 +38,7 @@ export class MultiplexedStream {
     this.tick();
   }
 
-  /** Sends a comment, by which the client tells an idle stream from a node that hangs. */
+  /** Sends a comment, so that the client can distinguish an idle stream from a hung node. */
   tick(): void {
     if (!this.#beats || this.#isOver || (this.#controller!.desiredSize ?? 0) <= 0) return;
     this.#controller!.enqueue(utf8Bytes(":\n\n"));
@@ -81,7 +81,7 @@ export class MultiplexedStream {
         this.#controller!.enqueue(value);
       }
     } catch (error) {
-      // The watch aborted itself without a final event. Only the end of the stream can tell the
+      // The watch aborted itself without a final event. Only the end of the stream can notify the
       // client, which then resumes every watch from its last event.
       if (!this.#isOver) this.#controller!.error(error);
       this.#end();

@@ -47,7 +47,7 @@ interface SessionHost {
   isCutOff(): boolean;
   /** Reports a change, positive or negative, in the length of the queued events. */
   queued(change: number): void;
-  /** Reports that the session has ended. */
+  /** Reports that the session has closed. */
   ended(session: WatchSession): void;
 }
 
@@ -145,12 +145,12 @@ export class WatchSession {
     return this.#queue === "" ? Infinity : this.#queuedSinceMs;
   }
 
-  /** Ends the stream with a `bye` event. The client can resume from its last event on any node. */
+  /** Closes the stream with a `bye` event. The client can resume from its last event anywhere. */
   bye(reason: string): void {
     this.#finish("bye", JSON.stringify({ reason }));
   }
 
-  /** Ends the stream with an `error` event. The client can resume from its last event. */
+  /** Closes the stream with an `error` event. The client can resume from its last event. */
   cut(code: AnyProblemCode, detail: string): void {
     this.#fail(problemDocument(code, detail));
   }

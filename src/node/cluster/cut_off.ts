@@ -1,6 +1,6 @@
 // Detects that this node is cut off: it reaches no majority of any data partition, so it can serve
-// only stale reads (invariant: cut-off-is-one-state). The detector looks at peer links and not at
-// Raft, so it works alike for quiesced groups, read replicas and partitions without a local replica.
+// only stale reads (invariant: cut-off-is-one-state). The detector uses peer links and not Raft, so
+// it works alike for quiesced groups, read replicas and partitions without a local replica.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { intendedVoters, type PartitionEntry, type ReplicaRef } from "../../partition/mod.ts";
@@ -44,7 +44,7 @@ export class CutOffDetector {
   /** Implements `KvService.isCutOffFrom`. */
   isCutOffFrom(partitions: readonly PartitionId[]): boolean {
     const isLost = (partition: PartitionId) => this.#lost.has(partition);
-    // Beside the meta group's majority, no other node is likely to reach more partitions.
+    // If this node reaches the meta group's majority, no other is likely to reach more partitions.
     return isLost(META_PARTITION) ? partitions.some(isLost) : partitions.every(isLost);
   }
 

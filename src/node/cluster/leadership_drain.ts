@@ -14,7 +14,7 @@ const CHECK_INTERVAL_MS = 100;
 
 /**
  * Starts a leadership transfer for every group that this node leads. The target is the live voter
- * with the longest log among those that `mayLead` accepts. Returns the groups whose transfer began.
+ * with the longest log, among the voters that `mayLead` accepts. Returns the groups in transfer.
  */
 export function transferLeaderships(
   hosting: ReplicaManager,

@@ -1,7 +1,7 @@
-// Has another node coordinate a transaction or a consistent cut. A voter delegates a transaction so
-// that it can share a batch (`txn_colocation.ts`). A read replica delegates both, because they hold
-// up other writes from their first round to their second, and so need a coordinator near the leaders
-// (invariant: read-replicas-never-count).
+// Delegates a transaction or a consistent cut to another coordinator. A voter delegates a
+// transaction so that it can share a batch (`txn_colocation.ts`). A read replica delegates both,
+// because they block other writes between their two rounds, and so need a coordinator near the
+// leaders (invariant: read-replicas-never-count).
 //
 //   transaction: see `txn_forwarding_codec.ts`
 //   cut:         `WireDelegatedCutRequest` as JSON
@@ -38,7 +38,7 @@ interface DelegationDeps extends Pick<NodeDeps, "nodeId" | "topology"> {
   readonly router: Pick<Router, "run" | "sendOnce">;
 }
 
-/** A node, which is asked once, or a partition, whose leader is found and retried as usual. */
+/** A node, which gets one attempt, or a partition, whose leader is found and retried as usual. */
 export type Delegate = NodeId | PartitionId;
 
 const TABLE_FULL = failure("idempotency-table-full", "none", "the idempotency table is full");
@@ -73,8 +73,8 @@ export class Delegation {
   }
 
   /**
-   * Has another node coordinate the transaction. Resolves with undefined if the transaction has had
-   * no effect, and this node should coordinate it instead.
+   * Sends the transaction to another coordinator. Resolves with undefined if the transaction has
+   * had no effect, and this node should coordinate it instead.
    */
   async transact(
     to: Delegate,
@@ -104,7 +104,7 @@ export class Delegation {
     return isDeclined(response) ? undefined : response;
   }
 
-  /** Has a voter run `CutCoordinator.find`. */
+  /** Runs `CutCoordinator.find` on a voter. */
   findCut(
     request: WireDelegatedCutRequest,
     { timeoutMs }: RequestOptions,

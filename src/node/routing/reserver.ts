@@ -1,5 +1,5 @@
 // Holder's side of reservations (`serving/reservations.ts`). It acquires them in the ascending
-// order of their partitions, and all keys of one partition at once, so holders cannot deadlock
+// order of their partitions, and all keys of one partition atomically, so holders cannot deadlock
 // (invariant: reservation-order). It keeps no state afterwards, so any node can renew or release a
 // reservation.
 
@@ -134,9 +134,9 @@ export class Reserver {
   }
 
   /**
-   * Acquires the parts in order. If a partition loses its part or stops responding meanwhile, it
-   * releases all parts and returns that partition. Otherwise one lost partition would block the
-   * writers of all earlier ones.
+   * Acquires the parts in order. If a partition loses its part or stops responding before the last
+   * part is acquired, it releases all parts and returns that partition. Otherwise one lost
+   * partition would block the writers of all earlier ones.
    */
   async #attempt(acquisition: Acquisition): Promise<Reservation | Failure | PartitionId> {
     const { clock, random } = this.#deps;
@@ -146,7 +146,7 @@ export class Reserver {
     const appliedIndexes: number[] = [];
     const asked = { id, partitions, owner };
     const lost = Promise.withResolvers<PartitionId>();
-    // The router resends a dropped request until its client has gone.
+    // The router resends a dropped request until `client.hasGone` is true.
     let isOver = false;
     const client = {
       get hasGone() {

@@ -104,7 +104,7 @@ export class LocalEvents implements PendingEvents {
     return isAfter(head, this.#query.position) ? head : undefined;
   }
 
-  /** Ends the wait with an empty result that carries the position reached. */
+  /** Resolves the wait with an empty result that carries the position reached. */
   nudge(): void {
     if (this.#waiter === undefined) return;
     const position = this.seen() ?? this.#query.position;
@@ -157,7 +157,7 @@ function findFasterSource(deps: WatchSourceDeps, partition: PartitionId): NodeId
   return route?.kind === "remote" ? route.nodeId : undefined;
 }
 
-/** Ends the waits on replicas with a faster source, also those of other nodes. Call on every tick. */
+/** Wakes local and remote watchers of replicas that have a faster source. Call on every tick. */
 export function divertWatchers(deps: WatchSourceDeps): void {
   for (const hosted of deps.wal.diskSlow ? deps.hosting.all() : []) {
     if (hosted.kind !== "data" || !findFasterSource(deps, hosted.partition)) continue;

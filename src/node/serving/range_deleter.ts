@@ -2,7 +2,7 @@
 // including for deletions that an earlier leader started, and responds to the waiting clients when
 // a deletion completes. The store implements the steps.
 //
-// A step stops at a locked key. Transactions that share a lock might never all release it at once,
+// A step stops at a locked key. Transactions that share a lock might never leave the key free,
 // so the deletion then waits in the lock queue like a write (invariant: plain-requests-first).
 
 import { assert } from "../../base/assert.ts";
@@ -68,9 +68,7 @@ export class RangeDeleter {
     });
   }
 
-  /**
-   * Proposes a step as soon as the key is free. If the queue gives up, the next tick asks again.
-   */
+  /** Proposes a step as soon as the key is free. If the queue gives up, the next tick retries. */
   #awaitLock(key: Key): void {
     if (this.#awaitedKeys.has(key)) return;
     this.#awaitedKeys.add(key);

@@ -8,7 +8,7 @@
 // The queue has three kinds of entries, in the order of their arrival (invariant:
 // reservation-order):
 // - A reservation is granted when no earlier entry conflicts with it. It blocks writes from then
-//   on, and its holder is told once the earlier writes and write locks of its keys have drained.
+//   on, and its holder is notified once earlier writes and write locks of its keys have drained.
 // - A write waits while a granted reservation covers a key that it writes.
 // - A turn waits in place of a two-phase commit, whose prepares may hold locks elsewhere and are
 //   therefore rejected. A granted turn holds back only later reservations. If it also blocked
@@ -284,8 +284,8 @@ export class Reservations {
   }
 
   /**
-   * Returns an entry that this entry must wait for. A waiting reservation does not hold up writes,
-   * which end at once. Choosing the latest blocker wakes one waiter of a hot key at a time.
+   * Returns an entry that this entry must wait for. A waiting reservation does not block writes,
+   * which finish immediately. Choosing the latest blocker wakes one waiter of a hot key at a time.
    */
   #findBlocker(entry: Entry): Entry | undefined {
     if (entry.kind === "write") {
@@ -298,7 +298,7 @@ export class Reservations {
   }
 
   /**
-   * Tells the holder about its grant once nothing that was admitted earlier can change its keys.
+   * Notifies the holder of its grant once nothing that was admitted earlier can change its keys.
    */
   #drain(entry: Entry, isApplied?: () => boolean): void {
     if (!this.#granted.has(entry)) return;

@@ -87,7 +87,7 @@ function slotIn(text: string): number {
   return slot;
 }
 
-/** Returns up to `limit` keys of a slot, among those that the client may see. */
+/** Returns up to `limit` of a slot's keys that the client may see. */
 async function keysIn(
   { context, client }: Call,
   slot: number,
@@ -132,9 +132,7 @@ function getKeys(call: Call): Promise<Reply> {
   return keysIn(call, slotIn(call.words[1]), count);
 }
 
-/**
- * Restricts a command by which clients detect a cluster to the connections that are told of one.
- */
+/** Restricts a cluster discovery command to connections for which the node reports cluster mode. */
 function inClusterMode(describe: (call: Call) => Promise<Reply>): (call: Call) => Promise<Reply> {
   return async (call) => {
     if (reportMode(call) === "cluster") return await describe(call);

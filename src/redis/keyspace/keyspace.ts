@@ -1,5 +1,5 @@
 // The Redis frontend's access to partitions: the local replicas, the leaders through one batcher
-// each (`partition_batcher.ts`), and all partitions at once (`cross_partition.ts`).
+// each (`partition_batcher.ts`), and cross-partition requests (`cross_partition.ts`).
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -166,7 +166,7 @@ export class Keyspace {
     return failure === undefined || { ...failure, outcome: "none" };
   }
 
-  /** Returns whether comparisons in any partitions all hold at one moment. */
+  /** Returns whether comparisons in any partitions all hold simultaneously. */
   async holds(compares: readonly TxnCompare[]): Promise<boolean> {
     const command = { kind: "txn", compares, then: [], else: [] } as const;
     const options = { ...this.requestOptions, unlogged: true };
@@ -191,12 +191,10 @@ export class Keyspace {
     return await visitHistory(this.#options, partition, query, visit) && !isTouched;
   }
 
-  /**
-   * Validates a read set: asks the leader whether the keys still have the revisions that were read.
-   */
+  /** Validates a read set: checks on the leader that the keys still have the revisions read. */
   async unchanged(partition: PartitionId, seen: ReadSet): Promise<ValidationResponse | Failure> {
     const { service } = this.#options;
-    // Every piece is validated after the last read, so all keys had their revisions at that moment.
+    // Every piece is validated after the last read, so all keys had their revisions at that read.
     for (let end = TXN_COMPARES_MAX;; end += TXN_COMPARES_MAX) {
       const piece = { ...seen, keys: seen.keys.slice(end - TXN_COMPARES_MAX, end) };
       const result = await service.validateReadSet(partition, piece, this.requestOptions);

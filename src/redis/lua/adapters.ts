@@ -11,9 +11,9 @@ export const JSPI = WebAssembly as unknown as {
   readonly JSTag: WebAssembly.ImportValue;
 };
 
-/** Result of a callback that asks its adapter to suspend the stack. */
+/** Callback result that makes the adapter suspend the stack. */
 export const SUSPEND = -1;
-/** Result of a callback that asks its adapter to call the wrapped C function. */
+/** Callback result that makes the adapter call the wrapped C function. */
 export const CALL_ORIGINAL = -2;
 
 const enum Type {

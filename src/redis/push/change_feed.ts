@@ -7,7 +7,7 @@ import type { WatchEvent } from "../../store/types.ts";
 import { HistoryTailer, type HistoryTailerOptions } from "./history_tailer.ts";
 
 const ALL_KEYS = { kind: "prefix", prefix: "" } as const;
-/** Pause between two waits for the first cluster map, which end at once on a stopping node. */
+/** Pause between waits for the first cluster map, which return immediately on a stopping node. */
 const MAP_RETRY_MS = 100;
 
 export interface ChangeFeedOptions extends HistoryTailerOptions {
@@ -78,7 +78,7 @@ export class ChangeFeed {
     if (isLate) this.#reportMissed();
   }
 
-  /** Starts a partition's reader. Resolves once it has begun, or has failed for the first time. */
+  /** Starts a partition's reader. Resolves once it is running, or has failed for the first time. */
   #tail(partition: PartitionId): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     let hasStarted = false;
@@ -91,7 +91,7 @@ export class ChangeFeed {
       filter: ALL_KEYS,
       keys: [],
       began: () => hasStarted ? this.#reportMissed() : start(),
-      // An unreachable partition must not hold up the clients of the others.
+      // An unreachable partition must not block the clients of the others.
       failed: start,
       changed: (events) => {
         for (const event of events) {

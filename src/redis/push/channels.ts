@@ -53,7 +53,7 @@ interface Subscribers {
 }
 
 export class Channels {
-  /** The queries to other nodes, which travel as messages of their own kind. */
+  /** The queries to other nodes, which use a dedicated message kind. */
   readonly peers: PeerQueries;
   readonly #broadcast: Broadcasting;
   readonly #audiences: Readonly<Record<SubscriptionKind, Map<string, Subscribers>>> = {
@@ -149,8 +149,8 @@ export class Channels {
   }
 
   /**
-   * Ends all subscriptions of a client, on disconnect or RESET. Delivery stops at once, but very
-   * many channels are removed from their audiences over several turns of the event loop.
+   * Cancels all subscriptions of a client, on disconnect or RESET. Delivery stops immediately, but
+   * very many channels are removed from their audiences over several turns of the event loop.
    */
   leave(client: Client, clock: Pick<Clock, "defer">): void {
     for (const name of [...client.listening.pattern]) this.unsubscribe(client, "pattern", name);

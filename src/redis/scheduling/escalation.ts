@@ -1,6 +1,6 @@
 // The Redis frontend's use of key reservations. A request that keeps conflicting reserves the keys
-// and ranges that its attempts have used, so that other writers wait until it has committed. Those
-// that it only reads are shared. A reservation is advisory: the commit still compares every revision.
+// and ranges that its attempts have used, so that other writers wait until it has committed. Its
+// reads are reserved in shared mode. A reservation is advisory: the commit compares every revision.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { containsKey, type KeyRange, mergeRanges, prefixEnd } from "../../base/key_ranges.ts";
@@ -34,7 +34,7 @@ function findCommonPrefix(key: Key, others: readonly Key[]): Key {
 }
 
 export class Escalation {
-  /** Whether the leaders are asked to postpone the expiry of the reserved keys. */
+  /** Whether the reservation requests that the leaders postpone the expiry of the reserved keys. */
   holdsExpiry = false;
   readonly #caller: Caller;
   readonly #clock: Clock;
@@ -61,7 +61,7 @@ export class Escalation {
     return appliedIndexes[partitions.indexOf(partition)] ?? 0;
   }
 
-  /** Adds the keys and ranges of an attempt to those that `reserve` takes. */
+  /** Adds the keys and ranges of an attempt to the set that `reserve` acquires. */
   add(
     read: Iterable<Key>,
     operations: readonly TxnOperation[],

@@ -1,5 +1,5 @@
 // Admission and round-robin scheduling of a node's long requests (invariant: long-request-share).
-// A few run at once, and one of them gets a time slice in each turn of the event loop.
+// A few run concurrently, and one request gets a time slice in each turn of the event loop.
 
 import { REDIS_LONG_REQUESTS_MAX, REDIS_LONG_REQUESTS_PER_TOKEN_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
@@ -7,19 +7,19 @@ import type { Clock, TimerHandle } from "../../platform/ports.ts";
 export interface LongTicket {
   /** The request's token, or undefined if the node requires no authentication. */
   readonly owner: string | undefined;
-  /** Whether the request has been told to end, or has to for another reason. */
+  /** Whether the request was killed, or must stop for another reason. */
   readonly isOver: boolean;
-  /** Tells the request to end. Returns false if it has begun to commit. */
+  /** Cancels the request. Returns false if its commit has started. */
   kill(): boolean;
 }
 
-/** Interval at which the waiting requests are asked whether they are over. */
+/** Interval between sweeps that remove cancelled requests from the wait queue. */
 const SWEEP_INTERVAL_MS = 100;
 
 export class LongTurns {
   readonly #clock: Clock;
   readonly #running = new Set<LongTicket>();
-  /** Requests that have not been admitted, in the order of arrival, with what ends their wait. */
+  /** Requests that await admission, in arrival order, each with the callback that resumes it. */
   readonly #waiting = new Map<LongTicket, () => void>();
   #sweep: TimerHandle | undefined;
   #lastTurn: Promise<void> = Promise.resolve();
@@ -33,7 +33,7 @@ export class LongTurns {
     return this.#running.size + this.#waiting.size;
   }
 
-  /** Waits until the request is admitted or over. Call `leave` in both cases. */
+  /** Waits until the request is admitted or cancelled. Call `leave` in both cases. */
   admit(ticket: LongTicket): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.set(ticket, resolve);
@@ -63,7 +63,7 @@ export class LongTurns {
     });
   }
 
-  /** Keeps the last place for a token that has none, so that two tokens cannot take them all. */
+  /** Reserves the last slot for a token without one, so that two tokens cannot take every slot. */
   #hasRoomFor(owner: string | undefined): boolean {
     const ownCount = [...this.#running].filter((other) => other.owner === owner).length;
     return owner === undefined || ownCount === 0 ||
@@ -71,14 +71,14 @@ export class LongTurns {
         this.#running.size < REDIS_LONG_REQUESTS_MAX - 1;
   }
 
-  /** Ends the request that has run longest, among those of `owner` if that is given. */
+  /** Kills the oldest request that is not committing. With `owner`, only its requests count. */
   killOldest(owner?: string): "killed" | "committing" | "none" {
     const all = [...this.#running, ...this.#waiting.keys()]
       .filter((ticket) => (owner === undefined || ticket.owner === owner) && !ticket.isOver);
     return all.some((ticket) => ticket.kill()) ? "killed" : all.length > 0 ? "committing" : "none";
   }
 
-  /** Resolves in a later turn of the event loop, after the requests that have asked earlier. */
+  /** Resolves in a later turn of the event loop, after all earlier callers. */
   awaitTurn(): Promise<void> {
     return this.#lastTurn = this.#lastTurn.then(() =>
       new Promise((resolve) => this.#clock.defer(resolve))

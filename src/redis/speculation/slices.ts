@@ -2,7 +2,7 @@
 // gets a single slice. If that is not enough, the request is long: it runs again, alone, and yields
 // to the event loop after every slice (`long_request.ts`).
 //
-// A slice ends by the clock or after a number of steps, because the simulator's clock stands still
+// A slice ends by the clock or after a number of steps, because the simulator's clock is frozen
 // while code runs. A step is a command, a part of a bulk command, or a portion of Lua's fuel.
 
 import {
@@ -39,7 +39,7 @@ export interface Slices {
   wait<T>(read: () => Promise<T>): Promise<T>;
 }
 
-/** Sentinel reply: one slice is not enough, and the request must run again as a long one. */
+/** Sentinel reply: one slice is not enough, and the request must run again as a long request. */
 export const NEEDS_TO_YIELD = new ErrorReply("ERR the request must yield; nothing was done");
 
 /** Number of steps between two readings of the clock in a first attempt. Most have fewer. */
@@ -116,7 +116,7 @@ export interface LongSlicesOptions {
   fetch(keys: readonly Key[]): Promise<void>;
 }
 
-/** The slices of one attempt of a long request. Each step has a work budget of its own. */
+/** The slices of one attempt of a long request. Each step has a separate work budget. */
 export class LongSlices implements Slices {
   readonly mayYield = true;
   readonly #options: LongSlicesOptions;
@@ -198,7 +198,7 @@ export function checkReplySizeInSlices(
     : checkReplySize(reply);
 }
 
-/** Passes a value to `next`, at once unless it is a promise. */
+/** Passes a value to `next`, synchronously unless it is a promise. */
 export function andThen<T, U>(
   value: T | Promise<T>,
   next: (value: T) => U | Promise<U>,

@@ -19,7 +19,7 @@ const PASS_SHARE = 1 / 8;
 /** Pause after a pass that found no entry, for each key visited. It bounds the wasted CPU time. */
 const PAUSE_MS_PER_KEY = 0.005;
 
-/** What a pass has seen. Only `visitedKeys` includes keys other than the kept cache entries. */
+/** Statistics of a pass. Only `visitedKeys` includes keys other than the kept cache entries. */
 class Pass {
   readonly lastUses: Revision[] = [];
   visitedKeys = 0;
@@ -56,7 +56,7 @@ export class LruSweep {
   }
 
   /**
-   * Visits up to `keysMax` keys, adds those that should go to `victims`, and lowers `share`. A
+   * Visits up to `keysMax` keys, adds the keys to evict to `victims`, and lowers `share`. A
    * victim stays in the store until its entry is applied, so a later pass may meet it again.
    */
   step(keysMax: number, victims: Map<Key, Revision>): void {

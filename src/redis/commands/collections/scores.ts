@@ -16,7 +16,7 @@ export function tryParseDouble(text: string): number | undefined {
   spend(Cost.readMember + text.length * Cost.step);
   const digits = withoutHexadecimal(text);
   const value = Number(digits);
-  // The expression would backtrack over all digits of a text that is no number.
+  // The expression would backtrack over all digits of a non-numeric string.
   if (!Number.isNaN(value) && NUMBER.test(digits)) {
     // Reject values that underflow or overflow a double.
     const isLost = value === 0 && /^[^e]*[1-9]/i.test(digits);

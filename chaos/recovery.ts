@@ -1,5 +1,5 @@
 // Recovery check: after the last fault is healed, every node must serve a write and a read. The
-// requests use keys of their own and are not part of the history.
+// requests use dedicated keys and are not part of the history.
 
 import { sleep } from "./sleep.ts";
 import type { SystemNode } from "./types.ts";
@@ -11,7 +11,7 @@ const PAUSE_MS = 100;
 const SERVER_TIMEOUT_MS = 2000;
 const CLIENT_TIMEOUT_MS = 3000;
 
-/** A node that did not serve. */
+/** A node's last failed probe. */
 export interface Refusal {
   readonly node: string;
   readonly operation: "write" | "read";
@@ -19,8 +19,8 @@ export interface Refusal {
 }
 
 /**
- * Asks every node for a write and a read until `enough` nodes have served both, or `timeoutMs` has
- * passed. Returns the last refusal of each of the others.
+ * Sends a write and a read to every node until `enough` nodes have served both, or `timeoutMs` has
+ * passed. Returns the last failure of each remaining node.
  */
 export async function probeService(
   nodes: readonly SystemNode[],
@@ -70,7 +70,7 @@ const PORT_CLASH = /address (?:is )?(?:already )?in use|EADDRINUSE|AddrInUse/i;
 /** Length of the end of a log that holds a node's last start. */
 const LOG_TAIL_BYTES = 4096;
 
-/** Explains a node that cannot listen. The cause lies outside the system, so it is no violation. */
+/** Explains a node that cannot listen. The cause is external, so it is not a violation. */
 export function findPortClash(nodes: readonly SystemNode[]): string | undefined {
   for (const { name, logFile } of nodes) {
     const tail = new TextDecoder().decode(Deno.readFileSync(logFile).subarray(-LOG_TAIL_BYTES));

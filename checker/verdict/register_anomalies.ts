@@ -1,7 +1,7 @@
 // Names the anomalies in an illegal history of registers, keys or sets, in O(n log n) time.
 //
 // A read is outdated if every write that could have supplied its value was certainly overwritten
-// before the read began. The classification only explains a verdict and never decides one: it
+// before the read started. The classification only explains a verdict and never decides one: it
 // assumes that keys start absent, and some illegal histories contain none of these patterns.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
@@ -63,7 +63,7 @@ function endOf({ operation, isDeferred }: Access): number {
 
 /** Formats where and when an operation completed, such as " by n1 at 2.310 s". */
 function formatPlace({ node, returnedMs, line }: Operation, preposition: string): string {
-  // A time since the Unix epoch says less than a line number.
+  // A time since the Unix epoch is less useful than a line number.
   const when = returnedMs !== undefined && returnedMs < 1e10
     ? ` at ${(returnedMs / 1000).toFixed(3)} s`
     : line === undefined
@@ -108,7 +108,7 @@ function indexSightings(
   };
 }
 
-/** Fills in the values of accesses that name only a revision, and drops those that stay unknown. */
+/** Fills in the values of accesses that name only a revision, and drops unresolved accesses. */
 function resolveRevisions(accesses: readonly Access[]): Access[] {
   const values = new Map<number | undefined, Json>([[0, null]]);
   for (const { revision, value } of accesses) {
@@ -304,7 +304,7 @@ function explainUnwritten(
 
 /**
  * Explains an outdated value by a failed write of that value, such as a delete. The write must not
- * have ended before the newer value was seen, or almost any failure would explain a lost write.
+ * have completed before the newer value was seen, or almost any failure would explain a lost write.
  */
 function explainByFailedWrite(
   read: Access,

@@ -1,6 +1,6 @@
-// Runs a cache beside durable keys and a job queue, until it has written a multiple of the memory
-// limit, and kills a leader halfway. A Redis with `allkeys-lru` gets the same Zipf reads at the same
-// time, and its `maxmemory` follows the number of keys that the cluster keeps.
+// Runs a cache alongside durable keys and a job queue, until it has written a multiple of the
+// memory limit, and kills a leader halfway. A Redis with `allkeys-lru` gets the same Zipf reads at
+// the same time, and its `maxmemory` follows the number of keys that the cluster keeps.
 //
 // The memory available to the cache is what the cluster stores before it has a cache rule. The
 // benchmark fails if a write gets OOM, a durable key or job is lost, the replicas differ, or the
@@ -110,7 +110,7 @@ await sleep(2000);
 
 const counts = { written: 0, reads: 0, hits: 0, redisHits: 0 };
 const isRunning = () => counts.written < WRITES;
-/** Whether the cache has turned over once, from when the figures count. */
+/** Whether the cache has turned over once. Only later reads are measured. */
 const isWarm = () => counts.written > 2 * capacity;
 const nextKey = createZipf();
 

@@ -1,10 +1,11 @@
 // Finds the largest size at which each Redis command, transaction and script finishes, and whether
-// another version or Redis still answers where this version refuses. Fails if the other version does.
+// another version or Redis accepts a size that this version rejects. Fails if the other version
+// accepts such a size.
 //
 //   deno task bench:largest [--against CHECKOUT] [--redis] [--partitions 1] [REGEXP]
 //
-// REGEXP selects inputs. Each input starts at its largest size. If this version refuses it, a
-// bisection finds the smallest size that is refused, and the other servers are tried at that size.
+// REGEXP selects inputs. Each input starts at its largest size. If this version rejects it, a
+// bisection finds the smallest rejected size, and the other servers are tried at that size.
 
 import { parseArgs } from "node:util";
 import { send, type Words } from "./stalls/redis_client.ts";
@@ -14,7 +15,7 @@ import { acceptsCommands, RedisServer } from "./support/redis_server.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { startVersions } from "./support/versions.ts";
 
-/** Time within which another server must answer for its answer to count. */
+/** Maximum response time at which another server counts as accepting a size. */
 const RESPONSE_MS_MAX = 5_000;
 const BISECTIONS = 4;
 /** Size of the batches in which an input's data is loaded, which every version accepts. */
@@ -78,7 +79,7 @@ async function attempt(port: number, input: GrowingInput, size: number): Promise
   return { error, durationMs: Math.round(performance.now() - startMs) };
 }
 
-/** Returns how long another server takes at a size, or why its answer does not count. */
+/** Returns how long another server takes at a size, or why its response does not count. */
 async function compare(port: number, input: GrowingInput, size: number): Promise<number | string> {
   const { error, durationMs } = await attempt(port, input, size);
   return error !== undefined ? "refuses" : durationMs > RESPONSE_MS_MAX ? "too slow" : durationMs;

@@ -11,7 +11,7 @@ import { SeededRandom } from "../sim/random.ts";
 import type { TestClient } from "./client.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
 
-/** Manual clock whose lanes stall only when a test says so. */
+/** Manual clock whose lanes stall only at a test's request. */
 export class LaneClock extends ManualClock {
   readonly #stalls = new Set<() => void>();
 

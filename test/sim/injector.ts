@@ -58,7 +58,7 @@ export class Injector {
     this.#do(fault);
   }
 
-  /** Ends all faults and restarts all nodes except `lost`, which is stopped permanently. */
+  /** Heals all faults and restarts all nodes except `lost`, which is stopped permanently. */
   heal(lost: SimNode | undefined): void {
     const { scheduler, network, nodes, trace } = this.#scene;
     this.#healed = true;
@@ -313,7 +313,7 @@ export class Injector {
     this.#scene.network.heal(b, a);
   }
 
-  /** Asks every leader to transfer its leadership to `to`. */
+  /** Requests a leadership transfer to `to` from every leader. */
   #transferAll(to: string): void {
     for (const { process } of this.#scene.nodes) {
       const node = process?.running?.node;

@@ -2,7 +2,7 @@
 // so it does not depend on how a fault was scheduled, nor on what the nodes believe. There are three
 // rules:
 //
-// 1. A fault that begins may hit a leader, so it affects every request until the failover is over.
+// 1. A fault that begins may hit a leader, so it affects every request until failover completes.
 // 2. A node that is down, slow or cut off affects its own clients, until it has recovered.
 // 3. If the other nodes lack a majority of some group, every request is affected.
 
@@ -17,7 +17,7 @@ import type { SimNode } from "./sim_node.ts";
 export const FAILOVER_MS = 1500;
 /** Time to move the leaders off a node whose disk is slow or full, or that has lost some links. */
 const HANDOVER_MS = 3500;
-/** Time in which a node reconnects and catches up after its fault has ended. */
+/** Time in which a node reconnects and catches up after its fault is healed. */
 const RECOVERY_MS = 1500;
 /** Time in which a node that has been cut off for long dials its peers again. */
 const RECONNECT_MS = DIAL_TIMEOUT_MS + BACKOFF_MS_MAX + 200;
@@ -67,7 +67,7 @@ export class Outages {
     return atMs > (this.#isolatedFromMs.get(node!) ?? Infinity) + CUT_OFF_MS;
   }
 
-  /** Returns whether a node has had no fault of its own since `sinceMs`. */
+  /** Returns whether a node has had no direct fault since `sinceMs`. */
   isSound({ name }: { readonly name: string }, sinceMs: number): boolean {
     return (this.#untilMs.get(name) ?? -Infinity) < sinceMs;
   }

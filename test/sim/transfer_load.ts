@@ -38,7 +38,7 @@ export interface ContentionOptions {
 }
 
 export interface ContentionResult {
-  /** Transfers that committed, and that were refused, within the duration. */
+  /** Transfers that committed, and that were rejected, within the duration. */
   commits: number;
   refusals: number;
   /** Log entries of all partitions, including those of the bystanders. */

@@ -1,11 +1,11 @@
-// The fake `Clock` of the unit tests. Its time passes only when a test says so.
+// The fake `Clock` of the unit tests. Its time passes only when a test advances it.
 
 import { clearImmediate, setImmediate } from "node:timers";
 
 /** Number of microtasks in which the longest promise chain under test comes to rest. */
 const MICROTASKS = 300;
 
-/** Runs the work that waits for neither a timer nor I/O. No real timer can fire meanwhile. */
+/** Runs the work that waits for neither a timer nor I/O. No real timer can fire during the call. */
 export async function flush() {
   for (let i = 0; i < MICROTASKS; i++) await undefined;
 }
@@ -24,7 +24,7 @@ export class VirtualClock {
   #options;
 
   /**
-   * - `runsDeferred`: deferred callbacks run by themselves, instead of in `advance`.
+   * - `runsDeferred`: deferred callbacks run automatically, instead of in `advance`.
    * - `skipsUpToMs`: a timer of at most this delay moves the time to its deadline and fires.
    * - `stepMs`: time that passes at each reading, as under a busy CPU.
    */

@@ -142,7 +142,7 @@ function observeTerm(seen: number) {
   saveVote();
 }
 
-/** Returns the reply, or undefined if there was none or the term has changed meanwhile. */
+/** Returns the reply, or undefined if there was none or the term has since changed. */
 async function send(peer: string, message: Message): Promise<Reply | undefined> {
   const sentTerm = term;
   const reply: Reply | undefined = await fetch(`http://${peers.get(peer)}/raft`, {
@@ -236,7 +236,7 @@ async function sendHeartbeat(peer: string) {
   if (leader === self && follower.confirmedRead < lastRead) confirmReads(peer);
 }
 
-/** Sends a heartbeat at once. If one is in flight, the reads share the next. */
+/** Sends a heartbeat immediately. If one is in flight, the reads share the next. */
 function confirmReads(peer: string) {
   if (progress.get(peer)!.heartbeatsInFlight === 0) sendHeartbeat(peer);
 }

@@ -1,4 +1,4 @@
-// Tests of which groups are asked to take a snapshot so that the oldest WAL segment can be deleted.
+// Tests of which groups must take a snapshot so that the oldest WAL segment can be deleted.
 
 import { assert, assertEquals } from "@std/assert";
 import { Maintenance } from "../../../src/node/cluster/maintenance.ts";
@@ -16,7 +16,7 @@ import {
 const MIB = 1024 * 1024;
 
 /**
- * Returns the groups that are asked for a snapshot. `pins` maps each group that pins the oldest
+ * Returns the groups that receive a snapshot request. `pins` maps each group that pins the oldest
  * segment to its snapshot size.
  */
 function asked(

@@ -15,7 +15,7 @@ export function createEngine(more = {}) {
   return new Engine({ ...INTERPRETER_OPTIONS, sha1Hex: (text) => `sha1 of ${text}`, ...more });
 }
 
-/** Creates a host that replies with a command's arguments, and never asks for a pause. */
+/** Creates a host that replies with a command's arguments, and never requests a pause. */
 export function createHost(more = {}) {
   return {
     slices: { count: () => false },
@@ -55,7 +55,7 @@ export function toScript(text) {
   return { digest: digests.get(text), text };
 }
 
-/** The engine of the tests that need none of their own. It isolates scripts from each other. */
+/** Engine shared by most tests. It isolates scripts from each other. */
 export const engine = createEngine();
 
 /** Returns a script's reply as `plain` shows it, and an error without its position. */

@@ -159,14 +159,14 @@ export const REDIS_ROWS: readonly Row[] = [
         });
       }),
   },
-  // Lettuce asks only the first sentinel whose handshake succeeds, and else keeps its old master.
+  // Lettuce queries only the first sentinel whose handshake succeeds, or keeps its old master.
   sentinelRow("Lettuce", async (scene) => {
     for (const name of scene.names) {
       const [hello, master] = await exchange(scene, `${name}:90`, ["HELLO", "3"], ASK);
       if (hello instanceof Map) return master;
     }
   }),
-  // Redisson asks any one sentinel, again and again.
+  // Redisson repeatedly queries one arbitrary sentinel.
   sentinelRow("Redisson", async (scene, attempt) => {
     const name = scene.names[attempt % scene.names.length];
     return (await exchange(scene, `${name}:90`, ["PING"], ASK))[1];

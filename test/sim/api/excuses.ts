@@ -98,7 +98,7 @@ export class Excuses {
     this.#untilMs.set(cause, Math.max(untilMs, this.#untilMs.get(cause) ?? 0));
   }
 
-  /** Records that a disturbance has ended, if it had begun. */
+  /** Records the end of a disturbance, if it is active. */
   end(cause: Disturbance): void {
     if (this.#untilMs.get(cause) === Infinity) this.#untilMs.set(cause, this.#nowMs + FAILOVER_MS);
   }
@@ -151,7 +151,7 @@ export class Excuses {
   #findCause(message: string, request: FailedRequest): string | undefined {
     const { node, elapsedMs, cursorAgeMs = 0 } = request;
     const sentMs = this.#nowMs - (elapsedMs ?? (hasTimedOut(message) ? TIMEOUT_MS_MAX : 0));
-    // A node that is cut off must say so at once.
+    // A node that is cut off must report that immediately.
     const hasWaited = WAITED.test(message) ||
       elapsedMs! > REJECTION_MS_MAX && !/^connection|cut off/.test(message);
     const isTooSlow = hasWaited && this.outages.knowsCutOff(node?.name, sentMs);

@@ -47,7 +47,7 @@ async function contend(stage: Stage): Promise<void> {
   }));
 }
 
-/** Runs `disturb`, and requires a client of other keys to keep its latency meanwhile. */
+/** Runs `disturb`, and requires a client of other keys to keep its latency while it runs. */
 async function checkBystander(stage: Stage, disturb: () => Promise<void>): Promise<void> {
   const { bystander: kind, contenders } = stage.options;
   const client = stage.addClient("bystander", { token: "bystander" });
@@ -107,7 +107,7 @@ function recovery(stage: Stage): Promise<void> {
   });
 }
 
-/** Writers resume within one lease after the holder of a reservation has gone. */
+/** Writers resume within one lease after the holder of a reservation is lost. */
 async function lostHolder(stage: Stage): Promise<void> {
   const { env, cluster: { nodes, injector }, options: { loss, contenders: [[kind]] } } = stage;
   // The loss of a node that leads nothing causes no election, so only the reservation matters.
@@ -130,7 +130,7 @@ async function lostHolder(stage: Stage): Promise<void> {
   holder.think = () => isReserved() ? (lost.resolve(), resumed.promise) : think();
   let isLost = false;
   const hold = async () => {
-    // The request may win without a reservation, or end before the next look.
+    // The request may win without a reservation, or end before the next check.
     for (let i = 0; i < 5 && !isLost; i++) await holder.send(REQUESTS[kind]);
   };
   const lose = async () => {

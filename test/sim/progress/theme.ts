@@ -1,5 +1,5 @@
-// The theme `sustained-load`: a few requests must finish beside clients that never stop writing the
-// same keys. The load ends as soon as they have, so a seed that passes is cheap.
+// The theme `sustained-load`: a few requests must finish while other clients keep writing the
+// same keys. The load ends as soon as the requests finish, so a seed that passes is cheap.
 
 import { drawFault, type Fault } from "../faults.ts";
 import type { LimitOverrides } from "../limits/ranges.ts";
@@ -19,7 +19,7 @@ export interface ProgressOptions {
   readonly bystander: BystanderKind;
   /** Number of times that a leader drops its reservations. */
   readonly drops: number;
-  /** What happens to the holder of a reservation in the scene `lost-holder`. */
+  /** Fault that hits the holder of a reservation in the scene `lost-holder`. */
   readonly loss: "crash" | "isolate" | "pause";
 }
 

@@ -1,4 +1,4 @@
-// A round of Redis requests on keys and channels of its own. Nobody else uses them, so the round
+// A round of Redis requests on dedicated keys and channels. Nobody else uses them, so the round
 // knows the exact result of each request. It ends at the first request that a fault or a limit fails.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
@@ -19,7 +19,7 @@ const POLL_MS = 20;
 /** Number of characters of a reply that the trace shows. */
 const NOTED_LENGTH_MAX = 200;
 
-/** Ends a round without failing the run. */
+/** Aborts a round without failing the run. */
 export class Interrupted extends Error {}
 
 export interface ConnectOptions {
@@ -68,7 +68,7 @@ export class Round implements Disposable {
     return session;
   }
 
-  /** Ends the round if a reply contains an error that is caused by a fault or a limit. */
+  /** Aborts the round if a reply contains an error that is caused by a fault or a limit. */
   endIfFailed(reply: unknown): void {
     if (Array.isArray(reply)) return reply.forEach((one) => this.endIfFailed(one));
     if (classifyFailure(reply) === undefined) return;

@@ -84,7 +84,7 @@ function encodeWrite(checks: readonly (readonly string[])[], mutations: readonly
   return message;
 }
 
-/** Returns the watched rows of each complete frame, as text. */
+/** Returns the watched rows of each complete frame, as strings. */
 function parseFrames(bytes: Uint8Array): string[] {
   const states: string[] = [];
   for (let at = 0, end; at + 4 <= bytes.length; at = end) {
@@ -98,7 +98,7 @@ function parseFrames(bytes: Uint8Array): string[] {
 
 class ModelledDatabase {
   readonly #rows = new Map<string, Row>();
-  /** Successive states of the watched keys, as text. */
+  /** Successive states of the watched keys, as strings. */
   readonly states = [this.#showWatched()];
   #generation = 0;
   #revision = 0;

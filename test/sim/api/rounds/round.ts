@@ -55,7 +55,7 @@ export function inRounds(
   };
 }
 
-/** Polls `condition` for up to `limitMs`, and returns whether it came to hold. */
+/** Polls `condition` for up to `limitMs`, and returns whether it became true. */
 export async function waitFor(
   env: Environment,
   limitMs: number,
@@ -120,7 +120,7 @@ export class NodeClient {
     fail(code, status, `${detail} (${what})`, this.#user.last);
   }
 
-  /** Ends the round with the problem of one operation in a response. */
+  /** Aborts the round with the problem of one operation in a response. */
   fail({ code, status, detail }: Json): never {
     fail(code, status, detail, this.#user.last);
   }

@@ -1,4 +1,4 @@
-// Checks `kv.transact` beside a steady writer of its keys. Callbacks whose writes depend on their
+// Checks `kv.transact` against a steady writer of its keys. Callbacks whose writes depend on their
 // reads must commit exactly once, every run must see a constant total, and each call must finish
 // within a few runs: through the client's queue, a snapshot or a reservation.
 
@@ -28,7 +28,7 @@ const WRITER_RUNS_MAX = AUDIT_RUNS_MAX + 3;
 /** Limit on the steady writer, which keeps a round short whatever happens to the calls. */
 const TRANSFERS_MAX = 150;
 
-/** Returns false if the run has shrunk a limit, so that a call may not get what it asks for. */
+/** Returns false if the run has shrunk a limit, so that a call may be denied a resource. */
 function hasProductionLimits(): boolean {
   return Math.min(RESERVATIONS_MAX, CUTS_WAITING_MAX, SNAPSHOT_HOLDERS_MAX) > 100 &&
     Math.min(RESERVATIONS_SIZE_BYTES_MAX, PINNED_VIEWS_RETAINED_BYTES_MAX) > 2 ** 20 &&

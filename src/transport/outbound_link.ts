@@ -122,6 +122,8 @@ export class OutboundLink {
   roundTripMs: number | null = null;
   /** Minimum recent round-trip time, which estimates network latency without queueing delay. */
   distanceMs: number | null = null;
+  /** Minimum round-trip time ever measured to this address. Lasting overload cannot raise it. */
+  closestMs = Infinity;
   /** Total number of Raft messages dropped because the queue was full. */
   droppedCount = 0;
   writtenBytes = 0;
@@ -369,6 +371,7 @@ export class OutboundLink {
           const sentMs = readTime(new BytesReader(frame.payload));
           this.roundTripMs = Math.max(0, standing.heardMs - sentMs);
           this.distanceMs = this.#roundTrips.note(this.roundTripMs, standing.heardMs);
+          this.closestMs = Math.min(this.closestMs, this.roundTripMs);
           if (standing.drain !== undefined) this.#advanceDrain(standing.drain, sentMs);
         }
       }

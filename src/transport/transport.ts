@@ -273,6 +273,11 @@ export class Transport {
     return this.#outbound.get(nodeId)?.distanceMs ?? 0;
   }
 
+  /** Returns the minimum round-trip time ever measured to the peer, or Infinity. */
+  closestMs(nodeId: NodeId): number {
+    return this.#outbound.get(nodeId)?.closestMs ?? Infinity;
+  }
+
   /** Returns the peers with which this node lacks a direct link in at least one direction. */
   brokenLinks(): BrokenLink[] {
     const broken: BrokenLink[] = [];

@@ -30,7 +30,7 @@ const NEAR_MS_MAX = 10;
  * The same for a node that has been near. Overload lengthens round trips too, and would last if it
  * ended the pool, because single transactions cost several times as much.
  */
-const STILL_NEAR_MS_MAX = 100;
+const STILL_NEAR_MS_MAX = 400;
 /** Time that a pooled transaction needs to outwait the failover of another member's partition. */
 const POOLED_TIMEOUT_MS_MIN = 1800;
 /**
@@ -47,7 +47,6 @@ type Request = Pick<Call, "parts" | "idempotency" | "txnStartMs" | "deadlineMs">
 
 export class TxnColocation {
   readonly #deps: ColocationDeps;
-  readonly #near = new Set<NodeId>();
   #timeoutMsMin = POOLED_TIMEOUT_MS_MIN;
   #pools = { untilMs: -Infinity, byPartition: [] as readonly (PartitionId | undefined)[] };
 
@@ -96,12 +95,9 @@ export class TxnColocation {
 
   #isNear(other: NodeId): boolean {
     const { nodeId, transport } = this.#deps;
-    if (other === nodeId) return true;
-    const distanceMs = transport.distanceMs(other);
-    // A distance of 0 has not been measured yet.
-    if (distanceMs === 0 || distanceMs > STILL_NEAR_MS_MAX) this.#near.delete(other);
-    else if (distanceMs <= NEAR_MS_MAX) this.#near.add(other);
-    return this.#near.has(other) && transport.isUsable(other);
+    return other === nodeId || transport.isUsable(other) &&
+        transport.closestMs(other) <= NEAR_MS_MAX &&
+        transport.distanceMs(other) <= STILL_NEAR_MS_MAX;
   }
 
   /** Returns the pool whose unrelated transactions this one may join at this node. */

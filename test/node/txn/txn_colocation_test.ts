@@ -30,7 +30,11 @@ function createColocation(nodeId = "a", state = {}) {
     delegation: { isActive: isReadReplica },
     health: { status: () => ({ ...ALL_HEALTHY, ...state.status }) },
     leaderDiscovery: { isStalled: (id) => id === stalled },
-    transport: { isUsable: (id) => id !== down, distanceMs: (id) => state.distancesMs?.[id] ?? 1 },
+    transport: {
+      isUsable: (id) => id !== down,
+      closestMs: (id) => state.distancesMs?.[id] ?? 1,
+      distanceMs: (id) => state.recentMs?.[id] ?? state.distancesMs?.[id] ?? 1,
+    },
     topology: {
       map: { level, leaderPlacement, partitions, members: [], replication: 3 },
       index: { replicaSets: [0, 1, 2, 1, 4, 5, 5, 7] },
@@ -55,7 +59,7 @@ Deno.test("a busy node uses the proxy if it is near and can pool the transaction
     [[3, 4], false, {}, "b"],
     [[3, 4], true, { leaderPlacement: "gathered" }, "b"],
     [[1, 3], true, { distancesMs: { c: 40 } }, undefined],
-    [[1, 3], true, { distancesMs: { c: 0 } }, undefined],
+    [[1, 3], true, { distancesMs: { c: Infinity } }, undefined],
     [[1, 4], true, { down: "d" }, undefined],
     [[1, 3], true, { level: Level.OneCluster - 1 }, undefined],
     [[1, 3], false, { isReadReplica: true }, 1],
@@ -68,13 +72,13 @@ Deno.test("a busy node uses the proxy if it is near and can pool the transaction
 });
 
 Deno.test("a proxy that has been near stays in use while overload delays its responses", () => {
-  const distancesMs = {};
-  const { colocation } = createColocation("a", { distancesMs });
-  const found = [1, 40, 150, 40, 1].map((distanceMs) => {
-    distancesMs.c = distanceMs;
+  const recentMs = {};
+  const { colocation } = createColocation("a", { recentMs });
+  const found = [40, 150, 700, 40].map((roundTripMs) => {
+    recentMs.c = roundTripMs;
     return colocation.findCoordinator(callIn(1, 3), true, true);
   });
-  assertEquals(found, ["c", "c", undefined, undefined, "c"]);
+  assertEquals(found, ["c", "c", undefined, "c"]);
 });
 
 Deno.test("a transaction without the time to outwait a failover stays out of the pool", () => {

@@ -285,6 +285,7 @@ Deno.test("a prepare waits only briefly for a leader, and not for locks", async 
 Deno.test("a prepare follows a leader that steps down after holding it for long", async () => {
   const { clock, router, request } = createRouter("remote");
   const response = router.prepare(1, ENVELOPE, { ...OPTIONS, timeoutMs: 5000 });
+  await request.answer(responded(encodeWriteResponse(NOT_LEADER)));
   await clock.advance(3000);
   await request.answer(responded(encodeWriteResponse(NOT_LEADER)));
   await clock.advance(100);

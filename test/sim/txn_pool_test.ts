@@ -43,3 +43,22 @@ Deno.test("a transaction with a short timeout does not share another partition's
 Deno.test("a transaction without an idempotency key does not time out behind a stalled disk", async () => {
   for (const seed of [810965, 820760, 820896, 830299, 830740]) await runSingleFailure(seed);
 });
+
+Deno.test("a deferred member does not wait for a reservation that holds up only its batch", () =>
+  withServices({ partitions: 3 }, async ({ apis: [api], key, sleep, timed, repeat }) => {
+    await sleep(15_000);
+    const [reserved, shared, other] = [key("r", 1), key("s", 2), key("o", 3)];
+    const accesses = [{ start: reserved, isRange: false, writes: true }];
+    const reservation = await api.reserve({ accesses, owner: "" }, OPTIONS);
+    const renewals = repeat(1, () => api.renewReservation(reservation).then(() => sleep(100)));
+    const send = (keys, compares = []) =>
+      timed(api.transact(txn(keys.map((one) => add(one)), compares), undefined, OPTIONS));
+    const [, heldUp, deferred] = await Promise.all([
+      send([shared, other]),
+      send([reserved, shared]),
+      send([shared, other], [{ target: "exists", key: shared, exists: true }]),
+    ]);
+    await renewals.stop();
+    assert(!heldUp.ok);
+    assert(deferred.ok && deferred.ms < heldUp.ms / 2, `${deferred.detail}, ${deferred.ms} ms`);
+  }));

@@ -107,7 +107,10 @@ export class TxnBatches {
     this.#deps = deps;
     this.#combiner = new TxnCombiner<Member>({
       clock: deps.clock,
-      run: (members) => this.#runTurn(members),
+      run: (members, requeue) => {
+        const retries = new Retries(deps.clock.monotonicMs());
+        return this.#runTurn(members, requeue, retries).finally(() => retries.endTurn());
+      },
       isUncontended: ({ call }) => deps.colocation!.isUncontended(call.parts),
     });
   }
@@ -144,15 +147,18 @@ export class TxnBatches {
     this.#combiner.tick();
   }
 
-  /** Runs the members' turn, and returns the deferred members. */
-  #runTurn(batch: readonly Member[]): Promise<readonly Member[]> {
-    const retries = new Retries(this.#deps.clock.monotonicMs());
-    return this.#retry(batch, retries).finally(() => retries.endTurn());
-  }
-
-  async #retry(batch: readonly Member[], retries: Retries): Promise<readonly Member[]> {
+  async #runTurn(
+    batch: readonly Member[],
+    requeue: (members: readonly Member[]) => void,
+    retries: Retries,
+  ): Promise<void> {
     const { clock, attempts } = this.#deps;
     const deferred = new Set<Member>();
+    // Deferred members leave at once, because the others may wait long for unrelated keys.
+    const keepRemaining = () => {
+      if (deferred.size > 0) requeue(batch.filter((member) => deferred.has(member)));
+      batch = batch.filter((member) => !deferred.delete(member) && !member.isDone);
+    };
     for (const member of batch) member.failsIn = undefined;
     const isPooled = batch.length > 1 && batch.every(({ pool }) => pool !== undefined);
     if (isPooled) batch = this.#preview(batch, deferred);
@@ -163,21 +169,21 @@ export class TxnBatches {
         const isLate = nowMs - txnStartMs > WAIT_SHARE_MAX * (deadlineMs - txnStartMs);
         if (isLate && member.timer !== undefined) finish(member, CONTENDED);
       }
-      const members = batch.filter((member) => !member.isDone && !deferred.has(member));
-      if (members.length <= 1) retries.endTurn();
-      if (members.length === 1) await this.#runAlone(members[0]);
-      if (members.length <= 1) return batch.filter((member) => deferred.has(member));
-      const deadlineMs = Math.max(...members.map(({ call }) => call.deadlineMs));
-      const isBusy = await this.#attempt(members, deferred, retries, deadlineMs);
-      const left = members.filter((member) => !member.isDone && !deferred.has(member));
+      keepRemaining();
+      if (batch.length <= 1) break;
+      const deadlineMs = Math.max(...batch.map(({ call }) => call.deadlineMs));
+      const isBusy = await this.#attempt(batch, deferred, retries, deadlineMs);
       if (isBusy && isPooled) {
-        for (const member of left) this.#defer(member, deferred);
+        for (const member of batch) this.#defer(member, deferred);
         continue;
       }
+      keepRemaining();
       const hasTurn = retries.reserved.length > 0 &&
-        await this.#awaitReservations(left, retries, deadlineMs);
+        await this.#awaitReservations(batch, retries, deadlineMs);
       if (isBusy && !hasTurn) await attempts.backOff(retries, deadlineMs);
     }
+    retries.endTurn();
+    if (batch.length === 1) await this.#runAlone(batch[0]);
   }
 
   /** Sends a member back to the queue, where it shares a batch only with conflicting members. */

@@ -31,7 +31,7 @@ const TURN_MS = 250;
 /** Time that pooled transactions wait for the last batch, whose voters may be distant. */
 const POOL_WAIT_MS = 50;
 /**
- * Both times grow by up to this factor while pooled batches are slow. Otherwise overload would
+ * Both times grow by up to this factor for pooled batches that are slow. Otherwise overload would
  * shrink the batches and send them into each other's locks, and so sustain itself.
  */
 const SLOWDOWN_MAX = 8;
@@ -50,8 +50,8 @@ export interface Combinable {
 
 export interface CombinerDeps<Item> {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer" | "defer">;
-  /** Runs one turn, and returns the items that need another. It never rejects. */
-  run(batch: readonly Item[]): Promise<readonly Item[]>;
+  /** Runs one turn, and never rejects. `requeue` puts items that need another turn first in line. */
+  run(batch: readonly Item[], requeue: (items: readonly Item[]) => void): Promise<void>;
   /** Returns whether a pooled item is unlikely to delay the other items of its batch. */
   isUncontended(item: Item): boolean;
 }
@@ -59,6 +59,7 @@ export interface CombinerDeps<Item> {
 interface Turn {
   readonly accesses: readonly Touched[];
   readonly startMs: number;
+  readonly isPooled: boolean;
 }
 
 export class TxnCombiner<Item extends Combinable> {
@@ -120,26 +121,24 @@ export class TxnCombiner<Item extends Combinable> {
 
   async #start(batch: readonly Item[], isPooled: boolean): Promise<void> {
     const accesses = batch.flatMap((item) => item.accesses);
-    const turn = { accesses, startMs: this.#deps.clock.monotonicMs() };
+    const turn = { accesses, startMs: this.#deps.clock.monotonicMs(), isPooled };
     this.#turns.add(turn);
     this.#running.add(accesses);
     if (isPooled) this.#awaited = turn;
-    const deferred = await this.#deps.run(batch);
+    await this.#deps.run(batch, (items) => this.#dispatch(items));
     if (isPooled) {
       const slowdown = (this.#deps.clock.monotonicMs() - turn.startMs) / QUICK_TURN_MS;
       this.#slowdown += (Math.min(Math.max(1, slowdown), SLOWDOWN_MAX) - this.#slowdown) / 4;
     }
-    this.#end(turn, deferred);
+    this.#end(turn);
   }
 
   /** Frees the turn's keys, and starts the items that have waited for it. */
-  #end(turn: Turn, deferred: readonly Item[]): void {
+  #end(turn: Turn): void {
     if (this.#turns.delete(turn)) this.#running.remove(turn.accesses);
     const wasAwaited = this.#awaited === turn;
     if (wasAwaited) this.#awaited = undefined;
-    if (deferred.length > 0 || wasAwaited || this.#requested.blocksAny(turn.accesses)) {
-      this.#dispatch(deferred);
-    }
+    if (wasAwaited || this.#requested.blocksAny(turn.accesses)) this.#dispatch([]);
   }
 
   /** Puts `deferred` first in the queue, and starts what can start. */
@@ -177,8 +176,7 @@ export class TxnCombiner<Item extends Combinable> {
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
     for (const turn of this.#turns) {
-      if (nowMs - turn.startMs < TURN_MS * this.#slowdown) return;
-      this.#end(turn, []);
+      if (nowMs - turn.startMs >= TURN_MS * (turn.isPooled ? this.#slowdown : 1)) this.#end(turn);
     }
   }
 }

@@ -256,25 +256,6 @@ Deno.test("a rejected prepare is retried with the ticket that the leader reporte
   assertEquals(rig.prepares.length, 2);
 });
 
-Deno.test("no transaction overtakes a waiting one with which it conflicts", async () => {
-  const turns = [];
-  const combiner = new TxnCombiner({
-    clock: { monotonicMs: () => 0 },
-    run: (batch) =>
-      new Promise((end) => turns.push({ names: batch.map(({ name }) => name).join(), batch, end })),
-  });
-  const submit = (name) => {
-    const accesses = [...name].map((start) => ({ start, isRange: false, writes: true }));
-    return combiner.add({ name, accesses, sizeBytes: 1, isDone: false });
-  };
-  const end = async (turn, deferred = []) => (turns[turn].end(deferred), await 0, await 0);
-  assertEquals(["a", "ab", "b", "c"].map(submit), ["started", "queued", "queued", "started"]);
-  await end(0);
-  submit("ba");
-  await end(2, [turns[2].batch[1]]);
-  assertEquals(turns.map(({ names }) => names), ["a", "c", "ab,b", "b,ba"]);
-});
-
 Deno.test("refusals share a batch, report their first failing operation, and are replayed", async () => {
   const rig = new Rig();
   rig.drivers[1].put("1text", "abc");

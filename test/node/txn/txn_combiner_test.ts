@@ -15,7 +15,11 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 function createCombiner() {
   const clock = new VirtualClock();
   const run = createStub((batch) => batch.map(({ name }) => name));
-  const combiner = new TxnCombiner({ clock, run, isUncontended: (item) => !item.isContended });
+  const combiner = new TxnCombiner({
+    clock,
+    run: (batch, requeue) => run(batch).then((items) => items.length > 0 && requeue(items)),
+    isUncontended: (item) => !item.isContended,
+  });
   /** Adds an item that writes the given keys, by default only its name. */
   const add = (name, keys = [name], rest = {}) =>
     combiner.add({ name, accesses: [...keys].map(writing), sizeBytes: 1, ...rest });
@@ -101,7 +105,6 @@ Deno.test("under lasting overload, pooled batches stay large and never overlap o
     running.add(keys);
     await new Promise((resolve) => clock.setTimer(600, resolve));
     running.delete(keys);
-    return [];
   }
   const combiner = new TxnCombiner({ clock, run, isUncontended: () => true });
   for (let i = 0; i < 1000; i++) {
@@ -112,4 +115,20 @@ Deno.test("under lasting overload, pooled batches stay large and never overlap o
   }
   assertEquals(batches.filter(({ meetsLock }) => meetsLock), []);
   assert(batches.length > 0 && batches.length < 50, `500 items took ${batches.length} batches`);
+});
+
+Deno.test("slow pooled batches do not lengthen the wait behind a stuck single turn", async () => {
+  async function measureWaitMs(slowBatches) {
+    const { clock, run, combiner, add, addPooled } = createCombiner();
+    for (let i = 0; i < slowBatches; i++) {
+      addPooled("pooled");
+      await clock.advance(1000);
+      await run.answer([]);
+    }
+    const startMs = clock.nowMs;
+    for (const name of ["stuck", "next"]) add(name, "x");
+    while (run.open().length < 2) combiner.tick(await clock.advance(50));
+    return clock.nowMs - startMs;
+  }
+  assertEquals(await measureWaitMs(8), await measureWaitMs(0));
 });

@@ -84,6 +84,29 @@ Deno.test("a node at its limit neither rejects nor warns while it holds cache en
     assert(!isFull && share < MEMORY_SHORT_SHARE, `the node reports a fill of ${share}`);
   }));
 
+Deno.test("a node finds its cache entries behind many durable keys of the same prefix", () =>
+  withCaches({ "": "volatile-lru" }, { partitions: 1 }, async ({ apis, cluster, fill, sleep }) => {
+    await fill(names("account/", 2500), { value: new Uint8Array(1) });
+    await fill(names("page/", FULL / 4), { ttlMs: 600_000 });
+    cluster.nodes.slice(1).forEach((node) => node.crash());
+    cluster.nodes[0].residentBytes = LIMIT_BYTES;
+    await sleep(10_000);
+    assert(!apis[0].stats().memory.isFull);
+  }));
+
+Deno.test("a trickle of cache writes does not hide that durable data is filling a node", () =>
+  withCaches({ "c/": "allkeys-lru" }, { partitions: 1 }, async (rig) => {
+    const { apis, repeat, sleep, write } = rig;
+    let count = 0;
+    const tiny = { value: new Uint8Array(1) };
+    const trickle = repeat(1, () => write(`c/${count++}`, tiny).then(() => sleep(1000)));
+    for (const key of names("durable/", Math.round(0.86 * FULL))) await write(key);
+    await sleep(60_000);
+    const { fill: share } = apis[0].stats().memory;
+    await trickle.stop();
+    assert(share > 0.9, `the node reports a fill of ${share}`);
+  }));
+
 for (const role of ["leader", "follower"]) {
   Deno.test(`entries that are read on a ${role} outlive newer entries`, () =>
     withCaches({ "c/": "allkeys-lru" }, { partitions: 1 }, async (rig) => {

@@ -58,6 +58,9 @@ const GARBAGE_SHARE = 1 / 16;
  */
 const TRIM_INTERVAL_MS = 5_000;
 
+/** Time over the cache budget after which durable data must be the cause, and the fill shows it. */
+const OVER_BUDGET_MS_MAX = 30_000;
+
 /** What frees a full node, by the state of its tiering. */
 const REMEDIES: Record<TieringState, string> = {
   off: "delete keys, or start it with --tiering or a larger --memory-max",
@@ -125,6 +128,7 @@ export class MemoryGuard {
   #fill = 0;
   /** The fill that operators see. It leaves out what a cache will give up. */
   #reportedFill = 0;
+  #withinBudgetMs = -Infinity;
   #memoryFill = 0;
   /** Number of replicas at the last warning that the limit is too small. */
   #reportedReplicas = 0;
@@ -301,7 +305,12 @@ export class MemoryGuard {
       liveBytes,
       movableBytes: hasCaches ? this.#measureMovable() : 0,
     });
-    const { canMakeRoom } = this.cacheBudget;
+    const { canMakeRoom, excessShare } = this.cacheBudget;
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (excessShare === 0) this.#withinBudgetMs = nowMs;
+    const isCache = canMakeRoom && nowMs - this.#withinBudgetMs < OVER_BUDGET_MS_MAX;
+    const reportedFill = isCache ? Math.min(memoryFill, EVICTION_SHARE) : memoryFill;
+    this.#reportedFill = Math.max(reportedFill, partitionFill);
     this.awaitsEviction = canMakeRoom && memoryFill >= 1;
     // A higher fill would empty the watch history, through which clients learn of evictions.
     if (canMakeRoom) memoryFill = Math.min(memoryFill, MEMORY_SHORT_SHARE);
@@ -325,9 +334,6 @@ export class MemoryGuard {
     }
     this.#memoryFill = memoryFill;
     this.#fill = Math.max(memoryFill, partitionFill);
-    this.#reportedFill = canMakeRoom
-      ? Math.max(Math.min(memoryFill, EVICTION_SHARE), partitionFill)
-      : this.#fill;
     if (this.#fill >= MEMORY_SHORT_SHARE) this.#deps.makeRoom();
   }
 

@@ -36,6 +36,7 @@ export class LruSweep {
   readonly #ranges: readonly KeyRange[];
   readonly #ports: { readonly clock: Clock; readonly random: Random };
   #cursor: Key = "";
+  #searchCursor: Key = "";
   #pass = new Pass();
   /** Latest use of an entry that this pass evicts. */
   #horizon: Revision = -1;
@@ -85,9 +86,15 @@ export class LruSweep {
     this.#endPass();
   }
 
-  /** Returns whether one of the first `keysMax` keys of the cache ranges can be evicted. */
+  /** Looks for an evictable entry among `keysMax` keys, from where the last search ended. */
   hasEntry(keysMax: number): boolean {
-    return this.#listRecords("").take(keysMax).some((record) => this.#isEvictable(record));
+    for (const record of this.#listRecords(this.#searchCursor)) {
+      this.#searchCursor = record.key;
+      if (this.#isEvictable(record)) return true;
+      if (--keysMax === 0) return false;
+    }
+    this.#searchCursor = "";
+    return false;
   }
 
   *#listRecords(from: Key): Generator<StoredRecord> {

@@ -13,15 +13,18 @@ function renderOption({ flags, description, argChoices, defaultValue }: Option):
 }
 
 /**
- * Returns list items for a command and its options, or for its subcommands if it has any. An option
- * is described only once. `firstUses` maps each description to the command that has it.
+ * Returns list items for a command, its options and its subcommands. An option is described only
+ * once. `firstUses` maps each description to the command that has it.
  */
 function renderCommand(command: Command, parent: string, firstUses: Map<string, string>): string[] {
   const path = `${parent} ${command.name()}`;
-  if (command.commands.length > 0) {
-    return command.commands.flatMap((child) => renderCommand(child, path, firstUses));
+  const renderChildren = () =>
+    command.commands.flatMap((child) => renderCommand(child, path, firstUses));
+  // A group of subcommands is a command itself only if it takes arguments.
+  if (command.commands.length > 0 && command.registeredArguments.length === 0) {
+    return renderChildren();
   }
-  const usage = `${path} ${command.usage().replace("[options]", "").trim()}`.trim();
+  const usage = `${path} ${command.usage().replace(/\[(options|command)\]/g, "").trim()}`.trim();
   const byFirstUse = Map.groupBy(command.options, (option) => {
     const text = renderOption(option);
     if (!firstUses.has(text)) firstUses.set(text, path);
@@ -32,7 +35,8 @@ function renderCommand(command: Command, parent: string, firstUses: Map<string, 
       ? options.map(renderOption)
       : `- ${options.map(({ long }) => code(long!)).join(", ")}: as in ${code(first)}`
   );
-  return [`- **${code(usage)}**: ${command.description()}`, ...items.map((item) => `  ${item}`)];
+  const head = `- **${code(usage)}**: ${command.description()}`;
+  return [head, ...items.map((item) => `  ${item}`), ...renderChildren()];
 }
 
 export function renderCli(): string {

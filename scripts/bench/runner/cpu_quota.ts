@@ -58,7 +58,10 @@ export class CpuQuotas implements Disposable {
     }
   }
 
-  /** Limits all threads of a process. */
+  /**
+   * Limits a process. With cgroup v1, only its event loop counts. V8's compiler and collector would
+   * otherwise use up the quota for seconds, although a real machine runs them on other cores.
+   */
   limit(pid: number): void {
     const dir = this.#createChild(String(pid));
     const periodUs = Math.max(PERIOD_US, Math.ceil(QUOTA_US_MIN / this.#cores));
@@ -68,7 +71,7 @@ export class CpuQuotas implements Disposable {
       write(`${dir}/cpu.cfs_period_us`, String(periodUs));
       write(`${dir}/cpu.cfs_quota_us`, String(quotaUs));
     }
-    write(`${dir}/cgroup.procs`, String(pid));
+    write(`${dir}/${this.#isV2 ? "cgroup.procs" : "tasks"}`, String(pid));
   }
 
   #createChild(name: string): string {

@@ -1,7 +1,7 @@
 // Bitmap commands: SETBIT, GETBIT, BITCOUNT, BITPOS and BITOP. Bit 0 is the most significant bit of
 // the first byte.
 
-import { latin1FromBytes, writeLatin1 } from "../../base/bytes.ts";
+import { codeAt, latin1FromBytes, writeLatin1 } from "../../base/bytes.ts";
 import { REDIS_BITOP_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { NOT_INTEGER, OPERATION_ERRORS, syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
@@ -91,8 +91,10 @@ function countOnes(text: string, from: number, to: number): number {
   spend((to - from) / 8 * Cost.step);
   let count = 0;
   while (from < to && from % 8 !== 0) count += bitAt(text, from++);
-  for (; from + 8 <= to; from += 8) count += ONES[text.charCodeAt(from / 8)];
-  while (from < to) count += bitAt(text, from++);
+  for (let at = Math.ceil(from / 8), end = Math.floor(to / 8); at < end; at++) {
+    count += ONES[codeAt(text, at)];
+  }
+  for (let at = Math.max(from, to - to % 8); at < to; at++) count += bitAt(text, at);
   return count;
 }
 
@@ -159,7 +161,7 @@ function combineBits(
   const result = new Int32Array(Math.ceil(length / 4));
   const operand = new Int32Array(result.length);
   writeLatin1(new Uint8Array(result.buffer), 0, first);
-  if (combine === undefined) result.forEach((word, at) => result[at] = ~word);
+  if (combine === undefined) { for (let at = 0; at < result.length; at++) result[at] ^= -1; }
   for (const text of others) {
     writeLatin1(new Uint8Array(operand.fill(0).buffer), 0, text);
     for (let at = 0; at < result.length; at++) result[at] = combine!(result[at], operand[at]);

@@ -1,7 +1,7 @@
 // Chooses the content type of stored values and serializes records as JSON: JSON values verbatim,
 // text as a string, and anything else as base64. A value's bytes are never changed.
 
-import { bytesFromLatin1, isAscii, isUtf8, utf8TextOrUndefined } from "../base/bytes.ts";
+import { bytesFromLatin1, codeAt, isAscii, isUtf8, utf8TextOrUndefined } from "../base/bytes.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../base/content_type.ts";
 import { CONTENT_TYPE_SIZE_BYTES_MAX, JSON_CONTROL_CHARACTERS_MAX } from "../base/limits.ts";
 import { isCollectionMarker, plainValue, type StoredValue } from "../store/mod.ts";
@@ -71,10 +71,10 @@ export function keyMember(key: string): string {
 function isCostlyToEscape(value: string): boolean {
   if (value.length <= JSON_CONTROL_CHARACTERS_MAX) return false;
   let count = 0;
-  for (let i = 0; i < value.length; i++) {
-    const code = value.charCodeAt(i);
+  for (let i = 0; i < value.length && count <= JSON_CONTROL_CHARACTERS_MAX; i++) {
+    const code = codeAt(value, i);
     // The codes from backspace to carriage return have short escapes.
-    if (code < 8 || (code > 13 && code < 32) || code === 11) count++;
+    if (code < 32 && (code < 8 || code > 13 || code === 11)) count++;
   }
   return count > JSON_CONTROL_CHARACTERS_MAX;
 }

@@ -107,10 +107,15 @@ export function compressedBytes({ zstd }: CompressedValue): Uint8Array<ArrayBuff
   return bytesFromLatin1(zstd);
 }
 
+/** Smallest output buffer that `node:zlib` accepts. */
+const ZSTD_CHUNK_BYTES_MIN = 64;
+
 /** Decompresses a value, and asserts that its length and checksum match. */
 export function plainBytes({ zstd, plainLength, plainChecksum }: CompressedBytes): Uint8Array {
   // `maxOutputLength` must be positive, which holds because an empty value is never compressed.
-  const plain = zstdDecompressSync(zstd, { maxOutputLength: plainLength });
+  // One chunk with room to spare saves a copy of the whole value.
+  const chunkSize = plainLength + ZSTD_CHUNK_BYTES_MIN;
+  const plain = zstdDecompressSync(zstd, { maxOutputLength: plainLength, chunkSize });
   assert(
     plain.length === plainLength && crc32(plain) === plainChecksum,
     "a decompressed value must match its length and checksum",

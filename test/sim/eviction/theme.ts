@@ -31,7 +31,9 @@ export function evictionTheme(random: SeededRandom, drawn: SimOptions): Plot {
   const partitions = random.pick([1, 2, 3]);
   const safetyMs = 2000 + random.int(2000);
   const smallBytes = random.chance(0.1) ? AMPLE_BYTES : random.pick([512, 768]) * KiB;
-  const otherBytes = random.pick([smallBytes, smallBytes, AMPLE_BYTES]);
+  // A node that was down receives all that the others have kept. With much more, its open heap
+  // pages alone would exceed these tiny limits, because the largest page size cannot shrink.
+  const otherBytes = smallBytes * random.pick([1, 1, 1.5]);
   const eviction: EvictionOptions = {
     memoryMaxBytes: [smallBytes, otherBytes, otherBytes],
     policy: random.pick(["allkeys-lru", "volatile-lru"]),

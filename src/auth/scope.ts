@@ -128,8 +128,7 @@ export class Scope {
     compares: readonly TxnCompare[] = [],
     otherwise: readonly TxnOperation[] = [],
   ): Failure | undefined {
-    const isExempt = then.length === 1 && this.#exemptDrops.has(then[0]) &&
-      compares.length + otherwise.length === 0;
+    const isExempt = then.length === 1 && this.#exemptDrops.has(then[0]) && otherwise.length === 0;
     let denial = isExempt ? undefined : this.checkRole("lookup");
     const touched = touchedBy({ kind: "txn", compares, then, else: otherwise });
     for (const { start, end, isRange, writes } of touched) {

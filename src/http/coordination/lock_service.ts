@@ -6,7 +6,9 @@
 // 3. Hold: the entry with the lowest creation revision holds the lock.
 // 4. Release: revoking the lease deletes the entry, as does lease expiry.
 //
-// A waiter whose client disconnects is removed, so it never becomes the holder.
+// A waiter whose client disconnects is removed, so it never becomes the holder. The attempts of a
+// request with an idempotency key share one entry. An attempt therefore rewrites the entry before it
+// reports the lock as held, and no other attempt removes a rewritten entry.
 
 import type { Scope } from "../../auth/mod.ts";
 import { prefixEnd } from "../../base/bytes.ts";
@@ -138,7 +140,22 @@ export class LockService {
     }
     if (!result.succeeded) return await this.#lockedBy(prefix, options);
     const takenMs = response.applied.replayed ? undefined : sentMs;
-    return await this.#waitForHead({ prefix, token, options }, acquisition, takenMs);
+    const standing = { prefix, token, options };
+    // Without a wait, the first attempt has not rewritten the entry, and may hold the lock.
+    const waiter = waitMs === 0 ? withoutClient(standing) : standing;
+    const outcome = new RequestOutcome();
+    outcome.recordEffect(); // The queue entry exists until it is released.
+    const acquired = await this.#waitForHead(waiter, acquisition, takenMs, outcome);
+    const isShared = idempotency !== undefined && waitMs > 0;
+    if (!isShared || "ok" in acquired || acquired.kind !== "held") return acquired;
+    const key = waiterPrefix(prefix, token);
+    const touch = { kind: "touch", key, expiry: { kind: "lease", lease: token } } as const;
+    const isThere = { target: "exists", key, exists: true } as const;
+    const startedMs = this.#clock.monotonicMs();
+    const kept = await this.#service.write(txn([touch], [isThere]), undefined, options);
+    if (!kept.ok) return outcome.report(kept);
+    const leftMs = Math.max(1, Math.floor(acquired.ttlMs + startedMs - this.#clock.monotonicMs()));
+    return isDone(kept) ? { ...acquired, ttlMs: leftMs } : { kind: "lost" };
   }
 
   async #lockedBy(prefix: Key, options: RequestOptions): Promise<Acquired> {
@@ -154,14 +171,13 @@ export class LockService {
     standing: Waiter,
     { ttlMs, waitMs }: AcquireRequest,
     takenMs: number | undefined,
+    outcome: RequestOutcome,
   ): Promise<Acquired> {
     const { prefix, token, options } = standing;
     const renewalMs = ttlMs / RENEWALS;
     let nowMs = this.#clock.monotonicMs();
     const untilMs = (takenMs ?? nowMs) + waitMs;
     let renewedMs = takenMs ?? -Infinity;
-    const outcome = new RequestOutcome();
-    outcome.recordEffect(); // The queue entry exists until it is released.
     for (;;) {
       if (nowMs - renewedMs >= renewalMs) {
         const renewed = await this.renew(withoutClient(standing));
@@ -215,7 +231,9 @@ export class LockService {
     const { prefix, token, options } = withoutClient(standing);
     const drop = { kind: "drop", key: prefix, lease: token } as const;
     this.#scope?.exemptFromRevocation(drop);
-    return this.#service.write(txn([drop]), undefined, options);
+    const key = waiterPrefix(prefix, token);
+    const isWaiting = { target: "revision", key, operator: "<", revision: token + 1 } as const;
+    return this.#service.write(txn([drop], [isWaiting]), undefined, options);
   }
 
   /**

@@ -125,7 +125,8 @@ export class TxnCombiner<Item extends Combinable> {
     this.#turns.add(turn);
     this.#running.add(accesses);
     if (isPooled) this.#awaited = turn;
-    await this.#deps.run(batch, (items) => this.#dispatch(items));
+    // The dispatch that starts this turn must end before the next one begins.
+    await this.#deps.run(batch, (items) => Promise.resolve().then(() => this.#dispatch(items)));
     if (isPooled) {
       const slowdown = (this.#deps.clock.monotonicMs() - turn.startMs) / QUICK_TURN_MS;
       this.#slowdown += (Math.min(Math.max(1, slowdown), SLOWDOWN_MAX) - this.#slowdown) / 4;

@@ -141,21 +141,28 @@ export class LockService {
     if (!result.succeeded) return await this.#lockedBy(prefix, options);
     const takenMs = response.applied.replayed ? undefined : sentMs;
     const standing = { prefix, token, options };
-    // Without a wait, the first attempt has not rewritten the entry, and may hold the lock.
-    const waiter = waitMs === 0 ? withoutClient(standing) : standing;
     const outcome = new RequestOutcome();
     outcome.recordEffect(); // The queue entry exists until it is released.
-    const acquired = await this.#waitForHead(waiter, acquisition, takenMs, outcome);
-    const isShared = idempotency !== undefined && waitMs > 0;
-    if (!isShared || "ok" in acquired || acquired.kind !== "held") return acquired;
-    const key = waiterPrefix(prefix, token);
-    const touch = { kind: "touch", key, expiry: { kind: "lease", lease: token } } as const;
-    const isThere = { target: "exists", key, exists: true } as const;
-    const startedMs = this.#clock.monotonicMs();
-    const kept = await this.#service.write(txn([touch], [isThere]), undefined, options);
-    if (!kept.ok) return outcome.report(kept);
-    const leftMs = Math.max(1, Math.floor(acquired.ttlMs + startedMs - this.#clock.monotonicMs()));
-    return isDone(kept) ? { ...acquired, ttlMs: leftMs } : { kind: "lost" };
+    if (waitMs > 0) {
+      const acquired = await this.#waitForHead(standing, acquisition, takenMs, outcome);
+      if (idempotency === undefined || "ok" in acquired || acquired.kind !== "held") {
+        return acquired;
+      }
+    }
+    const renewedMs = this.#clock.monotonicMs();
+    const renewed = await this.renew(standing, undefined, { rewrites: true });
+    if (renewed.ok) {
+      return isDone(renewed) ? this.#held(token, renewedMs + ttlMs) : { kind: "lost" };
+    }
+    // Without a wait, the first attempt has not rewritten the entry, and may hold the lock.
+    const isAbandoned = renewed.code === "forbidden" || options.client?.signal.aborted;
+    if (isAbandoned && waitMs > 0) await this.#leave(standing);
+    return outcome.report(renewed);
+  }
+
+  #held(token: Revision, untilMs: number): Acquired {
+    const ttlMs = Math.max(1, Math.floor(untilMs - this.#clock.monotonicMs()));
+    return { kind: "held", token, ttlMs };
   }
 
   async #lockedBy(prefix: Key, options: RequestOptions): Promise<Acquired> {
@@ -192,13 +199,16 @@ export class LockService {
       if ("ok" in turn) return outcome.report(turn);
       nowMs = this.#clock.monotonicMs();
       if (turn.kind === "lost") return turn;
-      if (turn.kind === "front") {
-        return { kind: "held", token, ttlMs: Math.max(1, Math.floor(renewedMs + ttlMs - nowMs)) };
-      }
+      if (turn.kind === "front") return this.#held(token, renewedMs + ttlMs);
       if (nowMs >= untilMs) {
         const released = await this.#leave(standing);
         if (!released.ok) return outcome.report(released);
-        return await this.#lockedBy(prefix, options);
+        // Another attempt may have reached the head meanwhile, and kept the entry.
+        const last = isDone(released) ? undefined : await this.turn(standing, 0);
+        const isFront = last !== undefined && "kind" in last && last.kind === "front";
+        return isFront
+          ? this.#held(token, renewedMs + ttlMs)
+          : await this.#lockedBy(prefix, options);
       }
     }
   }
@@ -347,10 +357,13 @@ export class LockService {
   renew(
     { prefix, token, options }: Waiter,
     idempotency?: Idempotency,
+    { rewrites = false } = {},
   ): Promise<WriteResponse | Failure> {
+    const key = waiterPrefix(prefix, token);
     // An entry whose key was deleted is lost, even if its lease still exists.
-    const isThere = { target: "prefix", key: waiterPrefix(prefix, token), exists: true } as const;
-    const then = [{ kind: "renew", key: prefix, lease: token }] as const;
+    const isThere = { target: "prefix", key, exists: true } as const;
+    const then: TxnOperation[] = [{ kind: "renew", key: prefix, lease: token }];
+    if (rewrites) then.push({ kind: "touch", key, expiry: { kind: "lease", lease: token } });
     return this.#service.write(txn(then, [isThere]), idempotency, options);
   }
 

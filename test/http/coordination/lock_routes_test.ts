@@ -42,7 +42,8 @@ Deno.test("a held lock is reported with its holder, if that is still known", asy
 });
 
 Deno.test("an entry that is gone is reported as a missing lease", async () => {
-  assertProblem(await send("acquire", JOB, [], written({}, true)), "no-lease", "was waiting");
+  const replayThenRenewal = [written({}, true), written({ succeeded: false })];
+  assertProblem(await send("acquire", JOB, [], ...replayThenRenewal), "no-lease", "was waiting");
   assertProblem(
     await send("renew", MINE, [], written({ succeeded: false })),
     "no-lease",

@@ -30,7 +30,7 @@ function setUp(...tokens) {
   };
   const request = { value: "v", contentType: "t", ttlMs: 900 };
   const acquire = (waitMs) =>
-    started(locks.acquire(PREFIX, { ...request, waitMs }, "idempotency", options));
+    started(locks.acquire(PREFIX, { ...request, waitMs }, undefined, options));
   return { node, clock: node.clock, locks, scope, waiter, abort, listeners, started, acquire };
 }
 

@@ -122,3 +122,21 @@ Deno.test("close() rejects a pending lock()", async () => {
   await kv.close();
   await waiting;
 });
+
+Deno.test("a waiter whose poll loses its connection gives up the entry that the node may remove", async () => {
+  using cluster = new Cluster();
+  await using kv = await cluster.connect();
+  const first = await kv.lock(NAME);
+  const broken = Promise.withResolvers();
+  cluster.fate = async () => {
+    if (cluster.asked.at(-1) !== "/lock/wait") return undefined;
+    cluster.fate = () => undefined;
+    broken.resolve((await Array.fromAsync(kv.list({ prefix: "{lock/job}/" })))[1].createRevision);
+    return "before";
+  };
+  const next = kv.lock(NAME);
+  const abandonedToken = await broken.promise;
+  await first.release();
+  await using held = await next;
+  assert(held.token > abandonedToken);
+});

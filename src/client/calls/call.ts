@@ -48,8 +48,8 @@ export interface CallRequest {
    * Whether the request skips the limit of calls in flight, because those may be waiting for it.
    */
   readonly isUrgent?: boolean;
-  /** Callback that runs when the client gives up an attempt that the node has not answered. */
-  readonly onTimeout?: () => void;
+  /** Callback that runs when an attempt that may have reached its node gets no response. */
+  readonly onLostResponse?: () => void;
   /** Custom response classifier, for routes where the status and error code are not enough. */
   readonly judge?: (response: CallResponse, node: PooledNode) => RetryDecision;
   /** Nodes to try only after all others. */

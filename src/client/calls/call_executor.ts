@@ -406,7 +406,7 @@ export class CallExecutor {
     if (request.kind === "once" && !isUnsent) throw callError(call, "connection", message);
     call.timeouts++;
     call.waitMs = 0;
-    if (cause instanceof AttemptTimeout) request.onTimeout?.();
+    if (!isUnsent) request.onLostResponse?.();
     if (hedged.length === 0) this.#markNodeFailed(call, node, cause);
   }
 

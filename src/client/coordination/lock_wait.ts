@@ -11,7 +11,7 @@ const WAIT_MS = 5000;
 /**
  * Result of a poll: `front` if the waiter is at the head, `waiting` if it must poll again, and
  * `unable` if the cluster's feature level does not support long polls. After `abandoned`, the
- * entry must not be used: a node that hung will take the poll for a disconnect, and remove it.
+ * entry must not be used: the node that had the poll removes it once it notices the disconnect.
  */
 export type WaitResult = "front" | "waiting" | "unable" | "abandoned";
 
@@ -36,7 +36,7 @@ export async function waitForTurn(
       partition: caller.routing.partitionOf(coordinationPrefix(kind, name)),
       kind: "read",
       waitMs: WAIT_MS,
-      onTimeout: () => abandoned.abort(),
+      onLostResponse: () => abandoned.abort(),
     }, { signal: AbortSignal.any([signal, abandoned.signal]), timeoutMs: 4 * WAIT_MS });
     return (response.document as { front: boolean }).front ? "front" : "waiting";
   } catch (error) {

@@ -138,6 +138,7 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
   {
     ...BATCHES,
     name: "waiting-transaction-overtaken",
+    recipe: "deno test -A test/node/txn/txn_combiner_test.ts",
     breaks: "transactions neither deadlock nor starve",
     file: "src/node/txn/txn_combiner.ts",
     target: " && !this.#requested.blocksAny(accesses);",

@@ -5,7 +5,7 @@ import { buildArguments, builtFile } from "../../scripts/support/node_script.ts"
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 /** The latest release. */
-const RELEASE = "29d6421d";
+const RELEASE = "2b2d2866";
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */
 function git(args: readonly string[], env: Record<string, string> = {}): string | undefined {

@@ -6,8 +6,8 @@
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { clusterView, residentBytes, TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
-import { compareBehindProxies } from "./sdk_behind_proxies.ts";
-import { compareWithIoredis } from "./sdk_vs_ioredis.ts";
+import { compareBehindProxies } from "./support/sdk_behind_proxies.ts";
+import { compareWithIoredis } from "./support/sdk_vs_ioredis.ts";
 import {
   alternateRounds,
   closedLoop as loop,

@@ -1,12 +1,61 @@
-// `deno task bench`: lists the benchmark tasks of `deno.json` with their descriptions.
+// `deno task bench [NAME [FLAG…]]`: runs a benchmark, or lists all benchmarks with what they
+// measure. A benchmark is a `bench:NAME` task of `deno.json`, or else a script in this folder.
 
+import { fileURLToPath } from "node:url";
 import config from "../../deno.json" with { type: "json" };
 import { printTable } from "./support/report.ts";
 
-printTable(
-  Object.entries(config.tasks).flatMap(([name, task]) =>
-    name.startsWith("bench:") && typeof task !== "string"
-      ? [{ task: `deno task ${name}`, measures: task.description }]
-      : []
-  ),
-);
+const EXIT_USAGE = 64;
+const FOLDER = new URL("./", import.meta.url);
+
+interface Benchmark {
+  readonly name: string;
+  readonly measures: string;
+  /** The arguments of `deno` that run the benchmark. */
+  readonly args: readonly string[];
+}
+
+/** Returns the first sentence of the comment with which a script begins. */
+function readSummary(script: URL): string {
+  const header = Deno.readTextFileSync(script).match(/^(\/\/.*\n)*/)![0];
+  return header.replace(/\s*^\/\/\s*/gm, " ").trim().split(/[.:](?:\s|$)/)[0];
+}
+
+function findBenchmarks(): Benchmark[] {
+  const found: Benchmark[] = [];
+  for (const [task, definition] of Object.entries(config.tasks)) {
+    if (!task.startsWith("bench:") || typeof definition === "string") continue;
+    const args = ["task", "--quiet", task];
+    found.push({ name: task.slice("bench:".length), measures: definition.description, args });
+  }
+  const commands = JSON.stringify(config.tasks);
+  for (const { name: file, isFile } of Deno.readDirSync(FOLDER)) {
+    if (!isFile || !file.endsWith(".ts") || commands.includes(`scripts/bench/${file}`)) continue;
+    const script = new URL(file, FOLDER);
+    const name = file.slice(0, -".ts".length).replaceAll("_", "-");
+    found.push({ name, measures: readSummary(script), args: ["run", "-A", fileURLToPath(script)] });
+  }
+  return found.sort((a, b) => a.name.localeCompare(b.name));
+}
+
+async function main([name, ...flags]: readonly string[]): Promise<number> {
+  const benchmarks = findBenchmarks();
+  if (name === undefined || name.startsWith("-")) {
+    printTable(
+      benchmarks.map(({ name, measures }) => ({ task: `deno task bench ${name}`, measures })),
+    );
+    return 0;
+  }
+  const benchmark = benchmarks.find((candidate) => candidate.name === name.replaceAll("_", "-"));
+  if (benchmark === undefined) {
+    console.error(`Cannot find the benchmark "${name}": deno task bench lists them all`);
+    return EXIT_USAGE;
+  }
+  const child = new Deno.Command(Deno.execPath(), { args: [...benchmark.args, ...flags] }).spawn();
+  // The benchmark has nodes to stop, so this process waits for it. Ctrl-C reaches both processes.
+  Deno.addSignalListener("SIGINT", () => {});
+  if (Deno.build.os !== "windows") Deno.addSignalListener("SIGTERM", () => child.kill("SIGTERM"));
+  return (await child.status).code;
+}
+
+Deno.exit(await main(Deno.args));

@@ -1,9 +1,9 @@
 // Measures the latency of sequential SDK calls through nginx and HAProxy, against a plain `fetch`
 // of the same key through the same proxy.
 
-import { connect } from "../../src/client/mod.ts";
-import { startHiddenCluster, startProxy } from "../support/reverse_proxy.ts";
-import { median } from "./support/measure.ts";
+import { connect } from "../../../src/client/mod.ts";
+import { startHiddenCluster, startProxy } from "../../support/reverse_proxy.ts";
+import { median } from "./measure.ts";
 
 const CALLS = 400;
 

@@ -1,10 +1,10 @@
 // Compares the SDK with ioredis on Pontoon's Redis port, from one client process on Node and on
 // Deno, in alternating rounds. This is the `redis` part of `deno task bench:client`.
 
-import type { TestCluster } from "../support/cluster.ts";
-import { ClientLoader, type ClientResult, RUNTIMES } from "./support/client_load.ts";
-import { alternateRounds, median, ratio } from "./support/measure.ts";
-import { startVersions } from "./support/versions.ts";
+import type { TestCluster } from "../../support/cluster.ts";
+import { ClientLoader, type ClientResult, RUNTIMES } from "./client_load.ts";
+import { alternateRounds, median, ratio } from "./measure.ts";
+import { startVersions } from "./versions.ts";
 
 /**
  * Yields the SDK's results as ratios to those of ioredis. If `against` names a checkout, ioredis

@@ -11,6 +11,7 @@ import { childrenMs } from "./test/cpu_time.ts";
 import { describeFile, summarize } from "./test/report.ts";
 import { type FileResult, runTestFile, runTogether } from "./test/run_file.ts";
 import { mergeRetries, RETRIED_FILES_MAX, selectRetries } from "./test/retry_flaky.ts";
+import { chooseSeed, SEED_VARIABLE } from "./test/seed.ts";
 import { isSelected, type Selection } from "./test/selection.ts";
 import { findTestFiles, QUICK_TIMEOUT_MS, type TestFile } from "./test/suites.ts";
 
@@ -26,9 +27,10 @@ which needs nothing but Node. With filters it runs every file whose path contain
   --list        print the files that would run
   --help
 
-Up to ${RETRIED_FILES_MAX} failed files outside the gate are retried, and reported as flaky if they then pass.
+Up to ${RETRIED_FILES_MAX} failed files that start real processes are retried once, and listed with both logs.
+Any other failure is final.
 PONTOON_TEST_REQUIRE=1 turns a test that is skipped for lack of a program into a failure.
-PONTOON_TEST_SEED=N fixes the seed of every random test; without it each run draws new seeds.
+PONTOON_TEST_SEED=N fixes the seed of every random test; without it each run draws one and prints it.
 Exit codes: 0 all passed, 1 a test failed, 64 usage. Logs are saved in out/test.`;
 
 const EXIT_USAGE = 64;
@@ -48,6 +50,7 @@ interface Options {
   readonly list: boolean;
   readonly jobs: number;
   readonly filters: readonly string[];
+  readonly seed: number;
 }
 
 /** The work of one child process: one test file, or a group of files. */
@@ -81,7 +84,7 @@ function readOptions(args: string[]): Options | undefined {
   const chosen = (["gate", "long", "all"] as const).filter((name) => values[name]);
   if (chosen.length > 1) throw new Error(`Cannot combine --${chosen.join(" and --")}`);
   const selection = chosen.at(0) ?? (positionals.length > 0 ? "all" : "short");
-  return { selection, list: values.list, jobs, filters: positionals };
+  return { selection, list: values.list, jobs, filters: positionals, seed: chooseSeed() };
 }
 
 function selectFiles(root: URL, options: Options): TestFile[] {
@@ -91,16 +94,17 @@ function selectFiles(root: URL, options: Options): TestFile[] {
   );
 }
 
-/** Plans one job per file. With `together`, files that may share a process are grouped. */
+/** Plans one job per file. In the first pass, files that may share a process are grouped. */
 function planFiles(
   files: readonly TestFile[],
   { root, outDir, jobs }: { root: URL; outDir: URL; jobs: number },
-  together: boolean,
+  pass: "first" | "retry",
 ): Job[] {
+  const together = pass === "first";
   // CPU-bound files run at a lower priority than the file that waits for elections and timers.
   const yields = jobs > 1 && files.some(({ suite }) => suite.alone);
   const optionsOf = ({ alone, urgent = false, timeoutMs }: TestFile["suite"]) => {
-    return { root, outDir, timeoutMs, yields: yields && !alone && !urgent };
+    return { root, outDir, timeoutMs, yields: yields && !alone && !urgent, isRetry: !together };
   };
   const sharing = Map.groupBy(
     files.filter(({ suite }) => together && suite.shares),
@@ -217,23 +221,21 @@ async function main(args: string[]): Promise<number> {
   }
   await Deno.mkdir(outDir, { recursive: true });
   exitWithParent();
+  Deno.env.set(SEED_VARIABLE, String(options.seed));
+  console.log(`${SEED_VARIABLE}=${options.seed}`);
   const startedMs = performance.now();
   if (files.some(({ suite }) => suite.alone)) await buildNodes(root, outDir);
   const endsAtMs = startedMs + RUN_TIMEOUT_MS;
   const places = { root, outDir, jobs: options.jobs };
-  const jobs = planFiles(files, places, true);
+  const jobs = planFiles(files, places, "first");
   let results = await runAll(jobs, options.jobs, endsAtMs);
-  // Files outside the gate can time out on an overloaded machine, so a few are retried.
-  const paths = selectRetries(
-    results.filter(({ path }) => files.some((file) => file.path === path && !file.suite.gate)),
-  );
-  if (paths.length > 0) {
-    console.log(`\nRetrying: ${paths.join(", ")}`);
-    const again = planFiles(files.filter(({ path }) => paths.includes(path)), places, false);
-    results = mergeRetries(results, await runAll(again, 1, endsAtMs));
+  const retried = selectRetries(files, results);
+  if (retried.length > 0) {
+    console.log(`\nRetrying: ${retried.map(({ path }) => path).join(", ")}`);
+    results = mergeRetries(results, await runAll(planFiles(retried, places, "retry"), 1, endsAtMs));
   }
   const times = { wallMs: performance.now() - startedMs, processorMs: await childrenMs() };
-  for (const line of summarize(results, times)) console.log(line);
+  for (const line of summarize(results, { ...times, seed: options.seed })) console.log(line);
   return results.some((result) => result.failed > 0) ? 1 : 0;
 }
 

@@ -186,12 +186,15 @@ Deno.test("kvTxn() allocates no revision to a transaction that changes nothing a
 });
 
 Deno.test("equalValues() compares JSON values regardless of field order", () => {
-  fc.assert(fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
-    const same = canonical(a as Json) === canonical(b as Json);
-    assertEquals(equalValues(a as Json, b as Json), same);
-    assertEquals(valueKey(a as Json) === valueKey(b as Json), same);
-    assertEquals(equalValues(a as Json, JSON.parse(JSON.stringify(a))), true);
-  }));
+  fc.assert(
+    fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
+      const same = canonical(a as Json) === canonical(b as Json);
+      assertEquals(equalValues(a as Json, b as Json), same);
+      assertEquals(valueKey(a as Json) === valueKey(b as Json), same);
+      assertEquals(equalValues(a as Json, JSON.parse(JSON.stringify(a))), true);
+    }),
+    { seed },
+  );
   assertEquals(equalValues({ a: 1, b: 2 }, { b: 2, a: 1 }), true);
   assertEquals(equalValues("1", 1), false);
   assertEquals(equalValues(null, "null"), false);
@@ -231,7 +234,7 @@ Deno.test("check() agrees with brute force on shrinkable histories, including ti
         expected,
       );
     }),
-    { numRuns: 3000 },
+    { seed, numRuns: 3000 },
   );
 });
 

@@ -2,6 +2,7 @@
 // their reasons, and the totals. The functions return lines and print nothing.
 
 import type { FileResult } from "./run_file.ts";
+import { SEED_VARIABLE } from "./seed.ts";
 
 const SLOWEST_SHOWN = 10;
 const FAILED_OUTPUT_LINES_MAX = 200;
@@ -39,7 +40,7 @@ export function describeFile(result: FileResult): string[] {
 /** Returns the final summary. Its last line is `N passed, N failed, N skipped`. */
 export function summarize(
   results: readonly FileResult[],
-  { wallMs, processorMs }: { wallMs: number; processorMs?: number },
+  { wallMs, processorMs, seed }: { wallMs: number; processorMs?: number; seed: number },
 ): string[] {
   const sum = (pick: (result: FileResult) => number) =>
     results.reduce((total, result) => total + pick(result), 0);
@@ -57,10 +58,12 @@ export function summarize(
   for (const { path, failures } of failed) {
     for (const name of failures) lines.push(`  ${path}: ${name}`);
   }
-  const flaky = results.filter((result) => result.flaky !== undefined);
-  if (flaky.length > 0) lines.push("", "Flaky: failed once, passed when run again");
-  for (const { path, flaky: names = [] } of flaky) {
-    for (const name of names) lines.push(`  ${path}: ${name}`);
+  if (results.some(({ firstRun }) => firstRun !== undefined)) lines.push("", "Retried");
+  for (const { path, failed, log, firstRun } of results) {
+    if (firstRun === undefined) continue;
+    lines.push(`  ${path}: ${failed > 0 ? "failed twice" : "flaky, passed when run again"}`);
+    for (const name of firstRun.failures) lines.push(`    first failure: ${name}`);
+    lines.push(`    logs: ${firstRun.log} and ${log}`);
   }
   const needs = new Set(results.flatMap((result) => result.needs));
   if (needs.size > 0) lines.push("");
@@ -70,5 +73,6 @@ export function summarize(
     sum((result) => result.failed),
     sum((result) => result.skipped),
   ];
-  return [...lines, "", `${passed} passed, ${bad} failed, ${skipped} skipped`];
+  const replay = `${SEED_VARIABLE}=${seed} repeats this run.`;
+  return [...lines, "", replay, `${passed} passed, ${bad} failed, ${skipped} skipped`];
 }

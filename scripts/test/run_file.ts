@@ -1,6 +1,7 @@
 // Runs test files in a child process and counts their results. A file that fails to load, times
 // out, crashes or declares no test counts as failed, so that silence never looks like success.
 
+import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type ProcessResult, runBounded } from "./bounded_process.ts";
 import { parseJunit, type TestCase } from "./junit.ts";
@@ -17,8 +18,10 @@ export interface FileResult {
   /** The `needs …` reason of each skipped test that printed one. */
   readonly needs: readonly string[];
   readonly output: string;
-  /** The tests that failed in the first run of a file that passed when retried. */
-  readonly flaky?: readonly string[];
+  /** The path of the log, relative to the repository root. */
+  readonly log?: string;
+  /** The first, failed run of a file that was retried. */
+  readonly firstRun?: FileResult;
 }
 
 function testsAreRequired(): boolean {
@@ -85,6 +88,8 @@ export interface RunFileOptions {
   readonly timeoutMs: number;
   /** Whether the process runs at a low priority. */
   readonly yields?: boolean;
+  /** Whether the file has failed before in this run. A retry keeps the log of the first run. */
+  readonly isRetry?: boolean;
 }
 
 /** Runs one module in a child process, and saves its log and JUnit report in `outDir` as `name`. */
@@ -92,7 +97,7 @@ async function runModule(
   module: string,
   name: string,
   options: RunFileOptions,
-): Promise<{ ended: ProcessResult; cases: TestCase[] }> {
+): Promise<{ ended: ProcessResult; cases: TestCase[]; log: string }> {
   const junit = new URL(`${name}.xml`, options.outDir);
   await Deno.remove(junit).catch(() => {});
   const ended = await runBounded(Deno.execPath(), {
@@ -111,19 +116,24 @@ async function runModule(
     timeoutMs: options.timeoutMs,
     yields: options.yields,
   });
-  await Deno.writeTextFile(new URL(`${name}.log`, options.outDir), ended.output);
-  return { ended, cases: readReport(junit) };
+  const log = new URL(`${name}.log`, options.outDir);
+  await Deno.writeTextFile(log, ended.output);
+  const path = relative(fileURLToPath(options.root), fileURLToPath(log));
+  return { ended, cases: readReport(junit), log: path };
 }
 
+/** Runs one test file in a process of its own. */
 export async function runTestFile(path: string, options: RunFileOptions): Promise<FileResult> {
-  const { ended, cases } = await runModule(path, path.replaceAll("/", "__"), options);
-  return countResults(path, cases, ended, testsAreRequired());
+  const name = path.replaceAll("/", "__") + (options.isRetry ? ".retry" : "");
+  const { ended, cases, log } = await runModule(path, name, options);
+  return { ...countResults(path, cases, ended, testsAreRequired()), log };
 }
 
 /**
- * Runs several files in one process, so that shared modules are loaded and compiled once. After any
- * failure or skip, the files are rerun one by one and those results count, so that each failure is
- * reported with the output of its file.
+ * Runs several files in one process, so that shared modules are loaded and compiled once. A test
+ * that fails there stays failed. If the process crashes, times out or reports a missing program,
+ * the other files are run one by one to find the file that caused it. If none of them does, the
+ * failure of the process counts against the first file.
  *
  * @param name the name of the module that is generated in `outDir` to import the files
  */
@@ -137,17 +147,23 @@ export async function runTogether(
     `import ${JSON.stringify(new URL(path, options.root).href)};`
   );
   await Deno.writeTextFile(module, `${imports.join("\n")}\n`);
-  const { ended, cases } = await runModule(module.href, name, options);
-  const first = paths.map((path) => {
+  const { ended, cases, log } = await runModule(module.href, name, options);
+  const isExplained = !ended.timedOut && cases.some((test) => test.outcome === "failed");
+  const hasCrashed = !isExplained && (ended.timedOut || ended.code !== 0);
+  const results: FileResult[] = [];
+  for (const path of paths) {
     const own = cases.filter((test) => test.path === path);
     const durationMs = own.reduce((sum, test) => sum + test.durationMs, 0);
-    return countResults(path, own, { ...ended, durationMs }, testsAreRequired());
-  });
-  const cause = first.find(({ failed, needs }) => failed > 0 || needs.length > 0);
-  if (cause === undefined) return first;
-  const reason = [...cause.failures, ...cause.needs][0];
-  console.log(`Rerunning ${paths.length} files one by one, after ${cause.path}: ${reason}`);
-  const again: FileResult[] = [];
-  for (const path of paths) again.push(await runTestFile(path, options));
-  return again;
+    const share = { ...ended, code: 0, timedOut: false, durationMs };
+    const result = { ...countResults(path, own, share, testsAreRequired()), log };
+    const hasFailedTest = own.some((test) => test.outcome === "failed");
+    const isUnclear = hasCrashed || result.failed > 0 || result.needs.length > 0;
+    results.push(isUnclear && !hasFailedTest ? await runTestFile(path, options) : result);
+  }
+  if (hasCrashed && results.every(({ failed }) => failed === 0)) {
+    const { failures } = countResults(paths[0], [], ended, false);
+    const together = failures.map((failure) => `${failure} with ${paths.length - 1} other files`);
+    results[0] = { ...results[0], failed: 1, failures: together, output: ended.output, log };
+  }
+  return results;
 }

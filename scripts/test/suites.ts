@@ -9,6 +9,8 @@ export interface Suite {
   readonly gate: boolean;
   /** Whether the files start nodes and wait for elections. Only one such file runs at a time. */
   readonly alone: boolean;
+  /** Whether the files wait for real processes, and may therefore be retried after a failure. */
+  readonly startsProcesses?: boolean;
   /** Whether the files keep normal priority, because their child processes have short deadlines. */
   readonly urgent?: boolean;
   /**
@@ -36,7 +38,9 @@ const UNIT = { gate: true, alone: false, shares: true, timeoutMs: QUICK_TIMEOUT_
 /** Unit tests that take seconds of CPU time each, and are therefore left out of the gate. */
 const SLOW_UNIT = { ...UNIT, gate: false } as const;
 const LONG = { gate: false, alone: false, shares: false, timeoutMs: 480_000 } as const;
-const PROCESSES = { gate: false, alone: true, shares: false, timeoutMs: 240_000 } as const;
+/** Files that start processes, but tolerate a loaded machine. */
+const PATIENT = { ...LONG, startsProcesses: true } as const;
+const PROCESSES = { ...PATIENT, alone: true, timeoutMs: 240_000 } as const;
 
 /**
  * The longest matching path wins. The slowest files come first, so that no core idles at the end.
@@ -56,23 +60,22 @@ export const SUITES: readonly Suite[] = [
   { path: "test/chaos/netns_test.ts", ...PROCESSES },
   { path: "test/chaos/smoke_test.ts", ...PROCESSES },
   { path: "test/e2e/continuous_backup_test.ts", ...PROCESSES, timeoutMs: 400_000 },
-  // These files start processes, but tolerate a loaded machine.
-  { path: "test/scripts/npm_package_test.ts", ...LONG, timeoutMs: 1_200_000 },
+  { path: "test/scripts/npm_package_test.ts", ...PATIENT, timeoutMs: 1_200_000 },
   { path: "test/scripts/deno_versions_test.ts", ...PROCESSES, timeoutMs: 600_000 },
-  { path: "test/local", ...LONG },
-  { path: "test/scripts/release_checker_test.ts", ...LONG, timeoutMs: 600_000 },
-  { path: "test/chaos/maelstrom_python_test.ts", ...LONG },
-  { path: "test/chaos/maelstrom_test.ts", ...LONG },
-  { path: "test/chaos/program_test.ts", ...LONG, urgent: true },
-  { path: "test/dashboard/e2e", ...LONG, shares: true, urgent: true },
+  { path: "test/local", ...PATIENT },
+  { path: "test/scripts/release_checker_test.ts", ...PATIENT, timeoutMs: 600_000 },
+  { path: "test/chaos/maelstrom_python_test.ts", ...PATIENT },
+  { path: "test/chaos/maelstrom_test.ts", ...PATIENT },
+  { path: "test/chaos/program_test.ts", ...PATIENT, urgent: true },
+  { path: "test/dashboard/e2e", ...PATIENT, shares: true, urgent: true },
   { path: "test/mutants/own_tests_test.ts", ...LONG, timeoutMs: 2_400_000 },
   { path: "test/mutants/kills_test.ts", ...LONG, timeoutMs: 2_400_000 },
   { path: "test/mutants", ...LONG },
-  { path: "test/chaos/page_test.ts", ...LONG },
-  { path: "test/chaos/power_cut_test.ts", ...LONG },
+  { path: "test/chaos/page_test.ts", ...PATIENT },
+  { path: "test/chaos/power_cut_test.ts", ...PATIENT },
   { path: "checker/test/fuzz_test.ts", ...LONG },
-  { path: "checker/test/page_test.ts", ...LONG },
-  { path: "checker/test/portable_test.ts", ...LONG },
+  { path: "checker/test/page_test.ts", ...PATIENT },
+  { path: "checker/test/portable_test.ts", ...PATIENT },
   { path: "checker/test/verdict_test.ts", ...LONG },
   { path: "test/partition/placement_test.ts", ...LONG },
   { path: "test/raft/safety_test.ts", ...LONG },
@@ -143,7 +146,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/auth", ...SLOW_UNIT },
   { path: "test/formats", ...SLOW_UNIT },
   { path: "test/formats/formats_test.ts", ...PROCESSES },
-  { path: "test/scripts/alerts_test.ts", ...LONG },
+  { path: "test/scripts/alerts_test.ts", ...PATIENT },
   { path: "test/dashboard", ...UNIT },
   { path: "test/node", ...UNIT },
   { path: "test/mutants/catalogue_test.ts", ...UNIT },

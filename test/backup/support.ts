@@ -1,12 +1,11 @@
 // Seeded pseudo-random generator for tests. It prints its seed so that a failure can be reproduced.
 
-import { givenSeed } from "../support/seed.ts";
+import { testSeed } from "../support/seed.ts";
 
 /** Returns a generator that is uniform in [0, 1). `PONTOON_TEST_SEED` overrides the seed. */
 export function randomFrom(what: string): () => number {
-  const seed = givenSeed() ?? Math.floor(Math.random() * 2 ** 31);
-  console.log(`${what}: PONTOON_TEST_SEED=${seed}`);
-  let state = seed | 0;
+  console.log(`${what}:`);
+  let state = testSeed() | 0;
   return () => {
     // Marsaglia's xorshift, after a mixing step that decorrelates small seeds.
     state = Math.imul(state ^ 0x9e3779b9, 0x85ebca6b) || 1;

@@ -3,6 +3,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
 import { parseExactJson } from "../../src/base/lossless_json.ts";
+import { testSeed } from "../support/seed.ts";
 
 const again = (text: string) => JSON.stringify(parseExactJson(text));
 
@@ -22,10 +23,13 @@ Deno.test("parseExactJson() keeps every digit that a double would lose", () => {
 });
 
 Deno.test("parseExactJson() matches JSON.parse() on all other input", () => {
-  fc.assert(fc.property(fc.jsonValue(), fc.boolean(), (value, scanned) => {
-    // A string of 16 digits forces the slow path, which checks every number.
-    const text = JSON.stringify(scanned ? [value, "1234567890123456"] : value);
-    assertEquals(again(text), text);
-  }));
+  fc.assert(
+    fc.property(fc.jsonValue(), fc.boolean(), (value, scanned) => {
+      // A string of 16 digits forces the slow path, which checks every number.
+      const text = JSON.stringify(scanned ? [value, "1234567890123456"] : value);
+      assertEquals(again(text), text);
+    }),
+    { seed: testSeed() },
+  );
   assertThrows(() => parseExactJson('{"a":12345678901234567890'), SyntaxError);
 });

@@ -15,22 +15,26 @@ import { SESSION_WINDOW } from "../../src/client/limits.ts";
 import { EventParser } from "../../src/client/watches/sse.ts";
 import { classifyResponse } from "../../src/client/calls/retry_policy.ts";
 import { problemResponse } from "./fake_cluster.ts";
+import { testSeed } from "../support/seed.ts";
 
 Deno.test("memberSlices() and elementSlices() agree with JSON.parse() for any formatting", () => {
   const spaced = (value: unknown, space: number) => JSON.stringify(value, null, space);
-  fc.assert(fc.property(fc.jsonValue(), fc.jsonValue(), fc.nat(3), (a, b, space) => {
-    const text = spaced({ a, 'b"\\': [a, b], c: b }, space);
-    const members = fieldSlices(text);
-    assertEquals([...members.keys()], ["a", 'b"\\', "c"]);
-    for (const [name, value] of [["a", a], ["c", b]] as const) {
-      assertEquals(fieldSource(text, name), textOfMember(text, name, value));
-    }
-    const inner = elementSlices(text, members.get('b"\\')!.start);
-    assertEquals(
-      inner.map(({ start, end }) => JSON.parse(text.slice(start, end))),
-      JSON.parse(spaced([a, b], 0)),
-    );
-  }));
+  fc.assert(
+    fc.property(fc.jsonValue(), fc.jsonValue(), fc.nat(3), (a, b, space) => {
+      const text = spaced({ a, 'b"\\': [a, b], c: b }, space);
+      const members = fieldSlices(text);
+      assertEquals([...members.keys()], ["a", 'b"\\', "c"]);
+      for (const [name, value] of [["a", a], ["c", b]] as const) {
+        assertEquals(fieldSource(text, name), textOfMember(text, name, value));
+      }
+      const inner = elementSlices(text, members.get('b"\\')!.start);
+      assertEquals(
+        inner.map(({ start, end }) => JSON.parse(text.slice(start, end))),
+        JSON.parse(spaced([a, b], 0)),
+      );
+    }),
+    { seed: testSeed() },
+  );
   assertEquals(fieldSource('{"v": 1e400 ,"w":12345678901234567890}', "v"), " 1e400 ");
   assertEquals(fieldSource('{"v":1,"w":12345678901234567890}', "w"), "12345678901234567890");
 });
@@ -213,12 +217,15 @@ Deno.test("EventParser returns the same events however the stream is split", () 
     { event: "message", id: "2", data: "a\nb" },
   ];
   assertEquals(new EventParser().push(stream), expected);
-  fc.assert(fc.property(fc.array(fc.nat(stream.length)), (cuts) => {
-    const parser = new EventParser();
-    const places = [0, ...cuts.sort((a, b) => a - b), stream.length];
-    const events = places.slice(1).flatMap((end, i) => parser.push(stream.slice(places[i], end)));
-    assertEquals(events, expected);
-  }));
+  fc.assert(
+    fc.property(fc.array(fc.nat(stream.length)), (cuts) => {
+      const parser = new EventParser();
+      const places = [0, ...cuts.sort((a, b) => a - b), stream.length];
+      const events = places.slice(1).flatMap((end, i) => parser.push(stream.slice(places[i], end)));
+      assertEquals(events, expected);
+    }),
+    { seed: testSeed() },
+  );
 });
 
 Deno.test("roundsOf() orders operations on one key only where the order is observable", () => {

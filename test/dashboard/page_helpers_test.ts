@@ -15,6 +15,7 @@ import {
 import { MetricsHistory, quantileMs } from "../../src/dashboard/page/metrics_history.ts";
 import { bytes, duration, latency, list, short } from "../../src/dashboard/format.ts";
 import { member, workOf } from "./views.ts";
+import { testSeed } from "../support/seed.ts";
 
 Deno.test("src/dashboard/bundle.generated.ts matches the output of deno task build:dashboard", async () => {
   const served = Deno.readTextFileSync(new URL(`../../${SCRIPT_PATH}`, import.meta.url));
@@ -59,11 +60,14 @@ Deno.test("prettyJson() changes only whitespace", () => {
     prettyJson('{"a":[1,{}],"a":12345678901234567890,"b":[]}'),
     '{\n  "a": [\n    1,\n    {}\n  ],\n  "a": 12345678901234567890,\n  "b": []\n}',
   );
-  fc.assert(fc.property(fc.json(), (json) => {
-    const pretty = prettyJson(json);
-    assertEquals(JSON.parse(pretty), JSON.parse(json));
-    assertEquals(prettyJson(pretty), pretty);
-  }));
+  fc.assert(
+    fc.property(fc.json(), (json) => {
+      const pretty = prettyJson(json);
+      assertEquals(JSON.parse(pretty), JSON.parse(json));
+      assertEquals(prettyJson(pretty), pretty);
+    }),
+    { seed: testSeed() },
+  );
 });
 
 Deno.test("prettyJson() output is linear in the nesting depth", () => {

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { SeededRandom } from "../sim/random.ts";
-import { givenSeed } from "../support/seed.ts";
+import { testSeed } from "../support/seed.ts";
 import { record } from "./recording.ts";
 import { generateInput, runCase } from "./surface.ts";
 import { surfacesOf } from "./surfaces.ts";
@@ -13,7 +13,7 @@ const CASES_MAX = 2000;
 const MS_MAX = 500;
 const CORPUS = new URL("corpus/", import.meta.url);
 
-const seed = givenSeed() ?? Math.floor(Math.random() * 2 ** 31);
+const seed = testSeed();
 const surfaces = surfacesOf(await record());
 
 for (const surface of surfaces) {

@@ -14,6 +14,7 @@ import {
 import { FrameWriter } from "../../src/transport/frame_writer.ts";
 import { SendQueue } from "../../src/transport/send_queue.ts";
 import { SeededRandom } from "../sim/random.ts";
+import { testSeed } from "../support/seed.ts";
 
 /** Feeds `stream` to the reader in pieces of `pieceBytes()` and returns copies of all frames. */
 function readFrames(reader: FrameReader, stream: Uint8Array, pieceBytes: () => number): Frame[] {
@@ -53,7 +54,7 @@ Deno.test("FrameReader decodes all frames however the stream is split", () => {
         assertEquals(owned, payload.length > PEER_LARGE_PAYLOAD_BYTES);
       }
     }),
-    { numRuns: 60 },
+    { seed: testSeed(), numRuns: 60 },
   );
 });
 

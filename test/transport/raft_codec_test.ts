@@ -10,6 +10,7 @@ import {
   readRaftFrame,
   writeMessage,
 } from "../../src/transport/raft_codec.ts";
+import { testSeed } from "../support/seed.ts";
 
 const WIRE_TYPES = [
   MessageType.Append,
@@ -80,21 +81,27 @@ function encode(messages: readonly GroupMessage[], wallMs: number): Uint8Array {
 
 Deno.test("Raft frames round-trip and entry data survives reuse of the read buffer", () => {
   const wallMs = fc.double({ noNaN: true, noDefaultInfinity: true });
-  fc.assert(fc.property(fc.array(groupMessage), wallMs, fc.boolean(), (messages, wall, owned) => {
-    const payload = encode(messages, wall);
-    const frame = readRaftFrame(payload, owned);
-    if (!owned) payload.fill(0xee); // simulate the next read
-    assertEquals(frame, { wallMs: wall, messages });
-  }));
+  fc.assert(
+    fc.property(fc.array(groupMessage), wallMs, fc.boolean(), (messages, wall, owned) => {
+      const payload = encode(messages, wall);
+      const frame = readRaftFrame(payload, owned);
+      if (!owned) payload.fill(0xee); // simulate the next read
+      assertEquals(frame, { wallMs: wall, messages });
+    }),
+    { seed: testSeed() },
+  );
 });
 
 Deno.test("messageBytes() is never less than what is written", () => {
-  fc.assert(fc.property(groupMessage, ({ group, message }) => {
-    const out = new BytesWriter();
-    writeMessage(out, group, message);
-    assert(out.length <= messageBytes(message));
-    assert(messageBytes(message) - out.length <= 48);
-  }));
+  fc.assert(
+    fc.property(groupMessage, ({ group, message }) => {
+      const out = new BytesWriter();
+      writeMessage(out, group, message);
+      assert(out.length <= messageBytes(message));
+      assert(messageBytes(message) - out.length <= 48);
+    }),
+    { seed: testSeed() },
+  );
 });
 
 Deno.test("readRaftFrame() returns a frame or throws CodecError for arbitrary bytes", () => {
@@ -105,7 +112,7 @@ Deno.test("readRaftFrame() returns a frame or throws CodecError for arbitrary by
       assert(error instanceof CodecError, String(error));
     }
   };
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), check));
+  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), check), { seed: testSeed() });
   fc.assert(
     fc.property(
       fc.array(groupMessage, { minLength: 1, maxLength: 3 }),
@@ -118,6 +125,7 @@ Deno.test("readRaftFrame() returns a frame or throws CodecError for arbitrary by
         check(payload.subarray(0, cut % payload.length));
       },
     ),
+    { seed: testSeed() },
   );
 });
 

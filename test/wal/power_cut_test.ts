@@ -5,6 +5,7 @@ import { DiskError } from "../../src/platform/ports.ts";
 import type { WalOptions } from "../../src/wal/mod.ts";
 import { LogModel } from "./model.ts";
 import { WalRig } from "./rig.ts";
+import { testSeed } from "../support/seed.ts";
 
 const SEED_COUNT = 80;
 const INCARNATIONS = 5;
@@ -57,16 +58,6 @@ async function live(seed: string): Promise<void> {
 }
 
 Deno.test("acknowledged records survive random crashes and power losses", async () => {
-  const first = Deno.env.get("PONTOON_TEST_SEED");
-  const seeds = first !== undefined
-    ? [first]
-    : Array.from({ length: SEED_COUNT }, (_, i) => `power cut ${i}`);
-  for (const seed of seeds) {
-    try {
-      await live(seed);
-    } catch (error) {
-      console.log(`replay with PONTOON_TEST_SEED=${JSON.stringify(seed)}`);
-      throw error;
-    }
-  }
+  const first = testSeed();
+  for (let i = 0; i < SEED_COUNT; i++) await live(`power cut ${first + i}`);
 });

@@ -32,7 +32,7 @@ Deno.test("runTogether() reports each file separately", async () => {
   assertEquals(results.map(({ passed, failed }) => [passed, failed]), [[2, 0], [1, 0]]);
 });
 
-Deno.test("runTogether() reruns the files one by one if one fails or declares no test", async () => {
+Deno.test("runTogether() names the files that fail or declare no test", async () => {
   const results = await together({
     "a_test.ts": `Deno.test("good", () => {});`,
     "b_test.ts": `Deno.test("bad", () => { throw new Error("why"); });`,
@@ -40,5 +40,21 @@ Deno.test("runTogether() reruns the files one by one if one fails or declares no
   });
   assertEquals(results.map(({ failures }) => failures), [[], ["bad"], ["(declares no test)"]]);
   assertStringIncludes(results[1].output, "why");
-  assertEquals(results[0].output.includes("why"), false);
+});
+
+Deno.test("a test that fails only beside other files stays failed", async () => {
+  const results = await together({
+    "a_test.ts": `globalThis.isShared = true; Deno.test("good", () => {});`,
+    "b_test.ts": `Deno.test("bad", () => { if (globalThis.isShared) throw new Error("why"); });`,
+  });
+  assertEquals(results.map(({ failures }) => failures), [[], ["bad"]]);
+});
+
+Deno.test("a crash is a failure even if every file then passes alone", async () => {
+  const results = await together({
+    "a_test.ts": `globalThis.isShared = true; Deno.test("good", () => {});`,
+    "b_test.ts":
+      `Deno.test("bad", () => { if (globalThis.isShared) Deno.kill(Deno.pid, "SIGKILL"); });`,
+  });
+  assertEquals(results.map(({ failed }) => failed), [1, 0]);
 });

@@ -3,6 +3,7 @@
 
 import type { Address } from "../platform/ports.ts";
 import { monitorCutOff } from "./cut_off.ts";
+import { recoverScripts } from "./lua/script_recovery.ts";
 import { RedisServer, type RedisServerOptions } from "./server.ts";
 
 export interface ListenAddresses {
@@ -51,8 +52,10 @@ export async function startRedisServer(
   // Without a cluster-mode port, advertise the standalone port, which serves every key.
   const announced = strict === undefined ? address : ports.advertise;
   const monitor = monitorCutOff(server.context);
+  const recovery = recoverScripts(server.context);
   const stop = (graceMs: number) => {
     monitor.stop();
+    recovery.stop();
     return server.stop(graceMs);
   };
   return { address, announced, stop };

@@ -100,6 +100,48 @@ Deno.test("a loaded script outlives its node, restarts and EVAL traffic, but not
   });
 });
 
+Deno.test("loaded scripts that nobody runs survive a rolling restart", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const [first] = await connectToAll(cluster);
+    const texts = numbered(40, "return ");
+    const digests = await first.pipeline(texts.map((text) => ["SCRIPT", "LOAD", text]));
+    for (const node of cluster.nodes) {
+      node.crash();
+      await cluster.run(2000);
+      node.start();
+      await cluster.until(
+        "readiness",
+        20_000,
+        () => !!node.process?.running?.node.api.ready().ready,
+      );
+    }
+    for (const user of await connectToAll(cluster)) {
+      const replies = await user.pipeline(digests.map((digest) => ["EVALSHA", digest, 0]));
+      assertEquals(replies, texts.map((_, i) => i));
+    }
+  });
+});
+
+Deno.test("SCRIPT KILL at any node ends the oldest long script, and no other", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    await addReadReplica(cluster);
+    const [runners, admins] = [await connectToAll(cluster), await connectToAll(cluster)];
+    // Each listing takes a round trip, so the script lasts without using much CPU time.
+    const endless = "repeat redis.call('KEYS', 'none') until false";
+    const ended = [];
+    for (const at of [3, 1, 0]) {
+      void runners[at].send("EVAL", endless, 0).then(([reply]) => ended.push([at, `${reply}`]));
+      await cluster.run(100);
+    }
+    for (const at of [3, 1, 0]) {
+      assertEquals(await admins[0].call("SCRIPT", "KILL"), "OK");
+      await cluster.run(100);
+      assertEquals(ended.splice(0).map(([at, text]) => [at, /killed/.test(text)]), [[at, true]]);
+    }
+    assertMatch(await admins[2].call("SCRIPT", "KILL"), /^error: NOTBUSY/);
+  });
+});
+
 Deno.test("a script that EVAL has brought to one node runs by its digest at the others", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const [a, b, c] = await connectToAll(cluster);

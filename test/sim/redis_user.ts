@@ -51,9 +51,13 @@ export class RedisUser {
     return (await this.pipeline([request]))[0];
   }
 
-  /** Sends a request without waiting for its reply. */
-  send(...request: Request): void {
-    this.#process.run(() => void this.#client.pipeline([request]).catch(() => {}));
+  /** Sends a request without advancing time. Resolves with no reply if the connection ends. */
+  send(...request: Request): Promise<unknown[]> {
+    return new Promise((resolve) =>
+      this.#process.run(() =>
+        void this.#client.pipeline([request]).then(resolve, () => resolve([]))
+      )
+    );
   }
 
   close(): void {

@@ -1,14 +1,20 @@
 // The scripts that EVALSHA can run. As in Redis, scripts from SCRIPT LOAD and scripts from EVAL have
 // separate caches, because a client that loads a script once may never send it again.
 //
-// SCRIPT LOAD and SCRIPT FLUSH go to all nodes. A node that lacks a script, because it has restarted
-// or because EVAL brought the script to another node, fetches the script from its peers.
+// SCRIPT LOAD and SCRIPT FLUSH go to all nodes. A node that starts copies the loaded scripts from its
+// peers (`script_recovery.ts`). A node that still lacks a script, for example because EVAL brought
+// the script to another node, fetches it when a client asks for it.
 
 import type { PeerQueries } from "../peer_queries.ts";
 import type { Script } from "./engine.ts";
 import { type Owner, ScriptCache, type ScriptCacheOptions } from "./script_cache.ts";
 
 const DIGEST = /^[0-9a-f]{40}$/i;
+
+/** Number of scripts that a starting node fetches concurrently. */
+const COPIES_IN_FLIGHT_MAX = 16;
+
+type Claims = ReturnType<ScriptCache["listClaims"]>;
 
 interface LoadQuery {
   readonly loadScript: string;
@@ -31,6 +37,7 @@ export class ClusterScripts {
   readonly #peers: PeerQueries | undefined;
   /** The fetches in flight by digest. After a restart, all connections miss the same scripts. */
   readonly #fetches = new Map<string, Promise<void>>();
+  #flushCount = 0;
 
   constructor(options: ScriptCacheOptions, peers: PeerQueries | undefined) {
     this.#loaded = new ScriptCache(options);
@@ -38,6 +45,7 @@ export class ClusterScripts {
     this.#peers = peers;
     peers?.on("loadScript", (query: LoadQuery) => void this.#loadHere(query));
     peers?.on("flushScripts", (query: FlushQuery) => this.#flushHere(query));
+    peers?.on("listScripts", (): Claims => this.#loaded.listClaims());
     peers?.on("script", ({ script: digest }: { script: string }): FoundScript | undefined => {
       const script = this.peek(digest);
       return script && { text: script.text, isLoaded: script === this.#loaded.peek(digest) };
@@ -79,10 +87,37 @@ export class ClusterScripts {
   }
 
   #flushHere({ flushScripts: which, owner }: FlushQuery): void {
+    this.#flushCount++;
     for (const cache of [this.#loaded, this.#evaluated]) {
       if (which === "all") cache.flushAll();
       else cache.flush(owner);
     }
+  }
+
+  /**
+   * Copies the peers' loaded scripts, with the claims on them. Returns the number of peers whose
+   * scripts this node now has.
+   */
+  async copyLoaded(): Promise<number> {
+    const flushCount = this.#flushCount;
+    const copy = async (digest: string, owner: Owner): Promise<boolean> => {
+      const query = { script: digest };
+      const found = this.peek(digest) ??
+        await this.#peers!.find<FoundScript>(query, { includesReadReplicas: true });
+      // A list from before a flush must not bring the scripts back.
+      if (found === undefined || flushCount !== this.#flushCount) return false;
+      this.#loaded.add(found.text, owner);
+      return true;
+    };
+    const lists = await this.#peers?.gather<Claims>({ listScripts: true }) ?? [];
+    for (const { owner, digests } of lists.flat()) {
+      for (let at = 0; at < digests.length; at += COPIES_IN_FLIGHT_MAX) {
+        const piece = digests.slice(at, at + COPIES_IN_FLIGHT_MAX);
+        const copied = await Promise.all(piece.map((digest) => copy(digest, owner)));
+        if (copied.includes(false)) return 0;
+      }
+    }
+    return lists.length;
   }
 
   /** Copies a script from a peer, if any has it. Returns undefined if there is nothing to fetch. */

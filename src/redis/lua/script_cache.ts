@@ -68,6 +68,14 @@ export class ScriptCache {
     return entry;
   }
 
+  /** Returns the digests that each principal claims, least recently used first. */
+  listClaims(): { readonly owner: Owner; readonly digests: readonly string[] }[] {
+    return Array.from(
+      this.#shares.values(),
+      ({ owner, entries }) => ({ owner, digests: Array.from(entries, ({ digest }) => digest) }),
+    );
+  }
+
   /** Drops the scripts that only `owner` claims. */
   flush(owner: Owner): void {
     const share = this.#shares.get(owner);

@@ -13,6 +13,8 @@ export interface LongTicket {
   kill(): boolean;
 }
 
+export type KillOutcome = "killed" | "committing" | "none";
+
 /** Interval between sweeps that remove cancelled requests from the wait queue. */
 const SWEEP_INTERVAL_MS = 100;
 
@@ -21,6 +23,8 @@ export class LongTurns {
   readonly #running = new Set<LongTicket>();
   /** Requests that await admission, in arrival order, each with the callback that resumes it. */
   readonly #waiting = new Map<LongTicket, () => void>();
+  /** The monotonic time at which each request arrived. */
+  readonly #arrivalsMs = new WeakMap<LongTicket, number>();
   #sweep: TimerHandle | undefined;
   #lastTurn: Promise<void> = Promise.resolve();
 
@@ -35,6 +39,7 @@ export class LongTurns {
 
   /** Waits until the request is admitted or cancelled. Call `leave` in both cases. */
   admit(ticket: LongTicket): Promise<void> {
+    this.#arrivalsMs.set(ticket, this.#clock.monotonicMs());
     return new Promise((resolve) => {
       this.#waiting.set(ticket, resolve);
       this.#admitWaiting();
@@ -71,10 +76,21 @@ export class LongTurns {
         this.#running.size < REDIS_LONG_REQUESTS_MAX - 1;
   }
 
-  /** Kills the oldest request that is not committing. With `owner`, only its requests count. */
-  killOldest(owner?: string): "killed" | "committing" | "none" {
-    const all = [...this.#running, ...this.#waiting.keys()]
+  /** Returns the requests that have not been cancelled. With `owner`, only its requests count. */
+  #listLive(owner: string | undefined): LongTicket[] {
+    return [...this.#running, ...this.#waiting.keys()]
       .filter((ticket) => (owner === undefined || ticket.owner === owner) && !ticket.isOver);
+  }
+
+  /** Returns the age of the oldest request. With `owner`, only its requests count. */
+  measureOldestMs(owner?: string): number | undefined {
+    const [oldest] = this.#listLive(owner);
+    return oldest && this.#clock.monotonicMs() - this.#arrivalsMs.get(oldest)!;
+  }
+
+  /** Kills the oldest request that is not committing. With `owner`, only its requests count. */
+  killOldest(owner?: string): KillOutcome {
+    const all = this.#listLive(owner);
     return all.some((ticket) => ticket.kill()) ? "killed" : all.length > 0 ? "committing" : "none";
   }
 

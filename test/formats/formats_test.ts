@@ -1,39 +1,29 @@
 // Backward compatibility tests against data directories and backups that `record.ts` recorded with
 // earlier format versions. New versions add fixtures and must never change existing ones.
 
-import { assertEquals } from "@std/assert";
+import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
-import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
+import { TestCluster } from "../../scripts/support/cluster.ts";
 import { until } from "../../scripts/support/wait.ts";
+import { parseRedisAddress, RedisConnection } from "../../src/cli/import/redis_connection.ts";
+import { connect } from "../../src/client/mod.ts";
 import { run } from "../cli/terminal.ts";
 import { REPOSITORY_KEY, unpackFolder } from "./archive.ts";
+import { type ExpectedRecord, readRecords } from "./records.ts";
 
 const ROOT = new URL("./", import.meta.url);
-
-interface ExpectedRecord {
-  readonly expires: boolean;
-  readonly revision: number;
-  readonly createRevision: number;
-}
 
 interface Expected {
   readonly records: readonly ExpectedRecord[];
   readonly backup: { readonly content: unknown; readonly sha256: string };
   /** Content hash of the repositories' last point. Versions before 24 have no repositories. */
   readonly repository?: unknown;
+  /** The cache rules. Versions before 25 have none. */
+  readonly caches?: readonly { readonly prefix: string; readonly policy: string }[];
 }
 
 function expectedOf(version: string): Expected {
   return JSON.parse(Deno.readTextFileSync(new URL(`${version}/expected.jsonl`, ROOT)));
-}
-
-async function recordsOf(node: TestNode, query = ""): Promise<ExpectedRecord[]> {
-  const response = await fetch(`http://${node.http}/keys?limit=1000${query}`);
-  const { keys = [] } = await response.json();
-  return keys.map(({ ttlMs, ...rest }: { ttlMs?: number } & ExpectedRecord) => ({
-    ...rest,
-    expires: ttlMs !== undefined,
-  }));
 }
 
 const versions = [...Deno.readDirSync(ROOT)].flatMap(({ name, isDirectory }) =>
@@ -50,7 +40,7 @@ for (const version of versions) {
       await using cluster = TestCluster.start({ nodes: 1, partitions: 2, dir });
       await cluster.ready(60_000);
       const [node] = cluster.nodes;
-      assertEquals(await recordsOf(node), expected.records);
+      assertEquals(await readRecords(node.http), expected.records);
       const put = (headers: HeadersInit, key: string, body: string) =>
         fetch(`http://${node.http}/key/${key}`, { method: "PUT", headers, body });
       const fresh = await put({}, "text", "new");
@@ -59,7 +49,7 @@ for (const version of versions) {
       await cluster.kill(node);
       cluster.spawn(node);
       await cluster.ready(60_000);
-      assertEquals((await recordsOf(node)).length, expected.records.length);
+      assertEquals((await readRecords(node.http)).length, expected.records.length);
       const text = await fetch(`http://${node.http}/key/text?raw`);
       assertEquals(await text.text(), "new");
     } finally {
@@ -89,6 +79,35 @@ for (const version of versions) {
     }
   });
 
+  if (expected.caches !== undefined) {
+    Deno.test(`the cache rules, HyperLogLogs, locks and queues of ${version} work`, async () => {
+      await using cluster = TestCluster.start({ nodes: 1, partitions: 2, redis: true });
+      const [node] = cluster.nodes;
+      await cluster.kill(node);
+      await Deno.remove(node.dataDir, { recursive: true }).catch(() => {});
+      unpackFolder(Deno.readFileSync(new URL(`${version}/node.zst`, ROOT)), node.dataDir);
+      cluster.spawn(node);
+      await cluster.ready(60_000);
+      const { caches } = await (await fetch(`http://${node.http}/cluster/status`)).json();
+      assertEquals(caches.map(({ prefix, policy }) => ({ prefix, policy })), expected.caches);
+      const address = parseRedisAddress({ redis: `redis://127.0.0.1:${node.redis.plain}` });
+      using redis = await RedisConnection.open(address, AbortSignal.timeout(60_000));
+      await using kv = await connect([`http://${node.http}`]);
+      // The keys with the tag "a" are in snapshots, and those with "b" only in the log.
+      for (const tag of ["a", "b"]) {
+        assertEquals(await redis.run("PFCOUNT", `${tag}-sparse`), 3);
+        assertAlmostEquals(Number(await redis.run("PFCOUNT", `${tag}-dense`)), 5000, 100);
+        assertEquals(await kv.tryLock(tag), undefined);
+        const values = [];
+        for await (const message of kv.queue(`${tag}-mail`).receive()) {
+          values.push([message.value, await message.done()]);
+          if (values.length === 2) break;
+        }
+        assertEquals(values, [["first", true], ["second", true]]);
+      }
+    });
+  }
+
   if (expected.repository === undefined) continue;
   const unpack = (name: string, folder: string) =>
     unpackFolder(Deno.readFileSync(new URL(`${version}/${name}.zst`, ROOT)), folder);
@@ -101,7 +120,7 @@ for (const version of versions) {
     unpack("node", node.dataDir);
     unpack("read-replica", `${cluster.dir}/r1`);
     const replica = cluster.join("r1", node, ["--role", "read-replica"]);
-    const readStale = () => recordsOf(replica, "&consistency=stale").catch(() => []);
+    const readStale = () => readRecords(replica.http, "&consistency=stale").catch(() => []);
     const hasKeys = (count: number) => async () => (await readStale()).length === count;
     await until("the read replica serves alone", 60_000, hasKeys(expected.records.length));
     assertEquals(await readStale(), expected.records);

@@ -6,8 +6,11 @@
 
 import { until } from "../../scripts/support/wait.ts";
 import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
+import { parseRedisAddress, RedisConnection } from "../../src/cli/import/redis_connection.ts";
+import { connect } from "../../src/client/mod.ts";
 import { run } from "../cli/terminal.ts";
 import { packFolder, REPOSITORY_KEY } from "./archive.ts";
+import { readRecords } from "./records.ts";
 
 const FAR_SECONDS = 90 * 365 * 24 * 3600;
 const PARTITIONS = 2;
@@ -139,12 +142,33 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
     ),
   );
   await fillLong(node, tag);
+  await fillApplication(node, tag);
   const cleared = await fetch(`http://${node.http}/keys?prefix=${tag}-old`, {
     method: "DELETE",
     headers: { "idempotency-key": `${tag}-clear` },
   });
   if (!cleared.ok) throw new Error(await cleared.text());
   await cleared.body?.cancel();
+}
+
+/** Writes cache rules, HyperLogLogs, a large value and a queue. `tag` makes the keys unique. */
+async function fillApplication(node: TestNode, tag: string): Promise<void> {
+  const address = parseRedisAddress({ redis: `redis://127.0.0.1:${node.redis.plain}` });
+  using redis = await RedisConnection.open(address, AbortSignal.timeout(60_000));
+  await redis.run("PFADD", `${tag}-sparse`, "1", "2", "3");
+  await redis.run("PFADD", `${tag}-dense`, ...Array.from({ length: 5000 }, (_, i) => `${i}`));
+  await redis.run("SELECT", String(tag.charCodeAt(0) % 16));
+  await redis.run("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
+  await redis.run("SET", "cached", "by Redis");
+  await post(node, "/cluster/caches", { prefix: `${tag}-page:`, policy: "allkeys-lru" });
+  await post(node, "/cluster/caches", { prefix: `${tag}-page:home`, policy: "noeviction" });
+  await put(node, `${tag}-page:home`, "kept");
+  await put(node, `${tag}-large`, `${tag} large value\n`.repeat(300_000));
+  await using kv = await connect([`http://${node.http}`]);
+  const queue = kv.queue(`${tag}-mail`, { visibilityMs: FAR_SECONDS * 1000 });
+  for (const value of ["received", "first", "second"]) await queue.send(value);
+  // Leaving a loop would give the message back.
+  await queue.receive()[Symbol.asyncIterator]().next();
 }
 
 /** Overwrites a few keys until earlier records have left the watch history and been evicted. */
@@ -187,6 +211,7 @@ Deno.mkdirSync(folder, { recursive: true });
 await using cluster = TestCluster.start({
   nodes: 1,
   partitions: PARTITIONS,
+  redis: true,
   flags: ["--snapshot-log-bytes", String(1024 * 1024), "--tiering", "--memory-max", "192M"],
 });
 await cluster.ready(120_000);
@@ -211,10 +236,10 @@ const repository = await recordRepositories(node, cluster.dir, async () => {
   for (let i = 0; i < 10; i++) await put(node, `late-${i}`, `late ${i}`);
   await fillLater(node, "b");
 });
-const keys = await (await fetch(`http://${node.http}/keys?limit=1000`)).json();
+const records = await readRecords(node.http);
+const { caches } = await (await fetch(`http://${node.http}/cluster/status`)).json();
 await until("the read replica has caught up", 30_000, async () => {
-  const url = `http://${replica.http}/keys?limit=1000&consistency=stale`;
-  return (await (await fetch(url)).json()).keys?.length === keys.keys.length;
+  return (await readRecords(replica.http, "&consistency=stale")).length === records.length;
 });
 for (const [name, member] of Object.entries({ "read-replica": replica, node })) {
   cluster.signal(member, "SIGTERM");
@@ -222,12 +247,8 @@ for (const [name, member] of Object.entries({ "read-replica": replica, node })) 
   member.process = undefined;
   Deno.writeFileSync(`${folder}/${name}.zst`, packFolder(member.dataDir));
 }
-const records = keys.keys.map((record: Record<string, unknown>) => {
-  const { ttlMs, ...rest } = record;
-  return { ...rest, expires: ttlMs !== undefined };
-});
 const { content, sha256 } = JSON.parse(made.out);
 Deno.writeTextFileSync(
   `${folder}/expected.jsonl`,
-  `${JSON.stringify({ records, backup: { content, sha256 }, repository })}\n`,
+  `${JSON.stringify({ records, backup: { content, sha256 }, repository, caches })}\n`,
 );

@@ -98,12 +98,13 @@ for (const version of versions) {
         assertEquals(await redis.run("PFCOUNT", `${tag}-sparse`), 3);
         assertAlmostEquals(Number(await redis.run("PFCOUNT", `${tag}-dense`)), 5000, 100);
         assertEquals(await kv.tryLock(tag), undefined);
-        const values = [];
-        for await (const message of kv.queue(`${tag}-mail`).receive()) {
-          values.push([message.value, await message.done()]);
-          if (values.length === 2) break;
+        // One of the queue's three messages is still claimed by its receiver.
+        const queue = kv.queue(`${tag}-mail`);
+        for (let i = 0; i < 2; i++) {
+          const message = await queue.tryReceive();
+          assertEquals([message.attempt, await message.done()], [1, true]);
         }
-        assertEquals(values, [["first", true], ["second", true]]);
+        assertEquals([await queue.tryReceive(), await queue.size()], [undefined, 1]);
       }
     });
   }

@@ -167,8 +167,7 @@ async function fillApplication(node: TestNode, tag: string): Promise<void> {
   await using kv = await connect([`http://${node.http}`]);
   const queue = kv.queue(`${tag}-mail`, { visibilityMs: FAR_SECONDS * 1000 });
   for (const value of ["received", "first", "second"]) await queue.send(value);
-  // Leaving a loop would give the message back.
-  await queue.receive()[Symbol.asyncIterator]().next();
+  await queue.tryReceive();
 }
 
 /** Overwrites a few keys until earlier records have left the watch history and been evicted. */

@@ -4,10 +4,11 @@
 import { parseArgs } from "node:util";
 import { type CampaignPlan, campaignVerdict, loadPlan, loadResults } from "./campaign/campaign.ts";
 import { nemesesText } from "./options.ts";
-import type { Valid } from "./verdict.ts";
+import type { Valid } from "./check/verdict.ts";
 import { escapeHtml, htmlPage, LOGO, sign } from "./report/html.ts";
-import { counted, number, seconds, verdictWord } from "./report/format.ts";
-import type { RunResults } from "./run_record.ts";
+import { counted, number, seconds } from "./base/numbers.ts";
+import { verdictWord } from "./report/format.ts";
+import type { RunResults } from "./check/run_record.ts";
 
 const HELP = `Serves the reports of the chaos runner.
 

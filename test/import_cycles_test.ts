@@ -1,5 +1,5 @@
-// Limits the size of import cycles in each folder of `src/`. Type imports count, because they
-// couple modules for a reader as much as run-time imports do.
+// Limits the size of import cycles in each folder of `src/`, and forbids them in `chaos/`. Type
+// imports count, because they couple modules for a reader as much as run-time imports do.
 
 import { assertEquals } from "@std/assert";
 
@@ -32,16 +32,24 @@ function findCyclicFiles(imports: ReadonlyMap<string, readonly string[]>): strin
   });
 }
 
+function findCyclesIn(folder: URL): string[] {
+  return findCyclicFiles(
+    new Map(
+      [...sourceFiles(folder)]
+        .map((file) => [file, parseImports(file, Deno.readTextFileSync(new URL(file)))]),
+    ),
+  );
+}
+
+Deno.test("the chaos runner has no import cycle", () => {
+  assertEquals(findCyclesIn(new URL("../chaos/", import.meta.url)), []);
+});
+
 Deno.test("the import cycles of each source folder stay within their limit", () => {
   const exceeded: Record<string, string[]> = {};
   for (const { name, isDirectory } of Deno.readDirSync(SOURCE)) {
     if (!isDirectory) continue;
-    const files = [...sourceFiles(new URL(`${name}/`, SOURCE))];
-    const cyclic = findCyclicFiles(
-      new Map(
-        files.map((file) => [file, parseImports(file, Deno.readTextFileSync(new URL(file)))]),
-      ),
-    );
+    const cyclic = findCyclesIn(new URL(`${name}/`, SOURCE));
     if (cyclic.length > (CYCLIC_FILES_MAX[name] ?? 0)) {
       exceeded[name] = cyclic.map((file) => file.slice(SOURCE.href.length));
     }

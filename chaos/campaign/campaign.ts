@@ -6,8 +6,8 @@
 
 import type { RunOptions } from "../options.ts";
 import { runName } from "../options.ts";
-import type { RunResults } from "../run_record.ts";
-import type { Valid } from "../verdict.ts";
+import type { RunResults } from "../check/run_record.ts";
+import type { Valid } from "../check/verdict.ts";
 
 /** Contents of `campaign.json`. */
 export interface CampaignPlan {

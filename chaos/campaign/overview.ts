@@ -4,8 +4,9 @@
 import { runName } from "../options.ts";
 import { nemesesText } from "../options.ts";
 import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "../report/html.ts";
-import { counted, listed, number, seconds, systemTitle, verdictWord } from "../report/format.ts";
-import type { Valid } from "../verdict.ts";
+import { counted, number, seconds } from "../base/numbers.ts";
+import { listed, systemTitle, verdictWord } from "../report/format.ts";
+import type { Valid } from "../check/verdict.ts";
 import {
   type CampaignPlan,
   campaignVerdict,

@@ -1,7 +1,7 @@
 // Wraps a Maelstrom RPC as a workload call, and classifies its response as `ok`, `fail` or `info`.
 
 import type { Json } from "../../checker/mod.ts";
-import { ContractError } from "../api_probe.ts";
+import { ContractError } from "../systems/api_probe.ts";
 import type { Call, Outcome } from "../workloads/types.ts";
 import type { Fields } from "./json.ts";
 import { errorText, isDefinite } from "./rpc.ts";

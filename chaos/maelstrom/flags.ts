@@ -1,7 +1,7 @@
 // Parses and formats the Maelstrom-specific command-line flags.
 
 import { type ConsistencyModel, consistencyNamed } from "../../checker/mod.ts";
-import { parseChoice, parseInteger, UsageError } from "../flag_values.ts";
+import { parseChoice, parseInteger, UsageError } from "../base/flag_values.ts";
 import { LATENCY_SHAPES } from "./network.ts";
 import { DEFAULTS, type MaelstromOptions } from "./options.ts";
 import { TOPOLOGIES } from "./topology.ts";

@@ -3,7 +3,7 @@
 // how long reads could still miss an element after it was known to exist.
 
 import type { Json } from "../../checker/mod.ts";
-import { quantile } from "../report/data.ts";
+import { quantile } from "../base/numbers.ts";
 import type { Statistic } from "../types.ts";
 import type { Conclusion, RecordedCall, Violation } from "../workloads/types.ts";
 import { inputValue } from "./calls.ts";

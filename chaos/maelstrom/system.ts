@@ -4,8 +4,8 @@
 // The protocol defines no durable storage, so nodes are killed only if a process nemesis is named
 // explicitly. The run is aborted if a node exits or prints a line that is not a message.
 
-import { ContractError } from "../api_probe.ts";
-import { seededRandom } from "../random.ts";
+import { ContractError } from "../systems/api_probe.ts";
+import { seededRandom } from "../base/random.ts";
 import { ManagedNode } from "../systems/managed_node.ts";
 import type { NodeLocation } from "../systems/network_layout.ts";
 import { parseProgramCommand, programCommand } from "../systems/program/command.ts";
@@ -21,8 +21,8 @@ import type {
   System,
   SystemNode,
 } from "../types.ts";
-import { number } from "../report/format.ts";
-import { sleep } from "../sleep.ts";
+import { number } from "../base/numbers.ts";
+import { sleep } from "../base/sleep.ts";
 import { asObject, type Fields, parseJson } from "./json.ts";
 import { MessageLog } from "./message_log.ts";
 import { Network } from "./network.ts";

@@ -1,6 +1,6 @@
 // Clock and disk nemeses: clock jumps, drift and strobing, and full or slow disks.
 
-import { between, pick } from "../random.ts";
+import { between, pick } from "../base/random.ts";
 import type {
   ActiveFault,
   FaultEffect,
@@ -12,7 +12,7 @@ import type {
   Random,
   SystemNode,
 } from "../types.ts";
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import { between as linksBetween, injectLinkFault } from "./network_partitions.ts";
 import { CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 

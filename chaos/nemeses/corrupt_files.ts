@@ -4,7 +4,7 @@
 
 import * as fs from "node:fs";
 import { crc32 } from "node:zlib";
-import { pick } from "../random.ts";
+import { pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 
 /** The durable mark: a WAL position before which all data is known to be durable. */

@@ -4,7 +4,7 @@
 // the affected replicas, because a further loss could otherwise affect a majority. That applies to
 // Pontoon; `unknown_files.ts` handles every other system.
 
-import { shuffled } from "../random.ts";
+import { shuffled } from "../base/random.ts";
 import type { Ability, ActiveFault, Nemesis, NemesisContext, SystemNode } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { DAMAGES } from "./corrupt_files.ts";

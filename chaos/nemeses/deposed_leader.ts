@@ -1,6 +1,6 @@
 // Nemeses that replace an isolated leader, and then test what the nodes still believe.
 
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import type { Nemesis } from "../types.ts";
 import { between, injectLinkFault } from "./network_partitions.ts";
 import { findLeader, nodeNames } from "./targets.ts";

@@ -1,7 +1,7 @@
 // Nemeses aimed at the moment of an election. They delay all links, so that a new leader's first
 // messages are still in flight when the runner sees that it has won.
 
-import { sleep, sleepUnlessAborted } from "../sleep.ts";
+import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import type {
   ActiveFault,
   Link,

@@ -1,7 +1,7 @@
 // Observes a failover from the clients' side: after a fault has cut off a node, some other node
 // acknowledges a write. Until then, a fault on the leader tests nothing but timeouts.
 
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 
 export interface Failover {

@@ -1,8 +1,8 @@
 // Nemeses that degrade links without partitioning them: latency, limited bandwidth, resets, stalls,
 // packet loss and duplicated frames, plus faults between clients and nodes.
 
-import { between, pick } from "../random.ts";
-import { sleepUnlessAborted } from "../sleep.ts";
+import { between, pick } from "../base/random.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import { allLinks, CLIENT } from "../systems/network_layout.ts";
 import type { Link, LinkEffect, Nemesis, NemesisContext, Random } from "../types.ts";
 import { MisbehavingClients, readFrontends } from "./misbehaving_clients.ts";

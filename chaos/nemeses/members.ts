@@ -1,8 +1,8 @@
 // Reconfiguration nemeses: membership changes, leadership transfers and replica moves under load.
 
-import { pick } from "../random.ts";
+import { pick } from "../base/random.ts";
 import type { Nemesis } from "../types.ts";
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 
 const CHANGE_TIMEOUT_MS = 60_000;
 const TRANSFERS = 5;

@@ -2,7 +2,7 @@
 // response and then, at random, disconnects, aborts mid-read or stops reading. The clients connect
 // directly to the node, bypassing the link proxy.
 
-import { pick } from "../random.ts";
+import { pick } from "../base/random.ts";
 import type { Random, SystemNode } from "../types.ts";
 
 /** Listen addresses of a Pontoon node, from its `node.started` log line. */

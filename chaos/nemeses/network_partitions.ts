@@ -1,8 +1,8 @@
 // Network partition nemesis, with Jepsen's usual shapes. Each shape is a function from node names
 // to the directed links to cut.
 
-import { pick, seededRandom, shuffled } from "../random.ts";
-import { sleep } from "../sleep.ts";
+import { pick, seededRandom, shuffled } from "../base/random.ts";
+import { sleep } from "../base/sleep.ts";
 import type {
   ActiveFault,
   Link,

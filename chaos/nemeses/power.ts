@@ -1,7 +1,7 @@
 // Nemeses that lose unsynced writes: power loss and fsync failure. A node must exit when an fsync
 // fails, because the data that it covered may be lost (invariant: failed-sync-is-fatal).
 
-import { pick, shuffled } from "../random.ts";
+import { pick, shuffled } from "../base/random.ts";
 import type {
   ActiveFault,
   Machines,
@@ -11,7 +11,7 @@ import type {
   SystemNode,
 } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import { type Choice, CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
 /** Fsync delay before the power cut, so that unsynced writes accumulate. */

@@ -1,9 +1,9 @@
 // Process nemeses: kill, pause, rolling restart and swizzle. A kill preserves unsynced writes in
 // the page cache; see `power.ts` for faults that lose them.
 
-import { pick, shuffled } from "../random.ts";
+import { pick, shuffled } from "../base/random.ts";
 import type { ActiveFault, Nemesis, NemesisContext, SystemNode } from "../types.ts";
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import { type Choice, CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
 const TERMINATE_TIMEOUT_MS = 15_000;

@@ -3,7 +3,7 @@
 // sequential. A fault on the leader lasts until a failover. If the leader is unknown, a sequential
 // schedule repeats it on each node until writes stall. Every fault is healed before the scheduler returns, even after an error.
 
-import { between, seededRandom, shuffled } from "../random.ts";
+import { between, seededRandom, shuffled } from "../base/random.ts";
 import type {
   ActiveFault,
   Deposed,
@@ -16,7 +16,7 @@ import type {
   Random,
   System,
 } from "../types.ts";
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import type { Failover } from "./failover.ts";
 import { guessAgain } from "./targets.ts";
 

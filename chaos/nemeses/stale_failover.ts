@@ -1,7 +1,7 @@
 // The `stale-failover` nemesis: forces an election in which one candidate has missed acknowledged
 // writes. A system that promotes that node without catching it up loses those writes.
 
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import type { Nemesis } from "../types.ts";
 import { between, injectLinkFault } from "./network_partitions.ts";
 import { findLeader, inTurn, nodeNames } from "./targets.ts";

@@ -1,6 +1,6 @@
 // Selects the target nodes of a fault.
 
-import { shuffled } from "../random.ts";
+import { shuffled } from "../base/random.ts";
 import type { Deposed, Layer, NemesisContext, System, SystemNode } from "../types.ts";
 
 /** A rule for selecting target nodes. */

@@ -6,8 +6,8 @@
 
 import { run } from "../../scripts/support/run.ts";
 import { type DataFile, findDataEnd, listFiles, readRange, writeRange } from "../disks/files.ts";
-import { draw, pick } from "../random.ts";
-import { probeService } from "../recovery.ts";
+import { draw, pick } from "../base/random.ts";
+import { probeService } from "../check/recovery.ts";
 import type { ActiveFault, NemesisContext, Random, System, SystemNode } from "../types.ts";
 import { choose, nodeNames } from "./targets.ts";
 

@@ -2,10 +2,10 @@
 // and plots of clock offsets and bank totals. The charts are SVG and need no script.
 
 import type { TxnOutput } from "../../checker/mod.ts";
-import type { RunRecord } from "../run_record.ts";
+import type { RunRecord } from "../check/run_record.ts";
 import { BANK_TOTAL } from "../workloads/bank.ts";
 import type { RecordedCall } from "../workloads/types.ts";
-import { number, seconds } from "./format.ts";
+import { number, seconds } from "../base/numbers.ts";
 import { escapeHtml } from "./html.ts";
 
 const WIDTH = 1180;

@@ -1,11 +1,11 @@
 // Presents a counterexample as a table: which node returned what and when, and why one response is
 // impossible.
 
-import type { CheckResult } from "../check.ts";
+import type { CheckResult } from "../check/check.ts";
 import type { Fault } from "../types.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
-import { counted, number, seconds } from "./format.ts";
+import { counted, number, seconds } from "../base/numbers.ts";
 
 export interface CounterexampleRow {
   readonly atMs: number;

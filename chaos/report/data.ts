@@ -2,11 +2,12 @@
 // systems. Calls are stored by column to keep the JSON small.
 
 import { nemesesText } from "../options.ts";
-import type { RunRecord, RunResults } from "../run_record.ts";
+import type { RunRecord, RunResults } from "../check/run_record.ts";
 import type { Statistic } from "../types.ts";
 import { buildCounterexampleTable, type CounterexampleTable } from "./counterexample.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
-import { counted, describeSystem, formatTitle, number, seconds, verdictWord } from "./format.ts";
+import { counted, number, quantile, seconds } from "../base/numbers.ts";
+import { describeSystem, formatTitle, verdictWord } from "./format.ts";
 
 /** Number of calls above which their descriptions are omitted, to limit the page size. */
 const TEXTS_MAX = 40_000;
@@ -72,10 +73,6 @@ const OUTCOMES = { ok: 0, fail: 1, info: 2 } as const;
 
 function tenth(value: number): number {
   return Math.round(value * 10) / 10;
-}
-
-export function quantile(sorted: readonly number[], share: number): number {
-  return sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? NaN;
 }
 
 function milliseconds(value: number): string {

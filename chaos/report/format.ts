@@ -1,22 +1,10 @@
-// Text formatting for reports: the one-sentence verdict, numbers and lists.
+// Text formatting for reports: the one-sentence verdict and lists.
 
 import { nemesesText, type RunOptions, shortSystemName } from "../options.ts";
 import type { Fault } from "../types.ts";
-import type { Valid } from "../verdict.ts";
-import type { RunRecord } from "../run_record.ts";
-
-/** Formats a rounded number with thousands separators: "12,345". */
-export function number(value: number): string {
-  return Math.round(value).toLocaleString("en");
-}
-
-export function counted(count: number, one: string, many = `${one}s`): string {
-  return `${number(count)} ${count === 1 ? one : many}`;
-}
-
-export function seconds(durationMs: number): string {
-  return `${(durationMs / 1000).toFixed(durationMs < 9950 ? 1 : 0)} s`;
-}
+import type { Valid } from "../check/verdict.ts";
+import type { RunRecord } from "../check/run_record.ts";
+import { counted, seconds } from "../base/numbers.ts";
 
 /** Formats a list as "a, b and c". */
 export function listed(items: readonly string[]): string {

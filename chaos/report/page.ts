@@ -2,7 +2,7 @@
 // axis, the checker's linearization or counterexample, the faults, and the command to repeat the
 // run.
 
-import { formatAnomalyCounts } from "../anomalies.ts";
+import { formatAnomalyCounts } from "../check/anomalies.ts";
 import { counterexampleTitle } from "./counterexample.ts";
 import type { ReportData } from "./data.ts";
 import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "./html.ts";
@@ -12,7 +12,7 @@ import { drawThroughput } from "./script/throughput.ts";
 import { drawLine, makeFrame, niceStep, timeText } from "./script/frame.ts";
 import { callNear, describeAt } from "./script/tooltips.ts";
 import { startReport } from "./script/start.ts";
-import { seconds } from "./format.ts";
+import { seconds } from "../base/numbers.ts";
 
 /** Functions whose source text is embedded in the page. They may refer only to each other. */
 const SCRIPTS = [

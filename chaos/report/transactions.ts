@@ -8,7 +8,7 @@ import {
   describeSteps,
   drawCycle,
 } from "../../checker/mod.ts";
-import type { AnomalySummary } from "../anomalies.ts";
+import type { AnomalySummary } from "../check/anomalies.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
 import { escapeHtml } from "./html.ts";

@@ -1,7 +1,7 @@
 // Generic `System` whose nodes are local processes. It starts, signals and supervises them and
 // tracks membership. A `SystemKind` supplies the system-specific commands and status queries.
 
-import { findDirectConnection } from "../bypass.ts";
+import { findDirectConnection } from "../check/bypass.ts";
 import { ProxyLinks } from "../../scripts/support/link_proxy/proxy_links.ts";
 import type {
   Ability,

@@ -1,7 +1,7 @@
 // Implements `Membership` for Pontoon through its cluster administration API.
 
 import { unsyncedDirectory } from "../faulty/undo_journal.ts";
-import { pick } from "../random.ts";
+import { pick } from "../base/random.ts";
 import type { Membership, Random, SystemNode } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { type Cluster, type ClusterNode, respondsOk } from "./cluster.ts";

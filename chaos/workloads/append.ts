@@ -5,8 +5,8 @@
 // first attempt, the element would appear twice and the checker would detect it.
 
 import { appendKv } from "../../checker/mod.ts";
-import { draw } from "../random.ts";
-import { sleep } from "../sleep.ts";
+import { draw } from "../base/random.ts";
+import { sleep } from "../base/sleep.ts";
 import type { Random } from "../types.ts";
 import { appliedPosition, kvRequest, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";

@@ -3,7 +3,7 @@
 // model check, every read must see the same total. On Pontoon, all calls go through `kv.transact`.
 
 import type { TxnOutput, TxnStepResult } from "../../checker/mod.ts";
-import { draw, pick } from "../random.ts";
+import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { SdkClients } from "./sdk_calls.ts";
 import { type GroupTxn, isTagged, keyIn, kvTxnByGroup, txnCall } from "./txn_calls.ts";

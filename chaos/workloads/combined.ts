@@ -4,7 +4,7 @@
 // Races need concurrent calls on the same keys, which an even mix would make rare. Half of the calls
 // therefore go to one workload at a time, in short turns.
 
-import { pick } from "../random.ts";
+import { pick } from "../base/random.ts";
 import type {
   Call,
   Outcome,

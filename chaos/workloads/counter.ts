@@ -2,7 +2,7 @@
 // all. Every observed value must therefore lie between the sum acknowledged before the call started
 // and the sum attempted before it completed.
 
-import { draw, pick } from "../random.ts";
+import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { getRequest, postRequest, requestCall } from "./kv_calls.ts";
 import type {

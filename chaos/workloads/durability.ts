@@ -3,7 +3,7 @@
 // data during recovery, compaction or catch-up.
 
 import { type Json, kv } from "../../checker/mod.ts";
-import { draw, shuffled } from "../random.ts";
+import { draw, shuffled } from "../base/random.ts";
 import { kvRequest, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 

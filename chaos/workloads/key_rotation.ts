@@ -1,7 +1,7 @@
 // Key rotation: a fixed-size pool of active keys, groups or logs. An entry is replaced after a set
 // number of uses, which keeps each sub-history short enough to check.
 
-import { draw } from "../random.ts";
+import { draw } from "../base/random.ts";
 import type { Random } from "../types.ts";
 
 /** An active entry of the pool. */

@@ -1,7 +1,7 @@
 // Builds calls on `/key/KEY` and converts their responses for the checker's `kv` model.
 
 import type { Json, KvInput } from "../../checker/mod.ts";
-import { ContractError } from "../api_probe.ts";
+import { ContractError } from "../systems/api_probe.ts";
 import type { Decided, Request, RequestResult } from "./session.ts";
 import type { Call, Outcome } from "./types.ts";
 

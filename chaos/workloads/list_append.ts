@@ -7,7 +7,7 @@
 // the second transaction. On Pontoon, `kv.transact` does both.
 
 import type { Json, TxnOutput, TxnStepResult } from "../../checker/mod.ts";
-import { draw } from "../random.ts";
+import { draw } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { appliedPosition, undecided } from "./kv_calls.ts";
 import { checkEmulatedAppends, type ListStep, listTransactions } from "./list_append_checker.ts";

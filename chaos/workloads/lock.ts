@@ -7,9 +7,9 @@
 // The `mutex` workload needs only locks. It checks the holders and the order of their tokens.
 
 import type { Json } from "../../checker/mod.ts";
-import { draw, pick } from "../random.ts";
+import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import { addition, findMiscounts, reading } from "./counter.ts";
 import { postRequest, undecided } from "./kv_calls.ts";
 import type { Request, Session } from "./session.ts";

@@ -8,7 +8,7 @@ import {
   type Json,
   type TransactionModel,
 } from "../../checker/mod.ts";
-import { draw } from "../random.ts";
+import { draw } from "../base/random.ts";
 import type { NativeStep } from "../system_module.ts";
 import { findCycleAnomalies } from "./cycle_anomalies.ts";
 import { Rotation } from "./key_rotation.ts";

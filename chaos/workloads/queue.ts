@@ -2,7 +2,7 @@
 // groups. A job is delivered at most once, and an acknowledged push is never lost. A job that was
 // taken but not delivered must be explained by an indeterminate take.
 
-import { pick } from "../random.ts";
+import { pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { getRequest, postRequest, requestCall } from "./kv_calls.ts";
 import type {

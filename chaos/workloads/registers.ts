@@ -2,7 +2,7 @@
 // revision) and `kv` (adds deletes and all conditions). Each operation is one request.
 
 import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
-import { draw, pick } from "../random.ts";
+import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";

@@ -5,8 +5,8 @@
 // must therefore appear exactly once (invariant: scan-consistency).
 
 import { type Json, kv, type KvInput, type Operation } from "../../checker/mod.ts";
-import { toOperations } from "../operations.ts";
-import { pick } from "../random.ts";
+import { toOperations } from "./operations.ts";
+import { pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { getRequest, kvCall, requestCall } from "./kv_calls.ts";
 import type {

@@ -3,7 +3,7 @@
 
 import type { Json, TxnInput, TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import type { Kv, Transaction } from "../../src/client/mod.ts";
-import { ContractError } from "../api_probe.ts";
+import { ContractError } from "../systems/api_probe.ts";
 import { type Session, UNPOOLED_CLIENT } from "./session.ts";
 import { type GroupTxn, keyIn } from "./txn_calls.ts";
 import type { Call, Outcome } from "./types.ts";

@@ -6,10 +6,10 @@
 // gets a definite response (invariant: outcome-per-call).
 
 import type { Json } from "../../checker/mod.ts";
-import { ContractError } from "../api_probe.ts";
+import { ContractError } from "../systems/api_probe.ts";
 import type { SendRpc, SystemNode } from "../types.ts";
-import { decodeStatements } from "../statements.ts";
-import { sleep } from "../sleep.ts";
+import { decodeStatements } from "../base/statements.ts";
+import { sleep } from "../base/sleep.ts";
 
 /** An HTTP request that can be sent to any node. */
 export interface Request {

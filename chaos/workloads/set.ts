@@ -6,7 +6,7 @@
 // histories with many indeterminate outcomes checkable.
 
 import { type AnyModel, set } from "../../checker/mod.ts";
-import { draw } from "../random.ts";
+import { draw } from "../base/random.ts";
 import { kvCall, requestCall } from "./kv_calls.ts";
 import { txnRequest } from "./txn_calls.ts";
 import type { Random } from "../types.ts";

@@ -9,8 +9,8 @@
 // then, because a store may keep time only while it has requests.
 
 import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
-import { SEEN_WITHIN_MS } from "../leader_observer.ts";
-import { draw, pick } from "../random.ts";
+import { SEEN_WITHIN_MS } from "../base/leader_observer.ts";
+import { draw, pick } from "../base/random.ts";
 import type { Fault, Random, TtlBehaviour } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import type {

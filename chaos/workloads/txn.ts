@@ -3,7 +3,7 @@
 // evaluates conditions exactly, also runs for up to 5 s.
 
 import type { Json, KvInput, TxnCompare, TxnStep } from "../../checker/mod.ts";
-import { draw, pick } from "../random.ts";
+import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import { forGroup, isTagged, keyIn, kvTxnByGroup, txnCall } from "./txn_calls.ts";

@@ -10,7 +10,7 @@ import type {
 } from "../../checker/mod.ts";
 import type { Fault, Random, Statistic, SystemNode, TtlBehaviour, Workload } from "../types.ts";
 import type { MaelstromOptions } from "../maelstrom/options.ts";
-import type { Election } from "../leader_observer.ts";
+import type { Election } from "../base/leader_observer.ts";
 import type { Session } from "./session.ts";
 
 /** Outcome of a call, as in Jepsen. `ok`: it took effect. `fail`: it did not. `info`: unknown. */

@@ -10,7 +10,7 @@ import {
   type WatchedWrite,
   type WatchFlawKind,
 } from "../../checker/mod.ts";
-import { pick, seededRandom } from "../random.ts";
+import { pick, seededRandom } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import type {

@@ -2,9 +2,9 @@
 // node with `Last-Event-ID`, and records the events per connection and partition.
 
 import type { Json, WatchedEvent, WatchPosition } from "../../checker/mod.ts";
-import { pick } from "../random.ts";
+import { pick } from "../base/random.ts";
 import type { Random, SystemNode } from "../types.ts";
-import { sleepUnlessAborted } from "../sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import { readEvents, type StreamEvent } from "./event_stream.ts";
 
 /**

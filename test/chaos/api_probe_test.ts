@@ -1,7 +1,7 @@
 // Tests of feature detection and of the workload selection that depends on it.
 
 import { assertEquals } from "@std/assert";
-import { detectCapabilities } from "../../chaos/api_probe.ts";
+import { detectCapabilities } from "../../chaos/systems/api_probe.ts";
 import type { System } from "../../chaos/types.ts";
 import { rankWorkloads } from "../../chaos/workloads/mod.ts";
 

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import type { RunOptions } from "../../chaos/options.ts";
-import type { Valid } from "../../chaos/verdict.ts";
+import type { Valid } from "../../chaos/check/verdict.ts";
 import { runEnough } from "./run_enough.ts";
 
 const OPTIONS: RunOptions = {

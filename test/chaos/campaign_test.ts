@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { BUGGY_SYSTEMS } from "../../chaos/systems/mod.ts";
-import type { RunResults } from "../../chaos/run_record.ts";
+import type { RunResults } from "../../chaos/check/run_record.ts";
 import { check, kv, parseHistory } from "../../checker/mod.ts";
 import { ChaosProcess, processesWith } from "./chaos_process.ts";
 import { testSeed } from "../support/seed.ts";

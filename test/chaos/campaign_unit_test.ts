@@ -11,9 +11,9 @@ import {
   timeLeftMs,
 } from "../../chaos/campaign/campaign.ts";
 import { overviewPage } from "../../chaos/campaign/overview.ts";
-import { parseCommand } from "../../chaos/cli_options.ts";
+import { parseCommand } from "../../chaos/cli/cli_options.ts";
 import { runName } from "../../chaos/options.ts";
-import type { RunResults } from "../../chaos/run_record.ts";
+import type { RunResults } from "../../chaos/check/run_record.ts";
 
 function planned() {
   const command = parseCommand(

@@ -1,7 +1,7 @@
 // Tests of online checking in the worker thread.
 
 import { assertEquals } from "@std/assert";
-import { CheckThread } from "../../chaos/check_thread.ts";
+import { CheckThread } from "../../chaos/check/check_thread.ts";
 import type { RecordedCall } from "../../chaos/workloads/types.ts";
 
 Deno.test("online checking allows a system's own lateness of expiry", async () => {

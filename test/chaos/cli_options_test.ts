@@ -1,7 +1,7 @@
 // Tests of the chaos runner's command-line parser.
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { type Command, parseCommand, UsageError } from "../../chaos/cli_options.ts";
+import { type Command, parseCommand, UsageError } from "../../chaos/cli/cli_options.ts";
 import { formatCommand, runName } from "../../chaos/options.ts";
 import { MAIN_NEMESES } from "../../chaos/nemeses/mod.ts";
 import { CAPABILITIES } from "../../chaos/systems/capabilities.ts";

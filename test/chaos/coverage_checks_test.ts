@@ -1,7 +1,7 @@
 // Tests of the coverage check for unexpected node exits: only a disk fault may cause one.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { checkCoverage, describeOutages } from "../../chaos/coverage_checks.ts";
+import { checkCoverage, describeOutages } from "../../chaos/check/coverage_checks.ts";
 import type { Fault, NodeExit } from "../../chaos/types.ts";
 
 function endGate(reasons: readonly string[], faults: readonly Fault[] = []) {

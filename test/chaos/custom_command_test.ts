@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { commandNemesis } from "../../chaos/nemeses/custom_command.ts";
 import { findNemeses } from "../../chaos/nemeses/mod.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import { CommandLineError } from "../../chaos/systems/program/shell_split.ts";
 import type { NemesisContext, System } from "../../chaos/types.ts";
 

@@ -1,12 +1,16 @@
 // Tests of the faults, calls and checks that let a short run find and name a bug.
 
 import { assert, assertEquals } from "@std/assert";
-import { focusOnAnomaly, hasNamedAnomaly, summarizeAnomalies } from "../../chaos/anomalies.ts";
-import { type CheckResult, checkRun } from "../../chaos/check.ts";
-import { checkFailover } from "../../chaos/coverage_checks.ts";
+import {
+  focusOnAnomaly,
+  hasNamedAnomaly,
+  summarizeAnomalies,
+} from "../../chaos/check/anomalies.ts";
+import { type CheckResult, checkRun } from "../../chaos/check/check.ts";
+import { checkFailover } from "../../chaos/check/coverage_checks.ts";
 import { findNemeses } from "../../chaos/nemeses/mod.ts";
-import { untilViolation } from "../../chaos/online_check.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { untilViolation } from "../../chaos/check/online_check.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import type { Fault, System, SystemNode } from "../../chaos/types.ts";
 import { findWorkload } from "../../chaos/workloads/mod.ts";
 import { txnOutput } from "../../chaos/workloads/txn_calls.ts";

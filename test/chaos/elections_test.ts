@@ -1,9 +1,9 @@
 // Tests of the faults aimed at elections, and of the rotation of leaders, on a model of a cluster.
 
 import { assert, assertEquals } from "@std/assert";
-import { leadInTurn } from "../../chaos/leader_rotation.ts";
+import { leadInTurn } from "../../chaos/run/leader_rotation.ts";
 import { findNemeses } from "../../chaos/nemeses/mod.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import type { Link, LinkEffect, System, SystemNode } from "../../chaos/types.ts";
 
 /** Three nodes that elect the next reachable node as soon as their leader is unreachable. */

@@ -1,15 +1,15 @@
 // Tests that a run observes a failover and a recovery, and names anomalies by their evidence.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { focusOnAnomaly, summarizeAnomalies } from "../../chaos/anomalies.ts";
-import { checkMajorityService } from "../../chaos/availability.ts";
-import { checkRun } from "../../chaos/check.ts";
+import { focusOnAnomaly, summarizeAnomalies } from "../../chaos/check/anomalies.ts";
+import { checkMajorityService } from "../../chaos/check/availability.ts";
+import { checkRun } from "../../chaos/check/check.ts";
 import { awaitFailover } from "../../chaos/nemeses/failover.ts";
 import { runNemeses } from "../../chaos/nemeses/schedule.ts";
 import { findLeader } from "../../chaos/nemeses/targets.ts";
-import { seededRandom } from "../../chaos/random.ts";
-import { describeRefusals, probeService } from "../../chaos/recovery.ts";
-import { until } from "../../chaos/sleep.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
+import { describeRefusals, probeService } from "../../chaos/check/recovery.ts";
+import { until } from "../../chaos/base/sleep.ts";
 import type { Fault, Nemesis, System, SystemNode } from "../../chaos/types.ts";
 import { Clients } from "../../chaos/workloads/clients.ts";
 import { findWorkload } from "../../chaos/workloads/mod.ts";

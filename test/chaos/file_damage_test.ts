@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { readdirSync } from "node:fs";
 import { readTails, tearWrites } from "../../chaos/disks/torn_writes.ts";
 import { damageFolder, damageUnknownFiles } from "../../chaos/nemeses/unknown_files.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import type { NodeExit, System, SystemNode } from "../../chaos/types.ts";
 
 const SEEDS = Array.from({ length: 20 }, (_, i) => i + 1);

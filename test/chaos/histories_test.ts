@@ -5,7 +5,7 @@ import { check, checkTransactions, kv, modelNamed, parseHistory } from "../../ch
 import { main } from "../../checker/cli/command.ts";
 import { EdnReader } from "../../checker/history/edn.ts";
 import { toEdn } from "../../chaos/report/edn.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import { clientApi } from "../../chaos/systems/module/client_api.ts";
 import type { SystemNode } from "../../chaos/types.ts";
 import { findWorkload } from "../../chaos/workloads/mod.ts";

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 
-const WATCHDOG = new URL("../../chaos/interrupt_watchdog.ts", import.meta.url).href;
+const WATCHDOG = new URL("../../chaos/run/interrupt_watchdog.ts", import.meta.url).href;
 
 /** Runs `steps` in a process that then blocks. Returns how the process ended. */
 async function block(steps: string, blockMs = 60_000) {

@@ -1,8 +1,8 @@
 // Tests of the live progress display, with and without a terminal.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { LiveView, plainLine, recentRate, terminalLines } from "../../chaos/live/live_view.ts";
-import type { RunView } from "../../chaos/run.ts";
+import { LiveView, plainLine, recentRate, terminalLines } from "../../chaos/cli/live_view.ts";
+import type { RunView } from "../../chaos/run/run.ts";
 import type { RecordedCall } from "../../chaos/workloads/types.ts";
 
 function viewOf(elapsedMs: number): RunView {

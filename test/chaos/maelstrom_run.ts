@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { DEFAULTS, type MaelstromOptions } from "../../chaos/maelstrom/options.ts";
 import type { RunOptions } from "../../chaos/options.ts";
-import type { RunRecord } from "../../chaos/run_record.ts";
+import type { RunRecord } from "../../chaos/check/run_record.ts";
 import { lacks } from "../support/needs.ts";
 import { runEnough } from "./run_enough.ts";
 

@@ -1,7 +1,7 @@
 // Unit tests of the Maelstrom support: large integers, topologies, services, the network and flags.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { type Command, parseCommand, UsageError } from "../../chaos/cli_options.ts";
+import { type Command, parseCommand, UsageError } from "../../chaos/cli/cli_options.ts";
 import { canonicalJson, parseJson } from "../../chaos/maelstrom/json.ts";
 import { type Message, Network } from "../../chaos/maelstrom/network.ts";
 import { isDefinite } from "../../chaos/maelstrom/rpc.ts";
@@ -15,7 +15,7 @@ import {
 import { buildTopology } from "../../chaos/maelstrom/topology.ts";
 import { possibleSums } from "../../chaos/maelstrom/workloads/counters.ts";
 import { formatCommand } from "../../chaos/options.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import { CLIENT } from "../../chaos/systems/network_layout.ts";
 
 Deno.test("parseJson() preserves integers of any length", () => {

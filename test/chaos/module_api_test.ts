@@ -1,12 +1,12 @@
 // Tests of a module's gateway and of the transactional workloads on top of it, in one process.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { summarizeAnomalies } from "../../chaos/anomalies.ts";
-import { checkRun } from "../../chaos/check.ts";
-import { seededRandom } from "../../chaos/random.ts";
-import { findPortClash } from "../../chaos/recovery.ts";
+import { summarizeAnomalies } from "../../chaos/check/anomalies.ts";
+import { checkRun } from "../../chaos/check/check.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
+import { findPortClash } from "../../chaos/check/recovery.ts";
 import { renderTransactions } from "../../chaos/report/transactions.ts";
-import { until } from "../../chaos/sleep.ts";
+import { until } from "../../chaos/base/sleep.ts";
 import type { Client, Interface, NativeStep } from "../../chaos/system_module.ts";
 import { clientApi } from "../../chaos/systems/module/client_api.ts";
 import { Interfaces } from "../../chaos/systems/module/interfaces.ts";

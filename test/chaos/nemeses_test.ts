@@ -3,11 +3,11 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
 import type { System } from "../../chaos/types.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
-import { sleepUnlessAborted } from "../../chaos/sleep.ts";
+import { sleepUnlessAborted } from "../../chaos/base/sleep.ts";
 import { testSeed } from "../support/seed.ts";
 
 const SEED = testSeed();

@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
 import { netnsUnavailableReason, removeLeftovers } from "../../chaos/links/netns.ts";
 import { run } from "../../scripts/support/run.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
 import type { System } from "../../chaos/types.ts";
 import { until } from "../../scripts/support/wait.ts";

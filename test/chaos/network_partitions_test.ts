@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type Cut, findBusyCut, SHAPES } from "../../chaos/nemeses/network_partitions.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import type { LinkCounters } from "../../chaos/types.ts";
 import { testSeed } from "../support/seed.ts";
 

@@ -7,7 +7,7 @@ import {
   damagesFiles,
   snapshotsSent,
   unexplainedDamage,
-} from "../../chaos/node_logs.ts";
+} from "../../chaos/check/node_logs.ts";
 import type { Fault } from "../../chaos/types.ts";
 
 const DAMAGED =

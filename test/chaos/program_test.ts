@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import type { RunOptions } from "../../chaos/options.ts";
-import type { RunRecord } from "../../chaos/run_record.ts";
+import type { RunRecord } from "../../chaos/check/run_record.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
 import { parseLeaderResponse } from "../../chaos/systems/program/command.ts";
 import { BoundedLog, HEAD_BYTES_MAX, TAIL_BYTES_MAX } from "../../chaos/systems/program/log.ts";

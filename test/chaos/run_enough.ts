@@ -2,8 +2,8 @@
 // operations.
 
 import type { RunOptions } from "../../chaos/options.ts";
-import { run } from "../../chaos/run.ts";
-import type { RunRecord } from "../../chaos/run_record.ts";
+import { run } from "../../chaos/run/run.ts";
+import type { RunRecord } from "../../chaos/check/run_record.ts";
 
 const TIME_LIMIT_MS_MAX = 20_000;
 

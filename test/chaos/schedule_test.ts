@@ -8,7 +8,7 @@ import {
   partitionBySupport,
   requiredSetup,
 } from "../../chaos/nemeses/mod.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import type { Fault, Layer, Nemesis, System } from "../../chaos/types.ts";
 
 /** Placeholder system, which the stub nemeses never use. */

@@ -1,13 +1,13 @@
 // Tests of the default series, of fault pacing, and of the detection of bypassed partitions.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { bypassCheck, findCrossing } from "../../chaos/bypass.ts";
-import { type Command, parseCommand } from "../../chaos/cli_options.ts";
+import { bypassCheck, findCrossing } from "../../chaos/check/bypass.ts";
+import { type Command, parseCommand } from "../../chaos/cli/cli_options.ts";
 import type { RunOptions } from "../../chaos/options.ts";
-import { seededRandom } from "../../chaos/random.ts";
-import { RunClock } from "../../chaos/run_clock.ts";
-import type { RunResults } from "../../chaos/run_record.ts";
-import { runSeries } from "../../chaos/series_runner.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
+import { RunClock } from "../../chaos/run/run_clock.ts";
+import type { RunResults } from "../../chaos/check/run_record.ts";
+import { runSeries } from "../../chaos/campaign/series_runner.ts";
 import { CAPABILITIES } from "../../chaos/systems/capabilities.ts";
 import { loopbackLayout } from "../../chaos/systems/network_layout.ts";
 import {

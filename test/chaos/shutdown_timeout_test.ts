@@ -1,7 +1,7 @@
 // Tests of the shutdown watchdog.
 
 import { assertRejects } from "@std/assert";
-import { bounded } from "../../chaos/shutdown_timeout.ts";
+import { bounded } from "../../chaos/run/shutdown_timeout.ts";
 
 Deno.test("bounded() resolves or rejects with its task", async () => {
   await bounded(undefined, "nothing", () => false);

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import { Cluster } from "../../chaos/systems/cluster.ts";
 import { BUGGY_SYSTEMS, createSystem } from "../../chaos/systems/mod.ts";
 import type { Layout } from "../../chaos/systems/network_layout.ts";

@@ -2,10 +2,10 @@
 // combination.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { checkCoverage } from "../../chaos/coverage_checks.ts";
-import { checkRun, checkRunInWorker } from "../../chaos/check.ts";
-import { decideVerdict } from "../../chaos/verdict.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { checkCoverage } from "../../chaos/check/coverage_checks.ts";
+import { checkRun, checkRunInWorker } from "../../chaos/check/check.ts";
+import { decideVerdict } from "../../chaos/check/verdict.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import type { Fault } from "../../chaos/types.ts";
 import { findMiscounts } from "../../chaos/workloads/counter.ts";
 import { findWorkload } from "../../chaos/workloads/mod.ts";

@@ -2,7 +2,7 @@
 // failures. A successful write must be applied exactly once, and a write with outcome `none` must
 // not be applied.
 
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { PontoonError } from "../../src/client/mod.ts";

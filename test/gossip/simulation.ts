@@ -12,7 +12,7 @@ import {
   type Status,
 } from "../../src/gossip/mod.ts";
 import type { Random } from "../../src/platform/ports.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 
 const TICK_MS = 50;
 

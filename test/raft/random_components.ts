@@ -1,7 +1,7 @@
 // Components of the randomized Raft simulation: a seeded generator, a state machine and a disk.
 
 import { type ConfState, type Entry, MemoryStorage, type Snapshot } from "../../src/raft/mod.ts";
-import { seededRandom } from "../../chaos/random.ts";
+import { seededRandom } from "../../chaos/base/random.ts";
 
 /** Returns a seeded generator of uniform integers in [0, bound). */
 export function generator(seed: number): (bound: number) => number {

@@ -1,6 +1,6 @@
 // Maelstrom's `echo` workload: a node must return the payload that it received.
 
-import { draw } from "../../random.ts";
+import { draw } from "../../base/random.ts";
 import type { WorkloadDefinition } from "../../workloads/types.ts";
 import { inputValue, rpcCall } from "../calls.ts";
 import { canonicalJson } from "../json.ts";

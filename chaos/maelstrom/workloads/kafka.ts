@@ -2,8 +2,8 @@
 // from which other clients resume.
 
 import type { Json } from "../../../checker/mod.ts";
-import { draw } from "../../random.ts";
-import { number } from "../../report/format.ts";
+import { draw } from "../../base/random.ts";
+import { number } from "../../base/numbers.ts";
 import { Rotation } from "../../workloads/key_rotation.ts";
 import type { Session } from "../../workloads/session.ts";
 import type {

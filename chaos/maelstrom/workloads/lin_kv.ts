@@ -1,7 +1,7 @@
 // Maelstrom's `lin-kv` workload: reads, writes and compare-and-set on linearizable registers.
 
 import { casRegister, type Json, type Operation } from "../../../checker/mod.ts";
-import { draw } from "../../random.ts";
+import { draw } from "../../base/random.ts";
 import { Rotation } from "../../workloads/key_rotation.ts";
 import type {
   Call,

@@ -9,8 +9,8 @@ import {
   type TransactionEvent,
   type TransactionModel,
 } from "../../../checker/mod.ts";
-import { draw } from "../../random.ts";
-import { number } from "../../report/format.ts";
+import { draw } from "../../base/random.ts";
+import { number } from "../../base/numbers.ts";
 import { Rotation } from "../../workloads/key_rotation.ts";
 import type {
   Call,

@@ -2,7 +2,7 @@
 // `postgres` replicates asynchronously; with `postgres-sync`, a commit waits for a majority.
 
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
-import { until } from "../../sleep.ts";
+import { until } from "../../base/sleep.ts";
 import { denoCommand, localPath } from "../deno_command.ts";
 import type { NodeLocation } from "../network_layout.ts";
 import { type ExternalSystem, findProgram } from "./external_system.ts";

@@ -10,7 +10,7 @@
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { sleep } from "../../sleep.ts";
+import { sleep } from "../../base/sleep.ts";
 import { split } from "../network_layout.ts";
 import { type Client, connect, DATABASE, drop, USER } from "./postgres_client.ts";
 import { SCHEMA } from "./postgres_store.ts";

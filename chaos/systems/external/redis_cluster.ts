@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { takePorts } from "../ports.ts";
 import type { PartitionStatus } from "../../types.ts";
-import { until } from "../../sleep.ts";
+import { until } from "../../base/sleep.ts";
 import { type Layout, split } from "../network_layout.ts";
 import type { ExternalSystem } from "./external_system.ts";
 import {

@@ -4,7 +4,7 @@
 
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import type { PartitionStatus } from "../../types.ts";
-import { until } from "../../sleep.ts";
+import { until } from "../../base/sleep.ts";
 import { type Layout, type NodeLocation, split } from "../network_layout.ts";
 import type { ExternalSystem } from "./external_system.ts";
 import {

@@ -1,7 +1,7 @@
 // Serves the key API for one node from the client of a user's module. A method that the client
 // lacks gives 501, so the usual probes detect the supported workloads.
 
-import { encodeStatements, STATEMENTS_HEADER } from "../../statements.ts";
+import { encodeStatements, STATEMENTS_HEADER } from "../../base/statements.ts";
 import type { Client, LogStatement, NativeStep } from "../../system_module.ts";
 import { keyApi } from "../api_adapter.ts";
 import { Interfaces } from "./interfaces.ts";

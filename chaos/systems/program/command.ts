@@ -3,7 +3,7 @@
 
 import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
-import { ContractError } from "../../api_probe.ts";
+import { ContractError } from "../api_probe.ts";
 import type { PartitionStatus } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
 import type { Command } from "../node_process.ts";

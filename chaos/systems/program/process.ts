@@ -3,7 +3,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import process from "node:process";
-import { until } from "../../sleep.ts";
+import { until } from "../../base/sleep.ts";
 import type { Command, NodeControl } from "../node_process.ts";
 import { BoundedLog } from "./log.ts";
 import { MARK, ProcessTree } from "./process_tree.ts";

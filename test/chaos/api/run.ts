@@ -12,7 +12,7 @@ import { TRANSIENT } from "../../sim/api/rejections.ts";
 import { Users } from "../../sim/api/users.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { readFrontends } from "../../../chaos/nemeses/misbehaving_clients.ts";
-import { sleep } from "../../../chaos/sleep.ts";
+import { sleep } from "../../../chaos/base/sleep.ts";
 import type { SystemNode } from "../../../chaos/types.ts";
 import { nameApiAnomaly } from "./anomalies.ts";
 import { UNPOOLED_CLIENT } from "../../../chaos/workloads/session.ts";

@@ -1,7 +1,7 @@
 // Differential test of the SDK against Deno KV, with random sequences of get, set, delete, check
 // and list. All keys share a hash tag, so they are in one partition.
 
-import { seededRandom } from "../../../chaos/random.ts";
+import { seededRandom } from "../../../chaos/base/random.ts";
 import { assertEquals } from "@std/assert";
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";

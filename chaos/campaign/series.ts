@@ -1,0 +1,215 @@
+// Plans the default series: the short runs that test a user's program or an external system when
+// the command line names no nemesis. The series stops at the first violation.
+//
+// Most runs combine all supported workloads in one cluster, so that each fault tests every feature.
+// The faults that expose the most common bugs come first. Some replication bugs need many calls on
+// one key, so a few runs have only registers.
+
+import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
+import { findNemeses } from "../nemeses/mod.ts";
+import type { RunOptions } from "../options.ts";
+import type { Ability } from "../types.ts";
+
+interface Step
+  extends
+    Pick<RunOptions, "nemeses" | "timeLimitMs">,
+    Partial<Pick<RunOptions, "schedule" | "faultMs" | "quietMs" | "failoverMs" | "leadsInTurn">> {
+  /** The workloads that suit the step. Default: all. */
+  readonly only?: readonly string[];
+  /** If true, the step is left out if no workload suits it. Default: it then runs them all. */
+  readonly isSpecific?: boolean;
+  /** If true, the step tests a guarantee that other systems may not give. */
+  readonly isForPontoon?: boolean;
+}
+
+const BRIEF_PAUSE_MS = [400, 700] as const;
+const REGISTERS = ["register", "cas-register"];
+
+/** Forces a failover, leaves a follower behind, and crashes one node and then all. */
+const TOUR: Step = {
+  nemeses: ["partition-leader", "partition-follower", "kill-leader", "kill-all"],
+  schedule: "sequential",
+  timeLimitMs: 7000,
+  faultMs: [800, 1000],
+  quietMs: BRIEF_PAUSE_MS,
+};
+
+const POWER_CUTS: Step = {
+  nemeses: ["power-cut-all"],
+  schedule: "sequential",
+  timeLimitMs: 6000,
+  faultMs: [100, 300],
+  quietMs: [800, 1400],
+};
+
+/** A second vote in one term needs luck, so there are several attempts. */
+const VOTER_CRASHES: Step = {
+  nemeses: ["restart-voter"],
+  only: ["register"],
+  schedule: "sequential",
+  timeLimitMs: 11_000,
+  quietMs: [300, 500],
+};
+
+/** A sequential step lasts until each nemesis has had its turn, even beyond its time limit. */
+const STEPS: readonly Step[] = [
+  TOUR,
+  // Delays keep a write partly replicated while other nodes read it.
+  {
+    nemeses: ["lag"],
+    only: ["register"],
+    timeLimitMs: 5000,
+    faultMs: [5000, 5000],
+    quietMs: [100, 200],
+  },
+  // These provoke retries, an election that a stale node could win, a leader that resumes with
+  // an old lease, and an election among nodes that have just restarted.
+  {
+    nemeses: ["lost-replies", "stale-failover", "pause-failover", "restart-failover"],
+    schedule: "sequential",
+    timeLimitMs: 7000,
+    faultMs: [1400, 1800],
+    quietMs: [300, 500],
+  },
+  // Expiry and locks may rightly follow the wall clock.
+  {
+    nemeses: ["clock-rewind", "clock-jump"],
+    only: [...REGISTERS, "durability"],
+    isSpecific: true,
+    schedule: "sequential",
+    timeLimitMs: 4000,
+    faultMs: [1000, 1200],
+    quietMs: [200, 400],
+  },
+  // The clients of `ttl` are idle for a while before the crash, which other workloads would hide.
+  {
+    nemeses: ["kill-all"],
+    only: ["ttl"],
+    isSpecific: true,
+    timeLimitMs: 5000,
+    faultMs: [300, 600],
+    quietMs: [3800, 3800],
+  },
+  // Short outages allow several restarts, and a node that was down must catch up in between.
+  {
+    nemeses: ["kill-all", "kill-one", "lag", "kill-majority", "flaky", "stall"],
+    schedule: "sequential",
+    timeLimitMs: 8000,
+    faultMs: [300, 900],
+    quietMs: [500, 800],
+  },
+  // No node restarts in this run, because a replay of its log would repair a diverged copy.
+  {
+    nemeses: ["cut-new-leader", "slow-new-leader", "late-replies"],
+    only: ["register", "durability"],
+    schedule: "sequential",
+    timeLimitMs: 11_000,
+    quietMs: [300, 500],
+    leadsInTurn: true,
+  },
+  VOTER_CRASHES,
+  // Power cuts come late, because they would hide the other bugs of a system that never syncs.
+  {
+    ...POWER_CUTS,
+    nemeses: ["power-cut-failover", "power-cut-comeback", "power-cut-all"],
+    quietMs: BRIEF_PAUSE_MS,
+  },
+  { ...VOTER_CRASHES, nemeses: ["power-cut-voter"] },
+  {
+    nemeses: ["clock-skew", "kill-leader"],
+    only: ["ttl"],
+    isSpecific: true,
+    isForPontoon: true,
+    timeLimitMs: 12_000,
+  },
+  { nemeses: ["kill", "lag"], timeLimitMs: 6000, faultMs: [400, 1600], quietMs: BRIEF_PAUSE_MS },
+  { nemeses: ["kill", "partition"], timeLimitMs: 6000, quietMs: BRIEF_PAUSE_MS, leadsInTurn: true },
+  {
+    nemeses: ["partition-one-way", "partition-bridge", "pause"],
+    timeLimitMs: 6000,
+    faultMs: [1500, 2000],
+    quietMs: BRIEF_PAUSE_MS,
+  },
+  // Some systems need many seconds to elect a leader.
+  {
+    nemeses: ["partition-leader", "pause-leader"],
+    only: [...REGISTERS, "durability"],
+    schedule: "sequential",
+    timeLimitMs: 9000,
+    faultMs: [2400, 2800],
+    quietMs: BRIEF_PAUSE_MS,
+    failoverMs: 12_000,
+  },
+];
+
+const SINGLE_NODE_STEPS: readonly Step[] = [
+  { nemeses: ["kill"], timeLimitMs: 10_000, faultMs: [100, 500], quietMs: [1000, 1600] },
+  POWER_CUTS,
+];
+
+/** Clients per node. At this number, each node has a client that only reads. */
+const CLIENTS_PER_NODE = 6;
+/** A run with more workloads than this gets a higher rate, so that each has enough calls. */
+const CROWDED = { workloads: 4, rateFactor: 1.5 };
+
+function isSupported(nemesis: string, abilities: readonly Ability[]): boolean {
+  return findNemeses([nemesis])[0]!.needs.every((need) => abilities.includes(need));
+}
+
+/** Returns the nemeses that a series leaves out for lack of `abilities`. */
+export function listUnsupportedFaults(abilities: readonly Ability[], nodes: number): string[] {
+  const steps = (nodes === 1 ? SINGLE_NODE_STEPS : STEPS).filter((step) => !step.isForPontoon);
+  return [...new Set(steps.flatMap(({ nemeses }) => nemeses))]
+    .filter((name) => !isSupported(name, abilities));
+}
+
+export interface SeriesSettings {
+  /** Options that all runs share. */
+  readonly base: RunOptions;
+  /** Options from the command line, which override those of the plan. */
+  readonly given: Partial<RunOptions>;
+  readonly abilities: readonly Ability[];
+  /** Number of runs of each step. */
+  readonly repeats: number;
+  /** Nemeses to leave out, with all their variants. */
+  readonly omitted?: readonly string[];
+}
+
+/** Returns the runs for `workloads`. Only the workload and rate of the first run depend on them. */
+export function planSeries(
+  { base, given, abilities, repeats, omitted = [] }: SeriesSettings,
+  workloads: readonly string[],
+): RunOptions[] {
+  const plan = (
+    { only, isSpecific, isForPontoon, ...step }: Step,
+    names: readonly string[],
+  ): RunOptions[] => {
+    const suited = only === undefined ? names : names.filter((name) => only.includes(name));
+    if (isForPontoon && base.system !== "pontoon" || isSpecific && suited.length === 0) return [];
+    const chosen = suited.length > 0 ? suited : names;
+    return chosen.length === 0 ? [] : [{
+      ...base,
+      failoverMs: FAILOVER_TIMEOUT_MS,
+      ...step,
+      workload: chosen.join("+"),
+      nemeses: step.nemeses.filter((name) =>
+        isSupported(name, abilities) && !omitted.some((one) => `${name}-`.startsWith(`${one}-`))
+      ),
+      rate: base.rate * (chosen.length > CROWDED.workloads ? CROWDED.rateFactor : 1),
+      ...(!chosen.includes("api") &&
+        { concurrency: Math.max(base.concurrency, CLIENTS_PER_NODE * base.nodes) }),
+      ...given,
+    }];
+  };
+  const steps = base.nodes === 1 ? SINGLE_NODE_STEPS : STEPS;
+  const names = [...new Set(workloads.flatMap((workload) => workload.split("+")))];
+  // The `api` workload has clients of its own.
+  const combinable = names.filter((name) => name !== "api");
+  const runs = steps.flatMap((step) => plan(step, combinable.length > 0 ? combinable : names));
+  if (names.includes("api") && combinable.length > 0) {
+    runs.splice(1, 0, ...plan(steps[0]!, ["api"]));
+  }
+  return runs.filter(({ nemeses }) => nemeses.length > 0)
+    .flatMap((run) => Array<RunOptions>(repeats).fill(run))
+    .map((run, i) => ({ ...run, seed: base.seed + i }));
+}

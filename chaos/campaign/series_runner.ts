@@ -1,0 +1,225 @@
+// Executes a default series (see `series.ts`), or a single run, and decides its verdict.
+
+import { BYPASS_CHECK } from "../check/bypass.ts";
+import type { Command } from "../cli/cli_options.ts";
+import { FAILOVER_CHECK } from "../check/coverage_checks.ts";
+import { netnsUnavailableReason } from "../links/netns.ts";
+import { ELECTION_NEMESES } from "../nemeses/elections.ts";
+import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
+import type { RunOptions } from "../options.ts";
+import type { RunHooks } from "../run/run.ts";
+import type { RunResults } from "../check/run_record.ts";
+import type { Feature } from "../types.ts";
+import type { Valid } from "../check/verdict.ts";
+import { missingFeatures, WORKLOADS } from "../workloads/mod.ts";
+
+export interface SeriesHooks {
+  /** Executes one run. `before` is a progress prefix such as "[2/10] ". */
+  run(
+    options: RunOptions,
+    before: string,
+    onOffers: RunHooks["onOffers"],
+    more?: Pick<RunHooks, "signal" | "isProbed">,
+  ): Promise<RunResults>;
+  print(line: string): void;
+  /** Returns why the clocks of `system` cannot be skewed, if that is known before a run. */
+  clockObstacle?(system: string): string | undefined;
+  /** Returns why the power of `system` cannot be cut, if that is known before a run. */
+  powerObstacle?(system: string): string | undefined;
+}
+
+/** Faults that a system or a machine may not allow, in which case their runs are dropped. */
+const OPTIONAL_FAULTS = {
+  votes: { title: "Power cuts after a vote", nemeses: ["power-cut-voter"] },
+  clocks: { title: "Clock faults", nemeses: ["clock-jump"] },
+  power: { title: "Power cuts", nemeses: ["power-cut-all", "power-cut-voter"] },
+  elections: {
+    title: "Faults aimed at elections",
+    nemeses: ELECTION_NEMESES.map(({ name }) => name),
+  },
+} as const;
+
+type OptionalFaults = keyof typeof OPTIONAL_FAULTS;
+
+/** Returns the groups that a run depends on, with the narrowest first. */
+function listOptionalFaults({ nemeses }: RunOptions): OptionalFaults[] {
+  return (Object.keys(OPTIONAL_FAULTS) as OptionalFaults[])
+    .filter((group) => OPTIONAL_FAULTS[group].nemeses.some((name) => nemeses.includes(name)));
+}
+
+function hasChangedLeader({ elections = [] }: RunResults): boolean {
+  return new Set(elections.map(({ leader }) => leader)).size > 1;
+}
+
+function hasLastingSkew({ nemeses }: RunOptions): boolean {
+  return nemeses.includes("clock-skew");
+}
+
+/** Wait for a failover in a system that has shown none. The last step still waits longer. */
+const FIXED_PRIMARY_WAIT_MS = 1500;
+
+/** Shortens the wait for a failover, if the finished runs suggest a fixed primary. */
+function adaptFailoverWait(options: RunOptions, done: readonly RunResults[]): RunOptions {
+  const failovers = done.flatMap(({ faults }) => faults.flatMap(({ failover }) => failover ?? []));
+  const isFixed = failovers.length > 0 && !failovers.includes(true) &&
+    done.every(({ gates }) => gates.every(({ name }) => name !== FAILOVER_CHECK));
+  return isFixed && options.failoverMs === FAILOVER_TIMEOUT_MS
+    ? { ...options, failoverMs: FIXED_PRIMARY_WAIT_MS }
+    : options;
+}
+
+function workloadsOf(runs: readonly RunOptions[]): string[] {
+  return [...new Set(runs.flatMap(({ workload }) => workload.split("+")))];
+}
+
+/** Lists the workloads that were not run, with the reason. */
+function describeOmissions(
+  planned: readonly RunOptions[],
+  done: readonly RunResults[],
+  offers: readonly Feature[] | undefined,
+): string[] {
+  const reached = workloadsOf(done.map(({ options }) => options));
+  const unreached = workloadsOf(planned).filter((workload) => !reached.includes(workload));
+  const unsupported = WORKLOADS.flatMap((workload) => {
+    const missing = offers === undefined ? [] : missingFeatures(workload, offers);
+    return missing.length === 0 ? [] : [`${workload.name} (needs ${missing.join(", ")})`];
+  });
+  return [
+    ...unreached.length === 0
+      ? []
+      : [`Not run, because the series stopped: ${unreached.join(", ")}`],
+    ...unsupported.length === 0 ? [] : [`Not run, because unsupported: ${unsupported.join(", ")}`],
+  ];
+}
+
+/**
+ * Executes up to `command.jobs` runs at a time until the first violation. The series passes if no run had an error,
+ * every workload passed at least once, and at least half of the runs passed. A workload without a
+ * pass gets one more run, of twice the length. A run with optional faults counts only if it is
+ * conclusive, because those do not work with every program.
+ */
+export async function runSeries(
+  command: Command & { kind: "runs" },
+  { run, print, clockObstacle, powerObstacle }: SeriesHooks,
+): Promise<Valid> {
+  const { byOffers } = command;
+  if (command.replan === undefined) return (await run(command.runs[0]!, "", undefined)).valid;
+  /** Reasons why optional faults are left out. */
+  const obstacles = new Map<OptionalFaults, string>();
+  for (const [group, find] of [["clocks", clockObstacle], ["power", powerObstacle]] as const) {
+    const planned = command.runs.find((one) => listOptionalFaults(one).includes(group));
+    const obstacle = planned && find?.(planned.system);
+    if (obstacle !== undefined) obstacles.set(group, obstacle);
+  }
+  const feasible = (plan: readonly RunOptions[]) =>
+    plan.filter((one) => !listOptionalFaults(one).some((group) => obstacles.has(group)));
+  const replan = (found: readonly Feature[], net?: RunOptions["net"]) =>
+    feasible(command.replan!(found, net));
+  let runs = feasible(command.runs);
+  let { offers } = command;
+  const done: RunResults[] = [];
+  const hasPassed = (workload: string) =>
+    done.some(({ valid, options, passed }) =>
+      passed?.includes(workload) ?? (valid === true && workloadsOf([options]).includes(workload))
+    );
+  const retried = new Set<string>();
+  const running = new Map<RunOptions, Promise<readonly [RunOptions, RunResults]>>();
+  const cancel = new AbortController();
+  let started = 0;
+  const announce = () => {
+    const { net } = runs[0] ?? command.runs[0]!;
+    const missing = command.unsupportedFaults?.(net) ?? [];
+    if (missing.length === 0) return;
+    print(
+      `Faults left out, because this system with --net ${net} does not support them: ${
+        missing.join(", ")
+      }`,
+    );
+  };
+  const start = () => {
+    const options = runs[started++]!;
+    const probes = byOffers && offers === undefined;
+    const before = `[${started}${probes ? "" : `/${runs.length}`}] `;
+    const learn = (found: readonly Feature[]) => (runs = replan(offers = found))[0];
+    const more = { signal: cancel.signal, isProbed: byOffers && !probes };
+    const adapted = adaptFailoverWait(options, done);
+    const isFixed = adapted.leadsInTurn && obstacles.has("elections");
+    const chosen = isFixed ? { ...adapted, leadsInTurn: false } : adapted;
+    const results = run(chosen, before, probes ? learn : undefined, more);
+    running.set(options, results.then((own) => [options, own]));
+  };
+  announce();
+  let verdict: Valid | undefined;
+  while (verdict === undefined && (started < runs.length || running.size > 0)) {
+    // The first run finds out whether the system works at all. A runner has one namespace network.
+    const jobs = done.length === 0 || runs[0]!.net === "netns" ? 1 : command.jobs ?? 1;
+    while (started < runs.length && running.size < jobs) start();
+    const [options, results] = await Promise.race(running.values());
+    running.delete(options);
+    const isBypassed = results.gates.some(({ name }) => name === BYPASS_CHECK);
+    const canSwitch = isBypassed && results.valid !== false && !results.interrupted &&
+      command.mayUseNetns && netnsUnavailableReason() === undefined;
+    if (canSwitch) {
+      await Promise.allSettled(running.values());
+      running.clear();
+      print("The nodes bypass the link proxy: restarting the series with --net netns");
+      runs = replan(offers ?? ["kv"], "netns");
+      done.length = started = 0;
+      announce();
+      continue;
+    }
+    const optional = listOptionalFaults(options);
+    if (optional.length > 0 && results.valid === "unknown" && !results.interrupted) {
+      obstacles.set(optional[0]!, results.reason);
+    } else done.push(results);
+    const isElectionNext = runs.slice(started, started + jobs).flatMap(listOptionalFaults)
+      .includes("elections");
+    if (isElectionNext && done.length > 0 && !done.some(hasChangedLeader)) {
+      obstacles.set("elections", "the system has reported no change of its leader (see --leader)");
+    }
+    runs = [...runs.slice(0, started), ...feasible(runs.slice(started))];
+    // If the system cannot be started or avoids the faults, further runs would show nothing.
+    const isFutile = isBypassed ||
+      (done.length === 1 && results.problem !== undefined && results.counts.ok === 0);
+    if (results.valid === false || results.interrupted || isFutile) verdict = results.valid;
+    if (results.valid === false && optional.includes("power")) {
+      print("If the system need not survive a loss of power, add --omit power-cut");
+    }
+    const unproven = workloadsOf(runs).find((name) => !hasPassed(name) && !retried.has(name));
+    if (verdict === undefined && started === runs.length && running.size === 0 && unproven) {
+      retried.add(unproven);
+      const like = runs.find((one) => workloadsOf([one]).includes(unproven))!;
+      const seed = runs.at(-1)!.seed + 1;
+      runs = [...runs, { ...like, workload: unproven, seed, timeLimitMs: 2 * like.timeLimitMs }];
+    }
+  }
+  cancel.abort();
+  await Promise.allSettled(running.values());
+  if (verdict === undefined) {
+    // One workload with too few calls does not void what a run showed about the others.
+    const passed = done.filter(({ valid, passed = [], options }) =>
+      valid === true || 2 * passed.length > workloadsOf([options]).length
+    ).length;
+    const unproven = workloadsOf(runs).filter((name) =>
+      !hasPassed(name)
+    );
+    print(
+      `${done.filter(({ valid }) => valid === true).length} of ${done.length} runs passed. ` +
+        `Workloads that passed: ${workloadsOf(runs).filter(hasPassed).join(", ") || "none"}`,
+    );
+    if (unproven.length > 0) print(`Workloads without a conclusive run: ${unproven.join(", ")}`);
+    const isSound = unproven.length === 0 && done.every(({ problem }) => problem === undefined);
+    verdict = isSound && 2 * passed >= done.length ? true : "unknown";
+  }
+  for (const line of describeOmissions(runs, done, offers)) print(line);
+  for (const [group, reason] of obstacles) {
+    print(`${OPTIONAL_FAULTS[group].title} were not tested: ${reason}`);
+  }
+  if (!obstacles.has("clocks") && workloadsOf(runs).includes("ttl") && !runs.some(hasLastingSkew)) {
+    print(
+      "TTLs were not tested under a wrong clock, because a system may expire keys by its wall " +
+        "clock. To demand Pontoon's guarantee, add --workload ttl --nemesis clock-skew+kill-leader",
+    );
+  }
+  return verdict;
+}

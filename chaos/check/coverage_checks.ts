@@ -1,0 +1,214 @@
+// Coverage checks ("gates" in `results.json`). A run passes only if enough operations succeeded and
+// its faults took effect. Otherwise a valid history proves nothing.
+
+import type { Fault, NodeExit } from "../types.ts";
+import type { RecordedCall } from "../workloads/types.ts";
+
+export interface CoverageCheck {
+  /** Description of the requirement. */
+  readonly name: string;
+  readonly passed: boolean;
+  /** Description of the observed result. */
+  readonly detail: string;
+  /** The workload that the check concerns, in a run of several. */
+  readonly workload?: string;
+}
+
+/** Events that `--expect` can require of a run. */
+export const EXPECTATIONS = ["leader-change", "snapshot-sent"] as const;
+export type Expectation = typeof EXPECTATIONS[number];
+
+export interface Coverage {
+  readonly calls: readonly RecordedCall[];
+  /** Operation kinds that must succeed. */
+  readonly kinds: readonly string[];
+  readonly faults: readonly Fault[];
+  /** Node exits that the runner did not cause. */
+  readonly ends?: readonly NodeExit[];
+  /** Nemeses that must each have taken effect at least once. */
+  readonly nemeses: readonly string[];
+  readonly elections: number;
+  readonly snapshotsSent: number;
+  readonly expect: readonly Expectation[];
+}
+
+/**
+ * Successes required per operation kind. A short run needs only `FAIR_SHARE` of the mean number of
+ * calls per kind, but at least 3.
+ */
+const OK_MIN = 20;
+const FAIR_SHARE = 0.05;
+
+export function okByKind(calls: readonly RecordedCall[]): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const { kind, outcome } of calls) {
+    if (outcome?.type === "ok") counts.set(kind, (counts.get(kind) ?? 0) + 1);
+  }
+  return counts;
+}
+
+/** Describes the first completed call of `kind` if it failed, to explain why none succeeded. */
+function firstFailure(calls: readonly RecordedCall[], kind: string): string {
+  const first = calls.find((call) => call.kind === kind && call.outcome !== undefined);
+  return first?.outcome === undefined || first.outcome.type === "ok"
+    ? ""
+    : `; the first failed with: ${first.outcome.error}`;
+}
+
+/** @param workload the name to mention, in a run of several workloads */
+export function checkSuccessCounts(
+  { calls, kinds }: Pick<Coverage, "calls" | "kinds">,
+  workload?: string,
+): CoverageCheck[] {
+  const ok = okByKind(calls);
+  const least = Math.max(3, Math.min(OK_MIN, Math.ceil(calls.length * FAIR_SHARE / kinds.length)));
+  return kinds.map((kind) => {
+    const count = ok.get(kind) ?? 0;
+    return {
+      name: `at least ${least} operations of kind ${kind} succeeded${
+        workload ? ` in ${workload}` : ""
+      }`,
+      passed: count >= least,
+      ...workload && { workload },
+      detail: `${count} succeeded${count > 0 ? "" : firstFailure(calls, kind)}`,
+    };
+  });
+}
+
+function checkFaultEffect(kind: string, faults: readonly Fault[]): CoverageCheck {
+  const own = faults.filter((fault) => fault.kind === kind);
+  const bit = own.filter((fault) => fault.bit).length;
+  return {
+    name: `the nemesis ${kind} took effect`,
+    passed: bit > 0,
+    detail: own.length === 0
+      ? "never injected"
+      : `${bit} of ${own.length} faults took effect${bit > 0 ? "" : `: ${own[0]!.detail}`}`,
+  };
+}
+
+/**
+ * Checks the `all` nemesis. Only half of its faults must take effect, since some start too late.
+ */
+function checkMostFaults(faults: readonly Fault[]): CoverageCheck {
+  const bit = faults.filter((fault) => fault.bit).length;
+  const kinds = new Set(faults.filter((fault) => fault.bit).map(({ kind }) => kind)).size;
+  return {
+    name: "at least half of the faults took effect",
+    passed: bit > 0 && 2 * bit >= faults.length,
+    detail: `${bit} of ${faults.length} took effect, of ${kinds} kinds`,
+  };
+}
+
+/** Matches the error messages of injected disk failures (see `FaultyDisk`). */
+const INJECTED_FAILURE = /\((?:injected|quota)\)/;
+
+/**
+ * Checks that nodes exited only on disk faults. Any other crash is a bug and can mask other bugs.
+ */
+function checkNodeExits(ends: readonly NodeExit[], faults: readonly Fault[]): CoverageCheck {
+  // Other systems have their own messages for a full disk, so match on the fault instead.
+  const hadNoRoom = (node: string) =>
+    faults.some(({ kind, targets }) => kind === "full-disk" && targets.includes(node));
+  const own = ends.filter(({ node, reason }) => !INJECTED_FAILURE.test(reason) && !hadNoRoom(node));
+  const first = own[0];
+  return {
+    name: "no node exited unexpectedly, except on a disk fault",
+    passed: first === undefined,
+    detail: first === undefined
+      ? `${ends.length} exited on a disk fault`
+      : `${own.length} did: ${first.node}, exit code ${first.code}, ${first.reason.slice(0, 300)}`,
+  };
+}
+
+/** Shortest period without a success that counts as an outage. */
+const OUTAGE_MS_MIN = 500;
+/** At low rates, an outage must also span this many of the expected gaps between calls. */
+const OUTAGE_GAPS_MIN = 5;
+
+/** A run is inconclusive if its outages exceed both this share of its time and this duration. */
+const OUTAGE_SHARE_MAX = 2 / 3;
+const OUTAGE_TOTAL_MS_MAX = 5000;
+
+/** Returns the time before `elapsedMs` without a success, at `rate` calls per second. */
+export function measureOutages(
+  calls: readonly RecordedCall[],
+  elapsedMs: number,
+  rate: number,
+): number {
+  const leastMs = Math.max(OUTAGE_MS_MIN, OUTAGE_GAPS_MIN * 1000 / rate);
+  const ends = calls.flatMap(({ outcome, doneMs }) =>
+    outcome?.type === "ok" && doneMs! <= elapsedMs ? [doneMs!] : []
+  );
+  const times = [0, ...ends.sort((a, b) => a - b), elapsedMs];
+  return times.slice(1).map((atMs, i) => atMs - times[i]!)
+    .filter((gapMs) => gapMs >= leastMs).reduce((sum, gapMs) => sum + gapMs, 0);
+}
+
+/** Returns why a run tested too little, if no operation succeeded for most of it. */
+export function describeOutages(
+  calls: readonly RecordedCall[],
+  elapsedMs: number,
+  rate: number,
+): string | undefined {
+  const outageMs = measureOutages(calls, elapsedMs, rate);
+  if (
+    calls.length === 0 || outageMs <= Math.max(OUTAGE_TOTAL_MS_MAX, OUTAGE_SHARE_MAX * elapsedMs)
+  ) {
+    return undefined;
+  }
+  return `No operation succeeded during ${Math.round(100 * outageMs / elapsedMs)} % of the run, ` +
+    "so it tested little. Give the system more time with --fault-interval or --recovery-time.";
+}
+
+export const SERVICE_CHECK = "operations succeeded during at least a third of the run";
+
+export const FAILOVER_CHECK = "another node acknowledged a write while the leader was cut off";
+
+/**
+ * Checks that a fault on the leader produced a failover. A system that never shows a second leader
+ * may have a fixed primary by design, and is exempt unless `mustFailOver` is true.
+ */
+export function checkFailover(
+  faults: readonly Fault[],
+  leaders: readonly string[],
+  mustFailOver: boolean,
+): CoverageCheck[] {
+  const failovers = faults.flatMap(({ failover }) => failover ?? []);
+  if (failovers.length === 0 || !mustFailOver && new Set(leaders).size < 2) return [];
+  return [{
+    name: FAILOVER_CHECK,
+    passed: failovers.includes(true),
+    detail: `during ${failovers.filter(Boolean).length} of ${failovers.length} faults`,
+  }];
+}
+
+/** Evaluates all coverage checks of a run. */
+export function checkCoverage(coverage: Coverage): CoverageCheck[] {
+  const gates = [
+    ...checkSuccessCounts(coverage),
+    ...coverage.nemeses.map((kind) =>
+      kind === "all" ? checkMostFaults(coverage.faults) : checkFaultEffect(kind, coverage.faults)
+    ),
+  ];
+  if (coverage.expect.includes("leader-change")) {
+    // The first observed election is not a leader change.
+    const changes = Math.max(0, coverage.elections - 1);
+    gates.push({
+      name: "the leader changed",
+      passed: changes > 0,
+      detail: changes === 1 ? "it changed once" : `it changed ${changes} times`,
+    });
+  }
+  if (coverage.expect.includes("snapshot-sent")) {
+    gates.push({
+      name: "a snapshot was sent",
+      passed: coverage.snapshotsSent > 0,
+      detail: `${coverage.snapshotsSent} were sent`,
+    });
+  }
+  if (coverage.ends !== undefined && coverage.ends.length > 0) {
+    gates.push(checkNodeExits(coverage.ends, coverage.faults));
+  }
+  return gates;
+}

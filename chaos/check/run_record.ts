@@ -1,0 +1,76 @@
+// Types for the results of a run, in memory and in `results.json`.
+
+import type { AnomalySummary } from "./anomalies.ts";
+import type { CoverageCheck } from "./coverage_checks.ts";
+import type { CheckResult } from "./check.ts";
+import type { Election, LeaderSpan } from "../base/leader_observer.ts";
+import type { RunOptions } from "../options.ts";
+import type { Valid } from "./verdict.ts";
+import type { Fault, Statistic } from "../types.ts";
+import type { Recorder } from "../workloads/recorder.ts";
+import type { RecordedCall, Waivers } from "../workloads/types.ts";
+
+/** Complete record of a run. Times are in milliseconds since the clients started. */
+export interface RunRecord {
+  readonly name: string;
+  readonly options: RunOptions;
+  readonly command: string;
+  readonly startedAt: string;
+  readonly elapsedMs: number;
+  readonly versions: Readonly<Record<string, string>>;
+  readonly nodes: readonly string[];
+  readonly calls: readonly RecordedCall[];
+  readonly counts: Recorder["counts"];
+  readonly faults: readonly Fault[];
+  readonly elections: readonly Election[];
+  readonly spans: readonly LeaderSpan[];
+  readonly snapshotsSent: number;
+  readonly gates: readonly CoverageCheck[];
+  readonly judgement: CheckResult;
+  /** Additional statistics from the workload and the system. */
+  readonly figures?: readonly Statistic[];
+  /** Contents of additional report files, by file name. */
+  readonly files: Readonly<Record<string, string>>;
+  readonly interrupted: boolean;
+  /** Error that aborted the run, such as a runner failure or a system that did not recover. */
+  readonly problem?: string;
+  readonly valid: Valid;
+  /** The checks that were skipped, if there are any. */
+  readonly waived?: Waivers;
+  /** In a run of several workloads, those that passed. */
+  readonly passed?: readonly string[];
+  /** Short explanation of the verdict. */
+  readonly reason: string;
+}
+
+/** Contents of `results.json`, from which a campaign's overview is built. */
+export interface RunResults {
+  readonly name: string;
+  readonly valid: RunRecord["valid"];
+  readonly sentence: string;
+  readonly reason: string;
+  readonly problem?: string;
+  readonly interrupted: boolean;
+  readonly command: string;
+  readonly options: RunRecord["options"];
+  readonly startedAt: string;
+  readonly elapsedMs: number;
+  readonly versions: Readonly<Record<string, string>>;
+  readonly counts: RunRecord["counts"];
+  /** Number of successful operations, by kind. */
+  readonly succeeded: Readonly<Record<string, number>>;
+  readonly faults: RunRecord["faults"];
+  readonly elections: RunRecord["elections"];
+  readonly snapshotsSent: number;
+  readonly gates: RunRecord["gates"];
+  /** The named anomalies, if there is a violation. */
+  readonly anomalies?: AnomalySummary;
+  readonly waived?: RunRecord["waived"];
+  readonly passed?: RunRecord["passed"];
+  /** Reason why the run shows too little to pass. */
+  readonly warning?: string;
+  /** The violations, under the name that released reports have. */
+  readonly flaws: RunRecord["judgement"]["violations"];
+  readonly figures?: RunRecord["figures"];
+  readonly checker?: Readonly<Record<string, unknown>>;
+}

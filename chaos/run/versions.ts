@@ -1,0 +1,29 @@
+// Describes the environment of a run for its report: Git commit, operating system and CPU count.
+
+import { fileURLToPath } from "node:url";
+
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
+
+/** Returns `git describe --dirty` for this checkout, or undefined outside a repository. */
+async function commit(): Promise<string | undefined> {
+  try {
+    const { success, stdout } = await new Deno.Command("git", {
+      args: ["-C", ROOT, "describe", "--always", "--dirty", "--abbrev=10"],
+      stdout: "piped",
+      stderr: "null",
+    }).output();
+    return success ? new TextDecoder().decode(stdout).trim() : undefined;
+  } catch {
+    // Git is not installed.
+    return undefined;
+  }
+}
+
+export async function describeEnvironment(): Promise<Record<string, string>> {
+  const known = await commit();
+  return {
+    ...(known === undefined ? {} : { commit: known }),
+    os: `${Deno.build.os} ${Deno.osRelease()} ${Deno.build.arch}`,
+    cores: String(navigator.hardwareConcurrency),
+  };
+}

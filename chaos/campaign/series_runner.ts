@@ -82,7 +82,8 @@ function describeOmissions(
   const unreached = workloadsOf(planned).filter((workload) => !reached.includes(workload));
   const unsupported = WORKLOADS.flatMap((workload) => {
     const missing = offers === undefined ? [] : missingFeatures(workload, offers);
-    return missing.length === 0 ? [] : [`${workload.name} (needs ${missing.join(", ")})`];
+    const reason = missing.length > 0 ? `needs ${missing.join(", ")}` : workload.obstacle?.();
+    return reason === undefined ? [] : [`${workload.name} (${reason})`];
   });
   return [
     ...unreached.length === 0

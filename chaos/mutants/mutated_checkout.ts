@@ -1,6 +1,7 @@
 // A temporary copy of the checkout to which mutants are applied. One copy is reused for successive
 // mutants, so that only the changed file is recompiled. Nothing outside the copy is written.
 
+import { existsSync } from "node:fs";
 import { MUTANTS } from "./catalogue.ts";
 import type { Mutant } from "./types.ts";
 
@@ -47,7 +48,11 @@ export class MutatedCheckout {
   /** Copies the current checkout to a temporary directory. */
   static create(): MutatedCheckout {
     const folder = Deno.makeTempDirSync({ prefix: "mutants-" });
-    for (const path of COPIED) copy(new URL(path, ROOT), `${folder}/${path}`);
+    // The npm package has no tests, and a mutated node needs none.
+    const hasTests = existsSync(new URL("test/", ROOT));
+    for (const path of COPIED.filter((path) => hasTests || !path.startsWith("test/"))) {
+      copy(new URL(path, ROOT), `${folder}/${path}`);
+    }
     return new MutatedCheckout(folder);
   }
 

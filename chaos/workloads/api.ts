@@ -2,6 +2,7 @@
 // it. Its clients and model use Pontoon's internals, so they are test code and are loaded on demand.
 // This is the only import from `test/` that the folder boundaries allow.
 
+import { existsSync } from "node:fs";
 import type { WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
 let startLoaded: ((settings: WorkloadSettings) => WorkloadRun) | undefined;
@@ -20,6 +21,10 @@ export const apiWorkload: WorkloadDefinition = {
   needs: ["frontends"],
   kinds: ["redis", "sdk", "http"],
   partitions: 3,
+  obstacle: () =>
+    existsSync(new URL("../../test/chaos/api/run.ts", import.meta.url))
+      ? undefined
+      : "needs a clone of the repository, because the npm package omits the simulator",
   async load() {
     const { ApiRun } = await import("../../test/chaos/api/run.ts");
     startLoaded = (settings) => new ApiRun(settings);

@@ -52,6 +52,11 @@ export function missingFeatures(workload: Workload, offers: readonly Feature[]):
   );
 }
 
+/** Returns whether both the system and this installation support `workload`. */
+export function isRunnable(workload: WorkloadDefinition, offers: readonly Feature[]): boolean {
+  return missingFeatures(workload, offers).length === 0 && workload.obstacle?.() === undefined;
+}
+
 /**
  * Returns the workloads that `offers` supports, without those that another includes or that cannot
  * violate the weaker model `consistency`.
@@ -60,7 +65,7 @@ export function missingFeatures(workload: Workload, offers: readonly Feature[]):
  */
 export function rankWorkloads(offers: readonly Feature[], consistency?: string): readonly string[] {
   const supported = [...new Set([register, durabilityWorkload, ...WORKLOADS])]
-    .filter((workload) => missingFeatures(workload, offers).length === 0);
+    .filter((workload) => isRunnable(workload, offers));
   const names = supported
     .filter((one) => one !== mutexWorkload || !supported.includes(lockWorkload))
     .map(({ name }) => name);

@@ -205,6 +205,8 @@ export interface WorkloadDefinition extends Workload {
   readonly kinds: readonly string[];
   /** Number of partitions to create, if the system is partitioned. Default: 1. */
   readonly partitions?: number;
+  /** Returns why this installation cannot run the workload, if it cannot. */
+  obstacle?(): string | undefined;
   /** Loads code that `start` needs and that would slow down the start of other workloads. */
   load?(): Promise<void>;
   start(settings: WorkloadSettings): WorkloadRun;

@@ -141,7 +141,7 @@ Deno.test("--fault defines a nemesis, which is the default if --nemesis is absen
 });
 
 Deno.test("parseCommand() parses durations with units", () => {
-  for (const [text, ms] of [["60s", 60_000], ["500ms", 500], ["2m", 120_000], ["7", 7000]]) {
+  for (const [text, ms] of [["500ms", 500], ["2m", 120_000], ["1h", 3_600_000], ["7", 7000]]) {
     assertEquals(runsOf(`--time-limit ${text}`).runs[0]!.timeLimitMs, ms);
   }
 });

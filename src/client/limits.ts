@@ -34,6 +34,11 @@ export const LIMITER_DISPLACED_MAX = 16;
  * bounds the results that the cluster caches for one client.
  */
 export const SESSION_WINDOW = 8192;
+/**
+ * Maximum number of retries after `overloaded` that a client can save up. Without any, a call waits
+ * for the next success.
+ */
+export const RETRY_TOKENS_MAX = 100;
 /** Default of `maxInFlight`. */
 export const IN_FLIGHT_DEFAULT = 256;
 /** Default of `maxWatches`. */

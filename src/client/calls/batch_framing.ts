@@ -5,9 +5,14 @@ import type { CallResponse } from "./retry_policy.ts";
 
 export interface BatchReceiver {
   /**
-   * Delivers some of the batch's responses. `line` is the NDJSON line that they were parsed from.
+   * Delivers some of the batch's responses. `line` is the NDJSON line that they were parsed from,
+   * and `isOverloaded` is its field `overloaded`.
    */
-  onResponse(responses: readonly (readonly unknown[])[], line: string): void;
+  onResponse(
+    responses: readonly (readonly unknown[])[],
+    line: string,
+    isOverloaded?: boolean,
+  ): void;
   /** Reports that the batch as a whole got a status other than 200. */
   refused(response: CallResponse): void;
   /** Reports that no more responses will arrive. */

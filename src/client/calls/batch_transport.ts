@@ -56,11 +56,19 @@ export class BatchTransport {
 
   /**
    * Sends a batch of `count` calls. `line` is the JSON body of `POST /calls` without its opening
-   * brace.
+   * brace. An urgent batch avoids a busy stream, which the node may have stopped reading.
    */
-  send(url: string, line: string, count: number, receiver: BatchReceiver): BatchHandle {
+  send(
+    url: string,
+    line: string,
+    count: number,
+    receiver: BatchReceiver,
+    isUrgent = false,
+  ): BatchHandle {
     const open = this.#mayOpen ? this.#openTo(url) : undefined;
-    return open?.carry(line, count, receiver) ?? this.#request(url, line, count, receiver);
+    return open === undefined || isUrgent && open.isBusy
+      ? this.#request(url, line, count, receiver)
+      : open.carry(line, count, receiver);
   }
 
   /**
@@ -121,9 +129,9 @@ export class BatchTransport {
       const way = this.#streams.get(url);
       if (way !== undefined) way.fetchMs = Math.min(way.fetchMs, performance.now() - sentMs);
       const lines = new LineReader((text) => {
-        const { answers } = JSON.parse(text);
+        const { answers, overloaded } = JSON.parse(text);
         left -= answers.length;
-        receiver.onResponse(answers, text);
+        receiver.onResponse(answers, text, overloaded);
       });
       // Process responses as they arrive, so that a slow call does not block the others.
       const reader = response.body!.getReader();

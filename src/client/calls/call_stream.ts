@@ -74,6 +74,11 @@ export class CallStream {
     return this.wasAccepted && !this.#isOver && (this.#probe?.hasPassed ?? true);
   }
 
+  /** Whether a batch is waiting for responses. */
+  get isBusy(): boolean {
+    return this.#lines.size > 0;
+  }
+
   /** Returns whether the stream is usable or may still become usable. */
   isAlive(nowMs: number): boolean {
     const quietMs = nowMs - this.#aliveMs;
@@ -136,7 +141,7 @@ export class CallStream {
   }
 
   #read(text: string): void {
-    const { line: number, answers } = JSON.parse(text);
+    const { line: number, answers, overloaded } = JSON.parse(text);
     if (!this.wasAccepted) this.#probe?.start(this.#aliveMs);
     else if (number === PING_LINE) this.#probe?.onResponse(this.#aliveMs);
     this.wasAccepted = true;
@@ -144,7 +149,7 @@ export class CallStream {
     if (line === undefined) return;
     line.left -= answers.length;
     if (line.left === 0) this.#forget(number);
-    line.receiver.onResponse(answers, text);
+    line.receiver.onResponse(answers, text, overloaded);
   }
 
   /**

@@ -53,7 +53,12 @@ export class Session {
       const { first } = this.#openOf(partition);
       if (first !== undefined && sequence - first.sequence >= SESSION_WINDOW) return undefined;
     }
-    this.#lastSequence = sequence;
+    return this.open(...partitions);
+  }
+
+  /** Assigns the next sequence number, even beyond the window. */
+  open(...partitions: readonly number[]): Ticket {
+    const sequence = ++this.#lastSequence;
     return partitions.map((partition) => {
       const write = new OpenWrite(sequence, partition);
       this.#openOf(partition).add(write);

@@ -3,8 +3,10 @@
 //
 // A range comparison holds if the transaction also compares the revision of every live key in the
 // range. The revision comparisons detect changed and deleted keys, and the range comparison detects
-// inserted keys.
+// inserted keys. A range that has too many keys for that is compared with `since`, against the watch
+// history.
 
+import { overlapsAny } from "../base/key_ranges.ts";
 import { listComparedRanges } from "./commands/operations.ts";
 import { isLiveAt } from "./comparisons.ts";
 import type { PartitionState } from "./state.ts";
@@ -30,8 +32,13 @@ export function evaluateRangeCompares(
   compares: readonly TxnCompare[],
   countWork: (bytes: number) => boolean,
 ): boolean | "txn-too-large" {
+  const { byHistory = [], byKeys = [] } = Object.groupBy(
+    compares.filter(isRangeCompare),
+    ({ since }) => since === undefined ? "byKeys" : "byHistory",
+  );
+  if (byHistory.length > 0 && mayHaveBeenWritten(state, byHistory)) return false;
   const named = new Set(compares.flatMap(({ target, key }) => target === "revision" ? key : []));
-  for (const { start, end } of listComparedRanges({ compares })) {
+  for (const { start, end } of listComparedRanges({ compares: byKeys })) {
     for (const record of state.records.range(start, end)) {
       const { key } = record;
       if (!countWork(RECORD_WORK_BYTES + key.length)) return "txn-too-large";
@@ -39,4 +46,13 @@ export function evaluateRangeCompares(
     }
   }
   return true;
+}
+
+/** Checks all ranges from the lowest of their revisions, so that it scans the history only once. */
+function mayHaveBeenWritten({ history }: PartitionState, compares: RangeCompare[]): boolean {
+  const ranges = listComparedRanges({ compares });
+  return history.mayHaveWritten(
+    (key) => overlapsAny([{ start: key, end: `${key}\0` }], ranges),
+    Math.min(...compares.map(({ since }) => since!)),
+  );
 }

@@ -265,6 +265,21 @@ export class WatchHistory {
     return false;
   }
 
+  /**
+   * Returns whether a selected key may have been put or removed after `revision`, other than by its
+   * expiry. That includes too short a history.
+   */
+  mayHaveWritten(selects: (key: Key) => boolean, revision: Revision): boolean {
+    if (revision < this.#floorRevision) return true;
+    for (let i = this.#firstAfter({ revision, subIndex: WHOLE_REVISION }); i < this.#count; i++) {
+      const address = this.#addressAt(i);
+      const page = this.#heap.pageOf(address);
+      const at = this.#heap.offsetOf(address);
+      if (page.removal(at) !== "expire" && selects(page.key(at))) return true;
+    }
+    return false;
+  }
+
   /** Returns whether `key` changes again after `position` within the same revision. */
   changesAgain(key: Key, position: WatchPosition): boolean {
     for (let i = this.#firstAfter(position); i < this.#count; i++) {

@@ -2,7 +2,7 @@
 // name, and deadlines that move between partitions.
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { EXPIRY_HOLD_MS, REDIS_LISTED_KEYS_MAX } from "../../src/base/limits.ts";
 import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
 import { TestClient } from "../redis/client.ts";
@@ -27,7 +27,7 @@ async function simulate(partitions: number, body: (scene: Scene) => Promise<void
   await withIdleCluster({ nodes: 3, partitions, redis: true }, async (cluster) => {
     const { scheduler, network, nodes } = cluster;
     const { api } = nodes[0].process!.running!.node;
-    const isRaised = () => api.dataPartitions().every((i) => api.levelOf(i) >= Level.OneCluster);
+    const isRaised = () => api.dataPartitions().every((i) => api.levelOf(i) >= NEWEST_LEVEL);
     await cluster.until("the newest feature level", 30_000, isRaised);
     const process = new Incarnation(scheduler, "clients");
     const sleep = (delayMs: number) => new Promise<void>((go) => process.schedule(delayMs, go));
@@ -84,6 +84,69 @@ Deno.test("slow scripts that list too many keys to compare are atomic, and hold 
     const replies = clients.map((client, i) => client.call("EVAL", script, 0, `slot:${i}`));
     assertEquals((await Promise.all(replies)).toSorted(), [0, 0, 1]);
     assert(longestMs < 200, `an unrelated write took ${longestMs} ms`);
+  }));
+
+/** Runs `step` once, just before the first node sends a commit that has a reservation. */
+function interceptReservedCommit({ nodes }: IdleCluster, step: () => Promise<unknown>): void {
+  const { api } = nodes[0].process!.running!.node;
+  let isFirst = true;
+  for (const name of ["write", "transact"]) {
+    const send = api[name].bind(api);
+    api[name] = async (command, idempotency, options) => {
+      if (options.reservation !== undefined && isFirst) await (isFirst = false, step());
+      return await send(command, idempotency, options);
+    };
+  }
+}
+
+/** Makes the leaders forget their reservations, as a change of leader does. */
+function dropReservations({ nodes }: IdleCluster): void {
+  for (const { process } of nodes) {
+    const { api, hosting } = process!.running!.node;
+    for (const partition of api.dataPartitions()) {
+      hosting.data(partition)?.data.reservations.reset();
+    }
+  }
+}
+
+for (const partitions of [1, 2]) {
+  Deno.test(`a huge listing of ${partitions} partitions misses no write during its commit`, () =>
+    simulate(partitions, async ({ cluster, connect }) => {
+      const [client, other] = [await connect(0), await connect(1)];
+      await other.call("MSET", ...times(REDIS_LISTED_KEYS_MAX + 1, (i) => [`k${i}`, 1]).flat());
+      interceptReservedCommit(cluster, () => {
+        dropReservations(cluster);
+        return other.call("SET", "k:late", 1);
+      });
+      const script = "local n = #redis.call('KEYS', 'k*') redis.call('SET', 'count', n) return n";
+      assertEquals(await client.call("EVAL", script, 0), REDIS_LISTED_KEYS_MAX + 2);
+    }));
+}
+
+Deno.test("a script that lists several partitions renames a large collection, and misses no write", () =>
+  simulate(3, async ({ cluster, connect }) => {
+    const [client, other] = [await connect(0), await connect(1)];
+    // The list is too large to be copied.
+    for (let i = 0; i < 10; i++) await other.call("RPUSH", "{a}old", "x".repeat(1_000_000));
+    interceptReservedCommit(cluster, () => {
+      dropReservations(cluster);
+      return other.call("MSET", ...times(9, (i) => [`k${i}`, 1]).flat());
+    });
+    const script = "redis.call('RENAME', KEYS[1], KEYS[2]) return #redis.call('KEYS', 'k*')";
+    assertEquals(await client.call("EVAL", script, 2, "{a}old", "{a}new"), 9);
+    assertEquals(await other.pipeline([["EXISTS", "{a}old"], ["LLEN", "{a}new"]]), [0, 10]);
+  }));
+
+Deno.test("a read replica commits a script whose listing is checked against the history", () =>
+  simulate(3, async ({ cluster, connect, sleep }) => {
+    const edge = cluster.join("n3", "read-replica");
+    while (!edge.process?.running?.node.api.ready().ready) await sleep(100);
+    const client = await connect(3);
+    // The partitions' revisions differ, and each has a write after the lowest of them.
+    for (let i = 0; i < 30; i++) await client.call("SET", i % 2 ? `k${i}` : "k", 1);
+    await client.call("RPUSH", "{a}old", "x".repeat(100_000));
+    const script = "redis.call('RENAME', KEYS[1], KEYS[2]) return #redis.call('KEYS', 'k*')";
+    assertEquals(await client.call("EVAL", script, 2, "{a}old", "{a}new"), 16);
   }));
 
 Deno.test("a read-only listing sees one state while a key moves between partitions", () =>

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { hexFromBytes, utf8Bytes } from "../../src/base/bytes.ts";
 import { containsKey, mergeRanges } from "../../src/base/key_ranges.ts";
 import { Level, readEntryLevel } from "../../src/base/levels.ts";
+import { HISTORY_BYTES_MAX } from "../../src/base/limits.ts";
 import { hashTag, isWithinOneTag } from "../../src/base/slot.ts";
 import { decodeEnvelope, encodeEnvelope, txnLimits } from "../../src/store/mod.ts";
 import type { TxnCommand, TxnCompare } from "../../src/store/types.ts";
@@ -53,6 +54,40 @@ Deno.test("a range comparison keeps its encoding, at the level of batched transa
   const entry = encodeEnvelope({ timeMs: 0, command });
   assertEquals(readEntryLevel(entry), Level.RangeComparisons);
   assertEquals(hexFromBytes(entry.subarray(-14)), "000100000000" + "06" + "000161" + "00026263");
+  assertEquals(decodeEnvelope(entry).command, command);
+});
+
+const since = (revision: number, key = "k", end = "l") => ({ ...range(key, end), since: revision });
+
+Deno.test("a range comparison with a revision fails after a write or deletion, but not an expiry", () => {
+  const driver = new Driver(Level.Unattended);
+  driver.put("k1");
+  driver.put("k2", "v", { ttlMs: 10 });
+  driver.put("l");
+  assertEquals([1, 2].map((revision) => evaluate(driver, txn([since(revision)]))), [false, true]);
+  driver.advance(10);
+  driver.apply({ kind: "delete", key: "k2" });
+  assertEquals(evaluate(driver, txn([since(2)])), true);
+  assertEquals(evaluate(driver, txn([since(2), range("l", "m")])), false);
+  driver.apply({ kind: "delete", key: "k1" });
+  assertEquals(evaluate(driver, txn([since(2)])), false);
+});
+
+Deno.test("a range comparison with a revision fails once the history no longer reaches it", () => {
+  const driver = new Driver(Level.Unattended);
+  const value = "x".repeat(1024 * 1024);
+  for (let i = 0; i <= HISTORY_BYTES_MAX / value.length; i++) driver.put("a", value);
+  assertEquals(evaluate(driver, txn([since(0)])), false);
+});
+
+Deno.test("a range comparison with a revision has its own level, and keeps its encoding", () => {
+  const command = { ...txn([since(2, "a", "bc")]), then: [] };
+  const entry = encodeEnvelope({ timeMs: 0, command });
+  assertEquals(readEntryLevel(entry), Level.Unattended);
+  assertEquals(
+    hexFromBytes(entry.subarray(-16)),
+    "08" + "000161" + "00026263" + "4000000000000000",
+  );
   assertEquals(decodeEnvelope(entry).command, command);
 });
 

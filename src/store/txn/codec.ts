@@ -63,9 +63,10 @@ const PART: Codec<TxnCommand> = {
 };
 
 function checkSpan(txn: TxnCommand): void {
-  if (maySpanPartitions(txn)) return;
+  // The keys of a move are both locked. Its sender checks that they share a partition.
+  if (maySpanPartitions({ ...txn, then: txn.then.filter(({ kind }) => kind !== "move") })) return;
   throw new CodecError(
-    "Cannot prepare transaction: it uses a range, a stamped key, a move or a lease, which work only within one partition",
+    "Cannot prepare transaction: it uses a range, a stamped key or a lease, which work only within one partition",
   );
 }
 

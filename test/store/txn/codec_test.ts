@@ -24,6 +24,7 @@ const copied = (codec, command) => roundTrip(codec.write, codec.read, command);
 const layoutOf = (codec, command) => encoded((writer) => codec.write(writer, command));
 const part = txn([getOf("a")], [existsIs("b")], { onFailure: "undo" });
 const member = { idempotency: undefined, compareCount: 1, operationCount: 1, continues: false };
+const PREFIX = { target: "prefix", key: "{a}", exists: true };
 const ticketed = prepareOf(1, part, { allowance: ALLOWANCE, ticket: 7 });
 const batch = (fields) => ({ ...ticketed, members: [{ ...member, ...fields }] });
 
@@ -31,6 +32,7 @@ Deno.test("a prepare survives encoding with each of its optional fields", () => 
   const commands = [
     prepareOf(1, part, { allowance: undefined }),
     prepareOf(1, part),
+    prepareOf(1, { ...part, then: [moveOf("a", "b")] }),
     ticketed,
     batch({ idempotency: bareKey("k") }),
     batch({ continues: true }),
@@ -49,7 +51,7 @@ Deno.test("an inconsistent prepare cannot be encoded", () => {
     [batch({ compareCount: 0 }), "do not add up"],
     [batch({ operationCount: 2 }), "do not add up"],
     [batch({ continues: true, refusal: "fails" }), "must not continue"],
-    [prepareOf(1, txn([moveOf("a", "b")])), "within one partition"],
+    [prepareOf(1, txn([], [PREFIX])), "within one partition"],
     [{ ...ticketed, attempt: { ...attemptOf(1), node: "n".repeat(256) } }, "node of length 256"],
   ];
   for (const [command, text] of rows) {
@@ -65,7 +67,7 @@ Deno.test("an inconsistent prepare cannot be decoded", () => {
   const local = encoded((writer) => {
     ATTEMPT.write(writer, attemptOf(1));
     PARTICIPANTS.write(writer, [1]);
-    writeExtendedTxn(writer, txn([moveOf("a", "b")]), txnLimits());
+    writeExtendedTxn(writer, txn([], [PREFIX]), txnLimits());
   });
   assertThrows(read(local), CodecError, "within one partition");
 });

@@ -1,6 +1,6 @@
 // In-memory disk with crash semantics. It tracks unsynced data (by 512-byte sector), file sizes and
-// directory entries, so a power cut can lose writes that a process crash keeps. All randomness and
-// delays are injected, which makes it deterministic.
+// directory entries, so a power cut can lose writes that a process crash keeps. It can have a size
+// and a bandwidth. All randomness and delays are injected, which makes it deterministic.
 
 import { assert } from "../../src/base/assert.ts";
 import {
@@ -24,8 +24,12 @@ export interface SimDiskOptions {
   readonly syncDelayMs?: () => number;
   /** Returns the latency of one asynchronous read. The default is 0. */
   readonly readDelayMs?: (path: string) => number;
+  /** Returns the simulated time. A disk with a limited bandwidth needs it. */
+  readonly nowMs?: () => number;
+  /** Write bandwidth. The default is unlimited. */
+  readonly bytesPerSecond?: number | undefined;
   /** Disk capacity. Files are charged in full pages. The default is effectively unlimited. */
-  readonly quotaBytes?: number;
+  readonly quotaBytes?: number | undefined;
 }
 
 /** A disk call, as passed to the `onCall` hook. */
@@ -46,6 +50,10 @@ export class SimDisk implements Disk {
   #incarnation = 0;
   #locked = false;
   quotaBytes: number;
+  bytesPerSecond: number;
+  readonly #nowMs: () => number;
+  /** Time at which the disk has transferred the data of all syncs so far. */
+  #idleAtMs = 0;
   /**
    * Hook that runs before each mutating call. If it returns an error code, the call fails with that
    * code. If it crashes the process, the call has no effect.
@@ -66,6 +74,8 @@ export class SimDisk implements Disk {
     this.#syncDelayMs = options.syncDelayMs ?? (() => 0);
     this.readDelayMs = options.readDelayMs ?? (() => 0);
     this.quotaBytes = options.quotaBytes ?? NO_QUOTA_BYTES;
+    this.bytesPerSecond = options.bytesPerSecond ?? Infinity;
+    this.#nowMs = options.nowMs ?? (() => 0);
     this.#root = root;
   }
 
@@ -174,7 +184,7 @@ export class SimDisk implements Disk {
   syncDirectory(path: string): Promise<void> {
     const folder = this.#folder(path);
     const count = folder.unsyncedCount;
-    return this.complete(this.#syncDelayMs(), () => {
+    return this.complete(this.syncDelay(0), () => {
       this.#hook("sync-directory", path);
       folder.sync(Math.min(count, folder.unsyncedCount));
     });
@@ -218,8 +228,14 @@ export class SimDisk implements Disk {
     });
   }
 
-  syncDelay(): number {
-    return this.#syncDelayMs();
+  /**
+   * Returns the duration of a sync that starts now. It transfers `sizeBytes` after the data of the
+   * earlier syncs, and then has a latency that does not occupy the disk.
+   */
+  syncDelay(sizeBytes: number): number {
+    const nowMs = this.#nowMs();
+    this.#idleAtMs = Math.max(this.#idleAtMs, nowMs) + 1000 * sizeBytes / this.bytesPerSecond;
+    return this.#idleAtMs - nowMs + this.#syncDelayMs();
   }
 
   isAlive(incarnation: number): boolean {

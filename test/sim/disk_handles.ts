@@ -100,7 +100,7 @@ export class SimHandle implements DiskFile {
   sync(): Promise<void> {
     this.#disk.check(this.#incarnation);
     const round = this.#file.beginSync();
-    return this.#disk.complete(this.#disk.syncDelay(), () => this.#endSync(round));
+    return this.#disk.complete(this.#disk.syncDelay(round.dirtyBytes), () => this.#endSync(round));
   }
 
   syncSync(): void {

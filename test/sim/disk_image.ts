@@ -19,11 +19,14 @@ interface Undo {
 /** A sync in progress. */
 export interface SyncRound {
   readonly undo: Undo;
+  readonly dirtyBytes: number;
 }
 
 export class SimFile {
   #pages = new Map<number, Page>();
   sizeBytes = 0;
+  /** Bytes written since the last sync began, which the next sync must transfer. */
+  dirtyBytes = 0;
   /**
    * Undo records, oldest first. The last one collects new writes. The others belong to syncs that
    * are in progress or have failed, whose writes may never reach the medium.
@@ -67,6 +70,7 @@ export class SimFile {
       this.#pages.set(number, changed);
     }
     this.sizeBytes = Math.max(this.sizeBytes, offset + bytes.length);
+    this.dirtyBytes += bytes.length;
   }
 
   truncate(sizeBytes: number): void {
@@ -104,7 +108,9 @@ export class SimFile {
   beginSync(): SyncRound {
     const undo = this.#undos[this.#undos.length - 1];
     this.#undos.push({ pages: new Map(), sizeBytes: this.sizeBytes });
-    return { undo };
+    const { dirtyBytes } = this;
+    this.dirtyBytes = 0;
+    return { undo, dirtyBytes };
   }
 
   /**

@@ -26,6 +26,12 @@ export class ProcessEnded extends Error {
   override name = "ProcessEnded";
 }
 
+/** The limits of a machine's disk. */
+export interface Volume {
+  readonly bytesPerSecond?: number;
+  readonly sizeBytes?: number;
+}
+
 /** The parts of the simulation that a machine uses. */
 export interface SimHost {
   readonly scheduler: Scheduler;
@@ -34,6 +40,8 @@ export interface SimHost {
   readonly trace: Trace;
   readonly recorder?: Recorder | undefined;
   readonly syncDelayMsMean: number;
+  /** Bandwidth and size of each disk. Both are unlimited by default. */
+  readonly volume?: Volume | undefined;
   /** Mean latency of an asynchronous read of a value file. Defaults to 0. */
   readonly readDelayMsMean?: number | undefined;
   /** Whether nodes require bearer tokens. See `tokens.ts`. */
@@ -113,9 +121,16 @@ export class SimNode {
       schedule: (delayMs, callback) => {
         this.#process?.incarnation.schedule(delayMs, callback);
       },
+      nowMs: () => this.#host.scheduler.nowMs,
+      bytesPerSecond: this.#host.volume?.bytesPerSecond,
+      quotaBytes: this.#diskSizeBytes,
       syncDelayMs: () => this.#syncDelayMs(),
       readDelayMs: (path) => path.startsWith("values/") ? this.#readDelayMs() : 0,
     };
+  }
+
+  get #diskSizeBytes(): number {
+    return this.#host.volume?.sizeBytes ?? NO_QUOTA_BYTES;
   }
 
   get disk(): SimDisk {
@@ -382,7 +397,8 @@ export class SimNode {
 
   /** Whether the disk is slow or has little space. */
   get hasDiskFault(): boolean {
-    return this.#host.scheduler.nowMs < this.#slowUntilMs || this.#disk.quotaBytes < NO_QUOTA_BYTES;
+    return this.#host.scheduler.nowMs < this.#slowUntilMs ||
+      this.#disk.quotaBytes < this.#diskSizeBytes;
   }
 
   slowSyncs(delayMs: number, durationMs: number): void {
@@ -405,7 +421,7 @@ export class SimNode {
   }
 
   freeSpace(): void {
-    this.#disk.quotaBytes = NO_QUOTA_BYTES;
+    this.#disk.quotaBytes = this.#diskSizeBytes;
   }
 
   jumpWall(offsetMs: number): void {

@@ -113,7 +113,7 @@ export class MarkFile {
     if (found.kind !== "ok") {
       // Initialize both slots, so that two invalid slots always indicate damage and never a new
       // log.
-      for (let slot = 0; slot < 2; slot++) mark.write({ segment: 0, offset: 0 }, 0);
+      for (let slot = 0; slot < 2; slot++) mark.writeSync({ segment: 0, offset: 0 }, 0);
       file.syncSync();
       disk.syncDirectorySync(folder);
     }
@@ -121,10 +121,17 @@ export class MarkFile {
   }
 
   /** Writes the mark to the older slot. It is durable only after `sync`. */
-  write(position: LogPosition, chain: number): void {
-    this.#counter++;
-    const slot = encodeSlot({ ...position, chain, counter: this.#counter });
-    this.#file.writeSync(slot, (this.#counter & 1) * SLOT_SPACING_BYTES);
+  write(position: LogPosition, chain: number): Promise<void> {
+    return this.#file.write(...this.#encodeNext(position, chain));
+  }
+
+  writeSync(position: LogPosition, chain: number): void {
+    this.#file.writeSync(...this.#encodeNext(position, chain));
+  }
+
+  #encodeNext(position: LogPosition, chain: number): [slot: Uint8Array, offset: number] {
+    const counter = ++this.#counter;
+    return [encodeSlot({ ...position, chain, counter }), (counter & 1) * SLOT_SPACING_BYTES];
   }
 
   sync(): Promise<void> {

@@ -20,6 +20,8 @@ export class DurableMarkUpdater {
   #lastMarkMs: number;
   #timer: TimerHandle | undefined;
   #writing = false;
+  /** End of the last write, without its sync. It never rejects. */
+  #written: Promise<void> | undefined;
   #closed = false;
 
   /** Creates an updater. `position` must be durable and already stored in the mark. */
@@ -49,10 +51,11 @@ export class DurableMarkUpdater {
     else this.#arm(IDLE_MS);
   }
 
-  /** Synchronously writes and syncs the final mark, then closes the file. */
-  close(): void {
+  /** Writes and syncs the final mark, then closes the file. */
+  async close(): Promise<void> {
     this.abandon();
-    this.#file.write(this.#position, this.#chain);
+    await this.#written;
+    this.#file.writeSync(this.#position, this.#chain);
     this.#file.syncSync();
     this.#file.close();
   }
@@ -86,15 +89,21 @@ export class DurableMarkUpdater {
     if (this.#closed || this.#writing) return;
     this.#writing = true;
     const position = this.#position;
-    try {
-      this.#file.write(position, this.#chain);
-    } catch (cause) {
-      this.#writing = false;
-      // A full disk is not fatal here. A stale mark only means that damage after it may be mistaken
-      // for a torn tail.
-      if (isOutOfSpace(cause)) return this.#arm(AGE_MS_MAX);
-      return this.#onFailure(cause);
-    }
+    this.#written = this.#file.write(position, this.#chain).then(
+      () => this.#sync(position),
+      (cause) => {
+        this.#writing = false;
+        if (this.#closed) return;
+        // A full disk is not fatal here. A stale mark only means that damage after it may be
+        // mistaken for a torn tail.
+        if (isOutOfSpace(cause)) this.#arm(AGE_MS_MAX);
+        else this.#onFailure(cause);
+      },
+    );
+  }
+
+  #sync(position: LogPosition): void {
+    if (this.#closed) return;
     this.#file.sync().then(() => {
       this.#writing = false;
       this.#marked = position;

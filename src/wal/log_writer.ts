@@ -1,8 +1,11 @@
 // Writes WAL batches to the current segment, adding frame checksums and a commit frame (invariant:
-// commit-frames). Tracks the write position, the chained checksum and the batch number. The caller
-// is responsible for syncing.
+// commit-frames). Tracks the write position, the chained checksum and the batch number.
+//
+// A batch is first staged, which fixes its bytes and its position, and then flushed. A flush that
+// finds the disk full can therefore be repeated. The caller is responsible for syncing.
 
 import { crc32 } from "node:zlib";
+import { assert } from "../base/assert.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { DiskFile } from "../platform/ports.ts";
 import { BatchBuffer } from "./batch_buffer.ts";
@@ -89,6 +92,8 @@ export class LogWriter {
   #batchNumber: number;
   /** First offset after the checkpoint of the current segment. */
   #dataOffset = 0;
+  /** Batches of the current segment that have not been written yet, in order. */
+  readonly #staged: { readonly bytes: Uint8Array; readonly offset: number }[] = [];
 
   constructor(state: LogState, durable: LogPosition, chain: number, batchNumber: number) {
     this.state = state;
@@ -120,38 +125,29 @@ export class LogWriter {
   }
 
   /**
-   * Switches to `segment` and starts it with a checkpoint (invariant: segment-checkpoint). Throws
-   * `DiskError`, in which case the writer is unchanged.
+   * Switches to `segment` and stages its checkpoint (invariant: segment-checkpoint). All earlier
+   * batches must have been flushed.
    */
   roll(segment: OpenSegment): void {
-    const before = { segment: this.#segment, offset: this.#offset };
+    assert(this.#staged.length === 0, "a segment must be flushed before the next one starts");
     this.#segment = segment;
     this.#offset = SEGMENT_HEADER_BYTES;
-    try {
-      this.checkpoint();
-    } catch (error) {
-      this.#segment = before.segment;
-      this.#offset = before.offset;
-      throw error;
-    }
+    this.stageCheckpoint();
     this.#dataOffset = this.#offset;
   }
 
-  /** Writes a checkpoint of the state as a separate batch. Throws `DiskError`. */
-  checkpoint(): void {
+  /** Stages a checkpoint of the state as a separate batch. */
+  stageCheckpoint(): void {
     const checkpoint = new BatchBuffer();
     this.state.writeCheckpoint(checkpoint);
-    this.#write(checkpoint, CommitFlag.checkpoint);
+    this.#stage(checkpoint, CommitFlag.checkpoint);
   }
 
-  /**
-   * Writes `batch` and applies its records to the state. Throws `DiskError`, in which case the
-   * batch can be retried and only bytes past the end of the log have changed.
-   */
-  write(batch: BatchBuffer): void {
+  /** Stages `batch`, which must not change until it is flushed, and applies it to the state. */
+  stage(batch: BatchBuffer): void {
     const start = this.#offset;
     const { sequence } = this.segment;
-    const length = this.#write(batch, 0);
+    const length = this.#stage(batch, 0);
     for (let offset = 0; offset < length;) {
       this.state.apply(batch.view, offset, sequence, start + offset);
       offset += frameBytes(batch.view, offset);
@@ -159,10 +155,23 @@ export class LogWriter {
   }
 
   /**
-   * Writes the batch and its commit frame. Returns `batch.length`, which excludes the commit frame.
+   * Writes the staged batches. Throws `DiskError`, in which case the call can be repeated and only
+   * bytes past the end of the log have changed.
    */
-  #write(batch: BatchBuffer, flags: number): number {
-    const { seed, sequence, file } = this.segment;
+  flushSync(): void {
+    for (const { bytes, offset } of this.#staged) this.segment.file.writeSync(bytes, offset);
+    this.#staged.length = 0;
+  }
+
+  /** Works like `flushSync`, but does not block. Nothing may be staged meanwhile. */
+  async flush(): Promise<void> {
+    for (const { bytes, offset } of this.#staged) await this.segment.file.write(bytes, offset);
+    this.#staged.length = 0;
+  }
+
+  /** Stages the batch and its commit frame. Returns `batch.length`, which excludes that frame. */
+  #stage(batch: BatchBuffer, flags: number): number {
+    const { seed, sequence } = this.segment;
     const { length } = batch;
     const groups = new Map<PartitionId, BatchContent>();
     for (let offset = 0; offset < length;) {
@@ -190,7 +199,10 @@ export class LogWriter {
     });
     const checksum = frameChecksum(batch.bytes, length, commitBytes - FRAME_HEADER_BYTES, seed);
     batch.view.setUint32(length, checksum, true);
-    file.writeSync(batch.bytes.subarray(0, length + commitBytes), this.#offset);
+    this.#staged.push({
+      bytes: batch.bytes.subarray(0, length + commitBytes),
+      offset: this.#offset,
+    });
     this.#offset += length + commitBytes;
     this.#chain = chainAfter;
     this.#batchNumber++;

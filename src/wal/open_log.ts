@@ -125,17 +125,18 @@ function rewriteTail(
     if (scan.damages.some(({ groups }) => groups === null)) {
       tail.nodeRecord(LOST_GROUPS_RECORD, new Uint8Array([1]));
     }
-    if (tail.length > 0) writer.write(tail);
+    if (tail.length > 0) writer.stage(tail);
     // Check only after applying the tail, which may contain the snapshot record that allowed
     // earlier segments to be deleted.
-    if (scan.state.checkComplete()) writer.checkpoint();
+    if (scan.state.checkComplete()) writer.stageCheckpoint();
+    writer.flushSync();
     segment.file.syncSync();
     disk.rename(temporary, segment.path);
     disk.syncDirectorySync(folder);
     writer.durable = writer.end;
     discardOldTail(disk, scan, sequence);
     markFile ??= MarkFile.open(disk, folder, scan.mark);
-    markFile.write(writer.end, writer.chain);
+    markFile.writeSync(writer.end, writer.chain);
     markFile.syncSync();
   } catch (error) {
     segment?.file.close();

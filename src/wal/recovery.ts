@@ -89,6 +89,11 @@ function* listSequences(disk: Disk, folder: string): Generator<number> {
   }
 }
 
+function findFirstCommit(reader: SegmentReader): Pick<Batch, "start" | "commit"> | undefined {
+  const head = reader.batchAt(SEGMENT_HEADER_BYTES, reader.sizeBytes, undefined);
+  return "commit" in head ? head : reader.findCommit(SEGMENT_HEADER_BYTES, reader.sizeBytes);
+}
+
 function openSegment(disk: Disk, folder: string, sequence: number): ScannedSegment {
   const path = `${folder}/${segmentName(sequence)}`;
   const reader = new SegmentReader(disk, path);
@@ -96,14 +101,12 @@ function openSegment(disk: Disk, folder: string, sequence: number): ScannedSegme
     throw newerVersion(path, reader.header.version, READABLE_LEVEL);
   }
   const base = { sequence, path, reader };
-  if (reader.header.kind !== "ok" || reader.header.header.sequence !== sequence) {
-    return { ...base, statement: undefined, isLink: false };
-  }
-  const head = reader.batchAt(SEGMENT_HEADER_BYTES, reader.sizeBytes, undefined);
-  const found = "commit" in head ? head : reader.findCommit(SEGMENT_HEADER_BYTES, reader.sizeBytes);
+  const isOwn = reader.header.kind === "ok" && reader.header.header.sequence === sequence;
+  const found = isOwn ? findFirstCommit(reader) : undefined;
+  // A log may have more segments than the process has descriptors.
+  reader.release();
   if (found === undefined) return { ...base, statement: undefined, isLink: false };
   const { durableSegment, durableOffset } = found.commit;
-  reader.release();
   return {
     ...base,
     statement: { segment: durableSegment, offset: durableOffset },
@@ -139,6 +142,7 @@ class Scanner {
 
   run(): Scan {
     const used = this.#segments.findLastIndex((segment) => segment.statement !== undefined);
+    const open = new Set<SegmentReader>();
     for (let i = 0; i <= used; i++) {
       const previous = this.#segments[i - 1];
       const { sequence } = this.#segments[i];
@@ -147,9 +151,12 @@ class Scanner {
         this.#damage(from, { segment: sequence, offset: 0 }, "segments are missing", null);
       }
       this.#walk(i, used);
-      for (const { reader } of this.#segments.slice(0, i)) {
-        if (!this.#pending.some((pending) => pending.reader === reader)) reader.release();
+      for (const reader of open) {
+        if (this.#pending.some((pending) => pending.reader === reader)) continue;
+        reader.release();
+        open.delete(reader);
       }
+      open.add(this.#segments[i].reader);
     }
     const lastUsed = used === -1 ? 0 : this.#segments[used].sequence;
     if (lastUsed > 0) this.#checkMark();

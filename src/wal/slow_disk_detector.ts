@@ -11,11 +11,19 @@ const VERY_SLOW_MS = 2_000;
 const STALL_MS = 4_000;
 /** Time without a slow sync after which the disk is considered healthy again. */
 const QUIET_MS = 60_000;
+/** Duration from which a sync shows that the disk has a queue. */
+const QUEUED_SYNC_MS = 25;
+/** Time after such a sync for which the queue may still exist, or return. */
+const QUEUED_MS = 2_000;
+/** Time for which a fast sync shows that the disk has no queue. */
+const PROMPT_MS = 10;
 
 export class SlowDiskDetector {
   #startedMs: number | undefined;
   #lastSlowMs = -Infinity;
   #slowUntilMs = -Infinity;
+  #queuedUntilMs = -Infinity;
+  #promptUntilMs = -Infinity;
 
   /** Records the start of a sync. All times are monotonic. */
   began(nowMs: number): void {
@@ -26,12 +34,19 @@ export class SlowDiskDetector {
   ended(nowMs: number): number {
     const durationMs = nowMs - (this.#startedMs ?? nowMs);
     this.#startedMs = undefined;
+    if (durationMs >= QUEUED_SYNC_MS) this.#queuedUntilMs = nowMs + QUEUED_MS;
+    else if (nowMs >= this.#queuedUntilMs) this.#promptUntilMs = nowMs + PROMPT_MS;
     if (durationMs < SLOW_SYNC_MS) return durationMs;
     const isSlow = durationMs >= VERY_SLOW_MS || nowMs - this.#lastSlowMs < PAIR_MS ||
       nowMs < this.#slowUntilMs;
     this.#lastSlowMs = nowMs;
     if (isSlow) this.#slowUntilMs = nowMs + QUIET_MS;
     return durationMs;
+  }
+
+  /** Returns whether the disk has just shown that it responds at once. */
+  isPrompt(nowMs: number): boolean {
+    return nowMs < this.#promptUntilMs;
   }
 
   isSlow(nowMs: number): boolean {

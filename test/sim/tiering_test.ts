@@ -396,6 +396,8 @@ Deno.test("salvage applies uncommitted entries to cold data, and releases its cl
     const [survivor, other] = nodes.filter((node) => node !== leader);
     await partition.checkpoint(survivor);
     const { replica } = hostedOn(survivor)!;
+    // The survivor must have the entry before any other node, so that it is not committed.
+    for (const node of [leader, other]) node.slowSyncs(100, 1000);
     await partition.on(leader, () => void partition.submit(leader, partition.touch(7)));
     await cluster.scheduler.runUntil(
       "the entry",

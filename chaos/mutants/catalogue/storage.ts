@@ -76,7 +76,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     file: "src/wal/wal.ts",
     target: `(cause) => this.#fail("Cannot sync the log", cause),
     ).catch`,
-    replacement: `() => this.#onSynced(end, chain, callbacks),
+    replacement: `() => this.#onSynced(),
     ).catch`,
     recipe: "deno task chaos --workload register --nemesis failing-sync --time-limit 25s",
   },

@@ -44,11 +44,6 @@ export interface ColdTier {
   loading(sizeBytes: number): Promise<void> | undefined;
   /** Reports that a snapshot load finished or was abandoned. */
   loadEnded(): void;
-  /**
-   * Takes the node's turn for a checkpoint, and returns the function that ends it. Otherwise
-   * returns undefined, and calls `wake` when it is worth trying again.
-   */
-  tryBeginCheckpoint(wake: () => void): (() => void) | undefined;
   checkpoint(): Checkpoint;
   image(): StreamedImage;
   /** Makes every value that was appended so far durable. */

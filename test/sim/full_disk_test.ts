@@ -97,3 +97,37 @@ Deno.test("deletes that free nothing do not take the last disk space from the lo
     assertEquals(await remove("absent"), 404);
   });
 });
+
+Deno.test("a full disk accepts writes again after its keys are deleted", async () => {
+  await withIdleCluster({ nodes: 1, partitions: 1 }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const send = async (method, path, body?) =>
+      (await cluster.fetch(node, path, { method, body })).status;
+    for (let i = 0; i < 48; i++) await send("PUT", `/key/data/${i}`, new Uint8Array(MiB));
+    await cluster.run(2000);
+    // The disk is filled, and then has nearly the space back that ends the rejections.
+    for (const freeBytes of [SHORT_BYTES, 312 * MiB]) {
+      node.limitSpace(freeBytes);
+      await cluster.run(1100);
+    }
+    assertEquals(await send("PUT", "/key/probe", "v"), 503);
+    assertEquals(await send("DELETE", "/keys?prefix=data/"), 200);
+    await cluster.run(5000);
+    assertEquals(await send("PUT", "/key/probe", "v"), 201);
+  });
+});
+
+Deno.test("the WAL's segments do not accumulate over many restarts", async () => {
+  await withIdleCluster({ nodes: 1, partitions: 1 }, async (cluster) => {
+    const [node] = cluster.nodes;
+    await cluster.fetch(node, "/key/a", { method: "PUT", body: "v" });
+    for (let start = 0; start < 40; start++) {
+      node.crash();
+      node.start();
+      await cluster.run(100);
+    }
+    await cluster.run(5000);
+    assert(node.disk.list("wal").length < 12, node.disk.list("wal").join());
+    assertEquals((await cluster.fetch(node, "/key/a")).status, 200);
+  });
+});

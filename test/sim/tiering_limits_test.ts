@@ -43,6 +43,8 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
       let count = 4000;
       await partition.fill(range(0, count));
       await cluster.run(1000);
+      // Otherwise replacing an older image would free the space.
+      for (const node of limited) await partition.checkpoint(node);
       for (const node of limited) node.limitSpace(tieringOn(node).reserve.sizeBytes + 512 * KiB);
       while (!limited.some((node) => tieringOn(node).reserve.isReached)) {
         assert(count < 6000, "the reserve was not reached");
@@ -71,6 +73,7 @@ Deno.test("eviction leaves the reserve, in which expiry and range deletes still 
     const { cluster } = partition;
     await partition.fill(range(0, 2000));
     await partition.write(range(2000, 2100).map((number) => partition.newPut(number)));
+    await partition.checkpoint(node);
     await partition.write([{ kind: "touch", key: keyAt(0), ttlMs: 3000 }]);
     node.limitSpace(tieringOn(node).reserve.sizeBytes - 512 * KiB);
     await cluster.run(1000);

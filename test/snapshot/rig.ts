@@ -1,6 +1,7 @@
 // Test fixture that provides a snapshot store on a simulated disk with virtual time.
 
 import type { Process } from "../../src/platform/ports.ts";
+import type { SharedDiskLoad } from "../../src/snapshot/disk_pacer.ts";
 import { type SnapshotSource, SnapshotStore } from "../../src/snapshot/mod.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 import { SimDisk, type SimDiskOptions } from "../sim/disk.ts";
@@ -33,10 +34,10 @@ export class SnapshotRig {
     },
   };
 
-  open(writeBytesPerSecondMax?: number): SnapshotStore {
+  open(diskLoad?: SharedDiskLoad): SnapshotStore {
     const { clock, process } = this;
     const disk = this.disk.mount();
-    return SnapshotStore.open({ disk, clock, process, log: silentLog, writeBytesPerSecondMax });
+    return SnapshotStore.open({ disk, clock, process, log: silentLog, diskLoad });
   }
 
   kill(options: { powerCut?: boolean } = {}): void {

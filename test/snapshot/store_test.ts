@@ -122,22 +122,6 @@ Deno.test("SnapshotStore.write() survives a crash at every disk call", async () 
   }
 });
 
-Deno.test("SnapshotStore.write() respects its rate limit and yields to other work", async () => {
-  const rig = new SnapshotRig("rate");
-  const store = rig.open(1024 * 1024);
-  let ticks = 0;
-  const tick = () => {
-    ticks++;
-    rig.clock.setTimer(10, tick);
-  };
-  tick();
-  const startedMs = rig.clock.monotonicMs();
-  await rig.scheduler.settle(store.write(source(10, chunksOf(10, Array(40).fill(100_000)))));
-  const tookMs = rig.clock.monotonicMs() - startedMs;
-  assert(tookMs > 3_500 && tookMs < 4_500, `${tookMs} ms`);
-  assert(ticks > 300, `${ticks}`);
-});
-
 Deno.test("SnapshotStore.write() cleans up on a full disk and treats a failed sync as fatal", async () => {
   const rig = new SnapshotRig("full", undefined, { quotaBytes: 64 * 1024 });
   const store = rig.open();

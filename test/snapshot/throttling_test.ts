@@ -1,7 +1,7 @@
 // Tests that writing and loading a snapshot use a bounded share of the event loop, in short slices.
 
 import { assert, assertEquals } from "@std/assert";
-import type { Clock, DiskFile, TimerHandle } from "../../src/platform/ports.ts";
+import type { Clock, TimerHandle } from "../../src/platform/ports.ts";
 import type { StateMachine } from "../../src/replica/state_machine.ts";
 import type { GroupSnapshots, SnapshotFile } from "../../src/replica/storage_interfaces.ts";
 import { SnapshotLoader } from "../../src/replica/snapshot_loader.ts";
@@ -37,45 +37,39 @@ class WorkClock implements Clock {
   }
 }
 
+const INSTANT_FILE = { write: () => Promise.resolve(), finish: () => Promise.resolve() };
 const CHUNKS = 200;
 const CHUNK_MS = 0.4;
 const CHUNK = new Uint8Array(1000).fill(7);
 
 Deno.test("snapshot writing runs in short slices and pauses for three quarters of the time", async () => {
   const clock = new WorkClock();
-  const file = {
-    write: () => Promise.resolve(),
-    sync: () => Promise.resolve(),
-  } as unknown as DiskFile;
   function* chunks(): Iterator<Uint8Array> {
     for (let i = 0; i < CHUNKS; i++) {
       clock.work(CHUNK_MS);
       yield CHUNK;
     }
   }
-  const pace = { clock, bytesPerSecondMax: Infinity };
-  const writer = new SnapshotFileWriter(file, pace, () => Promise.resolve());
+  const writer = new SnapshotFileWriter(INSTANT_FILE, clock);
   const sizeBytes = await writer.write({ ...source(1, []), chunks }, () => false);
   assert(sizeBytes! > CHUNKS * CHUNK.length);
   assert(clock.longestMs <= 3 * CHUNK_MS + 1e-6, `longest slice: ${clock.longestMs} ms`);
   assert(clock.pausedMs >= 0.95 * 3 * CHUNKS * CHUNK_MS, `${clock.pausedMs} ms of pauses`);
 });
 
-Deno.test("a checkpoint encodes longer slices when its pauses last longer than it asked", async () => {
+Deno.test("a snapshot encodes longer slices when its pauses last longer than it asked", async () => {
   const clock = new WorkClock();
   let turns = 0;
   const { setTimer } = clock;
   clock.setTimer = (delayMs, callback) => (turns++, setTimer(Math.max(delayMs, 50), callback));
-  const file = { write: () => Promise.resolve() } as unknown as DiskFile;
   function* chunks(): Iterator<Uint8Array> {
     for (let i = 0; i < CHUNKS; i++) {
       clock.work(CHUNK_MS);
       yield CHUNK;
     }
   }
-  const pace = { clock, bytesPerSecondMax: Infinity };
-  const writer = new SnapshotFileWriter(file, pace, () => Promise.resolve());
-  await writer.write({ ...source(1, []), kind: "checkpoint", chunks }, () => false);
+  const writer = new SnapshotFileWriter(INSTANT_FILE, clock);
+  await writer.write({ ...source(1, []), chunks }, () => false);
   assert(turns <= 10, `${turns} turns of the event loop`);
   assert(clock.longestMs <= 9 + CHUNK_MS, `longest slice: ${clock.longestMs} ms`);
 });

@@ -47,3 +47,11 @@ export function estimateDataBytes(hosted: HostedReplica | undefined): number {
   if (hosted?.kind !== "data") return hosted?.snapshots.latest?.sizeBytes ?? 0;
   return hosted.machine.store.dataBytes;
 }
+
+/** Returns the approximate size of the file that the replica's next snapshot would have. */
+export function estimateSnapshotBytes(hosted: HostedData | HostedMeta): number {
+  const lastBytes = hosted.snapshots.latest?.sizeBytes ?? 0;
+  if (hosted.kind === "meta") return lastBytes;
+  // Memory also counts indexes, so the growth of the log is often the closer bound.
+  return Math.min(hosted.machine.store.snapshotBytes, lastBytes + hosted.replica.logBytes);
+}

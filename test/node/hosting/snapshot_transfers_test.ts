@@ -40,7 +40,7 @@ function createNode(hosted?, isPaused = false) {
     disk: Object.assign(new SimDisk().mount(), { freeBytes: () => 1000 }),
     partPath: () => "part",
     removeParts() {},
-    sync: () => Promise.resolve(),
+    pace: (file) => ({ write: file.write.bind(file), finish: () => Promise.resolve() }),
     install: (_, file) => file,
     ...calls.spies("markDamaged"),
   };

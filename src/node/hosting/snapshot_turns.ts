@@ -1,0 +1,38 @@
+// Lets a node's partitions take their snapshots in turn. A partition is cloned only when its turn
+// has come, because a clone keeps whatever writes replace: simultaneous clones of all partitions
+// could double the node's memory.
+
+import { SNAPSHOT_WRITES_MAX } from "../../base/limits.ts";
+
+export class SnapshotTurns {
+  readonly #sizeBytesMax: number;
+  #activeCount = 0;
+  #activeBytes = 0;
+  /** Functions that wake the refused replicas, in order of arrival. */
+  readonly #waiting = new Set<() => void>();
+
+  /** Admits clones of `sizeBytesMax` in total. A larger clone passes alone. */
+  constructor(sizeBytesMax: number) {
+    this.#sizeBytesMax = sizeBytesMax;
+  }
+
+  /**
+   * Admits a clone of `sizeBytes`, and returns the function that ends its turn. Otherwise returns
+   * undefined, and calls `wake` when the caller should try again.
+   */
+  tryBegin(sizeBytes: number, wake: () => void): (() => void) | undefined {
+    // Small snapshots must not keep overtaking a large one.
+    const fits = this.#waiting.size === 0 && this.#activeCount < SNAPSHOT_WRITES_MAX &&
+      this.#activeBytes + sizeBytes <= this.#sizeBytesMax;
+    if (!fits && this.#activeCount > 0) return void this.#waiting.add(wake);
+    this.#activeCount++;
+    this.#activeBytes += sizeBytes;
+    return () => {
+      this.#activeCount--;
+      this.#activeBytes -= sizeBytes;
+      const waiting = [...this.#waiting];
+      this.#waiting.clear();
+      for (const wake of waiting) wake();
+    };
+  }
+}

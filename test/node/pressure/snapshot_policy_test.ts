@@ -1,0 +1,200 @@
+// Tests the snapshot policy against a model of a node: a WAL of segments, partitions of constant
+// size whose snapshots take time, and a disk.
+
+import { assert, assertEquals } from "@std/assert";
+import { DISK_FREE_BYTES_MIN, WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
+import { SnapshotPolicy } from "../../../src/node/pressure/snapshot_policy.ts";
+
+const MIB = 1024 * 1024;
+const SEGMENT = WAL_SEGMENT_SIZE_BYTES;
+/** Bytes of snapshots that the model writes in a tick. */
+const SNAPSHOT_BYTES_PER_TICK = 4 * MIB;
+
+class NodeModel {
+  /** Bytes that the WAL has ever taken. */
+  position = 0;
+  snapshotBytes = 0;
+  extraSegments = 0;
+  /** Partitions in the order in which their snapshots were requested. */
+  requested = [];
+  #queue = [];
+
+  constructor(sizesMiB, diskBytes = 2 ** 50) {
+    this.diskBytes = diskBytes;
+    this.groups = sizesMiB.map((sizeMiB, partition) => this.#createGroup(partition, sizeMiB * MIB));
+    this.policy = new SnapshotPolicy({ wal: this, hosting: { all: () => this.groups } });
+  }
+
+  #createGroup(partition, sizeBytes) {
+    const group = {
+      kind: "data",
+      partition,
+      /** Position of the oldest entry that no snapshot covers. */
+      pin: Infinity,
+      machine: { store: { snapshotBytes: sizeBytes } },
+      snapshots: { latest: { sizeBytes } },
+      replica: {
+        logBytes: 0,
+        isWritingSnapshot: false,
+        get canTakeSnapshot() {
+          return this.logBytes > 0 && !this.isWritingSnapshot;
+        },
+        wantSnapshot: () => {
+          assert(!group.replica.isWritingSnapshot, "a request during a snapshot causes another");
+          if (this.#queue.includes(group)) return;
+          this.#queue.push(group);
+          this.requested.push(partition);
+        },
+      },
+    };
+    return group;
+  }
+
+  retainedBytes = 0;
+  extraReserveBytes = 0;
+
+  get #firstSegment() {
+    return Math.floor(Math.min(this.position, ...this.groups.map(({ pin }) => pin)) / SEGMENT);
+  }
+
+  get sizeBytes() {
+    return this.position - this.#firstSegment * SEGMENT;
+  }
+
+  get freeBytes() {
+    const fileBytes = this.groups.reduce(
+      (sum, { snapshots, writing }) => sum + snapshots.latest.sizeBytes + (writing?.doneBytes ?? 0),
+      0,
+    );
+    // The current segment and the next one are preallocated.
+    return this.diskBytes - fileBytes - (Math.floor(this.sizeBytes / SEGMENT) + 2) * SEGMENT;
+  }
+
+  get diskLow() {
+    return this.freeBytes < DISK_FREE_BYTES_MIN;
+  }
+
+  get replayBytes() {
+    return this.groups.reduce((sum, { replica }) => sum + replica.logBytes, 0);
+  }
+
+  oldestPins() {
+    const end = (this.#firstSegment + 1) * SEGMENT;
+    if (this.position < end && this.extraSegments === 0) return [];
+    return this.groups.filter(({ pin }) => pin < end).map(({ partition }) => partition);
+  }
+
+  write(sizeBytes, groups = this.groups) {
+    for (const group of groups) {
+      group.pin = Math.min(group.pin, this.position);
+      group.replica.logBytes += sizeBytes / groups.length;
+    }
+    this.position += sizeBytes;
+  }
+
+  tick(count = 1) {
+    for (let i = 0; i < count; i++) {
+      this.policy.tick();
+      if (this.#queue.length > 0) this.#advance(this.#queue[0]);
+    }
+  }
+
+  #advance(group) {
+    const { replica, machine: { store } } = group;
+    group.writing ??= { position: this.position, logBytes: replica.logBytes, doneBytes: 0 };
+    replica.isWritingSnapshot = true;
+    group.writing.doneBytes += SNAPSHOT_BYTES_PER_TICK;
+    if (group.writing.doneBytes < store.snapshotBytes) return;
+    replica.logBytes -= group.writing.logBytes;
+    group.pin = replica.logBytes > 0 ? group.writing.position : Infinity;
+    group.snapshots.latest = { sizeBytes: store.snapshotBytes };
+    this.snapshotBytes += store.snapshotBytes;
+    replica.isWritingSnapshot = false;
+    group.writing = undefined;
+    this.#queue.shift();
+  }
+}
+
+/** Overwrites the data for many rounds of snapshots, and returns the worst that was seen. */
+function overwrite(partitions, dataMiB, diskBytes?) {
+  const node = new NodeModel(Array(partitions).fill(dataMiB / partitions), diskBytes);
+  const seen = { replayMiB: 0, walMiB: 0, isLow: false };
+  while (node.position < 8 * Math.max(256, dataMiB) * MIB) {
+    node.write(MIB);
+    node.tick();
+    seen.replayMiB = Math.max(seen.replayMiB, node.replayBytes / MIB);
+    seen.walMiB = Math.max(seen.walMiB, node.sizeBytes / MIB);
+    seen.isLow ||= node.diskLow;
+  }
+  return { ...seen, amplification: node.snapshotBytes / node.position };
+}
+
+Deno.test("snapshots write at most 1.5 bytes for each byte logged, whatever the data's size", () => {
+  for (const [partitions, dataMiB] of [[8, 200], [8, 320], [8, 2048], [1, 480], [32, 512]]) {
+    const { amplification, walMiB } = overwrite(partitions, dataMiB);
+    const shape = `${dataMiB} MiB in ${partitions} partitions`;
+    assert(amplification <= 1.5, `${amplification} bytes per byte with ${shape}`);
+    assert(walMiB <= 1.3 * Math.max(256, dataMiB) + 64, `${walMiB} MiB of WAL with ${shape}`);
+  }
+});
+
+Deno.test("staggered snapshots keep the replay near half of the data", () => {
+  const { replayMiB } = overwrite(8, 2048);
+  assert(replayMiB <= 1024, `${replayMiB} MiB to replay`);
+});
+
+Deno.test("the WAL stays shorter on a disk that has no room for its usual size", () => {
+  for (const [dataMiB, diskMiB] of [[128, 700], [1024, 2200], [2048, 3900]]) {
+    assertEquals(overwrite(8, dataMiB, diskMiB * MIB).isLow, false, `${dataMiB} of ${diskMiB} MiB`);
+  }
+});
+
+Deno.test("idle groups take snapshots so that they do not pin the WAL of a busy group", () => {
+  const run = (sizesMiB, logMiB) => {
+    const node = new NodeModel([...sizesMiB, 0]);
+    const busy = node.groups.at(-1);
+    node.write(1024, node.groups.slice(0, -1));
+    node.position += logMiB * MIB;
+    node.write(1024, [busy]);
+    node.tick(80);
+    return node.requested.filter((partition) => partition !== busy.partition).length;
+  };
+  assertEquals(run([0.01, 0], 100), 2);
+  // No snapshot is taken while the WAL is small, or while a large group also pins the segment.
+  assertEquals([run([0.01], 40), run([0.01, 30], 100)], [0, 0]);
+  // Many small snapshots are expensive too.
+  assertEquals([run(Array(100).fill(0), 200), run(Array(100).fill(0), 256)], [0, 100]);
+});
+
+Deno.test("low disk space ends once snapshots can free enough, although nothing is written", () => {
+  const node = new NodeModel([100, 100, 100, 100], 900 * MIB);
+  node.write(130 * MIB);
+  assert(node.diskLow);
+  for (const { machine } of node.groups.slice(2)) machine.store.snapshotBytes = 0;
+  node.tick(400);
+  assertEquals(node.diskLow, false);
+  // The emptied partitions make the room that the others' snapshots need.
+  assertEquals(node.requested[0], 2);
+});
+
+Deno.test("a node that stays low on space takes no snapshot that frees nothing or does not fit", () => {
+  const unchanged = new NodeModel([100, 100], 500 * MIB);
+  unchanged.write(MIB);
+  const large = new NodeModel([300], 700 * MIB);
+  large.write(100 * MIB);
+  for (const node of [unchanged, large]) {
+    node.tick(400);
+    assertEquals([node.diskLow, node.requested], [true, []]);
+  }
+});
+
+Deno.test("the segments that many restarts have left are released, however small they are", () => {
+  const node = new NodeModel([30, 30]);
+  node.write(1024);
+  node.extraSegments = 3;
+  node.tick(80);
+  assertEquals(node.requested, []);
+  node.extraSegments = 100;
+  node.tick(80);
+  assertEquals(node.requested, [0, 1]);
+});

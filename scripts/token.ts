@@ -3,6 +3,7 @@
 
 import { dirname, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { readsAsSubcommand } from "../src/base/slips.ts";
 import { decodeText } from "../src/base/text_encoding.ts";
 import { chdirToInitialCwd } from "../src/cli/initial_cwd.ts";
 import { processIo } from "../src/cli/io.ts";
@@ -17,11 +18,12 @@ const USAGE = `Usage: deno task token [create] NAME [options]
   --prefix TEXT     allow only keys with this prefix; may be repeated
   --rate N          limit on the average number of requests per second
   --concurrency N   limit on concurrent requests
-  --owner NAME      succeed that token, like "rotate NAME SUCCESSOR"
+  --owner NAME      succeed that token, like "rotate NAME SUCCESSOR" but without the role admin
   --file FILE       add the entry to this token file (created if absent); otherwise print the entry
 
 A rotation keeps the idempotency keys, the sessions, and every right and limit that no option
 changes. With a SUCCESSOR, the old token works until it is removed. Without one, it ends at once.
+Creating a token that exists replaces it, unless the new one would have more rights or higher limits.
 
 The token itself is printed once and is not stored. A node started with --token-file FILE reloads
 the file within a second of a change.`;
@@ -98,9 +100,16 @@ function readOptions(args: string[]): Options | undefined {
     ...concurrency !== undefined && { concurrency: Number(concurrency) },
   };
   const hasSettings = Object.keys(settings).length > 0;
-  // One word with settings is a token's name, even if a command has that name too.
+  if (!hasSettings && positionals.length === 1 && positionals[0] === "ls") positionals[0] = "list";
+  // One word with `--roles` is a token's name, even if it reads as a command.
   const isCommand = Object.hasOwn(NAME_COUNTS, positionals[0] ?? "") &&
     !(hasSettings && positionals.length === 1);
+  if (!isCommand && roles === undefined && readsAsSubcommand(positionals[0] ?? "")) {
+    const [word] = positionals;
+    throw new UsageError(
+      `"${word}" is not a command here. To create a token of that name, run "create ${word}"`,
+    );
+  }
   const command = isCommand ? positionals[0] as Options["command"] : "create";
   const names = positionals.slice(isCommand ? 1 : 0);
   const [min, max] = NAME_COUNTS[command];
@@ -134,22 +143,59 @@ async function run({ command, names, settings, file }: Options): Promise<string[
   if (command === "rotate" && existing && !isSameName(existing.owner ?? existing.name, owner)) {
     throw new UsageError(`${file} already has an unrelated token named ${name}`);
   }
+  const isOwnerUnknown = settings.owner !== undefined && predecessor === undefined &&
+    !isSameName(settings.owner, name);
+  if (isOwnerUnknown && file !== undefined) {
+    throw new UsageError(`--owner: ${file} has no token named ${settings.owner}`);
+  }
   const { token, sha256 } = await generateToken();
   const entry: Entry = {
-    roles: ["read", "write"],
     ...predecessor,
+    roles: inheritRoles(command, predecessor),
     ...settings,
     name,
     owner: owner === name ? undefined : owner,
     sha256,
   };
+  if (entry.roles?.length === 0) throw new UsageError("admin is not inherited: specify --roles");
   TokenTable.parse(JSON.stringify({ tokens: [entry] }));
+  if (existing !== undefined && !(command === "rotate" && existing === named)) {
+    checkReplacement(existing, entry, command);
+  }
   if (file === undefined) console.error(JSON.stringify(entry, null, 2));
   else {
     writeEntries(file, [...others, entry]);
     console.error(`added to ${file}: ${describe(entry).replaceAll("\t", " ")}`);
   }
   return [token];
+}
+
+/** Returns the roles of a new token without `--roles`. Only a rotation passes on `admin`. */
+function inheritRoles(command: Options["command"], predecessor?: Entry): readonly string[] {
+  const { roles = ["read", "write"] } = predecessor ?? {};
+  return command === "rotate" ? roles : roles.filter((role) => role !== "admin");
+}
+
+/**
+ * Throws if `entry` must not replace a token that the command has not named as the one to rotate.
+ * A successor replaces only its own earlier attempt, which has the same rights.
+ */
+function checkReplacement(existing: Entry, entry: Entry, command: Options["command"]): void {
+  if (!isWider(entry, existing) && !(command === "rotate" && isWider(existing, entry))) return;
+  throw new UsageError(
+    `the token exists with other rights or limits: ${describe(existing).replaceAll("\t", " ")}. ` +
+      `To renew or change it, run "rotate ${existing.name}" with the options that should change`,
+  );
+}
+
+/** Returns whether a token has any role, key or capacity that `other` lacks. */
+function isWider(entry: Entry, other: Entry): boolean {
+  const { roles = [], prefixes = [""] } = entry;
+  const exceeds = (limit = Infinity, otherLimit = Infinity) => limit > otherLimit;
+  return roles.some((role) => !other.roles?.includes(role)) ||
+    prefixes.some((prefix) => !(other.prefixes ?? [""]).some((own) => prefix.startsWith(own))) ||
+    exceeds(entry.requestsPerSecond, other.requestsPerSecond) ||
+    exceeds(entry.concurrency, other.concurrency);
 }
 
 /** Compares names as a node does: accented letters have several Unicode representations. */

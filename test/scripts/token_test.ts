@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { tokenCommand } from "../../scripts/token.ts";
 import { TokenTable } from "../../src/http/access/mod.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
 
@@ -47,6 +48,50 @@ Deno.test({
     assertEquals(code === 0, false);
     assertMatch(err, /Cannot write the output/);
   },
+});
+
+Deno.test("a slip creates no token, widens none and passes on no admin role", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pontoon-token-" });
+  const file = `${dir}/tokens.json`;
+  const { error } = console;
+  console.error = () => {};
+  const run = (words) => tokenCommand([...words.split(" "), "--file", file]);
+  const rolesOf = (name) =>
+    JSON.parse(Deno.readTextFileSync(file)).tokens.find((one) => one.name === name).roles.join();
+  const limits = "--prefix app/ --rate 10 --concurrency 2";
+  try {
+    for (
+      const words of [
+        "ops --roles read,write,admin",
+        `app --roles read ${limits}`,
+        "job --owner ops",
+        "rotate ops ops-2",
+      ]
+    ) assertEquals(await run(words), 0, words);
+    assertEquals(["job", "ops-2"].map(rolesOf), ["read,write", "read,write,admin"]);
+
+    const before = Deno.readTextFileSync(file);
+    for (
+      const words of [
+        "create app",
+        `app ${limits}`,
+        "app --roles read --prefix ap --rate 10 --concurrency 2",
+        "app --roles read --prefix app/ --concurrency 2",
+        "app --roles read --prefix app/ --rate 10 --concurrency 3",
+        "rotate ops job",
+        "rotate job ops",
+        "new --roles read --owner opps",
+        "revoke",
+        "list --prefix app/",
+      ]
+    ) assertEquals(await run(words), 64, words);
+    assertEquals(await run("ls"), 0);
+    assertEquals(Deno.readTextFileSync(file), before);
+    assertEquals(await run(`app --roles read ${limits}`), 0);
+  } finally {
+    console.error = error;
+    Deno.removeSync(dir, { recursive: true });
+  }
 });
 
 Deno.test("tokens are listed and removed, and a rotation keeps every right and limit", async () => {

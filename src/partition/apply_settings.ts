@@ -1,6 +1,7 @@
 // Pure functions that apply the commands for settings and the feature level to the cluster map.
 
 import { type LogIndex, META_PARTITION } from "../base/ids.ts";
+import { Level } from "../base/levels.ts";
 import { CACHE_RULES_MAX } from "../base/limits.ts";
 import { withEntry } from "./apply_members.ts";
 import type {
@@ -43,17 +44,27 @@ export function setLeaderPlacement(
   });
 }
 
+/**
+ * Sets or removes a cache rule. A command with `redisOnly` keeps a rule that has its policy already,
+ * because Redis clients repeat their setting at every start.
+ */
 export function setCache(map: ClusterMap, epoch: LogIndex, command: SetCache): MetaOutcome {
-  const { prefix, policy } = command;
+  const { prefix, policy, redisOnly } = command;
   const { caches: before = [], ...rest } = map;
-  if (before.find((rule) => rule.prefix === prefix)?.policy === policy) return UNCHANGED;
+  const old = before.find((rule) => rule.prefix === prefix);
+  if (old?.policy === policy && (redisOnly || !old?.redisOnly)) return UNCHANGED;
   const caches = before.filter((rule) => rule.prefix !== prefix)
-    .concat(policy === undefined ? [] : [{ prefix, policy }])
+    .concat(policy === undefined ? [] : [{ prefix, policy, ...redisOnly && { redisOnly } }])
     .sort((a, b) => a.prefix < b.prefix ? -1 : 1);
   if (caches.length > CACHE_RULES_MAX) {
     return rejected("limit", `there are ${CACHE_RULES_MAX} cache rules already: remove one`);
   }
-  return changed({ ...rest, epoch, ...(caches.length > 0 ? { caches } : {}) });
+  return changed({
+    ...rest,
+    epoch,
+    ...caches.length > 0 && { caches },
+    ...map.level >= Level.Unattended && { cachesEpoch: epoch },
+  });
 }
 
 export function recordWorkload(

@@ -30,7 +30,13 @@ export type MetaResult =
   /**
    * Success. `changed` is false if the command had no effect, and `epoch` is the resulting epoch.
    */
-  | { readonly ok: true; readonly changed: boolean; readonly epoch: LogIndex }
+  | {
+    readonly ok: true;
+    readonly changed: boolean;
+    readonly epoch: LogIndex;
+    /** The resulting map's `cachesEpoch`, if it has one. */
+    readonly cachesEpoch?: LogIndex;
+  }
   | { readonly ok: false; readonly code: MetaRejection; readonly detail: string };
 
 /** Effect of a command on the map. */

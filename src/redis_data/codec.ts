@@ -11,6 +11,7 @@
 // byte above 0x7f is escaped as a lone surrogate from \udc80 to \udcff, which valid text never
 // contains.
 
+import { REDIS_COLLECTION_TYPE_PREFIX } from "../base/content_type.ts";
 import type { ContentType } from "../store/types.ts";
 import {
   expectArray,
@@ -68,7 +69,7 @@ const KINDS = new Map(Object.entries(CONTENT_TYPES).map(([kind, type]) => [type,
 
 /** Returns the kind of collection that a content type denotes, or undefined for a string. */
 export function kindOf(contentType: ContentType): Kind | undefined {
-  return contentType.startsWith("application/x-redis-") ? KINDS.get(contentType) : undefined;
+  return contentType.startsWith(REDIS_COLLECTION_TYPE_PREFIX) ? KINDS.get(contentType) : undefined;
 }
 
 export function emptyCollection<K extends CollectionKind>(kind: K): InlineKinds[K] {

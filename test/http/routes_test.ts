@@ -102,7 +102,10 @@ Deno.test("the index, health and cluster routes support GET and HEAD", async () 
     ready: false,
     reason: "no leader",
   }]);
-  assertEquals((await api.get("/cluster")).json, JSON.parse(JSON.stringify(api.node.cluster())));
+  assertEquals(
+    (await api.get("/cluster")).json,
+    JSON.parse(JSON.stringify({ ...api.node.cluster(), caches: [] })),
+  );
   for (const target of ["/", "/cluster", "/health/live", "/openapi.json"]) {
     const head = await api.call("HEAD", target);
     assertEquals([head.status, head.text], [200, ""]);

@@ -66,11 +66,17 @@ Deno.test("the status names idle members only if there are any, and needs a map"
 Deno.test("a token without the role read gets the routing, but no statistics", () => {
   const view = { routing: [1], members: [{ name: "n1", load: 1 }], partitions: [1], tiering: {} };
   return assertRows(
-    (principal) => get(routes.cluster, { cluster: () => view }, "", { principal }).json(),
+    (principal) =>
+      get(routes.cluster, { cluster: () => view, caches: () => [] }, "", { principal }).json(),
     [
-      [undefined, view],
-      [createPrincipal(["read"]), view],
-      [createPrincipal(["write"]), { routing: [1], members: [{ name: "n1" }], partitions: [] }],
+      [undefined, { ...view, caches: [] }],
+      [createPrincipal(["read"]), { ...view, caches: [] }],
+      [createPrincipal(["write"]), {
+        routing: [1],
+        members: [{ name: "n1" }],
+        partitions: [],
+        caches: [],
+      }],
     ],
   );
 });

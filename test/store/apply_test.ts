@@ -152,3 +152,15 @@ Deno.test("evict removes only victims that are unchanged and unlocked, and says 
     [["delete", "plain", true], ["expire", "expired", undefined]],
   );
 });
+
+Deno.test("a fence outlives a snapshot, and makes a partition ignore evictions by older maps", () => {
+  const driver = new Driver(Level.Unattended);
+  driver.put("key", "v");
+  const victims = [{ key: "key", revision: driver.store.get("key").revision }];
+  for (const epoch of [7, 5]) driver.apply({ kind: "fenceEviction", epoch });
+  driver.reload();
+  for (const stamp of [{}, { epoch: 6 }]) driver.apply({ kind: "evict", victims, ...stamp });
+  assertEquals(driver.store.evictedKeys, 0);
+  driver.apply({ kind: "evict", victims, epoch: 7 });
+  assertEquals(driver.store.get("key"), undefined);
+});

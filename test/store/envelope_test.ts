@@ -190,6 +190,8 @@ Deno.test("an entry starts with the lowest level that can apply its command", ()
     [{ kind: "markTiered" }, Level.Tiering],
     [{ kind: "postpone", deadlines: [] }, Level.OneCluster],
     [{ kind: "evict", victims: [{ key: "k", revision: 7 }] }, Level.OneCluster],
+    [{ kind: "evict", victims: [], epoch: 3 }, Level.Unattended],
+    [{ kind: "fenceEviction", epoch: 3 }, Level.Unattended],
     [{ kind: "clockLag", lagMs: 1, isExact: true }, Level.Reservations],
   ];
   assertEquals(rows.map(([command]) => entryOf(command)[0]), rows.map(([, level]) => level));

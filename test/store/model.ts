@@ -161,6 +161,7 @@ export class Model {
       case "txn":
         return this.#transact(command);
       case "evict":
+      case "fenceEviction":
       case "postpone":
       case "markTiered":
       case "clockLag":

@@ -3,6 +3,8 @@
 // can, names the rest, and then fails.
 
 import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
+import { toRedisType } from "../../base/content_type.ts";
+import { Level } from "../../base/levels.ts";
 import { KEY_SIZE_BYTES_MAX, TTL_MS_MAX } from "../../base/limits.ts";
 import { type BatchOperation, type Kv, PontoonError } from "../../client/mod.ts";
 import { decodeStoredCollection, type InlineCollection, kindOf } from "../../redis_data/codec.ts";
@@ -67,7 +69,9 @@ export async function importFromRedis(
     throw new Exit(EXIT.error, [...problems].join(". "));
   };
   const seed = await connect(parseRedisAddress(options));
-  const run = new RedisImport(context, await context.kv(), options);
+  const kv = await context.kv();
+  const { level = Level.First } = (await kv.admin.view()).featureLevel ?? {};
+  const run = new RedisImport(context, kv, options, level >= Level.Unattended);
   const report = (problem: string) => void run.gaps.add(problem);
   const shards = await findShards(seed, report);
   if (shards) context.note(`Reading ${shards.primaries.length} shards of a Redis cluster`);
@@ -124,7 +128,16 @@ class RedisImport {
   /** Warnings about a server instead of its keys. */
   readonly #notes = new Set<string>();
 
-  constructor(context: Context, kv: Kv, { ifAbsent = false, match }: RedisImportOptions) {
+  /** Whether strings are stored as a Redis client stores them (invariant: redis-mark). */
+  readonly #marksStrings: boolean;
+
+  constructor(
+    context: Context,
+    kv: Kv,
+    { ifAbsent = false, match }: RedisImportOptions,
+    marksStrings: boolean,
+  ) {
+    this.#marksStrings = marksStrings;
     this.#context = context;
     this.#kv = kv;
     this.#ifAbsent = ifAbsent;
@@ -250,6 +263,7 @@ class RedisImport {
       ttlMs = TTL_MS_MAX;
     }
     const ifRevision = this.#ifAbsent ? 0 : undefined;
+    if (this.#marksStrings) contentType = toRedisType(contentType);
     return { op: "put", key, value, contentType, ttlMs, ifRevision };
   }
 

@@ -1,6 +1,7 @@
 // Renders the results of single-key reads and writes as HTTP responses, including the errors of
 // writes that were rejected when they were applied.
 
+import { toPublicType } from "../../base/content_type.ts";
 import { TXN_RANGE_KEYS_MAX } from "../../base/limits.ts";
 import type { ReadResponse, WriteResponse } from "../../node/service.ts";
 import {
@@ -70,10 +71,11 @@ export function renderRead(
       response = new Response(coded ? compressedBytes(value) : valueBody(plainValue(value)));
       const { headers } = response;
       if (coded) headers.append("content-encoding", "zstd");
-      headers.set("content-type", record.contentType);
+      const contentType = toPublicType(record.contentType);
+      headers.set("content-type", contentType);
       headers.append("x-content-type-options", "nosniff");
       // Browsers never execute plain text or untyped bytes.
-      if (record.contentType !== TEXT_TYPE && record.contentType !== BYTES_TYPE) {
+      if (contentType !== TEXT_TYPE && contentType !== BYTES_TYPE) {
         headers.append("content-security-policy", RAW_POLICY);
       }
     } else {

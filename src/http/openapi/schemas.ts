@@ -140,8 +140,9 @@ export const CacheSchema = z.strictObject({
   prefix: z.string().refine(
     (text) => text.isWellFormed() && utf8Bytes(text).length <= KEY_SIZE_BYTES_MAX,
     "must be well-formed text, no longer than a key",
-  ).openapi({ description: "Empty for Redis database 0.", example: "cache:" }),
+  ).openapi({ description: "Key prefix, which may be empty.", example: "cache:" }),
   policy: z.enum(CACHE_POLICIES).nullable().describe("Null removes the rule."),
+  redisOnly: z.boolean().optional().describe("Evict only values that Redis clients wrote."),
 }).openapi("CacheRule");
 
 export const CopiesSchema = z.strictObject({
@@ -283,6 +284,7 @@ export const ClusterSchema = z.object({
     "The responding node's tiered storage, if it has `--tiering` or value files.",
   ),
   copies: z.int().describe("Target replication factor of data partitions."),
+  caches: z.array(CacheSchema).describe("Cache rules within the token's prefixes."),
   leaderPlacement: z.object({
     placement: z.enum(["gathered", "spread"]).describe("The placement in force."),
     setting: PlacementSettingSchema,

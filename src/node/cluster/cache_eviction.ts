@@ -166,7 +166,9 @@ export class CacheEviction {
     }
     const victims = Array.from(isCurrent() ? chosen : [], ([key, revision]) => ({ key, revision }));
     const proposals: Promise<unknown>[] = [];
-    while (victims.length > 0) proposals.push(data.evict(victims.splice(0, EXPIRE_BATCH_KEYS)));
+    while (victims.length > 0) {
+      proposals.push(data.evict(victims.splice(0, EXPIRE_BATCH_KEYS), topology.epoch));
+    }
     void Promise.all(proposals).then(() => {
       cache.evictedIndex = proposals.length > 0 ? data.appliedIndex : 0;
     });

@@ -239,7 +239,7 @@ export interface WireCutResponse extends WireOk {
 
 /** Response to `Meta`. */
 export type WireMetaResponse =
-  | { ok: true; changed: boolean; epoch: number }
+  | { ok: true; changed: boolean; epoch: number; cachesEpoch?: number }
   | {
     ok: false;
     code:

@@ -2,6 +2,7 @@
 
 import { bytesFromLatin1 } from "../../../src/base/bytes.ts";
 import { TEXT_TYPE } from "../../../src/base/content_type.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { COMMAND_TABLE } from "../../../src/redis/commands/table.ts";
 import { OPEN_ACCESS } from "../open_access.ts";
 import { replyText } from "../../../src/redis_data/resp/reply_encoder.ts";
@@ -13,7 +14,8 @@ import { ManualClock, TestRedisServer } from "../harness.ts";
 export function resolve(request, more = {}) {
   const given = typeof request === "string" ? request.split(" ") : request;
   const { command, words } = COMMAND_TABLE.find(given);
-  return { command, call: { client: {}, context: {}, database: 0, words, ...more } };
+  const context = { service: { levelOf: () => NEWEST_LEVEL } };
+  return { command, call: { client: {}, context, database: 0, words, ...more } };
 }
 
 /** Calls the handler of the given kind, such as `work` or `edit`. */

@@ -6,7 +6,10 @@ import { CommandError } from "../../../src/redis_data/command_error.ts";
 import { handle, recordWith } from "./calls.ts";
 
 const NOW_MS = 1000;
-const plan = (request) => handle("work", request, { context: { clock: { wallMs: () => NOW_MS } } });
+const plan = (request) =>
+  handle("work", request, {
+    context: { clock: { wallMs: () => NOW_MS }, service: { levelOf: () => 1 } },
+  });
 
 Deno.test("a time becomes a deadline or a TTL, clamped to the safe integers from 0", () => {
   const at = (timeMs) => ({ kind: "at", timeMs });

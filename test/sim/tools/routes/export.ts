@@ -1,6 +1,7 @@
 // Route: `kv export` to a file or a pipe, and `kv import` of its output.
 
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import { toPublicType } from "../../../../src/base/content_type.ts";
 import { Level } from "../../../../src/base/levels.ts";
 import { checkCopy, checkRevisions } from "../compare.ts";
 import { maybe, occupyTarget, require, type Scene } from "../scene.ts";
@@ -91,6 +92,8 @@ export async function exportAndImport(scene: Scene): Promise<void> {
     expiry: "remaining",
     rename: (key) => has(key) ? key : undefined,
     ignores: (key) => key.startsWith("fixed/") && !has(key) || mayMixPages && isPaged(key),
+    // An export holds what readers see, which leaves out the mark of Redis clients.
+    isSameType: (original, copy) => toPublicType(original) === copy,
     kept,
   });
   if (range.length === 0) checkRevisions(scene, kept);

@@ -4,6 +4,7 @@
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { READ_REPLICAS_MAX } from "../../src/base/limits.ts";
+import { findCachePrefixDoubt } from "../../src/base/slips.ts";
 
 const HOST = "127.0.0.1";
 const NODES_DEFAULT = 3;
@@ -196,6 +197,14 @@ export function parseOptions(args: string[]): ClusterOptions | undefined {
   });
   if (values.tiering) nodeOptions.push("--tiering");
   const shape = { nodes, nodesGiven, partitions, ...readReplicas > 0 && { readReplicas } };
+  for (const prefix of values.cache ?? []) {
+    const doubt = findCachePrefixDoubt(prefix);
+    if (doubt === undefined) continue;
+    throw new ClusterError(
+      `Cannot use --cache ${JSON.stringify(prefix)}: ${doubt}. To evict such keys, start without ` +
+        "it and run kv cache PREFIX allkeys-lru",
+    );
+  }
   const caches = values.cache && { caches: values.cache };
   return { ...place, ...shape, ...caches, fresh: values.fresh, restart, nodeOptions };
 }

@@ -314,3 +314,35 @@ Deno.test("commands preserve the digits of large JSON numbers", async () => {
   for (const out of outputs) assertMatch(out, new RegExp(`\\{"n":${number}\\}`));
   await kv(["del", "{big}a"]);
 });
+
+Deno.test("cache lists, sets and removes rules, and a slip changes none", async () => {
+  const listed = async () => (await kv(["cache", "list"])).out;
+  for (const word of ["", "page:*", "status", "remove", "noeviction"]) {
+    assertEquals((await kv(["cache", word])).code, 2, word);
+  }
+  assertEquals(await listed(), "");
+  await kv(["put", "page:home", "html"]);
+  assertMatch((await kv(["cache", "page:"])).out, /allkeys-lru; the prefix covers 1 key\n/);
+  await kv(["cache", "list", "volatile-lru"]);
+  assertEquals(await listed(), '"list" volatile-lru\n"page:" allkeys-lru\n');
+  const mistyped = await kv(["cache", "pages:", "remove"]);
+  assertEquals(mistyped.code, 3);
+  assertMatch(mistyped.err, /no cache rule for "pages:".*"page:" allkeys-lru/s);
+  for (const prefix of ["list", "page:"]) {
+    assertEquals((await kv(["cache", prefix, "remove"])).code, 0);
+  }
+  assertEquals(await listed(), "");
+});
+
+Deno.test("the transactions of a healthy partition are aborted only by force", async () => {
+  assertEquals((await kv(["transactions", "abort", "1"])).code, 4);
+  assertEquals((await kv(["transactions", "abort", "1", "--force"])).code, 0);
+});
+
+Deno.test("del empties the cluster only with --all", async () => {
+  await kv(["put", "kept", "v"]);
+  for (const flag of ["--prefix", "--start"]) assertEquals((await kv(["del", flag, ""])).code, 2);
+  assertEquals((await kv(["get", "kept"])).code, 0);
+  assertEquals((await kv(["del", "--all"])).code, 0);
+  assertEquals((await kv(["get", "kept"])).code, 3);
+});

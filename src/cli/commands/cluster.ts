@@ -1,9 +1,8 @@
-// Implements the admin commands: `member`, `drain`, `replicas`, `cache`, `level`, `partition`,
+// Implements the admin commands: `member`, `drain`, `replicas`, `level`, `partition`,
 // `transactions` and `endpoint`.
 
 import { findVoterLag } from "../../base/roles.ts";
-import { Argument, type Command, InvalidArgumentError } from "commander";
-import { CACHE_POLICIES } from "../../base/cache_rules.ts";
+import { type Command, InvalidArgumentError } from "commander";
 import { sumLoads } from "../../base/load_view.ts";
 import type { ClusterView } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
@@ -18,6 +17,7 @@ import {
   queryNode,
   toBaseUrl,
 } from "../endpoints.ts";
+import { addCacheCommand } from "./cache.ts";
 import { hashEndpoints } from "./hash.ts";
 
 export function addClusterCommands(program: Command, run: Run): void {
@@ -79,15 +79,7 @@ export function addClusterCommands(program: Command, run: Run): void {
       "Shows whether leaders are gathered or spread, and why. `gathered` and `spread` fix the placement, and `auto`, the default, means `spread`.",
     )
     .action(run(leaders));
-  program.command("cache").argument("<prefix>", "key prefix; redis-select-N/ for Redis database N")
-    .addArgument(
-      new Argument("[policy]").choices([...CACHE_POLICIES, "remove"]).default("allkeys-lru"),
-    )
-    .summary("allow the eviction of a prefix's keys")
-    .description(
-      "Lets the least recently used keys of a prefix be evicted when memory is short. The longest declared prefix of a key decides, and `kv status` lists the rules.",
-    )
-    .action(run(cache));
+  addCacheCommand(program, run);
   const level = program.command("level")
     .summary("manage the feature level: show, raise")
     .description("Shows and raises the cluster's feature level.");
@@ -142,10 +134,8 @@ export function addClusterCommands(program: Command, run: Run): void {
     .description(
       "Unlocks keys held by transactions with a permanently lost partition. Unacknowledged transactions may remain partly applied.",
     )
-    .action(run(async (context, [id]) => {
-      const count = await (await context.kv()).admin.abandon(Number(id));
-      accepted(context, `abandoned ${count} transactions with partition ${id}`);
-    }));
+    .option("--force", "proceed although the partition has a healthy leader")
+    .action(run(abortTransactions));
   const endpoint = program.command("endpoint").summary(
     "inspect individual nodes: health, status, hash",
   )
@@ -292,10 +282,31 @@ async function leaders(context: Context, [wanted]: (string | undefined)[]): Prom
   context.printResult(shown, `${shown.placement}: ${shown.reason}`);
 }
 
-async function cache(context: Context, [prefix, word]: (string | undefined)[]): Promise<void> {
-  const policy = CACHE_POLICIES.find((name) => name === word) ?? null;
-  await (await context.kv()).admin.setCache(prefix!, policy);
-  accepted(context, `${JSON.stringify(prefix)} has ${policy ? `the policy ${policy}` : "no rule"}`);
+/** Abandons a partition's transactions. A mistyped number must not break those of a live one. */
+async function abortTransactions(
+  context: Context,
+  [id]: string[],
+  { force }: { force?: boolean },
+): Promise<void> {
+  const { admin } = await context.kv();
+  const leader = force
+    ? undefined
+    : (await fetchViews(context)).find(({ body }) =>
+      body?.partitions.some(({ partition, leaderNodeId, health }) =>
+        partition === Number(id) && leaderNodeId === body.nodeId && health === "ok"
+      )
+    );
+  if (leader !== undefined) {
+    throw new Exit(
+      EXIT.conflict,
+      `Partition ${id} is not lost: ${leader.endpoint.name} leads it. Check the number with ` +
+        "kv partition list, or add --force",
+    );
+  }
+  accepted(
+    context,
+    `abandoned ${await admin.abandon(Number(id))} transactions with partition ${id}`,
+  );
 }
 
 const OLD_PLACEMENT = {

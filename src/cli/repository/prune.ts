@@ -15,6 +15,7 @@ export interface PruneOptions extends Required<RetentionOptions> {
 
 export async function prune(context: Context, url: string, options: PruneOptions): Promise<void> {
   const { keep, from, dryRun = false } = options;
+  if (from === "") throw usage("--from is empty: leave it out to prune every cluster");
   const doubt = findDoubt(options);
   if (doubt !== undefined && !dryRun) throw usage(doubt);
   using repository = openRepository(context, url);

@@ -10,6 +10,11 @@ import type { SeededRandom } from "./random.ts";
 const KEYS = Array.from({ length: 8 }, (_, i) => `spread${i}`);
 const STEPS_MAX = 4;
 const PAUSE_MS = 40;
+/**
+ * Number of clients beside snapshot scans on slow links. More of them wait so long for each other's
+ * locks that their timeout has no room for the documented pause of a cut.
+ */
+const SLOW_CLIENTS_MAX = 4;
 const ATTEMPTS_MAX = 6;
 const LAST_ATTEMPTS_MAX = 100;
 
@@ -33,7 +38,10 @@ export class ListAppendWorkload {
 
   start(): void {
     const { listAppenders = 0, listers = 0 } = this.#host.options;
-    for (let i = 0; i < listAppenders; i++) this.#begin(() => this.#runClient());
+    const clientsMax = listers > 0 && this.#hasSlowLinks ? SLOW_CLIENTS_MAX : Infinity;
+    for (let i = 0; i < Math.min(listAppenders, clientsMax); i++) {
+      this.#begin(() => this.#runClient());
+    }
     for (let i = 0; i < listers; i++) this.#begin(() => this.#list());
   }
 
@@ -49,13 +57,8 @@ export class ListAppendWorkload {
     this.#begin(() => this.#transact(steps, LAST_ATTEMPTS_MAX));
   }
 
-  /**
-   * Header for the nodes' default timeout, if cuts are taken over slow links. The simulator's usual
-   * timeout is shorter than a full write barrier and its cooldown, or than three attempts there.
-   */
-  get #timeout(): Record<string, string> {
-    const { listers, networkDelayMsMean } = this.#host.options;
-    return listers && networkDelayMsMean > 5 ? { "pontoon-timeout-ms": "5000" } : {};
+  get #hasSlowLinks(): boolean {
+    return this.#host.options.networkDelayMsMean > 5;
   }
 
   #begin(work: () => Promise<void>): void {
@@ -86,13 +89,20 @@ export class ListAppendWorkload {
   async #list(): Promise<void> {
     const random = this.#host.random.stream("listers");
     const steps = KEYS.map((key) => ["r", key, null] as const);
-    const call = { method: "GET", path: "/keys?prefix=spread&moment=new", headers: this.#timeout };
+    const call = { method: "GET", path: "/keys?prefix=spread&moment=new" };
+    const { scheduler } = this.#host;
+    let tookMs = 0;
     while (!this.#isStopped) {
-      await this.#http.think(random.between(0, 10 * PAUSE_MS));
+      // A scan waits for the cooldown of the previous one, which is three times its pause. On slow
+      // links that alone would use up the timeout, so this client waits before it sends.
+      const cooldownMs = this.#hasSlowLinks ? 3 * tookMs : 0;
+      await this.#http.think(cooldownMs + random.between(0, 10 * PAUSE_MS));
       const process = this.#processes++;
       this.#events.push({ type: "invoke", process, value: steps as never });
       const node = random.pick(this.#host.nodes.filter(({ retired }) => !retired));
+      const sentMs = scheduler.nowMs;
       const result = await this.#http.send(node, call);
+      tookMs = scheduler.nowMs - sentMs;
       // Each list is a single page, so only leaked snapshots can fill a node's limit.
       if (result.kind === "none" && result.body?.includes("too many snapshot scans")) {
         throw new Error(`finished snapshot scans were not released: ${result.body}`);
@@ -126,7 +136,6 @@ export class ListAppendWorkload {
     const reads = steps.every(([f]) => f === "r");
     const isKeyed = !reads && this.#random.chance(this.#host.options.keyedChance);
     const headers = {
-      ...this.#timeout,
       "content-type": "application/json",
       "content-length": String(body.length),
       ...(isKeyed ? { "idempotency-key": `spread-${process}` } : {}),

@@ -111,11 +111,14 @@ export function encodeCutRequest(partition: PartitionId, probe: CutProbe): Uint8
 
 /** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
 export function readCutRequest(reader: BytesReader): CutProbe {
-  const { id, holdMs, waitMs, joins, since, keeps } = parseObject(reader.raw(reader.remaining));
+  const { id, holdMs, waitMs, joins, isTurn, since, keeps } = parseObject(
+    reader.raw(reader.remaining),
+  );
   const isWhole = typeof id === "string" && Number.isFinite(holdMs) &&
     (since === undefined || Number.isSafeInteger(since));
   const waits = Number.isFinite(waitMs) ? { waitMs, joins: joins === true } : {};
-  if (isWhole) return { id, holdMs, since, keeps: keeps === true, ...waits };
+  const turn = isTurn === true ? { isTurn } : {};
+  if (isWhole) return { id, holdMs, since, keeps: keeps === true, ...waits, ...turn };
   throw new CodecError("Cannot decode a consistent-cut request: a field is missing or invalid");
 }
 

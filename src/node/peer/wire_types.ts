@@ -226,6 +226,7 @@ export interface WireCutRequest {
   holdMs: number;
   waitMs?: number;
   joins?: boolean;
+  isTurn?: boolean;
   since?: number;
   keeps: boolean;
 }

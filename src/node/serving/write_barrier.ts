@@ -8,7 +8,11 @@
 // all share the next barrier.
 
 import { assert } from "../../base/assert.ts";
-import { CUTS_WAITING_MAX, WRITE_BARRIER_MS_MAX } from "../../base/limits.ts";
+import {
+  CUTS_WAITING_MAX,
+  DISTANT_WRITE_BARRIER_MS_MAX,
+  WRITE_BARRIER_MS_MAX,
+} from "../../base/limits.ts";
 import type { CutProbe } from "../api/api_types.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Replica } from "../../replica/replica.ts";
@@ -20,7 +24,7 @@ interface WriteBarrierDeps {
   readonly store: Pick<Store, "transactions">;
 }
 
-interface BeginOptions extends Pick<CutProbe, "waitMs" | "joins"> {
+interface BeginOptions extends Pick<CutProbe, "waitMs" | "joins" | "isTurn"> {
   /** The deadline of the cut's request, after which round 2 is unlikely to arrive. */
   readonly deadlineMs?: number;
 }
@@ -60,20 +64,23 @@ export class WriteBarrier {
    * Raises the barrier for at most `durationMs`. `done` runs once: with true in the synchronous
    * step in which the partition is found drained, or with false if the barrier is lowered first or
    * cannot be raised within `waitMs`. The hold ends by `deadlineMs`, because a longer hold would
-   * only pause writes and lengthen the cooldown for other cuts.
+   * only pause writes and lengthen the cooldown for other cuts. With `isTurn`, `done` does not wait
+   * for the partition to drain.
    */
   begin(
     id: string,
     durationMs: number,
     done: (isStill: boolean) => void,
-    { waitMs = 0, joins = false, deadlineMs = Infinity }: BeginOptions = {},
+    { waitMs = 0, joins = false, isTurn = false, deadlineMs = Infinity }: BeginOptions = {},
   ): void {
     const { clock } = this.#deps;
     const isFree = this.#waitingCuts.size === 0 && clock.monotonicMs() >= this.#nextMs;
     const raise = (): void => {
       const leftMs = deadlineMs - clock.monotonicMs();
-      if (leftMs > 0) this.#raise(id, Math.min(durationMs, leftMs), done);
-      else done(false);
+      if (leftMs <= 0) return done(false);
+      const hold = this.#raise(id, Math.min(durationMs, leftMs));
+      if (isTurn) done(true);
+      else this.#awaitDrain(id, hold, done);
     };
     if (this.isActive ? joins : isFree) return raise();
     if (waitMs <= 0 || this.#waitingCuts.size >= CUTS_WAITING_MAX) return done(false);
@@ -100,21 +107,28 @@ export class WriteBarrier {
     });
   }
 
-  #raise(id: string, durationMs: number, done: (isStill: boolean) => void): void {
+  /** Adds or replaces the hold of a cut, and returns the timer that ends it. */
+  #raise(id: string, durationMs: number): TimerHandle {
     const { clock } = this.#deps;
     this.#cooldown?.cancel();
     const nowMs = clock.monotonicMs();
     if (!this.isActive) this.#startedMs = nowMs;
-    const leftMs = Math.max(0, this.#startedMs + WRITE_BARRIER_MS_MAX - nowMs);
+    // The bound counts from the start of the barrier, so cuts that join it cannot keep it up.
+    const boundMs = Math.min(
+      Math.max(durationMs, WRITE_BARRIER_MS_MAX),
+      DISTANT_WRITE_BARRIER_MS_MAX,
+    );
+    const leftMs = Math.max(0, this.#startedMs + boundMs - nowMs);
     const timer = clock.setTimer(Math.min(durationMs, leftMs), () => this.end(id));
     this.#holders.get(id)?.cancel();
     this.#holders.set(id, timer);
-    const check = () => {
-      if (this.#holders.get(id) !== timer) return done(false);
-      if (this.#isDrained) return done(true);
-      clock.setTimer(CHECK_INTERVAL_MS, check);
-    };
-    check();
+    return timer;
+  }
+
+  #awaitDrain(id: string, hold: TimerHandle, done: (isStill: boolean) => void): void {
+    if (this.#holders.get(id) !== hold) return done(false);
+    if (this.#isDrained) return done(true);
+    this.#deps.clock.setTimer(CHECK_INTERVAL_MS, () => this.#awaitDrain(id, hold, done));
   }
 
   /**

@@ -9,6 +9,8 @@ import { CallLog, createStub, OVERLOADED, peek } from "../doubles.ts";
 import type { CutProbe } from "../../../src/node/service.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
+const ALONE = { topology: { map: { members: [] } }, transport: {} };
+
 /** Creates partitions 1 and 2. `between` runs between the two rounds of each attempt. */
 function rig(between: (indexes: Map<number, number>, attempt: number) => void = () => {}) {
   const indexes = new Map([[1, 10], [2, 20]]);
@@ -27,6 +29,7 @@ function rig(between: (indexes: Map<number, number>, attempt: number) => void = 
     random: { float: () => 0.5 },
     nodeId: "a",
     bootNonce: 1,
+    ...ALONE,
     service: { levelOf: () => Level.ConsistentCuts },
     router: {
       read: (_kind, partition, read) => {
@@ -83,6 +86,7 @@ Deno.test("each failed attempt at a snapshot releases the views that it took", a
     random: { float: () => 0.5 },
     nodeId: "a",
     bootNonce: 1,
+    ...ALONE,
     service: {
       levelOf: () => Level.ConsistentCuts,
       releaseSnapshot: (name) => released.push(name),
@@ -108,7 +112,7 @@ function startCut({ partitions = [1, 2], level = Level.Reservations, timeoutMs =
   });
   const service = { levelOf: () => level, ...calls.spies("releaseSnapshot") };
   const random = { float: () => 0.5 };
-  const deps = { clock, random, nodeId: "a", bootNonce: 1, service, router: { read } };
+  const deps = { clock, random, nodeId: "a", bootNonce: 1, service, router: { read }, ...ALONE };
   const keeps = holders !== undefined;
   const cut = new CutCoordinator(deps).find(partitions, keeps, { timeoutMs }, undefined, holders);
   return { clock, calls, read, cut };
@@ -123,8 +127,8 @@ Deno.test("a cut queues at its first partition from level 24 on, and then joins 
   const { read, cut, calls } = startCut({ holders: 2 });
   assertEquals(read.open(), [[1, 100, 1500, false]]);
   await read.answer(STILL);
-  assertEquals(read.open(), [[2, 100, 100, true]]);
-  await read.answer(STILL);
+  assertEquals(read.open(), [[1, 100, 100, true], [2, 100, 100, true]]);
+  await read.answer(STILL, STILL);
   await read.answer(STILL, STILL);
   assertEquals([(await peek(cut)).id, calls.take()], ["a-1-1-x2", []]);
 });
@@ -137,7 +141,7 @@ Deno.test("a failure in either round ends a cut, lowers its barriers and frees i
   for (const isInFirstRound of [true, false]) {
     const { read, cut, calls } = startCut({ holders: 2 });
     await read.answer(STILL);
-    await read.answer(isInFirstRound ? OVERLOADED : STILL);
+    await read.answer(STILL, isInFirstRound ? OVERLOADED : STILL);
     if (isInFirstRound) assertEquals(read.open(), [[1, "check"]]);
     else await read.answer(STILL, OVERLOADED);
     assertEquals([await peek(cut), calls.take()], [OVERLOADED, [["releaseSnapshot", "a-1-1-x2!"]]]);

@@ -17,19 +17,14 @@ const CHECK_INTERVAL_MS = 1000;
 
 const CUT_OFF_REPLY = failureReply(CUT_OFF);
 
-/** Returns whether this node misses changes that other nodes serve. */
-function isCutOff({ service }: RedisContext): boolean {
-  return service.hasMap && service.isCutOffFrom(service.dataPartitions());
-}
-
 /** Rejects a command that needs no leader, but whose reply would mislead on a cut-off node. */
 export function rejectIfCutOff(context: RedisContext, client: Client): void {
   if (context.service.isCutOff && !client.isReadOnly) throw new CommandError(CUT_OFF_REPLY.text);
 }
 
 /** Sentinel clients look like any other client. A read replica is never their master. */
-function turnsAwaySentinelClients(context: RedisContext): boolean {
-  return context.sentinel.isInUse && !context.service.isReadReplica && isCutOff(context);
+function turnsAwaySentinelClients({ sentinel, service }: RedisContext): boolean {
+  return sentinel.isInUse && !service.isReadReplica && service.isCutOff;
 }
 
 /**
@@ -49,7 +44,7 @@ export function monitorCutOff(context: RedisContext): Ticker {
     lost = new Set(service.dataPartitions().filter((one) => service.isCutOffFrom([one])));
     // Even a node in the majority misses the changes of a partition that a minority serves.
     if (!lost.isSubsetOf(before)) tracking.missed();
-    if (isCutOff(context)) endWaits(context);
+    if (lost.size > 0) endWaits(context);
   };
   const ticker = new Ticker(clock, CHECK_INTERVAL_MS, () => {
     sentinel.check();
@@ -68,6 +63,6 @@ function endWaits(context: RedisContext): void {
     const partitions = client.blockedOn?.map((key) => service.partitionOf(key));
     if (partitions && service.isCutOffFrom(partitions)) client.endWait?.(CUT_OFF_REPLY);
     // A subscriber gets no error, because libraries drop a subscription that they cannot renew.
-    if (client.isSubscribed && !client.isReadOnly) void client.line.finish();
+    if (service.isCutOff && client.isSubscribed && !client.isReadOnly) void client.line.finish();
   }
 }

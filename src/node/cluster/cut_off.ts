@@ -31,6 +31,11 @@ export class CutOffDetector {
   readonly #lackingMs = new Map<PartitionId, number>();
   /** The partitions whose majority has been out of reach for `CUT_OFF_AFTER_MS`. */
   readonly #lost = new Set<PartitionId>();
+  /**
+   * Whether another node is likely to reach more partitions, because this one reaches neither the
+   * meta group's majority nor most of the members.
+   */
+  #isInMinority = false;
   #tickedMs = Infinity;
 
   constructor(deps: CutOffDeps) {
@@ -44,8 +49,7 @@ export class CutOffDetector {
   /** Implements `KvService.isCutOffFrom`. */
   isCutOffFrom(partitions: readonly PartitionId[]): boolean {
     const isLost = (partition: PartitionId) => this.#lost.has(partition);
-    // If this node reaches the meta group's majority, no other is likely to reach more partitions.
-    return isLost(META_PARTITION) ? partitions.some(isLost) : partitions.every(isLost);
+    return this.#isInMinority ? partitions.some(isLost) : partitions.every(isLost);
   }
 
   /** Returns whether a request for the partition's leader should fail instead of waiting. */
@@ -86,7 +90,16 @@ export class CutOffDetector {
         leaders.changed();
       }
     }
+    this.#isInMinority = this.#lost.has(META_PARTITION) && !this.#reachesMostMembers();
     this.#set(index.dataPartitions.every((partition) => this.#lost.has(partition)));
+  }
+
+  /** Counts the members that hold a voter, which leaves out dead ones that have been replaced. */
+  #reachesMostMembers(): boolean {
+    const { linkCosts, nodeId, topology } = this.#deps;
+    const replicas = topology.map.partitions.flatMap((entry) => entry.replicas);
+    const members = [...new Set(replicas.map((replica) => replica.nodeId))];
+    return 2 * members.filter((to) => linkCosts.reaches(nodeId, to)).length > members.length;
   }
 
   /** Checks the voters after a move, which a group can complete before the map records it. */

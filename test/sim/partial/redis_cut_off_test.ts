@@ -80,3 +80,32 @@ Deno.test("a node in the majority invalidates caches when it loses a partition",
     assertEquals(user.client.pushes, [["invalidate", null]]);
   });
 });
+
+Deno.test("losing the meta group and some partitions ends no subscription and no watch", async () => {
+  await withIdleCluster({ ...OPTIONS, nodes: 7, partitions: 8 }, async (cluster) => {
+    const { partitions: [meta], members } = cluster.view(cluster.nodes[0]);
+    const voters = meta.replicas.filter(({ role }) => role === "voter").map(({ nodeId }) => nodeId);
+    const lost = members.filter(({ nodeId }) => voters.slice(0, 3).includes(nodeId));
+    const isLost = (node) => lost.some(({ name }) => name === node.name);
+    const survivors = cluster.nodes.filter((node) => !isLost(node));
+    const ended: string[] = [];
+    for (const node of survivors) {
+      const subscriber = await RedisUser.connect(cluster, node);
+      await subscriber.call("SUBSCRIBE", "news");
+      subscriber.client.closed.then(() => ended.push(`the subscription at ${node.name}`));
+      node.process.incarnation.run(async () => {
+        const watch = await node.process.handler(
+          new Request(`http://${node.name}:80/watch?prefix=`),
+        );
+        await Array.fromAsync(watch.body);
+        ended.push(`the watch at ${node.name}`);
+      });
+    }
+    await cluster.run(500);
+    for (const node of cluster.nodes.filter(isLost)) node.crash();
+    await cluster.run(10_000);
+    assertEquals(ended, []);
+    const publisher = await RedisUser.connect(cluster, survivors[0]);
+    assertEquals(await publisher.call("PUBLISH", "news", "x"), survivors.length);
+  });
+});

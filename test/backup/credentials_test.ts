@@ -33,6 +33,16 @@ const SOURCES = {
     Deno.writeTextFileSync(`${proofFile}.config`, config);
     return { AWS_CONFIG_FILE: `${proofFile}.config`, AWS_PROFILE: "backup" };
   },
+  "a process in the credentials file": (_, proofFile) => {
+    Deno.writeTextFileSync(`${proofFile}.config`, "[profile backup]\ncredential_process = false\n");
+    const text = `[backup]\r\ncredential_process = cat "${proofFile}.json"\r\n`;
+    Deno.writeTextFileSync(`${proofFile}.credentials`, text);
+    return {
+      AWS_CONFIG_FILE: `${proofFile}.config`,
+      AWS_SHARED_CREDENTIALS_FILE: `${proofFile}.credentials`,
+      AWS_PROFILE: "backup",
+    };
+  },
 };
 
 for (const [name, configure] of Object.entries(SOURCES)) {
@@ -117,4 +127,41 @@ Deno.test("a session token that cannot be renewed ends the backup once it has ex
   const now = performance.now.bind(performance);
   performance.now = () => now() + 60_000;
   assertEquals(await readKind().finally(() => delete performance.now), "expired");
+});
+
+Deno.test("the errors that STS documents as passing are transient, and others are final", async () => {
+  using folder = new Folder();
+  await using s3 = serveS3();
+  const { AWS_ENDPOINT_URL } = s3.env;
+  Deno.writeTextFileSync(folder.file("proof"), "dummy");
+  const identity = SOURCES["a web identity token"](AWS_ENDPOINT_URL, folder.file("proof"));
+  const kinds = {
+    IDPCommunicationError: "transient",
+    Throttling: "transient",
+    RequestLimitExceeded: "transient",
+    IDPRejectedClaim: "rejected",
+  };
+  for (const [code, kind] of Object.entries(kinds)) {
+    s3.intercept = () => s3Error(400, code);
+    using store = open({ AWS_ENDPOINT_URL, ...identity });
+    assertEquals((await assertRejects(() => store.list(""))).kind, kind, code);
+  }
+});
+
+Deno.test("requests are signed for the profile's region, unless a variable names one", async () => {
+  using folder = new Folder();
+  await using s3 = serveS3();
+  const AWS_CONFIG_FILE = folder.file("config");
+  const config = "[default]\nregion = eu-west-1 # Ireland\n[profile far]\nregion=sa-east-1\n";
+  Deno.writeTextFileSync(AWS_CONFIG_FILE, config);
+  const regions = [];
+  s3.intercept = ({ headers }, respond) => {
+    regions.push(headers.get("authorization").split("/")[2]);
+    return respond();
+  };
+  for (const more of [{}, { AWS_PROFILE: "far" }, { AWS_PROFILE: "none" }, { AWS_REGION: "r" }]) {
+    using store = open({ ...s3.env, AWS_REGION: "", AWS_CONFIG_FILE, ...more });
+    await store.list("");
+  }
+  assertEquals(regions, ["eu-west-1", "sa-east-1", "us-east-1", "r"]);
 });

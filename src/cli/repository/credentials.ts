@@ -9,7 +9,7 @@ import { rootCauseMessage } from "../../client/calls/connect_errors.ts";
 import { usage } from "../exit.ts";
 import { parseFields } from "../format.ts";
 import type { Io } from "../io.ts";
-import { statFile } from "../replacement.ts";
+import { readProfileSetting } from "./aws_profile.ts";
 import { StoreError } from "./store.ts";
 import { readElements } from "./xml.ts";
 
@@ -20,6 +20,9 @@ const FETCH_MS_MAX = 30_000;
 /** The agent of ECS, and the hosts that may serve container credentials without TLS. */
 const ECS_ORIGIN = "http://169.254.170.2";
 const CONTAINER_HOST = /^(localhost|127(\.\d+){3}|\[::1\]|169\.254\.170\.23?|\[fd00:ec2::23\])$/;
+/** The errors that STS sends with status 400 although a retry can succeed. */
+const TRANSIENT_CODE =
+  /Throttl|^(IDPCommunicationError|RequestLimitExceeded|RequestTimeout|TooManyRequests|PriorRequestNotComplete)/;
 
 export interface Credentials {
   readonly accessKeyId: string;
@@ -35,11 +38,11 @@ async function fetchText(url: string | URL, init: RequestInit): Promise<string> 
   const response = await fetch(url, { ...init, redirect: "manual" });
   const text = await response.text();
   if (response.ok) return text;
-  const message = `status ${response.status} ${readElements(text, "Code").join()}`.trim();
-  throw new StoreError(
-    response.status >= 500 || response.status === 429 ? "transient" : "rejected",
-    message,
-  );
+  const { status } = response;
+  const code = readElements(text, "Code").join();
+  const isTransient = status >= 500 || status === 408 || status === 429 ||
+    TRANSIENT_CODE.test(code);
+  throw new StoreError(isTransient ? "transient" : "rejected", `status ${status} ${code}`.trim());
 }
 
 function findWebIdentity(env: Io["env"], region: string): Source | undefined {
@@ -83,14 +86,7 @@ function findContainer(env: Io["env"]): Source | undefined {
 }
 
 function findProcess(env: Io["env"]): Source | undefined {
-  const home = env("HOME") || env("USERPROFILE");
-  const path = env("AWS_CONFIG_FILE") || home && `${home}/.aws/config`;
-  const profile = env("AWS_PROFILE") || "default";
-  const sections = path && statFile(path) ? Deno.readTextFileSync(path).split(/^\s*\[/m) : [];
-  const section = sections.find((text) =>
-    /^\s*(?:profile\s+)?(.*?)\s*\]/.exec(text)?.[1] === profile
-  );
-  const command = /^[ \t]*credential_process[ \t]*=[ \t]*(\S.*)/m.exec(section ?? "")?.[1];
+  const command = readProfileSetting(env, "credential_process");
   if (command === undefined) return undefined;
   return ({ signal }) =>
     new Promise((resolve, reject) => {

@@ -1,5 +1,5 @@
 // An object store in an S3 bucket: GetObject, conditional PutObject, ListObjectsV2 and
-// DeleteObject. The endpoint and region come only from the environment.
+// DeleteObject. The endpoint and region come from the environment, never from a response.
 
 import { createHash } from "node:crypto";
 import { AwsV4Signer } from "aws4fetch";
@@ -10,6 +10,7 @@ import { readAuthorities } from "../context.ts";
 import { usage } from "../exit.ts";
 import { IdleTimer } from "../idle_timer.ts";
 import type { Io } from "../io.ts";
+import { readProfileSetting } from "./aws_profile.ts";
 import { CredentialProvider, type Credentials } from "./credentials.ts";
 import {
   type Bytes,
@@ -91,8 +92,11 @@ export class S3Store implements ObjectStore {
     if (!/^\w[\w.-]*$/.test(bucket) || folders.some((name) => /^\.{0,2}$/.test(name))) {
       throw usage(`Invalid repository ${url}: expected s3://BUCKET/PREFIX`);
     }
-    const region = env("AWS_REGION") || env("AWS_DEFAULT_REGION") || "us-east-1";
-    if (!/^[\w-]+$/.test(region)) throw usage(`Invalid region in AWS_REGION: ${region}`);
+    const region = env("AWS_REGION") || env("AWS_DEFAULT_REGION") ||
+      readProfileSetting(env, "region")?.replace(/\s+[#;].*/, "") || "us-east-1";
+    if (!/^[\w-]+$/.test(region)) {
+      throw usage(`Invalid region in AWS_REGION or the AWS profile: ${region}`);
+    }
     const endpoint = env("AWS_ENDPOINT_URL_S3") || env("AWS_ENDPOINT_URL");
     const ca = env("AWS_CA_BUNDLE");
     this.#bucket = bucket;

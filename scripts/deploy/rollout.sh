@@ -10,6 +10,7 @@ set -eu
 CHECK='read -r PONTOON_TOKEN; export PONTOON_TOKEN; exec deno run --quiet --no-config --allow-all \
   /opt/pontoon/pontoon.js kv -e https://127.0.0.1:7001 --ca /etc/pontoon/ca.pem drain --check'
 PODS='{range .items[*]}{.metadata.name}:{.status.containerStatuses[0].started}{"\n"}{end}'
+ENDING='{range .items[*]}{.metadata.name}:{.metadata.deletionTimestamp}{"\n"}{end}'
 STATE='{.metadata.generation} {.status.observedGeneration} {.status.updateRevision}'
 READY='{.metadata.labels.controller-revision-hash} {.status.containerStatuses[0].ready}'
 
@@ -20,6 +21,15 @@ retry() {
   sleep "$POLL_S"
 }
 
+# Unlike a deletion, an eviction obeys the disruption budget, which a drain of a machine shares.
+evict() {
+  name=$1
+  shift
+  printf '{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"%s"}}' "$name" |
+    kubectl "$@" create --raw "/api/v1/namespaces/$namespace/pods/$name/eviction" -f - >/dev/null
+}
+
+namespace=$(kubectl "$@" get statefulset pontoon -o "jsonpath={.metadata.namespace}")
 replaced=
 while :; do
   state=$(kubectl "$@" get statefulset pontoon -o "jsonpath=$STATE")
@@ -44,9 +54,17 @@ while :; do
   for pod in $(echo "$outdated" | sed -n '/:true$/!s/:.*//p'); do
     kubectl "$@" delete pod "$pod" --wait=false
   done
+  # A terminating pod still serves through its preStop hook, so the cluster's check counts it.
+  pods=$(kubectl "$@" get pods -l app.kubernetes.io/name=pontoon -o "jsonpath=$ENDING")
+  ending=$(echo "$pods" | sed -n 's/:..*//p' | head -n 1)
+  if [ -n "$ending" ]; then
+    retry "$ending is terminating"
+    continue
+  fi
   for pod in $(echo "$outdated" | sed -n 's/:true$//p'); do
     echo "$PONTOON_TOKEN" | kubectl "$@" exec -i "$pod" -- sh -c "$CHECK" || continue
-    kubectl "$@" delete pod "$pod" --wait=false
+    evict "$pod" "$@" || continue
+    echo "Evicted $pod"
     replaced=$pod
     break
   done

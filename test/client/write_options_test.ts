@@ -49,8 +49,8 @@ for (const [name, write] of Object.entries(WRITES)) {
 }
 
 for (const [name, set] of Object.entries(SETS)) {
-  Deno.test(`${name} honors keepTtl, and rejects an expiry that it cannot honor`, async () => {
-    await using kv = await connect();
+  Deno.test(`${name} honors keepTtl, and rejects two expiries with strict`, async () => {
+    await using kv = await connect({ strict: true });
     await kv.set("a", 1, { ttlMs: 600_000 });
     await set(kv, "a", Uint8Array.of(255), { keepTtl: true });
     const { value, ttlMs } = await kv.get("a");
@@ -103,5 +103,27 @@ Deno.test("with strict or a binary content type, a typed array is stored as byte
     }
     const asJson = { strict: true, contentType: "application/json" };
     await assertRejects(() => set(kv, "a", vector, asJson), TypeError, "would lose");
+  }
+});
+
+Deno.test("without strict, ttlMs decides beside keepTtl or a lease, as in version 0.3.0", async () => {
+  await using kv = await connect();
+  const lease = await kv.lease("{t}");
+  const writes = [
+    (key) => kv.set(key, 2, { ttlMs: 5000, keepTtl: true }),
+    (key) => kv.set(key, 2, { ttlMs: 5000, lease }),
+    (key) => kv.set(key, 2, { ttlMs: 5000, lease, keepTtl: true }),
+    (key) => kv.touch(key, 5000, { lease }),
+    async (key) => (await kv.delete(key), kv.increment(key, 1, { ttlMs: 5000, lease })),
+    (key) => kv.atomic().set(key, 2, { ttlMs: 5000, keepTtl: true }).commit(),
+  ];
+  for (const [i, write] of writes.entries()) {
+    await kv.set(`{t}${i}`, 1, { ttlMs: 600_000 });
+    await write(`{t}${i}`);
+  }
+  await lease.release();
+  for (const i of writes.keys()) {
+    const { ttlMs } = await kv.get(`{t}${i}`);
+    assert(ttlMs > 0 && ttlMs <= 5000, `write ${i} left a TTL of ${ttlMs} ms`);
   }
 });

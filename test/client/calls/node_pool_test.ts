@@ -17,6 +17,10 @@ Deno.test("an address may have a path prefix, but no user, query or fragment", (
   for (const address of ["http://me@a", "http://a?x=1", "http://a#x"]) {
     assertThrows(() => baseUrl(address), TypeError, "and nothing else");
   }
+  for (const url of ["redis://cache:6379", "rediss://:secret@cache/0", "VALKEY://cache"]) {
+    const { message } = assertThrows(() => baseUrl(url), TypeError, "a node's HTTP address");
+    assertEquals(message.includes("secret"), false);
+  }
   assertThrows(() => baseUrl("a b:c"), TypeError, "neither a URL nor HOST:PORT");
   assertThrows(() => new NodePool([]), TypeError, "no address");
   assertThrows(() => new NodePool(["a", "https://b"]), TypeError, "mix http and https");

@@ -24,9 +24,11 @@ function config(variables, [tourPort, examplePort]) {
         (name = "main", esModule = embed "${name}.mjs"),
         (name = "tour.mjs", esModule = embed "tour.mjs"),
         (name = "pontoon-client", esModule = embed "mod.js")]))`;
+  // Older compatibility dates have this flag, and reject the field `cache` of a request.
+  const example = worker("worker", '"cache_option_disabled"');
   return `using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
-  services = [${worker("tour_worker", '"nodejs_compat"')}, ${worker("worker", "")},
+  services = [${worker("tour_worker", '"nodejs_compat"')}, ${example},
     (name = "internet", network = (allow = ["127.0.0.1/32"]))],
   sockets = [
     (name = "tour", address = "127.0.0.1:${tourPort}", http = (), service = "tour_worker"),

@@ -10,7 +10,12 @@ export class EtcdCluster implements AsyncDisposable {
   readonly #children: Background[] = [];
   readonly #dir = Deno.makeTempDirSync({ prefix: "pontoon-etcd-", dir: benchDir() });
 
-  static async start(nodes: number, flags: readonly string[] = []): Promise<EtcdCluster> {
+  /** Starts a cluster. `dataDir` returns a member's directory, which is temporary by default. */
+  static async start(
+    nodes: number,
+    flags: readonly string[] = [],
+    dataDir?: (member: number) => string,
+  ): Promise<EtcdCluster> {
     const cluster = new EtcdCluster();
     const ports = freePorts(2 * nodes);
     const peers = Array.from({ length: nodes }, (_, i) => `http://127.0.0.1:${ports[2 * i + 1]}`);
@@ -20,7 +25,7 @@ export class EtcdCluster implements AsyncDisposable {
       cluster.clients.push(client);
       cluster.#children.push(
         new Background("etcd", [
-          ...["--name", `e${i}`, "--data-dir", `${cluster.#dir}/e${i}`],
+          ...["--name", `e${i}`, "--data-dir", dataDir?.(i) ?? `${cluster.#dir}/e${i}`],
           ...["--listen-client-urls", client, "--advertise-client-urls", client],
           ...["--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i]],
           ...["--initial-cluster", initial, "--initial-cluster-state", "new"],

@@ -13,6 +13,7 @@ import { CatchUp } from "../../src/replica/catch_up.ts";
 import { LogCacheStorage } from "../../src/replica/log_cache.ts";
 import type { SnapshotFile } from "../../src/replica/storage_interfaces.ts";
 import type { EntryRequest } from "../../src/wal/mod.ts";
+import { silentLog } from "../wal/rig.ts";
 
 const FOLLOWER = 2;
 const ENTRY_BYTES = 840;
@@ -34,6 +35,7 @@ function point(index: number) {
 class Leader {
   nowMs = 0;
   wanted = 0;
+  hasSlowerDisk = false;
   firstOnDisk = 2;
   sent: Message[] = [];
   readonly reads: EntryRequest[] = [];
@@ -58,7 +60,15 @@ class Leader {
   constructor(readonly entryBytes = ENTRY_BYTES) {
     const { log, snapshots } = this;
     const clock = { monotonicMs: () => this.nowMs };
-    const options = { log, snapshots, clock, wake() {}, dataBytes: () => 2048 * 100_000 };
+    const options = {
+      log,
+      snapshots,
+      clock,
+      wake() {},
+      dataBytes: () => 2048 * 100_000,
+      logger: silentLog,
+      hasSlowerDisk: () => this.hasSlowerDisk,
+    };
     this.catchUp = new CatchUp(options as unknown as ConstructorParameters<typeof CatchUp>[0], {
       core: () => this.core,
       findOffer: () => snapshots.latest?.point,
@@ -214,6 +224,33 @@ Deno.test("writes slow down but continue while the held entries exceed the budge
   }
   const written = leader.core.lastIndex - 50;
   assert(written > 590 && written < 630, `${written} entries`);
+});
+
+Deno.test("a follower with a slower disk keeps its entries, but slows no write", async () => {
+  const leader = new Leader(100_000);
+  await leader.sendSnapshot();
+  leader.log.isHoldOverBudget = true;
+  leader.catchUp.tick();
+  leader.growTo(100);
+  assert(leader.catchUp.rejectsWrites);
+  leader.hasSlowerDisk = true;
+  leader.catchUp.tick();
+  leader.growTo(200);
+  assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [50, false]);
+});
+
+Deno.test("a follower is too slow while it loses ground, and not while it gains", async () => {
+  for (const [written, isSlow] of [[3, false], [8, true]]) {
+    const leader = new Leader();
+    leader.growTo(400);
+    await leader.receive(MessageType.HeartbeatResponse);
+    for (let second = 1; second <= 15; second++) {
+      leader.nowMs += 1000;
+      leader.growTo(leader.core.lastIndex + written);
+      await leader.receive(MessageType.AppendResponse, { index: 5 * second });
+    }
+    assertEquals(leader.catchUp.listSlowFollowers(), isSlow ? [FOLLOWER] : []);
+  }
 });
 
 Deno.test("read-ahead stops at its limit until the follower acknowledges entries", async () => {

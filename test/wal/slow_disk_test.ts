@@ -56,7 +56,7 @@ Deno.test("a disk that is too slow for its log is saturated, but does not count 
     assertEquals(wal.diskStalled, false);
     await rig.scheduler.runFor(100);
   }
-  const bytesPerSecond = wal.load.findSaturatedBytesPerSecond(rig.clock.monotonicMs());
+  const bytesPerSecond = wal.saturatedBytesPerSecond;
   assert(bytesPerSecond > MIB / 4 && bytesPerSecond <= MIB / 2, `${bytesPerSecond} per second`);
 });
 

@@ -11,7 +11,14 @@ function createDiscovery() {
   const clock = new VirtualClock();
   const request = createStub((to) => to);
   const hints = new Map([[2, "b"]]);
-  const state = { diskSlow: false, diskStalled: false, isLeader: false, unusable: 0, relayed: 0 };
+  const state = {
+    holdCount: 0,
+    diskSlow: false,
+    diskStalled: false,
+    isLeader: false,
+    unusable: 0,
+    relayed: 0,
+  };
   const hosted = new Set([1]);
   const members = [{ nodeId: "a" }, { nodeId: "b" }, { nodeId: "down" }];
   members.push({ nodeId: "r", role: "read-replica" });
@@ -20,7 +27,11 @@ function createDiscovery() {
     nodeId: "a",
     wal: state,
     linkCosts: { of: () => state },
-    hosting: { meta: () => ({ replica: state }), following: (id) => hosted.has(id) || undefined },
+    hosting: {
+      peerDisks: new Map(),
+      meta: () => ({ replica: state }),
+      following: (id) => hosted.has(id) || undefined,
+    },
     leaders: { leaderOf: (id) => hints.get(id), note: (id, nodeId) => hints.set(id, nodeId) },
     transport: { request, isUp: (nodeId) => nodeId !== "down" },
     topology: {

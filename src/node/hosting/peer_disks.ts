@@ -1,0 +1,36 @@
+// What the other members have reported about the speed of their disks. A leader slows a group's
+// writes for a lagging follower, unless that follower's disk is what holds it back: it would never
+// catch up for good, and clients would fare worse than if its node were down.
+
+import type { Wal } from "../../wal/mod.ts";
+
+/** Fraction of this node's rate below which a saturated disk counts as slower. */
+const SLOWER_SHARE = 2 / 3;
+
+export interface DiskReport {
+  readonly slowDisk?: true;
+  readonly stalledDisk?: true;
+  /** Rate at which the disk was saturated recently, if it was. Older versions omit it. */
+  readonly saturatedBytesPerSecond?: number;
+}
+
+export type OwnDisk = Pick<Wal, "diskSlow" | "diskStalled" | "saturatedBytesPerSecond">;
+
+/** Returns the report that this node gives of its disk. */
+export function reportDisk(
+  { diskSlow, diskStalled, saturatedBytesPerSecond }: OwnDisk,
+): DiskReport {
+  return {
+    ...(diskSlow || diskStalled ? { slowDisk: true } : {}),
+    ...(diskStalled ? { stalledDisk: true } : {}),
+    ...(saturatedBytesPerSecond === undefined ? {} : { saturatedBytesPerSecond }),
+  };
+}
+
+/** Returns whether a disk holds its node back, and this node's own disk is clearly faster. */
+export function isSlowerDisk(other: DiskReport | undefined, own: OwnDisk): boolean {
+  if (other?.slowDisk === true && !own.diskSlow) return true;
+  const bytesPerSecond = other?.saturatedBytesPerSecond;
+  return typeof bytesPerSecond === "number" &&
+    bytesPerSecond < SLOWER_SHARE * (own.saturatedBytesPerSecond ?? Infinity);
+}

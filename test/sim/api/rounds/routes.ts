@@ -40,12 +40,18 @@ async function play(round: Round, { node }: NodeClient): Promise<void> {
     ...Array(8).fill(operations.find(({ path }) => path === "/txn")),
   ];
   const seen: Json = {};
+  const usedKeys = new Set<string | null>();
   let before = await listVersions();
   for (let i = 0; i < (isLast ? LAST_REQUESTS : FIRST_REQUESTS); i++) {
     const request = drawRequest({ random, name, root, seen }, random.pick(weighted));
     const what = `${JSON.stringify(request)} with ${roles}`;
     note(name, what);
-    const { status, text } = await http.send(request, ...STATUSES);
+    const idempotencyKey = new Headers(request.headers).get("idempotency-key");
+    // If one partition rejects a reused key while the others delete, the outcome is unknown.
+    const mayBePartial = request.method === "DELETE" && /^\/keys(\?|$)/.test(request.path) &&
+      usedKeys.has(idempotencyKey);
+    if (idempotencyKey !== null) usedKeys.add(idempotencyKey);
+    const { status, text } = await http.send(request, ...STATUSES, ...mayBePartial ? [504] : []);
     assert(!text.includes(SECRET), `${what} revealed a foreign key: ${text}`);
     assert(
       roles.includes("read") || !text.includes(OWN_VALUE),

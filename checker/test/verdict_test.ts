@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { lacksData } from "../../test/support/needs.ts";
 import { defaultDataFolder, runConformance } from "../cli/conformance.ts";
 import {
   appendKv,
@@ -37,14 +38,9 @@ const op = (
   ...(applied === undefined ? {} : { applied }),
 });
 
-Deno.test("all recorded histories get their expected verdicts", async () => {
-  try {
-    Deno.statSync(new URL("verdicts.tsv", defaultDataFolder()));
-  } catch {
-    if (Deno.env.get("PONTOON_TEST_REQUIRE") === "1") throw new Error("needs the shared histories");
-    console.log("skipped: needs the shared histories (PONTOON_SHARED)");
-    return;
-  }
+Deno.test("all recorded histories get their expected verdicts", {
+  ignore: lacksData(new URL("verdicts.tsv", defaultDataFolder())),
+}, async () => {
   const { passed, failures } = await runConformance(defaultDataFolder());
   assertEquals(failures, []);
   assert(passed > 0);

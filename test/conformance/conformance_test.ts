@@ -1,15 +1,15 @@
 // Runs etcd-raft's data-driven test scripts against the Raft core, one test step per script.
 
 import { assert, assertEquals } from "@std/assert";
+import { lacksData } from "../support/needs.ts";
 import { defaultDataFolder, hasData, runAll, runScript } from "./runner.ts";
 
-Deno.test("the Raft core passes every etcd-raft conformance script", async (t) => {
-  const folder = defaultDataFolder();
-  if (!hasData(folder)) {
-    console.log("skipped: needs ../shared/conformance");
-    assert(Deno.env.get("PONTOON_TEST_REQUIRE") !== "1", `no conformance data in ${folder}`);
-    return;
-  }
+const folder = defaultDataFolder();
+
+Deno.test("the Raft core passes every etcd-raft conformance script", {
+  ignore: lacksData(folder),
+}, async (t) => {
+  assert(hasData(folder), `no conformance scripts in ${folder}`);
   for (const { name, failure } of runAll(folder)) {
     await t.step(name, () => assertEquals(failure, null));
   }

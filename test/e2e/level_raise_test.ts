@@ -8,11 +8,10 @@ import { pathToFileURL } from "node:url";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
-import { checkOutAndBuild, commitNamed } from "../support/earlier_version.ts";
+import { checkOutAndBuild, commitNamed, RELEASES } from "../support/earlier_version.ts";
 
 const WAIT_MS_MAX = 60_000;
-/** Commit of the first release. */
-const RELEASE = "711650c656";
+const [RELEASE] = RELEASES;
 
 /** Writes a key and returns its ETag, a scan cursor and a watch cursor. */
 async function placesAfter({ http }: TestNode, key: string) {

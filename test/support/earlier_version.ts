@@ -4,8 +4,8 @@ import { fileURLToPath } from "node:url";
 import { buildArguments, builtFile } from "../../scripts/support/node_script.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-/** The latest release. */
-const RELEASE = "2b2d2866";
+/** The commits of all releases, oldest first. */
+export const RELEASES = ["711650c6", "a7bf8a5f", "02ef80b9", "11f1accb", "29d6421d", "2b2d2866"];
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */
 function git(args: readonly string[], env: Record<string, string> = {}): string | undefined {
@@ -32,7 +32,7 @@ export function commitNamed(name: string): string | undefined {
  * Returns undefined if the history does not contain it, or if this copy is not a clone.
  */
 export function earlierCommit(): string | undefined {
-  return commitNamed(Deno.env.get("PONTOON_EARLIER") || RELEASE);
+  return commitNamed(Deno.env.get("PONTOON_EARLIER") || RELEASES.at(-1)!);
 }
 
 /** Writes the files of `commit` into the existing directory `dir`, and bundles the node. */

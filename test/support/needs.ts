@@ -2,11 +2,8 @@
 // that the test runner counts as a skip. With PONTOON_TEST_REQUIRE=1 it is a failure.
 
 import { existsSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import { findProgram } from "../../scripts/support/find_program.ts";
 import { findWeed } from "../../scripts/support/seaweed.ts";
-
-const ROOT = new URL("../../", import.meta.url);
 
 /** The executable and the Debian package of each optional program. */
 const PROGRAMS = {
@@ -35,8 +32,8 @@ const PROGRAMS = {
 export const SYSTEM_PYTHON = "/usr/bin/python3";
 const REDIS_PY = { path: "/usr/lib/python3/dist-packages/redis", apt: "python3-redis" } as const;
 
-/** A program, the Python Redis client, or the folder of conformance data. */
-export type Need = keyof typeof PROGRAMS | "redis-py" | "weed" | "../shared";
+/** A program, or the Python Redis client. */
+export type Need = keyof typeof PROGRAMS | "redis-py" | "weed";
 
 /**
  * The sorted Debian packages of all optional programs, except Node, which `npx` already implies.
@@ -46,18 +43,7 @@ export const APT_PACKAGES: readonly string[] = [...Object.values(PROGRAMS), REDI
 ) => apt)
   .filter((apt) => apt !== PROGRAMS.node.apt).sort();
 
-/**
- * Returns the folder of conformance data, without a trailing slash: PONTOON_SHARED or `../shared`.
- */
-export function sharedDir(): string {
-  return Deno.env.get("PONTOON_SHARED") ??
-    fileURLToPath(new URL("../shared", ROOT));
-}
-
 function reasonOf(need: Need): string | undefined {
-  if (need === "../shared") {
-    return existsSync(sharedDir()) ? undefined : "needs ../shared (or its path in PONTOON_SHARED)";
-  }
   if (need === "weed") {
     return findWeed() === undefined
       ? "needs weed on PATH or in PONTOON_WEED (micromamba install -c conda-forge seaweedfs)"
@@ -85,5 +71,16 @@ export function lacks(need: Need): boolean {
   if (reason === undefined) return false;
   if (Deno.env.get("PONTOON_TEST_REQUIRE") === "1") throw new Error(reason);
   console.log(`skipped: ${reason}`);
+  return true;
+}
+
+/**
+ * Returns whether conformance data is missing at `path`. No package installs that data, so it is
+ * required only if PONTOON_SHARED names its folder, and the function then throws.
+ */
+export function lacksData(path: string | URL): boolean {
+  if (existsSync(path)) return false;
+  if (Deno.env.get("PONTOON_SHARED")) throw new Error(`Cannot find the conformance data: ${path}`);
+  console.log("skipped: the conformance data is absent (see docs/internals/testing.md)");
   return true;
 }

@@ -1,8 +1,8 @@
 // Tests of the detection of optional programs, and of the CI script that installs them.
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { findProgram } from "../../scripts/support/find_program.ts";
-import { APT_PACKAGES, lacks, sharedDir } from "./needs.ts";
+import { APT_PACKAGES, lacks, lacksData } from "./needs.ts";
 
 /** Runs `body` with the given environment variables, and returns what it printed. */
 function printed(variables: Record<string, string>, body: () => void): string[] {
@@ -28,23 +28,20 @@ Deno.test("findProgram() finds only installed programs", () => {
   assertEquals(findProgram("no-such-program-anywhere"), undefined);
 });
 
-Deno.test("PONTOON_SHARED overrides the folder of conformance data", () => {
-  printed({ PONTOON_SHARED: "/elsewhere" }, () => assertEquals(sharedDir(), "/elsewhere"));
+Deno.test("lacks() prints what is missing, or throws when all tests are required", () => {
+  const absent = { PATH: "", PONTOON_WEED: "" };
+  const lines = printed({ ...absent, PONTOON_TEST_REQUIRE: "" }, () => assert(lacks("weed")));
+  assertMatch(lines.join(), /^skipped: needs weed/);
+  printed({ ...absent, PONTOON_TEST_REQUIRE: "1" }, () => {
+    assertThrows(() => lacks("weed"), Error, "needs weed");
+  });
 });
 
-Deno.test("lacks() prints what is missing, or throws when all tests are required", () => {
-  const reason = "needs ../shared (or its path in PONTOON_SHARED)";
-  const PONTOON_SHARED = "/no/such/folder";
-  const lines = printed({ PONTOON_SHARED, PONTOON_TEST_REQUIRE: "" }, () => {
-    assertEquals(lacks("../shared"), true);
+Deno.test("conformance data is required only if its folder is named", () => {
+  printed({ PONTOON_SHARED: "", PONTOON_TEST_REQUIRE: "1" }, () => {
+    assertEquals([lacksData("/no/such/folder"), lacksData("/")], [true, false]);
   });
-  assertEquals(lines, [`skipped: ${reason}`]);
-  printed({ PONTOON_SHARED, PONTOON_TEST_REQUIRE: "1" }, () => {
-    assertThrows(() => lacks("../shared"), Error, reason);
-  });
-  printed({ PONTOON_SHARED: "/", PONTOON_TEST_REQUIRE: "1" }, () => {
-    assertEquals(lacks("../shared"), false);
-  });
+  printed({ PONTOON_SHARED: "/no/such" }, () => assertThrows(() => lacksData("/no/such/folder")));
 });
 
 Deno.test("lacks() names the package of a missing program", () => {

@@ -6,9 +6,7 @@ import { pathToFileURL } from "node:url";
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
-import { checkOutAndBuild, commitNamed } from "../../support/earlier_version.ts";
-
-const RELEASES = ["711650c656", "a7bf8a5f9a", "02ef80b9", "11f1accb"];
+import { checkOutAndBuild, commitNamed, RELEASES } from "../../support/earlier_version.ts";
 
 async function program(kv: Kv): Promise<unknown[]> {
   const { revision } = await kv.set("a", { n: 1 });

@@ -1,7 +1,7 @@
 // Performs the steps of a page as a reader would. Commands run as written, except that they use
 // free ports and a temporary directory.
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertNotMatch, assertStringIncludes } from "@std/assert";
 import { dirname } from "node:path";
 import { pathToFileURL } from "node:url";
 import { freePorts } from "../../scripts/support/ports.ts";
@@ -15,6 +15,8 @@ import {
 } from "../scripts/cluster_tool.ts";
 import { type CommandStep, outputPattern, type Step } from "./page_steps.ts";
 
+/** An IP address, or the host of a URL, that is not on loopback. */
+const FOREIGN_ADDRESS = /\b(?!127\.)\d+(\.\d+){3}\b|\b(https?|s3|redis):\/\/(?!127\.)/;
 const NODES = 3;
 const COMMAND_TIMEOUT_MS = 120_000;
 const STREAM_TIMEOUT_MS = 15_000;
@@ -30,6 +32,16 @@ export class Terminal implements AsyncDisposable {
   /** Values that earlier outputs gave to `<name>` placeholders. */
   readonly #values: Record<string, string> = {};
 
+  /** The HTTP address of the first node of this terminal's cluster. */
+  get address(): string {
+    return `127.0.0.1:${this.#httpPort}`;
+  }
+
+  /** The working directory. */
+  get dir(): string {
+    return this.#dir;
+  }
+
   /** Standard output of the last command. */
   get lastOutput(): string {
     return this.#lastOutput;
@@ -41,8 +53,10 @@ export class Terminal implements AsyncDisposable {
       return Deno.writeTextFileSync(path, this.#localize(step.source));
     }
     const command = step.command.replace(`npx -y ${NPX_DENO} `, "deno ");
-    if (/^deno task cluster( --nodes 1)?$/.test(command)) {
-      return await this.#startCluster(command.split(" ").slice(3));
+    if (/^deno task cluster( |$)/.test(command)) {
+      // A reader who has a cluster running keeps it for the next page.
+      if (this.#cluster !== undefined) return;
+      return await this.#startCluster(command.split(" #")[0].trim().split(" ").slice(3));
     }
     if (command.endsWith(" &")) return await this.#stream({ ...step, command });
     if (command === "deno task chaos:serve") return await this.#serveReports();
@@ -67,9 +81,10 @@ export class Terminal implements AsyncDisposable {
     const script = this.#localize(command)
       .replaceAll(/<([a-z]+)>/g, (text, name) => this.#values[name] ?? text)
       .replace(/^deno task chaos .*/, `$& --out '${this.#dir}/reports'`)
-      .replace(/^deno task /, `deno task --quiet --config '${ROOT}deno.json' `)
+      .replaceAll(/(?<=^|; |^exec )deno task /g, `deno task --quiet --config '${ROOT}deno.json' `)
       // On a terminal, redis-cli quotes its replies.
       .replace(/^redis-cli /, "redis-cli --no-raw ");
+    assertNotMatch(script, FOREIGN_ADDRESS, "a test may use only loopback addresses");
     return new Deno.Command("bash", {
       args: ["-c", script],
       cwd: this.#dir,
@@ -77,7 +92,7 @@ export class Terminal implements AsyncDisposable {
         PATH: `${dirname(Deno.execPath())}:${Deno.env.get("PATH")}`,
         INIT_CWD: this.#dir,
         NO_COLOR: "1",
-        PONTOON_ENDPOINTS: `127.0.0.1:${this.#httpPort}`,
+        PONTOON_ENDPOINTS: this.address,
       },
       stdin: "null",
       stdout: "piped",

@@ -16,11 +16,18 @@ const NEEDS: Record<string, Need> = {
   "redis-cli": "redis-server",
 };
 
-for (const page of TESTED_PAGES) {
-  const steps = parseSteps(codeBlocks(page));
+/** The pages that a newcomer reads in turn, with one cluster. The last of them kills a node. */
+const FIRST_PAGES = [
+  "README.md",
+  ...["sdk", "ticket-shop", "first-cluster"].map((name) => `docs/tutorials/${name}.md`),
+];
+const OTHER_PAGES = TESTED_PAGES.filter((page) => !FIRST_PAGES.includes(page));
+
+for (const pages of [FIRST_PAGES, ...OTHER_PAGES.map((page) => [page])]) {
+  const steps = pages.flatMap((page) => parseSteps(codeBlocks(page)));
   const commands = steps.flatMap((step) => "command" in step ? [step.command] : []).join("\n");
   Deno.test({
-    name: `the commands of ${page} work as shown`,
+    name: `the commands of ${pages.join(", ")} work as shown`,
     ignore: Object.entries(NEEDS).some(([name, need]) => commands.includes(name) && lacks(need)),
     async fn() {
       await using terminal = new Terminal();

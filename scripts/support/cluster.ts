@@ -55,6 +55,11 @@ export interface TestClusterOptions {
    * A script to run instead of src/main.ts, followed by arguments that precede the node's flags.
    */
   readonly main?: readonly string[];
+  /**
+   * Returns a command that runs the named node's command line, for example in a cgroup. Such a node
+   * may also ask for the size of its memory, and so has its default memory limit.
+   */
+  readonly wrapper?: (name: string) => readonly string[];
   /** The checkout that all nodes run initially. The default is this checkout. */
   readonly checkout?: string;
   /** Whether the nodes open their Redis ports. */
@@ -93,6 +98,8 @@ export class TestCluster implements AsyncDisposable {
   spawn(node: TestNode, extra: readonly string[] = []): void {
     const root = node.checkout ?? ROOT;
     const args = ["run", "--quiet", "--config", `${root}/deno.json`, ...NODE_PERMISSIONS];
+    const wrapper = this.#options.wrapper?.(node.name) ?? [];
+    if (wrapper.length > 0) args.push("--allow-sys=systemMemoryInfo");
     // A checkout given to a benchmark may have no bundle.
     const built = builtFile(`${root}/`, "src/main.ts");
     const main = node.checkout === undefined
@@ -108,7 +115,8 @@ export class TestCluster implements AsyncDisposable {
     }
     args.push("--lifeline", "stdin", ...(this.#options.flags ?? []));
     args.push(...(this.#options.nodeFlags?.(node.name) ?? []), ...extra);
-    const command = { program: Deno.execPath(), args, env: this.#options.env };
+    const [program, ...first] = [...wrapper, Deno.execPath()];
+    const command = { program, args: [...first, ...args], env: this.#options.env };
     node.process = new LoggedProcess(command, node.logFile);
   }
 

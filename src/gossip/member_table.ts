@@ -23,6 +23,11 @@ function isFresher(a: Update, b: Update): boolean {
   return a.version > b.version;
 }
 
+/** Returns whether a member is dead, or nobody has heard from it. */
+export function isSilent({ status, incarnation }: Update): boolean {
+  return status === "dead" || incarnation === 0;
+}
+
 export class MemberTable {
   readonly #members = new Map<NodeId, MemberUpdate>();
   /**
@@ -58,6 +63,13 @@ export class MemberTable {
 
   get size(): number {
     return this.#members.size;
+  }
+
+  /** Number of members that are not silent. Only they spread updates. */
+  get heardCount(): number {
+    let count = 0;
+    for (const member of this.#members.values()) if (!isSilent(member)) count++;
+    return count;
   }
 
   get(nodeId: NodeId): MemberUpdate | undefined {
@@ -106,7 +118,7 @@ export class MemberTable {
 
   /** Selects the updates to piggyback: the least-sent updates first, then one older record. */
   pick(): Update[] {
-    const limit = RETRANSMIT_MULTIPLIER * Math.ceil(Math.log2(this.size + 1));
+    const limit = RETRANSMIT_MULTIPLIER * Math.ceil(Math.log2(this.heardCount + 1));
     // One slot is reserved for the recipient's own status.
     const pickedMax = GOSSIP_UPDATES_PER_MESSAGE_MAX - 1;
     const fresh = [...this.#sendCounts].sort((a, b) => a[1] - b[1]).slice(0, pickedMax);

@@ -132,20 +132,39 @@ Deno.test("a node that only one peer cannot reach is not declared dead", () => {
   assertEquals(a.gossip.statusOf(b.nodeId), "alive");
 });
 
-Deno.test("a node that resumes after a pause does not declare its peers dead", () => {
-  const simulation = new GossipSimulation({ nodes: 5, seed: 11 });
-  simulation.run(5);
-  const [paused] = simulation.nodes;
-  paused.isPaused = true;
-  simulation.run(6);
-  paused.isPaused = false;
-  simulation.run(40);
-  assertEquals(simulation.falseDeaths, 0);
-  assert(
-    simulation.nodes.every(({ gossip }) =>
-      gossip.members().every(({ status }) => status === "alive")
-    ),
-  );
+Deno.test("a node that resumes after a pause blames no peer, and is soon alive again", () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const simulation = new GossipSimulation({ nodes: 5, seed });
+    simulation.run(5 + seed / 10);
+    const [paused, ...others] = simulation.nodes;
+    paused.isPaused = true;
+    simulation.run(6);
+    paused.isPaused = false;
+    // The peers may rightly declare the paused node dead before its refutation reaches them.
+    const isAnyPeerDoubted = () =>
+      others.some(({ nodeId }) => paused.gossip.statusOf(nodeId) !== "alive");
+    assertEquals(simulation.run(40, isAnyPeerDoubted), Infinity, `seed ${seed}`);
+    assert(
+      others.every(({ gossip }) => gossip.statusOf(paused.nodeId) === "alive"),
+      `seed ${seed}`,
+    );
+  }
+});
+
+Deno.test("dead members do not delay the detection of a crash, even on nodes that never met them", () => {
+  for (const seed of SEEDS) {
+    const simulation = new GossipSimulation({ nodes: 60, seed });
+    for (const node of simulation.nodes) node.isUp = false;
+    const [victim, ...others] = ["x", "y", "z"].map((name) => simulation.add(name));
+    // A node greets each peer to which it gets a link.
+    for (const { gossip } of others) gossip.contact(victim.nodeId);
+    others[0].gossip.contact(others[1].nodeId);
+    simulation.run(20);
+    victim.isUp = false;
+    const isNoticed = () =>
+      others.every(({ gossip }) => gossip.statusOf(victim.nodeId) !== "alive");
+    assert(simulation.run(200, isNoticed) <= 10, `seed ${seed}`);
+  }
 });
 
 Deno.test("a node's latest epoch wins even when updates are delayed and reordered", () => {

@@ -30,7 +30,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not responding"
       - alert: PontoonNodeUnreachable
-        expr: max by (cluster) (pontoon_members_unreachable) > 0
+        expr: |
+          max by (cluster) ((pontoon_members_unreachable - pontoon_members_replaced) or pontoon_members_unreachable) > 0
         for: 1m
         labels: { severity: ticket }
         annotations:

@@ -91,6 +91,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/commit_results_test.ts",
   "test/sim/consistent_cut_test.ts",
   "test/sim/damage_test.ts",
+  "test/sim/dead_members_test.ts",
   "test/sim/early_requests_test.ts",
   "test/sim/full_memory_test.ts",
   "test/sim/join_cost_test.ts",

@@ -13,3 +13,8 @@ export function findVoterLag(
   const lags = listVoters(replicas).flatMap(({ lag }) => lag ?? []);
   return lags.length === 0 ? undefined : Math.max(...lags);
 }
+
+/** Returns whether a member is dead and holds no data, so that the cluster no longer misses it. */
+export function isReplaced(member: { readonly dead?: true; readonly replicas?: number }): boolean {
+  return member.dead === true && member.replicas === 0;
+}

@@ -22,6 +22,14 @@ export interface BrokenLinkView {
   readonly forMs: number;
 }
 
+export interface ReplicationShortfall {
+  /** Number of data partitions that are below the replication factor. */
+  readonly partitions: number;
+  /** The fewest voters on living members that one of them has. */
+  readonly voters: number;
+  readonly replication: number;
+}
+
 /** Members appear by name. */
 export interface ToleranceView {
   /** The margins. `host` and `zone` are present if a member has such a label. */
@@ -30,6 +38,10 @@ export interface ToleranceView {
   readonly stalledDisks: readonly string[];
   /** Members that did not report their state, and therefore count as failed. */
   readonly silent: readonly string[];
+  /** The silent members that have been declared dead. Absent if there are none. */
+  readonly dead?: readonly string[];
+  /** Present if data partitions have fewer voters on living members than the replication factor. */
+  readonly belowReplication?: ReplicationShortfall;
 }
 
 /** Formats the margins: "1 node, 0 zones". */

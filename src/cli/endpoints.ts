@@ -1,6 +1,7 @@
 // Sends requests to specific nodes, for commands that report on each node. It bypasses the SDK,
 // which chooses the node itself.
 
+import { isReplaced } from "../base/roles.ts";
 import type { ClusterView } from "../client/mod.ts";
 import { rootCauseMessage } from "../client/calls/connect_errors.ts";
 import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
@@ -129,8 +130,14 @@ export function newestView<View extends ClusterView>(
   )[0];
 }
 
-/** Returns all members in the newest cluster map, plus any other nodes in `--endpoints`. */
-export async function discoverEndpoints(context: Context): Promise<Endpoint[]> {
+/**
+ * Returns the members in the newest cluster map, plus any other nodes in `--endpoints`. Dead members
+ * that have been replaced are left out, unless `withReplaced` is set.
+ */
+export async function discoverEndpoints(
+  context: Context,
+  withReplaced = false,
+): Promise<Endpoint[]> {
   const given = context.endpoints.map((address) => ({ url: toBaseUrl(address), name: address }));
   const timeoutMs = Math.min(context.timeoutMs, DISCOVERY_TIMEOUT_MS);
   const responses = await queryAllNodes<ClusterView>(context, given, "/cluster", timeoutMs);
@@ -142,7 +149,8 @@ export async function discoverEndpoints(context: Context): Promise<Endpoint[]> {
       body?.clusterId === newest.clusterId ? [[body.nodeId, endpoint.url]] : []
     ),
   );
-  const members = newest.members.map(({ nodeId, http, name }): Endpoint => {
+  const current = newest.members.filter((member) => withReplaced || !isReplaced(member));
+  const members = current.map(({ nodeId, http, name }): Endpoint => {
     const url = toBaseUrl(http, scheme);
     const via = reached.get(nodeId);
     return via === undefined || via === url ? { url, name } : { url, name, via };

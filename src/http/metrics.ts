@@ -3,7 +3,7 @@
 // Metric names follow the Prometheus conventions: base units, and `_total` for counters. The
 // Grafana dashboard and alert rules in `scripts/grafana` depend on these names.
 
-import { findVoterLag, listVoters } from "../base/roles.ts";
+import { findVoterLag, isReplaced, listVoters } from "../base/roles.ts";
 import { type MetricValue, Registry } from "prom-client";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
 import { METRICS_DETAILED_MAX } from "../base/limits.ts";
@@ -229,6 +229,11 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     "members_unreachable",
     "Members to which this node has no peer link.",
     core.filter(({ reachable }) => !reachable).length,
+  );
+  gauge(
+    "members_replaced",
+    "Unreachable members that have been declared dead and hold no replicas.",
+    core.filter(isReplaced).length,
   );
   addReadReplicas(gauge, view);
   gauge(

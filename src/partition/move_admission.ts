@@ -3,8 +3,8 @@
 
 import type { NodeId } from "../base/ids.ts";
 import { Capacity } from "./capacity.ts";
+import { Census } from "./census.ts";
 import type { BeginMove } from "./commands.ts";
-import { HostRule } from "./failure_domains.ts";
 import type { ClusterMap, ReplicaRef } from "./map.ts";
 import { applyCommand } from "./meta_machine.ts";
 import { planMoves, type PlannedStep, type StepReason } from "./plan.ts";
@@ -28,9 +28,11 @@ export function drainBlocker(
   // A lost host makes moves wait, which must not keep the operator from removing any member.
   const members = after.members.map((member) => ({ ...member, host: undefined }));
   const { blocked } = planMoves({ ...after, members }, status, capacity);
-  const mine = blocked.find(({ partition }) =>
+  const first = blocked.find(({ partition }) =>
     map.partitions[partition].replicas.some((ref) => ref.nodeId === nodeId)
   );
+  // A partition's last reason concerns its change as a whole.
+  const mine = blocked.findLast(({ partition }) => partition === first?.partition);
   return mine && `partition ${mine.partition} cannot be moved off the node: ${mine.reason}`;
 }
 
@@ -71,10 +73,8 @@ export function moveBlocker(
     map.members.filter(({ nodeId }) =>
       added.includes(nodeId) || refs.some((ref) => ref.nodeId === nodeId)
     );
-  return new HostRule(map, status).findBlocker(
-    onNodes(entry.replicas),
-    onNodes(staying, command.add),
-  );
+  const { hostRule } = new Census(map, status);
+  return hostRule.findBlocker(onNodes(entry.replicas), onNodes(staying, command.add));
 }
 
 const NO_NODES: ReadonlySet<NodeId> = new Set();

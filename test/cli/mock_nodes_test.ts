@@ -46,6 +46,12 @@ Deno.test("status shows the margins, and fails if a required one is missing", as
   const zone = await status("--require", "zone");
   assertEquals([zone.code, zone.err.includes(limit)], [5, true]);
   assertEquals((await status("--require", "host")).code, 5);
+  const belowReplication = { partitions: 8, voters: 3, replication: 5 };
+  Object.assign(view, { dead: ["n4"], belowReplication });
+  assertMatch(
+    (await status("-o", "table")).out,
+    /8 partitions are below the replication factor of 5.*\nMembers +all living.*\n +declared dead: n4/,
+  );
   view.tolerates.node.failures = -1;
   assertEquals((await status()).code, 5);
 });

@@ -64,6 +64,7 @@ Deno.test("read replicas are counted apart from the other members, as is their l
     members: 4,
     zones: 2,
     members_unreachable: 1,
+    members_replaced: 0,
     read_replicas: 3,
     read_replicas_unreachable: 2,
     read_replica_lag_entries: 7,

@@ -147,6 +147,18 @@ export function createHosting(hosted = []) {
   };
 }
 
+/** Creates the downtimes of a node that cannot reach `down`, of which `dead` are dead. */
+export function createDowntimes(down = [], dead = []) {
+  return {
+    update() {},
+    listDown: () => down,
+    listDead: () => dead,
+    isDead: (nodeId) => dead.includes(nodeId),
+    measureDeadMs: (nodeId) =>
+      dead.includes(nodeId) ? dead.length - dead.indexOf(nodeId) : undefined,
+  };
+}
+
 /** Creates a log that records the level and the fields of each line. */
 export function createLevelLog() {
   const lines = [];

@@ -38,6 +38,7 @@ const CALM: Series = {
   [`pontoon_certificate_end_seconds{${NODE}}`]: "9000000x{n}",
   [`pontoon_most_locked_seconds{${NODE}}`]: "0x{n}",
   [`pontoon_members_unreachable{${NODE}}`]: "0x{n}",
+  [`pontoon_members_replaced{${NODE}}`]: "0x{n}",
   [`pontoon_members{${NODE}}`]: "3x{n}",
   [`pontoon_zones{${NODE}}`]: "2x{n}",
   [`pontoon_failures_tolerated{${NODE},domain="node"}`]: "1x{n}",
@@ -176,6 +177,11 @@ Deno.test({
     promtool("check", "rules", RULES);
     testRules([
       scenario("calm", CALM, [firing(".*", 0)]),
+      scenario("replaced members", {
+        ...CALM,
+        [`pontoon_members_unreachable{${NODE}}`]: "4x{n}",
+        [`pontoon_members_replaced{${NODE}}`]: "4x{n}",
+      }, [firing(".*", 0)]),
       ...Object.entries(TROUBLES).map(([alert, series]) =>
         scenario(alert, { ...CALM, ...series }, [firing(alert, 1)])
       ),

@@ -193,7 +193,9 @@ async function drain(
 async function findEndpoint(context: Context, node: string): Promise<Endpoint> {
   const { members } = await (await context.kv()).admin.view();
   const member = members.find(({ name, nodeId }) => name === node || nodeId === node);
-  const endpoint = (await discoverEndpoints(context)).find(({ name }) => name === member?.name);
+  const endpoint = (await discoverEndpoints(context, true)).find(({ name }) =>
+    name === member?.name
+  );
   if (endpoint === undefined) throw new Exit(EXIT.notFound, `There is no member ${node}`);
   return endpoint;
 }

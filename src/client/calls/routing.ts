@@ -2,7 +2,7 @@
 // epoch never decreases. A stale entry is harmless, because the node responds with a 421 redirect.
 
 import { Level } from "../../base/levels.ts";
-import { listVoters } from "../../base/roles.ts";
+import { isReplaced, listVoters } from "../../base/roles.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { ClusterView } from "../admin.ts";
 import type { NodePool, PooledNode } from "./node_pool.ts";
@@ -115,7 +115,10 @@ export class Routing {
       name,
       url: this.#pool.resolveUrl(http),
     }));
-    const core = listVoters(document.members).map(({ nodeId }) => ({ url: urls.get(nodeId)! }));
+    // A request to the address of a replaced machine would wait for its timeout.
+    const core = listVoters(document.members).filter((member) => !isReplaced(member)).map((
+      { nodeId },
+    ) => ({ url: urls.get(nodeId)! }));
     // Every read replica has all partitions, so the first partition lists them all.
     const readers = (document.routing[0].readers ?? []).flatMap((nodeId) => nodeOf(nodeId) ?? []);
     this.#pool.setMembers(core, document.clusterId, readers);

@@ -1,6 +1,7 @@
 // Builds the dashboard's view from this node's state and the other nodes' reports. The functions
 // are pure. Metrics that no node has reported are left undefined.
 
+import { isReplaced } from "../../base/roles.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { findIdleMembers } from "../../base/load_view.ts";
 import type {
@@ -45,10 +46,16 @@ export function composeView(parts: ViewInputs): DashboardView {
   for (const [nodeId, known] of parts.reports) {
     if (known.ageMs <= REPORT_AGE_MS_MAX) fresh.set(nodeId, known);
   }
-  const ordered = cluster.members.toSorted((a, b) =>
+  // Replaced machines would fill the page, and keep the cluster from ever looking healthy.
+  const meta = cluster.partitions.find(({ partition }) => partition === META_PARTITION);
+  const shown = cluster.members.filter((member) =>
+    !isReplaced(member) ||
+    meta?.replicas.some(({ nodeId, role }) => nodeId === member.nodeId && role === "voter")
+  );
+  const ordered = shown.sort((a, b) =>
     Number(a.role !== undefined) - Number(b.role !== undefined) || compareNames(a.name, b.name)
   );
-  const names = new Map(ordered.map(({ nodeId, name }) => [nodeId, name]));
+  const names = new Map(cluster.members.map(({ nodeId, name }) => [nodeId, name]));
   const nameOf = (nodeId: NodeId) => names.get(nodeId) ?? nodeId.slice(0, 8);
   const indexOf = new Map(ordered.map(({ nodeId }, index) => [nodeId, index]));
   const partitions = partitionRows(cluster, fresh, indexOf);
@@ -110,7 +117,7 @@ function memberRow(
   clocks: ReadonlyMap<string, number>,
   distances: ReadonlyMap<string, number>,
 ): Omit<MemberRow, "leads"> {
-  const { peer: _, load, gossip, gossipForMs, ...shown } = member;
+  const { peer: _, dead: _dead, load, gossip, gossipForMs, ...shown } = member;
   const isSelf = member.nodeId === self;
   const report = known?.report;
   return {

@@ -213,6 +213,11 @@ export const StatusSchema = z.object({
   ),
   stalledDisks: z.array(z.string()),
   silent: z.array(z.string()).describe("Members that did not respond."),
+  dead: z.array(z.string()).optional().describe("The silent members that have been declared dead."),
+  belowReplication: z.object({ partitions: z.int(), voters: z.int(), replication: z.int() })
+    .optional().describe(
+      "The number of data partitions with fewer voters on living members than the replication factor, and the fewest such voters.",
+    ),
   idleMembers: z.array(z.string()).optional().describe(
     "Members that lead nothing because there are too few partitions.",
   ),
@@ -305,6 +310,9 @@ export const ClusterSchema = z.object({
       zone: z.string().optional(),
       host: z.string().optional(),
       reachable: z.boolean(),
+      dead: z.literal(true).optional().describe(
+        "Present if the member has been unreachable for `--dead-after`.",
+      ),
       gossip: z.enum(["alive", "suspect", "dead"]).optional(),
       load: z.object({
         requestsPerSecond: z.number(),

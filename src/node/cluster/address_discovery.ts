@@ -3,22 +3,26 @@
 // admits a node and does not trust responses: the connection handshake proves a member's identity.
 
 import { utf8Bytes } from "../../base/bytes.ts";
-import type { LogIndex, NodeId } from "../../base/ids.ts";
+import { type LogIndex, META_PARTITION, type NodeId } from "../../base/ids.ts";
 import type { Address } from "../../platform/ports.ts";
-import { decodeMap, type MemberDetails, sameDetails } from "../../partition/mod.ts";
+import {
+  decodeMap,
+  encodeMap,
+  listVotingNodes,
+  type MemberDetails,
+  sameDetails,
+} from "../../partition/mod.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../transport/mod.ts";
-import type { MetaProposals } from "../routing/meta_proposals.ts";
 import { pause, sendControlRequest } from "./bootstrap.ts";
 import type { ControlResponse } from "./control_messages.ts";
+import { displaceDeadMembers, type DisplacementDeps } from "./displacement.ts";
+import type { Liveness } from "./liveness.ts";
 import type { NodeMetadataStore } from "./node_metadata.ts";
-import type { Rebalancer } from "./rebalancer.ts";
-import type { NodeDeps } from "../routing/node_deps.ts";
 
-export interface MembershipDeps extends NodeDeps {
+export interface MembershipDeps extends DisplacementDeps {
   readonly details: MemberDetails;
   readonly metadata: NodeMetadataStore;
-  readonly metaProposals: MetaProposals;
-  readonly rebalancer: Rebalancer;
+  readonly liveness: Liveness;
   /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
 }
@@ -41,6 +45,8 @@ const SETTLED_MS = HANDSHAKE_TIMEOUT_MS + RELAY_TIMEOUT_MS;
 const OTHER_LIFE_MS = 1000;
 const CHECK_INTERVAL_MS = 1000;
 const CHECK_INTERVAL_MS_MAX = 5000;
+/** Time for which a member may accept a link without opening one, before it is sent the map. */
+const OFFER_INTERVAL_MS = 2000;
 
 /**
  * Returns the address of another process that has this node's ID, which means that it runs on a
@@ -104,6 +110,7 @@ export async function announce(deps: MembershipDeps, seeds: readonly Address[]):
         pauseMs = SETTLED_MS;
       } else if (!("outcome" in result)) {
         pauseMs = REFUSED_INTERVAL_MS;
+        await displaceDeadMembers(deps, { ask: "moved", nodeId, details });
         if (result.detail !== lastRejection) {
           lastRejection = result.detail;
           deps.log.log("warn", "the cluster rejected this node's addresses", {
@@ -133,14 +140,10 @@ async function announceByCalls(
     await pause(clock, ANNOUNCE_INTERVAL_MS);
     if (isAnnounced() || deps.stopping.aborted) return;
     if (hearsMetaLeader(deps) || topology.member(nodeId) === undefined) continue;
-    const others = topology.map.members.filter((member) => member.nodeId !== nodeId);
-    const sources = [...new Set([...seeds, ...others.map(({ peer }) => peer)])];
-    if (sources.length === 0) continue;
-    await sendControlRequest(deps.transport, sources[i % sources.length], {
-      ask: "moved",
-      nodeId,
-      details,
-    });
+    await Promise.all(
+      pickContacts(deps, seeds, i)
+        .map((peer) => sendControlRequest(deps.transport, peer, { ask: "moved", nodeId, details })),
+    );
   }
 }
 
@@ -153,12 +156,13 @@ export function hearsMetaLeader({ metadata, leaders, transport }: MembershipDeps
 
 /**
  * Handles a member's announcement: dials the new address immediately and proposes it to the meta
- * group.
+ * group. A dead member that has the address is removed, so that a later announcement succeeds.
  */
 export async function takeAnnouncement(
   deps: MembershipDeps,
   nodeId: NodeId,
   details: MemberDetails,
+  passedOn?: true,
 ): Promise<ControlResponse> {
   if (deps.topology.member(nodeId) === undefined) {
     return { ok: false, reason: `node ${nodeId} is not a member` };
@@ -166,7 +170,52 @@ export async function takeAnnouncement(
   deps.transport.seenAt(nodeId, details.peer);
   const command = { kind: "updateMember", nodeId, details } as const;
   const result = await deps.metaProposals.propose(command, RELAY_TIMEOUT_MS);
-  return result.ok ? { ok: true } : { ok: false, reason: result.detail };
+  if (result.ok) return { ok: true };
+  const claim = { ask: "moved", nodeId, details, ...passedOn && { passedOn } } as const;
+  if (!("outcome" in result)) await displaceDeadMembers(deps, claim);
+  return { ok: false, reason: result.detail };
+}
+
+/**
+ * On a voter of the meta group, sends the map to members that accept a link but open none. A member
+ * whose peers were all replaced during its absence knows no address from which to fetch the map.
+ */
+export async function offerMap(deps: MembershipDeps): Promise<void> {
+  const { clock, liveness, nodeId: own, topology, transport } = deps;
+  let mute: readonly NodeId[] = [];
+  while (!deps.stopping.aborted) {
+    const { map } = topology;
+    const isVoter = map.partitions[META_PARTITION]?.replicas.some(({ nodeId }) => nodeId === own);
+    const members = map.members.filter(({ nodeId }) =>
+      isVoter && transport.isUp(nodeId) && !transport.isInboundUp(nodeId) &&
+      (liveness.gossipState(nodeId)?.epoch ?? 0) < map.epoch
+    );
+    for (const { peer } of members.filter(({ nodeId }) => mute.includes(nodeId))) {
+      const text = new TextDecoder().decode(encodeMap(map));
+      sendControlRequest(transport, peer, { ask: "adopt", clusterId: map.clusterId, map: text });
+    }
+    mute = members.map(({ nodeId }) => nodeId);
+    await pause(clock, OFFER_INTERVAL_MS);
+  }
+}
+
+/**
+ * Returns the addresses to call in a round of searching for the cluster. The seeds are included
+ * because every member's address may have changed. Members without voters are called separately,
+ * because hundreds of them may be dead.
+ */
+export function pickContacts(
+  { nodeId: own, topology: { map } }: MembershipDeps,
+  seeds: readonly Address[],
+  round: number,
+): Address[] {
+  const voting = listVotingNodes(map);
+  const listPeers = (isVoting: boolean) =>
+    map.members.filter(({ nodeId }) => nodeId !== own && voting.has(nodeId) === isVoting)
+      .map(({ peer }) => peer);
+  const likely = new Set([...listPeers(true), ...seeds]);
+  return [[...likely], listPeers(false).filter((peer) => !likely.has(peer))]
+    .flatMap((addresses) => addresses[round % addresses.length] ?? []);
 }
 
 /**

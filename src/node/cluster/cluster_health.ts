@@ -1,11 +1,12 @@
-// Tracks which members are unreachable, and for how long, and which replicas are damaged. Each node
-// builds its own view from its connections, gossip and damage reports. The meta group's leader uses
-// its view to plan repairs.
+// Collects which members are unreachable, dead or constrained, and which replicas are damaged. Each
+// node builds its own view from its connections, gossip and damage reports. The meta group's leader
+// uses its view to plan repairs.
 
-import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
+import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import { ALL_HEALTHY, type ClusterStatus, hasLostQuorum, lostVoters } from "../../partition/mod.ts";
 import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
 import type { MemoryPressureTracker } from "./memory_pressure.ts";
+import type { Downtimes } from "./downtimes.ts";
 import type { LinkCosts } from "./link_costs.ts";
 import type { Liveness } from "./liveness.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
@@ -27,13 +28,11 @@ interface ClusterHealthDeps extends NodeDeps {
   readonly leaderDiscovery: LeaderDiscovery;
   readonly linkCosts: LinkCosts;
   readonly memoryUpdates: MemoryPressureTracker;
-  /** Time after which an unreachable node is considered dead and its replicas are replaced. */
-  readonly deadAfterMs: number;
+  readonly downtimes: Downtimes;
 }
 
 export class ClusterHealth {
   readonly #deps: ClusterHealthDeps;
-  readonly #downSinceMs = new Map<NodeId, number>();
   readonly #damaged = new Map<PartitionId, Set<ReplicaId>>();
   /**
    * For each partition without a majority of healthy replicas, the time when that was first seen,
@@ -55,46 +54,29 @@ export class ClusterHealth {
   /** Updates member reachability and checks for lost quorums. Call on every tick. */
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    this.#watchMembers(nowMs);
+    this.#deps.downtimes.update();
     if (nowMs < this.#nextLostMs) return;
     this.#nextLostMs = nowMs + LOST_INTERVAL_MS;
     this.#logLostQuorums(nowMs);
   }
 
-  #watchMembers(nowMs: number): void {
-    const { topology, nodeId: own, liveness } = this.#deps;
-    for (const { nodeId } of topology.map.members) {
-      if (nodeId === own || liveness.isReachable(nodeId)) this.#downSinceMs.delete(nodeId);
-      else if (!this.#downSinceMs.has(nodeId)) this.#downSinceMs.set(nodeId, nowMs);
-    }
-  }
-
   status(): ClusterStatus {
-    const { clock, hosting, topology, liveness, memoryUpdates, leaderDiscovery, deadAfterMs } =
-      this.#deps;
+    const { hosting, topology, liveness, memoryUpdates, leaderDiscovery, downtimes } = this.#deps;
     // A node has no peer connections until its replicas are loaded, so every member would seem
     // down.
     if (!hosting.isLoaded) return ALL_HEALTHY;
-    const nowMs = clock.monotonicMs();
-    this.#watchMembers(nowMs);
-    const dead = [...this.#downSinceMs]
-      .filter(([, sinceMs]) => nowMs - sinceMs >= deadAfterMs)
-      .map(([nodeId]) => nodeId);
+    downtimes.update();
     const members = topology.map.members.map(({ nodeId }) => nodeId);
     return {
-      down: new Set(this.#downSinceMs.keys()),
-      dead: new Set(dead),
+      ...ALL_HEALTHY,
+      down: new Set(downtimes.listDown()),
+      dead: new Set(downtimes.listDead()),
       full: new Set(members.filter((nodeId) => liveness.isFull(nodeId))),
       slow: new Set(members.filter((nodeId) => leaderDiscovery.isSlow(nodeId))),
       linkCosts: this.#deps.linkCosts.lasting(),
       memoryFull: new Set(members.filter((nodeId) => memoryUpdates.isFull(nodeId))),
       damaged: this.#damaged,
     };
-  }
-
-  /** Restarts every member's downtime from zero. A new leader of the meta group calls this. */
-  resetDowntimes(): void {
-    this.#downSinceMs.clear();
   }
 
   /** Forgets damaged replicas that are no longer in the cluster map. */

@@ -24,10 +24,15 @@ export type ControlRequest =
     /** Whether `details.zone` comes from an `assignedZone`, and so outlasts the node's restarts. */
     readonly isZoneAssigned?: true;
   }
-  /** Instructs a new node to join the given cluster, starting from the given map. */
+  /** Instructs a new node to join the given cluster, or gives a member a newer map. */
   | { readonly ask: "adopt"; readonly clusterId: string; readonly map: string }
   /** Announces a member's current addresses and other details. It never admits a node. */
-  | { readonly ask: "moved"; readonly nodeId: NodeId; readonly details: MemberDetails }
+  | {
+    readonly ask: "moved";
+    readonly nodeId: NodeId;
+    readonly details: MemberDetails;
+    readonly passedOn?: true;
+  }
   /** Requests the cluster map that the node has applied. */
   | { readonly ask: "map" };
 

@@ -3,15 +3,17 @@
 // the last upgrade. Until then, any node can be downgraded.
 //
 // This node learns the supported levels from its peer connections. The proposal lists the members
-// that were checked, so it fails if another member has joined since.
+// that were checked, so it fails if another member has joined since. A dead member without voters is
+// not waited for, and must be upgraded before it can return.
 
 import { Level } from "../../base/levels.ts";
 import type { NodeId } from "../../base/ids.ts";
-import type { MetaResult } from "../../partition/mod.ts";
+import { listVotingNodes, type Member, type MetaResult } from "../../partition/mod.ts";
 import { type Accepted, type MetaProposals, toAdminResponse } from "../routing/meta_proposals.ts";
 import { failure } from "../api/errors.ts";
 import type { Failure, LevelView } from "../api/api_types.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import type { Downtimes } from "./downtimes.ts";
 
 /** Interval between checks of the members' levels. */
 const CHECK_INTERVAL_MS = 500;
@@ -23,6 +25,7 @@ interface FeatureLevelManagerDeps extends NodeDeps {
   /** Delay between the last upgrade and the automatic raise. Infinity disables it. */
   readonly raiseAfterMs: number;
   readonly metaProposals: MetaProposals;
+  readonly downtimes: Downtimes;
 }
 
 interface Known {
@@ -81,7 +84,7 @@ export class FeatureLevelManager {
     const { topology, newest, clock, raiseAfterMs } = this.#deps;
     const { level } = topology.map;
     const heldBackBy = this.#heldBackBy();
-    const next = this.#common();
+    const next = level < newest ? this.#common() : undefined;
     if (next === undefined || next <= level || raiseAfterMs === Infinity) {
       return { level, newest, heldBackBy };
     }
@@ -98,13 +101,17 @@ export class FeatureLevelManager {
     return nodeId === this.#deps.nodeId ? newest : transport.versionOf(nodeId);
   }
 
-  /**
-   * Returns the highest level that every member supports, or undefined if any member is
-   * unreachable, even a dead one.
-   */
+  /** Returns the members that must support a level (invariant: level-raise). */
+  #listAwaited(): Member[] {
+    const { downtimes, topology: { map } } = this.#deps;
+    const voting = listVotingNodes(map);
+    return map.members.filter(({ nodeId }) => voting.has(nodeId) || !downtimes.isDead(nodeId));
+  }
+
+  /** Returns the highest level that they all support, or undefined if one is unreachable. */
   #common(): number | undefined {
     let common: number = this.#deps.newest;
-    for (const { nodeId } of this.#deps.topology.map.members) {
+    for (const { nodeId } of this.#listAwaited()) {
       const level = this.#levelOf(nodeId);
       if (level === undefined) return undefined;
       common = Math.min(common, level);
@@ -115,7 +122,7 @@ export class FeatureLevelManager {
   #heldBackBy(): LevelView["heldBackBy"] {
     const { topology, newest } = this.#deps;
     if (topology.map.level >= newest) return [];
-    const all = topology.map.members.flatMap(({ nodeId, name }) => {
+    const all = this.#listAwaited().flatMap(({ nodeId, name }) => {
       const level = this.#levelOf(nodeId);
       if (level === undefined) return [{ name }];
       return level < newest ? [{ name, level }] : [];

@@ -358,6 +358,7 @@ export interface WireReportResponse {
   requestsPerSecond: number;
   redis?: string;
   deadAfterMs: number;
+  dead?: string[];
   work: Record<
     "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply",
     { count: number; sumSeconds: number; counts: number[] }
@@ -390,7 +391,7 @@ export type WireControlRequest =
     isZoneAssigned?: true;
   }
   | { ask: "adopt"; clusterId: string; map: string }
-  | { ask: "moved"; nodeId: string; details: WireMemberDetails }
+  | { ask: "moved"; nodeId: string; details: WireMemberDetails; passedOn?: true }
   | { ask: "map" };
 
 /** Response to any control request. */

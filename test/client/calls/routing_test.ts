@@ -50,6 +50,13 @@ Deno.test("a read replica is listed as a member, but is no candidate for other c
   assertEquals([names(pool.candidates(0)), names(pool.listUnmeasuredReaders(0))], ["a,b,c", "r"]);
 });
 
+Deno.test("a dead member without replicas is no candidate for any call", () => {
+  const map = clusterMap();
+  const dead = (name, replicas) => ({ nodeId: name, name, http: name, dead: true, replicas });
+  const { pool } = routed({ ...map, members: [...map.members, dead("x", 0), dead("y", 1)] });
+  assertEquals(names(pool.candidates(0)), "a,b,c,y");
+});
+
 Deno.test("slot ranges are half-open, and a newer map replaces all partitions", () => {
   const { routing } = routed();
   // Redis hashes "a" to slot 15495.

@@ -56,6 +56,17 @@ Deno.test("a member's lag is summed over partitions, and the meta group is not a
   );
 });
 
+Deno.test("a dead member is shown only while it has a replica or a vote in the meta group", () =>
+  assertRows(({ replicas, role }) => {
+    const members = [...MEMBERS, { nodeId: "d", name: "n4", dead: true, replicas }];
+    const partitions = [{ partition: 0, replicas: [{ nodeId: "d", role }] }];
+    return compose({ cluster: { members, partitions } }).members.length;
+  }, [
+    [{ replicas: 0, role: "learner" }, 3],
+    [{ replicas: 1, role: "learner" }, 4],
+    [{ replicas: 0, role: "voter" }, 4],
+  ]));
+
 Deno.test("a claim to lead counts from the local term on", () =>
   assertRows((claim) => {
     const cluster = { partitions: [{ partition: 1, term: 2 }] };

@@ -28,9 +28,13 @@ function createMember(...results: object[]) {
     clock,
     log,
     details,
+    nodeId: "a",
     stopping: stop.signal,
     metadata: { record: { nodeId: "a", clusterId: "ours" } },
-    topology: { map: { members }, member: (id: string) => members.find((m) => m.nodeId === id) },
+    topology: {
+      map: { members, partitions: [] },
+      member: (id: string) => members.find((m) => m.nodeId === id),
+    },
     hosting: { mapWasAt: (epoch: number) => seen.epochs.push(epoch) },
     leaders: { metaLeader: () => state.leader },
     metaProposals: {
@@ -42,6 +46,7 @@ function createMember(...results: object[]) {
     transport: {
       isUp: (id: string) => id === "c" || state.isUp,
       isInboundUp: () => state.isInboundUp,
+      isConnected: () => true,
       seenAt: (id: string, address: string) => seen.dialed.push(`${id} ${address}`),
       callAddress: (address: string, body: Uint8Array) => {
         calls.push(

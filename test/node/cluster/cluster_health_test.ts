@@ -3,9 +3,11 @@
 import { assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { ClusterHealth } from "../../../src/node/cluster/cluster_health.ts";
+import { Downtimes } from "../../../src/node/cluster/downtimes.ts";
 import { MemoryPressureTracker } from "../../../src/node/cluster/memory_pressure.ts";
 import { ALL_HEALTHY } from "../../../src/partition/mod.ts";
 import { createFieldLog } from "../job_harness.ts";
+import { drainMicrotasks } from "../../sim/clock.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 const members = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
@@ -17,12 +19,16 @@ function createHealth() {
   const reachable = new Set(["b", "c"]);
   const entry = { partition: 0, replicas, learners: [{ nodeId: "b", replicaId: 4 }] };
   const hosting = { isLoaded: true };
-  const health = new ClusterHealth({
+  const state = { leader: "c", deadElsewhere: [] };
+  const deps = {
     clock,
     log,
     hosting,
     nodeId: "a",
-    deadAfterMs: 1000,
+    deadAfterMs: 5000,
+    leaders: { metaLeader: () => state.leader },
+    transport: { isUsable: (id: string) => reachable.has(id) },
+    fetchDead: () => state.deadElsewhere,
     topology: { map: { members, partitions: [entry] } },
     liveness: {
       isReachable: (id: string) => reachable.has(id),
@@ -31,28 +37,44 @@ function createHealth() {
     leaderDiscovery: { isSlow: (id: string) => id === "b" },
     memoryUpdates: { isFull: (id: string) => id === "c" },
     linkCosts: { lasting: () => new Map() },
-  } as never);
-  const tickAt = (nowMs: number) => {
-    clock.nowMs = nowMs;
-    health.tick();
   };
-  return { health, clock, lines, reachable, entry, hosting, tickAt };
-}
-
-Deno.test("a member is dead once it has been unreachable without a break for long enough", () => {
-  const { health, clock, reachable, hosting, tickAt } = createHealth();
-  const statusAt = (nowMs: number) => {
-    clock.nowMs = nowMs;
+  const health = new ClusterHealth({ ...deps, downtimes: new Downtimes(deps) } as never);
+  /** Ticks up to `endMs`, and returns the members that are then down and dead. */
+  const statusAt = async (endMs: number) => {
+    for (; clock.nowMs < endMs; clock.nowMs += 100) health.tick();
+    await drainMicrotasks();
     const { down, dead } = health.status();
     return [[...down].join(), [...dead].join()];
   };
+  return { health, clock, lines, reachable, entry, hosting, state, statusAt };
+}
+
+Deno.test("downtime counts on any node, but not while it is paused or has no meta leader", async () => {
+  const { clock, reachable, state, statusAt } = createHealth();
   reachable.delete("b");
-  tickAt(0);
-  assertEquals([statusAt(999), statusAt(1000)], [["b", ""], ["b", "b"]]);
-  health.resetDowntimes();
-  assertEquals([statusAt(1500), statusAt(2500)], [["b", ""], ["b", "b"]]);
+  await statusAt(2000);
+  state.leader = undefined;
+  assertEquals(await statusAt(60_000), ["b", ""]);
+  state.leader = "a";
+  clock.nowMs = 120_000;
+  assertEquals([await statusAt(121_900), await statusAt(122_000)], [["b", ""], ["b", "b"]]);
+});
+
+Deno.test("a starting node adopts the others' verdict on the members that it cannot reach", async () => {
+  const { reachable, state, statusAt } = createHealth();
+  reachable.delete("b");
+  state.deadElsewhere = ["b", "c"];
+  assertEquals(await statusAt(4000), ["b", "b"]);
+});
+
+Deno.test("a member is dead once it has been unreachable without a break for long enough", async () => {
+  const { health, reachable, hosting, statusAt } = createHealth();
+  reachable.delete("b");
+  assertEquals([await statusAt(4900), await statusAt(5000)], [["b", ""], ["b", "b"]]);
   reachable.add("b");
-  assertEquals(statusAt(2600), ["", ""]);
+  assertEquals(await statusAt(5100), ["", ""]);
+  reachable.delete("b");
+  assertEquals(await statusAt(10_000), ["b", ""]);
   const { full, slow, memoryFull } = health.status();
   assertEquals([full, slow, memoryFull], [new Set("a"), new Set("b"), new Set("c")]);
   hosting.isLoaded = false;

@@ -8,7 +8,11 @@ import { createFieldLog, createVirtualTime } from "../job_harness.ts";
 function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
   const { scheduler, clock } = createVirtualTime();
   const { log, listEvents } = createFieldLog();
-  const map = { level: 3, members: ["c", "b", "a"].map((name) => ({ nodeId: name, name })) };
+  const map = {
+    level: 3,
+    members: ["c", "b", "a"].map((name) => ({ nodeId: name, name })),
+    partitions: [],
+  };
   const replica = { isLeader: true };
   const proposed: string[] = [];
   const propose = ({ level, members }: { level: number; members: string[] }) => {
@@ -23,6 +27,7 @@ function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
     nodeId: "a",
     newest: 5,
     topology: { map },
+    downtimes: { isDead: () => false },
     hosting: { meta: () => ({ replica }) },
     transport: { versionOf: (nodeId: string) => versions[nodeId] },
     metaProposals,

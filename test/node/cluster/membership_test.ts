@@ -12,6 +12,7 @@ import {
   C,
   CLUSTER_ID,
   createDetails,
+  createDowntimes,
   createLevelLog,
   createMap,
   createMembers,
@@ -53,7 +54,8 @@ function createMembership({ map = createMap(), clusterId = CLUSTER_ID, role, res
     stopping: { aborted: false },
     hosting: { meta: () => state.meta, mapWasAt() {} },
     leaders: { metaLeader: () => state.leader },
-    rebalancer: { isLost: () => state.isLost },
+    nodeId: A,
+    downtimes: { ...createDowntimes(), isDead: () => state.isLost },
     transport: { ...network, isConnected: () => state.isConnected, isUp: () => false, seenAt() {} },
     metaProposals: {
       propose(command) {

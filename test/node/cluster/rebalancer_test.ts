@@ -36,7 +36,7 @@ function createRebalancer(map) {
     disconnected: [],
     result: undefined,
   };
-  const times = { propose: [], fetch: [], transfer: [], reset: [], forget: [] };
+  const times = { propose: [], fetch: [], transfer: [], forget: [] };
   const note = (name) => times[name].includes(clock.nowMs) || times[name].push(clock.nowMs);
   const proposed = [];
   const rebalancer = new Rebalancer({
@@ -49,9 +49,9 @@ function createRebalancer(map) {
     leaders: { metaLeader: () => state.metaLeader, known: () => state.leaders },
     health: {
       status: () => state.status,
-      resetDowntimes: () => note("reset"),
       forgetReplaced: () => note("forget"),
     },
+    watchdog: { reset() {}, check: () => [], listStalledNodes: () => new Set() },
     transfers: { transfer: () => note("transfer") },
     metaProposals: {
       propose(command) {

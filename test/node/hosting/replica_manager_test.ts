@@ -45,6 +45,7 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
       hostedBy: () =>
         Object.entries(assigned).map(([id, replicaId]) => ({ partition: Number(id), replicaId })),
     },
+    isMember: { state: "active" },
     member: () => topology.isMember,
     offer() {},
   };

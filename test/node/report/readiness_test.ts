@@ -9,6 +9,7 @@ import {
   CLUSTER_ID,
   createConfiguration,
   createDamaged,
+  createDowntimes,
   createHosted,
   createHosting,
   createMap,
@@ -41,6 +42,7 @@ function createTracker(hosted, map = createMap(), record = {}) {
   };
   const tracker = new CatchUpTracker({
     cutOff: { isCutOff: false },
+    downtimes: createDowntimes(),
     clock,
     metadata,
     topology,

@@ -1,0 +1,120 @@
+// Checks that a cluster has healed: every group must tolerate as many failures as the living nodes
+// allow. The expectation follows from the documented guarantees, and shares no code with the planner.
+
+import { Level } from "../../src/base/levels.ts";
+import { type ClusterMap, intendedVoters, type Member } from "../../src/partition/mod.ts";
+import type { Scheduler } from "./clock.ts";
+import { describeNode, findMapMismatch } from "./cluster_state.ts";
+import type { FaultKind } from "./faults.ts";
+import { Violation } from "./invariants.ts";
+import type { SimSchedule } from "./schedule.ts";
+import type { SimNode } from "./sim_node.ts";
+import { countWaiver } from "./tally.ts";
+
+const MEMBERSHIP_KINDS: readonly FaultKind[] = [
+  "wipe",
+  "replace",
+  "rot",
+  "misdirect",
+  "join",
+  "remove",
+  "drain",
+  "move",
+];
+/** Time for noticing a loss and repairing it, in addition to `--dead-after`. */
+const REPAIR_MS_MAX = 40_000;
+const CHECK_INTERVAL_MS = 100;
+
+export function hasMembershipFault({ options, faults }: SimSchedule): boolean {
+  return options.lostNode >= 0 || faults.some(({ kind }) => MEMBERSHIP_KINDS.includes(kind));
+}
+
+/** Returns the newest map of any running node. */
+export function findNewestMap(nodes: readonly SimNode[]): ClusterMap {
+  return nodes.flatMap(({ process }) => process?.running?.node.topology.map ?? [])
+    .reduce((newest, map) => map.epoch > newest.epoch ? map : newest);
+}
+
+function listLivingIds(nodes: readonly SimNode[]): Set<string> {
+  return new Set(nodes.flatMap(({ process }) => process?.running?.node.nodeId ?? []));
+}
+
+/** Returns the number of further failures that each group tolerates, before and after its move. */
+export function listMargins(nodes: readonly SimNode[]): number[] {
+  const living = listLivingIds(nodes);
+  return findNewestMap(nodes).partitions.map((entry) =>
+    Math.min(
+      ...[entry.replicas, intendedVoters(entry)].map((voters) =>
+        voters.filter(({ nodeId }) => living.has(nodeId)).length - (voters.length >> 1) - 1
+      ),
+    )
+  );
+}
+
+function listDomainSizes(members: readonly Member[], domain: "host" | "zone"): number[] {
+  const groups = Map.groupBy(members, (member) => member[domain] ?? member);
+  return Array.from(groups.values(), ({ length }) => length);
+}
+
+/** Returns the most failures that up to `votersMax` voters tolerate without a majority in a domain. */
+function countTolerated(members: readonly Member[], domain: "host" | "zone", votersMax: number) {
+  const sizes = listDomainSizes(members, domain);
+  let failures = Math.min(votersMax, members.length) - 1 >> 1;
+  const fits = () => sizes.reduce((sum, size) => sum + Math.min(size, failures), 0) > 2 * failures;
+  while (sizes.length >= 3 && failures > 0 && !fits()) failures--;
+  return failures;
+}
+
+/** Returns whether a repair may have to wait for a third host (invariant: no-host-majority). */
+function lacksThirdHost(map: ClusterMap, living: readonly Member[]): boolean {
+  const voters = map.members.filter(({ nodeId }) =>
+    map.partitions.some(({ replicas }) => replicas.some((ref) => ref.nodeId === nodeId))
+  );
+  return map.level >= Level.OneCluster && living.length >= 3 &&
+    listDomainSizes(living, "host").length < 3 &&
+    listDomainSizes([...living, ...voters], "host").length >= 3;
+}
+
+function listLivingVoters(map: ClusterMap, nodes: readonly SimNode[]): Member[] {
+  const living = listLivingIds(nodes);
+  return map.members.filter(({ nodeId, state, role }) =>
+    living.has(nodeId) && state === "active" && role === undefined
+  );
+}
+
+/** Describes a group that tolerates fewer failures than the living nodes allow, if there is one. */
+export function findUnhealed(nodes: readonly SimNode[]): string | undefined {
+  const map = findNewestMap(nodes);
+  const living = listLivingVoters(map, nodes);
+  const forData = countTolerated(living, "host", map.replication);
+  const forMeta = Math.min(countTolerated(living, "host", 5), countTolerated(living, "zone", 5));
+  const isWaiting = lacksThirdHost(map, living);
+  for (const [partition, margin] of listMargins(nodes).entries()) {
+    const expected = isWaiting ? 0 : partition === 0 ? forMeta : forData;
+    if (margin >= expected) continue;
+    const nameOf = (id: string) => map.members.find(({ nodeId }) => nodeId === id)!.name;
+    const voters = map.partitions[partition].replicas.map(({ nodeId }) => nameOf(nodeId));
+    return `partition ${partition} on ${voters} tolerates ${margin} failures, but ` +
+      `${living.map(({ name }) => name)} allow ${expected}`;
+  }
+  return findMapMismatch(nodes);
+}
+
+/** Runs until the cluster has healed and `findOther` has no complaint, or throws a violation. */
+export async function requireHealing(
+  scheduler: Scheduler,
+  nodes: readonly SimNode[],
+  deadAfterMs: number,
+  findOther: () => string | undefined = () => undefined,
+): Promise<void> {
+  const endMs = scheduler.nowMs + deadAfterMs + REPAIR_MS_MAX;
+  const find = () => findOther() ?? findUnhealed(nodes);
+  for (let problem = find(); problem !== undefined; problem = find()) {
+    if (scheduler.nowMs >= endMs) {
+      throw new Violation("the cluster heals", [problem, ...nodes.map(describeNode)].join("; "));
+    }
+    await scheduler.runFor(CHECK_INTERVAL_MS);
+  }
+  const map = findNewestMap(nodes);
+  if (lacksThirdHost(map, listLivingVoters(map, nodes))) countWaiver("healing (no third host)");
+}

@@ -2,9 +2,10 @@
 // (invariant: partition-time). Peers report their clocks in keepalive pings. The last report of a
 // peer that has gone silent is extrapolated, so it still breaks a tie.
 
+import { DRIFT_RATE_MAX } from "../base/clock_error.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Clock } from "../platform/ports.ts";
-import { DRIFT_RATE_MAX, SlewedClock } from "./slewed_clock.ts";
+import { SlewedClock } from "./slewed_clock.ts";
 
 /** Largest difference at which two clocks count as agreeing. */
 export const CLOCK_SKEW_MS_MAX = 50;
@@ -76,6 +77,16 @@ export class ClusterClock {
   /** Returns a monotonic time that passes at the rate of the cluster's clock, without its jumps. */
   elapsedMs(): number {
     return this.#slewed.nowMs();
+  }
+
+  /** Returns the time that has passed since `elapsedMs` returned `startMs`. */
+  measureMs(startMs: number): number {
+    return this.#slewed.measureMs(startMs);
+  }
+
+  /** Number that changes when `elapsedMs` may have fallen behind, because no peer was heard. */
+  get restartCount(): number {
+    return this.#slewed.restartCount;
   }
 
   /** Returns the current time. The bounds differ only if two clocks disagree and may be right. */

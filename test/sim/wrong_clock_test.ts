@@ -265,6 +265,41 @@ for (const rate of [0.9, 1.1]) {
       assertEquals(await lock(), 200);
     }));
 
+  Deno.test(`a node that was cut off while its clock ran at ${rate} leads with exact TTLs`, () =>
+    withScene(0, async (scene) => {
+      const { cluster, wrong } = scene;
+      await scene.lead(cluster.nodes[0]);
+      cluster.network.partition([wrong.name], ["n0", "n1"]);
+      scene.drift(rate);
+      await cluster.run(15_000);
+      cluster.network.healAll();
+      await scene.recover();
+      await scene.lead(wrong);
+      await scene.put(2000);
+      await scene.watch(4000);
+      await scene.put(3000);
+      await scene.crash(wrong);
+      await scene.watch(3000);
+    }));
+
+  Deno.test(`a leader at ${rate} that keeps its term through a pause ends no TTL early`, () =>
+    withScene(0, async (scene) => {
+      const { cluster, wrong } = scene;
+      await scene.lead(wrong);
+      scene.drift(rate);
+      scene.lagMsMax = 300;
+      await scene.put(9000);
+      await cluster.run(3000);
+      for (const node of cluster.nodes) node.process.incarnation.pause();
+      await cluster.run(2500);
+      for (const node of cluster.nodes) node.process.incarnation.resume();
+      await scene.recover();
+      await scene.put(6000);
+      await scene.watch(4000);
+      await scene.crash(wrong);
+      await scene.watch(2000);
+    }));
+
   Deno.test(`a clock that begins to run at ${rate} while a node is down ends no TTL early`, () =>
     withScene(0, async (scene) => {
       const [third] = scene.cluster.nodes;

@@ -1,6 +1,6 @@
 // Tests of the time on which the members agree, and of the intervals that it measures.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { ClusterClock } from "../../src/transport/cluster_clock.ts";
 import { SeededRandom } from "../sim/random.ts";
 
@@ -60,4 +60,40 @@ Deno.test("a silent member does not decide between clocks that may have drifted 
   assert(earliestMs < local.nowMs - 990 && latestMs === local.nowMs);
   ping(-HOUR_MS);
   assertEquals(clock.read().earliestMs, local.nowMs);
+});
+
+for (const rate of [0.9, 1.1]) {
+  Deno.test(`a gap in which the clock ran at ${rate} distorts no later interval`, () => {
+    const { local, clock, ping } = createClock("abc");
+    for (let i = 0; i < 10; i++) ping(0, 0);
+    const beforeMs = clock.elapsedMs();
+    local.nowMs += 20_000 * rate;
+    const errorMs = 20_000 * (1 - rate);
+    ping(errorMs, errorMs);
+    const afterMs = clock.elapsedMs();
+    for (let i = 1; i <= 100; i++) {
+      ping(errorMs, errorMs);
+      assertEquals(Math.round(clock.measureMs(afterMs)), i * 200);
+    }
+    // An interval that spans the gap may be too short, which ends nothing early.
+    assertAlmostEquals(clock.measureMs(beforeMs), 20_000 * Math.min(rate, 1) + 101 * 200, 2);
+  });
+}
+
+Deno.test("a backlog of reports after a pause is not taken for drift", () => {
+  for (const drainMs of [0, 1, 10]) {
+    const { local, clock, ping } = createClock("abc");
+    for (let i = 0; i < 10; i++) ping(0, 0);
+    const startMs = local.nowMs;
+    local.nowMs += 3000;
+    for (let sentMs = startMs, i = 0; sentMs < local.nowMs; sentMs += 50) {
+      local.nowMs += drainMs;
+      clock.record(`n${1 + i++ % 2}`, sentMs, 1);
+    }
+    for (let i = 0; i < 100; i++) {
+      ping(0, 0);
+      const errorMs = clock.measureMs(startMs) - (local.nowMs - startMs);
+      assert(Math.abs(errorMs) < 50, `${errorMs} ms after a backlog at ${drainMs} ms per report`);
+    }
+  }
 });

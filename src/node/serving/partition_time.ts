@@ -15,7 +15,10 @@ import {
 } from "../../transport/cluster_clock.ts";
 
 interface PartitionTimeDeps {
-  readonly clusterClock: Pick<ClusterClock, "read" | "elapsedMs" | "isTied">;
+  readonly clusterClock: Pick<
+    ClusterClock,
+    "read" | "elapsedMs" | "measureMs" | "isTied" | "restartCount"
+  >;
   readonly store: Pick<Store, "timeMs" | "clockLagMs" | "mayCatchUp">;
 }
 
@@ -31,6 +34,8 @@ interface LeaderClock {
   origin: Reading | undefined;
   /** Whether the lag in the state may be wrong, so that the leader must compare clocks. */
   isInDoubt: boolean;
+  /** The cluster clock's `restartCount` when the leader last compared clocks. */
+  restartCount: number;
 }
 
 export class PartitionTime {
@@ -51,7 +56,7 @@ export class PartitionTime {
 
   /** Starts a term as leader. */
   begin(): void {
-    this.#leader = { origin: undefined, isInDoubt: true };
+    this.#leader = { origin: undefined, isInDoubt: true, restartCount: 0 };
   }
 
   /** Ends the current term as leader, if there is one. */
@@ -101,9 +106,10 @@ export class PartitionTime {
    */
   findLagUpdate(): ClockLagCommand | undefined {
     const leader = this.#leader;
-    if (leader === undefined || !leader.isInDoubt && !this.#deps.clusterClock.isTied) {
-      return undefined;
-    }
+    const { isTied, restartCount } = this.#deps.clusterClock;
+    if (leader === undefined) return undefined;
+    if (!leader.isInDoubt && !isTied && leader.restartCount === restartCount) return undefined;
+    leader.restartCount = restartCount;
     const { clockLagMs, mayCatchUp } = this.#deps.store;
     const { earliestMs, latestMs, isUnconfirmed } = this.#readWallClock();
     const behindMs = latestMs - this.stampMs();
@@ -153,6 +159,6 @@ export class PartitionTime {
   }
 
   #extrapolateMs({ timeMs, atMs }: Reading): number {
-    return Math.floor(timeMs + this.#deps.clusterClock.elapsedMs() - atMs);
+    return Math.floor(timeMs + this.#deps.clusterClock.measureMs(atMs));
   }
 }

@@ -9,7 +9,12 @@ function createTime() {
   const clock = new VirtualClock();
   const store = { timeMs: 1000, clockLagMs: 0, mayCatchUp: false };
   const wall = { earliestMs: 1000, latestMs: 1000, isUnconfirmed: false };
-  const clusterClock = { read: () => wall, elapsedMs: () => clock.monotonicMs() };
+  const clusterClock = {
+    read: () => wall,
+    elapsedMs: () => clock.monotonicMs(),
+    measureMs: (startMs) => clock.monotonicMs() - startMs,
+    restartCount: 0,
+  };
   const time = new PartitionTime({ store, clusterClock });
   return { clock, store, wall, time };
 }

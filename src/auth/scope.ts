@@ -4,7 +4,7 @@
 
 import type { Failure } from "../node/service.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
-import { touchedBy } from "../store/mod.ts";
+import { type PageQuery, touchedBy } from "../store/mod.ts";
 import type { Command, DropOperation, Key, TxnCompare, TxnOperation } from "../store/types.ts";
 import { allowsKey, allowsRange, covers, type Principal, type Role } from "./principal.ts";
 
@@ -24,7 +24,7 @@ export class Scope {
   readonly #current: () => Principal | undefined;
   readonly #clock: Clock;
   readonly #listeners = new Set<() => void>();
-  readonly #exemptDrops = new WeakSet<TxnOperation>();
+  readonly #exempt = new WeakSet<TxnOperation | PageQuery>();
   #timer: TimerHandle | undefined;
 
   /** @param current returns the token's principal in the token file as it is now */
@@ -67,11 +67,11 @@ export class Scope {
   };
 
   /**
-   * Lets this operation pass after a revocation, if the earlier rights allowed it. A lock request
-   * that is interrupted by a revocation uses this to leave its queue.
+   * Lets this access pass after a revocation, if the earlier rights allowed it. A lock request that
+   * is interrupted by a revocation uses this to find the entry ahead of it and leave its queue.
    */
-  exemptFromRevocation(drop: DropOperation): void {
-    this.#exemptDrops.add(drop);
+  exemptFromRevocation(access: DropOperation | PageQuery): void {
+    this.#exempt.add(access);
   }
 
   // Each check returns the reason for a denial, or undefined if the access is allowed.
@@ -104,6 +104,11 @@ export class Scope {
     return this.checkRole(need) ?? this.#checkRange(start, end);
   }
 
+  checkPage(query: PageQuery): Failure | undefined {
+    const denial = this.#exempt.has(query) ? this.#checkRole("lookup") : this.checkRole("lookup");
+    return denial ?? this.#checkRange(query.start, query.end);
+  }
+
   /** Checks an access that concerns every key. */
   checkAllKeys(need: Need): Failure | undefined {
     return this.checkRange(need, "", undefined);
@@ -128,7 +133,7 @@ export class Scope {
     compares: readonly TxnCompare[] = [],
     otherwise: readonly TxnOperation[] = [],
   ): Failure | undefined {
-    const isExempt = then.length === 1 && this.#exemptDrops.has(then[0]) && otherwise.length === 0;
+    const isExempt = then.length === 1 && this.#exempt.has(then[0]) && otherwise.length === 0;
     let denial = isExempt ? undefined : this.checkRole("lookup");
     const touched = touchedBy({ kind: "txn", compares, then, else: otherwise });
     for (const { start, end, isRange, writes } of touched) {

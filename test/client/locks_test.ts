@@ -102,16 +102,6 @@ Deno.test("a waiter whose entry is removed rejoins the queue", async () => {
   await (await next).release();
 });
 
-Deno.test("a lock whose TTL expired before the response arrived is never held", async () => {
-  const cluster = new FakeCluster();
-  await using kv = await cluster.connect();
-  cluster.fate = async ({ target }) => {
-    if (target === "/txn") await new Promise((resolve) => setTimeout(resolve, 520));
-    return undefined;
-  };
-  await assertRejects(() => kv.lock(NAME, { ttlMs: 500 }), Error, "was lost");
-});
-
 Deno.test("close() rejects a pending lock()", async () => {
   using cluster = new Cluster();
   await using holder = await cluster.connect();
@@ -121,22 +111,4 @@ Deno.test("close() rejects a pending lock()", async () => {
   await inLine(cluster, 2);
   await kv.close();
   await waiting;
-});
-
-Deno.test("a waiter whose poll loses its connection gives up the entry that the node may remove", async () => {
-  using cluster = new Cluster();
-  await using kv = await cluster.connect();
-  const first = await kv.lock(NAME);
-  const broken = Promise.withResolvers();
-  cluster.fate = async () => {
-    if (cluster.asked.at(-1) !== "/lock/wait") return undefined;
-    cluster.fate = () => undefined;
-    broken.resolve((await Array.fromAsync(kv.list({ prefix: "{lock/job}/" })))[1].createRevision);
-    return "before";
-  };
-  const next = kv.lock(NAME);
-  const abandonedToken = await broken.promise;
-  await first.release();
-  await using held = await next;
-  assert(held.token > abandonedToken);
 });

@@ -15,7 +15,7 @@ export interface SdkCluster {
   readonly cluster: IdleCluster;
   /** The simulated `fetch`, for a client that wraps it. */
   readonly fetch: typeof fetch;
-  connect(options?: ConnectOptions): Promise<Kv>;
+  connect(options?: ConnectOptions, urls?: string[]): Promise<Kv>;
 }
 
 export function sleep(durationMs: number): Promise<void> {
@@ -54,7 +54,7 @@ export async function withSdkCluster(
       const running = program({
         cluster,
         fetch,
-        connect: (more) => connect(urls, { fetch, fetchMayResend: false, ...more }),
+        connect: (more, own = urls) => connect(own, { fetch, fetchMayResend: false, ...more }),
       });
       Promise.allSettled([running]).then(() => void (ended = running));
     });

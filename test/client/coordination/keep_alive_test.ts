@@ -1,15 +1,17 @@
 // Tests the renewal loop: its schedule, its estimate of the expiry, and the release.
 
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { checkedTtlMs, KeepAlive } from "../../../src/client/coordination/keep_alive.ts";
 import { flush } from "../../support/virtual_clock.ts";
 import { VirtualTime } from "../virtual_time.ts";
 import { DAY_MS, scripted } from "./support.ts";
 
-/** Keeps a resource with a TTL of 1200 ms alive, whose renewals get each of `steps` in turn. */
-function keep(...steps) {
+/** Holds a resource with a TTL of 1200 ms, whose renewals get each of `steps` in turn. */
+async function keep(...steps) {
   const target = { renew: scripted(...steps), end: scripted(undefined) };
-  return { ...target, alive: new KeepAlive("It", target, 1200, performance.now()) };
+  const alive = new KeepAlive("It", target, 1200, performance.now());
+  await alive.hold();
+  return { ...target, alive };
 }
 
 Deno.test("a TTL defaults to 10 s and is at least 500 ms", () => {
@@ -22,13 +24,13 @@ Deno.test("a foreign or misspelled name of the TTL is rejected", () => {
   assertThrows(() => checkedTtlMs({ ttlMss: 5, strict: true }), TypeError, "it is called ttlMs");
 });
 
-Deno.test("the expiry is counted from the time at which the renewal was sent", async () => {
+Deno.test("the expiry is counted from when the renewal was sent, less the clock error", async () => {
   using time = new VirtualTime();
   const renewal = Promise.withResolvers();
-  const { alive } = keep(renewal.promise);
+  const { alive } = await keep(renewal.promise);
   await time.advance(700);
   renewal.resolve(true);
-  await time.advance(899);
+  await time.advance(799);
   assertEquals(alive.signal.aborted, false);
   await time.advance(1);
   const { message, code, outcome, retryable } = alive.signal.reason;
@@ -36,21 +38,33 @@ Deno.test("the expiry is counted from the time at which the renewal was sent", a
   assertEquals([code, outcome, retryable], ["lease-lost", "none", true]);
 });
 
-Deno.test("a resource whose creation took a whole TTL is lost from the start", () => {
+Deno.test("a resource whose creation took a whole TTL is held only after a timely renewal", async () => {
   using time = new VirtualTime();
-  const create = (ageMs) => new KeepAlive("It", {}, 1200, time.nowMs - ageMs);
-  assertEquals([create(1200).signal.aborted, time.pendingMs], [true, []]);
-  assertEquals(create(1199).signal.aborted, false);
+  for (
+    const [isThere, tookMs, error] of [[true, 0], [false, 0, "expired"], [true, 1100, "in time"]]
+  ) {
+    const renew = () => (time.nowMs += tookMs, isThere);
+    const alive = new KeepAlive("It", { renew, end() {} }, 1200, time.nowMs - 1200);
+    await (error === undefined ? alive.hold() : assertRejects(() => alive.hold(), Error, error));
+    await alive.leave();
+  }
+});
+
+Deno.test("a holder that was paused finds its signal aborted before any timer has run", async () => {
+  using time = new VirtualTime();
+  const { alive } = await keep();
+  time.nowMs += 1100;
+  assertEquals(alive.signal.aborted, true);
 });
 
 Deno.test("a failed renewal is retried, and the reason for a loss is reported", async () => {
   using time = new VirtualTime();
-  const { alive } = keep(new Error(), false);
+  const { alive } = await keep(new Error(), false);
   await time.advance(1199);
   assertEquals([alive.signal.reason.message, time.pendingMs], ["It was lost: it expired", []]);
 });
 
-Deno.test("a renewal that ends during the release does not report a loss", async () => {
+Deno.test("the signal aborts before the release, whatever becomes of a renewal in flight", async () => {
   using time = new VirtualTime();
   for (const [end, isThere] of [["resolve", false], ["resolve", true], ["reject"]]) {
     const [renewal, release] = [Promise.withResolvers(), Promise.withResolvers()];
@@ -60,7 +74,7 @@ Deno.test("a renewal that ends during the release does not report a loss", async
     const left = alive.leave();
     renewal[end](isThere);
     await flush();
-    assertEquals([time.pendingMs, alive.signal.aborted, alive.hasEnded], [[], false, false]);
+    assertEquals([time.pendingMs, alive.signal.aborted, alive.hasEnded], [[], true, false]);
     release.resolve();
     await left;
     assertEquals(alive.signal.reason.name, "AbortError");

@@ -18,7 +18,7 @@ Deno.test("a lease's TTL includes the time that its grant took", async () => {
   using time = new VirtualTime();
   const txn = () => {
     time.nowMs += 10_000;
-    return { revision: 7 };
+    return { revision: 7, succeeded: true };
   };
   const { signal } = await KeyLease.grant({ txn }, "k", {});
   assertEquals(signal.reason.message, "The lease was lost: it was not renewed in time");

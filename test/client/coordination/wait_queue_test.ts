@@ -1,7 +1,8 @@
 // Tests how a waiter joins a wait queue, with and without leases, and waits for its head.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { enqueue, isHead, waitUntilHead } from "../../../src/client/coordination/wait_queue.ts";
+import { enqueue, isHead, waitUntilHeld } from "../../../src/client/coordination/wait_queue.ts";
+import { Outage } from "../../../src/client/coordination/outage.ts";
 import { PontoonError } from "../../../src/client/error.ts";
 import { flush } from "../../support/virtual_clock.ts";
 import { sdkError } from "../stubs.ts";
@@ -13,7 +14,7 @@ const BEHIND = [{ key: "mine", createRevision: 2 }, { key: "old", createRevision
 
 function createWaiter(entries = BEHIND, isFirst = false) {
   const lost = new AbortController();
-  const heartbeat = { signal: lost.signal, lose: (why) => lost.abort(new Error(why)) };
+  const heartbeat = { signal: lost.signal, lose: (why) => lost.abort(new Error(why)), hold() {} };
   return { kv: { list: () => entries }, key: "mine", isFirst, heartbeat };
 }
 
@@ -81,16 +82,13 @@ Deno.test("an entry that may have been created is removed after the error", asyn
   }
 });
 
-Deno.test("the first waiter does not poll, unless its entry is already lost", async () => {
-  const waiter = createWaiter([], true);
-  assertEquals(await waitUntilHead(waiter, undefined, NEVER), true);
-  waiter.heartbeat.lose("late");
-  await assertRejects(() => waitUntilHead(waiter, undefined, NEVER), Error, "late");
+Deno.test("the first waiter does not poll", async () => {
+  assertEquals(await waitUntilHeld(createWaiter([], true), undefined, undefined, NEVER), true);
 });
 
 Deno.test("a wait ends when the entry is lost, on a permanent error and on an abort", async () => {
   const wait = (step, signal = NEVER) =>
-    waitUntilHead(createWaiter(), scripted(step, "front"), signal);
+    waitUntilHeld(createWaiter(), scripted(step, "front"), new Outage("It", {}), signal);
   assertEquals(await wait(sdkError("no-lease")), false);
   await assertRejects(() => wait(sdkError("forbidden")), PontoonError, "forbidden");
   const foreign = Object.assign(new Error("foreign"), { code: "no-lease", retryable: true });

@@ -1,6 +1,7 @@
 // A scripted node for the tests of locks and rate limits.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { waiterPrefix } from "../../../src/base/lock_keys.ts";
 import { RequestHeaders } from "../../../src/http/request_headers.ts";
 import { NodeDigest } from "../../../src/platform/deno/mod.ts";
@@ -13,6 +14,7 @@ export function entryOf(token, key = waiterPrefix(PREFIX, token)) {
   return {
     key,
     createRevision: token,
+    revision: token,
     value: "1",
     contentType: "application/json",
     expiresAtMs: 900,
@@ -50,6 +52,10 @@ export class QueueNode {
   /** The dependencies of a route on this node. */
   get host() {
     return { service: this, clock: this.clock, digest: new NodeDigest(), requestTimeoutMs: 70 };
+  }
+
+  levelOf() {
+    return NEWEST_LEVEL;
   }
 
   partitionOf() {

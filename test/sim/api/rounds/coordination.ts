@@ -24,7 +24,8 @@ async function checkHttpLock(round: Round): Promise<void> {
   const holder = await b.post(`/${kind}/holder`, { name }, 404);
   expect([holder.token, holder.value, holder.ttlMs <= ROUND_LOCK_TTL_MS], [token, "first", true]);
   if (kind === "election") expect(await kv.leader(name), { token, value: "first" });
-  expect((await b.post(`/${kind}/renew`, { name, token }, 409)).ttlMs, ROUND_LOCK_TTL_MS);
+  const { ttlMs } = await b.post(`/${kind}/renew`, { name, token }, 409);
+  expect(ttlMs > ROUND_LOCK_TTL_MS / 4 && ttlMs <= ROUND_LOCK_TTL_MS, true);
   expect((await b.post(`/${kind}/wait`, { name, token }, 409)).front, true);
   const isGuarded = async () => (await b.post("/txn", { if: [first.guard], then: [] })).succeeded;
   expect(await isGuarded(), true);

@@ -1,13 +1,13 @@
 // Tests of a lock request whose abandoned attempt overlaps with its retry (seed 15001319).
 
 import { assertEquals } from "@std/assert";
-import { coordinationPrefix } from "../../src/base/lock_keys.ts";
-import { LockService } from "../../src/http/coordination/lock_service.ts";
-import { bareKey } from "../store/support.ts";
-import { OPTIONS, withServices } from "./service_calls.ts";
+import { coordinationPrefix } from "../../../src/base/lock_keys.ts";
+import { LockService } from "../../../src/http/coordination/lock_service.ts";
+import { bareKey } from "../../store/support.ts";
+import { OPTIONS, withServices } from "../service_calls.ts";
 
 const PREFIX = coordinationPrefix("lock", "job");
-const REQUEST = { value: new Uint8Array(), contentType: "text/plain", ttlMs: 30_000, waitMs: 5000 };
+const REQUEST = { value: null, ttlMs: 30_000, waitMs: 5000 };
 
 /** Returns a node's locks, with a delay before each write that `isSlow` selects. */
 function createLocks({ cluster, sleep }, api, isSlow = (_command) => false) {

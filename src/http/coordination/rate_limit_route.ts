@@ -1,9 +1,16 @@
 // Handles `POST /rate-limit`: a cluster-wide fixed-window rate limiter, evaluated in one
-// transaction. The SDK's `rateLimit` uses the same keys.
+// transaction. It shares its counters with the SDK (`base/rate_window.ts`).
 
 import { z } from "@hono/zod-openapi";
 import { TTL_MS_MAX } from "../../base/limits.ts";
-import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
+import {
+  allowFixed,
+  denyFixed,
+  hitTxn,
+  rateCounterKey,
+  type RateRule,
+} from "../../base/rate_window.ts";
+import type { TxnOperationResult } from "../../store/types.ts";
 import { expectInlineValue, plainValue } from "../../store/mod.ts";
 import { type SchemaRoute, schemaRoute } from "../openapi/schema_route.ts";
 import { parseIdempotency } from "../idempotency.ts";
@@ -12,8 +19,9 @@ import { json, KeyedHeaders, problemResponse } from "../keys/openapi_keys.ts";
 import { failureResponse } from "../problem.ts";
 import { parseRequestOptions } from "../request_headers.ts";
 import type { RouteHost } from "../route.ts";
-import { TEXT_TYPE, ttlLeftMs } from "../value_format.ts";
-import { toQueuePrefix } from "./lock_routes.ts";
+import { toTxnCommand } from "../txn/txn_command.ts";
+import { ttlLeftMs } from "../value_format.ts";
+import { checkedName } from "./lock_routes.ts";
 
 const PATH = "/rate-limit";
 
@@ -37,23 +45,15 @@ const VerdictSchema = z.object({
 
 function toRateLimitResult(
   [counted, , read]: readonly TxnOperationResult[],
-  limit: number,
-  windowMs: number,
+  rule: RateRule,
   timeMs: number,
 ): z.infer<typeof VerdictSchema> {
-  if (counted.kind === "number") {
-    return { allowed: true, remaining: limit - Number(counted.value), retryAfterMs: 0 };
-  }
-  // If a replayed result omits the counter, assume that the limit is used up for a full window.
+  if (counted.kind === "number") return allowFixed(rule, Number(counted.value));
   const record = read.kind === "get" && !read.omitted ? read.record : undefined;
-  const count = record === undefined ? limit : Number(plainValue(expectInlineValue(record.value)));
-  return {
-    allowed: false,
-    remaining: Math.max(0, limit - count),
-    retryAfterMs: record?.expiresAtMs === undefined
-      ? windowMs
-      : ttlLeftMs(record.expiresAtMs, timeMs),
-  };
+  if (record === undefined) return denyFixed(rule);
+  const { value, expiresAtMs } = record;
+  const ttlMs = expiresAtMs === undefined ? undefined : ttlLeftMs(expiresAtMs, timeMs);
+  return denyFixed(rule, Number(plainValue(expectInlineValue(value))), ttlMs);
 }
 
 export function rateRoute(options: RouteHost): SchemaRoute {
@@ -69,17 +69,12 @@ export function rateRoute(options: RouteHost): SchemaRoute {
   };
   return schemaRoute(description, RateSchema, KeyedHeaders, async (document, { headers, body }) => {
     const { name, limit, window, cost } = document;
-    const key = `${toQueuePrefix("rate", name)}fixed`;
-    const windowMs = Math.round(window * 1000);
-    const then: TxnOperation[] = [
-      { kind: "increment", key, amount: BigInt(cost), max: BigInt(limit), contentType: TEXT_TYPE },
-      { kind: "touch", key, expiry: { kind: "after", ttlMs: windowMs }, has: "no-expiry" },
-      { kind: "get", key },
-    ];
+    const rule = { limit, cost, windowMs: Math.round(window * 1000) };
+    const hit = hitTxn(rateCounterKey(checkedName(name), "fixed"), rule, window);
     const requested = parseRequestOptions(headers, requestTimeoutMs);
     const identity = { method: "POST", route: PATH, key: "", details: [], contentType: "" };
     const response = await service.write(
-      { kind: "txn", compares: [], then, else: [], onFailure: "continue" },
+      toTxnCommand(hit, service),
       parseIdempotency(headers, digest, identity, body),
       requested,
     );
@@ -93,7 +88,7 @@ export function rateRoute(options: RouteHost): SchemaRoute {
         result: { kind: "txn-failed", operation: 0, error: counted.error },
       });
     }
-    return Response.json(toRateLimitResult(result.results, limit, windowMs, response.timeMs ?? 0), {
+    return Response.json(toRateLimitResult(result.results, rule, response.timeMs ?? 0), {
       headers: response.applied.replayed ? { "pontoon-replayed": "true" } : {},
     });
   });

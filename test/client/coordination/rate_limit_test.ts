@@ -23,21 +23,57 @@ Deno.test("a fixed window reports the remaining hits and the time until it ends"
   }
 });
 
+/** Returns a client with counters that never expire. */
+function createCounters() {
+  const counts = new Map();
+  const run = ({ op, key, by, max = Infinity }) => {
+    const count = counts.get(key);
+    if (op === "get") return { op, entry: count === undefined ? null : { value: `${count}` } };
+    if (op !== "increment" || (count ?? 0) + by > max) return { op: "failed" };
+    counts.set(key, (count ?? 0) + by);
+    return { op: "number", value: `${counts.get(key)}` };
+  };
+  return { txn: ({ then }) => Promise.resolve({ results: then.map(run) }) };
+}
+
 Deno.test("a sliding window allows exactly its limit, and weights the previous window", async () => {
   using time = new VirtualTime();
+  const kv = createCounters();
+  const hit = async (cost) => {
+    const options = { limit: 8, windowMs: 1000, window: "sliding", cost };
+    return Object.values(await rateLimit(kv, "a", options));
+  };
+  time.nowMs = 6000;
+  assertEquals([await hit(8), await hit(1)], [[true, 0, 0], [false, 0, 1126]]);
   time.nowMs = 7750;
-  const rows = [
-    [5, undefined, true, 0],
-    [6, undefined, false, 0],
-    [1, { value: "8" }, true, 2],
-    [1, { value: "6" }, true, 2],
-    [3, { value: "8" }, true, 0],
-    [3, { value: "9" }, false, 0],
-    [undefined, undefined, false, 0],
-  ];
-  for (const [count, previous, allowed, remaining] of rows) {
-    const expected = { allowed, remaining, retryAfterMs: allowed ? 0 : 250 };
-    assertEquals(await check({ window: "sliding" }, count, previous), expected);
+  assertEquals([await hit(7), await hit(6)], [[false, 6, 126], [true, 0, 0]]);
+});
+
+Deno.test("a hit that comes after the delay of a sliding window is allowed", async () => {
+  using time = new VirtualTime();
+  for (const [limit, cost] of [[1, 1], [2, 1], [7, 3], [7, 7], [50, 1]]) {
+    const kv = createCounters();
+    const hit = () => rateLimit(kv, "a", { limit, cost, windowMs: 997, window: "sliding" });
+    for (let i = 0; i < 200; i++, time.nowMs += i % 13) {
+      const { allowed, retryAfterMs } = await hit();
+      time.nowMs += retryAfterMs;
+      assert(allowed || (await hit()).allowed, `limit ${limit}, cost ${cost}, hit ${i}`);
+    }
+  }
+});
+
+Deno.test("clients that obey a sliding window get its rate, however many they are", async () => {
+  using time = new VirtualTime();
+  for (const clientCount of [5, 50]) {
+    const kv = createCounters();
+    const wakesMs = Array(clientCount).fill(time.nowMs);
+    let allowedCount = 0;
+    for (const endMs = time.nowMs + 10_000; (time.nowMs = Math.min(...wakesMs)) < endMs;) {
+      const result = await rateLimit(kv, "a", { limit: 5, windowMs: 1000, window: "sliding" });
+      wakesMs[wakesMs.indexOf(time.nowMs)] += result.retryAfterMs;
+      if (result.allowed) allowedCount++;
+    }
+    assert(allowedCount >= 40 && allowedCount <= 55, `${allowedCount} hits were allowed`);
   }
 });
 
@@ -56,12 +92,13 @@ Deno.test("a counter that a replayed result omits is read again, or else counts 
     ["fixed", { op: "failed" }, { value: "4", ttlMs: 70 }, [false, 1, 70]],
     ["fixed", { op: "failed" }, undefined, [false, 0, 1000]],
     ["sliding", { op: "number", value: "3" }, { value: "2" }, [true, 1, 0]],
-    ["sliding", { op: "number", value: "3" }, { value: "6" }, [false, 0, 500]],
-    ["sliding", { op: "number", value: "3" }, undefined, [false, 0, 500]],
+    ["sliding", { op: "number", value: "3" }, { value: "6" }, [false, 1, 168]],
+    ["sliding", { op: "number", value: "3" }, undefined, [false, 1, 101]],
   ];
   for (const [window, increment, entry, expected] of rows) {
+    const omitted = { op: "get", revision: 9 };
     const kv = {
-      txn: () => ({ results: [increment, { op: "touch" }, { op: "get", revision: 9 }] }),
+      txn: () => Promise.resolve({ results: [increment, { op: "touch" }, omitted, omitted] }),
       get: () => entry ? Promise.resolve(entry) : Promise.reject(new Error("unavailable")),
     };
     const result = await rateLimit(kv, "a", { limit: 5, windowMs: 1000, cost: 2, window });

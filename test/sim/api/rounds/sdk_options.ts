@@ -326,11 +326,11 @@ const useQueue: Step = async (scene) => {
 
 const limitRate: Step = async (scene) => {
   const [name, options] = [scene.newName(), scene.draw("rateLimit", "limit", "windowMs")];
-  const { limit, cost = 1, window } = options;
+  const { limit, cost = 1 } = options;
   for (let [i, count] = [0, 0]; i < 3; i++) {
     const { allowed, remaining, retryAfterMs } = await scene.kv.rateLimit(name, options);
     const fits = count + cost <= limit;
-    if (fits || window === "sliding") count += cost;
+    if (fits) count += cost;
     assertEquals([allowed, retryAfterMs === 0], [fits, fits]);
     if (count > 0) assertEquals(remaining, Math.max(0, limit - count));
   }

@@ -42,7 +42,7 @@ class Load {
   async #write(kv: Kv, writer: number): Promise<void> {
     for (let count = 0; !this.#isStopped; count++) {
       const key = `key/${writer}/${count}`;
-      await kv.put(key, count).then(() => this.acknowledged.push(key), () => this.failed++);
+      await kv.set(key, count).then(() => this.acknowledged.push(key), () => this.failed++);
       await sleep(WRITE_PAUSE_MS);
     }
   }

@@ -19,6 +19,7 @@ export interface CallGate {
     request: Request,
     signal: AbortSignal,
     awaitRoom?: RequestClient["awaitRoom"],
+    ticket?: RequestClient["ticket"],
   ): Response | Promise<Response>;
 }
 

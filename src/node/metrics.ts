@@ -61,6 +61,10 @@ export class NodeMetrics {
   readonly snapshot = new DurationHistogram();
   /** Lateness of a timer, which shows how long all other work was delayed. */
   readonly eventLoopDelay = new DurationHistogram();
+  /** Time for which a request waited at the admission gate, if it had to. */
+  readonly admissionDelay = new DurationHistogram();
+  /** Number of requests that the admission gate has rejected as `overloaded`. */
+  admissionRejections = 0;
   /** Number of elections won by replicas on this node. */
   electionsWon = 0;
   /**

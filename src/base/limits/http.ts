@@ -112,6 +112,18 @@ export const TOKEN_HEADERS_CACHED_MAX = 256;
 export const DUMP_STEPS_AT_ONCE = 8;
 /** Maximum number of remembered attempts. The oldest is evicted first. */
 export const OLD_BACKUP_ATTEMPTS_MAX = 4096;
+/**
+ * Total size of the requests that have been read and wait for admission. Beyond it, requests that
+ * name a timeout are rejected with 503 `overloaded`. The others are bounded by their connections.
+ */
+export const ADMISSION_WAITING_BYTES_MAX = 64 * MiB;
+/**
+ * Total size of the large requests that a node reads and executes at once. Further ones wait
+ * unread. A request is large above `BODY_WHOLE_SIZE_BYTES_MAX`.
+ */
+export const UPLOADS_SIZE_BYTES_MAX = 64 * MiB;
+/** The same as a share of the node's memory limit, if that is less. */
+export const UPLOADS_MEMORY_SHARE = 1 / 32;
 /** Length of buffered results, in characters, above which they are flushed immediately. */
 export const CALLS_RESPONSE_LENGTH_MAX = 256 * 1024;
 /** Maximum calls started per event loop turn. Their results are often built in one turn too. */

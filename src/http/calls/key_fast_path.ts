@@ -67,12 +67,14 @@ export function beginKeyCall(
   sessionId: string,
   call: Call,
   forward: RequestOptions["forward"],
+  ticket?: RequestOptions["ticket"],
 ): KeyCall | undefined {
   const { service, digest } = host;
   const { method, place, headersGiven } = call;
   const heeded = method === "GET" ? READ_HEADERS : WRITE_HEADERS;
   for (const name in headersGiven) if (!heeded.has(name)) return undefined;
-  const options = { forward, timeoutMs: call.timeoutMs, client };
+  const timeoutMs = Math.max(1, call.timeoutMs - Math.floor(ticket?.waitedMs ?? 0));
+  const options = { forward, timeoutMs, client, ticket };
   if (method === "GET") return beginGet(service, gate, call, options);
   if (place === undefined || sessionId === "") return undefined;
   const command = method === "PUT"

@@ -1,0 +1,131 @@
+// Takes HTTP requests through the node's admission gate (`node/admission/gate.ts`).
+//
+// A request with a body waits for memory before the body is read, and for CPU time afterwards. A
+// slow uploader therefore takes no CPU time from others, and the body shows whether the request is
+// urgent.
+
+import { BODY_WHOLE_SIZE_BYTES_MAX } from "../base/limits.ts";
+import { Cost, estimateCost } from "../node/admission/cost.ts";
+import type { AdmissionGate, Waiter } from "../node/admission/gate.ts";
+import type { Ticket } from "../node/admission/ticket.ts";
+import type { RequestClient } from "../node/api/response_budget.ts";
+import { RequestError } from "./problem.ts";
+import type { BodyAdmission } from "./request_body.ts";
+import type { Route } from "./route.ts";
+
+/** Size at which a body of unknown length is counted while it arrives. */
+const UNKNOWN_SIZE_BYTES = 4 * 1024 * 1024;
+/** Size up to which a transaction is parsed to find out whether it is urgent. */
+const URGENT_SIZE_BYTES_MAX = 256 * 1024;
+
+/**
+ * Returns the cost of a route's requests without their bodies. It is 0 if they only need memory,
+ * and undefined if they bypass the gate.
+ */
+export function findRouteCost({ carries, keys, method, path, streams }: Route): number | undefined {
+  if (carries) return 0;
+  switch (keys) {
+    case "path":
+      return Cost.request;
+    case "range":
+      return path === "/watch" ? undefined : Cost.range;
+    case "lock":
+    case "election":
+      // A holder must keep its lock and hand it on, and a waiter costs nothing.
+      return /\/(renew|release|wait)$/.test(path) ? undefined : Cost.document;
+    case "partition":
+      return method === "POST" && path === "/cluster/edits" ? Cost.document : undefined;
+    case "database":
+      return streams ? undefined : Cost.document;
+    case "operations":
+    case "rate":
+      return Cost.document;
+    case undefined:
+      return undefined;
+  }
+}
+
+/**
+ * Returns whether the body of `POST /txn` renews a lease, or belongs to the holder of a
+ * reservation, for which the requests in flight may be waiting.
+ */
+export function isUrgentTxn(text: string): boolean {
+  if (text.length > URGENT_SIZE_BYTES_MAX) return false;
+  if (!text.includes('"renew"') && !text.includes('"reservation"')) return false;
+  try {
+    const { reservation, then } = JSON.parse(text);
+    return typeof reservation === "string" ||
+      then.length > 0 && then.every(({ op }: { op: unknown }) => op === "renew");
+  } catch {
+    // The route rejects the malformed document.
+    return false;
+  }
+}
+
+/** Returns whether requests to the route may store data. */
+export function mayStore({ carries, method, role }: Route): boolean {
+  return (method === "PUT" || method === "POST") && role !== "read" && !carries;
+}
+
+/** The way through the gate of a request that is large, or has found the gate closed. */
+export class SlowAdmission implements BodyAdmission {
+  readonly #gate: AdmissionGate;
+  readonly #route: Route;
+  readonly #baseCost: number;
+  readonly #ticket: Ticket;
+  readonly #client: RequestClient;
+  readonly #timeoutMs: number | undefined;
+
+  constructor(
+    gate: AdmissionGate,
+    route: Route,
+    request: Request,
+    client: RequestClient,
+    ticket: Ticket,
+  ) {
+    this.#gate = gate;
+    this.#route = route;
+    this.#baseCost = findRouteCost(route)!;
+    this.#ticket = ticket;
+    this.#client = client;
+    // The route rejects an invalid timeout.
+    const timeoutMs = Number(request.headers.get("pontoon-timeout-ms"));
+    this.#timeoutMs = timeoutMs > 0 ? timeoutMs : undefined;
+  }
+
+  awaitMemory(sizeBytes: number | undefined, limitBytes: number): Promise<void> {
+    const uploadBytes = sizeBytes ?? Math.min(limitBytes, UNKNOWN_SIZE_BYTES);
+    return this.#wait({ cost: 0, isWrite: mayStore(this.#route), uploadBytes });
+  }
+
+  awaitStart(body?: Uint8Array): Promise<void> {
+    const ticket = this.#ticket;
+    const sizeBytes = body?.length ?? 0;
+    ticket.receive(sizeBytes);
+    // The calls of a batch pass the gate one by one.
+    const cost = this.#baseCost === 0 ? 0 : estimateCost(this.#baseCost, sizeBytes);
+    const isUrgent = this.#route.path === "/txn" && sizeBytes <= URGENT_SIZE_BYTES_MAX &&
+      isUrgentTxn(new TextDecoder().decode(body));
+    if (cost === 0 || isUrgent) return Promise.resolve(ticket.enter(cost));
+    // A large body has had its turn for memory, and frees that memory soonest by running.
+    const isLarge = sizeBytes > BODY_WHOLE_SIZE_BYTES_MAX;
+    const isWrite = mayStore(this.#route) && !isLarge;
+    return this.#wait({ cost, isWrite, heldBytes: isLarge ? 0 : sizeBytes });
+  }
+
+  #wait(demand: Pick<Waiter, "cost" | "isWrite" | "uploadBytes" | "heldBytes">): Promise<void> {
+    const client = this.#client;
+    return new Promise((start, reject) =>
+      this.#gate.wait({
+        ...demand,
+        ticket: this.#ticket,
+        flow: client.name,
+        timeoutMs: this.#timeoutMs,
+        isGone: () => client.signal.aborted,
+        start,
+        reject: ({ code, detail }) =>
+          reject(new RequestError(code === "stopping" ? code : "overloaded", detail)),
+      })
+    );
+  }
+}

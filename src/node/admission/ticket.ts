@@ -1,0 +1,66 @@
+// One request's claim on the CPU window and the upload budget of its node's gate.
+
+import type { Cohort, CpuWindow } from "./cpu_window.ts";
+import type { Upload, UploadBudget } from "./upload_budget.ts";
+
+export interface Resources {
+  readonly window: CpuWindow;
+  readonly uploads: UploadBudget;
+  /** Callback for when a request may have made room for others. */
+  onRelease(): void;
+}
+
+/** A ticket must be ended with `finish` or `release`. Further calls of either have no effect. */
+export class Ticket {
+  /** Time for which the request has waited at the gate. It counts toward the timeout. */
+  waitedMs = 0;
+  readonly #resources: Resources;
+  readonly #rounds: number;
+  #cohort: Cohort | undefined;
+  #cost = 0;
+  #upload: Upload | undefined;
+
+  constructor(resources: Resources, rounds: number) {
+    this.#rounds = rounds;
+    this.#resources = resources;
+  }
+
+  /** Whether the request has a share of the upload budget. */
+  get isUpload(): boolean {
+    return this.#upload !== undefined;
+  }
+
+  /** Takes a share of the upload budget, whether or not there is room. */
+  reserve(sizeBytes: number): void {
+    this.#upload = this.#resources.uploads.enter(sizeBytes);
+  }
+
+  /** Records that the whole request has been read. */
+  receive(sizeBytes: number): void {
+    if (this.#upload !== undefined) this.#resources.uploads.receive(this.#upload, sizeBytes);
+  }
+
+  /** Takes a place in the window, whether or not there is room. */
+  enter(cost: number): void {
+    this.#cohort = this.#resources.window.enter(this.#cost = cost);
+    if (this.#upload !== undefined) this.#resources.uploads.start(this.#upload);
+  }
+
+  /** Ends the claim of a request that has its response. */
+  finish(): void {
+    if (this.#cohort !== undefined) {
+      this.#resources.window.finish(this.#cohort, this.#cost, this.#rounds);
+    }
+    this.#cohort = undefined;
+    this.release();
+  }
+
+  /** Ends the claim of a request that now waits for something else, such as a leader or a lock. */
+  release(): void {
+    const { onRelease, uploads, window } = this.#resources;
+    if (this.#cohort !== undefined) window.release(this.#cohort, this.#cost);
+    if (this.#upload !== undefined) uploads.release(this.#upload);
+    this.#cohort = this.#upload = undefined;
+    onRelease();
+  }
+}

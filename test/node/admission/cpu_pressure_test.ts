@@ -1,0 +1,45 @@
+// Checks which lack of CPU time a node reports, and whose reports it heeds.
+
+import { assertEquals } from "@std/assert";
+import { Level } from "../../../src/base/levels.ts";
+import { CpuPressure, PRESSURE_DATAGRAM } from "../../../src/node/admission/cpu_pressure.ts";
+
+function setUp(nodeId = "a") {
+  const sent = [];
+  const members = ["a", "b", "old", "reader"].map((nodeId) => ({ nodeId }));
+  const pressure = new CpuPressure({
+    nodeId,
+    topology: { map: { members }, isReadReplica: (other) => other === "reader" },
+    transport: {
+      versionOf: (to) => to === nodeId ? undefined : Level.Unattended - Number(to === "old"),
+      closestMs: () => 1,
+      sendDatagram: (to, body) => sent.push({ to, body }),
+    },
+  });
+  let nowMs = 0;
+  const tick = (lateMs, count = 1) =>
+    Array.from({ length: count }, () => pressure.sample(nowMs += 50 + lateMs, lateMs)).at(-1);
+  return { pressure, sent, tick };
+}
+
+Deno.test("a lasting lack of CPU time is reported, but not to nodes of an earlier release", () => {
+  const { sent, tick } = setUp();
+  assertEquals(tick(1, 20).isBusy, false);
+  tick(500);
+  tick(0, 20);
+  assertEquals(sent, []);
+  assertEquals(tick(50, 3).isBusy, true);
+  assertEquals(new Set(sent.map(({ to }) => to)), new Set(["b", "reader"]));
+  assertEquals([tick(0, 30).isBusy, sent.at(-1).body[1]], [false, 0]);
+});
+
+Deno.test("a voter's report holds for a while, and a read replica's not at all", () => {
+  const { pressure, tick } = setUp();
+  const report = Uint8Array.of(PRESSURE_DATAGRAM, 50);
+  pressure.onReport("reader", report);
+  assertEquals(tick(0).isBusy, false);
+  pressure.onReport("b", report);
+  assertEquals([tick(0).isBusy, tick(0, 30).isBusy], [true, false]);
+  const reader = setUp("reader");
+  assertEquals([reader.tick(50, 5).isBusy, reader.sent], [true, []]);
+});

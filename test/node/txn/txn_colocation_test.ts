@@ -27,6 +27,7 @@ function createColocation(nodeId = "a", state = {}) {
   const colocation = new TxnColocation({
     nodeId,
     clock: new VirtualClock(),
+    admission: { isShortOfCpu: state.isShortOfCpu === true },
     delegation: { isActive: isReadReplica },
     health: { status: () => ({ ...ALL_HEALTHY, ...state.status }) },
     leaderDiscovery: { isStalled: (id) => id === stalled },
@@ -85,6 +86,16 @@ Deno.test("a transaction without the time to outwait a failover stays out of the
   const hurried = { ...callIn(1, 3), deadlineMs: 1000 };
   assertEquals(createColocation("a").colocation.findCoordinator(hurried, true, true), undefined);
   assertEquals(createColocation("c").colocation.findPool(hurried), undefined);
+});
+
+Deno.test("a short timeout does not matter with an idempotency key, or while CPU time is short", () => {
+  const hurried = { ...callIn(1, 3), deadlineMs: 1000 };
+  const pools = [
+    createColocation("c").colocation.findPool({ ...hurried, idempotency: {} }),
+    createColocation("c", { isShortOfCpu: true }).colocation.findPool(hurried),
+  ];
+  const usual = createColocation("c").colocation.findPool(callIn(1, 3));
+  assertEquals([pools, usual !== undefined], [[usual, usual], true]);
 });
 
 Deno.test("no pool has a partition that one more failure could take from its other members", () => {

@@ -2,6 +2,7 @@
 // restart after SIGKILL. Every value that is read is verified. Linux only. With `--cluster`, it
 // runs `tiering/cluster_run.ts` instead.
 
+import { parseSizeBytes } from "../../src/base/size.ts";
 import { cpuMs, peakResidentBytes } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { EtcdCluster } from "./support/etcd.ts";
@@ -40,9 +41,7 @@ const PARTS = 10;
 const REST_MS = 15_000;
 
 function parseSize(text: string): number {
-  const [, digits, unit] = /^(\d+(?:\.\d+)?)([MG])$/i.exec(text) ?? exitWithUsage(USAGE);
-  const unitBytes = unit.toUpperCase() === "G" ? GiB : MiB;
-  return Math.round(Number(digits) * unitBytes) || exitWithUsage(USAGE);
+  return parseSizeBytes(text) || exitWithUsage(USAGE);
 }
 
 const { flags, words } = parseFlags(Deno.args, {

@@ -1,6 +1,7 @@
 // Option definitions and argument parsers that several commands share.
 
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { parseSizeBytes } from "../base/size.ts";
 
 /** Parses a non-negative integer. */
 export function parseCount(text: string): number {
@@ -13,6 +14,13 @@ export function parsePositive(text: string): number {
   const count = parseCount(text);
   if (count > 0) return count;
   throw new InvalidArgumentError("Expected a positive integer.");
+}
+
+/** Parses a positive size, such as 128 or 64KiB, into bytes. */
+export function parseSize(text: string): number {
+  const bytes = parseSizeBytes(text) ?? 0;
+  if (bytes > 0 && Number.isSafeInteger(bytes)) return bytes;
+  throw new InvalidArgumentError("Expected a positive size, such as 128 or 64KiB.");
 }
 
 export function consistencyOption(): Option {

@@ -6,7 +6,7 @@ import { type Kv, PontoonError } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { durationText, formatCount, parseDuration } from "../format.ts";
-import { parsePositive } from "../options.ts";
+import { parsePositive, parseSize } from "../options.ts";
 import { Progress } from "../progress.ts";
 
 const PREFIX = "kv-bench/";
@@ -31,7 +31,7 @@ export function addBenchCommand(program: Command, run: Run): void {
     .addOption(new Option("--mode <mode>", "workload").choices(MODES).default("put"))
     .option("--duration <duration>", "length of the run", "10s")
     .option("--concurrency <n>", "maximum operations in flight", parsePositive, 64)
-    .option("--size <bytes>", "value size", parsePositive, 128)
+    .option("--size <bytes>", "value size, such as 128 or 64KiB", parseSize, 128)
     .option("--keys <n>", "number of distinct keys", parsePositive, 10_000)
     .option(
       "--rate <n>",

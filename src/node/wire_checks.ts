@@ -82,6 +82,7 @@ export type WireChecks = [
     >
   >,
   AssertNone<Difference<Api.ValidationResponse, Wire.WireUnchangedResponse>>,
+  AssertNone<Difference<Api.LeaseResponse, Wire.WireLeaseResponse>>,
   AssertNone<Difference<Api.CheckResponse, Wire.WireCheckResponse>>,
   AssertNone<
     Difference<

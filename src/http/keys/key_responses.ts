@@ -181,7 +181,7 @@ const OPERATION_FAILURES: Readonly<Record<OperationError, string>> = {
   "value-too-large": "The new value would be too large",
   "long-value": "The value is a large collection, which can be read and changed only by item",
   "no-such-items": "The items do not exist, or the value has the wrong type",
-  "no-lease": "The lease does not exist or has expired",
+  "no-lease": "The lease has expired, or does not exist in the partition of the key's hash tag",
   "too-many-leases": "The partition has reached its limit of leases or leased keys",
   "key-exists": "The stamped key already exists",
 };

@@ -64,6 +64,7 @@ export const enum RequestKind {
   Transaction = 26,
   DelegatedCut = 27,
   Cache = 28,
+  Lease = 29,
 }
 
 const requestWriter = new BytesWriter();
@@ -179,7 +180,7 @@ export function encodeHotKeysRequest(durationMs: number): Uint8Array<ArrayBuffer
 export function openRequest(body: Uint8Array): { kind: RequestKind; reader: BytesReader } {
   const reader = new BytesReader(body);
   const kind = reader.u8();
-  if (kind < RequestKind.Write || kind > RequestKind.Cache) {
+  if (kind < RequestKind.Write || kind > RequestKind.Lease) {
     throw new CodecError(`peer request of unknown kind ${kind}`);
   }
   return { kind, reader };

@@ -10,13 +10,14 @@
 //   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
 //   check:     kind u8 = 22 | partition u32 | applied index f64 | u16 count, then comparisons as in
 //              the log (store/entries/fields.ts)
+//   lease:     kind u8 = 29 | partition u32 | lease ID f64
 //   response:  the JSON header of peer_codec.ts, then per item either u8 0 (no such key), or u8 1 | key
 //              | content type: u8 length, bytes | revision f64 | create revision f64
 //              | expiry f64 (0 for none) | value (store/value.ts)
 //   key:       u16 length, bytes
 
 import { type BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
-import type { NodeId, PartitionId } from "../../base/ids.ts";
+import type { NodeId, PartitionId, Revision } from "../../base/ids.ts";
 import { READ_MANY_PIECE_BYTES, READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import {
   copiedValue,
@@ -167,6 +168,20 @@ export function readCheckRequest(reader: BytesReader): ComparisonCheck {
   });
   reader.end();
   return { since, compares };
+}
+
+export function encodeLeaseRequest(
+  partition: PartitionId,
+  lease: Revision,
+): Uint8Array<ArrayBuffer> {
+  return new BytesWriter(16).u8(RequestKind.Lease).u32(partition).f64(lease).take();
+}
+
+/** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
+export function readLeaseRequest(reader: BytesReader): Revision {
+  const lease = reader.integer();
+  reader.end();
+  return lease;
 }
 
 /** Returns the number of items in the piece that starts at index `from`. */

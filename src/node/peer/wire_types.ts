@@ -206,6 +206,11 @@ export interface WireUnchangedResponse extends WireOk {
   unchanged: boolean;
 }
 
+/** Response to `Lease`. */
+export interface WireLeaseResponse extends WireOk {
+  key?: string;
+}
+
 /** Response to `Check`. */
 export interface WireCheckResponse extends WireOk {
   verdict: "holds" | "changed" | "fails" | "long-value" | "txn-too-large";

@@ -66,11 +66,13 @@ import {
 import {
   decodePiece,
   encodeCheckRequest,
+  encodeLeaseRequest,
   encodeManyReadRequest,
   encodeNextRequest,
   encodePiece,
   encodeUnchangedRequest,
   readCheckRequest,
+  readLeaseRequest,
   readManyRequest,
   readUnchangedRequest,
 } from "../../../src/node/peer/read_many_codec.ts";
@@ -586,6 +588,9 @@ export const SAMPLES = {
     readCheckRequest,
   ),
   "check response": json({ ok: true, verdict: "holds", appliedIndex: 41 }),
+
+  "lease request": partitionRequest(41, encodeLeaseRequest, readLeaseRequest),
+  "lease response": json({ ok: true, key: "a" }),
 
   "items request": partitionRequest(
     { key: "a", after: ITEMS_POSITION, itemsMax: 100, snapshotId: "cut" },

@@ -62,6 +62,7 @@ export const ROUTE_POOLS: Readonly<Record<string, (context: RouteContext) => unk
   json: () => [1, { a: [null] }],
   key: keys,
   lease: ({ seen }) => [seen.lease ?? 1],
+  leaseKey: keys,
   limit: numbers,
   max: () => [5, 9],
   maxStaleness: () => [1000],

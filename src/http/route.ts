@@ -50,7 +50,7 @@ export type Handler = (
  * - `partition`: nowhere, because it accesses all keys of a partition.
  * - `database`: as a Deno KV database in the path.
  * - `operations`: in the operations of the JSON body.
- * - `lock`, `election`, `rate`: as the `name` field of the JSON body.
+ * - `lock`, `election`, `queue`, `rate`: as the `name` field of the JSON body.
  */
 export type KeySource =
   | "path"
@@ -60,6 +60,7 @@ export type KeySource =
   | "operations"
   | "lock"
   | "election"
+  | "queue"
   | "rate";
 
 interface Row {

@@ -91,6 +91,7 @@ const WITH_KEYS: readonly Case[] = [
     ["POST", `/${kind}/holder`, { name: "v" }],
   ]),
   ["POST", "/rate-limit", { name: "v", limit: 9, window: 9 }],
+  ["POST", "/queue/time", { name: "v" }],
   ["POST", "/kv/v/snapshot_read", DENO_KV.read],
   ["POST", "/kv/v/atomic_write", DENO_KV.set("x")],
   ["POST", "/kv/v/watch", DENO_KV.watch],

@@ -145,6 +145,7 @@ const CALLS: readonly Call[] = [
   post("/election/renew", { name: "board", token: 1 }, 409),
   post("/election/wait", { name: "board", token: 1 }, 409),
   post("/election/release", { name: "board", token: 1 }),
+  post("/queue/time", { name: "mail" }),
   post("/rate-limit", { name: "me", limit: 1, window: 5 }),
   post("/rate-limit", { name: "me", limit: 1, window: 5 }),
   {

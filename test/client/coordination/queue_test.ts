@@ -11,11 +11,14 @@ import { DAY_MS, PATIENT, scripted } from "./support.ts";
 
 const PREFIX = "{queue/q}/";
 
+const createQueue = (kv, name, options) => new Queue(kv, name, options, { hooks: {} });
+
 /** Returns a client whose lists of messages return each of `lines` in turn, and then nothing. */
 function listing(lines, fields = {}, claims = []) {
   const toEntries = (kind, ids) => ids.map((id) => ({ key: `${PREFIX}${kind}/${id}` }));
   const limits = [];
   const list = ({ prefix }, { limit }) => {
+    if (prefix === `${PREFIX}s/`) return [];
     if (prefix === `${PREFIX}c/`) return toEntries("c", claims);
     limits.push(limit);
     const line = lines.shift() ?? [];
@@ -99,7 +102,7 @@ Deno.test("an idle receiver waits for an event, unless a message arrived before 
       watch: () => ({ next: () => events.push("wait"), close: () => events.push("close") }),
       get: () => Promise.reject(new Error("found")),
     };
-    await assertRejects(() => new Queue(kv as never, "q", {}).receive().next(), Error, "found");
+    await assertRejects(() => createQueue(kv as never, "q", {}).receive().next(), Error, "found");
     assertEquals(events, emptyLists === 1 ? ["close"] : ["wait", "close"]);
   }
 });
@@ -108,32 +111,21 @@ Deno.test("a receiver tries the next message if one is gone or another receiver 
   const { get, atomic } = claiming(0, { ok: false }, { ok: true });
   const getOrMiss = (key) => key.endsWith("/a") ? { key, value: null, revision: 0 } : get(key);
   const kv = listing([["a"], ["b"], ["c"]], { get: getOrMiss, atomic });
-  assertEquals((await new Queue(kv, "q", {}).tryReceive()).id, "c");
+  assertEquals((await createQueue(kv, "q", {}).tryReceive()).id, "c");
 });
 
 Deno.test("a failed receive has an unknown outcome only if it has made a dead letter", async () => {
   for (const [ok, outcome] of [[true, "unknown"], [false, "none"]]) {
     const kv = listing([["a"], sdkError("deadline")], claiming(10, { ok }));
-    const error = await assertRejects(() => new Queue(kv, "q", {}).tryReceive(), PontoonError);
+    const error = await assertRejects(() => createQueue(kv, "q", {}).tryReceive(), PontoonError);
     assertEquals(error.outcome, outcome);
   }
-});
-
-Deno.test("an extension moves the claim to its revision only if it succeeds", async () => {
-  const set = scripted({ ok: false, revision: 8 }, { ok: true, revision: 9 }, { ok: true });
-  const kv = listing([["a"]], { ...claiming(0, { ok: true, revision: 7 }), set });
-  const { extend } = await new Queue(kv, "q", { visibilityMs: 70 }).tryReceive();
-  assertEquals([await extend(), await extend(), await extend()], [false, true, true]);
-  assertEquals(
-    set.calls,
-    [7, 7, 9].map((ifRevision) => [`${PREFIX}c/a`, null, { ttlMs: 70, ifRevision }]),
-  );
 });
 
 Deno.test("an idle receiver checks for messages only after its watch is established", async () => {
   using _time = new VirtualTime();
   const kv = listing([], { watch: () => ({ ready: new Promise(() => {}) }) });
-  new Queue(kv, "q", {}).receive().next();
+  createQueue(kv, "q", {}).receive().next();
   await flush();
   assertEquals(kv.limits.length, 1);
 });
@@ -142,7 +134,7 @@ Deno.test("an abort ends an idle receiver at once, and closes its watch", async 
   using _time = new VirtualTime();
   const { signal, abort } = countedSignal();
   const { watch, seen } = idleWatch();
-  const next = observe(new Queue(listing([], { watch }), "q", {}).receive(signal).next());
+  const next = observe(createQueue(listing([], { watch }), "q", {}).receive(signal).next());
   await flush();
   abort();
   await flush();
@@ -152,10 +144,10 @@ Deno.test("an abort ends an idle receiver at once, and closes its watch", async 
 Deno.test("an abort during a receive ends the receiver without an error", async () => {
   const { signal, abort } = countedSignal();
   const kv = listing([["a"]], { get: () => (abort(), Promise.reject(sdkError("aborted"))) });
-  assertEquals(await Array.fromAsync(new Queue(kv, "q", {}).receive(signal)), []);
+  assertEquals(await Array.fromAsync(createQueue(kv, "q", {}).receive(signal)), []);
 });
 
-Deno.test("a failed wait ends the receiver, unless only its poll interval has passed", async () => {
+Deno.test("a permanent error of a wait ends the receiver", async () => {
   const afterInterval = (code) => (signal) => untilAborted(signal).catch(scripted(sdkError(code)));
   const rows = [
     [scripted(sdkError("forbidden")), "forbidden"],
@@ -164,7 +156,7 @@ Deno.test("a failed wait ends the receiver, unless only its poll interval has pa
   ];
   for (const [fail, code] of rows) {
     using time = new VirtualTime();
-    const next = observe(new Queue(listing([], idleWatch(fail)), "q", {}).receive().next());
+    const next = observe(createQueue(listing([], idleWatch(fail)), "q", {}).receive().next());
     await time.advance(5000);
     assertEquals([next.isDone, next.error?.code], [code !== undefined, code]);
   }

@@ -1,6 +1,7 @@
 // Programs that use the SDK's coordination features, each with the checks of its guarantees.
 // Several clients run the steps of one scenario concurrently. A step may throw a `PontoonError`.
 
+import { Level } from "../../../src/base/levels.ts";
 import type { Kv, Lease } from "../../../src/client/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import { type Environment, TIMEOUT_MS } from "./environment.ts";
@@ -104,7 +105,7 @@ function lease(env: Environment): Scenario {
 
 /**
  * No message is lost, no attempt is delivered twice, a completed message does not return, and a
- * claimed message stays invisible until its timeout.
+ * claimed or delayed message stays invisible until its time.
  */
 function queue(env: Environment): Scenario {
   const sent = new Ledger();
@@ -139,13 +140,22 @@ function queue(env: Environment): Scenario {
   };
   return {
     async step(kv) {
-      if (env.random.chance(0.5)) return await sent.record((number) => open(kv).send(number));
+      if (env.random.chance(0.5)) {
+        return await sent.record((number) => {
+          const isDelayed = number % 3 === 2 && env.featureLevel() >= Level.Unattended;
+          if (isDelayed) claimedUntilMs.set(`${number}/0`, Date.now() + VISIBILITY_MS);
+          return open(kv).send(number, { delayMs: isDelayed ? VISIBILITY_MS : 0 });
+        });
+      }
       // Receivers that start a moment apart meet at every step of a claim.
       await runBurst(3, (i) => env.sleep(i * env.random.int(20)).then(() => receive(kv)));
     },
     async conclude(kv) {
+      const delayed = await listValues<{ value: number }>(kv, "{queue/q}/s/");
       const waiting = await listValues<{ value: number }>(kv, "{queue/q}/m/");
-      const left = [...waiting, ...await open(kv).deadLetters()].map(({ value }) => value);
+      const left = [...delayed, ...waiting, ...await open(kv).deadLetters()].map(({ value }) =>
+        value
+      );
       assertEquals(left.filter((value) => completed.has(value)), []);
       sent.check([...left, ...mayBeCompleted]);
     },

@@ -67,6 +67,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   ...coordinationProbes("lock"),
   ...coordinationProbes("election"),
   "POST /rate-limit": { roles: "rw", body: { name: CANARY } },
+  "POST /queue/time": { roles: "r", body: { name: CANARY } },
   "POST /kv/{database}": { roles: "r", body: { supportedVersions: [1] } },
   "POST /kv/{database}/snapshot_read": { roles: "r", body: "invalid" },
   "POST /kv/{database}/atomic_write": { roles: "w", body: "invalid" },

@@ -34,6 +34,8 @@ export const SDK_POOLS: Readonly<Record<string, (context: ArgumentContext) => un
   contentType: () => ["application/json", "application/ld+json"],
   cost: () => [1, 2],
   cursor: wanted,
+  delay: () => [0, 150],
+  delayMs: () => [0, 1, 150],
   end: ({ prefix }) => ["b", "b0", "c", "z"].map((name) => prefix + name),
   fetch: ({ env }) => [env.sdkOptions.fetch],
   fetchMayResend: ({ env }) => [env.sdkOptions.fetchMayResend],
@@ -97,6 +99,7 @@ export function drawArguments(
     if (group.filter((name) => options[name] !== undefined).length < 2) continue;
     for (const name of group) if (!isKept(name)) delete options[name];
   }
+  if (options.delayMs !== undefined) delete options.delay;
   if (options.beyond === "wrap") ["min", "max"].forEach(add);
   if (options.consistency !== "stale") delete options.maxStalenessMs;
   if (options.idempotencyKey === undefined) delete options.idempotencyTtlMs;

@@ -314,9 +314,17 @@ const readItems: Step = async (scene) => {
 const useQueue: Step = async (scene) => {
   const options = scene.draw("queue", "maxAttempts", "visibilityMs");
   const queue = scene.kv.queue(scene.newName(), options);
-  const id = await queue.send(7, scene.draw("call"));
+  const sending = scene.draw("send");
+  const id = await queue.send(7, sending);
+  const delayMs = sending.delayMs ?? sending.delay ?? 0;
+  if (delayMs > 0) await scene.env.sleep(delayMs + 100);
   for (let attempt = 1; attempt <= options.maxAttempts; attempt++) {
     const message = (await queue.tryReceive(scene.draw("call")))!;
+    // A wrong clock, or an election, can hold the partition's time back.
+    if (message === undefined && delayMs > 0 && attempt === 1) {
+      const { hasClockFaults, hasDrift, mayExpireLate, waives } = scene.env;
+      if (hasClockFaults || hasDrift || mayExpireLate || waives("a delay ends in time")) return;
+    }
     assertEquals([message.id, message.attempt, await queue.tryReceive()], [id, attempt, undefined]);
     assertEquals([await message.giveBack(), await message.done()], [true, false]);
   }

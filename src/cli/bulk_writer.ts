@@ -83,8 +83,12 @@ export class BulkWriter {
   /**
    * Sends the buffered operations. More may be added concurrently. Throws the first failure:
    * unchanged if it is retryable, and otherwise as an `Exit` that names the line and key.
+   * `onConflict` gets each put whose condition has failed, with the revision of its key.
    */
-  async flush(rescue?: Rescue): Promise<void> {
+  async flush(
+    rescue?: Rescue,
+    onConflict?: (change: Change, revision: number) => void,
+  ): Promise<void> {
     const waiting = [...this.#waiting.values()];
     this.#waiting = new Map();
     this.#partitions.clear();
@@ -92,8 +96,10 @@ export class BulkWriter {
     const results = await this.#runByPartition(waiting.map(({ operation }) => operation));
     for (const [i, result] of results.entries()) {
       const { operation, line } = waiting[i];
-      if (result.op === "put" && !result.result.ok) this.skipped++;
-      else if (result.op !== "error") this.made++;
+      if (result.op === "put" && !result.result.ok) {
+        this.skipped++;
+        onConflict?.(operation as Change, result.result.revision);
+      } else if (result.op !== "error") this.made++;
       else if (!rescue?.(operation, result.error)) {
         if (result.error.retryable) throw result.error;
         const name = keyText(preferText(operation.key));

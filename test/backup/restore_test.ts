@@ -6,6 +6,7 @@ import { until } from "../../scripts/support/wait.ts";
 import { RESTORE_TABLE_BYTES_MAX } from "../../src/base/limits.ts";
 import { scanBackup } from "../../src/cli/backup/file.ts";
 import { Bitmap, findLastWrites, REMOVED } from "../../src/cli/backup/last_writes.ts";
+import { connect } from "../../src/client/mod.ts";
 import { run } from "../cli/terminal.ts";
 import { Folder, LoopbackCluster, seen } from "./loopback_cluster.ts";
 import { randomFrom } from "./support.ts";
@@ -271,4 +272,42 @@ Deno.test("the last writes of a log are found even if their keys exceed the memo
   const expected = [...new Map(log).values()].filter((position) => position !== REMOVED);
   const positions = log.map((_, i) => 2 ** 40 + i).filter((position) => found.has(position));
   assertEquals(positions, expected.sort((a, b) => a - b));
+});
+
+Deno.test("a merge keeps leased keys, and restores no holder of a lock", async () => {
+  using folder = new Folder();
+  await using cluster = new LoopbackCluster("live");
+  await using client = await connect(cluster.url);
+  const file = folder.file("a.kvb");
+  const list = { contentType: "application/x-redis-list+json", ifRevision: 0 };
+  await client.addItems("list", JSON.stringify(Array(3000).fill("an item")), list);
+  await set(cluster, { leased: "old", timed: "old", late: "old", busy: "old" });
+  const options = { ttlMs: 3_600_000 };
+  await using held = await client.lock("held", options);
+  const released = await client.lock("released", options);
+  await good(cluster, "backup", file);
+  await released.release();
+  await using lease = await client.lease("lease", options);
+  for (const key of ["leased", "list"]) await client.set(key, "live", { lease });
+  await client.set("timed", "live", options);
+  const { out } = await good(cluster, "restore", file, "--dry-run", "-o", "json");
+  assertEquals(JSON.parse(out), { created: 0, overwritten: 3, kept: 3 });
+
+  // Two keys change just after the restore has listed the leased keys.
+  const { fetch } = globalThis;
+  let changes;
+  using _ = { [Symbol.dispose]: () => void (globalThis.fetch = fetch) };
+  globalThis.fetch = async (url, init) => {
+    const response = await fetch(url, init);
+    if (!String(url).includes("want=leased")) return response;
+    await (changes ??= client.atomic().set("late", "live", { lease }).set("busy", "live").commit());
+    return response;
+  };
+  const { err } = await good(cluster, "restore", file, "--merge");
+  assertMatch(err, /kept 3 keys that have a live lease\n.*left out 2 holders/);
+  const { [held.key]: _entry, ...values } = valuesOf(cluster);
+  assertEquals(values, { leased: "live", list: "live", late: "live", timed: "old", busy: "old" });
+  assertEquals((await client.get(held.key)).revision, held.token);
+  await lease.release();
+  assertEquals(Object.keys(valuesOf(cluster)).sort(), ["busy", "timed", held.key]);
 });

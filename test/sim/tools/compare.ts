@@ -2,6 +2,7 @@
 
 import { Level } from "../../../src/base/levels.ts";
 import { Violation } from "../invariants.ts";
+import { isWaiterKey } from "../../../src/base/lock_keys.ts";
 import { countWaiver } from "../tally.ts";
 import type { Item, Items } from "./ledger.ts";
 import { hasShortHistory, type Scene } from "./scene.ts";
@@ -58,10 +59,12 @@ function isCopy(
   copy: Item | undefined,
   expectation: Expectation,
   slackMs: number,
-  { source, sourceLevel }: Scene,
+  { source, sourceLevel, shell }: Scene,
 ): boolean {
   const { fromMs, toMs, expiry, missesRenewals, isSameType = Object.is } = expectation;
   if (original === undefined) return !isLive(copy);
+  // An interrupted restore may have been repeated with `--merge`, which leaves out locks.
+  if (copy === undefined && isWaiterKey(key) && shell.hasMerged) return true;
   const isSame = copy?.value === original.value &&
     isSameType(original.contentType, copy.contentType);
   const { expiresAtMs } = original;

@@ -80,9 +80,13 @@ export class Shell {
     this.#deps = deps;
   }
 
+  /** Whether a restore has been run with `--merge`. */
+  hasMerged = false;
+
   /** Runs a command once. */
   run(args: readonly string[], options: CommandOptions = {}): Promise<Result> {
     const { machine, operator, nemesis, random, trace, interruptChance, onRequest } = this.#deps;
+    this.hasMerged ||= args.includes("--merge");
     const { disk, deps: { scheduler } } = machine;
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const note = (what: string) => trace.note(scheduler.nowMs, "kv", what);

@@ -1,6 +1,7 @@
 // Restores a backup, or one prefix of it, into a cluster that has other data and a live writer.
 
 import { bytesFromLatin1 } from "../../../../src/base/bytes.ts";
+import { isWaiterKey } from "../../../../src/base/lock_keys.ts";
 import { EXIT } from "../../../../src/cli/exit.ts";
 import { checkCopy, type Expectation } from "../compare.ts";
 import { leavingTarget, require, type Scene, withClient } from "../scene.ts";
@@ -26,8 +27,10 @@ export async function restoreIntoLiveCluster(
   const toPrefix = prefix !== undefined && random.chance(0.5) ? "restored/" : prefix ?? "";
   const args = [...command];
   if (prefix !== undefined) args.push("--prefix", prefix, "--to-prefix", toPrefix);
-  const rename = (key: string) =>
-    key.startsWith(prefix ?? "") ? toPrefix + key.slice(prefix?.length) : undefined;
+  const rename = (key: string) => {
+    const name = key.startsWith(prefix ?? "") ? toPrefix + key.slice(prefix?.length) : undefined;
+    return name !== undefined && isWaiterKey(name) ? undefined : name;
+  };
   const { fromMs, toMs, states = (id) => source.ledger.during(id, fromMs, toMs) } = expectation;
   const listKeys = (read: typeof states) =>
     new Set(source.partitions.flatMap((id) => read(id).flatMap(({ items }) => [...items.keys()])));
@@ -35,12 +38,21 @@ export async function restoreIntoLiveCluster(
   // The source has had these names too, but they are deleted, newer or outside the prefix.
   const everKeys = [...listKeys((id) => source.ledger.versions(id))];
   const own = [...new Set([...everKeys.flatMap((key) => rename(key) ?? []), ...everKeys])]
-    .filter((key) => !restored.has(key)).slice(0, OWN_KEYS_MAX);
+    .filter((key) => !restored.has(key) && !isWaiterKey(key)).slice(0, OWN_KEYS_MAX);
   const shared = FIXED_KEYS.flatMap((key) => random.chance(0.5) && rename(key) || []);
   await withClient(
     target,
     (kv) => Promise.all([...own, ...shared].map((key) => kv.set(bytesFromLatin1(key), "own"))),
   );
+  // The backup has this key too, but the target's lease protects it.
+  const leased = FIXED_KEYS.flatMap((key) => rename(key) ?? []).find((key) =>
+    !shared.includes(key)
+  );
+  if (leased !== undefined) {
+    const grant = { op: "grant", key: leased, ttl: 3600 } as const;
+    const put = { op: "put", key: leased, value: "leased", lease: "new" } as const;
+    await withClient(target, (kv) => kv.txn({ then: [grant, put] }));
+  }
   const kept = new Map([...target.ledger.items()].filter(([key]) => !shared.includes(key)));
   const isEmpty = ({ code }: Result) => code === EXIT.notFound;
   await leavingTarget(scene, async () => {

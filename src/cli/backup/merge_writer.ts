@@ -1,0 +1,169 @@
+// Writes the keys of `kv restore --merge` with optimistic concurrency control, so that it never
+// replaces a key that is attached to a live lease. The copy would expire under the lease's holder.
+//
+// Attaching a key changes its revision. So a key that a partition's list of leased keys lacks is
+// safe to replace for as long as it has a revision from before that list.
+
+import { latin1OfKey } from "../../client/encoding/key.ts";
+import { type Key, type Kv, PontoonError } from "../../client/mod.ts";
+import type { Revision } from "../../client/types.ts";
+import { bulkCallOptions, BulkWriter, type Change } from "../bulk_writer.ts";
+import { forEachLimited } from "../concurrency.ts";
+import type { Context } from "../context.ts";
+import { EXIT, Exit } from "../exit.ts";
+import { readDump } from "../follow/dump.ts";
+import type { BackupSource } from "./source.ts";
+
+/** Number of keys that are replaced in transactions at the same time. */
+const TRANSACT_CONCURRENCY = 32;
+/** A revision that no key has. */
+const NO_REVISION = Number.MAX_SAFE_INTEGER;
+
+/** The leased keys of a partition. */
+interface LeasedKeys {
+  readonly applied: number;
+  readonly keys: ReadonlySet<string>;
+}
+
+/** A change, and the revision of the key that it would replace. */
+interface Replacement {
+  readonly change: Change;
+  readonly revision: Revision;
+}
+
+export class MergeWriter {
+  /** Number of keys that were written. */
+  made = 0;
+  /** Number of keys that were kept, because they are or may be leased. */
+  skipped = 0;
+  readonly #kv: Kv;
+  readonly #context: Context;
+  readonly #source: BackupSource;
+  readonly #creations: BulkWriter;
+  /** Latest list of each partition. It is undefined if the token or the node cannot provide one. */
+  readonly #lists = new Map<number, Promise<LeasedKeys | undefined>>();
+
+  constructor(kv: Kv, context: Context, source: BackupSource) {
+    this.#kv = kv;
+    this.#context = context;
+    this.#source = source;
+    this.#creations = new BulkWriter(kv, context);
+  }
+
+  /** Buffers a put whose approximate size is `sizeBytes`. */
+  add(change: Change, sizeBytes: number): void {
+    this.#creations.add({ ...change, ifRevision: 0 }, sizeBytes);
+  }
+
+  get isFull(): boolean {
+    return this.#creations.isFull;
+  }
+
+  /** Sends the buffered puts. More may be added concurrently. Throws as `BulkWriter` does. */
+  async flush(): Promise<void> {
+    const existing = await this.#send(this.#creations);
+    const replacements = new BulkWriter(this.#kv, this.#context);
+    const doubtful: Change[] = [];
+    for (const { change, revision } of existing) {
+      const isLeased = await this.#isLeased(change.key, revision);
+      if (isLeased === undefined) doubtful.push(change);
+      else if (isLeased) this.skipped++;
+      else replacements.add({ ...change, ifRevision: revision }, 0);
+    }
+    for (const { change } of await this.#send(replacements)) doubtful.push(change);
+    await forEachLimited(doubtful, TRANSACT_CONCURRENCY, async (change) => {
+      if (await this.#transact(change)) this.made++;
+      else this.skipped++;
+    });
+  }
+
+  /** Returns what a merge would do with a key now, and writes nothing. */
+  async predict(key: Key): Promise<"created" | "overwritten" | "kept"> {
+    // The first page of a collection has its revision and TTL, however large the collection is.
+    const options = { ...bulkCallOptions(this.#context), json: "text", pageSize: 1 } as const;
+    const { value: entry } = await this.#kv.items(key, options).next();
+    if (!entry) return "created";
+    const isKept = entry.ttlMs !== undefined && await this.#isLeased(key, entry.revision) !== false;
+    return isKept ? "kept" : "overwritten";
+  }
+
+  /** Deletes a key to make room for a collection. Returns false if the key has to be kept. */
+  async makeRoom(key: Key): Promise<boolean> {
+    const options = bulkCallOptions(this.#context);
+    const { revision } = await this.#kv.delete(key, { ...options, ifRevision: NO_REVISION });
+    if (revision === 0) return true;
+    const isLeased = await this.#isLeased(key, revision);
+    const isDeleted = isLeased === false &&
+      (await this.#kv.delete(key, { ...options, ifRevision: revision })).ok;
+    if (isDeleted || !isLeased && await this.#transact({ op: "delete", key })) return true;
+    this.skipped++;
+    return false;
+  }
+
+  /** Flushes `writer`, and returns the changes whose conditions have failed. */
+  async #send(writer: BulkWriter): Promise<Replacement[]> {
+    const conflicts: Replacement[] = [];
+    const before = writer.made;
+    await writer.flush(undefined, (change, revision) => conflicts.push({ change, revision }));
+    this.made += writer.made - before;
+    return conflicts;
+  }
+
+  /**
+   * Makes a change in a transaction, which gets its turn even on a key that others keep writing.
+   * Returns false if the key may be leased.
+   */
+  async #transact(change: Change): Promise<boolean> {
+    const { key } = change;
+    try {
+      return await this.#kv.transact(async (tx) => {
+        // A leased key shows the TTL of its lease.
+        const { revision, ttlMs } = {
+          ttlMs: undefined,
+          ...await tx.getEntry(key, { json: "text" }),
+        };
+        if (ttlMs !== undefined && await this.#isLeased(key, revision) !== false) return false;
+        if (change.op === "delete") tx.delete(key);
+        else tx.set(key, change.value, { ttlMs: change.ttlMs, contentType: change.contentType });
+        return true;
+      }, bulkCallOptions(this.#context));
+    } catch (error) {
+      // A transaction cannot read a very large collection.
+      if (error instanceof PontoonError && error.code === "long-value") return false;
+      throw error;
+    }
+  }
+
+  /** Returns whether the key was leased at `revision` or later, or undefined if that is unknown. */
+  async #isLeased(key: Key, revision: Revision): Promise<boolean | undefined> {
+    const partition = this.#kv.partitionOf(key);
+    // A list that is being read may have begun before the revision, and a replica may lag.
+    for (let attempt = 0; attempt < 3; attempt++) {
+      const pending = this.#lists.get(partition) ?? this.#listLeased(partition);
+      this.#lists.set(partition, pending);
+      const list = await pending;
+      if (list === undefined) return undefined;
+      if (list.applied >= revision) return list.keys.has(latin1OfKey(key));
+      if (this.#lists.get(partition) === pending) this.#lists.delete(partition);
+    }
+    throw new Exit(EXIT.unavailable, `No replica of partition ${partition} is up to date`);
+  }
+
+  async #listLeased(partition: number): Promise<LeasedKeys | undefined> {
+    const list = { applied: 0, keys: new Set<string>() };
+    const onBegin = (applied: number) => list.applied = applied; // (invariant: revision-offset)
+    try {
+      for await (const records of readDump(this.#source, partition, onBegin, "leased")) {
+        for (const { key } of records) list.keys.add(key);
+      }
+      return list;
+    } catch (error) {
+      if (!(error instanceof Exit) || error.code === EXIT.unavailable) throw error;
+      this.#context.note(
+        `kv: cannot list the leased keys of partition ${partition}, so its keys with a TTL are ` +
+          `kept: ${error.message}`,
+      );
+      return undefined;
+    }
+  }
+}

@@ -4,6 +4,7 @@
 // including an unknown format version.
 
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
+import { CACHE_POLICIES, type CacheRule } from "../base/cache_rules.ts";
 import { CodecError } from "../base/codec.ts";
 import type { WatchPosition } from "../store/watch_history.ts";
 import type { Content, ContentPart } from "./content_hash.ts";
@@ -80,9 +81,35 @@ const slotRange: Decoder<readonly [number, number]> = (value) =>
 const contentPart = object<ContentPart>({ count: integer, hash: text(/^[\da-f]{32}$/) });
 const content = object<Content>({ lasting: contentPart, expiring: contentPart });
 
+const cacheRule: Decoder<CacheRule> = (value, name) => {
+  const { prefix, policy: word } = object({ prefix: text(), policy: text() })(value, name);
+  const policy = CACHE_POLICIES.find((known) => known === word) ?? fail(`${word} is not a policy`);
+  return { prefix, policy, ...Reflect.get(value as object, "redisOnly") && { redisOnly: true } };
+};
+
+/** The cluster's cache rules, with their prefixes as text. Versions before 0.5 record none. */
+interface RecordedRules {
+  readonly caches?: readonly CacheRule[];
+}
+
+/** Returns the decoder of a block that may also have cache rules. */
+function blockWithRules<T>(
+  schema: Schema<T>,
+): (payload: Uint8Array) => Readonly<T> & RecordedRules {
+  const decode = block<T & RecordedRules>({
+    ...schema,
+    caches: (value, name) => value === undefined ? undefined : list(cacheRule)(value, name),
+  } as Schema<T & RecordedRules>);
+  return (payload) => {
+    const decoded = decode(payload);
+    if (decoded.caches === undefined) Reflect.deleteProperty(decoded, "caches");
+    return decoded;
+  };
+}
+
 /** The first block of a file. */
 export type FileHeader = ReturnType<typeof decodeHeader>;
-export const decodeHeader = block({
+export const decodeHeader = blockWithRules({
   formatVersion,
   clusterId: text(),
   /** Pontoon version of the node that returned the cluster map. */
@@ -139,7 +166,7 @@ export const decodeDamagedKey = block({
  * changes up to the cut precede this block in the file.
  */
 export type CutRecord = ReturnType<typeof decodeCut>;
-export const decodeCut = block({
+export const decodeCut = blockWithRules({
   /** Time at which the cut was found, by the backup client's clock. A node's response has none. */
   wallMs: (value: unknown = 0, name: string) => integer(value, name),
   /** Each partition's applied index, and its partition time at that index. */

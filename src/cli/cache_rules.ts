@@ -1,7 +1,9 @@
-// Reads a cluster's cache rules, and words them for the commands that list, save and copy them.
+// Reads, words and copies a cluster's cache rules, for the commands that list, save and move data.
 
+import { isSameCacheRule } from "../base/cache_rules.ts";
 import { Level } from "../base/levels.ts";
-import type { CacheRuleView, ClusterView } from "../client/admin.ts";
+import { type CacheRuleView, type ClusterView, PontoonError } from "../client/mod.ts";
+import { bulkCallOptions } from "./bulk_writer.ts";
 import type { Context } from "./context.ts";
 import {
   DISCOVERY_TIMEOUT_MS,
@@ -48,4 +50,66 @@ export async function readCacheRules(
 /** Returns a rule as one line, such as `"page:" allkeys-lru`. */
 export function describeCacheRule({ prefix, policy, redisOnly }: CacheRuleView): string {
   return `${JSON.stringify(prefix)} ${policy}${redisOnly ? ", only what Redis clients wrote" : ""}`;
+}
+
+/** A rule to set, or with a null policy to remove. */
+export type CacheRuleEdit = CacheRuleView | { prefix: string; policy: null; redisOnly?: undefined };
+
+/**
+ * Returns the edits that give a cluster with the rules `present` the rules `wanted`, and remove those
+ * of `obsolete`. No step on the way lets a key be evicted that is protected both before and after:
+ * rules are set with the longest prefix first, so that an exception precedes its cache, and are then
+ * removed with the shortest prefix first.
+ */
+export function planCacheRuleEdits(
+  present: readonly CacheRuleView[],
+  wanted: readonly CacheRuleView[],
+  obsolete: readonly CacheRuleView[] = [],
+): CacheRuleEdit[] {
+  const has = (rules: readonly CacheRuleView[], prefix: string) =>
+    rules.some((rule) => rule.prefix === prefix);
+  const added = wanted.filter((rule) => !present.some((own) => isSameCacheRule(own, rule)));
+  const removed = obsolete.filter(({ prefix }) => has(present, prefix) && !has(wanted, prefix));
+  return [
+    ...added.toSorted((a, b) => b.prefix.length - a.prefix.length),
+    ...removed.toSorted((a, b) => a.prefix.length - b.prefix.length)
+      .map(({ prefix }) => ({ prefix, policy: null })),
+  ];
+}
+
+/** Returns the commands that make the edits, one per line, for a POSIX shell. */
+export function formatCacheCommands(edits: readonly CacheRuleEdit[]): string {
+  return edits.map(({ prefix, policy, redisOnly }) => {
+    const options = `${redisOnly ? "--redis-only " : ""}${prefix.startsWith("-") ? "-- " : ""}`;
+    return `  kv cache ${options}'${prefix.replaceAll("'", "'\\''")}' ${policy ?? "remove"}`;
+  }).join("\n");
+}
+
+/**
+ * Makes the edits in order. If the cluster rejects one for good, as it does for a token without the
+ * role `admin`, the user gets the remaining commands instead. Throws any error that may pass.
+ */
+export async function applyCacheRuleEdits(
+  target: Context,
+  edits: readonly CacheRuleEdit[],
+  note: (line: string) => void,
+): Promise<void> {
+  for (const [i, edit] of edits.entries()) {
+    const { prefix, policy, redisOnly } = edit;
+    const { admin } = await target.kv();
+    try {
+      // A rule for Redis clients does not replace a general rule of the same policy.
+      if (redisOnly) await admin.setCache(prefix, "noeviction", bulkCallOptions(target));
+      await admin.setCache(prefix, policy, { ...bulkCallOptions(target), redisOnly });
+    } catch (error) {
+      const isFinal = error instanceof PontoonError && !error.retryable && error.outcome === "none";
+      if (!isFinal || target.interrupted.aborted) throw error;
+      const commands = formatCacheCommands(edits.slice(i));
+      return note(`kv: cannot copy the cache rules: ${error.message}. Set them with:\n${commands}`);
+    }
+    const rule = edit.policy === null
+      ? `${JSON.stringify(prefix)} removed`
+      : describeCacheRule(edit);
+    note(`kv: cache rule ${rule}`);
+  }
 }

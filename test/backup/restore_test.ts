@@ -67,6 +67,41 @@ Deno.test("a merge writes the keys of the restore point once, and deletes none",
   assertEquals(valuesOf(resumed), { kept: "1", changed: "3" });
 });
 
+Deno.test("a restore sets the cache rules of its point in an empty cluster, and prints them in any other", async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  await using target = new LoopbackCluster("target");
+  const file = folder.file("a.kvb");
+  const rule = (prefix, policy = "allkeys-lru") => ({ prefix, policy });
+  source.node.caches = () => [rule("cart:"), rule("t/")];
+  await set(source, { "t/a": "1", "redis-select-3/t/b": "1" });
+  await record(source, file, async () => {
+    source.node.caches = () => [rule("t/"), rule("t/it's", "noeviction")];
+    await set(source, { "cart:1": "1" });
+  });
+  const declared = [];
+  target.node.administration.setCache = (prefix, policy) => {
+    declared.push(rule(prefix, policy));
+    return Promise.resolve({ ok: true, epoch: 9 });
+  };
+  await good(target, "restore", file);
+  assertEquals(declared.splice(0), [rule("t/it's", "noeviction"), rule("t/")]);
+
+  const listCommands = (err) => err.match(/kv cache .*/g);
+  const merged = await good(target, "restore", file, "--merge", "--at", "copy");
+  assertEquals(listCommands(merged.err), [
+    "kv cache 'cart:' allkeys-lru",
+    "kv cache 't/' allkeys-lru",
+  ]);
+  const { err } = await good(target, "restore", file, "--prefix", "t/", "--to-prefix", "u/");
+  assertEquals(listCommands(err), [
+    "kv cache 'u/it'\\''s' noeviction",
+    "kv cache 'u/' allkeys-lru",
+  ]);
+  assertMatch(err, /left out the keys that start with redis-select-3\/t\/:/);
+  assertEquals(declared, []);
+});
+
 Deno.test("a prefix is restored into a live cluster, under its own name or another", async () => {
   using folder = new Folder();
   await using cluster = new LoopbackCluster("source");

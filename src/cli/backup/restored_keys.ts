@@ -6,6 +6,7 @@
 import { BlockType, type Content, ContentSum, recordHash } from "../../backup/mod.ts";
 import { bytesFromLatin1, utf8TextOrUndefined } from "../../base/bytes.ts";
 import { namedObjectPrefixes } from "../../base/lock_keys.ts";
+import { DATABASES, prefixOfDatabase, splitDatabaseKey } from "../../redis_data/databases.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { type InlineValue, isCollectionMarker } from "../../store/value.ts";
 import {
@@ -44,12 +45,27 @@ function findFirstPosition({ endBytes, payload }: CurrentBlock): number {
   return endBytes - payload.length;
 }
 
-/** Returns the prefixes of a tenant's other keys: those with its hash tag, and its queues. */
+/** Returns the prefix as the keys of the other Redis databases have it. */
+function listInOtherDatabases(prefix: string): string[] {
+  const { database, name } = splitDatabaseKey(prefix);
+  const all = Array.from({ length: DATABASES }, (_, other) => prefixOfDatabase(other) + name);
+  return name === "" ? [] : all.toSpliced(database, 1);
+}
+
+/**
+ * Returns the prefixes of a tenant's other keys: those with its hash tag, its queues, and those in
+ * other Redis databases.
+ */
 function listRelatedPrefixes(prefix: string): string[] {
   const name = utf8TextOrUndefined(bytesFromLatin1(prefix));
   const named = name === undefined ? [] : namedObjectPrefixes(name);
   const queues = named.filter((one) => one.startsWith("{queue/"));
-  return [`{${prefix}`, `{${prefix.replace(/[/:]$/, "")}}`, ...queues];
+  return [
+    `{${prefix}`,
+    `{${prefix.replace(/[/:]$/, "")}}`,
+    ...queues,
+    ...listInOtherDatabases(prefix),
+  ];
 }
 
 export class RestoredKeys {

@@ -7,6 +7,7 @@ import {
   decodeRecords,
   openChanges,
 } from "../../backup/mod.ts";
+import type { CacheRule } from "../../base/cache_rules.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { readBlocks, scanBackup } from "./file.ts";
@@ -37,6 +38,8 @@ export interface TargetState {
   readonly isCommon: boolean;
   /** Time of the recorded cut that is restored, if there is one. */
   readonly cutMs: number | undefined;
+  /** The cache rules at the restore point. */
+  readonly caches: readonly CacheRule[];
 }
 
 /** A block with the byte offset of its end, and the restore point of its partition. */
@@ -72,7 +75,8 @@ export function openTargetState(path: string, at: RestorePoint, unfinished: bool
   const hasChanges = [...restorePoints].some(([partition, { revision }]) =>
     revision > state.partitions.get(partition)!.begin.applied
   );
-  return { path, at, whole, state, restorePoints, endBytes, hasChanges, isCommon, cutMs };
+  const caches = finder.caches ?? state.header.caches ?? [];
+  return { path, at, whole, state, restorePoints, endBytes, hasChanges, isCommon, cutMs, caches };
 }
 
 /** Says what can be done with an unfinished file. */

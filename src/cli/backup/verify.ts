@@ -2,6 +2,7 @@
 // content hash with a cluster's.
 
 import { type Content, lastWholeRevision } from "../../backup/mod.ts";
+import { describeCacheRule } from "../cache_rules.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { formatCount, tableLines } from "../format.ts";
@@ -82,7 +83,7 @@ function print(
   content: Content,
   origin: Download | undefined,
 ): void {
-  const { path, whole, state, restorePoints, cutMs } = targetState;
+  const { path, whole, state, restorePoints, cutMs, caches } = targetState;
   const { header, trailer } = whole;
   const restorable = origin?.isWhole
     ? origin.manifest.restorable.map(({ fromMs, toMs }) => ({ fromMs, toMs }))
@@ -96,6 +97,7 @@ function print(
       restorable,
       cutMs,
       content,
+      ...caches.length > 0 && { caches },
       partitions: rows.map(({ begin, records, end, changes, changesTo, gone }) => ({
         partition: begin.partition,
         applied: begin.applied,
@@ -126,6 +128,7 @@ function print(
   context.print(`cluster ${header.clusterId}${cut}`);
   context.print(`restorable: ${formatIntervals(restorable)}`);
   context.print(formatContent(content, ":"));
+  for (const rule of caches) context.print(`cache rule ${describeCacheRule(rule)}`);
 }
 
 function formatContent({ lasting, expiring }: Content, separator: string): string {

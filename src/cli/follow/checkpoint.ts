@@ -3,6 +3,7 @@
 // The checkpoint is in FILE.copying until the first copy is complete, and in FILE afterwards. A
 // script can therefore wait for FILE to appear.
 
+import type { CacheRule } from "../../base/cache_rules.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { readState, removeState, writeState } from "../resume_file.ts";
 
@@ -41,6 +42,10 @@ export interface Checkpoint {
    * Large collections written since the first copy. Beyond `FOLLOW_EDITED_MAX` it is incomplete.
    */
   edited?: string[];
+  /** The source's cache rules when they were last copied. Absent if it has never had any. */
+  sourceCaches?: readonly CacheRule[];
+  /** The target's cache rules, by which it may lack keys of the source. */
+  targetCaches?: readonly CacheRule[];
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   pieceHash,
   recordHash,
 } from "../../backup/mod.ts";
+import { type CacheRule, isCacheEntry } from "../../base/cache_rules.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { RecordView } from "../../store/types.ts";
@@ -54,8 +55,22 @@ export async function* readDump(
   }
 }
 
-/** The content hash (`backup/content_hash.ts`) of each slot. */
+/** Returns the hash of a record with its items, as the content hash sums it. */
+export function hashDumped(record: DumpedRecord): Hash128 {
+  const { key, chunks } = record;
+  const hash = recordHash(record);
+  chunks.forEach((edits, number) => addHash(hash, pieceHash({ key, number, edits })));
+  return hash;
+}
+
+/**
+ * The content hash (`backup/content_hash.ts`) of each slot. Cache entries are listed instead of
+ * summed, because the target may lack any of them.
+ */
 export class SlotChecksums {
+  readonly #rules: readonly CacheRule[];
+  /** The deadline of each cache entry of a slot, by 53 bits of the entry's hash. */
+  readonly #cacheEntries = new Array<Map<number, number | undefined> | undefined>(SLOT_COUNT);
   /** Sums of the keys without a TTL, followed by those of the keys with one. */
   readonly #sums = new Array<Hash128 | undefined>(2 * SLOT_COUNT);
   /**
@@ -66,23 +81,48 @@ export class SlotChecksums {
   /** The last key of each slot, for messages. */
   readonly examples = new Map<number, string>();
 
+  /** `rules` are the cache rules of the target. */
+  constructor(rules: readonly CacheRule[] = []) {
+    this.#rules = rules;
+  }
+
   add(record: DumpedRecord): void {
-    const { key, chunks, deadlineMs } = record;
+    const { key, deadlineMs } = record;
     const slot = hashSlot(key);
+    const hash = hashDumped(record);
+    if (isCacheEntry(this.#rules, record)) {
+      (this.#cacheEntries[slot] ??= new Map()).set(
+        hash[0] * 2 ** 21 + (hash[1] >>> 11),
+        deadlineMs,
+      );
+      if (!this.examples.has(slot)) this.examples.set(slot, key);
+      return;
+    }
     if (deadlineMs !== undefined) (this.#deadlinesMs[slot] ??= []).push(deadlineMs);
     const at = deadlineMs === undefined ? slot : SLOT_COUNT + slot;
-    const sum = this.#sums[at] ??= new Uint32Array(4);
-    addHash(sum, recordHash(record));
-    chunks.forEach((edits, number) => addHash(sum, pieceHash({ key, number, edits })));
+    addHash(this.#sums[at] ??= new Uint32Array(4), hash);
     this.examples.set(slot, key);
   }
 
-  /** Returns which keys of a slot differ. "expiring" means that only keys with a TTL do. */
-  compare(other: SlotChecksums, slot: number): "lasting" | "expiring" | undefined {
-    const differs = (at: number) => this.#sums[at]?.join() !== other.#sums[at]?.join();
+  /**
+   * Returns which keys of a slot differ in the target. "expiring" means that only keys with a TTL or
+   * cache entries do. With `mayLackEntries`, a cache entry that the target lacks is no difference.
+   */
+  compare(
+    target: SlotChecksums,
+    slot: number,
+    mayLackEntries = false,
+  ): "lasting" | "expiring" | undefined {
+    const differs = (at: number) => this.#sums[at]?.join() !== target.#sums[at]?.join();
     if (differs(slot)) return "lasting";
-    const isSame = !differs(SLOT_COUNT + slot) && (this.#deadlinesMs[slot] ?? [])
-      .every((deadlineMs, i) => isSameDeadline(deadlineMs, other.#deadlinesMs[slot]![i]));
+    const [own, found] = [this.#cacheEntries[slot], target.#cacheEntries[slot]];
+    const hasSameEntries = (mayLackEntries || own?.size === found?.size) &&
+      (found?.entries().every(([hash, ms]) =>
+        own?.has(hash) && isSameDeadline(own.get(hash), ms)
+      ) ??
+        true);
+    const isSame = hasSameEntries && !differs(SLOT_COUNT + slot) && (this.#deadlinesMs[slot] ?? [])
+      .every((deadlineMs, i) => isSameDeadline(deadlineMs, target.#deadlinesMs[slot]![i]));
     return isSame ? undefined : "expiring";
   }
 }

@@ -23,6 +23,7 @@ import { isSameCollection } from "./compare.ts";
 import { KEYS_SHOWN_MAX, listKeys } from "./key_list.ts";
 import { LagDisplay } from "./lag_display.ts";
 import { type Cluster, Replicator } from "./replicator.ts";
+import { RuleCopier } from "./rule_copier.ts";
 import { chooseStart, otherMigrationError } from "./start.ts";
 import { TargetWriter } from "./target_writer.ts";
 
@@ -87,6 +88,7 @@ export async function follow(
 
 async function openCluster(context: Context): Promise<Cluster> {
   const api = new BackupSource(context);
+  api.marksEvictions = true;
   return { context, api, map: await api.map() };
 }
 
@@ -148,8 +150,9 @@ class Migration implements AsyncDisposable {
       force,
       save: () => writeCheckpoint(file, state),
     });
+    const rules = new RuleCopier(source, target, state, note);
     const ensureLock = () => this.#ensureLock();
-    this.#replicator = new Replicator({ source, target, writer, state, ensureLock });
+    this.#replicator = new Replicator({ source, target, writer, rules, state, ensureLock });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -11,7 +11,10 @@
 // Every fault has the same remedy. A gap in the history, a resumed copy, an edit with an unknown
 // outcome and, with `--force`, another client's write all mark slots as damaged, and `verify`
 // repairs them.
+//
+// The target may evict any of its cache entries, so it must only hold no entry that the source lacks.
 
+import { fromCacheRuleViews } from "../../base/cache_rules.ts";
 import {
   FOLLOW_BATCH_COUNT_MAX,
   FOLLOW_BATCH_SIZE_BYTES_MAX,
@@ -38,6 +41,7 @@ import { EXIT, Exit } from "../exit.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import type { Checkpoint, PartitionProgress } from "./checkpoint.ts";
 import { type DumpedRecord, readDump, SlotChecksums } from "./dump.ts";
+import type { RuleCopier } from "./rule_copier.ts";
 import type { TargetWriter } from "./target_writer.ts";
 import type { Context } from "../context.ts";
 
@@ -52,6 +56,7 @@ export interface ReplicatorDeps {
   readonly source: Cluster;
   readonly target: Cluster;
   readonly writer: TargetWriter;
+  readonly rules: RuleCopier;
   readonly state: Checkpoint;
   /** Resolves once this process holds the target's lock. */
   ensureLock(): Promise<void>;
@@ -132,9 +137,10 @@ export class Replicator {
 
   /** Runs `write` with exclusive access to the target, audits the target and saves the state. */
   #step(write: () => Promise<void> | void, afterAudit?: () => void): Promise<void> {
-    const { writer, ensureLock } = this.#deps;
+    const { writer, rules, ensureLock } = this.#deps;
     const step = async () => {
       await ensureLock();
+      await rules.copy();
       await write();
       await this.#audit();
       afterAudit?.();
@@ -145,9 +151,12 @@ export class Replicator {
 
   /** Audits the target. A step also does so before it writes, to spare other clients' writes. */
   async #audit(): Promise<void> {
-    const unread = await this.#deps.writer.audit();
+    const { rules, state, writer } = this.#deps;
+    const unread = await writer.audit();
+    const mayLackKeys = await rules.noteTargetRules();
+    if (mayLackKeys) state.completeMs = undefined;
     for (const partition of this.#partitions) {
-      if (!partition.targets.some((target) => unread.includes(target))) continue;
+      if (!mayLackKeys && !partition.targets.some((target) => unread.includes(target))) continue;
       partition.progress.isVerified = false;
       partition.auditGaps++;
     }
@@ -238,7 +247,7 @@ export class Replicator {
     });
     if (events.length > 0) await this.#audit();
     await this.#deps.writer.apply(events);
-    for (const { kind, key } of events) if (kind !== "expire") onWrite?.(key);
+    for (const { kind, key, evicted } of events) if (kind !== "expire" && !evicted) onWrite?.(key);
     partitions.forEach((partition, i) => {
       const { feed, progress } = partition;
       feed!.drop(ends[i]);
@@ -331,8 +340,10 @@ export class Replicator {
 
   /** Compares a group with the target, and returns what must be rewritten. */
   async #compare(group: readonly Partition[], differences: string[]): Promise<Repair[]> {
-    const { target, writer } = this.#deps;
-    const [expected, found] = [new SlotChecksums(), new SlotChecksums()];
+    const { target, writer, state } = this.#deps;
+    const { targetCaches } = state;
+    const rules = fromCacheRuleViews(targetCaches ?? []);
+    const [expected, found] = [new SlotChecksums(rules), new SlotChecksums(rules)];
     for (const partition of group) {
       const index = { applied: 0 };
       for await (const records of this.#dumpSource(partition, index)) {
@@ -357,7 +368,7 @@ export class Replicator {
         const slots = new Set<number>();
         let isEqual = true;
         for (const slot of slotsIn(partition.slots)) {
-          const difference = expected.compare(found, slot);
+          const difference = expected.compare(found, slot, !writer.damaged.has(slot));
           if (difference === undefined) {
             if (!damagedSince.has(slot)) writer.damaged.delete(slot);
             continue;
@@ -371,7 +382,8 @@ export class Replicator {
           writer.damaged.add(slot);
         }
         // Keys with a TTL expire between any two dumps, so the audit alone verifies their repair.
-        partition.progress.isVerified = isEqual && partition.auditGaps === gapsBefore[i];
+        partition.progress.isVerified = isEqual && partition.auditGaps === gapsBefore[i] &&
+          state.targetCaches === targetCaches;
         if (slots.size > 0) repairs.push({ partition, slots });
       }
     });

@@ -348,7 +348,7 @@ export class TargetWriter {
     const unclaimed = new WriteIntents(this.#intents);
     const inspect = (change: TargetChange & Timed, mayBeOwnEdit: boolean) => {
       const { key, kind, deadlineMs } = change;
-      if (kind === "expire" || isWaiterKey(key)) return;
+      if (kind === "expire" || change.evicted || isWaiterKey(key)) return;
       const found = fingerprintChange(change);
       last.set(key, { fingerprint: found, deadlineMs });
       if (unclaimed.has(found)) return;

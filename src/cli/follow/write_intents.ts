@@ -30,7 +30,7 @@ export const fingerprint = {
 /** A change in the target's history, or a record of its dump. */
 export type TargetChange = Pick<
   WatchEvent,
-  "kind" | "key" | "value" | "contentType" | "expiresAtMs" | "revision"
+  "kind" | "key" | "value" | "contentType" | "expiresAtMs" | "revision" | "evicted"
 >;
 
 /** Returns the fingerprint that a change has if its write was acknowledged. */

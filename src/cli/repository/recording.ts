@@ -90,7 +90,7 @@ export class Recording {
       this.stop();
     }).finally(() => this.#spool[Symbol.dispose]());
     try {
-      writer.begin(map, map.partitions);
+      writer.begin(map, map.partitions, await source.tryReadCacheRules());
       const follow = this.#options.isContinuous || undefined;
       const options = { ...this.#options, changes: true, follow, destination: this.#destination() };
       await new BackupRun(this.#context, source, writer, options, map.keys).run();

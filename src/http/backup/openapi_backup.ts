@@ -3,6 +3,7 @@
 import { z } from "@hono/zod-openapi";
 import { EDITS_TYPE } from "../../backup/mod.ts";
 import type { RouteDescription } from "../openapi/schema_route.ts";
+import { CacheSchema } from "../openapi/schemas.ts";
 import { BLOCKS_TYPE } from "./backup_routes.ts";
 import { json, problemResponse, RoutingHeaders } from "../keys/openapi_keys.ts";
 
@@ -105,6 +106,7 @@ export const backupDescriptions = {
           partitions: z.array(
             z.object({ partition: z.int(), applied: z.int(), timeMs: z.number() }),
           ),
+          caches: z.array(CacheSchema).describe("The cache rules."),
         }),
       ),
       409: problemResponse("feature-level: not every node supports consistent cuts yet."),

@@ -2,7 +2,7 @@
 
 import { Level } from "../../../src/base/levels.ts";
 import { drawFault, type Fault, type REPEATED_KINDS } from "../faults.ts";
-import { drawToolLimits, type LimitOverrides } from "../limits/ranges.ts";
+import { drawEvictionLimits, drawToolLimits, type LimitOverrides } from "../limits/ranges.ts";
 import type { SeededRandom } from "../random.ts";
 import type { SimOptions } from "../schedule.ts";
 import type { Plot } from "../themes.ts";
@@ -13,10 +13,12 @@ const ROUTES = [
   ...["backup", "backup", "backup", "follow", "follow", "follow", "follow"],
   ...["export", "export", "redis", "recover", "documents"],
 ] as const;
-export type RouteName = typeof ROUTES[number] | "damage" | "repository";
+export type RouteName = typeof ROUTES[number] | "caches" | "damage" | "repository";
 /** Share of the backups and live migrations that go through a repository instead. */
 const REPOSITORY_CHANCE = 0.3;
 const DAMAGE_CHANCE = 0.06;
+const CACHES_CHANCE = 0.08;
+const KiB = 1024;
 
 /** Options of a migration. `SimOptions` has the shape of the source. */
 export interface ToolsOptions {
@@ -37,6 +39,8 @@ export interface ToolsOptions {
   readonly lostOutcomeChance: number;
   /** Time for which the source frees its pinned views, once an export has begun. Defaults to 0. */
   readonly evictionMs?: number;
+  /** Memory limits of the nodes. By default they have none. */
+  readonly memoryMaxBytes?: { readonly source: number; readonly target: number };
 }
 
 /** A fault of one cluster. Its `atMs` counts only the time in which a tool sends requests. */
@@ -152,6 +156,17 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
     limits,
     tools,
   };
+  const caches = random.stream("caches");
+  if (options.oldLevel === undefined && caches.chance(CACHES_CHANCE)) {
+    const memoryMaxBytes = { source: 1024 * KiB, target: caches.pick([640, 1024]) * KiB };
+    const { compressionThresholdBytes: _, ...plain } = options;
+    const { CACHE_RULES_MAX: _rules, ...limits } = drawEvictionLimits(caches);
+    const own = { route: "caches", valueSizeBytesMax: 1024 * KiB, memoryMaxBytes } as const;
+    return {
+      options: { ...plain, limits, tools: { ...tools, ...own } },
+      faults,
+    };
+  }
   if (!random.stream("damage").chance(DAMAGE_CHANCE)) return { options, faults };
   // Without other faults, every replica is there to confirm that a value is lost.
   const calm = {

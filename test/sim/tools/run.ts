@@ -21,6 +21,7 @@ import { Machine, Process } from "./machine.ts";
 import { Nemesis } from "./nemesis.ts";
 import type { RouteName, ToolsOptions } from "./options.ts";
 import { backUpAndRestore } from "./routes/backup.ts";
+import { moveCaches } from "./routes/caches.ts";
 import { saveUndamaged } from "./routes/damage.ts";
 import { encodeText, importDocuments } from "./routes/documents.ts";
 import { exportAndImport } from "./routes/export.ts";
@@ -34,6 +35,7 @@ import { sleep, Workload } from "./workload.ts";
 
 const ROUTES: Readonly<Record<RouteName, (scene: Scene) => Promise<void>>> = {
   backup: backUpAndRestore,
+  caches: moveCaches,
   damage: saveUndamaged,
   documents: importDocuments,
   export: exportAndImport,
@@ -120,6 +122,7 @@ class ToolsRun {
     const { syncDelayMsMean, tokens, snapshotLogBytes, compressionThresholdBytes: thresholdBytes } =
       this.#schedule.options;
     const { tiering } = this.#schedule.options;
+    const memoryMaxBytes = this.#tools.memoryMaxBytes?.[shape.prefix === "n" ? "source" : "target"];
     const host = {
       scheduler,
       trace,
@@ -138,6 +141,7 @@ class ToolsRun {
         snapshotLogBytes,
         valueSizeBytesMax: this.#tools.valueSizeBytesMax,
         ...thresholdBytes && { compression: { thresholdBytes, level: 1 } },
+        ...memoryMaxBytes && { memoryMaxBytes },
         ...config,
       },
     });
@@ -200,7 +204,7 @@ class ToolsRun {
       hasTokens,
       share,
     });
-    if (route !== "documents") {
+    if (route !== "documents" && route !== "caches") {
       await workload.fill();
       workload.start();
     }

@@ -98,8 +98,6 @@ export async function applyCacheRuleEdits(
     const { prefix, policy, redisOnly } = edit;
     const { admin } = await target.kv();
     try {
-      // A rule for Redis clients does not replace a general rule of the same policy.
-      if (redisOnly) await admin.setCache(prefix, "noeviction", bulkCallOptions(target));
       await admin.setCache(prefix, policy, { ...bulkCallOptions(target), redisOnly });
     } catch (error) {
       const isFinal = error instanceof PontoonError && !error.retryable && error.outcome === "none";

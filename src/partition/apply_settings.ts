@@ -1,5 +1,11 @@
 // Pure functions that apply the commands for settings and the feature level to the cluster map.
 
+import {
+  areSameCacheRules,
+  type CacheRule,
+  DEFERRED_REDIS_PREFIX,
+  evictsMore,
+} from "../base/cache_rules.ts";
 import { type LogIndex, META_PARTITION } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import { CACHE_RULES_MAX } from "../base/limits.ts";
@@ -44,18 +50,12 @@ export function setLeaderPlacement(
   });
 }
 
-/**
- * Sets or removes a cache rule. A command with `redisOnly` keeps a rule that has its policy already,
- * because Redis clients repeat their setting at every start.
- */
 export function setCache(map: ClusterMap, epoch: LogIndex, command: SetCache): MetaOutcome {
-  const { prefix, policy, redisOnly } = command;
   const { caches: before = [], ...rest } = map;
-  const old = before.find((rule) => rule.prefix === prefix);
-  if (old?.policy === policy && (redisOnly || !old?.redisOnly)) return UNCHANGED;
-  const caches = before.filter((rule) => rule.prefix !== prefix)
-    .concat(policy === undefined ? [] : [{ prefix, policy, ...redisOnly && { redisOnly } }])
-    .sort((a, b) => a.prefix < b.prefix ? -1 : 1);
+  const edited = editRules(before, command);
+  // The sender may not have heard of the level yet.
+  const caches = map.level >= Level.Unattended ? settleDeferredRule(edited) : edited;
+  if (areSameCacheRules(caches, before)) return UNCHANGED;
   if (caches.length > CACHE_RULES_MAX) {
     return rejected("limit", `there are ${CACHE_RULES_MAX} cache rules already: remove one`);
   }
@@ -65,6 +65,28 @@ export function setCache(map: ClusterMap, epoch: LogIndex, command: SetCache): M
     ...caches.length > 0 && { caches },
     ...map.level >= Level.Unattended && { cachesEpoch: epoch },
   });
+}
+
+function editRules(
+  rules: readonly CacheRule[],
+  { prefix, policy, scope }: Omit<SetCache, "kind">,
+): readonly CacheRule[] {
+  const others = rules.filter((rule) => rule.prefix !== prefix);
+  if (policy === undefined) return others;
+  const old = rules.find((rule) => rule.prefix === prefix);
+  const staysGeneral = scope === "config" && old !== undefined && !old.redisOnly &&
+    !evictsMore(policy, old.policy);
+  const redisOnly = scope !== undefined && policy !== "noeviction" && !staysGeneral;
+  return [...others, { prefix, policy, ...redisOnly && { redisOnly } }]
+    .sort((a, b) => a.prefix < b.prefix ? -1 : 1);
+}
+
+/** Turns the policy that a Redis client has set below `Level.Unattended` into its rule. */
+function settleDeferredRule(rules: readonly CacheRule[]): readonly CacheRule[] {
+  const deferred = rules.find(({ prefix }) => prefix === DEFERRED_REDIS_PREFIX);
+  if (deferred === undefined) return rules;
+  const others = rules.filter((rule) => rule !== deferred);
+  return editRules(others, { prefix: "", policy: deferred.policy, scope: "config" });
 }
 
 export function recordWorkload(
@@ -88,5 +110,10 @@ export function raiseLevel(map: ClusterMap, epoch: LogIndex, command: RaiseLevel
   if (!same) {
     return rejected("stale", "the members have changed since their feature levels were checked");
   }
-  return changed({ ...map, epoch, level });
+  if (map.level >= Level.Unattended || level < Level.Unattended) {
+    return changed({ ...map, epoch, level });
+  }
+  // With `cachesEpoch`, the repetition of an earlier change of the rules gets its fence.
+  const caches = map.caches && { caches: settleDeferredRule(map.caches) };
+  return changed({ ...map, epoch, level, ...caches, cachesEpoch: epoch });
 }

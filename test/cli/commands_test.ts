@@ -342,6 +342,7 @@ Deno.test("the transactions of a healthy partition are aborted only by force", a
 Deno.test("del empties the cluster only with --all", async () => {
   await kv(["put", "kept", "v"]);
   for (const flag of ["--prefix", "--start"]) assertEquals((await kv(["del", flag, ""])).code, 2);
+  assertEquals((await kv(["del", "--prefix", "", "--start", "a"])).code, 2);
   assertEquals((await kv(["get", "kept"])).code, 0);
   assertEquals((await kv(["del", "--all"])).code, 0);
   assertEquals((await kv(["get", "kept"])).code, 3);

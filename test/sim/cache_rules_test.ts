@@ -1,8 +1,10 @@
 // Tests which keys a cache rule covers, and when a change of a rule takes effect.
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
+import { findCachePolicy } from "../../src/base/cache_rules.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../../src/base/content_type.ts";
 import { Level } from "../../src/base/levels.ts";
+import { applyCommand } from "../../src/partition/meta_machine.ts";
 import { TestClient } from "../redis/client.ts";
 import { Incarnation } from "./clock.ts";
 import { sleep, withSdkCluster } from "./sdk_cluster.ts";
@@ -71,13 +73,15 @@ Deno.test("CONFIG SET in database 0 evicts what Redis clients wrote, and nothing
     for (const [key, one] of Object.entries(durable)) await kv.set(`sdk/${key}`, one);
     await redis.call("SET", "sdk/replaced", "v");
     await kv.set("sdk/replaced", (await kv.get("sdk/replaced")).value);
+    await redis.call("SET", "sdk/incremented", "1");
+    await kv.increment("sdk/incremented");
     const events = kv.watch({ prefix: "r/set" })[Symbol.asyncIterator]();
     const firstEvent = events.next();
     await sleep(200);
     for (
       const command of [
         "SET r/set v,MSET r/mset v,INCR r/incr,INCRBYFLOAT r/float 1.5,APPEND r/append v",
-        "SETBIT r/bits 9 1,PFADD r/hll a,HSET r/hash f v,COPY r/set r/copy,EXPIRE r/copy 600",
+        "SETBIT r/bits 9 1,PFADD r/hll a,PFCOUNT r/hll,INCR r/incr,HSET r/hash f v,COPY r/set r/copy,EXPIRE r/copy 600",
         "INCR sdk/count,EXPIRE sdk/text 600,CONFIG SET maxmemory-policy allkeys-lru",
       ].join().split(",")
     ) await redis.call(...command.split(" "));
@@ -95,11 +99,11 @@ Deno.test("CONFIG SET in database 0 evicts what Redis clients wrote, and nothing
     for (const key of names("page", 3 * FULL)) {
       assertEquals(await redis.call("SET", key, value.toBase64()), "OK");
     }
-    assertEquals([await kv.count({ prefix: "r/" }), await kv.count({ prefix: "sdk/" })], [0, 5]);
+    assertEquals([await kv.count({ prefix: "r/" }), await kv.count({ prefix: "sdk/" })], [0, 6]);
   });
 });
 
-Deno.test("CONFIG SET keeps an operator's rule of the same policy, and never widens another", () =>
+Deno.test("CONFIG SET may narrow the policy of an operator's rule, and never widens it for other clients", () =>
   withSdkCluster({ nodes: 1, partitions: 1, redis: true }, async ({ cluster, connect }) => {
     await using kv = await connect();
     const redis = await connectRedis(cluster);
@@ -107,26 +111,36 @@ Deno.test("CONFIG SET keeps an operator's rule of the same policy, and never wid
       assertEquals(await redis.call("CONFIG", "SET", "maxmemory-policy", policy), "OK");
       return (await kv.admin.view()).caches;
     };
-    await kv.admin.setCache("", "volatile-lru");
+    await kv.admin.setCache("", "allkeys-lru");
     assertEquals(await configure("volatile-lru"), [{ prefix: "", policy: "volatile-lru" }]);
     assertEquals(await configure("allkeys-lru"), [
       { prefix: "", policy: "allkeys-lru", redisOnly: true },
     ]);
     assertEquals(await configure("noeviction"), [{ prefix: "", policy: "noeviction" }]);
+    for (const redisOnly of [false, true]) {
+      await kv.admin.setCache("", "allkeys-lru", { redisOnly });
+    }
+    assertEquals((await kv.admin.view()).caches[0].redisOnly, true);
   }));
 
-Deno.test("below its feature level, CONFIG SET in database 0 can only keep or narrow a rule", () => {
+Deno.test("below its feature level, CONFIG SET in database 0 takes effect at the raise", () => {
   const protocol = { oldest: 1, newest: Level.OneCluster };
   return withSdkCluster({ nodes: 1, partitions: 1, redis: true, protocol }, async (rig) => {
     await using kv = await rig.connect();
     const redis = await connectRedis(rig.cluster);
-    const configure = (policy) => redis.call("CONFIG", "SET", "maxmemory-policy", policy);
-    assertMatch(await configure("allkeys-lru").catch(String), /feature level/);
-    await kv.admin.setCache("", "allkeys-lru");
-    assertEquals([await configure("allkeys-lru"), await configure("volatile-lru")], ["OK", "OK"]);
-    assertEquals((await kv.admin.view()).caches, [{ prefix: "", policy: "volatile-lru" }]);
+    for (const policy of ["volatile-lru", "noeviction", "allkeys-lru"]) {
+      assertEquals(await redis.call("CONFIG", "SET", "maxmemory-policy", policy), "OK");
+      assertEquals((await redis.call("CONFIG", "GET", "maxmemory-policy"))[1], policy);
+    }
     await redis.call("SET", "key", "v");
-    const { api } = rig.cluster.nodes[0].process.running.node;
+    const [node] = rig.cluster.nodes;
+    const { api, topology: { map } } = node.process.running.node;
     assertEquals(api.applied(1).metadata("key").contentType, TEXT_TYPE);
+    assertEquals(findCachePolicy((await kv.admin.view()).caches, "key"), "noeviction");
+
+    const members = map.members.map(({ nodeId }) => nodeId);
+    const raised = applyCommand(map, 99, { kind: "raiseLevel", level: Level.Unattended, members });
+    assertEquals(raised.map.caches, [{ prefix: "", policy: "allkeys-lru", redisOnly: true }]);
+    assertEquals(raised.map.cachesEpoch, 99);
   });
 });

@@ -5,6 +5,7 @@
 
 import { BlockType, type Content, ContentSum, recordHash } from "../../backup/mod.ts";
 import { bytesFromLatin1, utf8TextOrUndefined } from "../../base/bytes.ts";
+import { toPublicType } from "../../base/content_type.ts";
 import { namedObjectPrefixes } from "../../base/lock_keys.ts";
 import { DATABASES, prefixOfDatabase, splitDatabaseKey } from "../../redis_data/databases.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
@@ -83,8 +84,15 @@ export class RestoredKeys {
   readonly #lastWrites = new Bitmap();
   readonly #collections: readonly FoundCollection[];
 
+  readonly #keepsRedisMark: boolean;
+
   /** Reduces the recorded changes. Throws `OutputError`. */
-  constructor(targetState: TargetState, selection: Selection = { prefix: "", toPrefix: "" }) {
+  constructor(
+    targetState: TargetState,
+    selection: Selection = { prefix: "", toPrefix: "" },
+    keepsRedisMark = true,
+  ) {
+    this.#keepsRedisMark = keepsRedisMark;
     this.targetState = targetState;
     this.#selection = selection;
     this.#prefixes = [selection.prefix, ...listRelatedPrefixes(selection.prefix)];
@@ -141,7 +149,8 @@ export class RestoredKeys {
       if (endBytes <= startBytes) continue;
       const values: PlainValue[] = [];
       for (const write of this.#readLastWrites(block)) {
-        const { key, value = "", contentType = "" } = write;
+        const { key, value = "", contentType: stored = "" } = write;
+        const contentType = this.#keepsRedisMark ? stored : toPublicType(stored);
         if (this.#findPrefix(key) === undefined || isCollectionMarker(value)) continue;
         const ttlMs = computeTtlMs(write, restorePoint);
         const { timeMs } = restorePoint;
@@ -169,7 +178,7 @@ export class RestoredKeys {
     const { prefix, toPrefix } = this.#selection;
     const copied = state.content();
     const isAsCopied = !hasChanges && !state.hasLong && copied.expiring.count === 0;
-    if (isAsCopied && prefix + toPrefix === "") return copied;
+    if (isAsCopied && prefix + toPrefix === "" && this.#keepsRedisMark) return copied;
     const sum = new ContentSum();
     for (const value of this.values()) {
       const hash = "lists" in value ? hashCollection(value) : recordHash(value);

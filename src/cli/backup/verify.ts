@@ -63,12 +63,15 @@ async function verifyFile(
   }
   if (!options.cluster) return;
   const source = new BackupSource(context);
-  await source.map();
+  const { knowsRedisMark } = await source.map();
+  const expected = knowsRedisMark
+    ? content
+    : new RestoredKeys(targetState, undefined, false).computeContent();
   const found = await source.content();
-  if (JSON.stringify(found) === JSON.stringify(content)) {
+  if (JSON.stringify(found) === JSON.stringify(expected)) {
     return context.note("kv: the cluster matches the backup");
   }
-  const where = found.lasting.hash === content.lasting.hash
+  const where = found.lasting.hash === expected.lasting.hash
     ? "only in keys with a TTL"
     : "in keys without a TTL";
   throw new Exit(

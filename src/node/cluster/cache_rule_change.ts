@@ -8,8 +8,15 @@
 //
 // Only then is the change acknowledged. Both steps can be repeated.
 
-import type { CachePolicy } from "../../base/cache_rules.ts";
+import {
+  type CachePolicy,
+  type CacheScope,
+  DEFERRED_REDIS_PREFIX,
+  evictsMore,
+  findCachePolicy,
+} from "../../base/cache_rules.ts";
 import type { PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
 import { encodeEnvelope } from "../../store/mod.ts";
 import type { Failure } from "../api/api_types.ts";
 import { failure } from "../api/errors.ts";
@@ -21,7 +28,7 @@ export interface CacheRuleChange {
   readonly prefix: string;
   /** The new policy. Undefined removes the rule. */
   readonly policy: CachePolicy | undefined;
-  readonly redisOnly: boolean;
+  readonly scope: CacheScope;
 }
 
 export interface CacheRuleChangeDeps extends Pick<NodeDeps, "clock" | "hosting" | "topology"> {
@@ -31,17 +38,19 @@ export interface CacheRuleChangeDeps extends Pick<NodeDeps, "clock" | "hosting" 
 
 export async function changeCacheRule(
   deps: CacheRuleChangeDeps,
-  { prefix, policy, redisOnly }: CacheRuleChange,
+  { prefix, policy, scope }: CacheRuleChange,
   timeoutMs: number,
 ): Promise<Accepted | Failure> {
   const { clock, metaProposals, topology } = deps;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  const isRedisOnly = redisOnly && policy !== undefined && policy !== "noeviction";
+  if (scope === "config" && policy !== undefined && topology.map.level < Level.Unattended) {
+    return await deferRedisPolicy(deps, policy, timeoutMs);
+  }
   const result = await metaProposals.propose(
-    { kind: "setCache", prefix, policy, redisOnly: isRedisOnly || undefined },
+    { kind: "setCache", prefix, policy, scope: scope === "all" ? undefined : scope },
     timeoutMs,
   );
-  const protectsKeys = policy !== "allkeys-lru" || isRedisOnly;
+  const protectsKeys = policy !== "allkeys-lru" || scope !== "all";
   if (!result.ok || result.cachesEpoch === undefined || !protectsKeys) {
     return toAdminResponse(result);
   }
@@ -58,6 +67,25 @@ export async function changeCacheRule(
     `the rule is stored, but partition ${unfenced.join(", ")} has not confirmed it and may still ` +
       "evict by the old rule: repeat the request",
   );
+}
+
+/**
+ * Handles a Redis client's policy for database 0 while Redis values cannot be told from others. A
+ * policy that would evict more than the rule in force waits for the feature level.
+ */
+async function deferRedisPolicy(
+  deps: CacheRuleChangeDeps,
+  policy: CachePolicy,
+  timeoutMs: number,
+): Promise<Accepted | Failure> {
+  const deadlineMs = deps.clock.monotonicMs() + timeoutMs;
+  const change = (prefix: string, policy: CachePolicy | undefined) =>
+    changeCacheRule(deps, { prefix, policy, scope: "all" }, deadlineMs - deps.clock.monotonicMs());
+  const inForce = findCachePolicy(deps.topology.map.caches ?? [], "");
+  if (evictsMore(policy, inForce)) return await change(DEFERRED_REDIS_PREFIX, policy);
+  const cancelled = await change(DEFERRED_REDIS_PREFIX, undefined);
+  const isInForce = policy === inForce && policy !== "noeviction";
+  return !cancelled.ok || isInForce ? cancelled : await change("", policy);
 }
 
 /** Returns whether the partition has committed a fence of at least `epoch` by the deadline. */

@@ -1,6 +1,8 @@
 // Execution context of one extended transaction: its overlay, and the accounting of its work, range
 // keys and response size against its limits.
 
+import { isRedisType, toPublicType } from "../../base/content_type.ts";
+import { Level } from "../../base/levels.ts";
 import type { CollectionRenderer, CollectionVersion } from "../collections/documents.ts";
 import { plainRecord } from "../records/record_page.ts";
 import type {
@@ -105,7 +107,10 @@ export class TxnContext {
     return found;
   }
 
-  /** Writes a computed value and returns its revision. An existing key keeps its content type. */
+  /**
+   * Writes a computed value and returns its revision. An existing key keeps its content type, but
+   * keeps the mark of Redis clients only if the operation has it too (invariant: redis-mark).
+   */
   change(
     operation: {
       readonly key: Key;
@@ -116,6 +121,8 @@ export class TxnContext {
     live: RecordView | undefined,
   ): number {
     const { key, contentType, expiry = { kind: "keep" } } = operation;
-    return this.overlay.set(key, value, live?.contentType ?? contentType, expiry, live);
+    const kept = live?.contentType ?? contentType;
+    const losesMark = this.overlay.level >= Level.Unattended && !isRedisType(contentType);
+    return this.overlay.set(key, value, losesMark ? toPublicType(kept) : kept, expiry, live);
   }
 }

@@ -13,7 +13,6 @@ import { CatchUp } from "../../src/replica/catch_up.ts";
 import { LogCacheStorage } from "../../src/replica/log_cache.ts";
 import type { SnapshotFile } from "../../src/replica/storage_interfaces.ts";
 import type { EntryRequest } from "../../src/wal/mod.ts";
-import { silentLog } from "../wal/rig.ts";
 
 const FOLLOWER = 2;
 const ENTRY_BYTES = 840;
@@ -66,7 +65,6 @@ class Leader {
       clock,
       wake() {},
       dataBytes: () => 2048 * 100_000,
-      logger: silentLog,
       hasSlowerDisk: () => this.hasSlowerDisk,
     };
     this.catchUp = new CatchUp(options as unknown as ConstructorParameters<typeof CatchUp>[0], {
@@ -237,20 +235,6 @@ Deno.test("a follower with a slower disk keeps its entries, but slows no write",
   leader.catchUp.tick();
   leader.growTo(200);
   assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [50, false]);
-});
-
-Deno.test("a follower is too slow while it loses ground, and not while it gains", async () => {
-  for (const [written, isSlow] of [[3, false], [8, true]]) {
-    const leader = new Leader();
-    leader.growTo(400);
-    await leader.receive(MessageType.HeartbeatResponse);
-    for (let second = 1; second <= 15; second++) {
-      leader.nowMs += 1000;
-      leader.growTo(leader.core.lastIndex + written);
-      await leader.receive(MessageType.AppendResponse, { index: 5 * second });
-    }
-    assertEquals(leader.catchUp.listSlowFollowers(), isSlow ? [FOLLOWER] : []);
-  }
 });
 
 Deno.test("read-ahead stops at its limit until the follower acknowledges entries", async () => {

@@ -83,7 +83,7 @@ export function emitChange(state: PartitionState, address: RecordAddress): void 
   }
   if (state.lag.lagMs > 0) protectExpiry(state, state.records.expiryAt(address));
   const subIndex = state.subIndex++;
-  state.history.append(address, subIndex);
+  state.history.append(address, subIndex, state.level);
   state.pastVersions.record(address, subIndex, state.documentSizeBytesMax);
   state.pastVersions.evictBefore(state.history.floorRevision);
   state.onEvent?.(state.history.eventAt(address, subIndex));

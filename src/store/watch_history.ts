@@ -6,7 +6,13 @@
 // tombstones in the record heap, and pins their pages.
 
 import type { Revision } from "../base/ids.ts";
-import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX, WATCH_EXAMINED_MAX } from "../base/limits.ts";
+import { Level } from "../base/levels.ts";
+import {
+  HISTORY_BYTES_MAX,
+  HISTORY_EVENT_BYTES_MAX,
+  HISTORY_EVENTS_MAX,
+  WATCH_EXAMINED_MAX,
+} from "../base/limits.ts";
 import type { RecordAddress, RecordHeap } from "./records/record_heap.ts";
 import { CowUint32Array } from "./records/cow_uint32_array.ts";
 import type { Key, WatchEvent, WatchFilter } from "./types.ts";
@@ -60,6 +66,8 @@ export class WatchHistory {
   #first = 0;
   #count = 0;
   #sizeBytes = 0;
+  /** Part of `#sizeBytes` by which single events exceed `HISTORY_EVENT_BYTES_MAX`. */
+  #oversizeBytes = 0;
   #floorRevision: Revision = 0;
   #floorSubIndex = 0;
 
@@ -97,6 +105,7 @@ export class WatchHistory {
     copy.#first = this.#first;
     copy.#count = this.#count;
     copy.#sizeBytes = this.#sizeBytes;
+    copy.#oversizeBytes = this.#oversizeBytes;
     copy.#floorRevision = this.#floorRevision;
     copy.#floorSubIndex = this.#floorSubIndex;
     return copy;
@@ -108,16 +117,20 @@ export class WatchHistory {
     this.#floorSubIndex = floor.subIndex;
   }
 
-  /** Appends the change at the address `address`, and drops the oldest events beyond the limits. */
-  append(address: RecordAddress, subIndex: number): void {
+  /** Appends the change at `address`, and drops the oldest events beyond the limits of `level`. */
+  append(address: RecordAddress, subIndex: number, level: number): void {
     if (this.#count === HISTORY_EVENTS_MAX) this.#dropFirst();
     const at = 2 * ((this.#first + this.#count) % HISTORY_EVENTS_MAX);
     this.#ring.set(at, address);
     this.#ring.set(at + 1, subIndex);
     this.#heap.pin(address);
     this.#count++;
-    this.#sizeBytes += this.#sizeOf(address);
-    while (this.#sizeBytes > HISTORY_BYTES_MAX && this.#count > 1) this.#dropFirst();
+    this.#account(address, 1);
+    while (this.#sizeBytes > HISTORY_BYTES_MAX && this.#count > 1) {
+      const countedBytes = this.#sizeBytes - this.#oversizeBytes;
+      if (level >= Level.Unattended && countedBytes <= HISTORY_BYTES_MAX) return;
+      this.#dropFirst();
+    }
   }
 
   /** Drops up to `limit` of the oldest events, until the rest take at most `sizeBytes`. */
@@ -131,18 +144,22 @@ export class WatchHistory {
     this.#first = 0;
   }
 
-  #sizeOf(address: RecordAddress): number {
+  /** Adds the size of the event at `address` to the totals, or subtracts it. */
+  #account(address: RecordAddress, sign: 1 | -1): void {
     const page = this.#heap.pageOf(address);
     const at = this.#heap.offsetOf(address);
     const value = page.removal(at) === undefined ? page.storedLength(page.valueAt(at)) : 0;
-    return EVENT_OVERHEAD_BYTES + page.keyLength(at) + value;
+    const sizeBytes = EVENT_OVERHEAD_BYTES + page.keyLength(at) + value;
+    this.#sizeBytes += sign * sizeBytes;
+    if (sizeBytes <= HISTORY_EVENT_BYTES_MAX) return;
+    this.#oversizeBytes += sign * (sizeBytes - HISTORY_EVENT_BYTES_MAX);
   }
 
   #dropFirst(): void {
     const address = this.#addressAt(0);
     this.#floorRevision = this.#revisionOf(0);
     this.#floorSubIndex = this.#subIndexOf(0);
-    this.#sizeBytes -= this.#sizeOf(address);
+    this.#account(address, -1);
     this.#first = (this.#first + 1) % HISTORY_EVENTS_MAX;
     this.#count--;
     this.#heap.unpin(address);

@@ -21,12 +21,16 @@ import { createFieldLog, createVirtualTime } from "./job_harness.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
 Deno.test("watch history is shortened when memory is short, and dropped when it is tight", () => {
+  let historicValueBytes = 0;
   const trim = (memoryFill: number, fill = 0, isFollowerShort = false, count = 1, skipped = 0) => {
     const targets: number[] = [];
-    const data = { trimHistory: (sizeBytes: number) => targets.push(sizeBytes) > skipped };
-    const stores = () => Array.from({ length: count }, (_, partition) => [partition, { fill }]);
+    const data = {
+      trimHistory: (sizeBytes: number) => targets.push(sizeBytes) > skipped,
+    };
+    const stores = () =>
+      Array.from({ length: count }, (_, partition) => [partition, { fill, historicValueBytes }]);
     new HistoryTrimming({
-      hosting: { stores, data: () => ({ data }) },
+      hosting: { stores, data: () => ({ data, replica: { isLeader: true } }) },
       memory: { memoryFill },
       hasShortFollower: () => isFollowerShort,
       hasWaitingFollower: () => false,
@@ -39,6 +43,9 @@ Deno.test("watch history is shortened when memory is short, and dropped when it 
     0,
   ], [0]]);
   assertEquals(trim(1, 0, false, 2 * TRIMS_BEGUN_MAX, 3).length, TRIMS_BEGUN_MAX + 3);
+  // A long history is only halved, which may be enough.
+  historicValueBytes = 40 * HISTORY_BYTES_SHORT;
+  assertEquals(trim(MEMORY_SHORT_SHARE), [20 * HISTORY_BYTES_SHORT]);
 });
 
 Deno.test("low disk space rejects only growth, and a full disk rejects every write", () => {

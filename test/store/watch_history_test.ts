@@ -1,7 +1,12 @@
 // Tests the bounds of the watch history, and its queries about single keys.
 
 import { assert, assertEquals } from "@std/assert";
-import { HISTORY_BYTES_MAX, WATCH_EXAMINED_MAX } from "../../src/base/limits.ts";
+import { Level } from "../../src/base/levels.ts";
+import {
+  HISTORY_BYTES_MAX,
+  VALUE_SIZE_BYTES_MAX_HARD,
+  WATCH_EXAMINED_MAX,
+} from "../../src/base/limits.ts";
 import { Records } from "../../src/store/records/records.ts";
 import { WatchHistory } from "../../src/store/watch_history.ts";
 import { keysOf, recordOf } from "./builders.ts";
@@ -83,4 +88,26 @@ Deno.test("events are retained up to exactly the byte limit", () => {
   const address = records.set(recordOf("a", "v".repeat(HISTORY_BYTES_MAX / 256 - 65)));
   for (let i = 0; i <= 256; i++) history.append(address, i);
   assertEquals([history.count, history.sizeBytes], [256, HISTORY_BYTES_MAX]);
+});
+
+Deno.test("the history holds a burst of the largest values from the level that allows it", () => {
+  const records = new Records();
+  const large = records.set(recordOf("a", "v".repeat(VALUE_SIZE_BYTES_MAX_HARD)));
+  const small = records.set(recordOf("b", "v"));
+  const countLarge = (history) =>
+    [...history.changes()].filter(({ place }) => place === large).length;
+  const history = new WatchHistory(records.heap);
+  const appendBurst = (level) => {
+    for (let i = 0; i < 20; i++) history.append(i % 2 ? small : large, i, level);
+    return countLarge(history);
+  };
+  assertEquals([appendBurst(Level.OneCluster), appendBurst(Level.Unattended)], [1, 5]);
+  // A replica that starts from a snapshot drops the same events afterwards.
+  const loaded = new WatchHistory(records.heap);
+  for (const { place, subIndex } of history.changes()) {
+    loaded.append(place, subIndex, Level.Unattended);
+  }
+  const copies = [history, loaded, history.clone(records.heap)];
+  for (const copy of copies) copy.append(large, 99, Level.Unattended);
+  for (const copy of copies) assertEquals([...copy.changes()], [...history.changes()]);
 });

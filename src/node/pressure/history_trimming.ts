@@ -1,6 +1,7 @@
 // Frees memory by trimming the watch history of the partitions that this node leads, when this node
 // or a follower is short of memory. Trimming starts before writes have to be rejected (invariant:
-// release-memory-before-rejecting).
+// release-memory-before-rejecting). The longest histories are halved first, so that watchers and
+// backups keep as much as fits.
 
 import {
   HISTORY_BYTES_SHORT,
@@ -33,12 +34,17 @@ export class HistoryTrimming {
   run(): void {
     const { hosting, memory, hasShortFollower, hasWaitingFollower } = this.#deps;
     let started = 0;
+    let shortBytes = HISTORY_BYTES_SHORT;
+    for (const [partition, store] of hosting.stores()) {
+      if (!hosting.data(partition)?.replica.isLeader) continue;
+      shortBytes = Math.max(shortBytes, Math.ceil(store.historicValueBytes / 2));
+    }
     for (const [partition, store] of hosting.stores()) {
       const fill = Math.max(memory.memoryFill, store.fill / PARTITION_FILL_MAX);
       const isTight = fill >= MEMORY_RESUME_SHARE || hasShortFollower(partition);
       if (!isTight && fill < MEMORY_SHORT_SHARE && !hasWaitingFollower(partition)) continue;
       const { data } = hosting.data(partition) ?? {};
-      if (data?.trimHistory(isTight ? 0 : HISTORY_BYTES_SHORT) && ++started === TRIMS_BEGUN_MAX) {
+      if (data?.trimHistory(isTight ? 0 : shortBytes) && ++started === TRIMS_BEGUN_MAX) {
         return;
       }
     }

@@ -146,6 +146,7 @@ if (obstacle !== undefined) {
 await enterPrivateMounts();
 
 const own = await measure((dir) => startPontoon(dir, undefined));
+console.log(`Pontoon took ${own.row.snapshots} snapshots in ${own.row.seconds} s; etcd is next.`);
 const etcd = await measure(startEtcd, own.ms);
 const rows = [{ system: "Pontoon", ...own.row }, { system: "etcd", ...etcd.row }];
 const { against } = flags;

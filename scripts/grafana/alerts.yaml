@@ -57,6 +57,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} members cannot complete a sync; kv status names them"
+      - alert: PontoonFollowerTooSlow
+        expr: max by (cluster) (pontoon_followers_slow) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} members cannot keep up with the writes, so the cluster tolerates fewer failures; kv status names them"
       - alert: PontoonDamaged
         expr: pontoon_damaged_replicas > 0
         for: 5m

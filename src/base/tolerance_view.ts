@@ -36,6 +36,8 @@ export interface ToleranceView {
   readonly tolerates: { readonly node: Margin; readonly host?: Margin; readonly zone?: Margin };
   readonly brokenLinks: readonly BrokenLinkView[];
   readonly stalledDisks: readonly string[];
+  /** Members that cannot keep up with a partition's log, and do not count. Absent if none is. */
+  readonly slowFollowers?: readonly string[];
   /** Members that did not report their state, and therefore count as failed. */
   readonly silent: readonly string[];
   /** The silent members that have been declared dead. Absent if there are none. */

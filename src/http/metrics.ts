@@ -369,6 +369,8 @@ function addTolerance(families: Families, tolerance: ToleranceView | undefined):
   families.gauge("links_broken", "Pairs of responding members that have no direct link.", links);
   const disks = tolerance?.stalledDisks.length ?? 0;
   families.gauge("disks_stalled", "Members on which a sync hangs.", disks);
+  const slow = tolerance?.slowFollowers?.length ?? 0;
+  families.gauge("followers_slow", "Members that cannot keep up with a partition's log.", slow);
 }
 
 function addTiering(families: Families, tiering: NodeStats["tiering"]): void {

@@ -46,6 +46,8 @@ Deno.test("status shows the margins, and fails if a required one is missing", as
   const zone = await status("--require", "zone");
   assertEquals([zone.code, zone.err.includes(limit)], [5, true]);
   assertEquals((await status("--require", "host")).code, 5);
+  Object.assign(view, { slowFollowers: ["n3"] });
+  assertMatch((await status("-o", "table")).out, /\nLagging +n3 cannot keep up/);
   const belowReplication = { partitions: 8, voters: 3, replication: 5 };
   Object.assign(view, { dead: ["n4"], belowReplication });
   assertMatch(

@@ -153,6 +153,7 @@ Deno.test("the node's statistics are exported in base units, summed or as their 
     "failures_tolerated zone": undefined,
     links_broken: 0,
     disks_stalled: 0,
+    followers_slow: 0,
     tiering_on: 1,
     tiering_budget_bytes: 2e8,
     hot_bytes: 1e8,
@@ -222,4 +223,11 @@ Deno.test("idle members, broken links and stalled disks are counted", async () =
   const node = createNode({ members: ["a", "b"].map((nodeId) => ({ ...member, nodeId })) });
   node.tolerance = () => ({ tolerates: {}, brokenLinks: [{}, {}], stalledDisks: [{}, {}, {}] });
   await assertSamples(node, { members_idle: 1, links_broken: 2, disks_stalled: 3 });
+  node.tolerance = () => ({
+    tolerates: {},
+    brokenLinks: [],
+    stalledDisks: [],
+    slowFollowers: ["b"],
+  });
+  await assertSamples(node, { followers_slow: 1 });
 });

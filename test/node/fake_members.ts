@@ -95,6 +95,7 @@ export function createHosted(partition, { status = {}, ...changes } = {}) {
     asleep: false,
     appliedIndex: 10,
     logBytes: 70,
+    listSlowFollowers: () => [],
     configuration: createConfiguration([1, 2, 3]),
     core: {
       id: 1,

@@ -108,3 +108,24 @@ Deno.test("watches receive changes while a follower's disk is stalled", async ()
     assertEquals(nodes.filter((_, i) => !texts[i].includes("watched")).map(({ name }) => name), []);
   });
 });
+
+Deno.test("a follower whose disk cannot keep up fails no write, and does not count until it has caught up", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1, logWindowBytes: 4096 }, async (cluster) => {
+    const leader = cluster.nodes.find(({ name }) => cluster.leaderCounts()[name] === 1)!;
+    const slow = cluster.nodes.findLast((node) => node !== leader)!;
+    const readStatus = async () => {
+      const status = await (await cluster.fetch(leader, "/cluster/status")).json();
+      return [status.tolerates.node.failures, status.slowFollowers];
+    };
+    slow.disk.bytesPerSecond = 100_000;
+    for (let i = 0; i < 150; i++) {
+      const init = { method: "PUT", body: new Uint8Array(32 * 1024) };
+      assert((await cluster.fetch(leader, `/key/k${i}`, init)).ok);
+      await cluster.run(200);
+    }
+    assertEquals(await readStatus(), [0, [slow.name]]);
+    slow.disk.bytesPerSecond = Infinity;
+    await cluster.run(10_000);
+    assertEquals(await readStatus(), [1, undefined]);
+  });
+});

@@ -212,6 +212,9 @@ export const StatusSchema = z.object({
     z.object({ between: z.array(z.string()), isRelayed: z.boolean(), forMs: z.number() }),
   ),
   stalledDisks: z.array(z.string()),
+  slowFollowers: z.array(z.string()).optional().describe(
+    "Members that cannot keep up with a partition's log.",
+  ),
   silent: z.array(z.string()).describe("Members that did not respond."),
   dead: z.array(z.string()).optional().describe("The silent members that have been declared dead."),
   belowReplication: z.object({ partitions: z.int(), voters: z.int(), replication: z.int() })

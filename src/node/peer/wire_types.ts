@@ -269,6 +269,7 @@ export interface WireLeadsResponse {
   leads: number[];
   slowDisk?: true;
   stalledDisk?: true;
+  saturatedBytesPerSecond?: number;
   /** Only version 0.3 sends and reads it. */
   traffic?: { requests: number; transactions: number };
 }
@@ -286,6 +287,7 @@ interface WireReplicaReport {
   commitIndex: number;
   unapplied: number;
   behind?: Record<string, number>;
+  slowFollowers?: string[];
   keys?: number;
   dataBytes?: number;
   load?: { reads: number; writes: number; readBytes: number; writtenBytes: number };

@@ -1,0 +1,196 @@
+// One application on a full cluster, through a spike, restarts and replaced machines.
+//
+// Three nodes with default flags run in memory cgroups behind HAProxy, beside a continuous backup.
+// The application (`soak/application.ts`) arrives at a fixed rate while the events of
+// `soak/schedule.ts` happen. The run then checks the data, the state hashes and the backup, and
+// writes `out/bench/soak.html`. It exits with 1 if a check fails, and then keeps the nodes' logs.
+//
+//   deno task bench soak [--minutes 45] [--rate ARRIVALS_PER_SECOND] [--spike TIMES_THE_RATE]
+//     [--memory MIB] [--fill SHARE] [--backlog JOBS] [--disk 25M] [--checkout DIR] [--results-only]
+//
+// `--results-only` accepts errors, elections and growing costs, which depend on the machine.
+
+import { connect } from "../../src/client/mod.ts";
+import { ROOT } from "../support/bundle.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { sleep, until } from "../support/wait.ts";
+import { Application } from "./soak/application.ts";
+import { runKv, startKv } from "./soak/kv_command.ts";
+import { renderPage } from "./soak/page.ts";
+import { fetchMetric, type NodeSample, sampleNode } from "./soak/sampler.ts";
+import { awaitHealth, playSchedule, type Span } from "./soak/schedule.ts";
+import { Site } from "./soak/site.ts";
+import { judgeSteadiness, measureDrifts, type SoakRecord, WINDOW_SHARE } from "./soak/verdict.ts";
+import { exitWithUsage, readFlags } from "./support/flags.ts";
+import { quantile } from "./support/measure.ts";
+import { printTable, writeJson } from "./support/report.ts";
+import { enterPrivateMounts, findVolumeObstacle } from "./support/slow_volumes.ts";
+
+const flags = readFlags({
+  minutes: 45,
+  rate: 200,
+  spike: 20,
+  memory: 1024,
+  fill: 0.7,
+  backlog: 5000,
+  disk: "",
+  checkout: "",
+  "results-only": false,
+});
+const durationMs = flags.minutes * 60_000;
+const DEFAULT_DEAD_AFTER_MS = 300_000;
+/** A short run cannot wait for the default twice. */
+const deadAfterMs = Math.round(Math.min(DEFAULT_DEAD_AFTER_MS, Math.max(15_000, durationMs / 9)));
+const SAMPLE_MS = Math.max(1000, durationMs / 900);
+const BACKUP_MS_MAX = 600_000;
+
+/** Returns the volumes' speed, or undefined and a remark if there are to be none or can be none. */
+async function chooseDiskSpeed(remarks: string[]): Promise<number | undefined> {
+  if (flags.disk === undefined) return undefined;
+  if (!/^\d+M$/.test(flags.disk)) exitWithUsage("--disk takes megabytes per second, such as 25M");
+  const obstacle = findVolumeObstacle();
+  if (obstacle !== undefined) {
+    return void remarks.push(`The volumes are not slow: that ${obstacle}.`);
+  }
+  await enterPrivateMounts();
+  return parseInt(flags.disk) * 1e6;
+}
+
+/** Samples all running nodes until `signal` aborts. */
+async function sampleAll(site: Site, nowMs: () => number, signal: AbortSignal) {
+  const samples: NodeSample[] = [];
+  while (!signal.aborted) {
+    const taken = await Promise.all(site.nodes.map((node) => sampleNode(node, nowMs())));
+    samples.push(...taken.filter((sample) => sample !== undefined));
+    await sleep(SAMPLE_MS);
+  }
+  return samples;
+}
+
+/** Offers the load through all events. Appends to `failures` if the cluster does not heal. */
+async function drive(
+  site: Site,
+  application: Application,
+  failures: string[],
+): Promise<SoakRecord> {
+  const load = application.offer(flags.rate);
+  const ended = new AbortController();
+  const sampling = sampleAll(site, () => application.nowMs(), ended.signal);
+  const events: Span[] = [];
+  const stage = { site, application, deadAfterMs, spikePerSecond: flags.rate * (flags.spike - 1) };
+  try {
+    await playSchedule(stage, durationMs, events);
+    // The last window is free of events, even if they have taken longer than planned.
+    await sleep(Math.max(durationMs - application.nowMs(), WINDOW_SHARE * durationMs));
+  } catch (error) {
+    failures.push(String(error));
+  }
+  ended.abort();
+  const samples = await sampling;
+  await load.stop();
+  return {
+    durationMs,
+    events,
+    arrivals: application.arrivals,
+    samples,
+    veteran: site.veteran.name,
+  };
+}
+
+/** Restores the last point of the backup into a new node, and checks its data. */
+async function verifyBackup(repository: string, application: Application): Promise<string[]> {
+  const { generations } = JSON.parse(await runKv("backups", repository, "-o", "json"));
+  await using copy = TestCluster.start({ nodes: 1, partitions: 2 });
+  await copy.ready();
+  await runKv("restore", repository, "-e", copy.nodes[0].http);
+  await using kv = await connect(copy.nodes[0].http);
+  const broken = (await application.verify(kv)).map((text) => `in the backup, ${text}`);
+  return generations.length > 1 ? [...broken, "the continuous backup has a gap"] : broken;
+}
+
+async function soak(site: Site, failures: string[]): Promise<SoakRecord> {
+  const { veteran, entrance } = site;
+  await using application = new Application();
+  await awaitHealth(site, 0);
+  const measureFill = async () => {
+    const fills = site.nodes.map((node) => fetchMetric(node, "pontoon_memory_fill_ratio"));
+    return Math.max(0, ...(await Promise.all(fills)).filter(Number.isFinite));
+  };
+  await application.prepare({ entrance, backlog: flags.backlog, fill: flags.fill, measureFill });
+  const repository = `${site.dir}/backup/`;
+  const from = ["-e", `127.0.0.1:${entrance.http}`];
+  const backup = startKv(`${site.dir}/backup.log`, "backup", repository, "--continuous", ...from);
+  using _ = { [Symbol.dispose]: () => backup.kill("SIGKILL") };
+  await until("the backup has its first copy", BACKUP_MS_MAX, async () => {
+    await sleep(2000);
+    if (backup.exit !== undefined) throw new Error("the backup has ended: see backup.log");
+    return await runKv("backups", repository, "--max-age", "1m").then(() => true, () => false);
+  });
+  await awaitHealth(site);
+  application.begin();
+  const record = await drive(site, application, failures);
+  const check = async (what: string, run: () => Promise<string[]>) =>
+    failures.push(...await run().catch((error) => [`${what}: ${error}`]));
+  await check("the data", () => application.verify());
+  await check(
+    "the state hashes",
+    () => runKv("endpoint", "hash", "-e", veteran.http).then(() => []),
+  );
+  await check("the backup", async () => {
+    backup.kill("SIGTERM");
+    await until("the backup ends", BACKUP_MS_MAX, () => backup.exit !== undefined);
+    if (backup.exit!.code !== 0) return ["the continuous backup failed: see backup.log"];
+    return await verifyBackup(repository, application);
+  });
+  if (!flags["results-only"]) failures.push(...judgeSteadiness(record));
+  return record;
+}
+
+function report(record: SoakRecord, failures: readonly string[], remarks: readonly string[]): void {
+  const parts = [...Map.groupBy(record.arrivals, ({ part }) => part)].map(([part, arrivals]) => {
+    const latencies = arrivals.map(({ latencyMs }) => latencyMs);
+    const [p50, p99] = [0.5, 0.99].map((share) => quantile(latencies, share).toFixed(1));
+    const errors = arrivals.filter(({ error }) => error !== undefined).length;
+    return { part, arrivals: arrivals.length, "p50 ms": p50, "p99 ms": p99, errors };
+  });
+  const drifts = measureDrifts(record).map(({ name, first, last }) => (
+    { [record.veteran]: name, first: first.toFixed(0), last: last.toFixed(0) }
+  ));
+  printTable(parts);
+  console.log();
+  printTable(drifts);
+  writeJson("soak", { flags, parts, drifts, events: record.events, failures, remarks });
+  Deno.writeTextFileSync(`${ROOT}out/bench/soak.html`, renderPage(record, failures, remarks));
+  console.log("\nThe charts are in out/bench/soak.html.");
+}
+
+const remarks: string[] = [];
+const failures: string[] = [];
+const diskBytesPerSecond = await chooseDiskSpeed(remarks);
+const isShort = deadAfterMs < DEFAULT_DEAD_AFTER_MS;
+if (isShort) remarks.push(`The run is short, so the nodes have --dead-after-ms ${deadAfterMs}.`);
+const dir = Deno.makeTempDirSync({ prefix: "pontoon-soak-" });
+try {
+  await using site = await Site.start({
+    dir,
+    memoryBytes: flags.memory * 1024 * 1024,
+    diskBytesPerSecond,
+    flags: isShort ? ["--dead-after-ms", String(deadAfterMs)] : [],
+    checkout: flags.checkout,
+  });
+  remarks.push(...site.remarks);
+  for (const remark of remarks) console.log(remark);
+  const record = await soak(site, failures).finally(() => failures.push(...site.listCrashes()));
+  report(record, failures, remarks);
+} catch (error) {
+  failures.push(String(error));
+}
+for (const { name } of Deno.readDirSync(dir)) {
+  if (failures.length > 0 && name.endsWith(".log")) continue;
+  Deno.removeSync(`${dir}/${name}`, { recursive: true });
+}
+if (failures.length === 0) Deno.removeSync(dir);
+for (const failure of failures) console.log(`FAILED: ${failure}`);
+console.log(failures.length === 0 ? "The soak run passed." : `The logs are in ${dir}.`);
+// Libraries that have lost their cluster keep their timers.
+Deno.exit(failures.length === 0 ? 0 : 1);

@@ -1,0 +1,49 @@
+// What the parts of the soak run's application have in common.
+
+import type { Kv } from "../../../src/client/mod.ts";
+import type { Random } from "../../support/seeded_random.ts";
+import type { Entrance } from "./balancer.ts";
+
+/** One use of the store, such as sessions or a job queue. */
+export interface Part {
+  readonly name: string;
+  /** The part's share of the arrivals, relative to the other parts. */
+  readonly weight: number;
+  /** Serves one arrival. Throws if the user would see an error. */
+  serve(): Promise<unknown>;
+  /** Returns the broken promises, after the last arrival. */
+  verify?(): Promise<string[]>;
+  /** Returns the broken promises in a restored backup, which `kv` reads. */
+  verifyCopy?(kv: Kv): Promise<string[]>;
+}
+
+export interface PartContext {
+  readonly entrance: Entrance;
+  /** An SDK client that finds the nodes through the balancer. */
+  readonly kv: Kv;
+  readonly random: Random;
+  /** Receives the connections that are closed at the end of the run. */
+  readonly resources: AsyncDisposableStack;
+  /** Number of jobs that wait in the BullMQ queue. */
+  readonly backlog: number;
+}
+
+/** Returns a whole number below `count`. */
+export function pick(random: Random, count: number): number {
+  return Math.floor(random() * count);
+}
+
+/** Returns text of the given length that compresses about as well as a web page does. */
+export function createText(length: number): string {
+  const bytes = new Uint8Array(Math.ceil(length / 2));
+  for (let at = 0; at < bytes.length; at += 65_536) {
+    crypto.getRandomValues(bytes.subarray(at, at + 65_536));
+  }
+  return bytes.toHex().slice(0, length);
+}
+
+/** Returns one broken promise that counts and samples `missing`, or none if it is empty. */
+export function reportMissing(what: string, missing: Iterable<unknown>): string[] {
+  const all = [...missing];
+  return all.length === 0 ? [] : [`${all.length} ${what}, such as ${all.slice(0, 3).join(", ")}`];
+}

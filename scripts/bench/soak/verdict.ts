@@ -1,0 +1,100 @@
+// Judges the steadiness of a soak run from its record: errors and elections outside the scheduled
+// events, and costs that grow with age.
+
+import type { Arrival } from "./application.ts";
+import type { NodeSample } from "./sampler.ts";
+import type { Span } from "./schedule.ts";
+
+export interface SoakRecord {
+  readonly durationMs: number;
+  readonly events: readonly Span[];
+  readonly arrivals: readonly Arrival[];
+  readonly samples: readonly NodeSample[];
+  /** The node that ran from the first window to the last. */
+  readonly veteran: string;
+}
+
+/** A figure of the veteran in the first window after the warm-up, and in the last window. */
+export interface Drift {
+  readonly name: string;
+  readonly first: number;
+  readonly last: number;
+}
+
+/** The share of the run that each window takes: five minutes of 45. */
+export const WINDOW_SHARE = 1 / 9;
+const GROWTH_MAX = 0.15;
+const MiB = 1024 * 1024;
+
+const overlaps = (events: readonly Span[], from: number, to: number): boolean =>
+  events.some((event) => from <= event.to && to >= event.from);
+
+/** Describes the errors that no event explains, by part. */
+function listErrors({ arrivals, events }: SoakRecord): string[] {
+  const unexplained = arrivals.filter(({ error, dueMs, latencyMs }) =>
+    error !== undefined && !overlaps(events, dueMs, dueMs + latencyMs)
+  );
+  return [...Map.groupBy(unexplained, ({ part }) => part)].map(([part, failed]) => {
+    const [{ dueMs, error }] = failed;
+    const first = `the first at ${(dueMs / 1000).toFixed(0)} s: ${error}`;
+    return `${part}: ${failed.length} errors outside the events, ${first}`;
+  });
+}
+
+function listElections({ samples, events }: SoakRecord): string[] {
+  const counted = samples.filter(({ elections }) => !Number.isNaN(elections));
+  return [...Map.groupBy(counted, ({ pid }) => pid).values()].flatMap((own) =>
+    own.flatMap(({ node, atMs, elections }, i) => {
+      const before = own[i - 1];
+      if (!(elections > before?.elections) || overlaps(events, before.atMs, atMs)) return [];
+      const when = `at ${(atMs / 1000).toFixed(0)} s, outside the events`;
+      return `${node} won ${elections - before.elections} elections ${when}`;
+    })
+  );
+}
+
+/** Compares the second window of the run, which follows the warm-up, with the last. */
+export function measureDrifts({ durationMs, arrivals, samples, veteran }: SoakRecord): Drift[] {
+  const windowMs = WINDOW_SHARE * durationMs;
+  const own = samples.filter(({ node }) => node === veteran);
+  const endMs = own.at(-1)?.atMs ?? 0;
+  const select = (from: number, lengthMs = windowMs) =>
+    own.filter(({ atMs }) => atMs >= from && atMs <= from + lengthMs);
+  const compare = (name: string, measure: (window: readonly NodeSample[]) => number) => (
+    { name, first: measure(select(windowMs)), last: measure(select(endMs - windowMs)) }
+  );
+  const mean = (field: "residentBytes" | "openFiles", window: readonly NodeSample[]) =>
+    window.reduce((sum, sample) => sum + sample[field], 0) / window.length;
+  const peakMiB = (window: readonly NodeSample[]) =>
+    Math.max(...window.map(({ diskBytes }) => diskBytes)) / MiB;
+  return [
+    compare("CPU time per operation, µs", (window) => {
+      const [first, last] = [window.at(0), window.at(-1)];
+      if (first === undefined || first.pid !== last?.pid) return NaN;
+      const served = arrivals.filter(({ dueMs }) => dueMs >= first.atMs && dueMs < last.atMs);
+      return 1000 * (last.cpuMs - first.cpuMs) / served.length;
+    }),
+    compare("memory, MiB", (window) => mean("residentBytes", window) / MiB),
+    compare("open files", (window) => mean("openFiles", window)),
+    // The log grows between snapshots, so the disk is compared by its peaks.
+    {
+      name: "peak disk use (first: the first two thirds), MiB",
+      first: peakMiB(select(0, endMs * 2 / 3)),
+      last: peakMiB(select(endMs - windowMs)),
+    },
+  ];
+}
+
+/** Returns what was not steady. A figure that could not be measured counts too. */
+export function judgeSteadiness(record: SoakRecord): string[] {
+  const grown = measureDrifts(record).filter(({ first, last }) =>
+    !(last <= first * (1 + GROWTH_MAX))
+  );
+  return [
+    ...listErrors(record),
+    ...listElections(record),
+    ...grown.map(({ name, first, last }) =>
+      `${name} went from ${first.toFixed(0)} to ${last.toFixed(0)} on ${record.veteran}`
+    ),
+  ];
+}

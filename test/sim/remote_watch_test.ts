@@ -1,10 +1,11 @@
-// Tests that the long polls of watches do not displace the requests that a node forwards.
+// Tests the long polls with which a node follows the partitions of which it has no replica.
 
 import { assertEquals } from "@std/assert";
 import { INBOUND_REQUESTS_MAX } from "../../src/base/limits.ts";
 import { decodeEventsResponse, encodeEventsRequest } from "../../src/node/peer/watch_codec.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 import { withIdleCluster } from "./idle_cluster.ts";
+import { sleep, withSdkCluster } from "./sdk_cluster.ts";
 
 Deno.test("a node forwards writes while its long polls are at their limit", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
@@ -36,3 +37,25 @@ Deno.test("a node forwards writes while its long polls are at their limit", asyn
     assertEquals(outcomes, { rejected: 3, served: INBOUND_REQUESTS_MAX + 1 });
   });
 });
+
+Deno.test("watches of remote partitions stay open through a failover, and miss nothing", () =>
+  withSdkCluster({ nodes: 6, partitions: 8 }, async ({ cluster, fetch, connect }) => {
+    const [home, victim] = cluster.nodes;
+    const texts = Array.from({ length: 60 }, () => "");
+    await Promise.all(texts.map(async (_, i) => {
+      const { body } = await fetch(`http://${home.name}:80/watch?prefix=user/${i}/`);
+      const write = (chunk) => void (texts[i] += new TextDecoder().decode(chunk));
+      body.pipeTo(new WritableStream({ write })).catch(() => {});
+    }));
+    await using kv = await connect();
+    await sleep(11_000);
+    victim.crash();
+    await Promise.all(texts.map((_, i) => kv.set(`user/${i}/before`, i)));
+    await sleep(13_000);
+    await Promise.all(texts.map((_, i) => kv.set(`user/${i}/after`, i)));
+    await sleep(1000);
+    for (const [i, text] of texts.entries()) {
+      const seen = text.match(/event: error|(?<="key":")[^"]*/g);
+      assertEquals(seen, [`user/${i}/before`, `user/${i}/after`]);
+    }
+  }));

@@ -5,9 +5,9 @@ import { assertEquals } from "@std/assert";
 import { WatchHub } from "../../../src/node/serving/watch_hub.ts";
 import {
   eventsForPeer,
-  eventsFrom,
   isEstablished,
   LocalEvents,
+  WatchSources,
 } from "../../../src/node/routing/watch_source.ts";
 import { Store, type WatchFilter, WHOLE_REVISION } from "../../../src/store/mod.ts";
 import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
@@ -195,7 +195,7 @@ Deno.test("a peer's long poll ends with its first event or its time, and leaves 
   }
 });
 
-function startRemote({ node = "b", level = NEWEST_LEVEL, waits = true } = {}) {
+function startRemote({ node = "b", level = NEWEST_LEVEL, waits = false } = {}) {
   const request = createStub((_, body, budgetMs) => {
     const { reader } = openRequest(body);
     reader.u32();
@@ -211,13 +211,14 @@ function startRemote({ node = "b", level = NEWEST_LEVEL, waits = true } = {}) {
     transport: { request },
     wal: { diskSlow: false },
   };
-  return { request, nextChange, result: eventsFrom(deps, 1, FROM_START, waits).result };
+  return { request, nextChange, result: new WatchSources(deps).read(1, FROM_START, waits).result };
 }
 
 Deno.test("a remote poll asks for documents from their level on, and waits only if told to", () => {
   const level = Level.CollectionDocuments;
-  assertEquals(startRemote({ level }).request.open(), [["all", 10_000, 12_000]]);
-  const older = startRemote({ level: level - 1, waits: false });
+  assertEquals(startRemote({ level }).request.open(), [["all", 0, 2000]]);
+  assertEquals(startRemote({ level, waits: true }).request.open(), [[undefined, 10_000, 12_000]]);
+  const older = startRemote({ level: level - 1 });
   assertEquals(older.request.open(), [[undefined, 0, 2000]]);
 });
 

@@ -76,6 +76,7 @@ class Partition {
         watcher.pending = this.feeds.wait({ filter: { ...filter, documents: "all" }, position });
         const response = await watcher.pending.result;
         if (response.code === "history-gone") watcher.ending = response.code;
+        watcher.hasSource = response.ok;
         if (!response.ok) continue;
         watcher.received.push(...response.events);
         position = response.position;
@@ -168,4 +169,16 @@ Deno.test("a watcher whose history is gone ends no other watcher", async () => {
   await partition.clock.advance(100);
   assertEquals([late.ending, prompt.ending], ["history-gone", undefined]);
   assert(prompt.received.length === 1);
+});
+
+Deno.test("every watcher that has seen a failure learns that the partition is back", async () => {
+  const partition = new Partition(seededRandom(SEED));
+  const watchers = [...KEYS, ...KEYS].map((prefix) => partition.watch({ kind: "prefix", prefix }));
+  for (let outage = 0; outage < 10; outage++) {
+    partition.failureChance = 0.5;
+    await partition.clock.advance(150);
+    partition.failureChance = 0;
+    await partition.clock.advance(300);
+    assertEquals(watchers.filter(({ hasSource }) => hasSource === false), []);
+  }
 });

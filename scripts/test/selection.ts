@@ -19,6 +19,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/platform/tls_material_test.ts",
   "test/redis/against_redis_test.ts",
   "test/docs/examples_test.ts",
+  "test/docs/how_to_test.ts",
   "test/docs/tutorials_test.ts",
   "test/scripts/alerts_test.ts",
   "test/scripts/deno_versions_test.ts",

@@ -118,3 +118,28 @@ Deno.test("sums are applied exactly once while the other nodes are killed in tur
   await Promise.all(clients);
   assertEquals((await kv.get(["count"])).value, new Deno.KvU64(sums));
 });
+
+Deno.test("a handle with too many watches gets an error, and its other calls still work", async () => {
+  await using cluster = TestCluster.start({ nodes: 1 });
+  await cluster.ready();
+  const url = `http://${cluster.nodes[0].http}/kv/rooms`;
+  using kv = await Deno.openKv(url);
+  using other = await Deno.openKv(url);
+  const watch = (handle, room) => handle.watch([["room", room]]).getReader();
+  const readers = Array.from({ length: 230 }, (_, room) => watch(kv, room));
+  const opened = await Promise.allSettled(readers.map((reader) => reader.read()));
+  const errors = opened.flatMap(({ reason }) => reason?.message ?? []);
+  assertEquals(errors.length, 230 - 199);
+  assert(errors.every((message) => message.includes("Deno.openKv() again")), errors[0]);
+  const open = readers.filter((_, room) => opened[room].status === "fulfilled");
+  await kv.set(["room", readers.indexOf(open[0])], "hello");
+  assertEquals((await open[0].read()).value[0].value, "hello");
+  open.push(watch(other, 0));
+  await open.at(-1).read();
+  await Promise.all(open.splice(0).map((reader) => reader.cancel()));
+  const isAccepted = async () => {
+    const reader = watch(kv, 0);
+    return await reader.read().then(() => reader.cancel()).then(() => true, () => false);
+  };
+  await until("ended watches free their places", 30_000, isAccepted);
+});

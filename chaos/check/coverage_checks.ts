@@ -2,7 +2,7 @@
 // its faults took effect. Otherwise a valid history proves nothing.
 
 import type { Fault, NodeExit } from "../types.ts";
-import type { RecordedCall } from "../workloads/types.ts";
+import type { RecordedCall, WorkloadPart } from "../workloads/types.ts";
 
 export interface CoverageCheck {
   /** Description of the requirement. */
@@ -56,7 +56,7 @@ function firstFailure(calls: readonly RecordedCall[], kind: string): string {
 }
 
 /** @param workload the name to mention, in a run of several workloads */
-export function checkSuccessCounts(
+function checkSuccessCounts(
   { calls, kinds }: Pick<Coverage, "calls" | "kinds">,
   workload?: string,
 ): CoverageCheck[] {
@@ -73,6 +73,16 @@ export function checkSuccessCounts(
       detail: `${count} succeeded${count > 0 ? "" : firstFailure(calls, kind)}`,
     };
   });
+}
+
+/** Checks that each workload of a combined run has enough successes. */
+export function checkPartCounts(
+  calls: readonly RecordedCall[],
+  parts: readonly Pick<WorkloadPart, "name" | "kinds">[],
+): CoverageCheck[] {
+  return parts.flatMap(({ name, kinds }) =>
+    checkSuccessCounts({ calls: calls.filter(({ workload }) => workload === name), kinds }, name)
+  );
 }
 
 function checkFaultEffect(kind: string, faults: readonly Fault[]): CoverageCheck {

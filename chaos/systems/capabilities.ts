@@ -77,7 +77,7 @@ export const CAPABILITIES = {
   },
 } as const satisfies Record<string, Capabilities>;
 
-/** Returns the traits of an external system. */
+/** Returns the capabilities of an external system. */
 export function externalCapabilities(
   { features, suffers }: Pick<ExternalSystem, "features" | "suffers">,
 ): Capabilities {
@@ -93,4 +93,40 @@ export function supportedFaults(
   return net === "proxy"
     ? [...suffers, "links", "slow-links"]
     : [...suffers.filter((ability) => ability !== "frames"), "links", "packet-loss"];
+}
+
+/** Returns whether a value of `--system` is the path of a module. */
+export function isModulePath(system: string): boolean {
+  return !/^(cmd|maelstrom):/.test(system) && /\.m?[jt]s$/.test(system);
+}
+
+/** What the runner may expect of a system. */
+export interface Traits {
+  /** Where the system's description comes from. The nodes of a user's may avoid the link proxy. */
+  readonly source: "built-in" | "program" | "module";
+  /** True if the system is known to elect leaders. Another may have a fixed primary by design. */
+  readonly mustFailOver: boolean;
+  /** True if every node that reaches a majority serves reads and writes. */
+  readonly servesFromMajority: boolean;
+  /** True if the system has several partitions, of which the runner observes only the first. */
+  readonly isPartitioned: boolean;
+  /** Least time that the system gets to serve again after the last heal. */
+  readonly recoveryTimeoutMs: number;
+}
+
+/** Returns the traits of a value of `--system`. */
+export function findTraits(system: string): Traits {
+  const source = isModulePath(system)
+    ? "module"
+    : system.startsWith("cmd:")
+    ? "program"
+    : "built-in";
+  const isPontoon = source === "built-in" && system.startsWith("pontoon");
+  return {
+    source,
+    mustFailOver: isPontoon || system === "etcd",
+    servesFromMajority: isPontoon,
+    isPartitioned: isPontoon,
+    recoveryTimeoutMs: isPontoon ? 40_000 : 20_000,
+  };
 }

@@ -27,12 +27,17 @@ import {
   loopbackLayout,
   networkLayout,
 } from "./network_layout.ts";
-import { describeModule, isModulePath, moduleKind } from "./module/system.ts";
+import { describeModule, moduleKind } from "./module/system.ts";
 import { withMachines } from "./external_faults.ts";
 import { faketimeObstacle } from "./faketime.ts";
 import { pontoon } from "./pontoon.ts";
 import { viaFrontend } from "./pontoon_frontends.ts";
-import { CAPABILITIES, type Capabilities, externalCapabilities } from "./capabilities.ts";
+import {
+  CAPABILITIES,
+  type Capabilities,
+  externalCapabilities,
+  isModulePath,
+} from "./capabilities.ts";
 import { BUGGY_SYSTEMS, buggySystem } from "./buggy.ts";
 
 export { BUGGY_SYSTEMS };

@@ -42,11 +42,11 @@ Deno.test("a client leaves a slow call open and continues as a new process", asy
   const driven = new Clients(
     {
       ...{ nodes: () => NODES, concurrency: 1, rate: 1000, habit: "move", random: seededRandom(1) },
-      ...{ runId: "", stopped, interrupted: () => false, leader: () => undefined },
+      ...{ runId: "", interrupted: () => false, leader: () => undefined },
     },
     { next: () => ({ kind: "write", input: {}, perform: () => stuck.promise }), after: () => [] },
     recorder,
-  ).drive();
+  ).drive(stopped);
   await until("a second call starts", 20_000, stopped);
   stuck.resolve({ type: "ok", output: null });
   await driven;
@@ -173,11 +173,11 @@ Deno.test("clients send only reads to a node that a nemesis has marked", async (
     {
       ...{ nodes: () => NODES, concurrency: 3, rate: 1e6, habit: "move", random: seededRandom(1) },
       ...{ runId: "", interrupted: () => false, leader: () => undefined },
-      ...{ readOnly: new Set(["n2"]), stopped: () => recorder.calls.length >= 40 },
+      readOnly: new Set(["n2"]),
     },
     { next: () => call("write"), read: () => call("read"), after: () => [] },
     recorder,
-  ).drive();
+  ).drive(() => recorder.calls.length >= 40);
   const seen = new Set(recorder.calls.map(({ node, kind }) => `${node} ${kind}`));
   assertEquals([...seen].sort(), ["n1 write", "n2 read", "n3 write"]);
 });

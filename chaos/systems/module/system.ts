@@ -18,11 +18,6 @@ const HOST = new URL("./host.ts", import.meta.url).href;
 /** Time allowed for loading the module, which may download its dependencies. */
 const LOAD_TIMEOUT_MS = 120_000;
 
-/** Returns whether a value of `--system` is the path of a module. */
-export function isModulePath(system: string): boolean {
-  return !/^(cmd|maelstrom):/.test(system) && /\.m?[jt]s$/.test(system);
-}
-
 /** Builds the host's command. `deno eval` finds its configuration from the working directory. */
 function hostCommand(file: string, request: HostRequest): Command {
   return {

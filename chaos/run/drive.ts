@@ -1,0 +1,172 @@
+// Second phase of a run: runs the clients and the nemeses concurrently, until the time limit or the
+// first violation. Every fault is healed when the phase ends.
+
+import { seededRandom } from "../base/random.ts";
+import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
+import { untilViolation } from "../check/online_check.ts";
+import { runBackgroundLoad } from "../loads/background_load.ts";
+import { awaitFailover, type Failover, FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
+import { runNemeses } from "../nemeses/mod.ts";
+import type { Deposed } from "../types.ts";
+import type { WorkloadRun } from "../workloads/types.ts";
+import type { Prepared } from "./prepare.ts";
+import { RunClock } from "./run_clock.ts";
+import { bounded } from "./shutdown_timeout.ts";
+
+export interface Driven {
+  /** True if online checking found a violation and ended the faults early. */
+  readonly isViolated: boolean;
+}
+
+const SETUP_TIMEOUT_MS = 20_000;
+/** Longest wait before the next fault of a sequential schedule, until every node serves again. */
+const REJOIN_TIMEOUT_MS = 4000;
+/** Time without faults at the start of a sequential schedule. */
+const WARM_UP_MS = 1000;
+/** Time before a crash in which a combined run favours transactions. */
+const BEFORE_CRASH_MS = 200;
+
+/**
+ * Runs the setup calls, and then the workload with its faults.
+ *
+ * @param onFaults called with the nemeses' task, which ends when every fault is healed
+ */
+export async function drive(
+  prepared: Prepared,
+  onFaults: (healed: Promise<unknown>) => void,
+): Promise<Driven> {
+  const { log, options, system, nemeses, run, clients, coldData, readReplicas } = prepared;
+  const clock = new RunClock(options, nemeses, log.calls, log.now);
+  let hasFailed = false;
+  /** True once online checking has found a violation. The clients may go on for a moment. */
+  let areFaultsOver = false;
+  let isViolated = false;
+  const stopped = () => hasFailed || isViolated || log.interrupted() || clock.isOver;
+  const supervise = (task: Promise<unknown> | undefined, name: string) =>
+    bounded(task, name, stopped)?.catch((cause) => {
+      hasFailed = true;
+      throw cause;
+    });
+  const checkOnline = async () => {
+    const { settings, variant } = prepared;
+    const partial = () => ({ evidence: log.snapshot(), settings, variant });
+    const onViolation = () => areFaultsOver = true;
+    isViolated = await untilViolation(options.workload, run, partial, onViolation, stopped);
+  };
+
+  log.phase = "preparing";
+  await clients.decide(run.before ?? [], "the setup calls succeed", SETUP_TIMEOUT_MS);
+  log.phase = "running";
+  clock.start();
+  const healed = injectFaults(prepared, clock, () => stopped() || areFaultsOver);
+  onFaults(healed);
+  const filling = options.expect.includes("snapshot-sent")
+    ? runBackgroundLoad(() => system.nodes, seededRandom(options.seed + 3), stopped)
+    : undefined;
+  const tasks = await Promise.allSettled([
+    supervise(filling, "the background load"),
+    supervise(coldData?.cycle(stopped), "the load on cold data"),
+    supervise(readReplicas?.cycle(stopped), "the load on read replicas"),
+    supervise(clients.drive(stopped), "the clients"),
+    supervise(run.beside?.(stopped), "the workload's background task"),
+    supervise(healed, "the final heal"),
+    (run.model ?? run.parts ?? run.hasPrefixChecks ?? run.isStateless) && checkOnline(),
+  ]);
+  log.drivenMs = log.now();
+  for (const task of tasks) if (task.status === "rejected") throw task.reason;
+  if (options.rate === 0 && !log.interrupted()) {
+    throw new Error("no operations were run because of --rate 0");
+  }
+  return { isViolated };
+}
+
+/** Injects and heals faults until `stopped` returns true. */
+function injectFaults(
+  prepared: Prepared,
+  clock: RunClock,
+  stopped: () => boolean,
+): Promise<unknown> {
+  const { log, options, system, nemeses, run, clients, readOnly, bypass } = prepared;
+  const isSequential = options.schedule === "sequential";
+  const meanMs = options.maelstrom?.faultIntervalMs;
+  return runNemeses({
+    nemeses,
+    system,
+    random: seededRandom(options.seed + 2),
+    pace: {
+      faultMs: options.faultMs,
+      quietMs: options.quietMs ?? (meanMs === undefined ? undefined : [meanMs / 2, meanMs * 1.5]),
+    },
+    isSequential,
+    readOnly,
+    aimReads: (node, durationMs) => clients.aimReads(node, durationMs, stopped),
+    warmUpMs: isSequential ? WARM_UP_MS : 0,
+    awaitRecovery: async (healedAtMs) => {
+      await clock.awaitRecovery(healedAtMs - log.originMs, stopped);
+      if (isSequential) await awaitAllNodes(prepared, healedAtMs - log.originMs, stopped);
+    },
+    awaitFailover: (deposed) => holdUntilFailover(prepared, deposed, stopped),
+    beforeStrike: (nemesis) => fillWithTransfers(run, nemesis),
+    onTurnEnd: (nemesis) => clock.faultEnded(nemesis),
+    beforeHeal: (fault, sinceMs) => {
+      const { layer } = nemeses.find(({ name }) => name === fault.kind)!;
+      if (layer === "links") bypass.inspect(fault, sinceMs - log.originMs, log.now());
+    },
+    stopped,
+    onFault: (fault, place) => {
+      log.faults[place] = fault;
+      log.recorder.fault(fault, fault.untilMs === Infinity ? "start" : "heal");
+    },
+  });
+}
+
+/** Waits until every node has served since `sinceMs`. A fault on a node that is out is wasted. */
+async function awaitAllNodes(
+  { log: { calls }, options: { clients, concurrency }, system, doAllServe }: Prepared,
+  sinceMs: number,
+  stopped: () => boolean,
+): Promise<void> {
+  if (!doAllServe || clients === "follow" || concurrency < system.nodes.length) return;
+  const haveServed = () => {
+    const waiting = new Set(system.nodes.map(({ name }) => name));
+    for (let i = calls.length - 1; i >= 0 && calls[i]!.atMs >= sinceMs; i--) {
+      const { node, outcome } = calls[i]!;
+      if (outcome?.type === "ok") waiting.delete(node);
+    }
+    return waiting.size === 0;
+  };
+  await sleepUnlessAborted(REJOIN_TIMEOUT_MS, () => stopped() || haveServed());
+}
+
+/** Holds a fault on the leader until another node acknowledges a write. */
+async function holdUntilFailover(
+  { log, options, system, traits }: Prepared,
+  { node, afterMs = 0 }: Deposed,
+  stopped: () => boolean,
+): Promise<Failover | undefined> {
+  const { faultMs, failoverMs = faultMs ? 0 : FAILOVER_TIMEOUT_MS, maelstrom } = options;
+  const { faults } = log;
+  const isAlone = faults.filter(({ untilMs }) => untilMs === Infinity).length === 1;
+  if (failoverMs === 0 || maelstrom || system.nodes.length < 3 || !isAlone) return undefined;
+  // A system that has shown no failover gets less time, because its primary may be fixed.
+  const outcomes = faults.flatMap(({ failover }) => failover ?? []);
+  const timeoutMs = outcomes.at(-1) === false ? failoverMs / 3 : failoverMs;
+  const count = faults.length;
+  return await awaitFailover(node.name, log.now() + afterMs, timeoutMs, {
+    calls: log.calls,
+    now: log.now,
+    // Another fault may take away the majority.
+    stopped: () => stopped() || faults.length > count,
+    // A write to another partition shows nothing.
+    stillLeads: () => traits.isPartitioned && log.leader === node.name,
+  });
+}
+
+/** Favours `bank` just before a crash, which can only tear a transaction that is in flight. */
+async function fillWithTransfers(run: WorkloadRun, nemesis: string): Promise<void> {
+  const isCrash = /^(kill|restart-|power-cut)/.test(nemesis);
+  if (!isCrash || !run.parts?.some(({ name }) => name === "bank")) return;
+  run.favour?.(["bank"]);
+  await sleep(BEFORE_CRASH_MS);
+  run.favour?.([]);
+}

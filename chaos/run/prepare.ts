@@ -1,0 +1,239 @@
+// First phase of a run: starts the system, probes its API and sets up the workload and its clients.
+
+import { LeaderObserver } from "../base/leader_observer.ts";
+import { seededRandom } from "../base/random.ts";
+import type { PartialCheck } from "../check/check_thread.ts";
+import { probeService } from "../check/recovery.ts";
+import { ColdData, TIERING_FLAGS } from "../loads/cold_data.ts";
+import { ReadReplicaLoad } from "../loads/read_replicas.ts";
+import { DEFAULTS } from "../maelstrom/options.ts";
+import { findNemeses, partitionBySupport, requiredSetup } from "../nemeses/mod.ts";
+import type { RunOptions } from "../options.ts";
+import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
+import { findTraits, type Traits } from "../systems/capabilities.ts";
+import { createSystem } from "../systems/mod.ts";
+import { explainUnavailable } from "../systems/unavailable_faults.ts";
+import type { Feature, Nemesis, System } from "../types.ts";
+import { Clients } from "../workloads/clients.ts";
+import { findWorkload, missingFeatures, type WorkloadVariant } from "../workloads/mod.ts";
+import type { WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
+import { BypassWatch } from "./bypass_watch.ts";
+import type { RunLog } from "./run_log.ts";
+import { describeEnvironment } from "./versions.ts";
+
+export interface ProbeHooks {
+  /**
+   * Called with the detected features of the system, before the clients start. It may return the
+   * workload and rate to use instead.
+   */
+  readonly onOffers?: (offers: readonly Feature[]) => Pick<RunOptions, "workload" | "rate"> | void;
+  /** True if an earlier run has probed the optional features. */
+  readonly isProbed?: boolean;
+}
+
+/** A system that serves, with everything that the later phases need to test it. */
+export interface Prepared {
+  readonly log: RunLog;
+  readonly options: RunOptions;
+  readonly system: System;
+  readonly traits: Traits;
+  /** Names of the initial members. */
+  readonly nodes: readonly string[];
+  readonly nemeses: readonly Nemesis[];
+  readonly variant: WorkloadVariant;
+  readonly workload: WorkloadDefinition;
+  readonly settings: PartialCheck["settings"];
+  readonly run: WorkloadRun;
+  readonly clients: Clients;
+  /** Names of the nodes to which the clients send only reads. The nemeses change it. */
+  readonly readOnly: Set<string>;
+  readonly bypass: BypassWatch;
+  /** Whether every node served before the first fault. In some systems only the leader does. */
+  readonly doAllServe: boolean;
+  /** Number of node exits that feature detection provoked, which do not count against the run. */
+  readonly probeExits: number;
+  readonly coldData: ColdData | undefined;
+  readonly readReplicas: ReadReplicaLoad | undefined;
+  /** Stops observing the system, and closes the workload's connections. */
+  close(): Promise<void>;
+}
+
+/** Time in which every node must be ready again, after a probe or a fault has stopped it. */
+export const READY_TIMEOUT_MS = 40_000;
+/** Time in which the nodes that serve at all have done so, before the first fault. */
+const BASELINE_TIMEOUT_MS = 1000;
+/** Features that are probed in every run, because the workloads adapt to the result. */
+const BASIC_FEATURES: readonly Feature[] = ["kv", "conditions", "txn", "steps"];
+/** The lowest snapshot threshold that a node accepts, so that lagging nodes soon need a snapshot. */
+const SNAPSHOT_FLAGS = ["--snapshot-log-bytes", "1048576"];
+
+/**
+ * Creates the system that `options` describe, without starting it.
+ *
+ * @param root the checkout to run Pontoon from, if it is not this one
+ */
+export function createRunSystem(
+  options: RunOptions,
+  dir: string,
+  root: string | undefined,
+  signal: AbortSignal | undefined,
+): Promise<System> {
+  const { nemeses, faults, consistency, readReplicas = 0 } = options;
+  const workload = findWorkload(options.workload, { consistency });
+  const { proxy, faulty, spares, mayCutPower } = requiredSetup(findNemeses(nemeses, faults));
+  const named = findNemeses(nemeses.filter((name) => name !== "all"), faults);
+  return createSystem({
+    name: options.system,
+    nodes: options.nodes,
+    seed: options.seed,
+    dir,
+    net: options.net === "netns" ? "netns" : proxy || readReplicas > 0 ? "proxy" : "none",
+    faulty,
+    spares,
+    readReplicas,
+    redis: workload.needs.includes("frontends"),
+    program: options,
+    consistency,
+    settings: options.settings,
+    signal,
+    mayCutPower,
+    mayDamage: named.some(({ needs }) => needs.includes("files")),
+    mayKill: named.some(({ needs }) => needs.includes("processes")),
+    ...(options.maelstrom === undefined ? {} : { maelstrom: options.maelstrom }),
+    ...(root === undefined ? {} : { root }),
+    flags: [
+      ...["--partitions", String(options.partitions ?? workload.partitions ?? 1)],
+      ...(options.expect.includes("snapshot-sent") ? SNAPSHOT_FLAGS : []),
+      ...(options.tiering ? TIERING_FLAGS : []),
+    ],
+  });
+}
+
+/** Returns the nemeses to run. `all` skips unsupported nemeses, but naming one is an error. */
+function selectNemeses({ nemeses, faults }: RunOptions, system: System): readonly Nemesis[] {
+  const { can, cannot } = partitionBySupport(findNemeses(nemeses, faults), system.abilities);
+  const missing = cannot.find(({ name }) => nemeses.includes(name));
+  if (missing !== undefined) throw explainUnavailable(missing, system);
+  return can;
+}
+
+/** Starts the system, unless it lacks a feature that the workload needs. */
+async function startSystem(log: RunLog, system: System, variant: WorkloadVariant): Promise<void> {
+  const { workload: name, mutant } = log.options;
+  const workload = findWorkload(name, variant);
+  const lacking = missingFeatures(workload, [...system.features]).join(", ");
+  if (lacking !== "") {
+    throw new Error(`${system.name} lacks ${lacking}, which the workload ${name} requires`);
+  }
+  Object.assign(
+    log.versions,
+    await system.versions(),
+    await describeEnvironment(),
+    mutant && { mutant },
+  );
+  await workload.load?.();
+  await system.start();
+}
+
+/** Reports the system's features to `onOffers`. Returns whether that chose another workload. */
+async function offerFeatures(
+  log: RunLog,
+  system: System,
+  onOffers: NonNullable<ProbeHooks["onOffers"]>,
+): Promise<boolean> {
+  const { seed } = log.options;
+  await probeApi(system, ["kv"], `${seed}-kv`);
+  const offers = await detectCapabilities(system, String(seed));
+  const chosen = onOffers(system.features.has("steps") ? [...offers, "steps"] : offers);
+  if (chosen) log.options = { ...log.options, workload: chosen.workload, rate: chosen.rate };
+  return Boolean(chosen);
+}
+
+/** Returns false if only one node of several serves, as the primary does in some systems. */
+async function probeWhetherAllServe({ interrupted }: RunLog, { nodes }: System): Promise<boolean> {
+  const refusals = await probeService(nodes, nodes.length, BASELINE_TIMEOUT_MS, interrupted);
+  return refusals.length === 0 || nodes.length - refusals.length > 1;
+}
+
+/** Starts `system` and sets up its test. Returns undefined if the run is interrupted first. */
+export async function prepare(
+  log: RunLog,
+  system: System,
+  { onOffers, isProbed = false }: ProbeHooks,
+): Promise<Prepared | undefined> {
+  const { features } = system;
+  const { seed, consistency } = log.options;
+  const traits = findTraits(log.options.system);
+  const variant = { consistency, isNative: features.has("steps") };
+  await startSystem(log, system, variant);
+  if (log.interrupted()) return undefined;
+  const nemeses = selectNemeses(log.options, system);
+
+  log.phase = "probing the API";
+  const hasChosen = onOffers !== undefined && await offerFeatures(log, system, onOffers);
+  const probeExits = onOffers === undefined ? 0 : system.ends.length;
+  if (onOffers !== undefined) await system.ready(READY_TIMEOUT_MS);
+  const { options } = log;
+  const workload = findWorkload(options.workload, variant);
+  const needs = workload.needs
+    .filter((need) => !(isProbed || hasChosen) || BASIC_FEATURES.includes(need));
+  const { tellsNew, repeats } = features.has("messages")
+    ? { tellsNew: true, repeats: false }
+    : await probeApi(system, needs, String(seed));
+  const doAllServe = features.has("messages") || traits.servesFromMajority ||
+    await probeWhetherAllServe(log, system);
+
+  const nodes = () => system.nodes;
+  const coldData = options.tiering ? new ColdData(nodes, seededRandom(seed + 4)) : undefined;
+  if (coldData !== undefined) {
+    log.phase = "writing cold data";
+    await coldData.fill(log.interrupted);
+  }
+  const settings = {
+    keys: options.keys,
+    promisesApplied: features.has("applied"),
+    hasIdempotency: repeats && features.has("idempotency"),
+    hasSdk: features.has("frontends"),
+    leases: system.leases,
+    tellsNew,
+    negativeBalances: options.negativeBalances,
+    maelstrom: options.maelstrom ?? DEFAULTS,
+  };
+  const observer = new LeaderObserver(system, log.now);
+  log.begin(observer);
+  const run = workload.start({ ...settings, nodes, random: seededRandom(seed), now: log.now });
+  const readOnly = new Set<string>();
+  const clients = new Clients(
+    {
+      nodes,
+      concurrency: options.concurrency,
+      rate: options.rate,
+      habit: options.clients,
+      random: seededRandom(seed + 1),
+      runId: `chaos-${seed}-${Date.now()}`,
+      interrupted: log.interrupted,
+      readOnly,
+      leader: () => observer.leader,
+      ...(system.askAs && { askAs: (process) => system.askAs!(process) }),
+    },
+    run,
+    log.recorder,
+  );
+  const bypass = new BypassWatch(system, traits);
+  let isClosed = false;
+  const watched = observer.watch(() => isClosed);
+  return {
+    ...{ log, options, system, traits, nemeses, variant, workload, settings, run, clients },
+    ...{ readOnly, bypass, doAllServe, probeExits, coldData },
+    nodes: system.nodes.map(({ name }) => name),
+    readReplicas: options.readReplicas
+      ? new ReadReplicaLoad(system, seededRandom(seed + 5))
+      : undefined,
+    async close() {
+      isClosed = true;
+      await run.close?.();
+      await watched;
+      await bypass.close();
+    },
+  };
+}

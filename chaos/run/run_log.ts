@@ -1,0 +1,109 @@
+// The log of a run in progress. The phases append what they observe to it as it happens, so that a
+// phase which fails or is abandoned still leaves its evidence for the verdict.
+
+import type { LeaderObserver } from "../base/leader_observer.ts";
+import { runName, type RunOptions } from "../options.ts";
+import type { Fault } from "../types.ts";
+import { Recorder } from "../workloads/recorder.ts";
+import type { RecordedCall, RecordedRun } from "../workloads/types.ts";
+import { HistoryFile } from "./history_file.ts";
+
+/** Read-only view of a run in progress. */
+export interface RunView {
+  readonly name: string;
+  readonly options: RunOptions;
+  readonly phase: string;
+  /** Time since the clients started, or 0 before that. */
+  readonly elapsedMs: number;
+  readonly counts: Recorder["counts"];
+  readonly calls: readonly RecordedCall[];
+  readonly faults: readonly Fault[];
+  readonly leader: string | undefined;
+  readonly term: number;
+  readonly elections: number;
+}
+
+export class RunLog implements RunView {
+  readonly name: string;
+  readonly startedAt: string = new Date().toISOString();
+  readonly history: HistoryFile;
+  readonly recorder: Recorder;
+  /** The faults so far, with times on the clock `performance.now()`. */
+  readonly faults: Fault[] = [];
+  readonly versions: Record<string, string> = {};
+  /** Returns whether the user or the series has ended the run. */
+  readonly interrupted: () => boolean;
+  /** The run's options. Feature detection may replace the workload and the rate. */
+  options: RunOptions;
+  phase = "starting the system";
+  /** Time at which the clients stopped, before the final reads. */
+  drivenMs: number | undefined;
+  /** Position in the history at which the final reads start. */
+  finalFrom = Infinity;
+  #originMs = performance.now();
+  #observer: LeaderObserver | undefined;
+
+  constructor(options: RunOptions, out: string, signal: AbortSignal | undefined) {
+    this.options = options;
+    this.name = runName(options);
+    this.interrupted = () => signal?.aborted === true;
+    this.history = new HistoryFile(`${out}/history.ndjson`);
+    this.recorder = new Recorder(this.now, (line) => this.history.write(line));
+  }
+
+  /** Returns the time on the run's clock, which the history uses. */
+  readonly now = (): number => performance.now() - this.#originMs;
+
+  /** Sets the run's clock to zero, just before the clients start. */
+  begin(observer: LeaderObserver): void {
+    this.#originMs = performance.now();
+    this.#observer = observer;
+  }
+
+  /** The value of `performance.now()` at which the run's clock is zero. */
+  get originMs(): number {
+    return this.#originMs;
+  }
+
+  get observer(): LeaderObserver | undefined {
+    return this.#observer;
+  }
+
+  get elapsedMs(): number {
+    return this.#observer === undefined ? 0 : this.now();
+  }
+
+  get counts(): Recorder["counts"] {
+    return this.recorder.counts;
+  }
+
+  get calls(): readonly RecordedCall[] {
+    return this.recorder.calls;
+  }
+
+  get leader(): string | undefined {
+    return this.#observer?.leader?.name;
+  }
+
+  get term(): number {
+    return this.#observer?.term ?? 0;
+  }
+
+  get elections(): number {
+    return this.#observer?.elections.length ?? 0;
+  }
+
+  /** Returns the calls, faults and elections so far, with all times on the run's clock. */
+  snapshot(): RecordedRun {
+    return {
+      calls: this.calls,
+      faults: this.faults.map((fault) => ({
+        ...fault,
+        atMs: fault.atMs - this.#originMs,
+        untilMs: fault.untilMs - this.#originMs,
+      })),
+      elections: this.#observer?.allElections ?? [],
+      finalFrom: this.finalFrom,
+    };
+  }
+}

@@ -157,3 +157,21 @@ Deno.test("a failed delete explains an absent key only if it came after the last
     "failed write took effect",
   ]);
 });
+
+Deno.test("the final reads of one node prove a loss if every other node refuses them", () => {
+  const history = sequential([put(1), get(), get()]).map((one, i) => ({ ...one, node: "abb"[i]! }));
+  const name = (call: number) =>
+    findRegisterAnomalies(history, [{ process: 1, call, node: "a", input: get()[0] }], 2)[0]!.type;
+  assertEquals([name(9), name(1)], ["lost write", "stale read"]);
+});
+
+Deno.test("a removal that was reported as failed but took effect is not a lost write", () => {
+  const read: Step = [{ f: "read" }, []];
+  const history = sequential([[{ f: "add", value: 1 }, true], read, read]);
+  const removal = { process: 1, call: 1.5, input: { f: "remove", value: 1 } };
+  assertEquals(findRegisterAnomalies(history)[0]!.type, "lost write");
+  assertEquals(
+    findRegisterAnomalies(history, [removal]).map(({ type }) => type),
+    ["failed delete took effect"],
+  );
+});

@@ -6,17 +6,28 @@ import type { Operation } from "../history/types.ts";
 export interface FinalReads {
   /** Position at which the final reads start. Undefined if any last read counts as final. */
   readonly from: number | undefined;
-  /** Whether the history names more than one node. */
+  /** Whether more than one node can be asked. Some systems serve reads only at their primary. */
   readonly isReplicated: boolean;
 }
 
-export function findFinalReads(operations: readonly Operation[], from?: number): FinalReads {
-  return { from, isReplicated: new Set(operations.flatMap(({ node }) => node ?? [])).size > 1 };
+/** @param failed the operations that the system rejected */
+export function findFinalReads(
+  operations: readonly Operation[],
+  failed: readonly Operation[],
+  from?: number,
+): FinalReads {
+  const listNodes = (some: readonly Operation[], since: number) =>
+    new Set(some.flatMap(({ node, call }) => call >= since ? node ?? [] : []));
+  const all = listNodes(operations, -Infinity);
+  const serving = listNodes(operations, from ?? Infinity);
+  const asked = new Set([...serving, ...listNodes(failed, from ?? Infinity)]);
+  const isPrimaryOnly = serving.size === 1 && [...all].every((node) => asked.has(node));
+  return { from, isReplicated: all.size > 1 && !isPrimaryOnly };
 }
 
 /**
  * Returns the reads that prove a loss, if there are any. They are the last reads of a key, all miss
- * the write, and come from at least two nodes if the system has several.
+ * the write, and come from at least two nodes if several serve reads.
  *
  * @param isCumulative true for a set or list, whose last read is the final read by convention
  */

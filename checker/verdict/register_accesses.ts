@@ -189,9 +189,16 @@ export function isSetHistory(operations: readonly Operation[]): boolean {
   return functions.has("add") && [...functions].every((f) => SET_FUNCTIONS.includes(f));
 }
 
-/** Returns the accesses of `operations`, or none if any operation is not register-like. */
-export function listAccesses(operations: readonly Operation[]): Access[] {
-  if (isSetHistory(operations)) {
+/**
+ * Returns the accesses of `operations`, or none if any operation is not register-like.
+ *
+ * @param areOfSets whether the whole history is one of sets, which a part of it may not show
+ */
+export function listAccesses(
+  operations: readonly Operation[],
+  areOfSets: boolean = isSetHistory(operations),
+): Access[] {
+  if (areOfSets) {
     return [...groupBy(operations, formatSet)].flatMap(([name, own]) => setAccesses(name, own));
   }
   const accesses: Access[] = [];

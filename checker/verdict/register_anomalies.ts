@@ -539,7 +539,7 @@ export function findRegisterAnomalies(
   finalFrom?: number,
   witness?: Operation,
 ): RegisterAnomaly[] {
-  const final = findFinalReads(operations, finalFrom);
+  const final = findFinalReads(operations, failed, finalFrom);
   const appends = operations.some(({ input }) => (input as { f?: Json } | null)?.f === "append");
   // A rejected operation has no response, so list the writes that it requested.
   const originals = new Map(failed.map((one) => [{ ...one, return: undefined } as Operation, one]));
@@ -550,7 +550,7 @@ export function findRegisterAnomalies(
   });
   for (const one of refused) originals.set({ ...one, return: undefined }, one);
   const rejected = groupBy(
-    listAccesses([...originals.keys()])
+    listAccesses([...originals.keys()], isSetHistory(operations))
       .map((access) => ({ ...access, operation: originals.get(access.operation)! })),
     ({ key }) => key,
   );

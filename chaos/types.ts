@@ -3,6 +3,7 @@
 
 import type { Json } from "../checker/mod.ts";
 import type { Link, LinkCounters, LinkEffect, Links } from "../scripts/support/link_proxy/types.ts";
+import type { Command } from "../scripts/support/logged_process.ts";
 import type { Random } from "../scripts/support/seeded_random.ts";
 
 export type { Link, LinkCounters, LinkEffect, Links, Random };
@@ -220,6 +221,8 @@ export interface PowerCutLoss {
   readonly directoryEntries: number;
   /** Writes of which a part survived. Only a real file system reports it. */
   readonly tornWrites?: number;
+  /** Whether the node has written to the disk during the test. Only a real one reports it. */
+  readonly wasWritten?: boolean;
 }
 
 /** Clock and disk fault injection. */
@@ -233,6 +236,8 @@ export interface Machines {
   cutPower(node: SystemNode, random: Random): Promise<PowerCutLoss>;
   /** Returns the path by which the runner reaches a node's files. Default: its `dataDir`. */
   locateFiles?(node: SystemNode): string;
+  /** Returns a command that sees each node's files in its `dataDir`. Default: `command` does. */
+  exposeFiles?(command: Command): Command;
 }
 
 /** Cluster reconfiguration operations. */
@@ -269,6 +274,8 @@ export interface NemesisContext {
   readonly stopped: () => boolean;
   /** Names of the nodes to which clients send only reads. A nemesis may change it for a while. */
   readonly readOnly?: Set<string> | undefined;
+  /** Returns the time in which an election can be expected, from the run so far. */
+  readonly electionMs?: (() => number) | undefined;
   /** Sends frequent reads to a node for `durationMs`. Resolves when they have completed. */
   readonly aimReads?: ((node: SystemNode, durationMs: number) => Promise<void>) | undefined;
 }
@@ -340,6 +347,8 @@ export interface Fault {
   readonly detail: string;
   /** For a fault on the leader, whether another node acknowledged a write during it. */
   readonly failover?: boolean;
+  /** The time that this failover took. */
+  readonly failoverMs?: number;
   /** True if the fault was meant for the leader, but the system reports none. */
   readonly isGuess?: boolean;
   /** For a clock fault, the settings of each target. */

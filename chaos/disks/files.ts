@@ -54,3 +54,10 @@ export function findDataEnd(path: string): number {
     end = offset + length;
   }
 }
+
+/** Deletes the contents of `folder`, which may be a mount point. */
+export function emptyFolder(folder: string): void {
+  for (const { name } of [...Deno.readDirSync(folder)]) {
+    Deno.removeSync(`${folder}/${name}`, { recursive: true });
+  }
+}

@@ -3,12 +3,13 @@
 // in which the nodes run. Requires Linux and root.
 
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, realpathSync, rmSync, statfsSync } from "node:fs";
+import { mkdirSync, realpathSync, rmSync, statfsSync } from "node:fs";
 import { findProgram } from "../../scripts/support/find_program.ts";
 import { run } from "../../scripts/support/run.ts";
 import { until } from "../../scripts/support/wait.ts";
 import type { Command } from "../systems/node_process.ts";
 import type { PowerCutLoss, Random } from "../types.ts";
+import { emptyFolder } from "./files.ts";
 import { MountNamespace } from "./mount_namespace.ts";
 import { isOnImage, openLibc, shutDown } from "./shutdown.ts";
 import { readTails, tearWrites } from "./torn_writes.ts";
@@ -69,6 +70,10 @@ class LoopDisk {
   readonly #image: string;
   readonly #root: string;
   #isMounted = false;
+  #isProvisioned = false;
+  /** Time of the last `sync`, after which the test began. */
+  #syncedAtMs = 0;
+  #wasWritten = false;
 
   constructor(namespace: MountNamespace, dataDir: string) {
     mkdirSync(dataDir, { recursive: true });
@@ -98,18 +103,24 @@ class LoopDisk {
     if (!this.#isMounted) throw new Error(`Cannot mount ${this.#image} on ${this.#dataDir}`);
   }
 
-  /** Copies the files that the runner has prepared, such as a configuration, unless they exist. */
+  /**
+   * Copies the prepared data directory, with its owner, mode and files, before the first start. A
+   * file that the node then deletes must stay deleted, so later calls do nothing.
+   */
   provision(): void {
-    if (readdirSync(this.#dataDir).length === 0) return;
-    spawnSync("cp", ["-a", "-n", `${this.#dataDir}/.`, this.folder], { stdio: "ignore" });
+    if (this.#isProvisioned) return;
+    this.#isProvisioned = true;
+    execFileSync("cp", ["-a", `${this.#dataDir}/.`, this.folder], { stdio: "pipe" });
   }
 
   async sync(): Promise<void> {
     await run("sync", ["--file-system", this.folder]);
+    this.#syncedAtMs = Date.now();
   }
 
   async cutPower(random: Random): Promise<PowerCutLoss> {
     const tails = readTails(this.folder);
+    this.#wasWritten ||= tails.some(({ info }) => info.mtime!.getTime() >= this.#syncedAtMs);
     shutDown(this.folder, this.#image);
     this.#isMounted = false;
     for (const path of [this.#dataDir, this.#root]) {
@@ -121,7 +132,7 @@ class LoopDisk {
       );
     }
     await this.#mount();
-    return tearWrites(tails, random);
+    return { ...tearWrites(tails, random), wasWritten: this.#wasWritten };
   }
 
   /** Takes all free space, or returns it. A disk without power stays as it is. */
@@ -140,6 +151,7 @@ class LoopDisk {
   /** Keeps the node's files in its real data directory, and deletes the image. */
   async release(): Promise<void> {
     if (this.#isMounted) {
+      if (this.#isProvisioned) emptyFolder(this.#dataDir);
       await run("cp", ["-a", "--sparse=always", `${this.folder}/.`, this.#dataDir]).catch(() => {});
     }
     this.#isMounted = false;

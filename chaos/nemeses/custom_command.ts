@@ -4,7 +4,7 @@
 import { split } from "../systems/network_layout.ts";
 import { programFile, userFolder } from "../systems/program/command.ts";
 import { CommandLineError, type CommandWords, shellSplit } from "../systems/program/shell_split.ts";
-import type { ActiveFault, Nemesis, SystemNode } from "../types.ts";
+import type { ActiveFault, Nemesis, System, SystemNode } from "../types.ts";
 import { choose } from "./targets.ts";
 
 const PARTS = /^([\w-]+):\s+(.+?)\s+\/\s+(.+)$/s;
@@ -38,12 +38,18 @@ function parseCommandLine(command: string): CommandWords {
   return words;
 }
 
-async function run({ words, env }: CommandWords, node: SystemNode): Promise<Outcome> {
+async function run(
+  { words, env }: CommandWords,
+  system: System,
+  node: SystemNode,
+): Promise<Outcome> {
   const folder = userFolder();
   const fill = (text: string) => text.replace(PLACEHOLDER, (_, name) => PLACEHOLDERS[name]!(node));
-  const [program, ...args] = words.map(fill);
-  const { success, stdout, stderr } = await new Deno.Command(programFile(program!, folder), {
-    args,
+  const [name, ...rest] = words.map(fill);
+  const plain = { program: programFile(name!, folder), args: rest, folder };
+  const { program, args } = system.machines?.exposeFiles?.(plain) ?? plain;
+  const { success, stdout, stderr } = await new Deno.Command(program, {
+    args: [...args],
     cwd: folder,
     env: Object.fromEntries(Object.entries(env).map(([name, value]) => [name, fill(value)])),
     stdin: "null",
@@ -75,7 +81,7 @@ export function commandNemesis(text: string): Nemesis {
     pace: { quietMs: [800, 2000], faultMs: [1200, 4000] },
     async inject(arena): Promise<ActiveFault> {
       const [node] = await choose(arena, arena.random() < 0.5 ? "leader" : "one");
-      const started = await run(begin, node!);
+      const started = await run(begin, arena.system, node!);
       return {
         targets: isOfNode ? [node!.name] : arena.system.nodes.map((one) => one.name),
         detail: beginning!,
@@ -84,7 +90,7 @@ export function commandNemesis(text: string): Nemesis {
           detail: started.succeeded ? started.text : `the command failed: ${started.text}`,
         }),
         async heal() {
-          const { succeeded, text } = await run(end, node!);
+          const { succeeded, text } = await run(end, arena.system, node!);
           // If the injection failed, there may be nothing to heal.
           if (!succeeded && started.succeeded) {
             throw new Error(`Cannot heal the fault ${name}: ${ending} failed: ${text}`);

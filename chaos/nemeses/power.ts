@@ -22,9 +22,16 @@ const BEHIND_MS = 400;
 const EXIT_TIMEOUT_MS = 5000;
 
 function lost(losses: readonly PowerCutLoss[]): { bit: boolean; detail: string } {
-  const sum = (name: keyof PowerCutLoss) =>
+  const sum = (name: Exclude<keyof PowerCutLoss, "wasWritten">) =>
     losses.reduce((total, one) => total + (one[name] ?? 0), 0);
   const [writes, bytes, entries] = [sum("writes"), sum("bytes"), sum("directoryEntries")];
+  if (losses.every(({ wasWritten }) => wasWritten === false)) {
+    return {
+      bit: false,
+      detail: "the node wrote nothing to the disk that lost power: keep its files in {data}, or " +
+        "in a module's dataDir",
+    };
+  }
   // A real file system has verifiably lost its power, even if the program had synced everything.
   if (losses.some(({ tornWrites }) => tornWrites !== undefined)) {
     return {

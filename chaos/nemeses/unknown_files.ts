@@ -5,7 +5,15 @@
 // so that the next fault has a target.
 
 import { run } from "../../scripts/support/run.ts";
-import { type DataFile, findDataEnd, listFiles, readRange, writeRange } from "../disks/files.ts";
+import {
+  type DataFile,
+  emptyFolder,
+  findDataEnd,
+  listFiles,
+  readRange,
+  writeRange,
+} from "../disks/files.ts";
+import { restorePreparedFiles } from "../disks/prepared_files.ts";
 import { draw, pick } from "../base/random.ts";
 import { probeService } from "../check/recovery.ts";
 import type { ActiveFault, NemesisContext, Random, System, SystemNode } from "../types.ts";
@@ -51,12 +59,6 @@ const DAMAGES = {
 
 export type Damage = keyof typeof DAMAGES | "lost-disk";
 
-function emptyFolder(folder: string): void {
-  for (const { name } of [...Deno.readDirSync(folder)]) {
-    Deno.removeSync(`${folder}/${name}`, { recursive: true });
-  }
-}
-
 /** Damages the files under `folder`. Returns a description, or undefined if there are none. */
 export function damageFolder(folder: string, way: Damage, random: Random): string | undefined {
   const files = listFiles(folder).slice(0, RECENT_FILES)
@@ -64,7 +66,7 @@ export function damageFolder(folder: string, way: Damage, random: Random): strin
   if (files.length === 0) return undefined;
   if (way !== "lost-disk") return DAMAGES[way](files, random).replace(`${folder}/`, "");
   emptyFolder(folder);
-  return "all files deleted";
+  return "all data deleted";
 }
 
 const victims = new WeakMap<System, readonly SystemNode[]>();
@@ -87,6 +89,9 @@ export async function damageUnknownFiles(
     await copy(locate(node), spare(node));
     const chosen = way ?? pick(random, Object.keys(DAMAGES) as Damage[]);
     const done = damageFolder(locate(node), chosen, random);
+    if (done !== undefined && chosen === "lost-disk") {
+      restorePreparedFiles(node.dataDir, locate(node));
+    }
     if (done !== undefined) details.push(`${node.name}: ${done}`);
     await system.restart(node);
   }

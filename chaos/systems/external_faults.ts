@@ -17,6 +17,7 @@ import type {
 import type { Cluster, SystemKind } from "./cluster.ts";
 import { FaketimeCopy, findFaketime } from "./faketime.ts";
 import type { Layout, NodeLocation } from "./network_layout.ts";
+import type { Command } from "./node_process.ts";
 import { canMount, TmpfsDisks } from "./tmpfs_disks.ts";
 
 const ASK_TIMEOUT_MS = 2000;
@@ -171,5 +172,9 @@ class OutsideMachines implements Machines {
 
   locateFiles({ dataDir }: SystemNode): string {
     return this.#disks instanceof LoopDisks ? this.#disks.get(dataDir).folder : dataDir;
+  }
+
+  exposeFiles(command: Command): Command {
+    return this.#disks instanceof LoopDisks ? this.#disks.wrap(command) : command;
   }
 }

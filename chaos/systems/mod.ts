@@ -2,6 +2,7 @@
 
 import { resolve } from "node:path";
 import { findPowerObstacle } from "../disks/loop_disks.ts";
+import { keepPreparedFiles } from "../disks/prepared_files.ts";
 import { createNetwork, namespaceName, netnsUnavailableReason } from "../links/netns.ts";
 import { NetnsLinks } from "../links/netns_links.ts";
 import { DEFAULTS, type MaelstromOptions } from "../maelstrom/options.ts";
@@ -110,6 +111,19 @@ function namesOf(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `n${i + 1}`);
 }
 
+/** Lets nemeses damage the files of another program, or take its disk away. */
+function allowDamage(kind: SystemKind): SystemKind {
+  return {
+    ...kind,
+    abilities: [...kind.abilities, "files", "unknown-files"],
+    command(place, layout, joining) {
+      const command = kind.command(place, layout, joining);
+      keepPreparedFiles(place.dataDir);
+      return command;
+    },
+  };
+}
+
 async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
   const { name, nodes, spares = 0, faulty = false, mayCutPower = false, root, flags, redis } =
     options;
@@ -120,8 +134,7 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
   const onMachines =
     (place: ResolvedSystem["kind"], { suffers }: Capabilities) => async (plain: Layout) => {
       const { kind, layout } = await place(plain);
-      const files = options.mayDamage && nodes >= 3 ? ["files", "unknown-files"] as const : [];
-      const own = { ...kind, abilities: [...kind.abilities, ...files] };
+      const own = options.mayDamage && nodes >= 3 ? allowDamage(kind) : kind;
       const wanted = suffers.filter((one) => one === "power" ? mayCutPower : faulty);
       return {
         kind: faulty || mayCutPower ? await withMachines(own, layout, wanted) : own,

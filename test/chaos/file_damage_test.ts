@@ -2,6 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { readdirSync } from "node:fs";
+import { keepPreparedFiles } from "../../chaos/disks/prepared_files.ts";
 import { readTails, tearWrites } from "../../chaos/disks/torn_writes.ts";
 import { damageFolder, damageUnknownFiles } from "../../chaos/nemeses/unknown_files.ts";
 import { seededRandom } from "../../chaos/base/random.ts";
@@ -94,4 +95,22 @@ Deno.test("only one minority loses its files, and gets them back if it refuses t
     for (const { dataDir } of nodes) assertEquals(Deno.readFileSync(`${dataDir}/log`), logOf(100));
   }
   assertEquals(victims.size, 1);
+});
+
+Deno.test("a node that loses its disk keeps the files of its installation", async () => {
+  using disk = makeFolder();
+  const dataDir = `${disk.folder}/n1`;
+  Deno.mkdirSync(dataDir);
+  Deno.writeTextFileSync(`${dataDir}/configuration`, "x");
+  keepPreparedFiles(dataDir);
+  Deno.writeFileSync(`${dataDir}/log`, logOf(100));
+  keepPreparedFiles(dataDir);
+  await using server = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    () => Response.json({}),
+  );
+  const nodes = [{ name: "n1", dataDir, http: `127.0.0.1:${server.addr.port}` }];
+  const system = { nodes, ends: [], kill() {}, restart() {} } as unknown as System;
+  await damageUnknownFiles({ system, random: seededRandom(1), stopped: () => false }, "lost-disk");
+  assertEquals(readdirSync(dataDir), ["configuration"]);
 });

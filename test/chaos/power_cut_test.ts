@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { findPowerObstacle, LoopDisks } from "../../chaos/disks/loop_disks.ts";
 import { shutDown } from "../../chaos/disks/shutdown.ts";
+import { commandNemesis } from "../../chaos/nemeses/custom_command.ts";
 import { shellQuote } from "../../chaos/options.ts";
 import { lacks } from "../support/needs.ts";
 import { ChaosProcess, processesWith, until } from "./chaos_process.ts";
@@ -62,12 +63,57 @@ Deno.test({
         Deno.writeTextFileSync(`${folder}/new`, "unsynced");
       }
       const loss = await cut.cutPower(() => 0);
-      assertEquals(loss, { writes: 1, bytes: 10, directoryEntries: 1, tornWrites: 0 });
+      assertEquals(loss, {
+        writes: 1,
+        bytes: 10,
+        directoryEntries: 1,
+        tornWrites: 0,
+        wasWritten: true,
+      });
       assertEquals(Deno.readTextFileSync(`${cut.folder}/log`), "synced");
       assert(!existsSync(`${cut.folder}/new`));
       assertEquals(Deno.readTextFileSync(`${spared.folder}/log`), "synced, unsynced");
     });
     assertEquals(kept, ["n1", "n1/log", "n2", "n2/log", "n2/new"]);
+  },
+});
+
+Deno.test({
+  name: "a disk keeps its directory's owner and its deletions, and knows if it was never written",
+  ignore: LACKS,
+  async fn() {
+    const kept = await withDisks(async (disks, [dataDir]) => {
+      const disk = disks.get(dataDir);
+      Deno.writeTextFileSync(`${dataDir}/marker`, "first start");
+      Deno.writeTextFileSync(`${dataDir}/configuration`, "x");
+      Deno.chownSync(dataDir, 65534, 65534);
+      disk.provision();
+      Deno.removeSync(`${disk.folder}/marker`);
+      await disk.sync();
+      assertEquals((await disk.cutPower(() => 0)).wasWritten, false);
+      disk.provision();
+      assertEquals(readdirSync(disk.folder), ["configuration"]);
+      assertEquals(Deno.statSync(disk.folder).uid, 65534);
+    });
+    assertEquals(kept, ["n1", "n1/configuration", "n2"]);
+  },
+});
+
+Deno.test({
+  name: "a user's fault sees the files on a disk whose power can be cut",
+  ignore: LACKS,
+  async fn() {
+    await withDisks(async (disks, [dataDir]) => {
+      Deno.writeTextFileSync(`${disks.get(dataDir).folder}/log`, "");
+      const node = { name: "n1", dataDir };
+      const machines = { exposeFiles: (command) => disks.wrap(command) };
+      const system = { nodes: [node], machines, leader: () => node };
+      const fault = await commandNemesis("look: ls {data} / true").inject({
+        system,
+        random: () => 0,
+      });
+      assertEquals(await fault.verify(), { bit: true, detail: "log" });
+    });
   },
 });
 

@@ -97,7 +97,7 @@ export function loadResults(dir: string, { options }: PlannedRun): RunResults | 
     const results: RunResults = JSON.parse(
       Deno.readTextFileSync(`${dir}/${runName(options)}/results.json`),
     );
-    return results.interrupted ? undefined : results;
+    return results.interrupted && results.valid !== false ? undefined : results;
   } catch (cause) {
     if (cause instanceof Deno.errors.NotFound || cause instanceof SyntaxError) return undefined;
     throw cause;

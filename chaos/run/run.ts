@@ -11,6 +11,7 @@ import { sleepUnlessAborted } from "../base/sleep.ts";
 import type { RunRecord } from "../check/run_record.ts";
 import { findMutant, MutatedCheckout } from "../mutants/mutated_checkout.ts";
 import type { RunOptions } from "../options.ts";
+import { resetDirectory } from "../report/directory.ts";
 import { writeReport } from "../report/write.ts";
 import type { System } from "../types.ts";
 import { conclude, type Execution, INTERRUPTED_CALLS_MAX } from "./conclude.ts";
@@ -23,7 +24,7 @@ import { RunLog, type RunView } from "./run_log.ts";
 export type { RunView };
 
 export interface RunHooks extends ProbeHooks {
-  /** Report directory. Its existing contents are deleted. */
+  /** Report directory. Its contents are deleted, and must not be the report of a violation. */
   readonly out: string;
   /** Ends the run early. Faults are still healed, processes stopped and the report written. */
   readonly signal?: AbortSignal;
@@ -96,16 +97,6 @@ async function execute(log: RunLog, hooks: RunHooks): Promise<Execution> {
     checkout?.remove();
   }
   return execution;
-}
-
-/** Replaces `dir` with an empty directory. */
-function resetDirectory(dir: string): void {
-  try {
-    Deno.removeSync(dir, { recursive: true });
-  } catch (cause) {
-    if (!(cause instanceof Deno.errors.NotFound)) throw cause;
-  }
-  Deno.mkdirSync(dir, { recursive: true });
 }
 
 /** Executes one run and writes its report to `hooks.out`. */

@@ -1,0 +1,23 @@
+// Tests that a repeated run never replaces the report of a violation.
+
+import { assertEquals, assertThrows } from "@std/assert";
+import { chooseRunDirectory, resetDirectory } from "../../chaos/report/directory.ts";
+
+Deno.test("a repeated run replaces a pass, but goes beside a violation", () => {
+  const out = Deno.makeTempDirSync();
+  const repeat = (valid) => {
+    const dir = chooseRunDirectory(`${out}/run`);
+    resetDirectory(dir);
+    Deno.writeTextFileSync(`${dir}/results.json`, JSON.stringify({ valid }));
+    return dir.slice(out.length);
+  };
+  try {
+    assertEquals(
+      [true, false, "unknown", false, true].map(repeat),
+      ["/run", "/run", "/run.2", "/run.2", "/run.3"],
+    );
+    assertThrows(() => resetDirectory(`${out}/run`), Error, "reports a violation");
+  } finally {
+    Deno.removeSync(out, { recursive: true });
+  }
+});

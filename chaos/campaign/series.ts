@@ -138,7 +138,7 @@ const STEPS: readonly Step[] = [
     timeLimitMs: 9000,
     faultMs: [2400, 2800],
     quietMs: BRIEF_PAUSE_MS,
-    failoverMs: 12_000,
+    failoverMs: 30_000,
   },
 ];
 

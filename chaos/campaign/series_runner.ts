@@ -7,6 +7,7 @@ import { netnsUnavailableReason } from "../links/netns.ts";
 import { ELECTION_NEMESES } from "../nemeses/elections.ts";
 import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
 import type { RunOptions } from "../options.ts";
+import { findSlowestFailoverMs, RECOVERY_FACTOR } from "../run/patience.ts";
 import type { RunHooks } from "../run/run.ts";
 import type { RunResults } from "../check/run_record.ts";
 import type { Feature } from "../types.ts";
@@ -28,7 +29,7 @@ export interface SeriesHooks {
   powerObstacle?(system: string): string | undefined;
 }
 
-/** Faults that a system or a machine may not allow, in which case their runs are dropped. */
+/** Faults that a system or a machine may not allow, in which case the series leaves them out. */
 const OPTIONAL_FAULTS = {
   votes: { title: "Power cuts after a vote", nemeses: ["power-cut-voter"] },
   clocks: { title: "Clock faults", nemeses: ["clock-jump"] },
@@ -58,14 +59,45 @@ function hasLastingSkew({ nemeses }: RunOptions): boolean {
 /** Wait for a failover in a system that has shown none. The last step still waits longer. */
 const FIXED_PRIMARY_WAIT_MS = 1500;
 
-/** Shortens the wait for a failover, if the finished runs suggest a fixed primary. */
-function adaptFailoverWait(options: RunOptions, done: readonly RunResults[]): RunOptions {
-  const failovers = done.flatMap(({ faults }) => faults.flatMap(({ failover }) => failover ?? []));
+/** Adapts the waits of a run to the failovers of the finished runs, or to their absence. */
+function adaptWaits(options: RunOptions, done: readonly RunResults[]): RunOptions {
+  const faults = done.flatMap(({ faults }) => faults);
+  const failovers = faults.flatMap(({ failover }) => failover ?? []);
   const isFixed = failovers.length > 0 && !failovers.includes(true) &&
     done.every(({ gates }) => gates.every(({ name }) => name !== FAILOVER_CHECK));
-  return isFixed && options.failoverMs === FAILOVER_TIMEOUT_MS
-    ? { ...options, failoverMs: FIXED_PRIMARY_WAIT_MS }
-    : options;
+  if (isFixed && options.failoverMs === FAILOVER_TIMEOUT_MS) {
+    return { ...options, failoverMs: FIXED_PRIMARY_WAIT_MS };
+  }
+  const neededMs = RECOVERY_FACTOR * findSlowestFailoverMs(faults);
+  const extend = (limitMs: number | undefined) => limitMs && Math.max(limitMs, neededMs);
+  return {
+    ...options,
+    failoverMs: extend(options.failoverMs),
+    recoveryMs: extend(options.recoveryMs),
+  };
+}
+
+/** Returns whether a run saw something go wrong, which no other run can make up for. */
+function hasSymptom({ problem, gates }: RunResults): boolean {
+  return problem !== undefined || gates.some(({ passed, isSymptom }) => !passed && isSymptom);
+}
+
+/**
+ * Returns the group of optional faults that an inconclusive run has shown to be impossible: the
+ * system does not start under libfaketime, or two runs saw neither its clock nor its elections.
+ * A power cut without an effect is different, because the system has not used its disk.
+ */
+function findImpossibleFaults(results: RunResults, isRepeat: boolean): OptionalFaults | undefined {
+  const [group] = listOptionalFaults(results.options);
+  if (group === "power" || results.faults.some(({ bit }) => bit)) return undefined;
+  const hasStarted = results.counts.ok > 0;
+  return (hasStarted ? isRepeat && !hasSymptom(results) : group === "clocks") ? group : undefined;
+}
+
+/** Plans a second attempt, of twice the length, for the workloads that a run has not decided. */
+function planRepeat({ options, passed = [] }: RunResults, seed: number): RunOptions {
+  const workload = workloadsOf([options]).filter((name) => !passed.includes(name)).join("+");
+  return { ...options, workload, seed, timeLimitMs: 2 * options.timeLimitMs };
 }
 
 function workloadsOf(runs: readonly RunOptions[]): string[] {
@@ -94,10 +126,8 @@ function describeOmissions(
 }
 
 /**
- * Executes up to `command.jobs` runs at a time until the first violation. The series passes if no run had an error,
- * every workload passed at least once, and at least half of the runs passed. A workload without a
- * pass gets one more run, of twice the length. A run with optional faults counts only if it is
- * conclusive, because those do not work with every program.
+ * Executes up to `command.jobs` runs at a time, until the first violation. The series holds only if
+ * every run does. A run that merely observed too little gets a second attempt at the end.
  */
 export async function runSeries(
   command: Command & { kind: "runs" },
@@ -112,18 +142,20 @@ export async function runSeries(
     const obstacle = planned && find?.(planned.system);
     if (obstacle !== undefined) obstacles.set(group, obstacle);
   }
-  const feasible = (plan: readonly RunOptions[]) =>
-    plan.filter((one) => !listOptionalFaults(one).some((group) => obstacles.has(group)));
+  const isFeasible = (options: RunOptions) =>
+    !listOptionalFaults(options).some((group) => obstacles.has(group));
   const replan = (found: readonly Feature[], net?: RunOptions["net"]) =>
-    feasible(command.replan!(found, net));
-  let runs = feasible(command.runs);
+    command.replan!(found, net).filter(isFeasible);
+  let runs = command.runs.filter(isFeasible);
   let { offers } = command;
   const done: RunResults[] = [];
   const hasPassed = (workload: string) =>
     done.some(({ valid, options, passed }) =>
       passed?.includes(workload) ?? (valid === true && workloadsOf([options]).includes(workload))
     );
-  const retried = new Set<string>();
+  const repeats = new Set<RunOptions>();
+  /** The inconclusive runs that keep the series from holding. */
+  const doubts: RunResults[] = [];
   const running = new Map<RunOptions, Promise<readonly [RunOptions, RunResults]>>();
   const cancel = new AbortController();
   let started = 0;
@@ -143,7 +175,7 @@ export async function runSeries(
     const before = `[${started}${probes ? "" : `/${runs.length}`}] `;
     const learn = (found: readonly Feature[]) => (runs = replan(offers = found))[0];
     const more = { signal: cancel.signal, isProbed: byOffers && !probes };
-    const adapted = adaptFailoverWait(options, done);
+    const adapted = adaptWaits(options, done);
     const isFixed = adapted.leadsInTurn && obstacles.has("elections");
     const chosen = isFixed ? { ...adapted, leadsInTurn: false } : adapted;
     const results = run(chosen, before, probes ? learn : undefined, more);
@@ -165,52 +197,47 @@ export async function runSeries(
       running.clear();
       print("The nodes bypass the link proxy: restarting the series with --net netns");
       runs = replan(offers ?? ["kv"], "netns");
-      done.length = started = 0;
+      done.length = doubts.length = started = 0;
       announce();
       continue;
     }
-    const optional = listOptionalFaults(options);
-    if (optional.length > 0 && results.valid === "unknown" && !results.interrupted) {
-      obstacles.set(optional[0]!, results.reason);
-    } else done.push(results);
+    done.push(results);
+    if (results.valid === "unknown" && !results.interrupted) {
+      const impossible = findImpossibleFaults(results, repeats.has(options));
+      if (impossible !== undefined) obstacles.set(impossible, results.reason);
+      else if (hasSymptom(results) || repeats.has(options)) doubts.push(results);
+      else {
+        const repeat = planRepeat(results, Math.max(...runs.map(({ seed }) => seed)) + 1);
+        repeats.add(repeat);
+        runs = [...runs, repeat];
+      }
+    }
     const isElectionNext = runs.slice(started, started + jobs).flatMap(listOptionalFaults)
       .includes("elections");
-    if (isElectionNext && done.length > 0 && !done.some(hasChangedLeader)) {
+    if (isElectionNext && !done.some(hasChangedLeader)) {
       obstacles.set("elections", "the system has reported no change of its leader (see --leader)");
     }
-    runs = [...runs.slice(0, started), ...feasible(runs.slice(started))];
+    const isWanted = (one: RunOptions) => repeats.has(one) || isFeasible(one);
+    runs = [...runs.slice(0, started), ...runs.slice(started).filter(isWanted)];
     // If the system cannot be started or avoids the faults, further runs would show nothing.
     const isFutile = isBypassed ||
       (done.length === 1 && results.problem !== undefined && results.counts.ok === 0);
     if (results.valid === false || results.interrupted || isFutile) verdict = results.valid;
-    if (results.valid === false && optional.includes("power")) {
+    if (results.valid === false && listOptionalFaults(options).includes("power")) {
       print("If the system need not survive a loss of power, add --omit power-cut");
-    }
-    const unproven = workloadsOf(runs).find((name) => !hasPassed(name) && !retried.has(name));
-    if (verdict === undefined && started === runs.length && running.size === 0 && unproven) {
-      retried.add(unproven);
-      const like = runs.find((one) => workloadsOf([one]).includes(unproven))!;
-      const seed = runs.at(-1)!.seed + 1;
-      runs = [...runs, { ...like, workload: unproven, seed, timeLimitMs: 2 * like.timeLimitMs }];
     }
   }
   cancel.abort();
   await Promise.allSettled(running.values());
   if (verdict === undefined) {
-    // One workload with too few calls does not void what a run showed about the others.
-    const passed = done.filter(({ valid, passed = [], options }) =>
-      valid === true || 2 * passed.length > workloadsOf([options]).length
-    ).length;
-    const unproven = workloadsOf(runs).filter((name) =>
-      !hasPassed(name)
-    );
     print(
       `${done.filter(({ valid }) => valid === true).length} of ${done.length} runs passed. ` +
         `Workloads that passed: ${workloadsOf(runs).filter(hasPassed).join(", ") || "none"}`,
     );
-    if (unproven.length > 0) print(`Workloads without a conclusive run: ${unproven.join(", ")}`);
-    const isSound = unproven.length === 0 && done.every(({ problem }) => problem === undefined);
-    verdict = isSound && 2 * passed >= done.length ? true : "unknown";
+    for (const { name, reason } of doubts) {
+      print(`The series is unknown because of ${name}: ${reason}`);
+    }
+    verdict = doubts.length === 0 || "unknown";
   }
   for (const line of describeOmissions(runs, done, offers)) print(line);
   for (const [group, reason] of obstacles) {

@@ -1,12 +1,13 @@
 // Detects nodes that communicate around the link proxy, which makes link faults meaningless. Nodes
 // that advertise their own addresses to each other do so. Either of two proofs suffices:
 //
-// - A node holds a TCP connection to a port on which another node listens (Linux only). Sampling
-//   finds lasting connections, whatever the workload.
+// - A node holds a TCP connection to a port on which another node listens, or to the proxy of a link
+//   that is not its own (Linux only). Sampling finds lasting connections, whatever the workload.
 // - A value crossed a partition while it was in place. This also finds short connections, UDP and
 //   shared files, but needs a workload that writes unique values to single keys.
 
 import type { Json } from "../../checker/mod.ts";
+import type { ProxiedLink } from "../../scripts/support/link_proxy/messages.ts";
 import type { CoverageCheck } from "./coverage_checks.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 
@@ -33,9 +34,10 @@ async function listSocketInodes(pid: number): Promise<string[]> {
   return inodes;
 }
 
-/** Describes a TCP connection from one node straight to another, if there is one right now. */
+/** Describes a TCP connection between two nodes that avoids their link, if there is one now. */
 export async function findDirectConnection(
   pidsByNode: ReadonlyMap<string, readonly number[]>,
+  links: readonly ProxiedLink[],
 ): Promise<string | undefined> {
   const owners = new Map<string, string>();
   for (const [node, pids] of pidsByNode) {
@@ -57,11 +59,18 @@ export async function findDirectConnection(
     if (state === LISTENING) listeners.set(parsePort(local), node);
     else connections.push({ node, local: parsePort(local), remote: parsePort(remote) });
   }
-  const direct = connections.find(({ node, local, remote }) =>
-    listeners.get(local) !== node && (listeners.get(remote) ?? node) !== node
-  );
-  return direct &&
-    `${direct.node} connected directly to port ${direct.remote} of ${listeners.get(direct.remote)}`;
+  for (const { node, local, remote } of connections) {
+    if (listeners.get(local) === node) continue;
+    if ((listeners.get(remote) ?? node) !== node) {
+      return `${node} connected directly to port ${remote} of ${listeners.get(remote)}`;
+    }
+    const link = links.find(({ listen, dialler }) => !dialler && listen.endsWith(`:${remote}`));
+    if (link !== undefined && link.from !== node && link.to !== node) {
+      const owner = pidsByNode.has(link.from) ? link.from : "the clients";
+      return `${node} connected to ${link.to} through the proxy of ${owner}`;
+    }
+  }
+  return undefined;
 }
 
 /** Returns the nodes that `start` can exchange data with. One open direction carries responses. */

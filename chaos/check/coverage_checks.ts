@@ -12,6 +12,8 @@ export interface CoverageCheck {
   readonly detail: string;
   /** The workload that the check concerns, in a run of several. */
   readonly workload?: string;
+  /** True if a failure shows that the system misbehaved, and not that the run saw too little. */
+  readonly isSymptom?: boolean;
 }
 
 /** Events that `--expect` can require of a run. */
@@ -23,7 +25,7 @@ export interface Coverage {
   /** Operation kinds that must succeed. */
   readonly kinds: readonly string[];
   readonly faults: readonly Fault[];
-  /** Node exits that the runner did not cause. */
+  /** Node exits that the runner did not cause, with times on the clock of `faults`. */
   readonly ends?: readonly NodeExit[];
   /** Nemeses that must each have taken effect at least once. */
   readonly nemeses: readonly string[];
@@ -113,21 +115,67 @@ function checkMostFaults(faults: readonly Fault[]): CoverageCheck {
 /** Matches the error messages of injected disk failures (see `FaultyDisk`). */
 const INJECTED_FAILURE = /\((?:injected|quota)\)/;
 
+/** Time after a disk has room again in which a node may still exit because it was full. */
+const FULL_DISK_GRACE_MS = 5000;
+
 /**
  * Checks that nodes exited only on disk faults. Any other crash is a bug and can mask other bugs.
  */
 function checkNodeExits(ends: readonly NodeExit[], faults: readonly Fault[]): CoverageCheck {
   // Other systems have their own messages for a full disk, so match on the fault instead.
-  const hadNoRoom = (node: string) =>
-    faults.some(({ kind, targets }) => kind === "full-disk" && targets.includes(node));
-  const own = ends.filter(({ node, reason }) => !INJECTED_FAILURE.test(reason) && !hadNoRoom(node));
+  const hadNoRoom = (exit: NodeExit) =>
+    faults.some(({ kind, targets, atMs, untilMs }) =>
+      kind === "full-disk" && targets.includes(exit.node) &&
+      atMs <= exit.atMs && exit.atMs <= untilMs + FULL_DISK_GRACE_MS
+    );
+  const own = ends.filter((exit) => !INJECTED_FAILURE.test(exit.reason) && !hadNoRoom(exit));
   const first = own[0];
   return {
     name: "no node exited unexpectedly, except on a disk fault",
     passed: first === undefined,
+    isSymptom: true,
     detail: first === undefined
       ? `${ends.length} exited on a disk fault`
       : `${own.length} did: ${first.node}, exit code ${first.code}, ${first.reason.slice(0, 300)}`,
+  };
+}
+
+/**
+ * Returns whether `fault` had something to disturb: a call succeeded between the last heal before
+ * the fault and the fault's own end.
+ */
+export function wasUnderLoad(
+  fault: Fault,
+  faults: readonly Fault[],
+  calls: readonly RecordedCall[],
+): boolean {
+  const sinceMs = Math.max(0, ...faults.map((one) => one.untilMs < fault.atMs ? one.untilMs : 0));
+  for (let i = calls.length - 1; i >= 0 && calls[i]!.atMs >= sinceMs; i--) {
+    if (calls[i]!.outcome?.type === "ok" && calls[i]!.doneMs! <= fault.untilMs) return true;
+  }
+  return false;
+}
+
+/**
+ * Checks that the system served before its first fault, and before about a third of the faults that
+ * follow a heal. The rest may hit it while it recovers, which is a test too.
+ */
+export function checkLoadBetweenFaults(
+  faults: readonly Fault[],
+  calls: readonly RecordedCall[],
+): CoverageCheck {
+  const firstHealMs = Math.min(...faults.map(({ untilMs }) => untilMs));
+  const followsHeal = ({ atMs }: Fault) => atMs > firstHealMs;
+  const loaded = faults.filter((fault) => wasUnderLoad(fault, faults, calls));
+  const least = Math.floor((faults.filter(followsHeal).length + 1) / 3);
+  const passed = loaded.length > 0 && loaded.filter(followsHeal).length >= least;
+  return {
+    name: "operations succeeded between the faults",
+    passed,
+    detail: `${loaded.length} of ${faults.length} faults hit a system that had served since the ` +
+      `previous heal${
+        passed ? "" : ". Give it more time with --fault-interval or --recovery-time"
+      }`,
   };
 }
 

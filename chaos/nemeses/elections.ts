@@ -19,6 +19,7 @@ const DELAY: LinkEffect = { kind: "slow", delayMs: 45, jitterMs: 5 };
 const CUT: LinkEffect = { kind: "blackhole" };
 const HOLD: LinkEffect = { kind: "hold" };
 const POLL_MS = 10;
+/** Wait for a winner, unless the system has been slower before. */
 const ELECTION_TIMEOUT_MS = 5000;
 /** Time under the delay before the leader is deposed, so that it leaves writes in flight. */
 const BUILD_UP_MS = 400;
@@ -42,8 +43,9 @@ export async function awaitWinner(
   nodes: readonly SystemNode[],
   termMin: number,
   stopped: () => boolean,
+  expectedMs = 0,
 ): Promise<Winner | undefined> {
-  const endMs = performance.now() + ELECTION_TIMEOUT_MS;
+  const endMs = performance.now() + Math.max(ELECTION_TIMEOUT_MS, expectedMs);
   let winner: Winner | undefined;
   await Promise.race(nodes.map(async (node) => {
     while (winner === undefined && !stopped() && performance.now() < endMs) {
@@ -109,8 +111,8 @@ class Election {
     nodes: readonly SystemNode[],
     termMin = this.leaders.at(-1)!.term + 1,
   ): Promise<boolean> {
-    const { system, stopped } = this.arena;
-    const winner = await awaitWinner(system, nodes, termMin, stopped);
+    const { system, stopped, electionMs } = this.arena;
+    const winner = await awaitWinner(system, nodes, termMin, stopped, electionMs?.());
     if (winner === undefined) return false;
     this.leaders.push(winner);
     this.aimReads(winner.node);

@@ -9,10 +9,12 @@ export interface Failover {
   readonly isObserved: boolean;
   /** Whether writes stopped for a while, which suggests that the node was the leader. */
   readonly hasStalled: boolean;
+  /** Time until that write was acknowledged. */
+  readonly tookMs?: number;
 }
 
-/** Default wait for a failover. Common systems need up to 6 s with their usual timeouts. */
-export const FAILOVER_TIMEOUT_MS = 7000;
+/** Default wait for a failover. MongoDB needs 10 to 12 s with its usual timeouts. */
+export const FAILOVER_TIMEOUT_MS = 20_000;
 /** Shortest interruption of writes that counts as a stall. */
 const STALL_MS = 400;
 /** Time for which the fault stays after a failover, so that the old leader's data becomes stale. */
@@ -60,5 +62,6 @@ export async function awaitFailover(
   await sleepUnlessAborted(sinceMs + timeoutMs - now(), () => stopped() || isObserved());
   if (!isObserved()) return stopped() ? undefined : { isObserved: false, hasStalled: true };
   await sleepUnlessAborted(OVERLAP_MS, stopped);
-  return { isObserved: true, hasStalled: firstAckMs() - sinceMs >= STALL_MS };
+  const tookMs = firstAckMs() - sinceMs;
+  return { isObserved: true, hasStalled: tookMs >= STALL_MS, tookMs };
 }

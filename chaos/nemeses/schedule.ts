@@ -1,7 +1,8 @@
 // Fault scheduler. Each layer (nodes, links, machines) has at most one active fault, and its
 // nemeses take turns in random order. The layers run concurrently, unless the schedule is
 // sequential. A fault on the leader lasts until a failover. If the leader is unknown, a sequential
-// schedule repeats it on each node until writes stall. Every fault is healed before the scheduler returns, even after an error.
+// schedule repeats it on each node until writes stall. Every fault is healed before the scheduler
+// returns, even after an error.
 
 import { between, seededRandom, shuffled } from "../base/random.ts";
 import type {
@@ -34,6 +35,7 @@ export interface ScheduleOptions {
   readonly awaitFailover?: (deposed: Deposed) => Promise<Failover | undefined>;
   readonly readOnly?: NemesisContext["readOnly"];
   readonly aimReads?: NemesisContext["aimReads"];
+  readonly electionMs?: NemesisContext["electionMs"];
   /** Time without faults at the start, in addition to the first pause. Default: 0. */
   readonly warmUpMs?: number;
   /** Runs right before a nemesis injects a fault. */
@@ -83,8 +85,8 @@ class Schedule {
     // others.
     const random = seededRandom(Math.floor(this.#options.random() * 2 ** 32));
     const stopped = () => this.#stopped;
-    const { readOnly, aimReads } = this.#options;
-    const arena: NemesisContext = { system, random, stopped, readOnly, aimReads };
+    const { readOnly, aimReads, electionMs } = this.#options;
+    const arena: NemesisContext = { system, random, stopped, readOnly, aimReads, electionMs };
     try {
       await sleepUnlessAborted(this.#options.warmUpMs ?? 0, stopped);
       while (!stopped()) {
@@ -154,6 +156,7 @@ class Schedule {
       bit: effect.bit,
       detail: details.filter(Boolean).join("; "),
       ...failover && { failover: failover.isObserved },
+      ...failover?.tookMs !== undefined && { failoverMs: Math.round(failover.tookMs) },
     });
     return repeats;
   }

@@ -102,6 +102,7 @@ export async function conclude(
       .map((exit) => ({ ...exit, atMs: exit.atMs - log.originMs })),
     drivenMs: log.drivenMs ?? elapsedMs,
     finalFrom: log.finalFrom,
+    isComplete: evidence.isComplete,
     wasViolatedOnline: driven?.isViolated ?? false,
     violations: [...loads.flatMap((load) => load.violations), ...recovered?.violations ?? []],
     gates: loads.map((load) => load.coverageCheck),

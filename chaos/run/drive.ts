@@ -3,9 +3,10 @@
 
 import { seededRandom } from "../base/random.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
+import { wasUnderLoad } from "../check/coverage_checks.ts";
 import { untilViolation } from "../check/online_check.ts";
 import { runBackgroundLoad } from "../loads/background_load.ts";
-import { awaitFailover, type Failover, FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
+import { awaitFailover, type Failover } from "../nemeses/failover.ts";
 import { runNemeses } from "../nemeses/mod.ts";
 import type { Deposed } from "../types.ts";
 import type { WorkloadRun } from "../workloads/types.ts";
@@ -86,7 +87,7 @@ function injectFaults(
   clock: RunClock,
   stopped: () => boolean,
 ): Promise<unknown> {
-  const { log, options, system, nemeses, run, clients, readOnly, bypass } = prepared;
+  const { log, options, system, nemeses, run, clients, readOnly, bypass, patience } = prepared;
   const isSequential = options.schedule === "sequential";
   const meanMs = options.maelstrom?.faultIntervalMs;
   return runNemeses({
@@ -100,9 +101,10 @@ function injectFaults(
     isSequential,
     readOnly,
     aimReads: (node, durationMs) => clients.aimReads(node, durationMs, stopped),
+    electionMs: () => patience.electionMs,
     warmUpMs: isSequential ? WARM_UP_MS : 0,
     awaitRecovery: async (healedAtMs) => {
-      await clock.awaitRecovery(healedAtMs - log.originMs, stopped);
+      await clock.awaitRecovery(healedAtMs - log.originMs, stopped, choosePauseMs(prepared));
       if (isSequential) await awaitAllNodes(prepared, healedAtMs - log.originMs, stopped);
     },
     awaitFailover: (deposed) => holdUntilFailover(prepared, deposed, stopped),
@@ -118,6 +120,19 @@ function injectFaults(
       log.recorder.fault(fault, fault.untilMs === Infinity ? "start" : "heal");
     },
   });
+}
+
+/**
+ * Returns the longest wait for a successful call before the next fault. A run that does not wait
+ * otherwise does so after a fault that hit a system which was still down, unless it has a set pace.
+ */
+function choosePauseMs({ log, options, patience }: Prepared): number {
+  if (options.recoveryMs !== undefined || options.quietMs || options.maelstrom) {
+    return patience.pauseMs;
+  }
+  const { faults, calls } = log.snapshot();
+  const last = faults.findLast(({ untilMs }) => untilMs < Infinity);
+  return last === undefined || wasUnderLoad(last, faults, calls) ? 0 : patience.recoveryMs;
 }
 
 /** Waits until every node has served since `sinceMs`. A fault on a node that is out is wasted. */
@@ -140,17 +155,14 @@ async function awaitAllNodes(
 
 /** Holds a fault on the leader until another node acknowledges a write. */
 async function holdUntilFailover(
-  { log, options, system, traits }: Prepared,
+  { log, options, system, traits, patience }: Prepared,
   { node, afterMs = 0 }: Deposed,
   stopped: () => boolean,
 ): Promise<Failover | undefined> {
-  const { faultMs, failoverMs = faultMs ? 0 : FAILOVER_TIMEOUT_MS, maelstrom } = options;
   const { faults } = log;
+  const timeoutMs = patience.failoverMs;
   const isAlone = faults.filter(({ untilMs }) => untilMs === Infinity).length === 1;
-  if (failoverMs === 0 || maelstrom || system.nodes.length < 3 || !isAlone) return undefined;
-  // A system that has shown no failover gets less time, because its primary may be fixed.
-  const outcomes = faults.flatMap(({ failover }) => failover ?? []);
-  const timeoutMs = outcomes.at(-1) === false ? failoverMs / 3 : failoverMs;
+  if (timeoutMs === 0 || options.maelstrom || system.nodes.length < 3 || !isAlone) return undefined;
   const count = faults.length;
   return await awaitFailover(node.name, log.now() + afterMs, timeoutMs, {
     calls: log.calls,

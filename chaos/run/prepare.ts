@@ -18,6 +18,7 @@ import { Clients } from "../workloads/clients.ts";
 import { findWorkload, missingFeatures, type WorkloadVariant } from "../workloads/mod.ts";
 import type { WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
 import { BypassWatch } from "./bypass_watch.ts";
+import { Patience } from "./patience.ts";
 import type { RunLog } from "./run_log.ts";
 import { describeEnvironment } from "./versions.ts";
 
@@ -37,6 +38,7 @@ export interface Prepared {
   readonly options: RunOptions;
   readonly system: System;
   readonly traits: Traits;
+  readonly patience: Patience;
   /** Names of the initial members. */
   readonly nodes: readonly string[];
   readonly nemeses: readonly Nemesis[];
@@ -117,8 +119,8 @@ function selectNemeses({ nemeses, faults }: RunOptions, system: System): readonl
   return can;
 }
 
-/** Starts the system, unless it lacks a feature that the workload needs. */
-async function startSystem(log: RunLog, system: System, variant: WorkloadVariant): Promise<void> {
+/** Starts the system, unless it lacks a feature that the workload needs. Returns the time taken. */
+async function startSystem(log: RunLog, system: System, variant: WorkloadVariant): Promise<number> {
   const { workload: name, mutant } = log.options;
   const workload = findWorkload(name, variant);
   const lacking = missingFeatures(workload, [...system.features]).join(", ");
@@ -132,7 +134,9 @@ async function startSystem(log: RunLog, system: System, variant: WorkloadVariant
     mutant && { mutant },
   );
   await workload.load?.();
+  const beganMs = performance.now();
   await system.start();
+  return performance.now() - beganMs;
 }
 
 /** Reports the system's features to `onOffers`. Returns whether that chose another workload. */
@@ -165,7 +169,7 @@ export async function prepare(
   const { seed, consistency } = log.options;
   const traits = findTraits(log.options.system);
   const variant = { consistency, isNative: features.has("steps") };
-  await startSystem(log, system, variant);
+  const startMs = await startSystem(log, system, variant);
   if (log.interrupted()) return undefined;
   const nemeses = selectNemeses(log.options, system);
 
@@ -226,6 +230,7 @@ export async function prepare(
     ...{ log, options, system, traits, nemeses, variant, workload, settings, run, clients },
     ...{ readOnly, bypass, doAllServe, probeExits, coldData },
     nodes: system.nodes.map(({ name }) => name),
+    patience: new Patience(options, traits, startMs, log.faults),
     readReplicas: options.readReplicas
       ? new ReadReplicaLoad(system, seededRandom(seed + 5))
       : undefined,

@@ -5,6 +5,9 @@ import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { classify } from "../check/anomalies.ts";
 import { checkPartCounts, describeOutages, measureOutages } from "../check/coverage_checks.ts";
 import { describeRefusals, findPortClash, probeService } from "../check/recovery.ts";
+import { countWindowCalls, isTimeout, measureSuccessRate } from "../check/success_rate.ts";
+import { shortInput } from "../report/format_call.ts";
+import { UnservedCallError } from "../workloads/clients.ts";
 import { toOperations } from "../workloads/operations.ts";
 import type { Violation, Waivers } from "../workloads/types.ts";
 import type { Driven } from "./drive.ts";
@@ -26,26 +29,40 @@ const OUTAGE_SHARE = 0.5;
 /** Limits of the search for outdated reads, which are repeated on every node after a pause. */
 const CONFIRM = { callsMax: 50_000, readsMax: 60, pauseMs: 500 };
 const FINAL_READS = "the final reads succeed";
-const FINAL_READS_TIMEOUT_MS = 30_000;
+/** Time for which a final read is retried, beyond the time that the system gets to recover. */
+const FINAL_READS_MARGIN_MS = 10_000;
+/** Number of windows of calls in which a slow client must see the success rate come back. */
+const WINDOWS_MIN = 4;
 /** Time allowed for nodes to converge after the last fault, as in Maelstrom. */
 const SETTLE_TIMEOUT_MS = 10_000;
 const SETTLE_PAUSE_MS = 200;
 
 export async function recover(prepared: Prepared, { isViolated }: Driven): Promise<Recovered> {
-  const { log, options, system, run, coldData, readReplicas } = prepared;
-  log.phase = isViolated ? "final reads" : "healing";
+  const { log, options, system, patience, run, coldData, readReplicas } = prepared;
+  log.phase = "healing";
   const waived: Record<string, number> = {
     "recovery of a node with damaged files": await retireDamagedNodes(prepared),
   };
-  if (isViolated) {
-    await collectEvidence(prepared);
-    return { isComplete: false, violations: [], waived };
+  const endEarly = (violations: readonly Violation[]) => ({
+    isComplete: false,
+    violations,
+    waived,
+  });
+  if (!isViolated) {
+    const violations = await checkEveryNodeServes(prepared);
+    if (violations.length > 0 || log.interrupted()) return endEarly(violations);
+    await system.ready(Math.max(READY_TIMEOUT_MS, patience.recoveryMs));
   }
-  const violations = await checkEveryNodeServes(prepared);
-  if (violations.length > 0 || log.interrupted()) return { isComplete: false, violations, waived };
-  await system.ready(Math.max(READY_TIMEOUT_MS, options.recoveryMs ?? 0));
+  if (isViolated || !await awaitSuccessRate(prepared)) {
+    await collectEvidence(prepared);
+    return endEarly([]);
+  }
   await runWithoutFaults(prepared);
-  await readUntilSettled(prepared);
+  try {
+    await readUntilSettled(prepared);
+  } catch (cause) {
+    return endEarly([await proveUnreadable(prepared, cause)]);
+  }
   await confirmOutdatedReads(prepared);
   if (options.leadsInTurn) {
     waived["final reads under a node that never led"] = await readUnderEachLeader(prepared);
@@ -53,7 +70,7 @@ export async function recover(prepared: Prepared, { isViolated }: Driven): Promi
   await coldData?.finish();
   await readReplicas?.finish();
   await run.finish?.();
-  return { isComplete: !log.interrupted(), violations, waived };
+  return { isComplete: !log.interrupted(), violations: [], waived };
 }
 
 /** Returns the nodes whose files a nemesis has damaged, and which may therefore refuse to run. */
@@ -78,13 +95,12 @@ async function retireDamagedNodes(prepared: Prepared): Promise<number> {
 
 /** Returns a violation for each node that does not serve soon after the last heal. */
 async function checkEveryNodeServes(
-  { log, options, system, traits, doAllServe }: Prepared,
+  { log, system, patience, doAllServe }: Prepared,
 ): Promise<Violation[]> {
   if (system.features.has("messages")) return [];
   const { nodes } = system;
-  const limitMs = Math.max(traits.recoveryTimeoutMs, options.recoveryMs ?? 0);
   const healedMs = Math.max(log.originMs, ...log.faults.map(({ untilMs }) => untilMs));
-  const timeoutMs = Math.max(PROBE_TIMEOUT_MS, healedMs + limitMs - performance.now());
+  const timeoutMs = Math.max(PROBE_TIMEOUT_MS, healedMs + patience.recoveryMs - performance.now());
   const enough = doAllServe ? nodes.length : 1;
   const refusals = await probeService(nodes, enough, timeoutMs, log.interrupted);
   if (nodes.length - refusals.length >= enough || log.interrupted()) return [];
@@ -93,6 +109,18 @@ async function checkEveryNodeServes(
   const clash = findPortClash(nodes.filter(({ name }) => exited.includes(name)));
   if (clash !== undefined) throw new Error(clash);
   return describeRefusals(refusals, performance.now() - healedMs);
+}
+
+/** Runs the clients until the success rate has come back. Returns false if it does not in time. */
+async function awaitSuccessRate(prepared: Prepared): Promise<boolean> {
+  const { log, options: { rate }, patience } = prepared;
+  const { faults } = log.snapshot();
+  const hasRecovered = () =>
+    faults.length === 0 || measureSuccessRate(log.calls, faults, rate).hasRecovered;
+  const windowsMs = WINDOWS_MIN * 1000 * countWindowCalls(rate) / rate;
+  const endMs = log.now() + patience.recoveryMs + Math.max(PROBE_TIMEOUT_MS, windowsMs);
+  await driveWhile(prepared, () => log.now() < endMs && !hasRecovered());
+  return hasRecovered();
 }
 
 /**
@@ -133,26 +161,55 @@ async function driveWhile(
 }
 
 /** Performs the final reads, and repeats them for a limited time until the nodes have converged. */
-async function readUntilSettled({ log, options, run, clients }: Prepared): Promise<void> {
+async function readUntilSettled({ log, patience, run, clients }: Prepared): Promise<void> {
   log.phase = "final reads";
   log.finalFrom = log.recorder.position;
-  const settleByMs = log.now() + SETTLE_TIMEOUT_MS;
-  const timeoutMs = Math.max(FINAL_READS_TIMEOUT_MS, options.recoveryMs ?? 0);
-  for (;;) {
-    await clients.read(run.after(), FINAL_READS, timeoutMs);
-    if (run.settled?.() !== false) return;
+  let settleByMs: number | undefined;
+  for (let round = 0;; round++) {
+    // Each round starts at another node, which may have what the last one missed. A workload knows
+    // its calls by identity, so they are not copied.
+    const reads = run.after().map((call) =>
+      round === 0 ? call : Object.assign(call, { first: (call.first ?? 0) + round })
+    );
+    await clients.read(reads, FINAL_READS, patience.recoveryMs + FINAL_READS_MARGIN_MS);
+    if (run.settled?.(log.snapshot()) !== false) return;
+    settleByMs ??= log.now() + SETTLE_TIMEOUT_MS;
     await sleep(SETTLE_PAUSE_MS);
     if (log.now() > settleByMs || log.interrupted()) return;
   }
 }
 
+/**
+ * Returns the violation behind a failure of the final reads: one read was refused for longer than a
+ * recovery may take, and still is while other keys are served. Otherwise throws `cause`.
+ */
+async function proveUnreadable(prepared: Prepared, cause: unknown): Promise<Violation> {
+  const { log, system: { nodes, features }, patience, clients, doAllServe } = prepared;
+  if (!(cause instanceof UnservedCallError) || features.has("messages")) throw cause;
+  const { call, failingMs, lastError } = cause;
+  const isAskedOfFollower = call.at !== undefined && !doAllServe;
+  if (failingMs < patience.recoveryMs || isTimeout(lastError) || isAskedOfFollower) throw cause;
+  const enough = doAllServe ? nodes.length : 1;
+  const refusals = await probeService(nodes, enough, PROBE_TIMEOUT_MS, log.interrupted);
+  if (nodes.length - refusals.length < enough) throw cause;
+  const isServed = await clients.read([call], FINAL_READS, PROBE_TIMEOUT_MS)
+    .then(() => true, () => false);
+  if (isServed) throw cause;
+  return {
+    anomaly: "unreadable data",
+    message: `${shortInput(call.input)} kept failing for ${Math.round(failingMs / 1000)} s ` +
+      `(${lastError}), although the faults had ended and other keys were served`,
+    calls: [log.calls.at(-1)!.call],
+  };
+}
+
 /** Repeats the final reads under each other leader. Returns the number of nodes that never led. */
-function readUnderEachLeader({ log, system, run, clients }: Prepared): Promise<number> {
+function readUnderEachLeader({ log, system, patience, run, clients }: Prepared): Promise<number> {
   return leadInTurn(system, {
     stopped: log.interrupted,
     read: (first) => {
       const reads = run.after().map((call) => ({ ...call, first }));
-      return clients.read(reads, FINAL_READS, FINAL_READS_TIMEOUT_MS);
+      return clients.read(reads, FINAL_READS, patience.recoveryMs + FINAL_READS_MARGIN_MS);
     },
     onPause: (fault) => log.faults.push(fault),
   });
@@ -160,9 +217,10 @@ function readUnderEachLeader({ log, system, run, clients }: Prepared): Promise<n
 
 /** Reads after a violation, to tell a lost write from a stale read. A failure changes nothing. */
 async function collectEvidence(prepared: Prepared): Promise<void> {
-  const { log, system, run, clients } = prepared;
+  const { log, system, patience, run, clients } = prepared;
+  log.phase = "final reads";
   try {
-    await system.ready(PROBE_TIMEOUT_MS);
+    await system.ready(Math.max(PROBE_TIMEOUT_MS, patience.electionMs));
     log.finalFrom = log.recorder.position;
     await clients.read(run.after(), FINAL_READS, PROBE_TIMEOUT_MS);
     await confirmOutdatedReads(prepared);

@@ -8,8 +8,11 @@ import type { RecordedCall } from "../workloads/types.ts";
 
 /** Time for which a system that was slow to recover runs undisturbed. */
 const SERVICE_MS = 500;
-/** Bound on the extension of a run, as a multiple of its recovery time or time limit. */
-const EXTENSION_FACTOR = 2;
+/**
+ * Bound on the extension of a run, as a multiple of its recovery time or time limit. Each nemesis
+ * that the run waits for gets that much time for its first turn.
+ */
+const EXTENSION_FACTOR = 3;
 
 type ClockOptions =
   & Pick<RunOptions, "timeLimitMs" | "recoveryMs" | "schedule">
@@ -44,9 +47,13 @@ export class RunClock {
   }
 
   start(): void {
+    this.#endMs = this.#now() + this.#options.timeLimitMs;
+    this.#hardEndMs = this.#endMs + this.#extensionMs;
+  }
+
+  get #extensionMs(): number {
     const { timeLimitMs, recoveryMs = 0 } = this.#options;
-    this.#endMs = this.#now() + timeLimitMs;
-    this.#hardEndMs = this.#endMs + EXTENSION_FACTOR * Math.max(timeLimitMs, recoveryMs);
+    return EXTENSION_FACTOR * Math.max(timeLimitMs, recoveryMs);
   }
 
   get isOver(): boolean {
@@ -55,12 +62,16 @@ export class RunClock {
   }
 
   faultEnded(nemesis: string): void {
-    this.#pending.delete(nemesis);
+    if (this.isOver || !this.#pending.delete(nemesis) || this.#pending.size === 0) return;
+    this.#hardEndMs = Math.max(this.#hardEndMs, this.#now() + this.#extensionMs);
   }
 
-  /** Waits, for at most the recovery time, until a call that started after `healedAtMs` succeeds. */
-  async awaitRecovery(healedAtMs: number, stopped: () => boolean): Promise<void> {
-    const { recoveryMs = 0 } = this.#options;
+  /** Waits, for at most `recoveryMs`, until a call that started after `healedAtMs` succeeds. */
+  async awaitRecovery(
+    healedAtMs: number,
+    stopped: () => boolean,
+    recoveryMs = this.#options.recoveryMs ?? 0,
+  ): Promise<void> {
     const hasRecovered = () => {
       for (let i = this.#calls.length - 1; i >= 0 && this.#calls[i]!.atMs >= healedAtMs; i--) {
         if (this.#calls[i]!.outcome?.type === "ok") return true;

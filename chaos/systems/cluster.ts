@@ -282,6 +282,7 @@ export class Cluster implements System {
   findBypass(): Promise<string | undefined> {
     return findDirectConnection(
       new Map(this.#members.map(({ name, process }) => [name, process.pids?.() ?? []])),
+      this.layout.links,
     );
   }
 

@@ -8,6 +8,7 @@ import { pick } from "../base/random.ts";
 import type {
   Call,
   Outcome,
+  RecordedRun,
   WorkloadDefinition,
   WorkloadPart,
   WorkloadRun,
@@ -90,6 +91,13 @@ class CombinedRun implements WorkloadRun {
 
   after(): readonly Call[] {
     return this.parts.flatMap((part) => this.#tagAll(part, part.run.after()));
+  }
+
+  settled(evidence: RecordedRun): boolean {
+    return this.parts.every(({ name, run }) => {
+      const calls = evidence.calls.filter(({ workload }) => workload === name);
+      return run.settled?.({ ...evidence, calls }) !== false;
+    });
   }
 
   async beside(stopped: () => boolean): Promise<void> {

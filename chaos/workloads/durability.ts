@@ -7,8 +7,6 @@ import { draw, shuffled } from "../base/random.ts";
 import { kvRequest, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
-/** Number of keys that the final reads sample. */
-const FINAL_READS_MAX = 600;
 /** Number of newest keys, which get half of the reads because a failover loses the last writes. */
 const RECENT = 40;
 /** Every write with a multiple of this number has a large value. */
@@ -78,7 +76,7 @@ function start({ random }: WorkloadSettings): WorkloadRun {
       return write(keys.at(-1)!, ++lastId);
     },
     after: () =>
-      shuffled(random, keys).slice(0, FINAL_READS_MAX).map((key, first) => ({
+      shuffled(random, keys).map((key, first) => ({
         ...read(key),
         first,
       })),

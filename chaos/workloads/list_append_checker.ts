@@ -8,6 +8,7 @@ import {
   type Json,
 } from "../../checker/mod.ts";
 import { findCycleAnomalies } from "./cycle_anomalies.ts";
+import type { CompletedStep } from "./lost_writes.ts";
 import type { RecordedCall, Violation } from "./types.ts";
 
 /** A micro-operation. The value of a read is null until the read completes. */
@@ -46,6 +47,18 @@ function toRegisterSteps(steps: Json): Json {
   );
 }
 
+/** Returns the steps of a successful call, as `checkEmulatedAppends` interprets them. */
+export function listEmulatedSteps(
+  { outcome }: RecordedCall,
+  output: Json,
+  consistency: ConsistencyModel,
+): readonly CompletedStep[] {
+  const basis = outcome?.type === "ok" ? outcome.basis ?? [] : [];
+  const steps = [...basis as Json[], ...output as Json[]];
+  const isAtomic = forbids(consistency, "lost-update");
+  return (isAtomic ? steps : toRegisterSteps(steps)) as unknown as readonly CompletedStep[];
+}
+
 /**
  * Returns the anomalies that `consistency` forbids, if each append was a read and a write of the
  * whole list. Such an append is atomic only as long as no update is lost.
@@ -62,10 +75,7 @@ export function checkEmulatedAppends(
     (events) => checkTransactions(events, { model, consistency, startsEmpty: true }),
     {
       asked: ({ input }) => convert((input as { readonly value: Json }).value),
-      completed: ({ outcome }, output) => {
-        const basis = outcome?.type === "ok" ? outcome.basis ?? [] : [];
-        return convert([...basis as Json[], ...output as Json[]]);
-      },
+      completed: (call, output) => listEmulatedSteps(call, output, consistency) as unknown as Json,
     },
   );
   if (!violations.some(({ anomaly }) => anomaly === "lost update")) return violations;

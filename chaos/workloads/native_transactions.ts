@@ -13,9 +13,16 @@ import type { NativeStep } from "../system_module.ts";
 import { findCycleAnomalies } from "./cycle_anomalies.ts";
 import { Rotation } from "./key_rotation.ts";
 import { postRequest, requestCall } from "./kv_calls.ts";
-import type { Call, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
+import { type CompletedStep, findLostWrites } from "./lost_writes.ts";
+import type {
+  Call,
+  RecordedRun,
+  WorkloadDefinition,
+  WorkloadRun,
+  WorkloadSettings,
+} from "./types.ts";
 
-type Step = readonly [f: "r" | "w" | "append", key: string, value: Json];
+type Step = CompletedStep;
 
 const STEPS_MAX = 4;
 /** Writes per key after which the keys are replaced, to keep the lists short. */
@@ -63,6 +70,8 @@ function start(
         ]),
     );
   };
+  const findLost = (evidence: RecordedRun) =>
+    findLostWrites(evidence, (_call, output) => output as unknown as readonly Step[]);
   return {
     isStateless: true,
     next() {
@@ -83,15 +92,19 @@ function start(
         (_, group) =>
           transact(Array.from({ length: keys }, (_, i) => ["r", nameKey(group, i), null])),
       ),
-    conclude: ({ calls }) => ({
-      violations: findCycleAnomalies(
-        calls,
-        (events) => checkTransactions(events, { model, consistency, startsEmpty: true }),
-        {
-          asked: ({ input }) => (input as { readonly value: Json }).value,
-          completed: (_call, output) => output,
-        },
-      ),
+    settled: (evidence) => findLost(evidence).length === 0,
+    conclude: (evidence) => ({
+      violations: [
+        ...evidence.isComplete ? findLost(evidence) : [],
+        ...findCycleAnomalies(
+          evidence.calls,
+          (events) => checkTransactions(events, { model, consistency, startsEmpty: true }),
+          {
+            asked: ({ input }) => (input as { readonly value: Json }).value,
+            completed: (_call, output) => output,
+          },
+        ),
+      ],
       holds: `no anomaly that ${consistency} forbids`,
       figures: [],
     }),

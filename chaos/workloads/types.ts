@@ -180,7 +180,7 @@ export interface WorkloadRun {
    * Returns whether the final reads have converged. They are repeated, for a limited time, until
    * then.
    */
-  settled?(): boolean;
+  settled?(evidence: RecordedRun): boolean;
   /**
    * Background task that runs alongside the clients. Must resolve soon after `stopped` returns
    * true.

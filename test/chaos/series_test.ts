@@ -85,11 +85,45 @@ Deno.test("a series is inconclusive if a workload never passes or the proxy is b
     valid: !workload.includes("ttl") || "unknown",
     passed: workload.split("+").filter((name) => name !== "ttl"),
   }));
-  assertEquals([valid, runs.filter(({ workload }) => workload === "ttl").length], ["unknown", 2]);
+  assertEquals([valid, runs.at(-1)!.workload], ["unknown", "ttl"]);
   const bypassed = await series(({ seed }) =>
     seed === 3 ? { valid: "unknown", gates: [bypassCheck("n1 dialled n2")] } : {}
   );
   assertEquals([bypassed.valid, bypassed.runs.length], ["unknown", 3]);
+});
+
+Deno.test("one run with a symptom keeps a series from holding, whatever its faults", async () => {
+  const elections = [{ leader: "n1" }, { leader: "n2" }];
+  const { runs } = await series(() => ({ elections }));
+  const crash = { gates: [{ name: "no node exited", passed: false, isSymptom: true }] };
+  for (const symptom of [crash, { problem: "the final reads timed out" }]) {
+    for (const { seed } of runs) {
+      const { valid, output } = await series((run) =>
+        run.seed === seed
+          ? { valid: "unknown", name: `run-${seed}`, elections, ...symptom }
+          : { elections }
+      );
+      assertEquals(valid, "unknown");
+      assertStringIncludes(output, `unknown because of run-${seed}`);
+    }
+  }
+});
+
+Deno.test("a run that observed too little is repeated once, and must then hold", async () => {
+  for (const nemesis of ["lag", "power-cut-all"]) {
+    for (const [failures, expected] of [[1, true], [Infinity, "unknown"]] as const) {
+      let attempts = 0;
+      const { valid, runs } = await series(({ nemeses }) =>
+        nemeses.includes(nemesis) && attempts++ < failures ? { valid: "unknown" } : {}
+      );
+      assertEquals([valid, runs.at(-1)!.nemeses.includes(nemesis)], [expected, true]);
+    }
+  }
+});
+
+Deno.test("a series waits longer once it has seen a slow failover", async () => {
+  const { runs } = await series(() => ({ faults: [{ failover: true, failoverMs: 18_000 }] }));
+  assert(runs.slice(1).every((run) => Math.min(run.failoverMs!, run.recoveryMs!) > 36_000));
 });
 
 Deno.test("a series injects every kind of fault in its first six runs", async () => {
@@ -108,10 +142,15 @@ Deno.test("a series uses clock faults only where they work, and says so", async 
   assertEquals([skipped.valid, skipped.runs.some(isClocks)], [true, false]);
   assertStringIncludes(skipped.output, "Clock faults were not tested: it is a Go program");
   const broken = await series((run) =>
-    isClocks(run) ? { valid: "unknown", problem: "n1 exited", reason: "n1 exited" } : {}
+    isClocks(run)
+      ? { valid: "unknown", problem: "n1 exited", reason: "n1 exited", counts: { ok: 0 } }
+      : {}
   );
   assertEquals([broken.valid, broken.runs.length], [true, skipped.runs.length + 1]);
   assertStringIncludes(broken.output, "Clock faults were not tested: n1 exited");
+  const unseen = await series((run) => ({ valid: !isClocks(run) || "unknown", reason: "no Date" }));
+  assertEquals([unseen.valid, unseen.runs.filter(isClocks).length], [true, 2]);
+  assertStringIncludes(unseen.output, "Clock faults were not tested: no Date");
   assertEquals((await series((run) => ({ valid: !isClocks(run) }))).valid, false);
   assert(!(await series(() => ({}), "--workload", "ttl")).runs.some(isClocks));
 });
@@ -150,9 +189,9 @@ Deno.test("a series aims at elections only if the leader has changed, and says s
 });
 
 Deno.test("a series waits less for the failover of a fixed primary, except in its last run", async () => {
-  for (const [failover, waitMs] of [[true, 7000], [false, 1500]] as const) {
+  for (const [failover, waitMs] of [[true, 20_000], [false, 1500]] as const) {
     const { runs } = await series(() => ({ faults: [{ failover }] }));
-    assertEquals([0, 1, -1].map((i) => runs.at(i)!.failoverMs), [7000, waitMs, 12_000]);
+    assertEquals([0, 1, -1].map((i) => runs.at(i)!.failoverMs), [20_000, waitMs, 30_000]);
   }
 });
 

@@ -1,0 +1,99 @@
+// Tests of the evidence that a run needs in order to hold, as a table of observations.
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { judgeRun } from "../../chaos/check/judge.ts";
+
+const OK = { type: "ok", output: {} };
+const REFUSED = { type: "fail", error: "503 overloaded" };
+const TIMED_OUT = { type: "info", error: "request timed out" };
+const CONFLICT = { type: "fail", error: "503 conflict: deadlock" };
+
+/** Builds 100 calls a second until `endS`. `outcomeAt` gets the second and number of each. */
+function history(endS, outcomeAt = () => OK) {
+  const calls = Array.from({ length: 100 * endS }, (_, i) => ({
+    ...{ process: i, client: 0, node: "n1", kind: "write", input: {}, attempts: 1 },
+    ...{ call: 2 * i, return: 2 * i + 1, atMs: 10 * i, doneMs: 10 * i + 5 },
+    outcome: outcomeAt(i / 100, i),
+  }));
+  return { calls, drivenMs: 1000 * endS, finalFrom: 2 * calls.length };
+}
+
+function fault(fromS, toS, more = {}) {
+  const times = { atMs: 1000 * fromS, untilMs: 1000 * toS };
+  return { kind: "kill", targets: ["n1"], bit: true, detail: "", ...times, ...more };
+}
+
+const exit = (atS, reason) => ({ node: "n1", atMs: 1000 * atS, code: 1, reason });
+/** After the fault from 2 to 3 s, one call in `count` succeeds. */
+const degraded = (count, failure) => (s, i) => s < 2 || i % count === 0 ? OK : failure;
+
+const SOUND = {
+  options: { system: "cmd:./store", rate: 100, nemeses: ["kill"], expect: [] },
+  ...history(6),
+  ...{ nodes: ["n1"], kinds: ["write"], parts: [], faults: [fault(2, 3)], elections: [] },
+  ...{ exits: [], logs: new Map(), violations: [], gates: [], waived: [] },
+  ...{ isComplete: true, wasViolatedOnline: false, interrupted: false },
+  checked: { violations: [], operations: [], conclusion: { violations: [], holds: "correct" } },
+};
+const FULL_DISK = [fault(2, 3), fault(2, 3, { kind: "full-disk" })];
+const LOST = { anomaly: "lost write", message: "x is gone", calls: [] };
+
+const TABLE = [
+  ["a sound run", {}, true],
+  ["a run without faults", { faults: [], options: { ...SOUND.options, nemeses: [] } }, true],
+  ["incomplete final reads", { isComplete: false }, "unknown", /final reads completed/],
+  ["an error of the runner", { problem: "no port" }, "unknown", /no port/],
+  ["an interruption", { interrupted: true, problem: "broken pipe" }, "unknown", /interrupted/],
+  ["a violation beside an error", { violations: [LOST], problem: "no port" }, false, /^Lost write/],
+  ["a violation that only online checking saw", { wasViolatedOnline: true }, "unknown", /online/],
+  ["a panic", { exits: [exit(4, "panic")] }, "unknown", /exited unexpectedly.*panic/],
+  [
+    "a panic in a run that saw little",
+    { exits: [exit(4, "panic")], kinds: ["x"] },
+    "unknown",
+    /panic/,
+  ],
+  ["an exit on a full disk", { faults: FULL_DISK, exits: [exit(2.5, "ENOSPC")] }, true],
+  [
+    "an exit before a full disk",
+    { faults: FULL_DISK, exits: [exit(1, "panic")] },
+    "unknown",
+    /panic/,
+  ],
+  ["a fault without effect", { faults: [fault(2, 3, { bit: false })] }, "unknown", /took effect/],
+  ["a bypassed proxy", { bypass: "n1 dialled n2" }, "unknown", /n1 dialled n2/],
+  ["lasting refusals", history(30, degraded(20, REFUSED)), false, /^No recovery: 100 %.* 5 %/],
+  ["refusals that were watched briefly", history(9, degraded(20, REFUSED)), "unknown", /rate came/],
+  ["lasting timeouts", history(30, degraded(20, TIMED_OUT)), "unknown", /success rate/],
+  ["a halved success rate", history(30, degraded(2, REFUSED)), "unknown", /success rate/],
+  ["conflicts after the fault", history(9, degraded(2, CONFLICT)), true],
+  ["a slow recovery", history(60, (s) => s < 2 || s > 25 ? OK : REFUSED), true],
+  ["a primary that alone serves", history(6, (_, i) => i % 3 === 0 ? OK : REFUSED), true],
+  ["no call after the last heal", history(3), "unknown", /success rate/],
+  [
+    "service only before and after the faults",
+    {
+      ...history(20, (s) => s < 2 || s > 8 ? OK : REFUSED),
+      faults: [fault(2, 3), fault(4, 5), fault(6, 7)],
+    },
+    "unknown",
+    /between the faults \(1 of 3/,
+  ],
+  [
+    "one fault that hits a recovering system",
+    {
+      ...history(20, (s) => s < 2 || s > 5.5 ? OK : REFUSED),
+      faults: [fault(2, 3), fault(4, 5), fault(6, 7)],
+    },
+    true,
+  ],
+  ["service only after the fault", history(9, (s) => s > 4 ? OK : REFUSED), "unknown", /between/],
+];
+
+for (const [name, change, valid, reason = /^correct$/] of TABLE) {
+  Deno.test(`the verdict is ${valid} for ${name}`, () => {
+    const verdict = judgeRun({ ...SOUND, ...change });
+    assertEquals(verdict.valid, valid, verdict.reason);
+    assertMatch(verdict.reason, reason);
+  });
+}

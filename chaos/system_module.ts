@@ -5,7 +5,7 @@
 export interface NodeInfo {
   /** `n1`, `n2`, … */
   readonly name: string;
-  /** Address to listen on. */
+  /** Address to listen on. In `connect`, `host` and `port` lead there through the clients' link. */
   readonly host: string;
   /** Port to listen on for clients. */
   readonly port: number;
@@ -13,8 +13,13 @@ export interface NodeInfo {
   readonly ports: Readonly<Record<string, number>>;
   /** Directory that survives restarts. */
   readonly dataDir: string;
-  /** The other nodes. Faults apply only to connections to these addresses. */
+  /** The other nodes. The proxy's faults apply only to connections to these addresses. */
   readonly peers: readonly Peer[];
+  /**
+   * All nodes, this one included, at the addresses on which they listen. A system with a shared
+   * member list needs these, and must declare `advertisesAddresses`.
+   */
+  readonly members: readonly Peer[];
   /** The value of `--consistency`, from which a module can choose its isolation level. */
   readonly consistency?: string;
   /** The values of `--set NAME=VALUE`. */
@@ -123,6 +128,30 @@ export interface Client {
   close?(): unknown;
 }
 
+/** A step of a declared fault gets the target node, at the addresses on which it listens. */
+export type FaultStep<Result = void> = (node: NodeInfo) => Result | Promise<Result>;
+
+/**
+ * A fault that only this system has, such as a compaction. The runner calls the steps that exist, in
+ * this order. It needs `inject` or `whileStopped`.
+ */
+export interface DeclaredFault {
+  /** Default: the leader or any node, at random. */
+  readonly target?: "leader" | "follower" | "any";
+  /**
+   * Starts the fault. Returns what shows that it took effect, for the report. If it returns false or
+   * rejects, the fault had no effect, and the other steps are skipped.
+   */
+  readonly inject?: FaultStep<string | false | void>;
+  /**
+   * Runs after the runner has killed the node, which it then restarts. May return the program and
+   * arguments that run the node from now on. A rejection ends the run.
+   */
+  readonly whileStopped?: FaultStep<readonly string[] | void>;
+  /** Ends the fault, or waits until the system has got over it. A rejection ends the run. */
+  readonly heal?: FaultStep<unknown>;
+}
+
 export interface SystemModule {
   /**
    * The optional parts that the module implements. Without this list, the runner calls `transact`,
@@ -131,6 +160,13 @@ export interface SystemModule {
   readonly interfaces?: readonly Interface[];
   /** Names of the ports that a node needs in addition to its client port. */
   readonly ports?: readonly string[];
+  /**
+   * True if the nodes dial each other at the addresses in `NodeInfo.members`. No proxy can cut such
+   * links, so the runner uses network namespaces if it can (Linux, as root).
+   */
+  readonly advertisesAddresses?: boolean;
+  /** Faults of the system's own, by the name that `--nemesis` takes. */
+  readonly faults?: Readonly<Record<string, DeclaredFault>>;
   /** Returns the program and arguments that run a node. It may write files into `dataDir`. */
   command(node: NodeInfo): readonly string[] | Promise<readonly string[]>;
   /**

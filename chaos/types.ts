@@ -177,12 +177,27 @@ export interface System {
   retire?(node: SystemNode): Promise<void>;
   /** Describes a connection between two nodes that avoids the link proxy, if there is one now. */
   findBypass?(): Promise<string | undefined>;
+  /** The faults that the system declares for itself. */
+  readonly declaredFaults?: readonly FaultOutline[];
+  /** Calls a step of a declared fault on `node`, and returns its result. */
+  performFaultStep?(
+    fault: string,
+    step: FaultOutline["steps"][number],
+    node: SystemNode,
+  ): Promise<unknown>;
   /** Returns the RPC function of a logical client process. Only for Maelstrom systems. */
   askAs?(process: number): SendRpc;
   /** Returns system-specific statistics for a run of `calls` calls. */
   figures?(calls: number): readonly Statistic[];
   /** Returns additional report files, by name. Called after `stop`. */
   files?(context: ReportContext): Readonly<Record<string, string>>;
+}
+
+/** A `DeclaredFault` without its code, which may live in another process. */
+export interface FaultOutline {
+  readonly name: string;
+  readonly target?: "leader" | "follower" | "any" | undefined;
+  readonly steps: readonly ("inject" | "whileStopped" | "heal")[];
 }
 
 /** Clock and disk faults of one node. An absent field means no fault. */

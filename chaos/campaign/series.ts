@@ -6,7 +6,7 @@
 // one key, so a few runs have only registers.
 
 import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
-import { findNemeses } from "../nemeses/mod.ts";
+import { NEMESES } from "../nemeses/mod.ts";
 import type { RunOptions } from "../options.ts";
 import type { Ability } from "../types.ts";
 
@@ -153,7 +153,20 @@ const CLIENTS_PER_NODE = 6;
 const CROWDED = { workloads: 4, rateFactor: 1.5 };
 
 function isSupported(nemesis: string, abilities: readonly Ability[]): boolean {
-  return findNemeses([nemesis])[0]!.needs.every((need) => abilities.includes(need));
+  // A fault that the system declares needs nothing.
+  const { needs = [] } = NEMESES.find(({ name }) => name === nemesis) ?? {};
+  return needs.every((need) => abilities.includes(need));
+}
+
+/** Returns the step for the faults that a system declares. A crash then tests what they left. */
+function planDeclaredFaults(names: readonly string[]): Step[] {
+  return names.length === 0 ? [] : [{
+    nemeses: [...names, "kill-all"],
+    schedule: "sequential",
+    timeLimitMs: 6000,
+    faultMs: [300, 900],
+    quietMs: BRIEF_PAUSE_MS,
+  }];
 }
 
 /** Returns the nemeses that a series leaves out for lack of `abilities`. */
@@ -171,13 +184,15 @@ export interface SeriesSettings {
   readonly abilities: readonly Ability[];
   /** Number of runs of each step. */
   readonly repeats: number;
+  /** Names of the faults that the system declares. */
+  readonly declared?: readonly string[];
   /** Nemeses to leave out, with all their variants. */
   readonly omitted?: readonly string[];
 }
 
 /** Returns the runs for `workloads`. Only the workload and rate of the first run depend on them. */
 export function planSeries(
-  { base, given, abilities, repeats, omitted = [] }: SeriesSettings,
+  { base, given, abilities, repeats, declared = [], omitted = [] }: SeriesSettings,
   workloads: readonly string[],
 ): RunOptions[] {
   const plan = (
@@ -201,7 +216,10 @@ export function planSeries(
       ...given,
     }];
   };
-  const steps = base.nodes === 1 ? SINGLE_NODE_STEPS : STEPS;
+  const steps = [
+    ...base.nodes === 1 ? SINGLE_NODE_STEPS : STEPS,
+    ...planDeclaredFaults(declared.filter((name) => !omitted.includes(name))),
+  ];
   const names = [...new Set(workloads.flatMap((workload) => workload.split("+")))];
   // The `api` workload has clients of its own.
   const combinable = names.filter((name) => name !== "api");

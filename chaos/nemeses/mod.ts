@@ -1,7 +1,8 @@
 // Registry of the nemeses, with lookup by name and filtering by a system's abilities.
 
-import type { Ability, Nemesis } from "../types.ts";
+import type { Ability, FaultOutline, Nemesis } from "../types.ts";
 import { commandNemesis } from "./custom_command.ts";
+import { declaredNemesis } from "./declared.ts";
 import { DAMAGE_NEMESES, DAMAGE_SINGLES } from "./corruption.ts";
 import { LAG, LINK_NEMESES, LOST_REPLIES } from "./links.ts";
 import { CLOCK_REWIND, CLOCK_SKEW, MACHINE_NEMESES } from "./clock_and_disk.ts";
@@ -59,15 +60,17 @@ export interface Needs {
 }
 
 /**
- * Looks up nemeses by name, expanding `all` and `none`. `commands` holds `--fault` definitions.
+ * Looks up nemeses by name, expanding `all` and `none`. `commands` holds `--fault` definitions,
+ * and `declared` the faults of the system itself.
  *
  * @throws Error if a name is unknown
  */
 export function findNemeses(
   names: readonly string[],
   commands: readonly string[] = [],
+  declared: readonly FaultOutline[] = [],
 ): readonly Nemesis[] {
-  const known = [...commands.map(commandNemesis), ...NEMESES];
+  const known = [...commands.map(commandNemesis), ...NEMESES, ...declared.map(declaredNemesis)];
   const found = names.flatMap((name) => {
     if (name === "none") return [];
     if (name === "all") return MAIN_NEMESES;

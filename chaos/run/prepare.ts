@@ -7,7 +7,7 @@ import { probeService } from "../check/recovery.ts";
 import { ColdData, TIERING_FLAGS } from "../loads/cold_data.ts";
 import { ReadReplicaLoad } from "../loads/read_replicas.ts";
 import { DEFAULTS } from "../maelstrom/options.ts";
-import { findNemeses, partitionBySupport, requiredSetup } from "../nemeses/mod.ts";
+import { findNemeses, NEMESIS_NAMES, partitionBySupport, requiredSetup } from "../nemeses/mod.ts";
 import type { RunOptions } from "../options.ts";
 import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
 import { findTraits, type Traits } from "../systems/capabilities.ts";
@@ -80,10 +80,12 @@ export function createRunSystem(
   root: string | undefined,
   signal: AbortSignal | undefined,
 ): Promise<System> {
-  const { nemeses, faults, consistency, readReplicas = 0 } = options;
+  const { consistency, readReplicas = 0 } = options;
+  // The faults of the user and of the system need no setup.
+  const nemeses = options.nemeses.filter((name) => NEMESIS_NAMES.includes(name));
   const workload = findWorkload(options.workload, { consistency });
-  const { proxy, faulty, spares, mayCutPower } = requiredSetup(findNemeses(nemeses, faults));
-  const named = findNemeses(nemeses.filter((name) => name !== "all"), faults);
+  const { proxy, faulty, spares, mayCutPower } = requiredSetup(findNemeses(nemeses));
+  const named = findNemeses(nemeses.filter((name) => name !== "all"));
   return createSystem({
     name: options.system,
     nodes: options.nodes,
@@ -113,7 +115,8 @@ export function createRunSystem(
 
 /** Returns the nemeses to run. `all` skips unsupported nemeses, but naming one is an error. */
 function selectNemeses({ nemeses, faults }: RunOptions, system: System): readonly Nemesis[] {
-  const { can, cannot } = partitionBySupport(findNemeses(nemeses, faults), system.abilities);
+  const all = findNemeses(nemeses, faults, system.declaredFaults);
+  const { can, cannot } = partitionBySupport(all, system.abilities);
   const missing = cannot.find(({ name }) => nemeses.includes(name));
   if (missing !== undefined) throw explainUnavailable(missing, system);
   return can;

@@ -5,6 +5,7 @@ import { findDirectConnection } from "../check/bypass.ts";
 import { ProxyLinks } from "../../scripts/support/link_proxy/proxy_links.ts";
 import type {
   Ability,
+  FaultOutline,
   Feature,
   Links,
   Machines,
@@ -51,6 +52,17 @@ export interface SystemKind {
   versions(): Promise<Record<string, string>>;
   /** Releases resources after all nodes have been stopped. */
   close?(): Promise<void>;
+  /** The faults that the system declares for itself. */
+  readonly faults?: {
+    readonly outlines: readonly FaultOutline[];
+    /** @param folder the path by which the runner reaches the node's files */
+    perform(
+      fault: string,
+      step: FaultOutline["steps"][number],
+      place: NodeLocation,
+      folder: string,
+    ): Promise<unknown>;
+  };
   /** Factories for the optional capabilities. */
   readonly machines?: (cluster: Cluster) => Machines;
   readonly membership?: (cluster: Cluster) => Membership;
@@ -284,6 +296,20 @@ export class Cluster implements System {
       new Map(this.#members.map(({ name, process }) => [name, process.pids?.() ?? []])),
       this.layout.links,
     );
+  }
+
+  get declaredFaults(): readonly FaultOutline[] {
+    return this.#options.kind.faults?.outlines ?? [];
+  }
+
+  performFaultStep(
+    fault: string,
+    step: FaultOutline["steps"][number],
+    given: SystemNode,
+  ): Promise<unknown> {
+    const node = this.own(given);
+    const folder = this.machines?.locateFiles?.(node) ?? node.dataDir;
+    return this.#options.kind.faults!.perform(fault, step, node.place, folder);
   }
 
   versions(): Promise<Readonly<Record<string, string>>> {

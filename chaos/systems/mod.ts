@@ -28,7 +28,8 @@ import {
   loopbackLayout,
   networkLayout,
 } from "./network_layout.ts";
-import { describeModule, moduleKind } from "./module/system.ts";
+import { outlineFaults } from "./module/declarations.ts";
+import { describeModule, type ModuleDescription, moduleKind } from "./module/system.ts";
 import { withMachines } from "./external_faults.ts";
 import { faketimeObstacle } from "./faketime.ts";
 import { pontoon } from "./pontoon.ts";
@@ -51,10 +52,17 @@ export const SYSTEM_NAMES: readonly string[] = [
   ...BUGGY_SYSTEMS,
 ];
 
-/** Systems whose nodes advertise their own addresses, which bypasses the proxy. */
-export const ANNOUNCED: ReadonlySet<string> = new Set(
-  EXTERNAL_SYSTEMS.filter(({ links }) => links === undefined).map(({ name }) => name),
-);
+/** What a system declares about itself, and the command line needs in order to plan its runs. */
+export type Declarations = Pick<ModuleDescription, "advertisesAddresses" | "faults">;
+
+/** Returns the declarations of a system that is not a user's module. */
+export function findDeclarations(name: string): Declarations {
+  const foreign = EXTERNAL_SYSTEMS.find((one) => one.name === name);
+  return {
+    advertisesAddresses: foreign !== undefined && foreign.links === undefined,
+    faults: outlineFaults(foreign?.faults),
+  };
+}
 
 /** Options for `createSystem`. */
 export interface SystemOptions {
@@ -105,6 +113,8 @@ interface ResolvedSystem {
   readonly names: readonly string[];
   readonly nodes: number;
   readonly shape: LinkShape;
+  /** True if the nodes dial each other at their own addresses, which bypasses the proxy. */
+  readonly advertisesAddresses?: boolean;
 }
 
 function namesOf(count: number): string[] {
@@ -174,17 +184,18 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
       (plain) => externalKind(foreign, plain, { settings, mayCutPower }),
       externalCapabilities(foreign),
     );
-    return { kind, names, nodes, shape: foreign.links ?? {} };
+    return { kind, names, nodes, shape: foreign.links ?? {}, advertisesAddresses: !foreign.links };
   }
   if (builtIn !== undefined || isModulePath(name)) {
     const path = builtIn?.path ?? name;
-    const { ports, interfaces } = await describeModule(path, signal);
+    const description = await describeModule(path, signal);
     const kind = onMachines(async (plain) => {
-      const made = await moduleKind(path, plain, { interfaces, consistency, settings, signal });
+      const made = await moduleKind(path, plain, { description, consistency, settings, signal });
       const versions = () => Promise.resolve(builtIn?.versions() ?? {});
       return { ...made, kind: { ...made.kind, name, versions } };
     }, CAPABILITIES.module);
-    return { kind, names, nodes, shape: { peersByHttp: true, ports } };
+    const { ports, advertisesAddresses } = description;
+    return { kind, names, nodes, shape: { peersByHttp: true, ports }, advertisesAddresses };
   }
   if (name.startsWith(COMMAND_PREFIX)) {
     const given = { ...options.program, command: name.slice(COMMAND_PREFIX.length) };
@@ -242,8 +253,8 @@ export async function createSystem(options: SystemOptions): Promise<System> {
     const command = options.name.slice(MAELSTROM_PREFIX.length);
     return new MaelstromSystem(command, ids, dir, seed, maelstrom, mayKill);
   }
-  const { kind, names, nodes, shape } = await resolveSystem(options);
-  if (net === "proxy" && ANNOUNCED.has(options.name)) {
+  const { kind, names, nodes, shape, advertisesAddresses } = await resolveSystem(options);
+  if (net === "proxy" && advertisesAddresses) {
     throw new Error(
       `Cannot proxy the links of ${options.name} because its nodes announce their own addresses: ` +
         "use --net netns (as root) or --nemesis kill",

@@ -1,33 +1,33 @@
 // etcd as a system under test. Clients use its JSON gateway. Each member advertises one peer
-// address, so the proxy identifies the dialling member by the `X-Server-From` request header.
+// address, so the proxy identifies the dialling member by the `X-PeerURLs` request header.
 
-import { createHash } from "node:crypto";
 import type { PartitionStatus } from "../../types.ts";
-import type { Layout, NodeLocation } from "../network_layout.ts";
+import type { NodeLocation } from "../network_layout.ts";
+import { callEtcd, ETCD_FAULTS, listMembers } from "./etcd_faults.ts";
 import { type ExternalSystem, findProgram } from "./external_system.ts";
 
 const CLUSTER_TOKEN = "chaos";
 const ASK_TIMEOUT_MS = 2000;
 
-/**
- * Computes the hexadecimal ID of an initial member: the first 8 bytes of the SHA-1 of its peer URL
- * and the cluster token (see `NewMember` in etcd's `server/etcdserver/api/membership`).
- */
-function memberId(peer: string): string {
-  const digest = createHash("sha1").update(`http://${peer}${CLUSTER_TOKEN}`).digest("hex");
-  return digest.slice(0, 16).replace(/^0+/, "");
-}
+/** Names by member ID. A member that replaces another has its name, but a new ID. */
+type MemberNames = Map<string, string>;
 
-async function status({ http }: NodeLocation, layout: Layout): Promise<readonly PartitionStatus[]> {
-  const response = await fetch(`http://${http}/v3/maintenance/status`, {
-    method: "POST",
-    body: "{}",
-    signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
-  });
-  const { leader, raftTerm }: { leader?: string; raftTerm?: string } = await response.json();
-  const id = leader === undefined ? undefined : BigInt(leader).toString(16);
-  const name = layout.locations.find(({ peer }) => memberId(peer) === id)?.name;
-  return [{ partition: "1", term: Number(raftTerm ?? 0), leader: name }];
+async function status(
+  { http }: NodeLocation,
+  memberNames: MemberNames,
+): Promise<readonly PartitionStatus[]> {
+  const { leader, raftTerm } = await callEtcd<{ leader?: string; raftTerm?: string }>(
+    http,
+    "maintenance/status",
+    {},
+    ASK_TIMEOUT_MS,
+  );
+  if (leader !== undefined && !memberNames.has(leader)) {
+    for (const { ID, name } of await listMembers(http, ASK_TIMEOUT_MS)) {
+      if (name !== undefined) memberNames.set(ID, name);
+    }
+  }
+  return [{ partition: "1", term: Number(raftTerm ?? 0), leader: memberNames.get(leader ?? "") }];
 }
 
 function versionText(): string {
@@ -44,23 +44,32 @@ export const etcd: ExternalSystem = {
   obstacle: () =>
     findProgram(["etcd"]) === undefined ? "needs etcd (apt-get install etcd-server)" : undefined,
   suffers: ["space"],
-  links: { dialler: { header: "x-server-from", valueOf: memberId } },
-  nodes: (_, { settings = {} }) => ({
-    store: "etcd",
-    command: ({ name, http, peer, peerListen, dataDir }, { locations }) => ({
-      program: "etcd",
-      args: [
-        ...["--name", name, "--data-dir", dataDir, "--initial-cluster-token", CLUSTER_TOKEN],
-        ...["--listen-client-urls", `http://${http}`, "--advertise-client-urls", `http://${http}`],
-        ...["--listen-peer-urls", `http://${peerListen}`],
-        ...["--initial-advertise-peer-urls", `http://${peer}`],
-        "--initial-cluster",
-        locations.map((place) => `${place.name}=http://${place.peer}`).join(","),
-        ...["--logger", "zap", "--log-level", "warn", "--log-outputs", "stderr"],
-        ...Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
-      ],
-    }),
-    status,
-    versions: () => Promise.resolve({ etcd: versionText(), deno: Deno.version.deno }),
-  }),
+  links: { dialler: { header: "x-peerurls", valueOf: (peer) => `http://${peer}` } },
+  faults: ETCD_FAULTS,
+  nodes: (_, { settings = {} }) => {
+    const memberNames: MemberNames = new Map();
+    return {
+      store: "etcd",
+      command: ({ name, http, peer, peerListen, dataDir }, { locations }) => ({
+        program: "etcd",
+        args: [
+          ...["--name", name, "--data-dir", dataDir, "--initial-cluster-token", CLUSTER_TOKEN],
+          ...[
+            "--listen-client-urls",
+            `http://${http}`,
+            "--advertise-client-urls",
+            `http://${http}`,
+          ],
+          ...["--listen-peer-urls", `http://${peerListen}`],
+          ...["--initial-advertise-peer-urls", `http://${peer}`],
+          "--initial-cluster",
+          locations.map((place) => `${place.name}=http://${place.peer}`).join(","),
+          ...["--logger", "zap", "--log-level", "warn", "--log-outputs", "stderr"],
+          ...Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
+        ],
+      }),
+      status: (place) => status(place, memberNames),
+      versions: () => Promise.resolve({ etcd: versionText(), deno: Deno.version.deno }),
+    };
+  },
 };

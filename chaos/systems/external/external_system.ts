@@ -1,9 +1,11 @@
 // Adapter framework for external systems such as etcd, Redis and PostgreSQL. Nodes run the
 // installed binaries, and a gateway translates the key API for each node.
 
+import type { DeclaredFault } from "../../system_module.ts";
 import type { Ability, Feature, TtlBehaviour } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
 import { gatewayCommand, withGateways } from "../gateways.ts";
+import { describeNode, outlineFaults } from "../module/declarations.ts";
 import type { Layout, LinkShape, NodeLocation } from "../network_layout.ts";
 import { ReaperClient } from "../program/reaper_client.ts";
 
@@ -24,6 +26,11 @@ export interface ExternalSystem {
    * cannot be proxied, so that partitions require network namespaces.
    */
   readonly links?: LinkShape;
+  /**
+   * Faults of the system's own, as a module declares them. The words that `whileStopped` returns
+   * are added to the node's command, because that is built anew for each start.
+   */
+  readonly faults?: Readonly<Record<string, DeclaredFault>>;
   /** Configures the nodes for one run. */
   nodes(layout: Layout, options: ExternalOptions): ExternalNodes;
 }
@@ -63,7 +70,7 @@ function isFile(path: string): boolean {
 
 /** Builds the `SystemKind` and layout that run an external system behind gateways. */
 export function externalKind(
-  { name, features, leases, nodes }: ExternalSystem,
+  { name, features, leases, faults, nodes }: ExternalSystem,
   plain: Layout,
   options: ExternalOptions = {},
 ): { readonly kind: SystemKind; readonly layout: Layout } {
@@ -74,6 +81,7 @@ export function externalKind(
   const gateways = target === undefined
     ? fronts
     : fronts.map(({ listen }, i) => ({ listen, target: target(plain.locations[i]!) }));
+  const addedArgs = new Map<string, readonly string[]>();
   const reaping = new ReaperClient();
   return {
     kind: {
@@ -83,7 +91,19 @@ export function externalKind(
       ...leases && { leases },
       readyPath: "/health/ready",
       companion: gatewayCommand(own.store, gateways),
-      command: (place, _, joining) => own.command(plainly(place), plain, joining),
+      command(place, _, joining) {
+        const command = own.command(plainly(place), plain, joining);
+        return { ...command, args: [...command.args, ...addedArgs.get(place.name) ?? []] };
+      },
+      faults: {
+        outlines: outlineFaults(faults),
+        async perform(fault, step, place, dataDir) {
+          const node = { ...describeNode(plainly(place), plain), dataDir };
+          const result = await faults![fault]![step]!(node);
+          if (step === "whileStopped" && Array.isArray(result)) addedArgs.set(place.name, result);
+          return result;
+        },
+      },
       process: (place, onOwnEnd) => reaping.process(place, onOwnEnd),
       status: (place) => own.status(plainly(place), plain),
       ...own.examine && { examine: (place: NodeLocation) => own.examine!(plainly(place), plain) },

@@ -3,20 +3,32 @@
 //
 // It must not import packages, because it runs without this repository's import map.
 
-import type { NodeInfo, SystemModule } from "../../system_module.ts";
+import type { DeclaredFault, NodeInfo, SystemModule } from "../../system_module.ts";
 import { clientApi } from "./client_api.ts";
+import { outlineFaults } from "./declarations.ts";
 import { Interfaces } from "./interfaces.ts";
+import { Readiness } from "./readiness.ts";
 
 export type HostRequest =
-  /** Writes the module's `ports` and `interfaces` to the file `out`. */
+  /** Writes what the module declares to the file `out`. */
   | { readonly do: "describe"; readonly out: string }
   /** Writes the command of each node to the file `out`. */
   | { readonly do: "commands"; readonly out: string; readonly nodes: readonly NodeInfo[] }
   /** Serves the key API for each node until stdin closes. */
   | {
     readonly do: "serve";
-    readonly gateways: readonly { readonly listen: string; readonly node: NodeInfo }[];
+    readonly gateways: readonly Gateway[];
   };
+
+interface Gateway {
+  readonly listen: string;
+  /** The node, at the addresses on which it listens. */
+  readonly node: NodeInfo;
+  /** The address at which clients reach the node, through the proxy if there is one. */
+  readonly route: Pick<NodeInfo, "host" | "port">;
+}
+
+const READY_PATH = "/health/ready";
 
 let lastError = "";
 
@@ -24,6 +36,26 @@ function logError(cause: unknown): void {
   const line = `error: ${cause instanceof Error ? cause.message : cause}`;
   if (line !== lastError) console.error(line);
   lastError = line;
+}
+
+function isListening({ host: hostname, port }: NodeInfo): Promise<boolean> {
+  return Deno.connect({ hostname, port }).then((socket) => (socket.close(), true), () => false);
+}
+
+/** Serves `POST /fault/NAME/STEP`, by which the runner calls a step of a declared fault. */
+async function performFaultStep(
+  faults: Readonly<Record<string, DeclaredFault>>,
+  path: string,
+  node: NodeInfo,
+): Promise<Response> {
+  const [name, step] = path.split("/").slice(2) as [string, "inject" | "whileStopped" | "heal"];
+  try {
+    const result = await faults[name]![step]!(node);
+    const isUsed = typeof result === "string" || result === false || Array.isArray(result);
+    return Response.json(isUsed && step !== "heal" ? { result } : {});
+  } catch (cause) {
+    return Response.json({ error: cause instanceof Error ? cause.message : String(cause) });
+  }
 }
 
 async function execute(url: string, request: HostRequest): Promise<void> {
@@ -36,7 +68,12 @@ async function execute(url: string, request: HostRequest): Promise<void> {
   }
   if (request.do !== "serve") {
     const result = request.do === "describe"
-      ? { ports: system.ports, interfaces: system.interfaces }
+      ? {
+        ports: system.ports,
+        interfaces: system.interfaces,
+        advertisesAddresses: system.advertisesAddresses === true,
+        faults: outlineFaults(system.faults),
+      }
       : await Promise.all(request.nodes.map((node) => system.command(node)));
     return Deno.writeTextFileSync(request.out, JSON.stringify(result));
   }
@@ -58,11 +95,24 @@ async function execute(url: string, request: HostRequest): Promise<void> {
     }));
     return await system.connect(node);
   };
-  for (const { listen, node } of request.gateways) {
+  const gateways = request.gateways.map((gateway) => ({
+    ...gateway,
+    api: clientApi(() => connect({ ...gateway.node, ...gateway.route }), logError, interfaces),
+  }));
+  const readiness = new Readiness(gateways.map(({ node, api }) => ({
+    isListening: () => isListening(node),
+    serves: async () => (await api(new Request(`http://gateway${READY_PATH}`))).ok,
+  })));
+  gateways.forEach(({ listen, node, api }, index) => {
     const [hostname, port] = listen.split(":") as [string, string];
-    const handler = clientApi(() => connect(node), logError, interfaces);
-    Deno.serve({ hostname, port: Number(port), onListen: () => {} }, handler);
-  }
+    Deno.serve({ hostname, port: Number(port), onListen: () => {} }, async (request) => {
+      const { pathname } = new URL(request.url);
+      if (pathname.startsWith("/fault/")) return performFaultStep(system.faults!, pathname, node);
+      const response = await api(request);
+      if (pathname !== READY_PATH) return response;
+      return await readiness.isReady(index, response.ok) ? Response.json({}) : response;
+    });
+  });
   while (await Deno.stdin.read(new Uint8Array(64)) !== null);
 }
 

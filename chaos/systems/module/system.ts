@@ -4,19 +4,23 @@
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { Interface, NodeInfo, SystemModule } from "../../system_module.ts";
+import type { Interface, NodeInfo } from "../../system_module.ts";
+import type { FaultOutline } from "../../types.ts";
+import { UNPOOLED_CLIENT } from "../../workloads/session.ts";
 import { CAPABILITIES } from "../capabilities.ts";
 import type { SystemKind } from "../cluster.ts";
 import { withGateways } from "../gateways.ts";
-import { type Layout, type NodeLocation, split } from "../network_layout.ts";
+import { type Layout, split } from "../network_layout.ts";
 import type { Command } from "../node_process.ts";
 import { LeaderTracker, programFile, userFolder } from "../program/command.ts";
 import { ReaperClient } from "../program/reaper_client.ts";
+import { describeNode } from "./declarations.ts";
 import type { HostRequest } from "./host.ts";
 
 const HOST = new URL("./host.ts", import.meta.url).href;
 /** Time allowed for loading the module, which may download its dependencies. */
 const LOAD_TIMEOUT_MS = 120_000;
+const FAULT_STEP_TIMEOUT_MS = 60_000;
 
 /** Builds the host's command. `deno eval` finds its configuration from the working directory. */
 function hostCommand(file: string, request: HostRequest): Command {
@@ -62,12 +66,19 @@ async function queryModule(
 
 const INTERFACES: readonly Interface[] = ["transact", "runTransaction", "watch", "lock", "setup"];
 
+export interface ModuleDescription {
+  readonly ports: readonly string[];
+  readonly interfaces: readonly Interface[];
+  readonly advertisesAddresses: boolean;
+  readonly faults: readonly FaultOutline[];
+}
+
 /** Returns what a module declares. */
 export async function describeModule(
   system: string,
   signal?: AbortSignal,
-): Promise<Required<Pick<SystemModule, "ports" | "interfaces">>> {
-  const { ports = [], interfaces = [] } = Object(
+): Promise<ModuleDescription> {
+  const { ports = [], interfaces = [], advertisesAddresses, faults } = Object(
     await queryModule(system, (out) => ({ do: "describe", out }), signal),
   );
   if (!Array.isArray(ports) || !ports.every((name) => typeof name === "string")) {
@@ -78,32 +89,32 @@ export async function describeModule(
       `Cannot use the module ${system}: interfaces must list some of ${INTERFACES.join(", ")}`,
     );
   }
-  return { ports, interfaces };
+  return { ports, interfaces, advertisesAddresses, faults };
 }
 
 export interface ModuleOptions extends Pick<NodeInfo, "consistency" | "settings"> {
-  readonly interfaces: readonly Interface[];
+  readonly description: ModuleDescription;
   /** Ends the loading of the module. */
   readonly signal?: AbortSignal | undefined;
 }
 
-function describeNode(place: NodeLocation, layout: Layout): NodeInfo {
-  const { name, http, dataDir, ports = {} } = place;
-  const peers = layout.locations.filter((other) => other !== place).map((other) => ({
-    name: other.name,
-    address: layout.dialAddress(name, other.name),
-    addresses: Object.fromEntries(
-      Object.keys(ports).map((port) => [port, layout.dialAddress(name, other.name, port)]),
-    ),
-  }));
-  return { name, ...split(http), ports, dataDir, peers };
+/** Calls a step of a declared fault in the module's host, through the node's gateway. */
+async function requestFaultStep(gateway: string, fault: string, step: string): Promise<unknown> {
+  const response = await fetch(`http://${gateway}/fault/${fault}/${step}`, {
+    method: "POST",
+    signal: AbortSignal.timeout(FAULT_STEP_TIMEOUT_MS),
+    client: UNPOOLED_CLIENT,
+  });
+  const { result, error } = await response.json();
+  if (error !== undefined) throw new Error(error);
+  return result;
 }
 
 /** Builds the `SystemKind` and layout that run a module's nodes behind gateways. */
 export async function moduleKind(
   system: string,
   plain: Layout,
-  { interfaces, signal, ...given }: ModuleOptions,
+  { description: { interfaces, faults }, signal, ...given }: ModuleOptions,
 ): Promise<{ readonly kind: SystemKind; readonly layout: Layout }> {
   const nodes = plain.locations.map((place) => ({ ...describeNode(place, plain), ...given }));
   for (const { dataDir } of nodes) Deno.mkdirSync(dataDir, { recursive: true });
@@ -116,8 +127,9 @@ export async function moduleKind(
   const folder = dirname(file);
   const { layout, fronts } = withGateways(plain);
   const gateways = fronts.map(({ listen, target }, i) => (
-    { listen, node: { ...nodes[i]!, ...split(target) } }
+    { listen, node: nodes[i]!, route: split(target) }
   ));
+  const findIndex = (node: string) => nodes.findIndex(({ name }) => name === node);
   const reaping = new ReaperClient();
   const leaders = new LeaderTracker("/leader");
   return {
@@ -129,9 +141,18 @@ export async function moduleKind(
       readyPath: "/health/ready",
       companion: hostCommand(file, { do: "serve", gateways }),
       command(place) {
-        const words = commands[nodes.findIndex(({ name }) => name === place.name)] as unknown[];
+        const words = commands[findIndex(place.name)] as unknown[];
         const [program, ...args] = words.map(String);
         return { program: programFile(program!, folder), args, folder };
+      },
+      faults: {
+        outlines: faults,
+        async perform(fault, step, { name, http }) {
+          const result = await requestFaultStep(http, fault, step);
+          const isCommand = step === "whileStopped" && Array.isArray(result) && result.length > 0;
+          if (isCommand) commands[findIndex(name)] = result;
+          return result;
+        },
       },
       process: (place, onOwnEnd) => reaping.process(place, onOwnEnd),
       status: (place, layout) => leaders.ask(place, layout),

@@ -80,6 +80,8 @@ export type Ability =
   | "files"
   /** The same, for files of an unknown format. The node may then refuse to start. */
   | "unknown-files"
+  /** The system can be given more load than it serves. Only Pontoon gets that unasked. */
+  | "overload"
   /** Nodes can join and leave. */
   | "membership"
   /** Leadership can be transferred and replicas can be moved. */
@@ -268,6 +270,11 @@ export interface Membership {
    * ready.
    */
   replace(member: SystemNode, timeoutMs: number): Promise<void>;
+  /**
+   * Destroys a member with its disk, and lets a spare join under its own name. No command tells the
+   * cluster. Waits until it tolerates the loss of another node.
+   */
+  succeed(member: SystemNode, spare: SystemNode, timeoutMs: number): Promise<void>;
   /** Waits until every partition is healthy and fully replicated, with no move in progress. */
   settled(timeoutMs: number): Promise<void>;
   /** Drains a member, waits until it has no replicas, and reactivates it. */
@@ -308,6 +315,7 @@ export interface ActiveFault {
   /** The leader that the fault cuts off. The fault then lasts until another node takes over. */
   readonly deposed?: Deposed;
   readonly clocks?: Fault["clocks"];
+  readonly goodput?: Fault["goodput"];
   /** Reports whether and how the fault has taken effect. May be called repeatedly before `heal`. */
   verify(): FaultEffect | Promise<FaultEffect>;
   /** Ends the fault. Must be idempotent, and the fault must be fully healed when it resolves. */
@@ -338,6 +346,8 @@ export interface Nemesis {
   readonly needs: readonly Ability[];
   readonly layer: Layer;
   readonly pace: Pace;
+  /** For a fault that can outlast a run, the time for which the run waits for its first turn. */
+  readonly turnMs?: number;
   /** Injects a fault. Returns undefined if no fault is possible right now. */
   inject(arena: NemesisContext): Promise<ActiveFault | undefined>;
 }
@@ -368,6 +378,20 @@ export interface Fault {
   readonly isGuess?: boolean;
   /** For a clock fault, the settings of each target. */
   readonly clocks?: Readonly<Record<string, MachineSettings>>;
+  /** For a load spike, what the system served. */
+  readonly goodput?: Goodput | undefined;
+}
+
+/** Successful writes per second around a load spike. */
+export interface Goodput {
+  readonly before: number;
+  readonly during: number;
+  readonly after: number;
+  /** The spike's load as a multiple of the load before and after it. */
+  readonly factor: number;
+  /** Time from the end of the spike until the goodput came back, or the runner gave up. */
+  readonly afterMs: number;
+  readonly outcome: "recovered" | "recovered without load" | "not recovered";
 }
 
 /** The metadata of a workload that is needed to plan runs. */

@@ -18,7 +18,7 @@ interface Step
   readonly only?: readonly string[];
   /** If true, the step is left out if no workload suits it. Default: it then runs them all. */
   readonly isSpecific?: boolean;
-  /** If true, the step tests a guarantee that other systems may not give. */
+  /** If true, the step tests a guarantee that other systems may not give, or a fault they must ask for. */
   readonly isForPontoon?: boolean;
 }
 
@@ -129,6 +129,19 @@ const STEPS: readonly Step[] = [
     timeLimitMs: 6000,
     faultMs: [1500, 2000],
     quietMs: BRIEF_PAUSE_MS,
+  },
+  {
+    nemeses: ["cpu-starve", "load-spike"],
+    only: ["register", "bank"],
+    isForPontoon: true,
+    schedule: "sequential",
+    timeLimitMs: 6000,
+  },
+  {
+    nemeses: ["replace-machine"],
+    only: ["register", "durability"],
+    isForPontoon: true,
+    timeLimitMs: 6000,
   },
   // Some systems need many seconds to elect a leader.
   {

@@ -9,7 +9,7 @@ import type { CoverageCheck } from "./coverage_checks.ts";
 /** The part of its earlier share that a system must reach in one window of consecutive calls. */
 const RECOVERED = 0.75;
 /** The part of its earlier share below which a system has collapsed. */
-const COLLAPSED = 0.25;
+export const COLLAPSED = 0.25;
 /** A window has the calls of a quarter of a second, within these bounds. */
 const WINDOW_CALLS = { min: 10, max: 50 };
 /** Failures added to the calls before the first fault, so that a few lucky calls demand little. */

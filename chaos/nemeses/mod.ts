@@ -14,6 +14,8 @@ import { PAUSE_FAILOVER, RESTART_FAILOVER } from "./deposed_leader.ts";
 import { ELECTION_NEMESES } from "./elections.ts";
 import { STALE_FAILOVER } from "./stale_failover.ts";
 import { REPLACE_NEMESES } from "./disk_replacement.ts";
+import { REPLACE_MACHINE, SUCCESSORS } from "./machine_replacement.ts";
+import { OVERLOAD_NEMESES } from "./overload.ts";
 
 export { runNemeses } from "./schedule.ts";
 
@@ -29,9 +31,16 @@ export const MAIN_NEMESES: readonly Nemesis[] = [
   ...MACHINE_NEMESES,
 ];
 
+/** The nemeses that `each` selects. Those that `all` omits need a run without other faults. */
+export const CAMPAIGN_NEMESES: readonly Nemesis[] = [
+  ...MAIN_NEMESES,
+  ...OVERLOAD_NEMESES,
+  REPLACE_MACHINE,
+];
+
 /** All nemeses, including the single-variant ones for targeted runs. */
 export const NEMESES: readonly Nemesis[] = [
-  ...MAIN_NEMESES,
+  ...CAMPAIGN_NEMESES,
   ...PROCESS_SINGLES,
   ...POWER_SINGLES,
   ...POWER_QUORUMS,
@@ -87,7 +96,7 @@ export function requiredSetup(nemeses: readonly Nemesis[]): Needs {
   return {
     proxy: needs.has("links") || needs.has("slow-links") || needs.has("frames"),
     faulty: needs.has("disks") || needs.has("space") || needs.has("clocks"),
-    spares: needs.has("membership") ? 1 : 0,
+    spares: nemeses.includes(REPLACE_MACHINE) ? SUCCESSORS : needs.has("membership") ? 1 : 0,
     ...needs.has("power") && { mayCutPower: true },
   };
 }

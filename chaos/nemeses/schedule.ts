@@ -116,9 +116,15 @@ class Schedule {
     const atMs = performance.now();
     const fault = await nemesis.inject(arena);
     if (fault === undefined) return false;
-    const { targets, deposed, clocks } = fault;
+    const { targets, deposed, clocks, goodput } = fault;
     const place = this.faults.length;
-    const fixed = { kind: nemesis.name, targets, atMs, ...clocks && { clocks } };
+    const fixed = {
+      kind: nemesis.name,
+      targets,
+      atMs,
+      ...clocks && { clocks },
+      ...goodput && { goodput },
+    };
     const report = (fault: Omit<Fault, keyof typeof fixed>) => {
       this.faults[place] = { ...fixed, ...fault, ...deposed?.isGuess && { isGuess: true } };
       this.#options.onFault?.(this.faults[place], place);

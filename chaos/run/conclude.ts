@@ -3,6 +3,7 @@
 
 import { seededRandom } from "../base/random.ts";
 import { type CheckResult, checkRunInWorker, selectPart } from "../check/check.ts";
+import { listGoodputFigures } from "../check/goodput.ts";
 import { judgeRun } from "../check/judge.ts";
 import { readNodeLogs, snapshotsSent } from "../check/node_logs.ts";
 import type { RunRecord } from "../check/run_record.ts";
@@ -126,7 +127,11 @@ export async function conclude(
     counts: log.counts,
     spans: log.observer?.spans ?? [],
     snapshotsSent: snapshotsSent(logs),
-    figures: [...verdict.judgement.conclusion?.figures ?? [], ...stopped?.figures ?? []],
+    figures: [
+      ...verdict.judgement.conclusion?.figures ?? [],
+      ...listGoodputFigures(faults, calls, log.drivenMs ?? elapsedMs),
+      ...stopped?.figures ?? [],
+    ],
     files: {
       ...run.files?.(),
       ...system?.files?.({

@@ -7,6 +7,7 @@ import { probeService } from "../check/recovery.ts";
 import { ColdData, TIERING_FLAGS } from "../loads/cold_data.ts";
 import { ReadReplicaLoad } from "../loads/read_replicas.ts";
 import { DEFAULTS } from "../maelstrom/options.ts";
+import { REPLACE_MACHINE, REPLACEMENT_FLAGS } from "../nemeses/machine_replacement.ts";
 import { findNemeses, NEMESIS_NAMES, partitionBySupport, requiredSetup } from "../nemeses/mod.ts";
 import type { RunOptions } from "../options.ts";
 import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
@@ -109,6 +110,7 @@ export function createRunSystem(
       ...["--partitions", String(options.partitions ?? workload.partitions ?? 1)],
       ...(options.expect.includes("snapshot-sent") ? SNAPSHOT_FLAGS : []),
       ...(options.tiering ? TIERING_FLAGS : []),
+      ...(named.includes(REPLACE_MACHINE) ? REPLACEMENT_FLAGS : []),
     ],
   });
 }

@@ -24,6 +24,8 @@ export class RunClock {
   readonly #now: () => number;
   /** Nemeses that have not had their first turn, and for which the run waits. */
   readonly #pending: Set<string>;
+  /** Longest first turn of any nemesis. */
+  readonly #turnMs: number;
   #endMs = Infinity;
   #hardEndMs = Infinity;
   #waits = 0;
@@ -32,7 +34,7 @@ export class RunClock {
   /** @param calls the growing history, with times on the clock `now` */
   constructor(
     options: ClockOptions,
-    nemeses: readonly Pick<Nemesis, "name">[],
+    nemeses: readonly Pick<Nemesis, "name" | "turnMs">[],
     calls: readonly RecordedCall[],
     now: () => number,
   ) {
@@ -40,10 +42,11 @@ export class RunClock {
     this.#calls = calls;
     this.#now = now;
     // A run that adapts to a slow system waits for the nemeses that its coverage checks require.
-    const isAwaited = (name: string) =>
-      options.schedule === "sequential" ||
+    const isAwaited = ({ name, turnMs }: Pick<Nemesis, "name" | "turnMs">) =>
+      turnMs !== undefined || options.schedule === "sequential" ||
       (!!options.recoveryMs && options.nemeses?.includes(name));
-    this.#pending = new Set(nemeses.map(({ name }) => name).filter(isAwaited));
+    this.#pending = new Set(nemeses.filter(isAwaited).map(({ name }) => name));
+    this.#turnMs = Math.max(0, ...nemeses.map(({ turnMs = 0 }) => turnMs));
   }
 
   start(): void {
@@ -53,7 +56,7 @@ export class RunClock {
 
   get #extensionMs(): number {
     const { timeLimitMs, recoveryMs = 0 } = this.#options;
-    return EXTENSION_FACTOR * Math.max(timeLimitMs, recoveryMs);
+    return EXTENSION_FACTOR * Math.max(timeLimitMs, recoveryMs) + this.#turnMs;
   }
 
   get isOver(): boolean {

@@ -43,7 +43,7 @@ export const CAPABILITIES = {
       "applied",
       "frontends",
     ],
-    suffers: [...PONTOON_FAULTS, "files", "membership"],
+    suffers: [...PONTOON_FAULTS, "files", "membership", "overload"],
     isLinked: true,
   },
   "pontoon-redis": { features: ["kv", "sums", "queues"], suffers: PONTOON_FAULTS, isLinked: true },

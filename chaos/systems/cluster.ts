@@ -95,6 +95,8 @@ export class ClusterNode extends ManagedNode {
   owedRestart = false;
   /** True if the node is not an initial member and must join through an existing member. */
   joining: boolean;
+  /** True if the node has been stopped for good, so that it is not a spare. */
+  isRetired = false;
 
   constructor(place: NodeLocation, joining: boolean, process: NodeControl) {
     super(place, process);
@@ -151,7 +153,7 @@ export class Cluster implements System {
       : ["links", "packet-loss"];
     if (layout.links.some(({ framed }) => framed)) linked.push("frames");
     if (kind.abilities.includes("processes")) linked.push("pauses");
-    this.abilities = new Set([...kind.abilities, ...linked]);
+    this.abilities = new Set([...kind.abilities, ...linked, "overload"]);
     this.#everyone = layout.locations.map((place, i): ClusterNode => {
       const onOwnEnd = (code: number) => this.#onUnexpectedExit(this.#everyone[i]!, code);
       const process = kind.process?.(place, onOwnEnd) ?? new NodeProcess(place.logFile, onOwnEnd);
@@ -170,7 +172,7 @@ export class Cluster implements System {
   /** Nodes that are not members. */
   get spares(): readonly ClusterNode[] {
     return this.#everyone.filter((node) =>
-      !this.#members.includes(node) && !this.readReplicas.includes(node)
+      !node.isRetired && !this.#members.includes(node) && !this.readReplicas.includes(node)
     );
   }
 
@@ -318,6 +320,7 @@ export class Cluster implements System {
 
   async retire(given: SystemNode): Promise<void> {
     await this.kill(given);
+    this.own(given).isRetired = true;
     this.dismiss(this.own(given));
   }
 

@@ -29,6 +29,16 @@ function isSettled({ partitions }: ClusterView, nodes: number): boolean {
   });
 }
 
+/** Returns whether every partition keeps a majority if one more of the `living` nodes fails. */
+export function toleratesFailure(view: ClusterView, living: readonly SystemNode[]): boolean {
+  const ids = living.map((node) => nodeIdOf(view, node));
+  return view.partitions.every(({ health, replicas }) => {
+    const voters = replicas.filter(({ role }) => role === "voter");
+    const alive = voters.filter(({ nodeId }) => ids.includes(nodeId)).length;
+    return health === "ok" && 2 * (alive - 1) > voters.length;
+  });
+}
+
 function nodeIdOf(view: ClusterView | undefined, { name }: SystemNode): string | undefined {
   return view?.members.find((member) => member.name === name)?.nodeId;
 }
@@ -93,6 +103,18 @@ export class PontoonMembership implements Membership {
     await this.#empty(node);
     await this.#cluster.restart(node);
     await until(`${node.name} has recovered its data`, timeoutMs, () => says("ready"));
+  }
+
+  async succeed(member: SystemNode, spare: SystemNode, timeoutMs: number): Promise<void> {
+    await this.#cluster.retire(member);
+    await this.#empty(this.#cluster.own(member));
+    await this.join(spare, timeoutMs);
+    const what = `the cluster tolerates a failure again, after the loss of ${member.name}`;
+    await until(what, timeoutMs, async () => {
+      const { nodes } = this.#cluster;
+      const views = await Promise.all(nodes.map(({ directHttp }) => viewOrNothing(directHttp)));
+      return views.every((view) => view !== undefined && toleratesFailure(view, nodes));
+    });
   }
 
   async settled(timeoutMs: number): Promise<void> {

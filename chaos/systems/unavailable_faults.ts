@@ -36,6 +36,8 @@ function explainLack(ability: Ability, { nodes, links }: System): string {
         : NO_DISK;
     case "unknown-files":
       return "Pontoon has faults of its own for this: use power-cut or replace";
+    case "overload":
+      return "it has no HTTP API: raise --rate instead";
     case "graceful-stop":
       return `${ONLY_PONTOON}, which is known to stop cleanly on SIGTERM: try kill`;
     case "membership":

@@ -41,7 +41,8 @@ export class Readiness {
     this.#repeatOldReads();
     if (this.#isPrimaryOnly) return serving > 0 && await this.#nodes[index]!.isListening();
     const listening = await Promise.all(this.#nodes.map((node) => node.isListening()));
-    const isAlone = this.#reads.filter((read) => read.serves).length === 1 && listening.every(Boolean);
+    const isAlone = this.#reads.filter((read) => read.serves).length === 1 &&
+      listening.every(Boolean);
     this.#aloneSinceMs = isAlone ? Math.min(this.#aloneSinceMs, this.#now()) : Infinity;
     if (this.#now() - this.#aloneSinceMs >= PRIMARY_ONLY_MS) this.#isPrimaryOnly ??= true;
     return false;

@@ -43,6 +43,13 @@ export interface RunRecord {
   readonly reason: string;
 }
 
+/** A history in the report's directory, and the checker's options for it. */
+export interface Recheck {
+  readonly history: string;
+  readonly model: string;
+  readonly consistency?: string;
+}
+
 /** Contents of `results.json`, from which a campaign's overview is built. */
 export interface RunResults {
   readonly name: string;
@@ -72,5 +79,7 @@ export interface RunResults {
   /** The violations, under the name that released reports have. */
   readonly flaws: RunRecord["judgement"]["violations"];
   readonly figures?: RunRecord["figures"];
+  /** What `deno task check DIR` checks. Reports of earlier releases lack it. */
+  readonly recheck?: readonly Recheck[];
   readonly checker?: Readonly<Record<string, unknown>>;
 }

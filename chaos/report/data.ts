@@ -65,6 +65,8 @@ export interface ReportData {
   /** Indexes of the calls that are involved in a violation. */
   readonly marks: readonly number[];
   readonly account?: CounterexampleTable;
+  /** The command that checks the recorded histories again. */
+  readonly recheckCommand?: string;
   /** Paths of the other report files, relative to the page. */
   readonly files: readonly string[];
 }

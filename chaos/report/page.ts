@@ -166,12 +166,18 @@ function again(data: ReportData): string {
   const reported = Object.entries(versions).map(([name, version]) => `${name} ${version}`).join(
     " · ",
   );
+  const recheck = data.recheckCommand === undefined || !data.results.recheck?.length
+    ? ""
+    : `<h2>Check this history again</h2>
+<p class="lead">This needs only the report’s directory, and no cluster.</p>
+<div class="card"><div class="again"><code>${escapeHtml(data.recheckCommand)}</code></div></div>
+`;
   return `<h2>Repeat this run</h2>
 <p class="lead">The seed determines the random choices of clients and nemeses, but not the operating system’s scheduling.</p>
 <div class="card"><div class="again"><code>${escapeHtml(command)}</code>
 <button class="chip" id="copy">Copy</button></div>
 <div class="files">${files}</div></div>
-<footer>${escapeHtml(reported)}${reported === "" ? "" : " · "}${
+${recheck}<footer>${escapeHtml(reported)}${reported === "" ? "" : " · "}${
     escapeHtml(data.results.startedAt)
   }</footer>`;
 }

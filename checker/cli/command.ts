@@ -12,6 +12,7 @@ import { readHistoryFile } from "./files.ts";
 import { type CliOptions, parseArguments, USAGE, UsageError } from "./options.ts";
 import { ProgressBar } from "./progress.ts";
 import { reportJson, reportText } from "./report.ts";
+import { readRunFolder, type RecordedRun } from "./run_folder.ts";
 import { checkTransactionsFile } from "./transactions.ts";
 
 const EXIT_LINEARIZABLE = 0;
@@ -39,6 +40,8 @@ export async function main(args: readonly string[], name = "check"): Promise<num
   const usage = USAGE.replace("check", name);
   let options: CliOptions | "help";
   try {
+    const runs = findRuns(args);
+    if (runs !== undefined) return await checkRuns(runs, args);
     options = parseArguments(args);
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
@@ -51,6 +54,42 @@ export async function main(args: readonly string[], name = "check"): Promise<num
   }
   let worst = EXIT_LINEARIZABLE;
   for (const file of options.files) worst = worse(worst, await checkFile(file, options));
+  return worst;
+}
+
+/** Returns the chaos runs that `args` name, unless they name a model or any other history. */
+function findRuns(args: readonly string[]): ReadonlyMap<string, RecordedRun> | undefined {
+  if (args.some((argument) => /^--(model|consistency|version-order)\b/.test(argument))) return;
+  const options = parseArguments(["--model=kv", ...args]);
+  if (options === "help") return undefined;
+  const runs = options.files.map((folder) => [folder, readRunFolder(folder)!] as const);
+  return runs.every(([, run]) => run !== undefined) ? new Map(runs) : undefined;
+}
+
+/** Checks each history of each run. A run that did not hold never passes here either. */
+async function checkRuns(
+  runs: ReadonlyMap<string, RecordedRun>,
+  args: readonly string[],
+): Promise<number> {
+  let worst = EXIT_LINEARIZABLE;
+  for (const [folder, { histories, valid, reason }] of runs) {
+    let code = EXIT_LINEARIZABLE;
+    for (const history of histories) {
+      const options = parseArguments([...history.args, ...args]) as CliOptions;
+      // The page shows the first illegal history.
+      const html = code === EXIT_ILLEGAL ? undefined : options.html;
+      code = worse(code, await checkFile(history.path, { ...options, html }));
+    }
+    if (code === EXIT_LINEARIZABLE && (valid !== true || histories.length === 0)) {
+      const note = valid === true
+        ? "no model of the checker applies to this run, which held"
+        : `the run ${valid === false ? "found a violation" : "was inconclusive"} by checks that ` +
+          `only the chaos runner has: ${reason}`;
+      console.error(escapeControls(`${folder}: ${note}`));
+      code = EXIT_UNKNOWN;
+    }
+    worst = worse(worst, code);
+  }
   return worst;
 }
 

@@ -21,6 +21,7 @@ export const USAGE = `Usage: check HISTORY… --model MODEL [options]
 
 Checks whether each history is linearizable, or whether its transactions satisfy a consistency model.
 HISTORY is a file (optionally gzip or UTF-16), a folder that contains one, or - for standard input.
+The folder of a chaos run needs no --model.
 
   --model M           ${MODEL_NAMES.join(", ")};
                       with an initial value: 'cas-register(init=0)';

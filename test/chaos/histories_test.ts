@@ -5,6 +5,7 @@ import { check, checkTransactions, kv, modelNamed, parseHistory } from "../../ch
 import { main } from "../../checker/cli/command.ts";
 import { EdnReader } from "../../checker/history/edn.ts";
 import { toEdn } from "../../chaos/report/edn.ts";
+import { listRechecks } from "../../chaos/report/recheck.ts";
 import { seededRandom } from "../../chaos/base/random.ts";
 import { clientApi } from "../../chaos/systems/module/client_api.ts";
 import type { SystemNode } from "../../chaos/types.ts";
@@ -47,6 +48,34 @@ function recorded(): string[] {
   recorder.complete(rejected, { type: "fail", error: "503 no-leader" }, 1);
   return lines;
 }
+
+/** Writes a run's folder, and returns the exit code of `check` without flags. */
+async function checkFolder(workload: string, lines: string[], valid: unknown, recheck?: object[]) {
+  const dir = Deno.makeTempDirSync();
+  try {
+    recheck ??= listRechecks({ options: { workload }, calls: [] } as never);
+    Deno.writeTextFileSync(`${dir}/results.json`, JSON.stringify({ valid, reason: "", recheck }));
+    Deno.writeTextFileSync(`${dir}/history.ndjson`, lines.join("\n"));
+    Deno.writeTextFileSync(`${dir}/history.edn`, toEdn(lines));
+    return await main([dir]);
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+}
+
+Deno.test("a run's folder is checked without flags, and never passes if the run did not", async () => {
+  const stale = recorded().map((line) =>
+    line.replace('"value":1,"revision"', '"value":7,"revision"')
+  );
+  const outside = [{ history: "../history.ndjson", model: "kv" }];
+  assertEquals([
+    await checkFolder("register", recorded(), true),
+    await checkFolder("register", stale, false),
+    await checkFolder("register", recorded(), false),
+    await checkFolder("lock", recorded(), true),
+    await checkFolder("register", stale, false, outside),
+  ], [0, 1, 2, 2, 2]);
+});
 
 Deno.test("the checker reads the same recorded history from NDJSON and from EDN", () => {
   const lines = recorded();
@@ -165,6 +194,7 @@ Deno.test("each workload's EDN history, whole or reduced to Jepsen's fields, pas
     } finally {
       Deno.removeSync(file);
     }
+    assertEquals(await checkFolder(workload, lines, true), 0, workload);
     const results = (text: string) =>
       parseHistory(text, { nil: "absent" }).operations.map(({ input, output }) => [input, output]);
     assertEquals(results(whole), results(lines.join("\n")), workload);

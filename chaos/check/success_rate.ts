@@ -40,12 +40,12 @@ function isSuccess({ outcome }: RecordedCall): boolean {
   return outcome?.type === "ok";
 }
 
-/** Returns whether some `size` consecutive calls include `least` successes. */
+/** Returns whether at most `size` consecutive calls include `least` successes. */
 function hasGoodWindow(calls: readonly RecordedCall[], size: number, least: number): boolean {
   let successes = 0;
   return calls.some((call, i) => {
     successes += Number(isSuccess(call)) - Number(i >= size && isSuccess(calls[i - size]!));
-    return i + 1 >= size && successes >= least;
+    return successes >= least;
   });
 }
 

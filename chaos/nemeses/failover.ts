@@ -13,7 +13,7 @@ export interface Failover {
   readonly tookMs?: number;
 }
 
-/** Default wait for a failover. MongoDB needs 10 to 12 s with its usual timeouts. */
+/** Default wait for a failover. MongoDB needs 10 to 12 s to elect, with its usual timeouts. */
 export const FAILOVER_TIMEOUT_MS = 20_000;
 /** Shortest interruption of writes that counts as a stall. */
 const STALL_MS = 400;
@@ -36,17 +36,20 @@ export interface FailoverWatch {
   readonly stopped: () => boolean;
   /** Returns true while the system itself reports `node` as the leader of a partition. */
   readonly stillLeads: () => boolean;
+  /** Returns true once the system reports another node as the leader. */
+  readonly hasSuccessor?: () => boolean;
 }
 
 /**
  * Waits until a node other than `node` acknowledges a write that started after `sinceMs`, and a
- * little longer. Returns undefined if the run ends first.
+ * little longer. A successor that has been elected by `timeoutMs` gets that time again, because it may
+ * have to catch up. Returns undefined if the run ends first.
  */
 export async function awaitFailover(
   node: string,
   sinceMs: number,
   timeoutMs: number,
-  { calls, now, stopped, stillLeads }: FailoverWatch,
+  { calls, now, stopped, stillLeads, hasSuccessor }: FailoverWatch,
 ): Promise<Failover | undefined> {
   const firstAckMs = () => {
     let firstMs = Infinity;
@@ -60,6 +63,7 @@ export async function awaitFailover(
   };
   const isObserved = () => firstAckMs() < Infinity && !stillLeads();
   await sleepUnlessAborted(sinceMs + timeoutMs - now(), () => stopped() || isObserved());
+  if (hasSuccessor?.()) await sleepUnlessAborted(timeoutMs, () => stopped() || isObserved());
   if (!isObserved()) return stopped() ? undefined : { isObserved: false, hasStalled: true };
   await sleepUnlessAborted(OVERLAP_MS, stopped);
   const tookMs = firstAckMs() - sinceMs;

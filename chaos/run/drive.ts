@@ -171,6 +171,7 @@ async function holdUntilFailover(
     stopped: () => stopped() || faults.length > count,
     // A write to another partition shows nothing.
     stillLeads: () => traits.isPartitioned && log.leader === node.name,
+    hasSuccessor: () => (log.leader ?? node.name) !== node.name,
   });
 }
 

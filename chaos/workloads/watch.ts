@@ -19,6 +19,7 @@ import type {
   RecordedCall,
   RecordedRun,
   Violation,
+  Waivers,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -93,6 +94,11 @@ class WatchRun implements WorkloadRun {
 
   files(): Readonly<Record<string, string>> {
     return { "watch.ndjson": this.#lines.map((line) => `${line}\n`).join("") };
+  }
+
+  waived(): Waivers {
+    const count = this.#watchers.filter(({ gone }) => gone).length;
+    return { "later events of a watcher whose history was gone": count };
   }
 
   violations({ calls }: RecordedRun): readonly Violation[] {

@@ -62,23 +62,26 @@ Deno.test("a campaign starts with a canary and passes only if the canary is caug
   assertEquals(campaignVerdict(finish(false, true).slice(0, 4), 5), "unknown");
 });
 
-Deno.test("a resumed campaign keeps completed runs and repeats interrupted ones", () => {
+Deno.test("a resumed campaign repeats an interrupted run, unless it has found a violation", () => {
   const dir = Deno.makeTempDirSync();
   try {
     const plan = planned();
     savePlan(plan, dir);
     assertEquals(loadPlan(dir), plan);
     const [canary, first, second] = plan.runs;
-    for (const [one, interrupted] of [[canary!, false], [first!, true]] as const) {
+    for (const [one, valid] of [[canary!, false], [first!, "unknown"]] as const) {
       Deno.mkdirSync(`${dir}/${runName(one.options)}`);
       Deno.writeTextFileSync(
         `${dir}/${runName(one.options)}/results.json`,
-        JSON.stringify(results(one, false, interrupted)),
+        JSON.stringify(results(one, valid, true)),
       );
     }
     assertEquals(loadResults(dir, canary!)?.valid, false);
     assertEquals(loadResults(dir, first!), undefined);
     assertEquals(loadResults(dir, second!), undefined);
+    const path = `${dir}/${runName(first!.options)}/results.json`;
+    Deno.writeTextFileSync(path, JSON.stringify(results(first!, true, false)));
+    assertEquals(loadResults(dir, first!)?.valid, true);
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { type Command, parseCommand, UsageError } from "../../chaos/cli/cli_options.ts";
 import { formatCommand, runName } from "../../chaos/options.ts";
-import { MAIN_NEMESES } from "../../chaos/nemeses/mod.ts";
+import { CAMPAIGN_NEMESES } from "../../chaos/nemeses/mod.ts";
 import { CAPABILITIES } from "../../chaos/systems/capabilities.ts";
 import { WORKLOADS } from "../../chaos/workloads/mod.ts";
 
@@ -99,7 +99,7 @@ Deno.test("parseCommand() plans a run per workload and nemesis, and + combines n
 
 Deno.test('parseCommand() expands "each" to all workloads and nemeses', () => {
   const { runs } = runsOf("--workload each --nemesis each");
-  const proxied = MAIN_NEMESES.filter(({ needs }) => !needs.includes("packet-loss"));
+  const proxied = CAMPAIGN_NEMESES.filter(({ needs }) => !needs.includes("packet-loss"));
   const { features } = CAPABILITIES.pontoon;
   const own = WORKLOADS.filter(({ needs }) =>
     needs.every((need) => (features as readonly string[]).includes(need))
@@ -122,6 +122,40 @@ Deno.test('"each" selects only the workloads and nemeses that the system support
   assert(ofOne!.has("kill") && !ofOne!.has("partition") && !ofOne!.has("restart"));
   const [, ofMessages] = plan("maelstrom:./node");
   assert(ofMessages!.has("partition") && !ofMessages!.has("kill"));
+});
+
+function listNemeses(line: string, declarations?: object): Set<string> {
+  const command = parseCommand(line.split(" "), () => 1, declarations as never);
+  return new Set((command as Command & { kind: "runs" }).runs.flatMap((run) => run.nemeses));
+}
+
+Deno.test("Pontoon's campaigns have overload and replaced machines, and other systems must ask", () => {
+  const names = new Set(["load-spike", "cpu-starve", "replace-machine"]);
+  for (const line of ["--series", "--nemesis each"]) {
+    assert(names.isSubsetOf(listNemeses(line)), line);
+    assert(names.isDisjointFrom(listNemeses(`--system etcd ${line}`)), line);
+  }
+  assert(listNemeses("--system etcd --nemesis load-spike").has("load-spike"));
+});
+
+Deno.test("the faults that a system declares can be named, omitted and run in its series", () => {
+  const declared = { faults: [{ name: "vacuum", steps: ["inject"] }] };
+  for (const flags of ["", " --nemesis each", " --nemesis kill+vacuum"]) {
+    assert(listNemeses(`--system ./db.ts${flags}`, declared).has("vacuum"), flags);
+  }
+  assert(!listNemeses("--system ./db.ts --omit vacuum", declared).has("vacuum"));
+  assert(listNemeses("--system etcd").has("defragment"));
+  assertThrows(() => listNemeses("--system ./db.ts --nemesis compact", declared), UsageError);
+  const clash = { faults: [{ name: "kill", steps: ["inject"] }] };
+  assertThrows(() => listNemeses("--system ./db.ts", clash), UsageError, "already exists");
+});
+
+Deno.test("a module that advertises its addresses gets no link faults from the proxy", () => {
+  const nemeses = listNemeses("--system ./db.ts --net proxy", {
+    advertisesAddresses: true,
+    faults: [],
+  });
+  assert(nemeses.has("kill-leader") && !nemeses.has("partition-leader"));
 });
 
 Deno.test("--fault defines a nemesis, which is the default if --nemesis is absent", () => {

@@ -70,7 +70,21 @@ Deno.test("only a write that another node acknowledges during the fault is a fai
       ...{ calls: some, now: () => 1000, stopped: () => isStopped, stillLeads: () => false },
     });
   assertEquals((await observe(calls.slice(0, -1), false))?.isObserved, false);
-  assertEquals(await observe(calls, true), { isObserved: true, hasStalled: true });
+  assertEquals(await observe(calls, true), { isObserved: true, hasStalled: true, tookMs: 451 });
+});
+
+Deno.test("a successor that has been elected in time is waited for", async () => {
+  for (const isElected of [true, false]) {
+    const calls: RecordedCall[] = [];
+    // The first wait is over at once.
+    const failover = awaitFailover("n1", 0, 60_000, {
+      ...{ calls, now: () => 60_000, stopped: () => calls.length > 0 },
+      ...{ stillLeads: () => false, hasSuccessor: () => isElected },
+    });
+    setTimeout(() => calls.push(...callsOf(["n2", "write", { f: "put" }, {}])));
+    assertEquals((await failover)?.isObserved, isElected);
+    await until("the write is acknowledged", 20_000, () => calls.length > 0);
+  }
 });
 
 Deno.test("without a reported leader, the nodes are taken in turn until writes stall", async () => {

@@ -36,6 +36,15 @@ const SOUND = {
   checked: { violations: [], operations: [], conclusion: { violations: [], holds: "correct" } },
 };
 const FULL_DISK = [fault(2, 3), fault(2, 3, { kind: "full-disk" })];
+const spike = (after, outcome) => ({
+  faults: [
+    fault(2, 3),
+    fault(2, 3, {
+      kind: "load-spike",
+      goodput: { before: 100, during: 20, after, factor: 15, afterMs: 30_000, outcome },
+    }),
+  ],
+});
 const LOST = { anomaly: "lost write", message: "x is gone", calls: [] };
 
 const TABLE = [
@@ -86,6 +95,16 @@ const TABLE = [
       faults: [fault(2, 3), fault(4, 5), fault(6, 7)],
     },
     true,
+  ],
+  ["a spike that ends", spike(100, "recovered"), true],
+  ["a collapse after a spike", spike(3, "recovered without load"), false, /^Metastable failure/],
+  ["a dip after a spike", spike(60, "recovered without load"), "unknown", /goodput came back/],
+  ["a machine that stays slow after a spike", spike(3, "not recovered"), "unknown", /goodput/],
+  [
+    "lasting refusals after a starved node",
+    { ...history(30, degraded(20, REFUSED)), faults: [fault(2, 3, { kind: "cpu-starve" })] },
+    false,
+    /^Metastable failure/,
   ],
   ["service only after the fault", history(9, (s) => s > 4 ? OK : REFUSED), "unknown", /between/],
 ];

@@ -382,6 +382,45 @@ Deno.test("a module can offer transactions, locks and watches, which run togethe
   }
 });
 
+Deno.test("a module whose followers refuse reads starts, and suffers its own fault", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
+  Deno.writeTextFileSync(
+    `${dir}/system.ts`,
+    `const values = new Map();
+    const script = "for await (const one of Deno.listen({ hostname: '127.0.0.1', port: +Deno.args[0] })) one.close();";
+    const command = ({ port }) => [Deno.execPath(), "eval", script, port];
+    const refuse = () => Promise.reject(Object.assign(new Error("not primary"), { notApplied: true }));
+    export default {
+      interfaces: ["setup"],
+      command,
+      setup({ host, port, members }) {
+        if (members[0].address !== host + ":" + port) throw new Error("setup got a proxy");
+      },
+      connect: ({ name }) => name !== "n1" ? { get: refuse, put: refuse } : {
+        get: async (key) => values.get(key),
+        put: async (key, value) => void values.set(key, value),
+      },
+      faults: {
+        upgrade: {
+          inject: ({ name }) => name + " is upgraded",
+          whileStopped: (node) => ["sh", "-c", 'touch upgraded; exec "$@"', "sh", ...command(node)],
+        },
+      },
+    };`,
+  );
+  try {
+    const { valid, reason, faults } = await judged({
+      system: `${dir}/system.ts`,
+      ...{ nemeses: ["upgrade"], timeLimitMs: 2000, recoveryMs: 30_000 },
+    });
+    assertEquals(valid, true, reason);
+    assertStringIncludes(faults[0]!.detail, "is upgraded");
+    assert(Deno.statSync(`${dir}/upgraded`).isFile);
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
 Deno.test("a missing or incomplete module is reported with the reason", async () => {
   const system = Deno.makeTempFileSync({ suffix: ".ts" });
   Deno.writeTextFileSync(system, "export default { command: () => [] };");

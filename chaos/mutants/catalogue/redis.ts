@@ -11,11 +11,11 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     seenIn: "optimistic transactions that are retried after any error",
     recipe: together("outcome"),
     file: "src/redis/scheduling/batch_commit.ts",
-    target: "    if (!outcome.ok) return { count, failure: outcome, writers };",
+    target: '    if (!outcome.ok) return { kind: "failed", count, failure: outcome, writers };',
     replacement: `    if (!outcome.ok && outcome.outcome === "unknown") {
-      return { ok: true, succeeded: false, results: [], appliedIndex: this.#committedIndex, timeMs: 0 };
+      return { kind: "conflict", appliedIndex: 0, timeMs: 0 };
     }
-    if (!outcome.ok) return { count, failure: outcome, writers };`,
+    if (!outcome.ok) return { kind: "failed", count, failure: outcome, writers };`,
   },
   {
     name: "nothing-found-by-a-replaced-leader",

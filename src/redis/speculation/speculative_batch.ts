@@ -4,6 +4,7 @@
 
 import { REDIS_ROUTED_PER_STEP, REDIS_TRY_MS_MAX } from "../../base/limits.ts";
 import type { LogIndex } from "../../base/ids.ts";
+import type { Failure } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
 import { MissingKeys, type ReadTracker } from "./read_tracker.ts";
@@ -17,6 +18,7 @@ import { checkReplySize, OverBudget, spentFraction, withBudget } from "../../red
 
 /** Result of executing a prefix of a batch. */
 export interface BatchResult {
+  readonly kind: "executed";
   readonly replies: readonly Reply[];
   /** For each command, whether it has written. */
   readonly writers: readonly boolean[];
@@ -37,10 +39,26 @@ export interface BatchResult {
  * command's reply.
  */
 export interface BatchRejected {
+  readonly kind: "rejected";
   readonly count: number;
   readonly reply: ErrorReply;
   /** Whether the commands before the last one have run without an error. */
   readonly blamesLast?: boolean;
+}
+
+/** A batch whose first `count` commands have failed. */
+export interface BatchFailed {
+  readonly kind: "failed";
+  readonly count: number;
+  readonly failure: Failure;
+  /** For each of these commands, whether it has written. Absent if they were not executed. */
+  readonly writers?: readonly boolean[];
+  /** Whether a cold value could not be read, which concerns only the commands that need it. */
+  readonly isOfValue?: boolean;
+}
+
+export function reject(count: number, reply: ErrorReply): BatchRejected {
+  return { kind: "rejected", count, reply };
 }
 
 /** Fraction of the work budget after which no further command joins a batch. */
@@ -48,6 +66,7 @@ const BATCH_BUDGET_FRACTION = 0.25;
 
 /** Keys that must be fetched before the first `count` commands can be executed. */
 export interface BatchNeedsKeys {
+  readonly kind: "needs-keys";
   readonly count: number;
   readonly missing: ReadonlySet<Key>;
 }
@@ -102,12 +121,12 @@ function executeWithinBudget(
       }
     }
     for (const key of readSet.guessed) missing.add(key);
-    if (missing.size > 0) return { count, missing };
+    if (missing.size > 0) return { kind: "needs-keys", count, missing };
     return buildResult(txn, readSet, txn.operations(), options, replies, writers);
   } catch (error) {
-    if (readSet.guessed.size > 0) return { count, missing: readSet.guessed };
+    if (readSet.guessed.size > 0) return { kind: "needs-keys", count, missing: readSet.guessed };
     const reply = error instanceof OverBudget ? NEEDS_TO_YIELD : toErrorReply(error);
-    return { count, reply, blamesLast: replies.length < count };
+    return { ...reject(count, reply), blamesLast: replies.length < count };
   } finally {
     txn.release();
   }
@@ -133,8 +152,10 @@ export async function executeInSlices(
     await slices.rest();
     return result;
   } catch (error) {
-    if (error instanceof MissingKeys) return { count: 1, missing: new Set(error.keys) };
-    return { count: 1, reply: toErrorReply(error) };
+    if (error instanceof MissingKeys) {
+      return { kind: "needs-keys", count: 1, missing: new Set(error.keys) };
+    }
+    return reject(1, toErrorReply(error));
   } finally {
     txn.release();
   }
@@ -150,8 +171,9 @@ function buildResult(
 ): BatchResult | BatchRejected {
   const compares = operations.length > 0 || readSet.needsLogEntry ? readSet.compares() : [];
   const reply = operations.length > 0 ? checkEntryLimits(operations, compares, limits) : undefined;
-  if (reply !== undefined) return { count: replies.length, reply };
+  if (reply !== undefined) return reject(replies.length, reply);
   return {
+    kind: "executed",
     replies,
     writers,
     operations: readSet.translate(operations),

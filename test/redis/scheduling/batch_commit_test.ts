@@ -140,6 +140,7 @@ Deno.test("a failure stops the batch, and names the writers only if they may hav
   ) {
     const keyspace = Object.assign(new FakeKeyspace(), state).script(name, response);
     assertEquals(await createCommitter(keyspace).commit(reading("a"), command), {
+      kind: "failed",
       count: 2,
       failure: TIMEOUT,
       ...expected,
@@ -158,6 +159,7 @@ Deno.test("an error is validated only if it is the final reply of a single comma
   ) {
     const keyspace = new FakeKeyspace();
     assertEquals([await createCommitter(keyspace).commit(...group), keyspace.log], [{
+      kind: "rejected",
       count: group.length,
       reply,
       blamesLast: true,
@@ -169,10 +171,12 @@ Deno.test("a locked key stops a batch that may not wait, and is otherwise polled
   const keyspace = new FakeKeyspace();
   keyspace.locked.add("k");
   assertEquals(await createCommitter(keyspace, { mayWait: false }).commit(reading()), {
+    kind: "failed",
     count: 1,
     failure: busy(["k"]),
   });
   assertEquals(await createCommitter(keyspace).commit(reading()), {
+    kind: "rejected",
     count: 1,
     reply: TOO_MANY_CONFLICTS,
   });
@@ -206,6 +210,7 @@ Deno.test("a read whose comparisons exceed one log entry becomes a long request"
       demanding({ keys: [], execute: (txn) => [readAll.execute(txn), next.execute(txn)] }),
     );
   assertEquals([await commit(reading("k0")), await commit(reading())], [[[1, null]], {
+    kind: "rejected",
     count: 1,
     reply: NEEDS_TO_YIELD,
   }]);
@@ -258,7 +263,12 @@ Deno.test("a batch that reserves in advance reserves again at its first conflict
   );
   const { committer, commit } = createCommitter(keyspace);
   committer.reservingCount = 1;
-  assertEquals(await commit(writing()), { count: 1, failure: TIMEOUT, writers: [true] });
+  assertEquals(await commit(writing()), {
+    kind: "failed",
+    count: 1,
+    failure: TIMEOUT,
+    writers: [true],
+  });
   assertEquals(keyspace.log, ["reserve k", "commit k", "release", "reserve k"]);
 });
 
@@ -284,7 +294,12 @@ Deno.test("a reservation covers only the leading commands that have run and shar
 });
 
 Deno.test("a batch that may not wait stops at keys that keep changing or whose lane takes turns", async () => {
-  const stopped = { count: 1, writers: [true], failure: { ...busy(["k"]), isReserved: true } };
+  const stopped = {
+    kind: "failed",
+    count: 1,
+    writers: [true],
+    failure: { ...busy(["k"]), isReserved: true },
+  };
   const keyspace = new FakeKeyspace(record("k"));
   assertEquals([
     await createCommitter(keyspace, { findContended: () => ["k"] }).commit(writing()),
@@ -300,6 +315,7 @@ Deno.test("a batch gives up after a bounded number of conflicts", async () => {
     ...Array(REDIS_CONFLICTS_MAX).fill(CONFLICT),
   );
   assertEquals(await createCommitter(keyspace).commit(writing()), {
+    kind: "rejected",
     count: 1,
     reply: TOO_MANY_CONFLICTS,
   });
@@ -316,7 +332,7 @@ Deno.test("a batch is abandoned when its queue closes or gives up its commands",
     const keyspace = new FakeKeyspace().script("commit", CONFLICT);
     const { commit, hooks } = createCommitter(keyspace, overrides);
     assertEquals([await commit(writing()), keyspace.log, hooks.onAttempt.calls.length], [
-      { count: 0, isAbandoned: true },
+      { kind: "abandoned" },
       log,
       attemptCount,
     ]);
@@ -325,9 +341,13 @@ Deno.test("a batch is abandoned when its queue closes or gives up its commands",
 
 Deno.test("after a conflict, an unmet demand ends the batch", async () => {
   for (
-    const [isMet, expected] of [[true, ["OK"]], [false, { count: 1, reply: DEMAND_UNMET }], [
+    const [isMet, expected] of [[true, ["OK"]], [false, {
+      kind: "rejected",
+      count: 1,
+      reply: DEMAND_UNMET,
+    }], [
       TIMEOUT,
-      { count: 1, failure: TIMEOUT },
+      { kind: "failed", count: 1, failure: TIMEOUT },
     ]]
   ) {
     const keyspace = new FakeKeyspace().script("commit", CONFLICT).script("check", isMet);
@@ -339,7 +359,7 @@ Deno.test("after a conflict, an unmet demand ends the batch", async () => {
 });
 
 Deno.test("a batch whose keys keep expiring before its commit becomes a long request", async () => {
-  const long = { count: 1, reply: NEEDS_TO_YIELD };
+  const long = { kind: "rejected", count: 1, reply: NEEDS_TO_YIELD };
   for (
     const [timeMs, count, expected] of [[110, 2, ["OK"]], [110, 3, long], [109, 3, ["OK"]], [
       0,
@@ -354,7 +374,7 @@ Deno.test("a batch whose keys keep expiring before its commit becomes a long req
 });
 
 Deno.test("undeclared keys are read in further rounds, and only a certain foreign key moves a command", async () => {
-  const elsewhere = { count: 1, reply: ELSEWHERE };
+  const elsewhere = { kind: "rejected", count: 1, reply: ELSEWHERE };
   for (
     const [body, expected, log] of [
       [(txn) => txn.get("a").value, ["abc"], ["read k", "read k a"]],
@@ -378,13 +398,13 @@ Deno.test("a batch does not grow between its rounds", async () => {
 });
 
 Deno.test("a command whose key names keep changing soon becomes a long request, or leaves its queue", async () => {
-  const long = { count: 1, reply: NEEDS_TO_YIELD };
+  const long = { kind: "rejected", count: 1, reply: NEEDS_TO_YIELD };
   const readAll = (txn, round) => numbered(round + 1).forEach((key) => txn.get(key));
   const readLast = (txn, round) => txn.get(`k${round}`);
   for (
     const [readMore, changes, leaves, expected, roundCount, conflicts] of [
       [readLast, true, false, long, 3, ["1 k", "2 k"]],
-      [readLast, true, true, { count: 0, isAbandoned: true }, 2, ["1 k"]],
+      [readLast, true, true, { kind: "abandoned" }, 2, ["1 k"]],
       [readLast, false, true, long, REDIS_READ_ROUNDS_MAX, []],
       [readAll, true, true, long, REDIS_READ_ROUNDS_MAX, []],
     ]
@@ -411,18 +431,20 @@ Deno.test("a command on a remote collection is isolated and forwarded, or else b
       canForward: () => canForward,
     })
       .commit(...group, countingSet());
-  assertEquals(await commit(true), { count: 1, sendTo: 7 });
+  assertEquals(await commit(true), { kind: "forward", count: 1, partition: 7 });
   assertEquals(await commit(true, reading("a")), {
+    kind: "rejected",
     count: 2,
     reply: NEEDS_REMOTE_COLLECTION,
     blamesLast: true,
   });
-  assertEquals(await commit(false), { count: 1, reply: NEEDS_TO_YIELD });
+  assertEquals(await commit(false), { kind: "rejected", count: 1, reply: NEEDS_TO_YIELD });
 });
 
 Deno.test("a collection that the local replica has moved past counts as a conflict", async () => {
   const keyspace = Object.assign(createRemote(largeRecord("k")), { hasApplied: () => true });
   assertEquals(await createCommitter(keyspace).commit(countingSet()), {
+    kind: "rejected",
     count: 1,
     reply: TOO_MANY_CONFLICTS,
   });

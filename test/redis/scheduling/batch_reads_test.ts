@@ -71,9 +71,8 @@ Deno.test("a read from the leader is limited in keys, with more room for one com
       submit: asyncSpy(failureOf("timeout")),
     });
     const chooseWith = (excess) => choose(Array(commandCount).fill({ keys: createKeys(excess) }));
-    assertEquals([await chooseWith(0), await chooseWith(1)], [{ failure: failureOf("timeout") }, {
-      reply: NEEDS_TO_YIELD,
-    }]);
+    assertEquals((await chooseWith(0)).failure, failureOf("timeout"));
+    assertEquals((await chooseWith(1)).reply, NEEDS_TO_YIELD);
   }
 });
 

@@ -41,7 +41,7 @@ const GONE = failureOf("history-gone");
 
 /** Returns the reply of the request, or why it has stopped. */
 async function run(keyspace: FakeKeyspace, command, options = {}, canForward = false) {
-  const { replies, reply, failure, sendTo } = await runLongRequest(
+  const { replies, reply, failure, partition: sendTo } = await runLongRequest(
     keyspace.createOptions(options),
     command,
     canForward,

@@ -27,7 +27,7 @@ const FORWARDABLE = { forwardable: { call: { client: { isForwarded: false } } } 
 const toReply = (result) => result.ok ? result.reply : result;
 
 function createExecutor(keyspace: FakeKeyspace, overrides = {}) {
-  const runLong = asyncSpy({ replies: ["long"], untidy: [] });
+  const runLong = asyncSpy({ kind: "executed", replies: ["long"], untidy: [] });
   const executor = new OptimisticExecutor(keyspace.createOptions({ runLong, ...overrides }));
   const submit = (command) => executor.submit(7, command, command.owner).then(toReply);
   return {
@@ -143,7 +143,7 @@ Deno.test("a long command holds up only its owner's later commands", async () =>
     );
     await until(() => keyspace.log.length === 2);
     assertEquals([keyspace.log, onDiscarded.calls.length], [["commit a", "commit c"], 1]);
-    done.resolve({ replies: ["long"], untidy: [] });
+    done.resolve({ kind: "executed", replies: ["long"], untidy: [] });
     assertEquals(await replies, ["OK", "long", "OK", "OK"]);
   }
 });
@@ -207,7 +207,9 @@ Deno.test("a command that needs another partition or a remote collection runs th
 
 Deno.test("the sorted sets that a long command leaves untidy are collected", async () => {
   const keyspace = new FakeKeyspace();
-  await createExecutor(keyspace, { runLong: asyncSpy({ replies: [1], untidy: ["z"] }) }).submit({
+  await createExecutor(keyspace, {
+    runLong: asyncSpy({ kind: "executed", replies: [1], untidy: ["z"] }),
+  }).submit({
     isLong: true,
   });
   await until(() => keyspace.log.includes("validate z"));

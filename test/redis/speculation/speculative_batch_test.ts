@@ -102,9 +102,17 @@ Deno.test("a key that one command creates and the next deletes appears in the wr
 
 Deno.test("missing keys are collected from all commands, and outweigh the errors after them", () => {
   const group = [reading("x1"), failing(REJECTED), reading("x2")];
-  assertEquals(execute(group), { count: 3, missing: new Set(["x1", "x2"]) });
-  assertEquals(execute(group, { guesses: true }), { count: 2, missing: new Set(["x1"]) });
-  assertEquals(execute([reading("x1")], { guesses: true }), { count: 1, missing: new Set(["x1"]) });
+  assertEquals(execute(group), { kind: "needs-keys", count: 3, missing: new Set(["x1", "x2"]) });
+  assertEquals(execute(group, { guesses: true }), {
+    kind: "needs-keys",
+    count: 2,
+    missing: new Set(["x1"]),
+  });
+  assertEquals(execute([reading("x1")], { guesses: true }), {
+    kind: "needs-keys",
+    count: 1,
+    missing: new Set(["x1"]),
+  });
 });
 
 Deno.test("an error names the command that has raised it, unless it arises from the whole write set", () => {
@@ -116,7 +124,12 @@ Deno.test("an error names the command that has raised it, unless it arises from 
       NEEDS_TO_YIELD,
     ]]
   ) {
-    assertEquals(execute([reading(), command, reading()]), { count: 2, reply, blamesLast: true });
+    assertEquals(execute([reading(), command, reading()]), {
+      kind: "rejected",
+      count: 2,
+      reply,
+      blamesLast: true,
+    });
   }
   const huge = toCommand(
     "k",
@@ -163,11 +176,11 @@ Deno.test("a long request yields around building its transaction, and once more 
 Deno.test("a long request reports missing keys, an oversized reply and an internal error", async () => {
   for (
     const [body, expected] of [
-      [(txn) => txn.get("x"), { missing: new Set(["x"]) }],
+      [(txn) => txn.get("x"), { kind: "needs-keys", missing: new Set(["x"]) }],
       [() => new DeferredString(REDIS_REPLY_SIZE_BYTES_MAX, spy()), { reply: REPLY_TOO_LARGE }],
       [() => Promise.reject("a bug"), {
         reply: new ErrorReply("ERR the command failed, and nothing was done: a bug"),
       }],
     ]
-  ) assertEquals((await executeLong(body)).result, { count: 1, ...expected });
+  ) assertEquals((await executeLong(body)).result, { kind: "rejected", count: 1, ...expected });
 });

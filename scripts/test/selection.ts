@@ -104,6 +104,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/reach/reach_test.ts",
   "test/sim/read_replicas_test.ts",
   "test/sim/redis_contention_test.ts",
+  "test/sim/redis_edit_cost_test.ts",
   "test/sim/redis_large_collections_test.ts",
   "test/sim/redis_partition_count_test.ts",
   "test/sim/replace_test.ts",

@@ -117,6 +117,11 @@ export class SortedSet {
       : this.countBefore((scored) => compare(scored, { member, score }));
   }
 
+  /** Returns the number of members whose score is below `score`, or with `orEqual` at most that. */
+  countBelow(score: number, orEqual: boolean): number {
+    return this.countBefore((own) => own.score < score || orEqual && own.score === score ? -1 : 1);
+  }
+
   /** Returns the number of members for which `order` is negative, by binary search. */
   countBefore(order: Order): number {
     return countBefore(this.#ranked, this.size, order);

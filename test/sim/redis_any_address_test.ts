@@ -164,15 +164,15 @@ Deno.test("a script that EVAL has brought to one node runs by its digest at the 
   });
 });
 
-/** Returns the user of a node that has no replica of `key`, and so forwards scripts on it. */
+/** Returns the user of a node that has no replica of `key`, and so forwards its SMEMBERS. */
 async function connectFarFrom(cluster: IdleCluster, key: string): Promise<RedisUser> {
   const far = cluster.nodes.find(({ process }) => {
     const { api } = process!.running!.node;
     return api.applied(api.partitionOf(key)) === undefined;
   });
   const user = await RedisUser.connect(cluster, far!);
-  // A smaller collection would be read as one value.
-  assertEquals(await user.call("SADD", key, ...numbered(2500, "m".repeat(500))), 2500);
+  // A smaller collection would fit in an excerpt.
+  assertEquals(await user.call("SADD", key, ...numbered(2500, "m".repeat(20))), 2500);
   return user;
 }
 
@@ -182,11 +182,11 @@ Deno.test("SCRIPT FLUSH keeps its place in a pipeline of forwarded scripts", asy
     const digest = await user.call(
       "SCRIPT",
       "LOAD",
-      "return redis.call('SISMEMBER', KEYS[1], 'x')",
+      "return #redis.call('SMEMBERS', KEYS[1])",
     );
     const run = ["EVALSHA", digest, 1, "set"];
     const replies = await user.pipeline([run, ["SCRIPT", "FLUSH"], run]);
-    assertEquals(replies, [0, "OK", "error: NOSCRIPT No matching script. Please use EVAL."]);
+    assertEquals(replies, [2500, "OK", "error: NOSCRIPT No matching script. Please use EVAL."]);
   });
 });
 
@@ -194,8 +194,7 @@ Deno.test("the keys that a forwarded script reads without declaring them are inv
   await withIdleCluster({ ...OPTIONS, nodes: 5 }, async (cluster) => {
     const user = await connectFarFrom(cluster, "set");
     await user.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON"]]);
-    const script =
-      "redis.call('SISMEMBER', KEYS[1], 'x'); return #redis.call('MGET', unpack(ARGV))";
+    const script = "redis.call('SMEMBERS', KEYS[1]); return #redis.call('MGET', unpack(ARGV))";
     for (const [count, invalidated] of [[1, ["{set}0"]], [300, null]]) {
       assertEquals(await user.call("EVAL", script, 1, "set", ...numbered(count, "{set}")), count);
       await user.call("SET", "{set}0", count);

@@ -88,17 +88,21 @@ Deno.test("LMOVE across partitions appends to a large collection that has shrunk
 Deno.test("a forwarded EXEC runs its connection commands on the connection's node", () =>
   withIdleCluster({ nodes: 4, partitions: 1, redis: true, seed: 1 }, async (cluster) => {
     const owner = await RedisUser.connect(cluster, cluster.nodes[0]);
-    await owner.call("RPUSH", "list", ...members(300));
+    await owner.call("RPUSH", "list", ...members(3000));
     await owner.pipeline([["SELECT", 3], ["SET", "where", "three"], ["SELECT", 0]]);
     for (const [i, node] of cluster.nodes.entries()) {
       const user = await RedisUser.connect(cluster, node);
       await user.call("CLIENT", "SETNAME", node.name);
-      const requests = [["RPUSH", "list", "a"], ["CLIENT", "GETNAME"], ["SELECT", 3]];
+      // The search needs more items than an excerpt has.
+      const requests = [["RPUSH", "list", "a"], ["LPOS", "list", "z"], ["CLIENT", "GETNAME"], [
+        "SELECT",
+        3,
+      ]];
       await user.call("WATCH", "list");
       await owner.call("RPUSH", "list", "b");
       assertEquals(await user.transaction(requests), null, node.name);
       assertEquals(await user.call("GET", "where"), null, node.name);
-      assertEquals(await user.transaction(requests), [302 + 2 * i, node.name, "OK"]);
+      assertEquals(await user.transaction(requests), [3002 + 2 * i, null, node.name, "OK"]);
       assertEquals(await user.call("GET", "where"), "three", node.name);
     }
   }));
@@ -129,7 +133,8 @@ for (const end of ["CLIENT KILL", "a disconnect"]) {
       await admin.call("RPUSH", "list", ...members(12_000));
       const id = await runner.call("CLIENT", "ID") as number;
       // Each listing takes a round trip, so the script lasts without using much CPU time.
-      const script = `redis.call('RPUSH', KEYS[1], 'last')
+      const script = `redis.call('LRANGE', KEYS[1], 0, 3000)
+        redis.call('RPUSH', KEYS[1], 'last')
         local untilS = redis.call('TIME')[1] + ARGV[1]
         repeat redis.call('KEYS', 'none') until redis.call('TIME')[1] + 0 > untilS`;
       const graceMs = end === "CLIENT KILL" ? 0 : REDIS_LONG_GRACE_MS;

@@ -22,9 +22,9 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a read sees every write committed before it started",
     seenIn: "Raft dissertation §6.4: reads that bypass the log",
     recipe: together("deposed"),
-    file: "src/redis/scheduling/batch_commit.ts",
-    target: "const result = readSet.isConfirmed\n",
-    replacement: "const result = readSet.timeMs >= 0\n",
+    file: "src/redis/scheduling/reads.ts",
+    target: "if (!isLocal || this.#plan.confirmed.has(partition)) return true;",
+    replacement: "if (!isLocal || partition >= 0) return true;",
   },
   {
     name: "members-that-left-are-found",

@@ -44,7 +44,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
     name: "long-request-reads-live-items",
     breaks: "a large collection does not change under a suspended script",
     recipe: long("frozen"),
-    file: "src/redis/scheduling/long_reads.ts",
+    file: "src/redis/scheduling/reads.ts",
     target: "this.#keyspace.lists(record!, true)",
     replacement: "this.#keyspace.lists(record!, false)",
   },

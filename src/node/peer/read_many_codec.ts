@@ -5,7 +5,11 @@
 //              flags u8 (1 reverse, 2 has an end) | limit u32 | start key | end key
 //              | after the ranges, optionally the size limit in bytes u32, and then
 //                optionally flags u8 (1 must not wait for locks, 2 ignores values, 4 reads a
-//                pinned view), and with flag 4 the name of its snapshot as a key
+//                pinned view, 8 takes excerpts), with flag 4 the name of its snapshot as a key,
+//                and with flag 8 the excerpt query
+//   excerpts:  items at the ends u16 | size limit u32 | u16 count, then per collection: key | u16
+//              count, then per run of wanted items: list u8 | count u32 | margin u32
+//              | either u8 0, index f64 or u8 1, u32 length, item key
 //   next:      kind u8 = 12 | read ID f64 | items received u32
 //   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
 //   check:     kind u8 = 22 | partition u32 | applied index f64 | u16 count, then comparisons as in
@@ -21,6 +25,8 @@ import type { NodeId, PartitionId, Revision } from "../../base/ids.ts";
 import { READ_MANY_PIECE_BYTES, READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import {
   copiedValue,
+  type ExcerptQuery,
+  type ItemsWanted,
   readStoredBytes,
   readStoredValue,
   ReceivedRecord,
@@ -43,6 +49,7 @@ const HAS_END = 2;
 const FAILS_FAST = 1;
 const IGNORES_VALUES = 2;
 const IS_PINNED = 4;
+const TAKES_EXCERPTS = 8;
 /** Approximate encoded size of an item in addition to its key and value. */
 const RECORD_OVERHEAD_BYTES = 64;
 
@@ -75,7 +82,7 @@ function readKey(reader: BytesReader): string {
 
 export function encodeManyReadRequest(
   partition: PartitionId,
-  { keys, ranges, sizeBytesMax, failsFast, ignoresValues, snapshotId }: ManyReadQuery,
+  { keys, ranges, sizeBytesMax, failsFast, ignoresValues, snapshotId, excerpts }: ManyReadQuery,
 ): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(1024).u8(RequestKind.ReadMany).u32(partition).u16(keys.length);
   for (const key of keys) writeKey(writer, key);
@@ -86,11 +93,41 @@ export function encodeManyReadRequest(
     writeKey(writer, end ?? "");
   }
   const flags = (failsFast ? FAILS_FAST : 0) | (ignoresValues ? IGNORES_VALUES : 0) |
-    (snapshotId === undefined ? 0 : IS_PINNED);
+    (snapshotId === undefined ? 0 : IS_PINNED) | (excerpts === undefined ? 0 : TAKES_EXCERPTS);
   if (flags !== 0) writer.u32(sizeBytesMax ?? READ_SIZE_BYTES_MAX).u8(flags);
   else if (sizeBytesMax !== undefined) writer.u32(sizeBytesMax);
   if (snapshotId !== undefined) writeKey(writer, snapshotId);
+  if (excerpts !== undefined) writeExcerptQuery(writer, excerpts);
   return writer.take();
+}
+
+function writeExcerptQuery(writer: BytesWriter, query: ExcerptQuery): void {
+  writer.u16(query.endCount).u32(query.sizeBytesMax).u16(query.wanted.size);
+  for (const [key, runs] of query.wanted) {
+    writeKey(writer, key);
+    writer.u16(runs.length);
+    for (const { list, from, count, margin } of runs) {
+      writer.u8(list).u32(count).u32(margin);
+      if (typeof from === "number") writer.u8(0).f64(from);
+      else writer.u8(1).u32(from.length).latin1(from);
+    }
+  }
+}
+
+function readExcerptQuery(reader: BytesReader): ExcerptQuery {
+  const readRun = (): ItemsWanted => {
+    const [list, count, margin] = [reader.u8(), reader.u32(), reader.u32()];
+    const from = reader.boolean() ? reader.latin1(reader.u32()) : reader.f64();
+    if (typeof from === "string" || Number.isSafeInteger(from)) {
+      return { list, from, count, margin };
+    }
+    throw new CodecError(`excerpt from the invalid index ${from}`);
+  };
+  const [endCount, sizeBytesMax] = [reader.u16(), reader.u32()];
+  const wanted = new Map(Array.from({ length: reader.u16() }, () => (
+    [readKey(reader), Array.from({ length: reader.u16() }, readRun)] as const
+  )));
+  return { endCount, sizeBytesMax, wanted };
 }
 
 /** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
@@ -107,14 +144,16 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
   });
   const bound = reader.remaining === 0 ? {} : { sizeBytesMax: reader.u32() };
   const flags = reader.remaining === 0 ? 0 : reader.u8();
-  if (flags > 7) throw new CodecError(`multi-key read with unknown flags ${flags}`);
+  if (flags > 15) throw new CodecError(`multi-key read with unknown flags ${flags}`);
   const pinned = flags & IS_PINNED ? { snapshotId: readKey(reader) } : {};
+  const excerpts = flags & TAKES_EXCERPTS ? { excerpts: readExcerptQuery(reader) } : {};
   reader.end();
   return {
     keys,
     ranges,
     ...bound,
     ...pinned,
+    ...excerpts,
     ...(flags & FAILS_FAST ? { failsFast: true } : {}),
     ...(flags & IGNORES_VALUES ? { ignoresValues: true } : {}),
   };

@@ -55,10 +55,10 @@ export class Escalation {
     return this.#acquired?.reservation;
   }
 
-  /** Returns an index of the partition that includes all earlier writes of the reserved keys. */
-  indexOf(partition: PartitionId): LogIndex {
+  /** By partition, indexes that include all earlier writes of the reserved keys. */
+  get indexes(): Map<PartitionId, LogIndex> {
     const { partitions = [], appliedIndexes = [] } = this.reservation ?? {};
-    return appliedIndexes[partitions.indexOf(partition)] ?? 0;
+    return new Map(partitions.map((partition, i) => [partition, appliedIndexes[i]]));
   }
 
   /** Adds the keys and ranges of an attempt to the set that `reserve` acquires. */

@@ -2,7 +2,6 @@
 // read. The result of the execution is valid as long as none of these keys changes (invariant:
 // validated-read-set).
 
-import type { LogIndex } from "../../base/ids.ts";
 import type { AppliedState } from "../../node/service.ts";
 import { type Lists, storedLength } from "../../store/mod.ts";
 import type {
@@ -24,13 +23,10 @@ export class MissingKeys extends Error {
   }
 }
 
-/** Source of records: the local replica, or the result of a read from the leader. */
+/** Source of records (`scheduling/reads.ts`). */
 export interface Source {
-  /**
-   * Whether it is the local replica, which lacks only cold values and other partitions' keys. Other
-   * sources present a large collection as JSON if it is small enough.
-   */
-  readonly isLocal?: boolean;
+  /** Whether every value is as it is stored. Otherwise a large collection may appear as JSON. */
+  readonly isStored?: boolean;
   has(key: Key): boolean;
   get(key: Key): RecordView | undefined;
   /** Returns the record, with an empty value, of a key that is missing only because it is cold. */
@@ -39,7 +35,7 @@ export interface Source {
   lists?(key: Key): Lists | undefined;
   /** Returns whether a prepared cross-partition transaction may be changing the key. */
   isLocked?(key: Key): boolean;
-  /** The load of the local replica. Other sources have counted their reads already. */
+  /** The load of the local replicas. A leader has counted the reads that it served. */
   readonly load?: AppliedState["load"];
   /** Returns how far the key's partition is ahead of the execution's time (`partition_times.ts`). */
   skewMs?(key: Key): number;
@@ -52,13 +48,6 @@ function shift(timeMs: PartitionTimeMs, byMs: number): PartitionTimeMs {
 export class ReadTracker {
   /** Partition time at which the commands execute. */
   readonly timeMs: PartitionTimeMs;
-  /** Applied index of the state that the records come from. */
-  readonly appliedIndex: LogIndex;
-  /**
-   * Whether the leader confirmed this state after the commands arrived. If not, a read-only result
-   * must be validated before it is returned (invariant: validated-read-only-reply).
-   */
-  readonly isConfirmed: boolean;
   /**
    * Keys that were not fetched and were assumed absent. If there are any, the execution must
    * restart.
@@ -83,28 +72,20 @@ export class ReadTracker {
    * With `guesses`, execution continues past missing records, to discover many needed keys in one
    * round.
    */
-  constructor(
-    source: Source,
-    at: Pick<AppliedState, "appliedIndex" | "timeMs">,
-    isConfirmed: boolean,
-    guesses = false,
-  ) {
+  constructor(source: Source, timeMs: PartitionTimeMs, guesses = false) {
     this.#guesses = guesses;
     this.source = source;
-    this.timeMs = at.timeMs;
-    this.appliedIndex = at.appliedIndex;
-    this.isConfirmed = isConfirmed;
+    this.timeMs = timeMs;
   }
 
   /** Returns an instance without records, in which every read throws `MissingKeys`. */
   static empty(): ReadTracker {
-    return new ReadTracker(new Map(), { appliedIndex: 0, timeMs: 0 }, true);
+    return new ReadTracker(new Map(), 0);
   }
 
   /** Keys in the read set that a prepared transaction may be changing. */
   get locked(): Key[] {
-    const { isLocked } = this.source;
-    return isLocked === undefined ? [] : this.#seen.keys().filter((key) => isLocked(key)).toArray();
+    return this.#seen.keys().filter((key) => this.source.isLocked?.(key)).toArray();
   }
 
   lists(key: Key): Lists | undefined {
@@ -230,12 +211,8 @@ export class ReadTracker {
   }
 
   /** Returns the keys read, with their revisions. */
-  seen(): ReadSet {
-    const keys = Array.from(
-      this.#seen,
-      ([key, record]) => ({ key, revision: record?.revision ?? 0 }),
-    );
-    return { appliedIndex: this.appliedIndex, keys };
+  listRevisions(): ReadSet["keys"] {
+    return Array.from(this.#seen, ([key, record]) => ({ key, revision: record?.revision ?? 0 }));
   }
 
   /** Returns the keys that a later execution has read with another revision. */
@@ -247,7 +224,7 @@ export class ReadTracker {
 
   /** Returns the commit conditions: the read set is unchanged and all demands hold. */
   compares(): TxnCompare[] {
-    const seen = this.seen().keys.map(({ key, revision }) => [key, revision] as const);
+    const seen = this.listRevisions().map(({ key, revision }) => [key, revision] as const);
     return [...unchanged(seen), ...this.demands];
   }
 }

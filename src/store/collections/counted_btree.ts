@@ -160,6 +160,9 @@ export class CountedBTree {
     return point(this.#seek(position), this.#within, into);
   }
 
+  /** Announces a read of the items [from, to). A list that lacks some can then ask for all. */
+  expect(_from: number, _to: number): void {}
+
   /** Whether the last `find` found an exact match. */
   found = false;
 

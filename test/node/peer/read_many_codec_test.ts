@@ -44,6 +44,16 @@ Deno.test("flags without a size limit are sent with the default limit", () => {
   assertEquals(sizeBytesMax, READ_SIZE_BYTES_MAX);
 });
 
+Deno.test("an excerpt query survives encoding", () => {
+  const runs = [
+    { list: 1, from: -3, count: 2 ** 32 - 1, margin: 8 },
+    { list: 0, from: "\0\xff", count: 2, margin: 0 },
+  ];
+  const excerpts = { endCount: 4, wanted: new Map([["k", runs]]), sizeBytesMax: 1000 };
+  const query = { keys: ["k"], ranges: [], sizeBytesMax: 5, snapshotId: "s", excerpts };
+  assertEquals(readRequest(encodeManyReadRequest(7, query)), query);
+});
+
 Deno.test("unknown flags of a multi-key read or of its ranges are rejected", () => {
   const flagged = encodeManyReadRequest(3, { ...QUERY, failsFast: true });
   assertThrows(() => readRequest(flagged.with(-1, 8)), CodecError, "unknown flags 8");

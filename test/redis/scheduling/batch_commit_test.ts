@@ -115,13 +115,11 @@ Deno.test("a confirmed state serves all later rounds of its batch", async () => 
   assertEquals(keyspace.log, ["validate k", "confirm 7", "load k"]);
 });
 
-Deno.test("a follower takes the leader's time from its commits, and executes only on a state that has them", async () => {
+Deno.test("a follower executes only on a state that has its last commit", async () => {
   const keyspace = Object.assign(new FakeKeyspace(), { isLeader: false });
   keyspace.script("commit", { ...CONFLICT, succeeded: true, appliedIndex: 12 });
   const { commit } = createCommitter(keyspace);
-  await commit(toCommand("", () => (keyspace.clock.nowMs = 9000)));
   await commit(writing());
-  keyspace.clock.nowMs += 9000;
   await commit(writing());
   assertEquals(keyspace.log, ["confirm 7", "commit k", "await 12", "read k", "commit k"]);
 });
@@ -390,6 +388,15 @@ Deno.test("undeclared keys are read in further rounds, and only a certain foreig
   }
 });
 
+Deno.test("a command moves elsewhere if it meets a foreign key after a cold value", async () => {
+  const keyspace = new FakeKeyspace(record("k"));
+  keyspace.cold.set("k", 1);
+  const outcome = await createCommitter(keyspace).commit(
+    toCommand("k", (txn) => txn.get("k") && txn.get("far")),
+  );
+  assertEquals(outcome.reply, ELSEWHERE);
+});
+
 Deno.test("a batch does not grow between its rounds", async () => {
   const keyspace = createRemote();
   const wait = spy(() => keyspace.clock.nowMs += REDIS_TRY_MS_MAX, 0);
@@ -451,7 +458,7 @@ Deno.test("a collection that the local replica has moved past counts as a confli
   assertEquals(keyspace.log, Array(REDIS_CONFLICTS_MAX).fill("read k"));
 });
 
-Deno.test("a pause of scripts delays a batch, and only a local state is then chosen again", async () => {
+Deno.test("a pause of scripts delays a batch, which then reads a local replica as it is", async () => {
   for (const [hasReplica, reply] of [[true, "new"], [false, "abc"]]) {
     const keyspace = Object.assign(new FakeKeyspace(record("k")), { hasReplica });
     const pause = Promise.withResolvers();
@@ -463,7 +470,7 @@ Deno.test("a pause of scripts delays a batch, and only a local state is then cho
     keyspace.records.set("k", record("k", { value: "new" }));
     pacer.isPaused = false;
     pause.resolve();
-    assertEquals([await outcome, hooks.onAttempt.calls.length], [[reply], hasReplica ? 2 : 1]);
+    assertEquals(await outcome, [reply]);
   }
 });
 

@@ -12,10 +12,7 @@ Deno.test("a batch counts each read, and each write that its log entry does not 
     countRead: (key: string) => void counted.push(`read ${key}`),
     countMergedWrite: (key: string) => void counted.push(`write ${key}`),
   } as unknown as Source["load"];
-  const readSet = new ReadTracker({ has: () => true, get: () => undefined, load }, {
-    appliedIndex: 9,
-    timeMs: 100,
-  }, true);
+  const readSet = new ReadTracker({ has: () => true, get: () => undefined, load }, 100);
   for (const key of ["k", "source", "undeclared"]) readSet.get(key);
   const commands = [["k"], ["k"], ["k", "source"], ["k"]].map((keys) => ({ keys }));
   const result = { writers: [true, false, true, true], operations: [put()] };
@@ -26,7 +23,7 @@ Deno.test("a batch counts each read, and each write that its log entry does not 
 Deno.test("a command that has written nothing only reads its keys, and a read reports its record", () => {
   const load = { countRead: spy(), countMergedWrite: spy() };
   const source = { has: () => true, get: record, load };
-  const readSet = new ReadTracker(source, { appliedIndex: 1, timeMs: 0 }, true);
+  const readSet = new ReadTracker(source, 0);
   readSet.get("k");
   const result = { writers: [false, false, true], operations: [put()] };
   countBatch(Array(3).fill({ keys: ["k"] }), result, readSet);

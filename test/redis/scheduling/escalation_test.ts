@@ -39,9 +39,9 @@ Deno.test("a reservation covers the keys of all attempts, and shares those that 
     { start: "b", isRange: false, writes: false },
     { start: "c", isRange: false, writes: false },
   ]);
-  assertEquals([7, 8, 9].map((partition) => escalation.indexOf(partition)), [70, 80, 0]);
+  assertEquals(escalation.indexes, new Map([[7, 70], [8, 80]]));
   escalation.release();
-  assertEquals([escalation.reservation, escalation.indexOf(7)], [undefined, 0]);
+  assertEquals([escalation.reservation, escalation.indexes.size], [undefined, 0]);
 });
 
 Deno.test("keys that keep changing are reserved by their common prefix, unless it is empty", async () => {

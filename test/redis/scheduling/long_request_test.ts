@@ -1,6 +1,7 @@
 // Tests the attempts of a request that needs more than one time slice.
 
 import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../../src/base/levels.ts";
 import {
   REDIS_CONFLICTS_MAX,
   REDIS_LONG_HELD_BYTES_MAX,
@@ -14,7 +15,7 @@ import {
   TOO_MANY_CONFLICTS,
 } from "../../../src/redis/scheduling/batch_commit.ts";
 import { CROSS_PARTITION_ID } from "../../../src/redis/keyspace/cross_partition.ts";
-import { TOO_MUCH_HELD } from "../../../src/redis/scheduling/long_reads.ts";
+import { TOO_MUCH_HELD } from "../../../src/redis/scheduling/reads.ts";
 import { runLongRequest } from "../../../src/redis/scheduling/long_request.ts";
 import { LongTurns } from "../../../src/redis/scheduling/long_turns.ts";
 import { OutOfTime } from "../../../src/redis/speculation/slices.ts";
@@ -49,24 +50,32 @@ async function run(keyspace: FakeKeyspace, command, options = {}, canForward = f
   return replies === undefined ? reply ?? failure ?? { sendTo } : replies[0];
 }
 
+/** Returns a keyspace whose leaders send no excerpts. */
+function createOld(keyspace: FakeKeyspace): FakeKeyspace {
+  return Object.assign(keyspace, { levelOf: () => Level.OneCluster });
+}
+
+/** Reads two keys of a remote partition at different indexes, which needs a validation. */
+function readingTwice(keyspace: FakeKeyspace) {
+  return toCommand("k", (txn) => (txn.get("k"), keyspace.appliedIndex++, txn.get("a") ?? null));
+}
+
 function createRemote(...records: RecordView[]): FakeKeyspace {
   return Object.assign(new FakeKeyspace(...records), { hasReplica: false });
 }
 
 Deno.test("a long request commits or validates, runs its side effects, and frees its admission", async () => {
   for (
-    const [command, reply, log, index] of [[writing(), "OK", "commit k", 9], [
-      reading(),
-      null,
-      "validate k",
-      0,
-    ]]
+    const [command, reply, log, index] of [
+      [writing(), "OK", ["read k", "commit k"], 9],
+      [reading(), null, ["read k"], 0],
+    ]
   ) {
     const [keyspace, onDone] = [createRemote(), spy()];
     const turns = new LongTurns(keyspace.clock);
     assertEquals(await run(keyspace, reporting(command, onDone), { turns }), reply);
     assertEquals([keyspace.log, onDone.calls, turns.size], [
-      ["confirm 7", "read k", log],
+      log,
       [[index]],
       0,
     ]);
@@ -126,13 +135,13 @@ Deno.test("a failure of any step ends a long request", async () => {
   const diverged = { ...CONFLICT, succeeded: true, results: [{ kind: "failed" }] };
   for (
     const [keyspace, command, expected] of [
-      [createRemote().script("confirm", TIMEOUT), reading(), TIMEOUT],
+      [new FakeKeyspace().script("confirm", TIMEOUT), reading(), TIMEOUT],
       [
         createRemote().script("read", undefined, TIMEOUT),
         { ...reading("a"), keys: ["k"] },
         TIMEOUT,
       ],
-      [createRemote().script("validate", TIMEOUT), reading(), TIMEOUT],
+      [createRemote().script("validate", TIMEOUT), { ...reading(), keys: ["k", "far"] }, TIMEOUT],
       [createRemote().script("commit", TIMEOUT), writing(), TIMEOUT],
       [createRemote().script("commit", diverged), writing(), COMMIT_DIVERGED],
       [createRemote().script("commit", CONFLICT).script("reserve", TIMEOUT), writing(), TIMEOUT],
@@ -170,8 +179,8 @@ Deno.test("the fetch of a declared cold key also loads the next declared keys", 
 Deno.test("a writer reserves its keys after one conflict, and fetches all that it has read together", async () => {
   const keyspace = createRemote().script("commit", CONFLICT, CONFLICT);
   assertEquals(await run(keyspace, { ...writing("a"), keys: ["k"] }), "OK");
-  const retry = ["reserve a", "confirm 7", "read k a", "commit a", "release"];
-  assertEquals(keyspace.log, ["confirm 7", "read k", "read a", "commit a", ...retry, ...retry]);
+  const retry = ["reserve a", "read k a", "commit a", "release"];
+  assertEquals(keyspace.log, ["read k", "read a", "commit a", ...retry, ...retry]);
   assertEquals(keyspace.commits.map(({ reservation }) => reservation?.id), [undefined, 1, 1]);
 });
 
@@ -186,20 +195,20 @@ Deno.test("a long request gives up after a bounded number of conflicts", async (
 Deno.test("a reader that fails validation runs again on a snapshot, or without one if there is none", async () => {
   for (
     const [name, responses, log] of [
-      ["pin", [], ["pin 7", "read k in s", "unpin"]],
-      ["pin", [TIMEOUT], ["pin 7", "confirm 7", "read k", "validate k"]],
-      ["read", [undefined, GONE], [
+      ["pin", [], ["pin 7", "read k a in s", "unpin"]],
+      ["pin", [TIMEOUT], ["pin 7", "read k a"]],
+      ["read", [undefined, undefined, GONE], [
         "pin 7",
-        "read k in s",
+        "read k a in s",
         "unpin",
         "pin 7",
-        "read k in s",
+        "read k a in s",
         "unpin",
       ]],
     ]
   ) {
     const keyspace = createRemote().script("validate", CHANGED).script(name, ...responses);
-    assertEquals([await run(keyspace, reading()), keyspace.log.slice(3)], [null, log]);
+    assertEquals([await run(keyspace, readingTwice(keyspace)), keyspace.log.slice(3)], [null, log]);
   }
 });
 
@@ -251,11 +260,14 @@ Deno.test("running out of time on a mixed state earns one more attempt, which is
     const [reply, isValidatedTwice] of [[new OutOfTime(), false], [new ErrorReply("ERR x"), true]]
   ) {
     const keyspace = createRemote().script("validate", CHANGED).script("pin", TIMEOUT);
-    assertEquals([await run(keyspace, failing(reply)), keyspace.log.at(-1) === "validate k"], [
+    assertEquals([
+      await run(keyspace, { ...failing(reply), keys: ["k", "far"] }),
+      keyspace.log.at(-1) === "validate k",
+    ], [
       reply,
       isValidatedTwice,
     ]);
-    assert(keyspace.log.includes("pin 7"));
+    assert(keyspace.log.includes("pin 7 8"));
   }
 });
 
@@ -307,7 +319,10 @@ Deno.test("a request on a remote collection is forwarded if it can be, or else f
     ]
   ) {
     assertEquals(
-      await run(createRemote(largeRecord("k")).script("items", ...responses), countingSet()),
+      await run(
+        createOld(createRemote(largeRecord("k"))).script("items", ...responses),
+        countingSet(),
+      ),
       expected,
     );
   }
@@ -321,7 +336,7 @@ Deno.test("a collection that no snapshot has frozen is fetched, or awaits the ne
       [{ reply: new ErrorReply("ERR too much") }, ["items k in s", ...pinned]],
     ]
   ) {
-    const keyspace = new FakeKeyspace(largeRecord("k")).script("confirm", GONE);
+    const keyspace = createOld(new FakeKeyspace(largeRecord("k"))).script("confirm", GONE);
     assertEquals(await run(keyspace.script("items", response), countingSet()), 1);
     assertEquals(keyspace.log.slice(3, 6 + log.length), [...pinned, ...log]);
   }

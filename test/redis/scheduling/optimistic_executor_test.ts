@@ -152,8 +152,8 @@ Deno.test("a long command that fails stops its successors, unless it has caused 
   const full = failureOf("memory-full");
   for (
     const [stopped, expected] of [
-      [{ failure: UNKNOWN }, [UNKNOWN, TIMEOUT]],
-      [{ failure: full }, [full, "OK"]],
+      [{ kind: "failed", failure: UNKNOWN }, [UNKNOWN, TIMEOUT]],
+      [{ kind: "failed", failure: full }, [full, "OK"]],
       [{ reply: REJECTED }, [REJECTED, "OK"]],
     ]
   ) {
@@ -170,7 +170,9 @@ Deno.test("a long command may be declined, and may be forwarded unless it has be
     DECLINED,
   );
   const forwarded = { forwardable: { call: { client: { isForwarded: true } } } };
-  const runLong = asyncSpy((_, canForward) => canForward ? { sendTo: 8 } : { reply: "stays" });
+  const runLong = asyncSpy((_, canForward) =>
+    canForward ? { kind: "forward", partition: 8 } : { reply: "stays" }
+  );
   for (
     const [options, more, expected] of [
       [{ leaders: { send } }, FORWARDABLE, "sent"],

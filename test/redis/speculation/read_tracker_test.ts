@@ -4,30 +4,32 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { MissingKeys, ReadTracker } from "../../../src/redis/speculation/read_tracker.ts";
 import { hasRevision, largeRecord, record, spy, toSource } from "../doubles.ts";
 
-const AT = { appliedIndex: 9, timeMs: 100 };
+const NOW_MS = 100;
 
 Deno.test("a read set treats a key as absent from the moment it expires", () => {
   const source = toSource(
     record("due", { expiresAtMs: 100 }),
     record("live", { expiresAtMs: 101 }),
   );
-  const readSet = new ReadTracker(source, AT, true);
+  const readSet = new ReadTracker(source, NOW_MS);
   for (let i = 0; i < 2; i++) assertEquals(readSet.get("live"), source.get("live"));
   assertEquals([readSet.needsLogEntry, readSet.sizeBytes], [false, 3]);
   assertEquals(readSet.get("due"), undefined);
   assertEquals([readSet.needsLogEntry, readSet.sizeBytes, readSet.nextExpiryMs], [true, 3, 101]);
-  assertEquals(readSet.seen().keys, [{ key: "live", revision: 1 }, { key: "due", revision: 0 }]);
+  assertEquals(readSet.listRevisions(), [{ key: "live", revision: 1 }, {
+    key: "due",
+    revision: 0,
+  }]);
 });
 
 Deno.test("a read set reports the keys that it lacks, and those that have changed since", () => {
-  const earlier = new ReadTracker(toSource(record("a"), record("b"), record("c")), AT, true);
+  const earlier = new ReadTracker(toSource(record("a"), record("b"), record("c")), NOW_MS);
   const missing = assertThrows(() => earlier.need(["a", "x", "y", "x"]), MissingKeys);
   assertEquals(missing.keys, ["x", "y"]);
   for (const key of ["a", "b", "c"]) earlier.get(key);
   const later = new ReadTracker(
     toSource(record("a"), record("b", { revision: 2 })),
-    AT,
-    true,
+    NOW_MS,
     true,
   );
   for (const key of ["a", "b", "x"]) later.get(key);
@@ -41,7 +43,7 @@ function createWithColdKey(more = {}, guesses = false) {
     key === "k" && !source.has(key) ? record(key, { value: "", ...more }) : undefined;
   return {
     source,
-    readSet: new ReadTracker(Object.assign(source, { findColdMetadata }), AT, true, guesses),
+    readSet: new ReadTracker(Object.assign(source, { findColdMetadata }), NOW_MS, guesses),
   };
 }
 
@@ -96,7 +98,7 @@ Deno.test("an expired cold key stays absent once its value arrives, and a missin
 
 Deno.test("a key that was absent stays absent for the rest of the execution", () => {
   const source = { has: () => true, get: spy(undefined, record("k")) };
-  const readSet = new ReadTracker(source, AT, true);
+  const readSet = new ReadTracker(source, NOW_MS);
   assertEquals([readSet.get("k"), readSet.get("k"), readSet.size], [undefined, undefined, 1]);
 });
 
@@ -105,7 +107,7 @@ Deno.test("a read set names its locked keys and the first collection without ite
     isLocked: (key: string) => key !== "a",
     lists: (key: string) => key === "a" ? [] : undefined,
   });
-  const readSet = new ReadTracker(source, AT, true);
+  const readSet = new ReadTracker(source, NOW_MS);
   for (const key of ["a", "b"]) readSet.get(key);
   assertEquals([readSet.locked, readSet.lists("a"), readSet.withoutItems], [["b"], [], undefined]);
   readSet.get("c");

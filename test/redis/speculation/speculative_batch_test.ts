@@ -29,7 +29,7 @@ import {
 } from "../keyspace/fake_keyspace.ts";
 
 const REJECTED = new ErrorReply("ERR rejected");
-const AT = { appliedIndex: 9, timeMs: 100 };
+const NOW_MS = 100;
 const LIMITS = {
   valueSizeBytesMax: 1000,
   documentSizeBytesMax: 1000,
@@ -40,8 +40,7 @@ const LIMITS = {
 function createReadSet(guesses = false): ReadTracker {
   return new ReadTracker(
     { has: (key) => !key.startsWith("x"), get: () => undefined },
-    AT,
-    true,
+    NOW_MS,
     guesses,
   );
 }

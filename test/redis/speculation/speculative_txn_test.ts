@@ -50,13 +50,13 @@ function createTxn(
 ) {
   const found = toSource(...records);
   const source = {
-    isLocal: !showsDocuments,
+    isStored: !showsDocuments,
     has: (key) => key !== "cold" && !key.startsWith("x"),
     get: (key) => found.get(key),
     findColdMetadata: (key) => key === "cold" ? record(key, { value: "" }) : undefined,
     lists: (key) => key === "remote" ? undefined : buildLists(editsOfSet("a")),
   };
-  const readSet = new ReadTracker(source, { appliedIndex: 9, timeMs: 100 }, true);
+  const readSet = new ReadTracker(source, 100);
   return new SpeculativeTxn(readSet, {
     valueSizeBytesMax: 10_000,
     documentSizeBytesMax: 100,

@@ -1,8 +1,17 @@
-// Tests the records that one attempt of a long request reads.
+// Tests the records that one attempt of a batch or of a long request reads.
 
-import { assertEquals } from "@std/assert";
-import { REDIS_BATCH_SIZE_BYTES_MAX, REDIS_LONG_HELD_BYTES_MAX } from "../../../src/base/limits.ts";
-import { LongReads, TOO_MUCH_HELD } from "../../../src/redis/scheduling/long_reads.ts";
+import { assertEquals, assertThrows } from "@std/assert";
+import {
+  READ_RECORDS_MAX,
+  REDIS_BATCH_SIZE_BYTES_MAX,
+  REDIS_LONG_HELD_BYTES_MAX,
+  TXN_COMPARES_MAX,
+  TXN_SIZE_BYTES_MAX,
+} from "../../../src/base/limits.ts";
+import { CROSS_PARTITION_ID } from "../../../src/redis/keyspace/cross_partition.ts";
+import { ReadPlan } from "../../../src/redis/scheduling/read_plan.ts";
+import { Reads, TOO_MUCH_HELD } from "../../../src/redis/scheduling/reads.ts";
+import { MissingKeys } from "../../../src/redis/speculation/read_tracker.ts";
 import type { RecordView } from "../../../src/store/types.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { largeRecord, numbered, record, spy } from "../doubles.ts";
@@ -13,22 +22,91 @@ const TIMEOUT = failureOf("timeout");
 function createReads(state = {}, ...records: RecordView[]) {
   const { snapshot, fetched = new Map() } = state;
   const keyspace = Object.assign(new FakeKeyspace(...records), state);
-  return { keyspace, reads: new LongReads(keyspace, keyspace.clock, fetched, snapshot) };
+  const plan = Object.assign(new ReadPlan(), { items: fetched });
+  const options = { keyspace, clock: keyspace.clock, plan, partition: CROSS_PARTITION_ID };
+  /** Returns the state of a batch's next attempt, or the failure to read it. */
+  const beginBatch = async (keys = ["k"], more = {}) => {
+    const reads = new Reads({ ...options, partition: 7, batchSize: 1, confirms: false, ...more });
+    return await reads.fetch(keys, false) ?? reads.begin();
+  };
+  return { keyspace, plan, beginBatch, reads: new Reads({ ...options, confirms: true, snapshot }) };
 }
 
-Deno.test("a partition is confirmed at its first use, and the earliest time counts", async () => {
-  const { keyspace, reads } = createReads({}, record("k"));
-  assertEquals([reads.timeMs, reads.has("k")], [0, false]);
-  keyspace.script("confirm", TIMEOUT, undefined, { ok: true, appliedIndex: 1, timeMs: 50 });
+/** Returns a read set of absent keys. */
+function toReadSet(...keys: string[]) {
+  return { listRevisions: () => keys.map((key) => ({ key, revision: 0 })) };
+}
+
+Deno.test("a batch at a follower runs in its leader's time, for which it rarely asks", async () => {
+  const { keyspace, beginBatch } = createReads({ isLeader: false });
+  keyspace.script("confirm", { ok: true, appliedIndex: 8, timeMs: 500 });
+  assertEquals((await beginBatch()).timeMs, 500);
+  keyspace.clock.nowMs += 1000;
+  assertEquals((await beginBatch(["k"], { plan: new ReadPlan() })).timeMs, 1500);
+  keyspace.isLeader = true;
+  assertEquals([(await beginBatch()).timeMs, keyspace.log], [100, ["confirm 7"]]);
+});
+
+Deno.test("a batch awaits a lagging replica, and if that stays behind has only its known keys", async () => {
+  const { keyspace, plan, beginBatch } = createReads({}, record("k"), record("more"));
+  plan.raiseIndex(7, 10);
+  keyspace.script("await", keyspace.applied());
+  assertEquals((await beginBatch()).get("more"), record("more"));
+  const readSet = await beginBatch();
+  assertEquals([readSet.get("k"), readSet.get("more")], [record("k"), undefined]);
+  assertEquals([...readSet.guessed], ["more"]);
+});
+
+Deno.test("a batch across partitions uses an undeclared partition only if that has just responded", async () => {
+  const { keyspace, beginBatch } = createReads({}, record("far"));
+  const readFar = async () =>
+    (await beginBatch(["k"], { partition: CROSS_PARTITION_ID, plan: new ReadPlan() })).get("far");
+  assertEquals(await readFar(), undefined);
+  await keyspace.confirm(8);
+  assertEquals(await readFar(), record("far"));
+  keyspace.clock.nowMs += 5000;
+  assertEquals(await readFar(), undefined);
+});
+
+Deno.test("a batch's read from the leader is limited in keys, with more room for one command, and in bytes", async () => {
+  for (
+    const [batchSize, createKeys] of [
+      [2, (excess) => numbered(READ_RECORDS_MAX + excess)],
+      [1, (excess) => numbered(TXN_COMPARES_MAX + excess)],
+      [1, (excess) => ["k".repeat(TXN_SIZE_BYTES_MAX + excess)]],
+    ]
+  ) {
+    const { keyspace, beginBatch } = createReads({ hasReplica: false });
+    keyspace.script("read", TIMEOUT);
+    const begin = async (excess) => (await beginBatch(createKeys(excess), { batchSize })).code;
+    assertEquals([await begin(0), await begin(1)], ["timeout", "read-too-large"]);
+  }
+});
+
+Deno.test("a batch misses a cold value until it is fetched, and then guesses further ones", async () => {
+  const { keyspace, plan, beginBatch } = createReads({}, record("a"), record("b"));
+  keyspace.cold.set("a", 1).set("b", 1);
+  const first = await beginBatch();
+  for (const key of ["a", "far"]) assertThrows(() => first.get(key), MissingKeys);
+  await plan.fetchValues(keyspace, ["a"], 0);
+  const second = await beginBatch();
+  assertEquals([second.get("a"), second.get("b")], [record("a"), undefined]);
+  assertEquals([...second.guessed], ["b"]);
+  keyspace.hasReplica = false;
+  assertEquals(await plan.fetchValues(keyspace, ["b"], 0), undefined);
+});
+
+Deno.test("a long request confirms a partition at its first use, and the earliest time counts", async () => {
+  const { keyspace, reads } = createReads({ isLeader: false, timeMs: 0 }, record("k"));
+  assertEquals([reads.begin().timeMs, reads.has("k")], [0, false]);
+  const at = (timeMs) => ({ ok: true, appliedIndex: 1, timeMs });
+  keyspace.script("confirm", TIMEOUT, at(80), at(50));
   assertEquals(await reads.fetch(["k"], true), TIMEOUT);
   for (const keys of [["k"], ["other", "far"]]) {
     assertEquals(await reads.fetch(keys, true), undefined);
   }
-  assertEquals([reads.timeMs, reads.get("k"), keyspace.log], [50, record("k"), [
-    "confirm 7",
-    "confirm 7",
-    "confirm 8",
-  ]]);
+  assertEquals([reads.begin().timeMs, reads.get("k")], [50, record("k")]);
+  assertEquals(keyspace.log, ["confirm 7", "confirm 7", "confirm 8"]);
 });
 
 Deno.test("a cold value stays on disk until it is asked for", async () => {
@@ -54,11 +132,7 @@ Deno.test("keys come from the leader if the replica is late, or stops during a f
   const late = createReads({}, record("k"));
   late.keyspace.script("confirm", { ok: true, appliedIndex: 10, timeMs: 0 });
   await late.reads.fetch(["k"], false);
-  assertEquals([late.keyspace.log, late.keyspace.awaitCollections.calls], [[
-    "confirm 7",
-    "await 10",
-    "read k",
-  ], [[[record("k")]]]]);
+  assertEquals(late.keyspace.log, ["confirm 7", "await 10", "read k"]);
   const { keyspace, reads } = createReads({ cold: new Map([["k", 1]]) }, record("k"));
   keyspace.script("load", () => (keyspace.hasReplica = false, []));
   await reads.fetch(["k"], true);
@@ -76,7 +150,7 @@ Deno.test("a read that is too large is halved, down to one key", async () => {
   ) {
     const { keyspace, reads } = createReads({ hasReplica: false });
     keyspace.script("read", ...responses);
-    assertEquals([await reads.fetch("abcd", true), keyspace.log.slice(1)], [expected, log]);
+    assertEquals([await reads.fetch("abcd", true), keyspace.log], [expected, log]);
   }
 });
 
@@ -142,7 +216,7 @@ Deno.test("an attempt on a snapshot reads only its partitions, and needs no vali
     undefined,
     "history-gone",
   ]);
-  assertEquals([reads.timeMs, await reads.validate({ keys: [{ key: "k" }] }), keyspace.log], [
+  assertEquals([reads.begin().timeMs, await reads.validate(toReadSet("k")), keyspace.log], [
     50,
     true,
     ["read k in s"],
@@ -165,7 +239,7 @@ Deno.test("reads are validated unless they saw one unlocked state of one partiti
     await disturb(keyspace, reads);
     reads.get("b");
     assertEquals([
-      await reads.validate({ keys: [{ key: "a" }] }),
+      await reads.validate(toReadSet("a")),
       keyspace.log.includes("validate a"),
     ], [true, isValidated]);
   }
@@ -179,6 +253,6 @@ Deno.test("validation needs every partition to be unchanged, and reports a failu
     const { keyspace, reads } = createReads();
     keyspace.script("validate", ...responses);
     await reads.fetch(["k", "far"], false);
-    assertEquals(await reads.validate({ keys: [{ key: "k" }, { key: "far" }] }), expected);
+    assertEquals(await reads.validate(toReadSet("k", "far")), expected);
   }
 });

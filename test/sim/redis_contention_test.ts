@@ -21,6 +21,12 @@ Deno.test("producers at three nodes each get at least a fifth of the pushes", ()
     assertFair(await produce(cluster, EVERYWHERE, 1500, enqueue("queue")));
   }));
 
+Deno.test("pipelines at a follower get at least a fifth of the pushes and of the transactions", () =>
+  withIdleCluster(OPTIONS, async (cluster) => {
+    assertFair(await produce(cluster, [0, 1, 2], 500, push("list"), 16));
+    assertFair(await produce(cluster, [0, 1, 2], 1500, enqueue("queue"), 8));
+  }));
+
 Deno.test("twelve producers enqueue across partitions at least four times as fast as one", () =>
   withIdleCluster(OPTIONS, async (cluster) => {
     const one = await produce(cluster, [0], 1200, enqueue("q1"));

@@ -32,7 +32,7 @@ export function submitForwarded(
   { clock, requestTimeoutMs }: { readonly clock: Clock; readonly requestTimeoutMs: number },
   submit: (speculation: SpeculativeCommand) => Promise<SpeculationResult>,
 ): Promise<SpeculationResult> {
-  const limit = REDIS_FORWARDED_SIZE_BYTES_MAX;
+  const limit = client.replyShare * REDIS_FORWARDED_SIZE_BYTES_MAX;
   const execute: SpeculativeCommand["execute"] = (txn) =>
     andThen(speculation.execute(txn), (reply) => {
       if (measureReply(reply, client.resp, limit) <= limit) return reply;

@@ -56,7 +56,7 @@ Deno.test("an excerpt query survives encoding", () => {
 
 Deno.test("unknown flags of a multi-key read or of its ranges are rejected", () => {
   const flagged = encodeManyReadRequest(3, { ...QUERY, failsFast: true });
-  assertThrows(() => readRequest(flagged.with(-1, 8)), CodecError, "unknown flags 8");
+  assertThrows(() => readRequest(flagged.with(-1, 16)), CodecError, "unknown flags 16");
   const ranged = encodeManyReadRequest(3, { keys: [], ranges: [RANGE] });
   assertThrows(() => readRequest(ranged.with(8, 4)), CodecError, "unknown flags 4");
 });

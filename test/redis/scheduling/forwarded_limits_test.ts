@@ -19,7 +19,7 @@ function forward(state = {}, reply: unknown = 1) {
   const options = { clock, requestTimeoutMs: 100 };
   const result = submitForwarded(
     { keys: [], execute: () => reply },
-    { resp: 2, ...state },
+    { resp: 2, replyShare: 1, ...state },
     options,
     submit,
   );

@@ -120,7 +120,7 @@ Deno.test("a long command is sent once more, with the timeout of a long request"
   const { forward, ask } = await openForwarding(
     {},
     toResponse({ isLong: true }),
-    toResponse({ isLong: true }, ":1\r\n"),
+    toResponse({}, ":1\r\n"),
   );
   assertEquals(await forward("lpop k"), new EncodedReply(":1\r\n", false));
   assertEquals(

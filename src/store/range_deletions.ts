@@ -90,6 +90,13 @@ export interface PendingDeletion {
   readonly lockedKey: Key | undefined;
 }
 
+/** Returns whether a deletion must stop at the key. A range may be locked without its keys. */
+function isLocked(locks: LockTable, key: Key, level: number): boolean {
+  return locks.has(key) ||
+    level >= Level.Unattended &&
+      locks.isBlockedByRange({ start: key, isRange: false, writes: true });
+}
+
 /**
  * Returns the deletions that a step may advance, oldest first. Below feature level `Reservations`
  * that is only the oldest, so a locked key in its range holds up all others.
@@ -104,7 +111,10 @@ export function listPendingDeletions(
   return unfinished.slice(0, level < Level.Reservations ? 1 : Infinity).map((deletion) => {
     const { next, end } = deletion;
     const [first] = locks.size === 0 ? [] : records.range(next, end === "" ? undefined : end);
-    return { deletion, lockedKey: first && locks.has(first.key) ? first.key : undefined };
+    return {
+      deletion,
+      lockedKey: first && isLocked(locks, first.key, level) ? first.key : undefined,
+    };
   });
 }
 
@@ -119,6 +129,7 @@ export function planDeletionStep(
   timeMs: PartitionTimeMs,
   limit: number,
   locks: LockTable,
+  level: number,
 ): { readonly doomed: readonly Key[]; readonly next: Key | undefined } {
   const victims: Key[] = [];
   let last: Key | undefined;
@@ -126,7 +137,7 @@ export function planDeletionStep(
   for (const record of records.range(next, end === "" ? undefined : end)) {
     if (examined === limit) break;
     // The next step starts at the locked key, whose transaction is still unresolved.
-    if (locks.has(record.key)) return { doomed: victims, next: record.key };
+    if (isLocked(locks, record.key, level)) return { doomed: victims, next: record.key };
     examined++;
     last = record.key;
     // Expired keys are left to the reaper, and keys written after the deletion started are kept.

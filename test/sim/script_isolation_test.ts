@@ -3,12 +3,17 @@
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { EXPIRY_HOLD_MS, REDIS_LISTED_KEYS_MAX } from "../../src/base/limits.ts";
+import {
+  EXPIRY_HOLD_MS,
+  REDIS_LISTED_KEYS_MAX,
+  TXN_RANGE_COMPARES_MAX,
+} from "../../src/base/limits.ts";
 import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
 import { TestClient } from "../redis/client.ts";
 import { Incarnation } from "./clock.ts";
 import { meterCpu } from "./cpu_meter.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
+import { withSdkCluster } from "./sdk_cluster.ts";
 
 const times = <T>(count: number, one: (i: number) => T) =>
   Array.from({ length: count }, (_, i) => one(i));
@@ -135,6 +140,28 @@ Deno.test("a script that lists several partitions renames a large collection, an
     const script = "redis.call('RENAME', KEYS[1], KEYS[2]) return #redis.call('KEYS', 'k*')";
     assertEquals(await client.call("EVAL", script, 2, "{a}old", "{a}new"), 9);
     assertEquals(await other.pipeline([["EXISTS", "{a}old"], ["LLEN", "{a}new"]]), [0, 10]);
+  }));
+
+Deno.test("a script with more patterns than a commit compares finishes beside other writers", () =>
+  simulate(3, async ({ connect, repeat }) => {
+    const [client, ...others] = await Promise.all(times(5, (i) => connect(i % 3)));
+    const stops = others.map((other, i) => repeat(0, () => other.call("SET", `m:${i}`, 1)));
+    const script = `redis.call('KEYS', 'a:*')
+      for i = 0, ARGV[1] do redis.call('KEYS', 'u:' .. i .. ':*') end
+      return redis.call('SET', 'total', 0)`;
+    assertEquals(await client.call("EVAL", script, 0, TXN_RANGE_COMPARES_MAX), "OK");
+    await Promise.all(stops.map((stop) => stop()));
+  }));
+
+Deno.test("a script deletes a listed key that has a lease", () =>
+  withSdkCluster({ nodes: 3, partitions: 3, redis: true }, async ({ cluster, connect }) => {
+    await using kv = await connect();
+    await using lease = await kv.lease("owner{a}", { ttlMs: 60_000 });
+    await kv.set("service:{a}", "x", { lease });
+    const process = new Incarnation(cluster.scheduler, "user");
+    const client = new TestClient(await cluster.network.forNode(process).dial("n0:90", 1000));
+    const script = "return redis.call('DEL', unpack(redis.call('KEYS', 'service:*')))";
+    assertEquals([await client.call("EVAL", script, 0), await client.call("KEYS", "s*")], [1, []]);
   }));
 
 Deno.test("a read replica commits a script whose listing is checked against the history", () =>

@@ -95,7 +95,14 @@ Deno.test("a step keeps expired keys and those written at or after the deletion'
   for (const revision of [4, 5, 6]) records.set(recordOf(`${revision}`, "v", revision));
   records.set(recordOf("7", "v", 1, { expiresAtMs: 10 }));
   const plan = (limit) =>
-    planDeletionStep({ id: 5, next: "", end: "" }, records, 10, limit, new LockTable());
+    planDeletionStep(
+      { id: 5, next: "", end: "" },
+      records,
+      10,
+      limit,
+      new LockTable(),
+      Level.Unattended,
+    );
   assertEquals([plan(4), plan(5)], [{ doomed: ["4"], next: "7\0" }, {
     doomed: ["4"],
     next: undefined,
@@ -110,4 +117,14 @@ Deno.test("a full table drops its oldest finished deletion, and others exactly a
   assertEquals([retained(), deletions.current.id], [[1, 2], 3]);
   deletions.purge(IDEMPOTENCY_RETENTION_MS + 1);
   assertEquals(retained(), [2]);
+});
+
+Deno.test("a step stops at a locked range, unless an older release may apply it", () => {
+  const records = { range: () => ["a", "k"].map((key) => ({ key, revision: 1 })) };
+  const locks = new LockTable();
+  locks.lockRange({ start: "k", end: "l" });
+  const plan = (level) =>
+    planDeletionStep({ id: 5, next: "", end: "" }, records, 0, 9, locks, level);
+  assertEquals(plan(Level.Unattended), { doomed: ["a"], next: "k" });
+  assertEquals(plan(Level.OneCluster), { doomed: ["a", "k"], next: undefined });
 });

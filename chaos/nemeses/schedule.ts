@@ -52,6 +52,8 @@ export interface ScheduleOptions {
 
 /** Maximum extension of a fault that has not taken effect by its scheduled end. */
 const EXTENSION_MS = 2000;
+/** Number of faults with which a sequential schedule tries a nemesis, until one takes effect. */
+const ATTEMPTS_MAX = 3;
 const VERIFY_INTERVAL_MS = 200;
 const LAYERS: readonly Layer[] = ["nodes", "links", "machines"];
 
@@ -109,7 +111,7 @@ class Schedule {
     }
   }
 
-  /** Injects and heals one fault. Returns whether the nemesis must try the next node. */
+  /** Injects and heals one fault. Returns whether the nemesis must try again. */
   async #inject(nemesis: Nemesis, arena: NemesisContext, turn: number): Promise<boolean> {
     const { system, pace, awaitFailover, beforeHeal, onTurnEnd } = this.#options;
     await this.#options.beforeStrike?.(nemesis.name);
@@ -143,8 +145,8 @@ class Schedule {
         ),
       ]);
       effect = await awaitEffect(fault, arena.stopped);
-      repeats = deposed?.isGuess === true && failover?.hasStalled === false &&
-        turn < system.nodes.length;
+      const hasMissedLeader = deposed?.isGuess === true && failover?.hasStalled === false;
+      repeats = hasMissedLeader && turn < system.nodes.length || !effect.bit && turn < ATTEMPTS_MAX;
       if (failover?.isObserved === false) guessAgain(system, deposed!.node);
       if (!repeats) onTurnEnd?.(nemesis.name);
       beforeHeal?.(this.faults[place]!, sinceMs);

@@ -121,3 +121,19 @@ Deno.test("nemeses are resolved by name and matched to a system's abilities", ()
     "power-cut",
   ]]);
 });
+
+Deno.test("a sequential schedule repeats a fault that had no effect, but not for ever", async () => {
+  const recorder = new Recorder();
+  const kinds: string[] = [];
+  await runNemeses({
+    nemeses: [
+      recorder.nemesis("missed", "nodes", { bit: false }),
+      recorder.nemesis("hit", "nodes"),
+    ],
+    ...{ system: SYSTEM, random: seededRandom(1), isSequential: true },
+    // A stop ends the wait for an effect, so each fault is stopped while it is active.
+    stopped: () => recorder.active.size > 0 || kinds.includes("hit"),
+    onFault: ({ kind }, place) => kinds[place] = kind,
+  });
+  assertEquals([kinds[0], kinds[1], kinds.at(-1)], ["missed", "missed", "hit"]);
+});

@@ -6,10 +6,12 @@
 //   replica is promoted.
 // - A primary steps down if it reaches no majority for `STEP_DOWN_MS`, or if it sees a newer primary.
 // - A restarted server always starts as a replica.
+// - A replica that has diverged from the primary is rebuilt from a base backup.
 
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import process from "node:process";
 import { sleep } from "../../base/sleep.ts";
 import { split } from "../network_layout.ts";
 import { type Client, connect, DATABASE, drop, USER } from "./postgres_client.ts";
@@ -75,6 +77,10 @@ const STEP_DOWN_MS = 900;
 const FAILOVER_MS = 1600;
 /** Time without streaming after which a replica is assumed to have diverged and is rebuilt. */
 const REBUILD_MS = 3000;
+/** Matches the errors of a replica that has replayed more of an old timeline than its successor has. */
+const DIVERGED =
+  /requested timeline \d+ (does not contain|is not a child)|not in this server's history/;
+const OUTPUT_CHARACTERS_MAX = 4096;
 /** Command prefix that drops root, which PostgreSQL requires, but keeps access to root's files. */
 const UNPRIVILEGED = Deno.uid() !== 0 ? [] : [
   ...["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"],
@@ -93,10 +99,16 @@ let slowMs = 0;
 /** Highest term that any server has reported. */
 let latestTerm = 0;
 let server: ChildProcess | undefined;
+/** True if the server has refused to start because it has diverged. */
+let needsRebuild = false;
 
-function start(program: string, args: readonly string[]): ChildProcess {
+function start(
+  program: string,
+  args: readonly string[],
+  stderr: "inherit" | "pipe" = "inherit",
+): ChildProcess {
   const [first, ...rest] = [...UNPRIVILEGED, `${options.programs}/${program}`, ...args];
-  return spawn(first!, rest, { stdio: ["ignore", "inherit", "inherit"] });
+  return spawn(first!, rest, { stdio: ["ignore", "inherit", stderr] });
 }
 
 async function run(program: string, ...args: string[]): Promise<boolean> {
@@ -122,11 +134,22 @@ function startServer(isReplica: boolean): void {
     ...options.settings,
   };
   const flags = Object.entries(settings).flatMap(([key, value]) => ["-c", `${key}=${value}`]);
-  const child = start("postgres", ["-D", dataDir, ...flags]);
+  const child = start("postgres", ["-D", dataDir, ...flags], "pipe");
   server = child;
-  child.on("exit", (code) => {
-    // The chaos runner restarts the node.
-    if (server === child) Deno.exit(code === 0 ? 1 : code ?? 1);
+  needsRebuild = false;
+  let lastOutput = "";
+  child.stderr!.on("data", (chunk) => {
+    process.stderr.write(chunk);
+    lastOutput = (lastOutput + chunk).slice(-OUTPUT_CHARACTERS_MAX);
+  });
+  child.on("exit", async (code) => {
+    // The last output may arrive after the exit.
+    await sleep(ROUND_MS);
+    if (server !== child) return;
+    needsRebuild = DIVERGED.test(lastOutput);
+    // After any other exit, the chaos runner restarts the node.
+    if (needsRebuild) server = undefined;
+    else Deno.exit(code === 0 ? 1 : code ?? 1);
   });
 }
 
@@ -136,9 +159,8 @@ async function stopServer(): Promise<void> {
   server = undefined;
   for (const connection of connections.values()) drop(connection);
   connections.clear();
-  const ended = once(child, "exit");
-  child.kill("SIGQUIT");
-  await ended;
+  // A server that has just exited takes no signal.
+  if (child.kill("SIGQUIT")) await once(child, "exit");
 }
 
 /** Runs SQL on a node and returns the rows of the last statement. */
@@ -241,9 +263,9 @@ async function elect(others: readonly ServerState[]): Promise<void> {
   await query(name, "select pg_promote(false)");
   // Report the promotion now, because the next round may wait for unreachable servers.
   writeStatus({ term: latestTerm + 1, leader: name, isLinked: true, wallMs: Date.now() });
-  const term = `set synchronous_commit = local;
-    insert into terms values (${latestTerm + 1}, '${name}') on conflict do nothing;
-    reset synchronous_commit`;
+  // The commit must not wait for a replica, or an isolated primary would never get to step down.
+  const term = `begin; set local synchronous_commit = local;
+    insert into terms values (${latestTerm + 1}, '${name}') on conflict do nothing; commit`;
   while (await query(name, term).catch(() => undefined) === undefined) await sleep(ROUND_MS);
 }
 
@@ -259,13 +281,17 @@ async function watch(): Promise<never> {
   let fedMs = primaryMs;
   for (;; await sleep(ROUND_MS)) {
     const [own, ...responses] = await Promise.all([...servers.keys()].map(queryState));
+    const others = responses.filter((one) => one !== undefined);
+    const primary = others.filter((one) => one.isPrimary).sort((a, b) => b.term - a.term)[0];
+    if (needsRebuild && primary !== undefined && await copy(primary.name)) {
+      startServer(true);
+      primaryMs = fedMs = performance.now();
+    }
     if (own === undefined) continue;
     const nowMs = performance.now();
     const timeoutMs = SLOW_FACTOR * slowMs;
-    const others = responses.filter((one) => one !== undefined);
     const isMajority = 2 * (others.length + 1) > servers.size;
     if (isMajority) majorityMs = nowMs;
-    const primary = others.filter((one) => one.isPrimary).sort((a, b) => b.term - a.term)[0];
     const leader = own.isPrimary ? name : primary?.name;
     writeStatus({
       term: own.isPrimary ? own.term : primary?.term ?? own.term,

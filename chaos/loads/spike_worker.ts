@@ -21,6 +21,7 @@ export interface LoadRequest {
 /** Rates per second during a step. */
 export interface LoadResult {
   readonly offered: number;
+  /** Successes of the writes that began at the step's rate. An earlier backlog does not count. */
   readonly goodput: number;
 }
 
@@ -78,9 +79,10 @@ async function write(): Promise<boolean> {
   sent++;
   if (inFlight >= sender!.inFlightMax) return false;
   inFlight++;
+  const startRate = perSecond;
   const isOk = await sender!.send().catch(() => false);
   inFlight--;
-  if (isOk) succeeded++;
+  if (isOk && startRate === perSecond) succeeded++;
   return isOk;
 }
 

@@ -39,7 +39,7 @@ export async function runSpike(apply: ApplyLoad): Promise<Goodput | undefined> {
   if (!capacity) return undefined;
   const offer = (factor: number, durationMs = STEP_MS) =>
     apply({ perSecond: factor * capacity, durationMs });
-  // The first step also completes the writes of the measurement.
+  // The first step lets the writes of the measurement complete.
   const before = await offer(NORMAL, STEP_MS / 2) && await offer(NORMAL);
   if (!before?.goodput || before.goodput < SERVED * before.offered) return undefined;
   const during = await offer(SPIKE, SPIKE_MS);
@@ -51,7 +51,7 @@ export async function runSpike(apply: ApplyLoad): Promise<Goodput | undefined> {
     factor: during.offered / before.offered,
     afterMs: later.length * STEP_MS,
   });
-  // One good step may be no more than the backlog.
+  // One good step may be no more than a burst of late responses.
   for (let served = 0; later.length * STEP_MS < RECOVERY_MS;) {
     const result = await offer(NORMAL);
     if (result === undefined) return undefined;

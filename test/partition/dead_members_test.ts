@@ -88,7 +88,10 @@ Deno.test("a group that has dropped its dead voters grows again with each node t
 });
 
 Deno.test("a group keeps its living voters if dropping the dead one would crowd a host", () => {
-  assertEquals(describe(settle(createMap(5, 5, "aabbc"), createStatus([5]))), "12345 12345");
+  const map = createMap(5, 5, "aabbc");
+  for (const replication of [5, 3]) {
+    assertEquals(describe(settle({ ...map, replication }, createStatus([5]))), "12345 12345");
+  }
 });
 
 Deno.test("a lost member gives up its voters beside a dead one, so that it can rejoin", () => {

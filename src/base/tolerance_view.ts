@@ -44,6 +44,12 @@ export interface ToleranceView {
   readonly dead?: readonly string[];
   /** Present if data partitions have fewer voters on living members than the replication factor. */
   readonly belowReplication?: ReplicationShortfall;
+  /** Moves that hang, or were recently cancelled for lack of progress. Absent if there are none. */
+  readonly stalledMoves?: readonly {
+    readonly partition: number;
+    readonly to: readonly string[];
+    readonly isCancelled: boolean;
+  }[];
 }
 
 /** Formats the margins: "1 node, 0 zones". */

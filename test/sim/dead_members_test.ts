@@ -2,14 +2,16 @@
 // moves. The theme `no-operator` combines these at random.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { MEMBERS_MAX } from "../../src/base/limits.ts";
+// A node loads this module on demand, which takes real time.
+import "../../src/http/metrics.ts";
 import { requireHealing } from "./healing.ts";
-import { ignoringProcessExit, withIdleCluster } from "./idle_cluster.ts";
+import { ignoringProcessExit, withCluster, withIdleCluster } from "./idle_cluster.ts";
 
 const DEAD_AFTER_MS = 2000;
 const OPTIONS = { nodes: 3, partitions: 2, deadAfterMs: DEAD_AFTER_MS };
 
-const toNode = ({ process }) => process.running.node;
 const listRunning = ({ nodes }) => nodes.filter(({ process }) => process !== undefined);
 const listNames = (cluster) =>
   cluster.view(listRunning(cluster)[0]).members.map(({ name }) => name).sort();
@@ -100,6 +102,23 @@ Deno.test("a member that returns after all its peers were replaced rejoins and c
   });
 });
 
+Deno.test("a cluster rests beside a replaced member, which catches up on its return", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const [lost, other] = cluster.nodes;
+    await replace(cluster, lost, "m0");
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
+    const metrics = await cluster.scheduler.settle((await cluster.fetch(other, "/metrics")).text());
+    assertMatch(metrics, /^pontoon_members_replaced\S* 1$/m);
+    assertEquals(metrics.match(/^pontoon_link_up/gm).length, 2);
+    // A drained member gets no move that would wake the meta group.
+    await cluster.post(other, "/cluster/members", { action: "drain", node: lost.name });
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
+    lost.start();
+    await heal(cluster);
+    assertEquals(cluster.view(lost).epoch, cluster.view(other).epoch);
+  });
+});
+
 Deno.test("a member that was removed for a successor says so, and keeps its files", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const [lost, other] = cluster.nodes;
@@ -119,6 +138,28 @@ Deno.test("a member that was removed for a successor says so, and keeps its file
     }
     assert(snapshots.length > 0);
     assertEquals(listSnapshots(), snapshots);
+  });
+});
+
+Deno.test("a replaced member of an older version is told so on its return, and rejoins once upgraded", async () => {
+  const reasons = new Set();
+  const onLog = (node, _message, { reason }) => node === "n0" && reasons.add(reason);
+  await withCluster({ ...OPTIONS, onLog }, async (cluster) => {
+    const [old, other] = cluster.nodes;
+    old.reconfigure({ protocol: { oldest: 1, newest: NEWEST_LEVEL - 1 } });
+    cluster.start();
+    await cluster.settle();
+    await replace(cluster, old, "m0");
+    const isRaised = () => cluster.view(other).featureLevel.level === NEWEST_LEVEL;
+    await cluster.until("the level has risen", 10_000, isRaised);
+    reasons.clear();
+    old.start();
+    await cluster.run(3000);
+    assertMatch([...reasons].join("\n"), /rejected by the peer \(version\)/);
+    old.crash();
+    old.reconfigure({ protocol: undefined });
+    old.start();
+    await heal(cluster);
   });
 });
 
@@ -150,18 +191,21 @@ Deno.test("the status names dead members and the missing replicas, also on a res
 
 Deno.test("a repair onto a node that takes no data is cancelled, reported and made elsewhere", async () => {
   const stalls = [];
-  const onLog = (_node, _message, { event, member }) =>
-    event === "move.stalled" && stalls.push(member);
+  const onLog = (_node, _message, { event, member, partition }) =>
+    event === "move.stalled" && stalls.push(`${member} ${partition}`);
   await withIdleCluster({ ...OPTIONS, partitions: 1, onLog }, async (cluster) => {
     const stuck = launch(cluster, "stuck");
     await heal(cluster);
-    toNode(stuck).hosting.snapshotTransfers.onDatagram = () => {};
+    await cluster.waitForMoves(10_000);
+    stuck.process.running.node.hosting.snapshotTransfers.onDatagram = () => {};
     cluster.nodes[0].crash();
     const isMoving = () => cluster.view(stuck).moves.some(({ partition }) => partition === 1);
     await cluster.until("the repair starts", 10_000, isMoving);
     launch(cluster, "m0");
     await cluster.until("the repair stalls", 60_000, () => stalls.length > 0);
     await heal(cluster);
-    assertEquals([stalls, cluster.replicaCounts(stuck).stuck], [["stuck"], 0]);
+    assertEquals([stalls, cluster.replicaCounts(stuck).stuck], [["stuck 1"], 0]);
+    const { stalledMoves } = await fetchJson(cluster, stuck, "/cluster/status");
+    assertEquals(stalledMoves, [{ partition: 1, to: ["stuck"], isCancelled: true }]);
   });
 });

@@ -217,6 +217,10 @@ export const StatusSchema = z.object({
   ),
   silent: z.array(z.string()).describe("Members that did not respond."),
   dead: z.array(z.string()).optional().describe("The silent members that have been declared dead."),
+  stalledMoves: z.array(
+    z.object({ partition: z.int(), to: z.array(z.string()), isCancelled: z.boolean() }),
+  )
+    .optional().describe("Moves that hang, or were recently cancelled for lack of progress."),
   belowReplication: z.object({ partitions: z.int(), voters: z.int(), replication: z.int() })
     .optional().describe(
       "The number of data partitions with fewer voters on living members than the replication factor, and the fewest such voters.",

@@ -3,7 +3,12 @@
 // it works alike for quiesced groups, read replicas and partitions without a local replica.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
-import { intendedVoters, type PartitionEntry, type ReplicaRef } from "../../partition/mod.ts";
+import {
+  intendedVoters,
+  listVotingNodes,
+  type PartitionEntry,
+  type ReplicaRef,
+} from "../../partition/mod.ts";
 import { KEEPALIVE_STALL_MS, KEEPALIVE_TIMEOUT_MS, type Transport } from "../../transport/mod.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import { timeoutMultiplier } from "../timeout_multiplier.ts";
@@ -70,8 +75,9 @@ export class CutOffDetector {
     // A pause of this process breaks its links, and leaves it no time to dial them again.
     const elapsedMs = Math.max(0, Math.min(KEEPALIVE_STALL_MS, nowMs - this.#tickedMs));
     this.#tickedMs = nowMs;
-    const { index, map: { members, partitions } } = topology;
-    const isMeshed = members.every((to) => to.nodeId === nodeId || transport.isUsable(to.nodeId));
+    const { index, map: { partitions } } = topology;
+    const isMeshed = listVotingNodes(topology.map).values()
+      .every((to) => to === nodeId || transport.isUsable(to));
     if (!topology.isKnown || isMeshed && this.#lackingMs.size === 0) return;
     const graceMs = CUT_OFF_AFTER_MS - KEEPALIVE_TIMEOUT_MS * timeoutMultiplier(topology.map);
     const isSetReached: boolean[] = [];

@@ -3,12 +3,12 @@
 // the last upgrade. Until then, any node can be downgraded.
 //
 // This node learns the supported levels from its peer connections. The proposal lists the members
-// that were checked, so it fails if another member has joined since. A dead member without voters is
+// that were checked, so it fails if another member has joined since. A dead member without replicas is
 // not waited for, and must be upgraded before it can return.
 
 import { Level } from "../../base/levels.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { listVotingNodes, type Member, type MetaResult } from "../../partition/mod.ts";
+import type { Member, MetaResult } from "../../partition/mod.ts";
 import { type Accepted, type MetaProposals, toAdminResponse } from "../routing/meta_proposals.ts";
 import { failure } from "../api/errors.ts";
 import type { Failure, LevelView } from "../api/api_types.ts";
@@ -104,8 +104,7 @@ export class FeatureLevelManager {
   /** Returns the members that must support a level (invariant: level-raise). */
   #listAwaited(): Member[] {
     const { downtimes, topology: { map } } = this.#deps;
-    const voting = listVotingNodes(map);
-    return map.members.filter(({ nodeId }) => voting.has(nodeId) || !downtimes.isDead(nodeId));
+    return map.members.filter(({ nodeId }) => !downtimes.isReplaced(nodeId));
   }
 
   /** Returns the highest level that they all support, or undefined if one is unreachable. */

@@ -6,6 +6,8 @@
 // than ever before. A transfer that keeps restarting, or a replica that is slower than the writes,
 // therefore counts as stalled. Writing and loading a snapshot show no progress, so the timeout
 // doubles with each move to a node that stalls, until one succeeds.
+//
+// A move that hangs for another reason, such as a lost quorum, is only reported.
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import type { CancelMove, Move } from "../../partition/mod.ts";
@@ -31,6 +33,22 @@ export interface ProgressReport {
   }[];
 }
 
+/** A move that makes no progress, or was recently cancelled for that reason. */
+export interface StalledMove {
+  readonly partition: PartitionId;
+  readonly to: readonly NodeId[];
+  readonly isCancelled: boolean;
+}
+
+interface Stall {
+  /** Number of stalls since the node's last successful move. */
+  readonly count: number;
+  /** Partition of the last stall. */
+  readonly partition: PartitionId;
+  /** Time until which the node is avoided. */
+  readonly untilMs: number;
+}
+
 interface MoveWatchdogDeps extends Pick<NodeDeps, "clock" | "log" | "topology"> {
   readonly deadAfterMs: number;
   readonly fetchReports: () => Promise<ReadonlyMap<NodeId, ProgressReport>>;
@@ -42,15 +60,18 @@ interface WatchedMove {
   /** Time of the last progress. */
   sinceMs: number;
   lagMin: number;
+  /** The most bytes of a snapshot that were sent, or -1 if no transfer has been seen. */
   sentBytesMax: number;
+  /** Time from which no new replica has lagged, or the move could no longer be cancelled. */
+  waitingSinceMs: number;
   isStalled: boolean;
+  isHanging: boolean;
 }
 
 export class MoveWatchdog {
   readonly #deps: MoveWatchdogDeps;
   readonly #moves = new Map<PartitionId, WatchedMove>();
-  /** For each node, the stalls since its last successful move, and until when it is avoided. */
-  readonly #stalls = new Map<NodeId, { readonly count: number; readonly untilMs: number }>();
+  readonly #stalls = new Map<NodeId, Stall>();
   #nextCheckMs = 0;
 
   constructor(deps: MoveWatchdogDeps) {
@@ -61,6 +82,16 @@ export class MoveWatchdog {
   listStalledNodes(): Set<NodeId> {
     const nowMs = this.#deps.clock.monotonicMs();
     return new Set(this.#stalls.keys().filter((id) => nowMs < this.#stalls.get(id)!.untilMs));
+  }
+
+  /** Returns the moves that an operator should know of. */
+  listStalledMoves(): StalledMove[] {
+    const hanging = this.#moves.entries().filter(([, { isHanging }]) => isHanging)
+      .map(([partition, { targets }]) => ({ partition, to: targets, isCancelled: false }));
+    const cancelled = this.listStalledNodes().values().map((nodeId) => (
+      { partition: this.#stalls.get(nodeId)!.partition, to: [nodeId], isCancelled: true }
+    ));
+    return [...hanging, ...cancelled];
   }
 
   /** Forgets the moves' progress. Call while this node does not lead the meta group. */
@@ -104,8 +135,10 @@ export class MoveWatchdog {
       targets: move.adding.map(({ nodeId }) => nodeId),
       sinceMs: nowMs,
       lagMin: Infinity,
-      sentBytesMax: 0,
+      sentBytesMax: -1,
+      waitingSinceMs: nowMs,
       isStalled: false,
+      isHanging: false,
     };
     this.#moves.set(partition, watched);
     return watched;
@@ -115,35 +148,47 @@ export class MoveWatchdog {
     const { clock, topology } = this.#deps;
     const nowMs = clock.monotonicMs();
     for (const [partition, watched] of this.#moves) {
-      if (watched.isStalled || !isCancellable(topology.map.partitions[partition].move)) continue;
-      const findLags = ({ replicas }: ProgressReport) =>
-        replicas.find((replica) => replica.partition === partition)?.behind;
-      const leader = reports.find((report) => findLags(report) !== undefined);
-      const lags = leader && findLags(leader) || {};
-      const lagging = watched.targets.filter((nodeId) => lags[nodeId] > 0);
-      const sends = leader?.sends.filter((send) =>
-        send.partition === partition && lagging.includes(send.to)
-      ) ?? [];
-      const lag = lagging.reduce((sum, nodeId) => sum + lags[nodeId], 0);
-      const sentBytes = sends.reduce((sum, send) => sum + send.sentBytes, 0);
-      // A move that waits for a leader, a quorum or the leader's other transfers is not at fault.
-      const isWaiting = lagging.length === 0 ||
-        sends.length === 0 && leader!.sends.some(({ to }) => !lagging.includes(to));
-      if (isWaiting || lag < watched.lagMin || sentBytes > watched.sentBytesMax) {
-        watched.sinceMs = nowMs;
+      const { lagging, lag, sentBytes, isLeaderSending } = measure(reports, partition, watched);
+      const mayCancel = !watched.isStalled &&
+        isCancellable(topology.map.partitions[partition].move);
+      if (!mayCancel || lagging.length === 0) {
+        this.#reportIfHanging(partition, watched, nowMs);
+        watched.sinceMs = Math.max(watched.sinceMs, nowMs - CHECK_INTERVAL_MS);
+        continue;
       }
-      if (lagging.length > 0) watched.lagMin = Math.min(watched.lagMin, lag);
-      watched.sentBytesMax = Math.max(watched.sentBytesMax, sentBytes);
-      const timeoutMs = Math.max(0, ...lagging.map((nodeId) => this.#findTimeoutMs(nodeId)));
-      if (!isWaiting && nowMs - watched.sinceMs >= timeoutMs) {
+      watched.waitingSinceMs = nowMs;
+      watched.isHanging = false;
+      const isQueued = isLeaderSending && sentBytes < 0 && watched.sentBytesMax < 0;
+      if (isQueued) watched.sinceMs = nowMs;
+      else if (lag < watched.lagMin || sentBytes > watched.sentBytesMax) {
+        watched.sinceMs = nowMs;
+        watched.lagMin = Math.min(watched.lagMin, lag);
+        watched.sentBytesMax = Math.max(watched.sentBytesMax, sentBytes);
+      } else if (lagging.every((id) => nowMs - watched.sinceMs >= this.#findTimeoutMs(id))) {
         this.#giveUp(partition, watched, lagging, nowMs);
       }
     }
   }
 
+  #reportIfHanging(partition: PartitionId, watched: WatchedMove, nowMs: number): void {
+    const forMs = Math.round(nowMs - watched.waitingSinceMs);
+    if (watched.isHanging || forMs < this.#firstTimeoutMs) return;
+    watched.isHanging = true;
+    this.#deps.log.log("warn", "a move waits for its group, and cannot be cancelled", {
+      event: "move.hanging",
+      partition,
+      forMs,
+      remedy: "bring back the partition's voters that are down",
+    });
+  }
+
+  get #firstTimeoutMs(): number {
+    return Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, this.#deps.deadAfterMs));
+  }
+
   #findTimeoutMs(nodeId: NodeId): number {
-    const firstMs = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, this.#deps.deadAfterMs));
-    return firstMs * 2 ** Math.min(DOUBLINGS_MAX, this.#stalls.get(nodeId)?.count ?? 0);
+    return this.#firstTimeoutMs *
+      2 ** Math.min(DOUBLINGS_MAX, this.#stalls.get(nodeId)?.count ?? 0);
   }
 
   #giveUp(
@@ -156,7 +201,11 @@ export class MoveWatchdog {
     watched.isStalled = true;
     for (const nodeId of lagging) {
       const count = (this.#stalls.get(nodeId)?.count ?? 0) + 1;
-      this.#stalls.set(nodeId, { count, untilMs: nowMs + 2 * this.#findTimeoutMs(nodeId) });
+      this.#stalls.set(nodeId, {
+        count,
+        partition,
+        untilMs: nowMs + 2 * this.#findTimeoutMs(nodeId),
+      });
       log.log("warn", "a move makes no progress: cancelling it", {
         event: "move.stalled",
         partition,
@@ -166,6 +215,36 @@ export class MoveWatchdog {
       });
     }
   }
+}
+
+/** The state of a move according to its group's leader. */
+interface Progress {
+  /** The new replicas' nodes that lag. It is empty without a leader. */
+  readonly lagging: readonly NodeId[];
+  readonly lag: number;
+  /** Bytes sent of their snapshots, or -1 if no transfer is running. */
+  readonly sentBytes: number;
+  /** Whether the leader's node is sending a snapshot to any other node. */
+  readonly isLeaderSending: boolean;
+}
+
+function measure(
+  reports: readonly ProgressReport[],
+  partition: PartitionId,
+  { targets }: WatchedMove,
+): Progress {
+  const findLags = (report: ProgressReport | undefined) =>
+    report?.replicas.find((replica) => replica.partition === partition)?.behind;
+  const leader = reports.find(findLags);
+  const [lags, sends] = [findLags(leader) ?? {}, leader?.sends ?? []];
+  const lagging = targets.filter((nodeId) => lags[nodeId] > 0);
+  const own = sends.filter((send) => send.partition === partition && lagging.includes(send.to));
+  return {
+    lagging,
+    lag: lagging.reduce((sum, nodeId) => sum + lags[nodeId], 0),
+    sentBytes: own.length === 0 ? -1 : own.reduce((sum, { sentBytes }) => sum + sentBytes, 0),
+    isLeaderSending: sends.some(({ to }) => !lagging.includes(to)),
+  };
 }
 
 function isCancellable(move: Move | undefined): boolean {

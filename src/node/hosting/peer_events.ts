@@ -1,4 +1,4 @@
-// Notifies the local replicas when a peer node disconnects or is suspected of having failed.
+// Notifies the local replicas when a peer node connects, disconnects or is suspected of having failed.
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import { findLeaderPlacement } from "../../partition/mod.ts";
@@ -31,6 +31,17 @@ export function onPeerDisconnected(
 export function onPeerSuspected(hosting: ReplicaManager, topology: Topology, nodeId: NodeId): void {
   for (const { replica, peerId } of sharedWith(hosting, topology, nodeId)) {
     replica.suspectPeer(peerId);
+  }
+}
+
+/**
+ * Wakes the groups that may have quiesced without the node's learner, because it is a read replica
+ * or was dead (invariant: safe-quiescence).
+ */
+export function onPeerConnected(hosting: ReplicaManager, topology: Topology, nodeId: NodeId): void {
+  for (const { partition, replica, peerId } of sharedWith(hosting, topology, nodeId)) {
+    const { learners } = topology.map.partitions[partition];
+    if (learners.some(({ replicaId }) => replicaId === peerId)) replica.suspectPeer(peerId);
   }
 }
 

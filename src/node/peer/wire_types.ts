@@ -366,6 +366,7 @@ export interface WireReportResponse {
   redis?: string;
   deadAfterMs: number;
   dead?: string[];
+  stalledMoves?: { partition: number; to: string[]; isCancelled: boolean }[];
   work: Record<
     "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply",
     { count: number; sumSeconds: number; counts: number[] }

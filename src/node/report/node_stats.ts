@@ -2,6 +2,7 @@
 
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
+import type { Downtimes } from "../cluster/downtimes.ts";
 import { PONTOON_VERSION } from "../config.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeStats } from "../metrics.ts";
@@ -14,6 +15,7 @@ export interface StatsDeps extends NodeDeps {
   readonly wal: Wal;
   readonly memory: MemoryGuard;
   readonly router: Router;
+  readonly downtimes: Downtimes;
 }
 
 export function sampleStats(deps: StatsDeps): NodeStats {
@@ -47,7 +49,9 @@ export function sampleStats(deps: StatsDeps): NodeStats {
         reads: hosted.replica.pendingReads,
       }]
     ),
-    links: transport.status().map((link) => ({
+    links: transport.status().filter(({ nodeId }) => !deps.downtimes.isReplaced(nodeId)).map((
+      link,
+    ) => ({
       ...link,
       to: topology.member(link.nodeId)?.name ?? link.nodeId,
       up: link.outboundUp,

@@ -54,10 +54,20 @@ Deno.test("downtime counts on any node, but not while it is paused or has no met
   reachable.delete("b");
   await statusAt(2000);
   state.leader = undefined;
-  assertEquals(await statusAt(60_000), ["b", ""]);
+  assertEquals(await statusAt(4000), ["b", ""]);
   state.leader = "a";
-  clock.nowMs = 120_000;
-  assertEquals([await statusAt(121_900), await statusAt(122_000)], [["b", ""], ["b", "b"]]);
+  clock.nowMs = 6000;
+  assertEquals([await statusAt(7900), await statusAt(8000)], [["b", ""], ["b", "b"]]);
+});
+
+Deno.test("a node that was cut off for long forgets its verdicts, and asks the others again", async () => {
+  const { reachable, state, statusAt } = createHealth();
+  reachable.delete("b");
+  assertEquals(await statusAt(6000), ["b", "b"]);
+  state.leader = undefined;
+  await statusAt(60_000);
+  Object.assign(state, { leader: "a", deadElsewhere: ["b"] });
+  assertEquals([await statusAt(61_000), await statusAt(64_000)], [["b", ""], ["b", "b"]]);
 });
 
 Deno.test("a starting node adopts the others' verdict on the members that it cannot reach", async () => {

@@ -4,6 +4,9 @@ import { assertEquals } from "@std/assert";
 import { FeatureLevelManager } from "../../../src/node/cluster/feature_level_manager.ts";
 import { createFieldLog, createVirtualTime } from "../job_harness.ts";
 
+/** The version of a dead member that has been replaced. */
+const REPLACED = 0;
+
 /** Creates member a, which supports level 5, in a cluster at level 3. */
 function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
   const { scheduler, clock } = createVirtualTime();
@@ -27,9 +30,9 @@ function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
     nodeId: "a",
     newest: 5,
     topology: { map },
-    downtimes: { isDead: () => false },
+    downtimes: { isReplaced: (nodeId: string) => versions[nodeId] === REPLACED },
     hosting: { meta: () => ({ replica }) },
-    transport: { versionOf: (nodeId: string) => versions[nodeId] },
+    transport: { versionOf: (nodeId: string) => versions[nodeId] || undefined },
     metaProposals,
   } as never);
   const tickUntil = async (endMs: number) => {
@@ -74,4 +77,12 @@ Deno.test("a requested raise goes as far as all members allow, or confirms the n
     assertEquals((await scheduler.settle(manager.raise(1000))).ok, true);
     assertEquals(await tickUntil(0), [`${b} of cba at 0`]);
   }
+});
+
+Deno.test("an unreachable member holds the level back until it has been replaced", async () => {
+  const versions = { b: 5 };
+  const { manager, tickUntil } = createManager(versions);
+  assertEquals([await tickUntil(2000), manager.view().heldBackBy], [[], [{ name: "c" }]]);
+  versions.c = REPLACED;
+  assertEquals([await tickUntil(2500), manager.view().heldBackBy], [["5 of cba at 2000"], []]);
 });

@@ -16,6 +16,7 @@ function createSampler(samples = {}, { leader, versions = {}, map = createMap() 
   const { scheduler, clock } = createVirtualTime();
   const load = { setSampler: (sampler) => load.sampler = sampler };
   const hotKeys = new HotKeys({
+    downtimes: { isReplaced: () => false },
     clock,
     nodeId: A,
     hosting: { load },

@@ -28,6 +28,7 @@ function reportOf(hosted, options = {}) {
     hosting,
     memory: { state: {}, dataBytesMax },
     liveness: {},
+    watchdog: { listStalledMoves: () => [] },
     downtimes: { listDead: () => [] },
     linkCosts: { listOwn: () => [] },
     router: {},

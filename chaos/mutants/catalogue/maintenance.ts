@@ -18,8 +18,8 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     breaks: "a node is safe to stop only if a majority of caught-up voters remains",
     recipe: "deno test -A test/node/report/tolerance_test.ts",
     file: "src/node/report/tolerance.ts",
-    target: "<= BEHIND_MAX;",
-    replacement: "<= BEHIND_MAX * 1e9;",
+    target: "<= BEHIND_MAX &&",
+    replacement: "<= BEHIND_MAX * 1e9 &&",
   },
   {
     name: "recovers-from-the-longest-log",

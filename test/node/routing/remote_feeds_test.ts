@@ -30,7 +30,12 @@ class Partition {
 
   constructor(readonly random) {
     const poll = (query, waits) => this.#poll(query, waits);
-    this.feeds = new RemoteFeeds({ clock: this.clock, poll, isRemote: () => true });
+    this.feeds = new RemoteFeeds({
+      clock: this.clock,
+      poll,
+      isFull: ({ events }) => events.length === 3,
+      isRemote: () => true,
+    });
   }
 
   get head() {
@@ -181,4 +186,31 @@ Deno.test("every watcher that has seen a failure learns that the partition is ba
     await partition.clock.advance(300);
     assertEquals(watchers.filter(({ hasSource }) => hasSource === false), []);
   }
+});
+
+Deno.test("a burst of other keys neither delays idle watchers nor takes their history", async () => {
+  const partition = new Partition(seededRandom(SEED));
+  const everything = partition.watch({ kind: "prefix", prefix: "" });
+  const watchers = [..."mnopqrstuvwx"].map((name) => partition.watch({ kind: "key", key: name }));
+  await partition.clock.advance(300);
+  for (let i = 0; i < 300; i++) partition.write(`bulk/${i}`);
+  partition.write("x");
+  await partition.clock.advance(60);
+  assertEquals(watchers.at(-1).received.length, 1);
+  partition.floor = partition.revision - 100;
+  await partition.clock.advance(300);
+  assertEquals(everything.ending, "history-gone");
+  assertEquals(watchers.filter(({ ending }) => ending !== undefined), []);
+});
+
+Deno.test("a watcher that resumes from an old position delays no other", async () => {
+  const partition = new Partition(seededRandom(SEED));
+  const old = partition.head;
+  for (let i = 0; i < 300; i++) partition.write("old");
+  const filter = { kind: "prefix", prefix: "" };
+  partition.watch(filter, old);
+  const prompt = [partition.watch(filter), partition.watch({ kind: "key", key: "a" })];
+  partition.write("a");
+  await partition.clock.advance(40);
+  assertEquals(prompt.map(({ received }) => received.length), [1, 1]);
 });

@@ -22,9 +22,13 @@ export function rejectIfCutOff(context: RedisContext, client: Client): void {
   if (context.service.isCutOff && !client.isReadOnly) throw new CommandError(CUT_OFF_REPLY.text);
 }
 
-/** Sentinel clients look like any other client. A read replica is never their master. */
+/**
+ * Returns whether Sentinel clients should look for a master that reaches more partitions. They look
+ * like any other client. A read replica is never their master.
+ */
 function turnsAwaySentinelClients({ sentinel, service }: RedisContext): boolean {
-  return sentinel.isInUse && !service.isReadReplica && service.isCutOff;
+  return sentinel.isInUse && !service.isReadReplica && service.hasMap &&
+    service.isCutOffFrom(service.dataPartitions());
 }
 
 /**

@@ -1,6 +1,7 @@
 // Types of the cluster view that a node streams to its dashboard, and the function that applies a
 // delta. The server (`http/dashboard`) and the page (`dashboard/page`) share them.
 
+import type { CacheRule } from "../base/cache_rules.ts";
 import type { LoadCounts } from "../base/load_view.ts";
 import type { TieringView } from "../base/tiering_view.ts";
 import type { ToleranceView } from "../base/tolerance_view.ts";
@@ -64,6 +65,9 @@ export interface MemberRow {
   readonly memoryFull?: boolean;
   /** Number of cache entries that the node's replicas have evicted. */
   readonly evictedKeys?: number;
+  /** Memory of its cache entries, and the memory that they may fill before they are evicted. */
+  readonly cacheBytes?: number;
+  readonly cacheRoomBytes?: number;
   /** Omitted if it has neither `--tiering` nor value files. */
   readonly tiering?: TieringRow;
   readonly requestsInFlight?: number;
@@ -165,6 +169,8 @@ export interface DashboardView {
   readonly tolerance?: ToleranceView;
   /** Names of the members that lead nothing because there are too few partitions. */
   readonly idleMembers?: readonly string[];
+  /** The cache rules. Omitted if there are none, or if the reader's token is limited to prefixes. */
+  readonly caches?: readonly CacheRule[] | undefined;
   /** Partitions, sorted by number. */
   readonly partitions: readonly PartitionRow[];
   readonly moves: readonly MoveRow[];

@@ -8,6 +8,7 @@ import type { MetaResult } from "../partition/mod.ts";
 import type { ItemsQuery, RecordView } from "../store/types.ts";
 import type * as Api from "./api/api_types.ts";
 import type { ControlRequest, ControlResponse } from "./cluster/control_messages.ts";
+import type { CacheReportResponse } from "./peer/cache_codec.ts";
 import type { RequestKind } from "./peer/peer_codec.ts";
 import type { ManyReadPiece } from "./peer/read_many_codec.ts";
 import type { KeySample } from "./report/hot_keys.ts";
@@ -93,6 +94,7 @@ export type WireChecks = [
   AssertNone<Difference<ReservationResponse, Wire.WireReservationResponse>>,
   AssertNone<Difference<Api.CutProbe, Wire.WireCutRequest>>,
   AssertNone<Difference<Api.CutProbeResult, Wire.WireCutResponse>>,
+  AssertNone<Difference<CacheReportResponse, Wire.WireCacheResponse>>,
   AssertNone<Difference<MetaResult, Wire.WireMetaResponse>>,
   AssertNone<Difference<LeadsResponse, Omit<Wire.WireLeadsResponse, "traffic">>>,
   AssertNone<Difference<NodeReport, Wire.WireReportResponse>>,

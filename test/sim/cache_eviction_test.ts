@@ -122,6 +122,48 @@ for (const role of ["leader", "follower"]) {
     }));
 }
 
+Deno.test("a partition of busy entries loses none while another has idle ones", () =>
+  withCaches({ "c/": "allkeys-lru" }, { memoryMaxBytes: LIMIT_BYTES / 4 }, async (rig) => {
+    const { apis, fill, count, key, repeat, sleep } = rig;
+    const inPartition = (partition, stem, n) => names(stem, n).map((s) => key(`${s}/`, partition));
+    const busy = inPartition(1, "c/busy", 20);
+    await fill(busy, { value: new Uint8Array(100) });
+    const reading = repeat(20, (i) => apis[1].read(busy[i], OPTIONS).then(() => sleep(200)));
+    await fill(inPartition(2, "c/idle", FULL), {}, () => sleep(100));
+    await reading.stop();
+    assertEquals(count(busy), busy.length);
+  }));
+
+Deno.test("a full cache does not prevent the repair of a lost node", () => {
+  const options = { nodes: 4, partitions: 4, memoryMaxBytes: LIMIT_BYTES / 4, deadAfterMs: 5000 };
+  return withCaches({ "c/": "allkeys-lru" }, options, async ({ cluster, fill, sleep }) => {
+    await fill(names("c/", FULL / 2));
+    cluster.nodes[3].crash();
+    while (cluster.replicaCounts(cluster.nodes[0]).n3 > 0) await sleep(1000);
+    await fill(names("c/later", FULL / 8));
+  });
+});
+
+Deno.test("a write that waits for eviction until its deadline is reported as not applied", () =>
+  withCaches({ "c/": "allkeys-lru" }, { partitions: 1 }, async (rig) => {
+    const { apis, cluster, fill, sleep } = rig;
+    await fill(names("c/", FULL / 8));
+    for (const node of cluster.nodes) {
+      node.process.running.node.hosting.data(1).data.evict = () => Promise.resolve();
+      node.residentBytes = 2 * LIMIT_BYTES;
+    }
+    await sleep(1000);
+    const responses = await Promise.all(
+      names("", 30).map((_, i) =>
+        apis[i % 3].write(put("k"), undefined, { ...OPTIONS, timeoutMs: 500 + i })
+      ),
+    );
+    assertEquals(
+      new Set(responses.map((one) => `${one.code} ${one.outcome}`)),
+      new Set(["busy none"]),
+    );
+  }));
+
 Deno.test("the empty prefix spares leases, SDK objects, exceptions and other databases", () =>
   withCaches({ "": "allkeys-lru", "keep/": "noeviction" }, {}, async (rig) => {
     const { apis, fill, write, count } = rig;

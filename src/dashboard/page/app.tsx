@@ -9,6 +9,7 @@ import { dataPartitions, isUnreachable } from "../finding.ts";
 import { summarizeHealth } from "../health.ts";
 import type { DashboardView } from "../view.ts";
 import { short } from "../format.ts";
+import { Caches } from "./caches.tsx";
 import { Charts } from "./charts.tsx";
 import { storedToken, storeToken } from "./client.ts";
 import { HealthBanner } from "./health_banner.tsx";
@@ -199,6 +200,7 @@ function Cluster({ live, view }: { live: Live; view: DashboardView }) {
       <PartitionMap live={live} view={view} />
       <SlotStrips live={live} view={view} />
       <Members view={view} />
+      <Caches view={view} />
       <Tiering view={view} />
       <Charts live={live} />
       <Timeline view={view} />

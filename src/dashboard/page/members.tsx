@@ -55,8 +55,7 @@ const COLUMNS: readonly Column<MemberRow>[] = [
   { name: "Requests/s", text: (member) => orDash(member.requestsPerSecond, short) },
   {
     name: "Memory",
-    text: ({ memoryBytes, evictedKeys }) =>
-      orDash(memoryBytes, bytes) + (evictedKeys ? `, ${short(evictedKeys)} evicted` : ""),
+    text: ({ memoryBytes }) => orDash(memoryBytes, bytes),
     isBad: ({ memoryFull }) => memoryFull === true,
   },
   {

@@ -1,6 +1,7 @@
 // Builds the dashboard's view from this node's state and the other nodes' reports. The functions
 // are pure. Metrics that no node has reported are left undefined.
 
+import { type CacheRule, toCacheRuleViews } from "../../base/cache_rules.ts";
 import { isReplaced } from "../../base/roles.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { findIdleMembers } from "../../base/load_view.ts";
@@ -28,6 +29,7 @@ type Happenings = ReturnType<OverviewSource["happenings"]>;
 
 export interface ViewInputs {
   readonly cluster: ClusterView;
+  readonly caches?: readonly CacheRule[];
   readonly figures: NodeStats;
   readonly reports: Reports;
   readonly happenings: Happenings;
@@ -84,6 +86,7 @@ export function composeView(parts: ViewInputs): DashboardView {
     })),
     ...(parts.tolerance === undefined ? {} : { tolerance: parts.tolerance }),
     idleMembers: findIdleMembers(cluster),
+    ...parts.caches?.length ? { caches: toCacheRuleViews(parts.caches) } : {},
     partitions,
     moves: cluster.moves
       .filter(({ partition }) => partition !== META_PARTITION)
@@ -136,6 +139,8 @@ function memberRow(
     memoryFill: report?.memoryFill,
     memoryFull: report?.memoryFull,
     evictedKeys: report?.evictedKeys,
+    cacheBytes: report?.cacheBytes,
+    cacheRoomBytes: report?.cacheRoomBytes,
     tiering: report?.tiering,
     requestsInFlight: report?.requestsInFlight,
     clockErrorMs: clocks.get(isSelf ? "" : member.name),

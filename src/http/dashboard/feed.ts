@@ -15,7 +15,10 @@ const INTERVAL_MS = 1_000;
 /** Minimum interval between views. A node failure causes a burst of changes. */
 const CHANGE_GAP_MS = 100;
 
-type Source = Pick<NodeService, "cluster" | "stats" | "reportCollector" | "onStopping" | "ready">;
+type Source = Pick<
+  NodeService,
+  "caches" | "cluster" | "stats" | "reportCollector" | "onStopping" | "ready"
+>;
 
 /** A view with its parts serialized, so that changes can be detected by string comparison. */
 interface Composed {
@@ -43,13 +46,14 @@ function composed(view: DashboardView): Composed {
   };
 }
 
-/** Removes the names of locked keys, which are the only keys in a view. */
+/** Removes the names of locked keys and the cache rules, which are the only keys in a view. */
 function withoutKeys(all: Composed): Composed {
-  if (all.view.partitions.every(({ locks }) => locks === undefined)) return all;
+  const hasLocks = all.view.partitions.some(({ locks }) => locks !== undefined);
+  if (!hasLocks && all.view.caches === undefined) return all;
   const partitions = all.view.partitions.map((row) =>
     row.locks === undefined ? row : { ...row, locks: { ...row.locks, keys: [] } }
   );
-  return composed({ ...all.view, partitions });
+  return composed({ ...all.view, partitions, caches: undefined });
 }
 
 /** Encodes the event that updates a client from `before` to `now`. */
@@ -152,6 +156,7 @@ export class DashboardFeed {
     this.#composedMs = this.#clock.monotonicMs();
     return composed(composeView({
       cluster: this.#source.cluster(),
+      caches: this.#source.caches(),
       figures: this.#source.stats(),
       reports: reportCollector.reports(),
       happenings: reportCollector.happenings(),

@@ -244,6 +244,11 @@ export interface WireCutResponse extends WireOk {
 }
 
 /** Response to `Meta`. */
+export interface WireCacheResponse {
+  ok: true;
+  ages?: { partition: number; cacheBytes: number; agesMs: number[] }[];
+}
+
 export type WireMetaResponse =
   | { ok: true; changed: boolean; epoch: number; cachesEpoch?: number }
   | {
@@ -336,6 +341,8 @@ export interface WireReportResponse {
   memoryFill?: number;
   memoryFull?: boolean;
   evictedKeys?: number;
+  cacheBytes?: number;
+  cacheRoomBytes?: number;
   memoryRoomBytes?: number;
   tiering?: {
     state: "off" | "waiting" | "on";
@@ -478,5 +485,5 @@ export interface WireResponses {
   /** The JSON follows a binary prefix (`txn_forwarding_codec.ts`). */
   26: WireWriteResponse;
   27: WireDelegatedCutResponse;
-  28: WireOk;
+  28: WireCacheResponse;
 }

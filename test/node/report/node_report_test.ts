@@ -19,6 +19,7 @@ function reportOf(hosted, options = {}) {
   hosting.tiering.activation.state = tiering;
   hosting.tiering.valueStore.stats = () => ({ files: 0, readDuration: { count: 0 } });
   return nodeReport({
+    cacheEviction: { isOn: () => false },
     config: {},
     platform: { process, clock: { monotonicMs: () => 900 }, disk: { freeBytes: () => 1 } },
     wal: { sizeBytes: 10, retainedBytes: 5 },

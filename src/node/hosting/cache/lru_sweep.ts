@@ -2,7 +2,8 @@
 //
 // A cursor cycles through the cache ranges in key order, which covers both tiers. Each pass samples
 // the entries that it keeps. The next pass evicts the entries that are as old as the oldest eighth
-// of that sample, so the first pass only measures.
+// of that sample, so the first pass only measures. While nothing is evicted, a slow survey continues
+// the passes, so that every replica knows the size and the ages of its cache entries.
 
 import { type CacheRule, isCacheEntry, listCacheRanges } from "../../../base/cache_rules.ts";
 import type { Revision } from "../../../base/ids.ts";
@@ -12,16 +13,24 @@ import type { Key } from "../../../store/mod.ts";
 import type { StoredRecord } from "../../../store/records/record_page.ts";
 import type { DataPartition } from "../../serving/data_partition.ts";
 import { RecentReads } from "./recent_reads.ts";
+import { RevisionTimes } from "./revision_times.ts";
 
 const SAMPLE_SIZE = 512;
 /** Fraction of the entries that a pass evicts. Less is closer to LRU, and visits more keys. */
-const PASS_SHARE = 1 / 8;
+export const PASS_SHARE = 1 / 8;
+/** Number of sampled entries that `listAgesMs` looks up, and of the groups that it returns. */
+const AGES_SAMPLE_SIZE = 128;
+const AGE_GROUPS = 16;
+/** Least interval between the passes of the survey. */
+const SURVEY_INTERVAL_MS = 1000;
 /** Pause after a pass that found no entry, for each key visited. It bounds the wasted CPU time. */
 const PAUSE_MS_PER_KEY = 0.005;
 
 /** Statistics of a pass. Only `visitedKeys` includes keys other than the kept cache entries. */
 class Pass {
-  readonly lastUses: Revision[] = [];
+  readonly sample: { readonly key: Key; readonly lastUseMs: number }[] = [];
+  /** Applied index when the pass visited its first key. */
+  startIndex: Revision | undefined;
   visitedKeys = 0;
   keptKeys = 0;
   keptBytes = 0;
@@ -29,8 +38,13 @@ class Pass {
 
 export class LruSweep {
   readonly reads: RecentReads;
+  readonly times: RevisionTimes;
   /** Fraction of the entries' memory that remains to be chosen in this round. */
   share = 0;
+  /** Time for which an entry must have been unused to be chosen in this round. */
+  #ageMsMin = 0;
+  /** Number of passes that have ended in this round since its last victim. */
+  #fruitlessPasses = 0;
   readonly #partition: DataPartition;
   readonly #rules: readonly CacheRule[];
   readonly #ranges: readonly KeyRange[];
@@ -39,9 +53,11 @@ export class LruSweep {
   #searchCursor: Key = "";
   #pass = new Pass();
   /** Latest use of an entry that this pass evicts. */
-  #horizon: Revision = -1;
-  /** Memory of the entries that the previous pass kept. */
-  #cacheBytes = 0;
+  #horizonMs = -Infinity;
+  #lastPass = new Pass();
+  #lastPassEndMs = -Infinity;
+  /** Memory of the other data at the end of the last pass. */
+  #durableBytes = 0;
   #pausedUntilMs = 0;
 
   constructor(
@@ -49,11 +65,32 @@ export class LruSweep {
     rules: readonly CacheRule[],
     ports: { readonly clock: Clock; readonly random: Random },
   ) {
-    this.reads = new RecentReads(partition, rules);
+    this.reads = new RecentReads(partition, rules, ports.clock);
+    this.times = new RevisionTimes(partition, ports.clock.monotonicMs());
     this.#partition = partition;
     this.#rules = rules;
     this.#ranges = listCacheRanges(rules);
     this.#ports = ports;
+  }
+
+  /** Estimated memory of the cache entries. Data added since the last pass does not count yet. */
+  get cacheBytes(): number {
+    const { dataBytes, coldBytes } = this.#partition.store;
+    const restBytes = Math.max(0, dataBytes - coldBytes - this.#durableBytes);
+    return Math.min(this.#lastPass.keptBytes, restBytes);
+  }
+
+  /** Whether the last pass is so old that `survey` should run. */
+  get needsSurvey(): boolean {
+    return this.#lastPass.startIndex !== this.#partition.appliedIndex &&
+      this.#ports.clock.monotonicMs() >= this.#lastPassEndMs + SURVEY_INTERVAL_MS;
+  }
+
+  /** Starts a round that chooses up to `share` of the entries, among those of at least this age. */
+  beginRound(share: number, ageMsMin: number): void {
+    this.share = share;
+    this.#ageMsMin = ageMsMin;
+    this.#fruitlessPasses = 0;
   }
 
   /**
@@ -61,29 +98,75 @@ export class LruSweep {
    * victim stays in the store until its entry is applied, so a later pass may meet it again.
    */
   step(keysMax: number, victims: Map<Key, Revision>): void {
-    const { store } = this.#partition;
     const { clock, random } = this.#ports;
-    if (clock.monotonicMs() < this.#pausedUntilMs) this.share = 0;
-    for (const record of this.#listRecords(this.#cursor)) {
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#pausedUntilMs) this.share = 0;
+    const horizonMs = Math.min(this.#horizonMs, nowMs - this.#ageMsMin);
+    for (const record of this.#continuePass()) {
       const { key, revision } = record;
-      this.#cursor = key;
       if (this.share <= 0 || keysMax-- === 0) return;
       this.#pass.visitedKeys++;
       if (!this.#isEvictable(record) || victims.has(key)) continue;
-      const lastUse = this.reads.findLastUse(record);
-      const sizeBytes = store.measureMemory(record);
-      if (lastUse > this.#horizon) {
-        this.#keep(lastUse, sizeBytes);
+      const lastUseMs = this.#findLastUseMs(record, nowMs);
+      if (lastUseMs > horizonMs) {
+        this.#keep(record, lastUseMs);
         continue;
       }
       // Rounding up would evict a large value from every partition, however small the excess.
-      const ownShare = sizeBytes / Math.max(this.#cacheBytes, sizeBytes);
+      const sizeBytes = this.#partition.store.measureMemory(record);
+      const ownShare = sizeBytes / Math.max(this.#lastPass.keptBytes, sizeBytes);
       const isChosen = random.float() * ownShare < this.share;
       this.share -= ownShare;
       if (!isChosen) return;
       victims.set(key, revision);
+      this.#fruitlessPasses = 0;
     }
-    this.#endPass();
+    const { keptBytes, visitedKeys } = this.#endPass(nowMs);
+    // The first of these passes may have begun earlier, and the second may have had a stale horizon.
+    if (keptBytes === 0 || ++this.#fruitlessPasses === 3) this.share = 0;
+    if (keptBytes === 0) this.#pausedUntilMs = nowMs + visitedKeys * PAUSE_MS_PER_KEY;
+  }
+
+  /** Visits up to `keysMax` keys without choosing any, and returns how many it has visited. */
+  survey(keysMax: number): number {
+    const nowMs = this.#ports.clock.monotonicMs();
+    let count = 0;
+    for (const record of this.#continuePass()) {
+      if (count === keysMax) return count;
+      count++;
+      this.#pass.visitedKeys++;
+      if (this.#isEvictable(record)) this.#keep(record, this.#findLastUseMs(record, nowMs));
+    }
+    this.#endPass(nowMs);
+    return count;
+  }
+
+  /**
+   * Splits the entries by age into groups of equal memory, and returns the age of each group's
+   * youngest entry, oldest group first. The list is empty if no sampled entry is left.
+   */
+  listAgesMs(): number[] {
+    const { store } = this.#partition;
+    const { sample } = this.#lastPass;
+    const nowMs = this.#ports.clock.monotonicMs();
+    const stride = Math.ceil(sample.length / AGES_SAMPLE_SIZE);
+    const entries = sample.flatMap(({ key }, i) => {
+      const range = { start: key, end: `${key}\0`, reverse: false };
+      const [record] = i % stride === 0 ? store.recordsIn(range) : [];
+      if (record === undefined || !this.#isEvictable(record)) return [];
+      const ageMs = Math.max(0, nowMs - this.#findLastUseMs(record, nowMs));
+      return [{ ageMs, sizeBytes: store.measureMemory(record) }];
+    }).sort((a, b) => b.ageMs - a.ageMs);
+    const totalBytes = entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const agesMs: number[] = [];
+    let sumBytes = 0;
+    for (const { ageMs, sizeBytes } of entries) {
+      sumBytes += sizeBytes;
+      while (agesMs.length < Math.floor(AGE_GROUPS * sumBytes / totalBytes)) {
+        agesMs.push(Math.floor(ageMs));
+      }
+    }
+    return agesMs;
   }
 
   /** Looks for an evictable entry among `keysMax` keys, from where the last search ended. */
@@ -95,6 +178,15 @@ export class LruSweep {
     }
     this.#searchCursor = "";
     return false;
+  }
+
+  /** Yields the records from the cursor, which stays at the last of them. */
+  *#continuePass(): Generator<StoredRecord> {
+    this.#pass.startIndex ??= this.#partition.appliedIndex;
+    for (const record of this.#listRecords(this.#cursor)) {
+      this.#cursor = record.key;
+      yield record;
+    }
   }
 
   *#listRecords(from: Key): Generator<StoredRecord> {
@@ -114,23 +206,30 @@ export class LruSweep {
       !reservations.isReserved(record.key);
   }
 
+  /** Returns the time of the last read or write of a record. */
+  #findLastUseMs({ key, revision }: StoredRecord, nowMs: number): number {
+    return Math.max(this.times.findTimeMs(revision, nowMs), this.reads.findLastReadMs(key, nowMs));
+  }
+
   /** Adds an entry to the pass's reservoir sample. */
-  #keep(lastUse: Revision, sizeBytes: number): void {
+  #keep(record: StoredRecord, lastUseMs: number): void {
     const pass = this.#pass;
     const seen = pass.keptKeys++;
     const position = seen < SAMPLE_SIZE ? seen : this.#ports.random.int(seen + 1);
-    if (position < SAMPLE_SIZE) pass.lastUses[position] = lastUse;
-    pass.keptBytes += sizeBytes;
+    if (position < SAMPLE_SIZE) pass.sample[position] = { key: record.key, lastUseMs };
+    pass.keptBytes += this.#partition.store.measureMemory(record);
   }
 
-  #endPass(): void {
-    const { lastUses, visitedKeys, keptBytes } = this.#pass;
-    this.#horizon = lastUses.sort((a, b) => a - b)[Math.floor(lastUses.length * PASS_SHARE)] ?? -1;
-    this.#cacheBytes = keptBytes;
+  /** Starts the next pass, and returns the one that has ended. */
+  #endPass(nowMs: number): Pass {
+    const pass = this.#lastPass = this.#pass;
+    const { dataBytes, coldBytes } = this.#partition.store;
+    const sample = pass.sample.sort((a, b) => a.lastUseMs - b.lastUseMs);
+    this.#horizonMs = sample[Math.floor(sample.length * PASS_SHARE)]?.lastUseMs ?? -Infinity;
+    this.#durableBytes = Math.max(0, dataBytes - coldBytes - pass.keptBytes);
+    this.#lastPassEndMs = nowMs;
     this.#cursor = "";
     this.#pass = new Pass();
-    if (keptBytes > 0) return;
-    this.share = 0;
-    this.#pausedUntilMs = this.#ports.clock.monotonicMs() + visitedKeys * PAUSE_MS_PER_KEY;
+    return pass;
   }
 }

@@ -1,14 +1,12 @@
 // Approximate times of the last reads of a partition's cache entries, in a hash table without keys.
-// Keys that collide share a time, which can only delay an eviction. Time is counted in revisions,
-// so a record's own revision is the time of its last write. Nothing here is replicated.
+// Keys that collide share a time, which can only delay an eviction. Nothing here is replicated.
 
 import { type CacheRule, findCachePolicy } from "../../../base/cache_rules.ts";
-import type { Revision } from "../../../base/ids.ts";
 import { CACHE_READ_SLOTS_MAX, CACHE_READS_SENT_MAX } from "../../../base/limits.ts";
+import type { Clock } from "../../../platform/ports.ts";
 import type { Key } from "../../../store/mod.ts";
 
 interface ReadPartition {
-  readonly appliedIndex: Revision;
   readonly replica: { readonly isLeader: boolean };
   readonly store: { readonly size: number };
 }
@@ -23,12 +21,14 @@ function hashKey(key: Key): number {
 export class RecentReads {
   readonly #partition: ReadPartition;
   readonly #rules: readonly CacheRule[];
-  /** The low 32 bits of a revision for each slot. The length is a power of two. */
+  readonly #clock: Clock;
+  /** The low 32 bits of a monotonic time in ms for each slot, or 0. The length is a power of two. */
   #times = new Uint32Array(1);
   /** Hashes of the keys that this follower has read since it last told its leader. */
   readonly #unsent = new Set<number>();
 
-  constructor(partition: ReadPartition, rules: readonly CacheRule[]) {
+  constructor(partition: ReadPartition, rules: readonly CacheRule[], clock: Clock) {
+    this.#clock = clock;
     this.#partition = partition;
     this.#rules = rules;
   }
@@ -49,21 +49,20 @@ export class RecentReads {
   }
 
   addHash(hash: number): void {
-    const { appliedIndex, store } = this.#partition;
+    const { store } = this.#partition;
     while (this.#times.length < Math.min(2 * store.size, CACHE_READ_SLOTS_MAX)) {
       const doubled = new Uint32Array(2 * this.#times.length);
       doubled.set(this.#times);
       doubled.set(this.#times, this.#times.length);
       this.#times = doubled;
     }
-    // The read is later than the writes of the applied revision.
-    this.#times[hash & this.#times.length - 1] = appliedIndex + 1;
+    this.#times[hash & this.#times.length - 1] = Math.ceil(this.#clock.monotonicMs());
   }
 
-  /** Returns the time of the last read or write of a record. */
-  findLastUse({ key, revision }: { readonly key: Key; readonly revision: Revision }): Revision {
-    const now = this.#partition.appliedIndex + 1;
+  /** Returns the time of the last read of a key, or -Infinity if none is known. */
+  findLastReadMs(key: Key, nowMs: number): number {
+    const now = Math.ceil(nowMs);
     const time = this.#times[hashKey(key) & this.#times.length - 1];
-    return time === 0 ? revision : Math.max(revision, now - (now - time >>> 0));
+    return time === 0 ? -Infinity : now - (now - time >>> 0);
   }
 }

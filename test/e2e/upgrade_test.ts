@@ -8,6 +8,7 @@ import { connect, type Kv } from "../../src/client/mod.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { checkOutAndBuild, earlierCommit } from "../support/earlier_version.ts";
+import { compareStates } from "./state_hashes.ts";
 
 const WAIT_MS_MAX = 60_000;
 const PARTITIONS = 3;
@@ -66,33 +67,6 @@ async function putOnce(node: TestNode): Promise<{ revision: number; replayed: bo
   return { revision, replayed: response.headers.get("pontoon-replayed") === "true" };
 }
 
-interface Hashes {
-  readonly partitions: readonly { partition: number; applied: number; hash: string }[];
-}
-
-/** Waits until each partition's replicas report hashes at the same index, and compares them. */
-async function compareStates(nodes: readonly TestNode[]): Promise<void> {
-  const compared = new Set<number>();
-  await until("all replicas report a hash at the same index", WAIT_MS_MAX, async () => {
-    const responses = await Promise.all(nodes.map(async ({ http }): Promise<Hashes> => {
-      return await (await fetch(`http://${http}/cluster/hash`)).json();
-    }));
-    for (let partition = 1; partition <= PARTITIONS; partition++) {
-      const reported = responses.flatMap(({ partitions }) =>
-        partitions?.filter((one) => one.partition === partition) ?? []
-      );
-      if (
-        reported.length < nodes.length || new Set(reported.map(({ applied }) => applied)).size > 1
-      ) {
-        continue;
-      }
-      assertEquals(new Set(reported.map(({ hash }) => hash)).size, 1, JSON.stringify(reported));
-      compared.add(partition);
-    }
-    return compared.size === PARTITIONS;
-  });
-}
-
 Deno.test({
   name: `nodes of an earlier version (${commit?.slice(0, 9)}) are replaced one by one`,
   ignore: commit === undefined,
@@ -138,7 +112,7 @@ Deno.test({
         for (const counted of await counting) assert(counted > 0);
         for (let i = 0; i < COUNTERS; i++) await kv.delete(`counter-${i}`);
         await read();
-        await compareStates(cluster.nodes);
+        await compareStates(cluster.nodes, PARTITIONS, WAIT_MS_MAX);
       };
 
       const [n1, n2, n3] = cluster.nodes;
@@ -253,7 +227,7 @@ Deno.test({
         const { total, unknown } = load;
         const message = `${counts[0]} applied, ${total} acknowledged, ${unknown} unknown`;
         assert(counts[0] >= total && counts[0] <= total + unknown, message);
-        await compareStates(nodes);
+        await compareStates(nodes, PARTITIONS, WAIT_MS_MAX);
       };
       const replace = (node: TestNode, checkout: string | undefined) =>
         step(async () => {

@@ -84,13 +84,21 @@ export class EvictionModel {
 
   /** Checks that eviction has left the idle cluster neither too little data nor too much. */
   checkSize(): void {
-    const limitBytes = Math.min(...this.#limits);
-    const share = this.#measure(0, "dataBytes") / limitBytes;
-    if (share <= SHORT_SHARE && (share >= KEPT_SHARE_MIN || this.#evicted.size === 0)) return;
-    this.#host.fail("a cache fits its memory", `the data fills ${share} of the smallest limit`);
+    const shares = this.#limits.map((limit, i) =>
+      (this.#measure(i, "dataBytes") - this.#measure(i, "coldBytes")) / limit
+    );
+    const share = Math.max(...shares);
+    // A node also gets room when its values move to disk, or its replicas to another node.
+    const mayBeEmptier = this.#evicted.size === 0 || this.#isTiered || this.#limits.length > 3;
+    if (share <= SHORT_SHARE && (share >= KEPT_SHARE_MIN || mayBeEmptier)) return;
+    this.#host.fail("a cache fits its memory", `the data fills ${share} of the fullest node`);
   }
 
-  #measure(node: number, size: "sizeBytes" | "dataBytes"): number {
+  get #isTiered(): boolean {
+    return listStores(this.#host.nodes).some(({ isTiered }) => isTiered);
+  }
+
+  #measure(node: number, size: "sizeBytes" | "dataBytes" | "coldBytes"): number {
     return listStores([this.#host.nodes[node]]).reduce((sum, store) => sum + store[size], 0);
   }
 

@@ -6,6 +6,7 @@ import { drawEvictionLimits } from "../limits/ranges.ts";
 import type { SeededRandom } from "../random.ts";
 import type { SimOptions } from "../schedule.ts";
 import type { Plot } from "../themes.ts";
+import { withTiering } from "../tiering/options.ts";
 
 export interface EvictionOptions {
   /** Memory limit of each voter. Read replicas have none. */
@@ -16,6 +17,8 @@ export interface EvictionOptions {
   readonly valueBytes: number;
   /** Time at which a second prefix becomes a cache. */
   readonly lateRuleMs: number;
+  /** The time at which a third prefix stops being a cache, and the policy that it gets. */
+  readonly withdrawal?: { readonly atMs: number; readonly policy: "noeviction" | null };
 }
 
 const KiB = 1024;
@@ -65,5 +68,35 @@ export function evictionTheme(random: SeededRandom, drawn: SimOptions): Plot {
   const faults: Fault[] = Array.from({ length: random.pick([0, 1, 3, 5]) }, () => {
     return drawFault(random, random.pick(FAULT_KINDS), random.int(safetyMs), scene);
   });
-  return { options, faults };
+  const own = random.stream("variant");
+  const variant = own.pick([undefined, withdrawRule, withdrawRule, loseNode, withTiering]);
+  return variant?.(own, { options, faults }) ?? { options, faults };
+}
+
+/** Returns the options with more voters, so that some of them have no replica of a partition. */
+function withVoters(options: SimOptions, nodes: number): SimOptions {
+  const eviction = options.eviction!;
+  const memoryMaxBytes = Array.from({ length: nodes }, () => eviction.memoryMaxBytes[0]);
+  return { ...options, nodes, eviction: { ...eviction, memoryMaxBytes } };
+}
+
+/** Withdraws a rule while two of five nodes, which may hold a partition's majority, are cut off. */
+function withdrawRule(random: SeededRandom, plot: Plot): Plot {
+  const { eviction, limits: { CACHE_RULES_MAX: _, ...limits } = {}, ...rest } = withVoters(
+    plot.options,
+    5,
+  );
+  const atMs = random.int(500);
+  const first = random.int(5);
+  const left = [first, (first + 1 + random.int(4)) % 5];
+  const withdrawal = { atMs: atMs + 200, policy: random.pick(["noeviction", null] as const) };
+  return {
+    options: { ...rest, limits, safetyMs: 5000, eviction: { ...eviction!, withdrawal } },
+    faults: [...plot.faults, { atMs, kind: "partition", left, durationMs: 4000 }],
+  };
+}
+
+/** Loses one of four nodes for good, so that the others must make room for its replicas. */
+function loseNode(random: SeededRandom, { options, faults }: Plot): Plot {
+  return { options: { ...withVoters(options, 4), lostNode: random.int(4) }, faults };
 }

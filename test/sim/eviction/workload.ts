@@ -14,6 +14,9 @@ const PREFIX = "cache/";
 const EXCEPTION = "cache/keep/";
 const LATE_PREFIX = "late/";
 const LATE_KEYS = ["late/a", "late/b"];
+/** A cache whose rule is withdrawn. Its keys are durable from the acknowledgement. */
+const WITHDRAWN_PREFIX = "withdrawn/";
+const WITHDRAWN_PAUSE_MS = 100;
 const LEASED_KEY = "cache/leased";
 /** A key without a TTL, which is durable under `volatile-lru`. */
 const LASTING_KEY = "cache/lasting";
@@ -57,6 +60,7 @@ export class EvictionWorkload {
     this.#begin(async () => {
       await this.#declare(EXCEPTION, "noeviction");
       await this.#declare(PREFIX, policy);
+      if (this.#options.withdrawal) await this.#declare(WITHDRAWN_PREFIX, "allkeys-lru");
       await Promise.all(others.map((key) => this.#retry(() => this.#put(key))));
     });
   }
@@ -68,6 +72,7 @@ export class EvictionWorkload {
       if (hasRoom) LATE_KEYS.forEach((key) => this.model.cacheKeys.add(key));
       await this.#declare(LATE_PREFIX, "allkeys-lru", hasRoom);
     });
+    if (this.#options.withdrawal) this.#startWithdrawal(this.#options.withdrawal);
     for (let i = 0; i < this.#options.writers; i++) {
       this.#begin(async () => {
         while (!this.#isStopped) {
@@ -76,6 +81,27 @@ export class EvictionWorkload {
         }
       });
     }
+  }
+
+  /** Keeps writing small keys under a rule, and withdraws that rule on the way. */
+  #startWithdrawal({ atMs, policy }: NonNullable<EvictionOptions["withdrawal"]>): void {
+    const keys: string[] = [];
+    let isWithdrawn = false;
+    this.#begin(async () => {
+      await this.#http.pause(atMs);
+      await this.#declare(WITHDRAWN_PREFIX, policy);
+      isWithdrawn = true;
+      for (const key of keys) this.model.cacheKeys.delete(key);
+    });
+    this.#begin(async () => {
+      for (; !this.#isStopped; await this.#http.pause(WITHDRAWN_PAUSE_MS)) {
+        const key = `${WITHDRAWN_PREFIX}${keys.length}`;
+        keys.push(key);
+        this.#values.set(key, key);
+        if (!isWithdrawn) this.model.cacheKeys.add(key);
+        this.#begin(async () => void await this.#put(key));
+      }
+    });
   }
 
   stop(): void {
@@ -105,7 +131,7 @@ export class EvictionWorkload {
     }
   }
 
-  async #declare(prefix: string, policy: string, isAccepted = true): Promise<void> {
+  async #declare(prefix: string, policy: string | null, isAccepted = true): Promise<void> {
     const { status, body } = await this.#retry(async () => {
       const response = await this.#send("POST", "/cluster/caches", { prefix, policy });
       // A node that has lost its disk does not know the cluster's level yet.

@@ -9,7 +9,7 @@ Deno.test("FLUSHDB returns UNKNOWN if one partition rejects it and another may h
   const client = await test.client();
   for (const key of ["a", "far"]) await client.call("SET", key, "x");
   const failures = [failureOf("no-leader"), failureOf("timeout", "unknown")];
-  test.node.write = () => Promise.resolve(failures.shift() ?? failureOf("no-leader"));
+  test.node.clear = () => Promise.resolve(failures.shift() ?? failureOf("no-leader"));
   await assertRejects(() => client.call("FLUSHDB"), Error, "UNKNOWN");
   await assertRejects(() => client.call("FLUSHDB"), Error, "CLUSTERDOWN");
 });

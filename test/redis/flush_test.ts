@@ -1,21 +1,17 @@
-// Tests the paged deletion of a partition's keys.
+// Tests the deletion of a partition's keys for a flush.
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { RequestOutcome } from "../../src/node/api/request_outcome.ts";
-import { flushPartition } from "../../src/redis/flush.ts";
+import { Flusher } from "../../src/redis/flush.ts";
 import { failureOf } from "../http/fake_node.ts";
+import { SeededRandom } from "../sim/random.ts";
 import { asyncSpy, record } from "./doubles.ts";
 
 async function flush(service) {
   const outcome = new RequestOutcome();
-  const failure = await flushPartition(
-    service,
-    7,
-    [{ start: "a", end: "m" }, { start: "x" }],
-    {},
-    outcome,
-  );
+  const run = { service, options: {}, outcome, onWrite: () => {} };
+  const failure = await new Flusher(new SeededRandom(1)).deleteRange(run, 7, { start: "a" });
   return [failure, outcome.isNone];
 }
 
@@ -36,5 +32,26 @@ Deno.test("a failure stops a flush, which may have had an effect only if a write
       }),
       expected,
     );
+  }
+});
+
+Deno.test("a flush waits for its deletion until that ends, or stays at one locked key", async () => {
+  const running = failureOf("timeout", "unknown");
+  const [atA, atB] = ["a", "b"].map((key) => ({ ...running, keys: [key] }));
+  const cleared = { ok: true, applied: { result: { kind: "cleared" } } };
+  const lost = failureOf("no-leader");
+  for (
+    const [responses, expected] of [
+      [[running, failureOf("unavailable"), atA, atB, running, cleared], undefined],
+      [[running, atA, atA, cleared], atA],
+      [[running, lost, cleared], lost],
+    ]
+  ) {
+    const service = {
+      levelOf: () => Level.Leases,
+      scanPage: asyncSpy({ ok: true, records: [record("k")] }),
+      clear: () => Promise.resolve(responses.shift()),
+    };
+    assertEquals(await flush(service), [expected, false]);
   }
 });

@@ -114,8 +114,13 @@ export class RangeDeleter {
         const { deletedCount } = clearing;
         done({ ...applied, result: { kind: "cleared", id, deletedCount } });
       } else if (!time.isLeading) done(unfinished("the new leader continues the deletion"));
-      else if (deadlineMs <= nowMs) done(unfinished("the deletion continues"));
-      else this.#waiters.push(waiter);
+      else if (deadlineMs > nowMs) this.#waiters.push(waiter);
+      else {
+        // The key lets a caller that would wait again see that the deletion does not advance.
+        const key = store.listPendingDeletions().find(({ deletion }) => deletion.id === id)
+          ?.lockedKey;
+        done({ ...unfinished("the deletion continues"), ...key !== undefined && { keys: [key] } });
+      }
     }
   }
 }

@@ -1,6 +1,7 @@
 // Runs the commands on entire databases against a fake node, without a server.
 
 import { Cursors } from "../../../src/redis/cursors.ts";
+import { Flusher } from "../../../src/redis/flush.ts";
 import { FakeNode } from "../../http/fake_node.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { createRacingClock, handle } from "./calls.ts";
@@ -16,6 +17,8 @@ export function createKeyspace(keys, { stepMs = 0, database = 0, principal } = {
     clock: createRacingClock(stepMs),
     random: new SeededRandom(1),
     cursors: new Cursors(new SeededRandom(1)),
+    flusher: new Flusher(new SeededRandom(1)),
+    noteWrite: () => {},
     serviceFor: () => node,
     optionsFor: () => ({}),
     partitionsFor: () => node.partitions,

@@ -72,3 +72,15 @@ Deno.test("a transaction rewrites a thousand hashes with one long field each", a
   const all = await replies(client, "MULTI", ...range(1000, (i) => `HSET {q}${i} delay 0`), "EXEC");
   assertEquals(all.at(-1), range(1000, () => 1));
 });
+
+Deno.test("trimming a small share of a large sorted set changes its key once", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  for (let at = 0; at < 10_000; at += 2000) {
+    await client.call("ZADD", "z", ...range(2000, (i) => [at + i, `member-${at + i}`]).flat());
+  }
+  assertEquals(await client.call("ZREMRANGEBYRANK", "z", 0, 1100), 1101);
+  await client.call("WATCH", "z");
+  for (let i = 0; i < 20; i++) assertEquals(await client.call("ZSCORE", "z", "member-7"), null);
+  assertEquals((await replies(client, "MULTI", "ZCARD z", "EXEC")).at(-1), [8899]);
+});

@@ -4,6 +4,7 @@
 // clone. The next page resumes at a key, which stays valid across writes.
 
 import { SCAN_EXAMINED_MAX } from "../base/limits.ts";
+import { countByRank, sampleByRank } from "./range_census.ts";
 import type { Records, StoredRecord } from "./records/records.ts";
 import type { Key, PartitionTimeMs, RecordView } from "./types.ts";
 
@@ -21,6 +22,12 @@ export interface PageQuery {
   readonly sizeBytesMax: number;
   /** Name of a pinned view on the partition's leader. If absent, the current state is read. */
   readonly snapshotId?: string;
+  /**
+   * A fraction below 1 that asks for a sample instead of a page. The response has the key at that
+   * fraction of the range as `resume`, and the range's approximate `count`. Requires
+   * `Level.Unattended`.
+   */
+  readonly sampleAt?: number;
 }
 
 /** Query that reads no records, and only obtains the applied index of a linearizable read. */
@@ -39,6 +46,7 @@ export interface Page {
   readonly count: number;
   /**
    * Number of the counted records that have an expiry. Only a `count` query that found one sets it.
+   * For a large range it may be an estimate.
    */
   readonly expiringCount?: number;
   /**
@@ -65,6 +73,21 @@ export function readPage(
   const found: RecordView[] = [];
   if (limit === 0 || (query.end !== undefined && query.end <= query.start)) {
     return { records: found, count: 0, resume: undefined };
+  }
+  if (query.sampleAt !== undefined) {
+    const { key, count } = sampleByRank(records, query.start, query.end, query.sampleAt);
+    return { records: found, count, resume: key };
+  }
+  if (want === "count" && locked === undefined && limit >= records.size) {
+    const { count, expiringCount } = countByRank(records, timeMs, start, end) ?? {};
+    if (count !== undefined) {
+      return {
+        records: found,
+        count,
+        resume: undefined,
+        ...expiringCount ? { expiringCount } : {},
+      };
+    }
   }
   let count = 0;
   let expiringCount = 0;

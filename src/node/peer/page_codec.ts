@@ -2,9 +2,9 @@
 // sent as bytes, because escaping them in JSON would cost CPU time.
 //
 //   request:  kind u8 = 6 | partition u32
-//             | flags u8 (1 reverse, 2 keys, 4 count, 8 has an end, 16 names a cut)
+//             | flags u8 (1 reverse, 2 keys, 4 count, 8 has an end, 16 names a cut, 32 samples)
 //             | limit u32 | size u32 | start: u16 length, bytes | end: u16 length, bytes
-//             | cut name: u16 length, bytes (only with flag 16)
+//             | cut name: u16 length, bytes (only with flag 16) | fraction f64 (only with flag 32)
 //   response: the JSON header of peer_codec.ts with `recordCount` and `contentTypes`, then per record:
 //             key: u16 length, bytes | index in `contentTypes` u16 | revision f64
 //             | create revision f64 | expiry f64 (0 for none) | value (store/value.ts)
@@ -29,6 +29,7 @@ const KEYS = 2;
 const COUNT = 4;
 const HAS_END = 8;
 const HAS_SNAPSHOT_ID = 16;
+const SAMPLES = 32;
 
 export function encodePageRequest(
   partition: PartitionId,
@@ -47,12 +48,14 @@ export function encodeMultiPageRequest(
 }
 
 function withQuery(writer: BytesWriter, query: PageQuery): Uint8Array<ArrayBuffer> {
-  const { start, end, reverse, want, limit, sizeBytesMax, snapshotId } = query;
+  const { start, end, reverse, want, limit, sizeBytesMax, snapshotId, sampleAt } = query;
   const flags = (reverse ? REVERSE : 0) | (want === "keys" ? KEYS : want === "count" ? COUNT : 0) |
-    (end === undefined ? 0 : HAS_END) | (snapshotId === undefined ? 0 : HAS_SNAPSHOT_ID);
+    (end === undefined ? 0 : HAS_END) | (snapshotId === undefined ? 0 : HAS_SNAPSHOT_ID) |
+    (sampleAt === undefined ? 0 : SAMPLES);
   writer.u8(flags).u32(limit).u32(sizeBytesMax).u16(start.length).latin1(start);
   writer.u16(end?.length ?? 0).latin1(end ?? "");
   if (snapshotId !== undefined) writer.u16(snapshotId.length).latin1(snapshotId);
+  if (sampleAt !== undefined) writer.f64(sampleAt);
   return writer.take();
 }
 
@@ -70,12 +73,16 @@ export function readMultiPageRequest(
 /** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
 export function readPageRequest(reader: BytesReader): PageQuery {
   const flags = reader.u8();
-  if (flags > 31) throw new CodecError(`page request with unknown flags ${flags}`);
+  if (flags > 63) throw new CodecError(`page request with unknown flags ${flags}`);
   const limit = reader.u32();
   const sizeBytesMax = reader.u32();
   const start = reader.latin1(reader.u16());
   const end = reader.latin1(reader.u16());
   const snapshotId = flags & HAS_SNAPSHOT_ID ? reader.latin1(reader.u16()) : undefined;
+  const sampleAt = flags & SAMPLES ? reader.f64() : undefined;
+  if (sampleAt !== undefined && !(sampleAt >= 0 && sampleAt < 1)) {
+    throw new CodecError(`page request with the fraction ${sampleAt}`);
+  }
   reader.end();
   return {
     start,
@@ -85,6 +92,7 @@ export function readPageRequest(reader: BytesReader): PageQuery {
     limit,
     sizeBytesMax,
     ...(snapshotId === undefined ? {} : { snapshotId }),
+    ...(sampleAt === undefined ? {} : { sampleAt }),
   };
 }
 

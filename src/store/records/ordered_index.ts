@@ -135,6 +135,22 @@ export class OrderedIndex {
     return this.#size === 0 ? undefined : this.#leaves[0][SLOTS];
   }
 
+  /** Returns the number of slots that sort before `key`. It costs one addition per leaf. */
+  findRank(key: KeyView): number {
+    if (this.#size === 0) return 0;
+    const at = this.#leafFor(key);
+    let rank = this.#positionIn(this.#leaves[at], key);
+    for (let i = 0; i < at; i++) rank += this.#leaves[i][COUNT];
+    return rank;
+  }
+
+  /** Returns the slot that has `rank` slots before it, which must exist. */
+  findAt(rank: number): number {
+    let at = 0;
+    while (rank >= this.#leaves[at][COUNT]) rank -= this.#leaves[at++][COUNT];
+    return this.#leaves[at][SLOTS + rank];
+  }
+
   /** Returns whether `key` is greater than all sort keys. */
   endsBefore(key: KeyView): boolean {
     const leaf = this.#leaves.at(-1);

@@ -68,7 +68,7 @@ Deno.test("each option of a page request survives on its own", () => {
 Deno.test("a page request may have every known flag, but no other", () => {
   const request = encodePageRequest(3, { ...QUERY, snapshotId: "cut" });
   assertEquals(readPageRequest(openBody(request.with(5, 31))).want, "count");
-  assertThrows(() => readPageRequest(openBody(request.with(5, 32))), CodecError, "unknown flags");
+  assertThrows(() => readPageRequest(openBody(request.with(5, 64))), CodecError, "unknown flags");
 });
 
 Deno.test("a multi-partition page request must list a partition", () => {

@@ -1,6 +1,7 @@
 // Tests SCAN, KEYS, DBSIZE, RANDOMKEY and the flushes.
 
 import { assertEquals, assertRejects } from "@std/assert";
+import { Level } from "../../../src/base/levels.ts";
 import { REDIS_REPLY_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { listMatching } from "../../../src/redis/commands/keyspace.ts";
 import { CONTENT_TYPES } from "../../../src/redis_data/codec.ts";
@@ -98,7 +99,17 @@ Deno.test("records are matched by database, pattern and type, like stored keys",
   assertEquals(names, ["a1 b1", "a1", "b1", "a1"]);
 });
 
-Deno.test("RANDOMKEY returns the key on either side of a random position", async () => {
+Deno.test("RANDOMKEY draws evenly across prefixes, ranges and partitions", async () => {
+  const keys = [..."0123456789"].flatMap((n) => [`order:${n}`, `order:1${n}`, `user:${n}`]);
+  const { send } = createKeyspace([...keys, "far", "redis-select-1/x"].join(" "));
+  const draws = [];
+  while (draws.length < 3100) draws.push(await send("RANDOMKEY"));
+  const counts = Map.groupBy(draws, (key) => key);
+  assertEquals([...counts.keys()].sort(), [...keys, "far"].sort());
+  assertEquals([...counts].filter(([, { length }]) => length < 60 || length > 140), []);
+});
+
+Deno.test("below its feature level, RANDOMKEY returns a key beside a random position", async () => {
   for (
     const [keys, position, side, expected] of [
       ["ka kc ke kg", 0.5, 0.4, "ke"],
@@ -110,7 +121,8 @@ Deno.test("RANDOMKEY returns the key on either side of a random position", async
       ["k", 0, 0, "k"],
     ]
   ) {
-    const { context, send } = createKeyspace(keys);
+    const { node, context, send } = createKeyspace(keys);
+    node.levelOf = () => Level.OneCluster;
     // The position is followed by two random bytes.
     const draws = [position, 0, 0, side];
     context.random = { int: (count) => count - 1, float: () => draws.shift() };
@@ -122,6 +134,7 @@ Deno.test("RANDOMKEY returns the key on either side of a random position", async
 Deno.test("RANDOMKEY returns a key that it has seen, if the others vanish meanwhile", async () => {
   for (const [pages, expected] of [[["a"], "a"], [["a", "z"], "z"], [["", "z"], null]]) {
     const { node, context, send } = createKeyspace("");
+    node.levelOf = () => Level.OneCluster;
     context.random = { int: () => 0, float: () => 0 };
     node.scanPage = () =>
       Promise.resolve({ ok: true, records: Array.from(pages.shift() ?? "", (key) => ({ key })) });

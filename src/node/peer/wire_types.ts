@@ -476,7 +476,7 @@ export interface WireResponses {
   18: WireMultiPageResponse;
   19: WireOk;
   20: WireOk;
-  21: WireResponses[2 | 6 | 11 | 15 | 16 | 22 | 24];
+  21: WireResponses[2 | 6 | 11 | 15 | 16 | 22 | 24 | 29];
   22: WireCheckResponse;
   /** Only failures are JSON (`value_codec.ts`). */
   23: never;
@@ -486,4 +486,5 @@ export interface WireResponses {
   26: WireWriteResponse;
   27: WireDelegatedCutResponse;
   28: WireCacheResponse;
+  29: WireLeaseResponse;
 }

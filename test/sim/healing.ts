@@ -2,6 +2,7 @@
 // allow. The expectation follows from the documented guarantees, and shares no code with the planner.
 
 import { Level } from "../../src/base/levels.ts";
+import { META_VOTERS_MAX } from "../../src/base/limits.ts";
 import { type ClusterMap, intendedVoters, type Member } from "../../src/partition/mod.ts";
 import type { Scheduler } from "./clock.ts";
 import { describeNode, findMapMismatch } from "./cluster_state.ts";
@@ -87,7 +88,10 @@ export function findUnhealed(nodes: readonly SimNode[]): string | undefined {
   const map = findNewestMap(nodes);
   const living = listLivingVoters(map, nodes);
   const forData = countTolerated(living, "host", map.replication);
-  const forMeta = Math.min(countTolerated(living, "host", 5), countTolerated(living, "zone", 5));
+  const forMeta = Math.min(
+    countTolerated(living, "host", META_VOTERS_MAX),
+    countTolerated(living, "zone", META_VOTERS_MAX),
+  );
   const isWaiting = lacksThirdHost(map, living);
   for (const [partition, margin] of listMargins(nodes).entries()) {
     const expected = isWaiting ? 0 : partition === 0 ? forMeta : forData;

@@ -40,11 +40,7 @@ const found = (value, more) => (
 
 function call(deps, name, ...parts) {
   const request = createRequest(...parts);
-  const context = createContext(request);
-  const routes = new KeyRoutes(deps);
-  return name === "get"
-    ? routes.get(request, context)
-    : routes[name](request, context.path, context.query);
+  return new KeyRoutes(deps)[name](request, createContext(request));
 }
 
 Deno.test("every handler redirects to its own target, if the request asks for it", async () => {

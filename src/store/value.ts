@@ -10,7 +10,7 @@
 
 import { crc32, zstdDecompressSync } from "node:zlib";
 import { assert } from "../base/assert.ts";
-import { bytesFromLatin1, latin1FromBytes, writeLatin1 } from "../base/bytes.ts";
+import { assertAttached, bytesFromLatin1, latin1FromBytes, writeLatin1 } from "../base/bytes.ts";
 import { type BytesReader, type BytesWriter, CodecError } from "../base/codec.ts";
 import { VALUE_SIZE_BYTES_MAX_HARD } from "../base/limits.ts";
 
@@ -93,7 +93,9 @@ export function plainLength(value: StoredValue): number {
 
 /** Returns the uncompressed size of a command's value. */
 export function commandValueLength(value: CommandValue): number {
-  return value instanceof Uint8Array ? value.length : value.plainLength;
+  if (!(value instanceof Uint8Array)) return value.plainLength;
+  assertAttached(value);
+  return value.length;
 }
 
 export function toStoredValue(value: CommandValue): InlineValue {
@@ -138,6 +140,7 @@ export function writeStoredValue(writer: BytesWriter, value: StoredValue): void 
 }
 
 export function writeCommandValue(writer: BytesWriter, value: CommandValue): void {
+  assertAttached(value instanceof Uint8Array ? value : value.zstd);
   if (value instanceof Uint8Array) writer.u8(PLAIN).u32(value.length).raw(value);
   else {
     writer.u8(ZSTD).u32(value.plainLength).u32(value.plainChecksum);
@@ -249,8 +252,9 @@ export function writeEncodedValue(
     at += 9;
   }
   setU32(into, at, bytes.length);
-  if (typeof bytes === "string") writeLatin1(into, at + 4, bytes);
-  else into.set(bytes, at + 4);
+  if (typeof bytes === "string") return writeLatin1(into, at + 4, bytes);
+  assertAttached(bytes);
+  into.set(bytes, at + 4);
 }
 
 function u32At(bytes: Uint8Array, at: number): number {

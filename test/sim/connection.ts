@@ -2,6 +2,7 @@
 // lost or reordered while the connection is open.
 
 import { assert } from "../../src/base/assert.ts";
+import { assertAttached } from "../../src/base/bytes.ts";
 import { copyRange } from "../../src/base/bytes.ts";
 import type { Address, Connection } from "../../src/platform/ports.ts";
 import type { Incarnation, Scheduler } from "./clock.ts";
@@ -149,6 +150,7 @@ export class SimConnection implements Connection {
     if (this.#closed) return Promise.reject(new Error("connection closed"));
     if (this.#broken !== null) return Promise.reject(this.#broken);
     assert(peer.#blockedWriter === null, "only one write may be pending");
+    assertAttached(bytes);
     this.#send(copyToSlab(bytes));
     if (this.#link.keepsFrames || this.#wire.onSend) this.#isTunnel ||= isTunnelTraffic(bytes);
     if (!this.#isTunnel) {
@@ -160,6 +162,7 @@ export class SimConnection implements Connection {
     if (hasRoom && !random.chance(options.slowWriteChance)) return Promise.resolve();
     return new Promise((resolve, reject) => {
       const complete = () => {
+        assertAttached(bytes);
         if (this.#broken !== null) reject(this.#broken);
         else if (this.#closed) reject(new Error("connection closed"));
         else resolve();

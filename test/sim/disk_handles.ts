@@ -1,6 +1,7 @@
 // A process's handles to a simulated disk: the mounted directory and open files. Calls on them fail
 // once the process has died.
 
+import { assertAttached } from "../../src/base/bytes.ts";
 import type { Disk, DiskFile, OpenOptions } from "../../src/platform/ports.ts";
 import type { SimDisk } from "./disk.ts";
 import type { SimFile, SyncRound } from "./disk_image.ts";
@@ -78,11 +79,13 @@ export class SimHandle implements DiskFile {
 
   writeSync(bytes: Uint8Array, offset: number): void {
     this.#disk.check(this.#incarnation);
+    assertAttached(bytes);
     this.#disk.write(this.path, this.#file, bytes, offset);
   }
 
   readSync(into: Uint8Array, offset: number): number {
     this.#disk.check(this.#incarnation);
+    assertAttached(into);
     return this.#file.read(into, offset);
   }
 

@@ -20,7 +20,8 @@ Deno.test("trimming the history frees its memory and keeps the latest events", (
   driver.apply({ kind: "trimHistory", sizeBytes: 250 * KiB, limit: 20 });
   assertEquals(eventsAfter(store, { revision: 0, subIndex: 0 }, 9), undefined);
   assertEquals(eventsAfter(store, { ...last, revision: last.revision - 2 }, 9)?.length, 2);
-  assert(store.historicBytes < 250 * KiB, `${store.historicBytes}`);
+  // The two events pin whole pages.
+  assert(store.historicBytes < 450 * KiB, `${store.historicBytes}`);
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: 20 });
   assertEquals(store.historicBytes, 0);
   assertEquals(

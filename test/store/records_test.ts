@@ -1,9 +1,15 @@
-// Randomized tests of `Records` against a plain map, while pages are compacted and recycled. Clones
+// Randomized tests of `Records` against a plain map, while pages are compacted and freed. Clones
 // must never change, and memory must stay proportional to the live data.
 
 import { assert, assertEquals, AssertionError, assertThrows } from "@std/assert";
-import { CodecError } from "../../src/base/codec.ts";
+import { BytesWriter, CodecError } from "../../src/base/codec.ts";
 import { HashIndex, NO_SLOT } from "../../src/store/records/hash_index.ts";
+import {
+  commandValueLength,
+  toStoredValue,
+  writeCommandValue,
+  writeEncodedValue,
+} from "../../src/store/value.ts";
 import { Records } from "../../src/store/records/records.ts";
 import type { RecordView } from "../../src/store/types.ts";
 import { generator } from "./random.ts";
@@ -198,3 +204,20 @@ for (const together of [false, true]) {
     }
   });
 }
+
+Deno.test("a value whose page was freed is never taken for an empty one", () => {
+  const records = new Records();
+  const value = "v".repeat(1024 * 1024);
+  const record = { key: "a", value, contentType: "", revision: 1, createRevision: 1 };
+  const stale = records.heap.record(records.set(record)).commandValue;
+  records.set({ ...record, revision: 2 });
+  assertEquals(toStoredValue(stale), value);
+  records.heap.settle();
+  const uses = [
+    toStoredValue,
+    commandValueLength,
+    (bytes) => writeCommandValue(new BytesWriter(), bytes),
+    (bytes) => writeEncodedValue(new Uint8Array(16), 0, bytes),
+  ];
+  for (const use of uses) assertThrows(() => use(stale), Error, "freed");
+});

@@ -5,6 +5,7 @@ import { killedBy, type Mutant } from "../types.ts";
 const COMMITTED_ONLY = "a follower receives only committed entries from the WAL";
 
 const byValueFiles = killedBy("test/values/files_test.ts");
+const byRecordHeap = killedBy("test/store/record_heap_test.ts");
 const byValueDamage = killedBy("test/values/damage_test.ts");
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
@@ -233,5 +234,22 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     file: "src/values/live_entries.ts",
     target: "if (live?.address === value.address) visitor.visit(value, outcome);",
     replacement: "if (live !== undefined) visitor.visit(live, outcome);",
+  },
+  {
+    name: "page-freed-under-a-pin",
+    breaks: "a record page stays while the watch history names it",
+    recipe: byRecordHeap("pinned"),
+    file: "src/store/records/record_heap.ts",
+    target:
+      "if (this.#liveBytes[number] > 0 || this.#pins[number] > 0 || this.#isOpen(number)) return;",
+    replacement: "if (this.#liveBytes[number] > 0 || this.#isOpen(number)) return;",
+  },
+  {
+    name: "page-freed-within-an-entry",
+    breaks: "a record that was read in place stays valid until the next entry",
+    recipe: byRecordHeap("settled"),
+    file: "src/store/records/record_heap.ts",
+    target: "if (page.owner === this) this.#resting.push(page);",
+    replacement: "this.#free(page);",
   },
 ];

@@ -25,7 +25,10 @@ export const enum MemoryPressure {
 
 /** Flag that is added to the pressure by a member at its disk reserve. Requires `Level.Tiering`. */
 const AT_DISK_RESERVE = 4;
-/** Flag of a member whose writes must wait for cache eviction. Requires `Level.OneCluster`. */
+/**
+ * Flag of a member whose writes must wait while it frees memory, by cache eviction or otherwise.
+ * Requires `Level.OneCluster`.
+ */
 const AWAITS_EVICTION = 8;
 
 /** Interval between notifications while a member is short of memory. */
@@ -85,7 +88,7 @@ export class MemoryPressureTracker {
     return this.#hasFollower(partition, AT_DISK_RESERVE);
   }
 
-  /** Returns whether another replica of the partition is on a node that awaits cache eviction. */
+  /** Returns whether another replica of the partition is on a node that is freeing memory. */
   hasWaitingFollower(partition: PartitionId): boolean {
     return this.#hasFollower(partition, AWAITS_EVICTION);
   }
@@ -123,7 +126,7 @@ export class MemoryPressureTracker {
       : MemoryPressure.None;
     const isAtReserve = level >= Level.Tiering && hosting.tiering.reserve.isReached;
     const need = pressure | (isAtReserve ? AT_DISK_RESERVE : 0) |
-      (memory.awaitsEviction ? AWAITS_EVICTION : 0);
+      (level >= Level.OneCluster && memory.delaysWrites ? AWAITS_EVICTION : 0);
     const nowMs = clock.monotonicMs();
     if (need === this.#said && (need === MemoryPressure.None || nowMs < this.#nextMs)) return;
     this.#said = need;

@@ -19,7 +19,7 @@ interface HistoryTrimmingDeps {
   readonly memory: MemoryGuard;
   /** Returns whether another replica of the partition is on a node that is short of memory. */
   readonly hasShortFollower: (partition: PartitionId) => boolean;
-  /** Returns whether another replica of the partition is on a node that awaits cache eviction. */
+  /** Returns whether another replica of the partition is on a node that is freeing memory. */
   readonly hasWaitingFollower: (partition: PartitionId) => boolean;
 }
 

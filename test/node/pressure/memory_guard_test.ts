@@ -2,6 +2,7 @@
 // memory or fill a 32 GiB partition.
 
 import { assert, assertEquals } from "@std/assert";
+import { withMemoryLimit } from "../../../src/node/config.ts";
 import { MemoryGuard } from "../../../src/node/pressure/memory_guard.ts";
 import { type Command, encodeEnvelope } from "../../../src/store/mod.ts";
 import {
@@ -23,12 +24,13 @@ const PUT = encodeEnvelope({
 });
 const DELETE = encodeEnvelope({ timeMs: 0, command: { kind: "delete", key: "k" } });
 
-/** Creates a guard on a machine with 1,000 bytes of memory, with the limit `maxBytes` if given. */
-function guardOf(maxBytes?: number, tiering?) {
+/**
+ * Creates a guard with the limit `maxBytes`. Its
+ * process has no garbage, so every measurement counts at once.
+ */
+function guardOf(maxBytes = 700, tiering?) {
   const process = {
     resident: 100,
-    /** Bytes that a garbage collection frees. */
-    garbage: 0,
     fatal: () => {
       throw new Error("not expected");
     },
@@ -36,17 +38,14 @@ function guardOf(maxBytes?: number, tiering?) {
     allocated: Infinity,
     memoryBytes: () => process.resident,
     allocatedBytes: () => Math.min(process.resident, process.allocated),
-    machineMemoryBytes: () => 1000,
-    releaseMemory: () => {
-      process.resident -= process.garbage;
-      process.garbage = 0;
-    },
   };
   const store = {
     sizeBytes: 0,
     dataBytes: 0,
     coldBytes: 0,
     fill: 0,
+    reclaimableBytes: 0,
+    limitWaste() {},
     tidied: 0,
     compact: () => void store.tidied++,
     get: () => undefined,
@@ -80,8 +79,9 @@ function guardOf(maxBytes?: number, tiering?) {
 }
 
 Deno.test("the limit defaults to a share of the machine's memory", () => {
-  assertEquals(guardOf().guard.state.maxBytes, 700);
-  assertEquals(guardOf(500).guard.state.maxBytes, 500);
+  const limit = (config, machineBytes) => withMemoryLimit(config, machineBytes).memoryMaxBytes;
+  assertEquals([limit({}, 1000), limit({ memoryMaxBytes: 500 }, 1000)], [700, 500]);
+  assertEquals(limit({}, undefined), undefined);
 });
 
 Deno.test("puts are rejected while a follower's memory is full, but deletes are not", () => {
@@ -119,22 +119,6 @@ Deno.test("freed memory that the allocator retains does not count", () => {
   process.allocated = 500;
   assertEquals(refuses({ resident: 1180 }), false);
   assertEquals(refuses({ resident: 1250 }), true);
-});
-
-Deno.test("garbage is collected before any write is rejected", () => {
-  const { refuses, process } = guardOf(1000);
-  process.garbage = 300;
-  assertEquals(refuses({ resident: 1000, sizeBytes: 500 }), false);
-  assertEquals(process.resident, 700);
-});
-
-Deno.test("garbage from continuous overwrites causes no rejections", () => {
-  const { refuses, process, clock } = guardOf(1000);
-  for (let i = 0; i < 10; i++) {
-    process.garbage = 300;
-    assertEquals(refuses({ resident: 1000, sizeBytes: 500 }), false, `after ${i} collections`);
-    clock.nowMs += 250;
-  }
 });
 
 Deno.test("puts to a partition at its maximum size are rejected even if memory is available", () => {
@@ -192,9 +176,8 @@ Deno.test("memory that eviction can free lowers the budget instead of rejecting 
   const { guard, calls, refuses } = guardOf(1000, tiering);
   assert(!refuses({ resident: 1100, sizeBytes: 500 }));
   assertEquals([Math.round(tiering.limitBytes), calls.room, guard.isShort], [269, 0, false]);
-  // The evicted pages are garbage until the next collection, and must not lower the budget again.
   tiering.evictableBytes = 50;
-  assert(!refuses({ sizeBytes: 250 }));
+  assert(!refuses({ resident: 850, sizeBytes: 250 }));
   assertEquals([Math.round(tiering.limitBytes), calls.room], [269, 0]);
   assert(refuses({ resident: 1100, sizeBytes: 500 }), "eviction cannot free enough");
   assert(calls.room > 0);
@@ -209,7 +192,8 @@ function createGuard(overrides = {}) {
   const [clock, calls] = [new VirtualClock(), new CallLog()];
   const { log, lines } = createLog();
   const state = { usedBytes: 0, unusedBytes: 0, hasFullFollower: false };
-  const store = { sizeBytes: 0, dataBytes: 0, coldBytes: 0, fill: 0, ...calls.spies("compact") };
+  const sizes = { sizeBytes: 0, dataBytes: 0, coldBytes: 0, reclaimableBytes: 0, fill: 0 };
+  const store = { ...sizes, limitWaste() {}, ...calls.spies("compact") };
   const stores = [[3, Object.assign(store, { copiesColdValue: () => true })]];
   const guard = new MemoryGuard({
     clock,
@@ -218,7 +202,7 @@ function createGuard(overrides = {}) {
     process: {
       memoryBytes: () => state.usedBytes + state.unusedBytes,
       allocatedBytes: () => state.usedBytes,
-      ...calls.spies("releaseMemory", "trimMemory"),
+      ...calls.spies("trimMemory"),
     },
     hosting: { stores: () => stores },
     hasFullFollower: () => state.hasFullFollower,
@@ -279,8 +263,9 @@ Deno.test("a node logs once that its memory is full, and once that it is availab
   });
   assertEquals(isFull, [true, true, false, false]);
   const fields = { maxBytes: LIMIT_BYTES, dataBytes: 0 };
+  const remedy = "delete keys, or start it with --tiering or a larger --memory-max";
   assertEquals(lines, [
-    { level: "warn", event: "memory.full", ...fields },
+    { level: "warn", event: "memory.full", ...fields, remedy },
     { level: "info", event: "memory.available", ...fields },
   ]);
 });
@@ -301,40 +286,6 @@ Deno.test("a short node returns enough unused memory to the system, at most ever
     callsAt("trimMemory", nowMs, { usedBytes, unusedBytes });
   assertEquals([trimsAt(0, SHORT_BYTES - 1), trimsAt(0, SHORT_BYTES, 2 ** 25 - 1)], [false, false]);
   assertEquals([0, 4999, 5000].map((nowMs) => trimsAt(nowMs)), [true, false, true]);
-});
-
-Deno.test("collections that free nothing become rarer, unless garbage has grown", () => {
-  const { callsAt } = createGuard();
-  const collectsAt = (nowMs, usedBytes = LIMIT_BYTES) =>
-    callsAt("releaseMemory", nowMs, { usedBytes });
-  assertEquals(collectsAt(0, LIMIT_BYTES - 1), false);
-  const times = [0, 3999, 4000, 11_999, 12_000];
-  assertEquals(times.map((nowMs) => collectsAt(nowMs)), [true, false, true, false, true]);
-  const grownBytes = LIMIT_BYTES + LIMIT_BYTES / 16;
-  const rows = [[12_249, grownBytes], [12_250, grownBytes - 1], [12_250, grownBytes]];
-  assertEquals(rows.map((row) => collectsAt(...row)), [false, false, true]);
-});
-
-Deno.test("a deletion or a recovery returns the interval of collections to 2 s", () => {
-  const resets = [
-    ({ guard }) => guard.checkAdmission(3, DELETE),
-    ({ store }) => store.sizeBytes--,
-    ({ callsAt }) => callsAt("", 0, { usedBytes: 0 }),
-  ];
-  for (const reset of resets) {
-    const rig = createGuard();
-    rig.store.sizeBytes = 10;
-    const collectsAt = (nowMs) => rig.callsAt("releaseMemory", nowMs, { usedBytes: LIMIT_BYTES });
-    collectsAt(0);
-    reset(rig);
-    assertEquals([collectsAt(1999), collectsAt(2000)], [false, true]);
-  }
-});
-
-Deno.test("a tiered node collects garbage as soon as memory is short", () => {
-  const { callsAt } = createGuard({ tiering: { limitData() {}, measureEvictable: () => 0 } });
-  const collects = (usedBytes) => callsAt("releaseMemory", 0, { usedBytes });
-  assertEquals([SHORT_BYTES - 1, SHORT_BYTES].map(collects), [false, true]);
 });
 
 Deno.test("a full partition accepts writes again only below 95% of its maximum size", () => {

@@ -1,21 +1,20 @@
 // Decides how much of the caches a node needs evicted. It compares the live data with a budget,
-// because the process shrinks only after compaction and garbage collection. An eviction therefore
+// because the process shrinks only after compaction. An eviction therefore
 // counts as soon as it is applied, and one shortage is not cured twice.
 
 import { CACHE_DATA_SHARE } from "../../../base/limits.ts";
 
 /** Fraction of the budget that is freed beyond the excess, so that eviction runs in batches. */
 const BATCH_SHARE = 1 / 128;
-/** Ratio of allocated to live bytes that compaction can restore. More counts as overhead. */
+/** Ratio of compacted to live bytes that the budget allows for. More counts as overhead. */
 const COMPACTED_RATIO = 1.1;
 
 export interface MemorySample {
   readonly hasCaches: boolean;
-  /** Memory that the process uses, and whether its garbage has just been collected. */
-  readonly usedBytes: number;
-  readonly isCollected: boolean;
-  /** Memory of the stores with and without their garbage and free page space. */
-  readonly allocatedBytes: number;
+  /** Memory that the process needs beside its stores. */
+  readonly overheadBytes: number;
+  /** Memory of the stores after compaction, and without their free page space too. */
+  readonly compactedBytes: number;
   readonly liveBytes: number;
   /** Memory that tiering can free by moving values to disk. */
   readonly movableBytes: number;
@@ -29,8 +28,6 @@ export class CacheBudget {
   /** Whether there are caches, and the data is within the budget or eviction can reduce it. */
   canMakeRoom = false;
   readonly #maxBytes: number;
-  /** Memory that the process needs beside its data. */
-  #overheadBytes = Infinity;
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
@@ -38,12 +35,9 @@ export class CacheBudget {
 
   update(sample: MemorySample): void {
     const { hasCaches, liveBytes } = sample;
-    const besideBytes = sample.usedBytes -
-      Math.min(sample.allocatedBytes, COMPACTED_RATIO * liveBytes);
-    // Only a collection shows that growth is not garbage, and even then it may be a brief peak.
-    if (besideBytes < this.#overheadBytes) this.#overheadBytes = besideBytes;
-    else if (sample.isCollected) this.#overheadBytes = (this.#overheadBytes + besideBytes) / 2;
-    const budgetBytes = CACHE_DATA_SHARE * Math.max(0, this.#maxBytes - this.#overheadBytes);
+    const overheadBytes = sample.overheadBytes +
+      Math.max(0, sample.compactedBytes - COMPACTED_RATIO * liveBytes);
+    const budgetBytes = CACHE_DATA_SHARE * Math.max(0, this.#maxBytes - overheadBytes);
     const excessBytes = hasCaches ? liveBytes - sample.movableBytes - budgetBytes : 0;
     this.excessShare = excessBytes > 0 ? Math.min(1, excessBytes / liveBytes + BATCH_SHARE) : 0;
     if (excessBytes <= 0) this.isExhausted = false;

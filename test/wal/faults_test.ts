@@ -81,6 +81,21 @@ Deno.test("Wal reports a full disk, waits, and resumes in order when space is fr
   assertEquals(indexes(again.entries.get(1)), order);
 });
 
+Deno.test("a disk that reports free space stays full for as long as its writes fail", async () => {
+  const rig = new WalRig("quota");
+  const low: boolean[] = [];
+  const { wal } = await rig.open({ onDiskLow: (value) => low.push(value) });
+  await rig.scheduler.runFor(500);
+  rig.disk.onCall = ({ kind }) => kind === "write" ? "no-space" : undefined;
+  let isDurable = false;
+  wal.createGroup(1, 1, () => isDurable = true);
+  await rig.settle(wal, 2000);
+  assertEquals([low, wal.diskFull, isDurable], [[true], true, false]);
+  rig.disk.onCall = undefined;
+  await rig.scheduler.runFor(200);
+  assertEquals([low, wal.diskFull, isDurable], [[true, false], false, true]);
+});
+
 Deno.test("Wal recovers after a crash on a full disk once space is freed", async () => {
   const rig = new WalRig("killed full");
   const model = new LogModel();

@@ -129,3 +129,28 @@ Deno.test("a follower whose disk cannot keep up fails no write, and does not cou
     assertEquals(await readStatus(), [1, undefined]);
   });
 });
+
+Deno.test("a new replica catches up on a disk that its catch-up saturates, and no write fails", async () => {
+  const volume = { bytesPerSecond: 2e6 };
+  await withIdleCluster(
+    { nodes: 2, partitions: 1, volume, logWindowBytes: 4096 },
+    async (cluster) => {
+      let count = 0;
+      const write = async () => {
+        const init = { method: "PUT", body: new Uint8Array(64 * 1024) };
+        assert((await cluster.fetch(cluster.nodes[0], `/key/k${count++ % 64}`, init)).ok);
+      };
+      while (count < 64) await write();
+      const joined = cluster.join("n2");
+      const isVoter = () =>
+        cluster.replicas([joined]).some(({ kind, replica }) =>
+          kind === "data" && replica.configuration.confState.voters.includes(replica.id)
+        );
+      // One writer without pauses takes as much of the disks as their latency allows.
+      while (!isVoter()) {
+        assert(count < 600, "the replica must catch up");
+        await write();
+      }
+    },
+  );
+});

@@ -10,6 +10,8 @@ export class SnapshotTurns {
   #activeBytes = 0;
   /** Functions that wake the refused replicas, in order of arrival. */
   readonly #waiting = new Set<() => void>();
+  /** The same for replicas whose snapshot a follower waits for. They go first. */
+  readonly #urgent = new Set<() => void>();
 
   /** Admits clones of `sizeBytesMax` in total. A larger clone passes alone. */
   constructor(sizeBytesMax: number) {
@@ -20,17 +22,21 @@ export class SnapshotTurns {
    * Admits a clone of `sizeBytes`, and returns the function that ends its turn. Otherwise returns
    * undefined, and calls `wake` when the caller should try again.
    */
-  tryBegin(sizeBytes: number, wake: () => void): (() => void) | undefined {
+  tryBegin(sizeBytes: number, wake: () => void, isUrgent = false): (() => void) | undefined {
     // Small snapshots must not keep overtaking a large one.
-    const fits = this.#waiting.size === 0 && this.#activeCount < SNAPSHOT_WRITES_MAX &&
+    const isNext = this.#urgent.size === 0 && (isUrgent || this.#waiting.size === 0);
+    const fits = isNext && this.#activeCount < SNAPSHOT_WRITES_MAX &&
       this.#activeBytes + sizeBytes <= this.#sizeBytesMax;
-    if (!fits && this.#activeCount > 0) return void this.#waiting.add(wake);
+    if (!fits && this.#activeCount > 0) {
+      return void (isUrgent ? this.#urgent : this.#waiting).add(wake);
+    }
     this.#activeCount++;
     this.#activeBytes += sizeBytes;
     return () => {
       this.#activeCount--;
       this.#activeBytes -= sizeBytes;
-      const waiting = [...this.#waiting];
+      const waiting = new Set([...this.#urgent, ...this.#waiting]);
+      this.#urgent.clear();
       this.#waiting.clear();
       for (const wake of waiting) wake();
     };

@@ -33,3 +33,17 @@ Deno.test("many small partitions do not write their snapshots all at once", () =
   const ends = Array.from({ length: 50 }, () => turns.tryBegin(0, IGNORE));
   assertEquals(ends.filter(Boolean).length, SNAPSHOT_WRITES_MAX);
 });
+
+Deno.test("a snapshot that a follower waits for goes before the routine ones", () => {
+  const turns = new SnapshotTurns(100);
+  const begun = [];
+  const ask = (name, isUrgent) => {
+    const attempt = () => turns.tryBegin(80, attempt, isUrgent) && begun.push(name);
+    attempt();
+  };
+  const end = turns.tryBegin(80, IGNORE);
+  ask("routine", false);
+  ask("repair", true);
+  end();
+  assertEquals(begun, ["repair"]);
+});

@@ -126,12 +126,9 @@ export const UPLOADS_SIZE_BYTES_MAX = 64 * MiB;
 export const UPLOADS_MEMORY_SHARE = 1 / 32;
 /** Length of buffered results, in characters, above which they are flushed immediately. */
 export const CALLS_RESPONSE_LENGTH_MAX = 256 * 1024;
-/** Maximum calls started per event loop turn. Their results are often built in one turn too. */
-export const CALLS_PER_TURN_MAX = 256;
 /**
- * Calls of one batch in flight at which no more start. Without the bound, all reads of a large
- * batch could wait for one ReadIndex and then complete in a single turn. The SDK's batches are
- * smaller.
+ * Calls of one batch in flight at which no more start. The rest of a large batch thus waits for its
+ * client to read results, which the admission gate knows nothing of. The SDK's batches are smaller.
  */
 export const CALLS_IN_FLIGHT_MAX = 1024;
 /** Length of unread results, in characters, at which the node stops reading from the client. */

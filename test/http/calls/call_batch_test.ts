@@ -1,7 +1,7 @@
 // Tests one batch of calls: how it starts them, and how it coalesces and counts their results.
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { CALLS_IN_FLIGHT_MAX, CALLS_PER_TURN_MAX } from "../../../src/base/limits.ts";
+import { CALLS_IN_FLIGHT_MAX } from "../../../src/base/limits.ts";
 import { CallBatch } from "../../../src/http/calls/call_batch.ts";
 import { problem, RequestError } from "../../../src/http/problem.ts";
 import { flush } from "../../support/virtual_clock.ts";
@@ -44,12 +44,12 @@ Deno.test("a batch needs calls, and a well-formed session, line and forwarding m
   assertThrows(() => create({ calls: [FAST], forward: 1 }), RequestError, '"forward" takes');
 });
 
-Deno.test("a turn starts a limited number of calls, and only one if its time is used up", () => {
-  const { batch, seen } = create({ calls: new Array(CALLS_PER_TURN_MAX + 2).fill(FAST) });
-  const steps = [NEVER_OVER, { isOver: true }, NEVER_OVER].map((
+Deno.test("a turn starts all calls, but only one if its time is used up", () => {
+  const { batch, seen } = create({ calls: new Array(5).fill(FAST) });
+  const steps = [{ isOver: true }, NEVER_OVER].map((
     slices,
-  ) => [batch.beginSome(slices), seen.reads.length - CALLS_PER_TURN_MAX]);
-  assertEquals(steps, [[true, 0], [true, 1], [false, 2]]);
+  ) => [batch.beginSome(slices), seen.reads.length]);
+  assertEquals(steps, [[true, 1], [false, 5]]);
 });
 
 Deno.test("a batch is saturated while its started calls are at the limit", async () => {

@@ -3,9 +3,9 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import {
+  CALLS_IN_FLIGHT_MAX,
   CALLS_LINE_SIZE_BYTES_MAX,
   CALLS_OPEN_LENGTH_MAX,
-  CALLS_PER_TURN_MAX,
   CALLS_UNREAD_LENGTH_MAX,
   JSON_DEPTH_MAX,
   JSON_VALUES_MAX,
@@ -173,7 +173,7 @@ Deno.test("a long value is serialized only when the client has room, or has gone
   }
 });
 
-Deno.test("a large batch continues in the next turn, unless its client is behind or gone", async () => {
+Deno.test("a large batch continues as its calls end, unless its client is behind or gone", async () => {
   const rows = [[() => {}, 1, 1], [({ fillTo }) => fillTo(CALLS_UNREAD_LENGTH_MAX), 0, 1], [
     ({ reader }) => reader.cancel(),
     0,
@@ -182,13 +182,16 @@ Deno.test("a large batch continues in the next turn, unless its client is behind
   for (const [interfere, ...expected] of rows) {
     const stream = await open();
     const { seen, clock, send, read } = stream;
-    await send(lineOf(GENERAL) + lineOf(...times(CALLS_PER_TURN_MAX + 1, FAST)));
-    assertEquals(seen.reads.length, CALLS_PER_TURN_MAX);
+    await send(lineOf(GENERAL) + lineOf(...times(CALLS_IN_FLIGHT_MAX + 1, FAST)));
+    assertEquals(seen.reads.length, CALLS_IN_FLIGHT_MAX);
     await interfere(stream);
-    await clock.advance();
+    seen.reads[0].resolve(found("v"));
+    await clock.advance(10);
     const counts = [seen.reads.length];
+    // The first line is the greeting.
     await read();
+    if (counts[0] === CALLS_IN_FLIGHT_MAX) await read();
     counts.push(seen.reads.length);
-    assertEquals(counts.map((count) => count - CALLS_PER_TURN_MAX), expected);
+    assertEquals(counts.map((count) => count - CALLS_IN_FLIGHT_MAX), expected);
   }
 });

@@ -6,7 +6,6 @@ import {
   TXN_BATCH_MEMBERS_MAX,
   TXN_BATCH_SIZE_BYTES_MAX,
   TXN_COMBINER_SIZE_BYTES_MAX,
-  TXN_COMBINER_WAITING_MAX,
   TXN_OPERATIONS_MAX,
 } from "../../../src/base/limits.ts";
 import { createStub, reading, readingRange, repeat, writing } from "../doubles.ts";
@@ -40,7 +39,7 @@ Deno.test("an item waits for running and waiting conflicts, and follows the defe
   assertEquals(run.open(), [["again"]]);
 });
 
-Deno.test("the combiner's queue is bounded in bytes and in items", async () => {
+Deno.test("the combiner's queue is bounded in bytes", async () => {
   const { run, add } = createCombiner();
   add("a", "x");
   for (let round = 0; round < 2; round++) {
@@ -48,8 +47,6 @@ Deno.test("the combiner's queue is bounded in bytes and in items", async () => {
     assertEquals(sizes.map((sizeBytes) => add("b", "x", { sizeBytes })), ["queued", "refused"]);
     await run.answer([]);
   }
-  const admissions = repeat(TXN_COMBINER_WAITING_MAX + 1, () => add("c", "x"));
-  assertEquals(admissions.indexOf("refused"), TXN_COMBINER_WAITING_MAX);
 });
 
 Deno.test("a batch is filled exactly up to each of its limits", async () => {

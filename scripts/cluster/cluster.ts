@@ -1,6 +1,7 @@
 // Manages the node processes of a local cluster: starts them, polls their status and stops them. It
 // prints nothing.
 
+import { requestLocal } from "./local_http.ts";
 import { type ClusterShape, NodeProcess } from "./node_process.ts";
 import type { NodeSpec } from "./options.ts";
 import { type Observation, observe } from "./poll_status.ts";
@@ -124,9 +125,16 @@ export class Cluster {
     }
     if (!this.#answered.has(node.spec.name)) return "starting";
     const nowMs = performance.now();
+    if (!this.#silentSinceMs.has(node)) this.#probePatiently(node);
     const sinceMs = this.#silentSinceMs.get(node) ?? nowMs;
     this.#silentSinceMs.set(node, sinceMs);
     if (nowMs - sinceMs >= this.#barrierMs) node.abort("it stopped responding");
     return "unresponsive";
+  }
+
+  /** A busy node may miss the timeout of every poll, but it is not hung if it responds at all. */
+  #probePatiently(node: NodeProcess): void {
+    requestLocal(node.spec.http, "/health/live", { timeoutMs: this.#barrierMs })
+      .then(() => this.#silentSinceMs.delete(node), () => {});
   }
 }

@@ -6,7 +6,7 @@
 
 import { BODY_WHOLE_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { Cost, estimateCost } from "../node/admission/cost.ts";
-import type { AdmissionGate, Waiter } from "../node/admission/gate.ts";
+import type { AdmissionGate, Urgency, Waiter } from "../node/admission/gate.ts";
 import type { Ticket } from "../node/admission/ticket.ts";
 import type { RequestClient } from "../node/api/response_budget.ts";
 import { RequestError } from "./problem.ts";
@@ -15,6 +15,8 @@ import type { Route } from "./route.ts";
 
 /** Size at which a body of unknown length is counted while it arrives. */
 const UNKNOWN_SIZE_BYTES = 4 * 1024 * 1024;
+/** Size of a body that is read even if the gate is crowded. Its connection needs more than that. */
+const SMALL_SIZE_BYTES_MAX = 4096;
 /** Size up to which a transaction is parsed to find out whether it is urgent. */
 const URGENT_SIZE_BYTES_MAX = 256 * 1024;
 
@@ -45,20 +47,19 @@ export function findRouteCost({ carries, keys, method, path, streams }: Route): 
   }
 }
 
-/**
- * Returns whether the body of `POST /txn` renews a lease, or belongs to the holder of a
- * reservation, for which the requests in flight may be waiting.
- */
-export function isUrgentTxn(text: string): boolean {
-  if (text.length > URGENT_SIZE_BYTES_MAX) return false;
-  if (!text.includes('"renew"') && !text.includes('"reservation"')) return false;
+/** Returns what depends on the `POST /txn` with this body, if anything does. */
+export function findUrgency(text: string): Urgency | undefined {
+  if (text.length > URGENT_SIZE_BYTES_MAX || !/"(?:renew|drop|reservation)"/.test(text)) return;
   try {
-    const { reservation, then } = JSON.parse(text);
-    return typeof reservation === "string" ||
-      then.length > 0 && then.every(({ op }: { op: unknown }) => op === "renew");
+    const { reservation, then = [], else: otherwise = [] } = JSON.parse(text);
+    if (typeof reservation === "string") return "reservation";
+    const operations: readonly { readonly op: unknown }[] = [...then, ...otherwise];
+    const isLease = then.length > 0 &&
+      operations.every(({ op }) => op === "renew" || op === "drop");
+    return isLease ? "lease" : undefined;
   } catch {
     // The route rejects the malformed document.
-    return false;
+    return undefined;
   }
 }
 
@@ -93,6 +94,14 @@ export class SlowAdmission implements BodyAdmission {
     this.#timeoutMs = timeoutMs > 0 ? timeoutMs : undefined;
   }
 
+  isLarge(sizeBytes: number): boolean {
+    return sizeBytes > (this.#gate.isCrowded ? SMALL_SIZE_BYTES_MAX : BODY_WHOLE_SIZE_BYTES_MAX);
+  }
+
+  recordProgress(receivedBytes: number): void {
+    this.#ticket.recordProgress(receivedBytes);
+  }
+
   awaitMemory(sizeBytes: number | undefined, limitBytes: number): Promise<void> {
     const uploadBytes = sizeBytes ?? Math.min(limitBytes, UNKNOWN_SIZE_BYTES);
     return this.#wait({ cost: 0, isWrite: mayStore(this.#route), uploadBytes });
@@ -104,11 +113,13 @@ export class SlowAdmission implements BodyAdmission {
     ticket.receive(sizeBytes);
     // The calls of a batch pass the gate one by one.
     const cost = this.#baseCost === 0 ? 0 : estimateCost(this.#baseCost, sizeBytes);
-    const isUrgent = this.#route.path === "/txn" && sizeBytes <= URGENT_SIZE_BYTES_MAX &&
-      isUrgentTxn(new TextDecoder().decode(body));
-    if (cost === 0 || isUrgent) return Promise.resolve(ticket.enter(cost));
+    if (cost === 0) return Promise.resolve(ticket.enter(cost));
+    const urgency = this.#route.path === "/txn" && sizeBytes <= URGENT_SIZE_BYTES_MAX
+      ? findUrgency(new TextDecoder().decode(body))
+      : undefined;
+    if (this.#gate.tryEnterUrgently(ticket, cost, urgency)) return Promise.resolve();
     // A large body has had its turn for memory, and frees that memory soonest by running.
-    const isLarge = sizeBytes > BODY_WHOLE_SIZE_BYTES_MAX;
+    const isLarge = ticket.isUpload;
     const isWrite = mayStore(this.#route) && !isLarge;
     return this.#wait({ cost, isWrite, heldBytes: isLarge ? 0 : sizeBytes });
   }

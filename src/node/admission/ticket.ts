@@ -14,14 +14,15 @@ export interface Resources {
 export class Ticket {
   /** Time for which the request has waited at the gate. It counts toward the timeout. */
   waitedMs = 0;
+  /** Number of rounds of replication that the request may take. */
+  readonly rounds: number;
   readonly #resources: Resources;
-  readonly #rounds: number;
   #cohort: Cohort | undefined;
   #cost = 0;
   #upload: Upload | undefined;
 
   constructor(resources: Resources, rounds: number) {
-    this.#rounds = rounds;
+    this.rounds = rounds;
     this.#resources = resources;
   }
 
@@ -33,6 +34,11 @@ export class Ticket {
   /** Takes a share of the upload budget, whether or not there is room. */
   reserve(sizeBytes: number): void {
     this.#upload = this.#resources.uploads.enter(sizeBytes);
+  }
+
+  /** Records how much of a large request has been read so far. */
+  recordProgress(receivedBytes: number): void {
+    if (this.#upload?.progress !== undefined) this.#upload.progress.receivedBytes = receivedBytes;
   }
 
   /** Records that the whole request has been read. */
@@ -49,7 +55,7 @@ export class Ticket {
   /** Ends the claim of a request that has its response. */
   finish(): void {
     if (this.#cohort !== undefined) {
-      this.#resources.window.finish(this.#cohort, this.#cost, this.#rounds);
+      this.#resources.window.finish(this.#cohort, this.#cost, this.rounds);
     }
     this.#cohort = undefined;
     this.release();

@@ -33,6 +33,16 @@ Deno.test("a lasting lack of CPU time is reported, but not to nodes of an earlie
   assertEquals([tick(0, 30).isBusy, sent.at(-1).body[1]], [false, 0]);
 });
 
+Deno.test("only a busy voter of an overloaded cluster gets more time, and not for long", () => {
+  const { pressure, tick } = setUp();
+  pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 10, 0));
+  assertEquals(pressure.isStrained("b"), false);
+  pressure.sample(50, 0, true);
+  assertEquals([pressure.isStrained("b"), pressure.isStrained("old")], [true, false]);
+  tick(0, 200);
+  assertEquals(pressure.isStrained("b"), false);
+});
+
 Deno.test("a voter's report holds for a while, and a read replica's not at all", () => {
   const { pressure, tick } = setUp();
   const report = Uint8Array.of(PRESSURE_DATAGRAM, 50);

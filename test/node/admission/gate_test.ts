@@ -127,6 +127,32 @@ Deno.test("large bodies wait for each other, but not for a slow uploader", async
   assertEquals(running(uploads).length, 4);
 });
 
+Deno.test("slow uploads that flow are bounded too, and those that stall count as they are", async () => {
+  const { sendMany, tick } = setUp();
+  const uploads = sendMany(64, { cost: 0, uploadBytes: 8 * MiB });
+  for (let step = 1; step <= 60; step++) {
+    for (const { ticket } of running(uploads)) ticket.recordProgress(step * 20_000);
+    await tick(IDLE);
+  }
+  const count = running(uploads).length;
+  assert(count > 2 && count <= 10, `${count} uploads are arriving`);
+  await tick(IDLE, 20);
+  assert(running(uploads).length > count);
+});
+
+Deno.test("renewals always pass, but few requests that claim a reservation do", async () => {
+  const { gate, tick } = setUp();
+  const countPassing = (urgency) =>
+    Array.from({ length: 100 }).filter(() =>
+      gate.tryEnterUrgently(gate.createTicket(Cost.document), Cost.document, urgency)
+    ).length;
+  const holders = countPassing("reservation");
+  assert(holders > 0 && holders < 100);
+  assertEquals([countPassing("lease"), countPassing(undefined)], [100, 0]);
+  await tick(BUSY);
+  assertEquals(countPassing("reservation"), holders);
+});
+
 Deno.test("delayed writes start when the delay is lifted or has passed, and reads go on", async () => {
   const { clock, gate, send, tick } = setUp();
   gate.delayWrites(200);

@@ -1,0 +1,46 @@
+// Checks when a node gives up its leaderships for a lack of CPU time, and when it takes them back.
+
+import { assert, assertEquals } from "@std/assert";
+import { SlowCpuDetector } from "../../../src/node/admission/slow_cpu_detector.ts";
+
+function setUp() {
+  const detector = new SlowCpuDetector();
+  let nowMs = 0;
+  /** Keeps the pressures for `durationMs`, and returns whether the node is slow then. */
+  const keep = (durationMs, own, ...peers) => {
+    for (const endMs = nowMs + durationMs; nowMs < endMs;) {
+      detector.update(nowMs += 100, own, peers);
+    }
+    return detector.isSlow;
+  };
+  const measureHoldMs = () => {
+    const sinceMs = nowMs;
+    while (keep(1000, 0, 0, 0));
+    return nowMs - sinceMs;
+  };
+  return { keep, measureHoldMs };
+}
+
+Deno.test("a node is not slow if it is alone, briefly busy, or as busy as a peer", () => {
+  const { keep } = setUp();
+  assertEquals([keep(9000, 0.9), keep(9000, 0.9, 0.8, 0), keep(500, 0.9, 0, 0)], [
+    false,
+    false,
+    false,
+  ]);
+});
+
+Deno.test("a slow node tries again later, and waits longer after a relapse", () => {
+  const { keep, measureHoldMs } = setUp();
+  const [first, second] = [0, 1].map(() => (assert(keep(3000, 0.9, 0.1, 0)), measureHoldMs()));
+  assert(second > 1.5 * first, `${first} ms, then ${second} ms`);
+});
+
+Deno.test("a node whose pressure has followed its leaderships takes them back and keeps them", () => {
+  const { keep } = setUp();
+  assertEquals([keep(3000, 0.9, 0, 0), keep(3000, 0, 0.9, 0), keep(30_000, 0.9, 0, 0)], [
+    true,
+    false,
+    false,
+  ]);
+});

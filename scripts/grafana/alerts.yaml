@@ -125,6 +125,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "p99 event-loop delay on {{ $labels.instance }} exceeds 250 ms: check for CPU starvation or memory pressure"
+      - alert: PontoonOverloaded
+        expr: rate(pontoon_admission_rejected_total[5m]) > 1 or rate(pontoon_admission_delay_seconds_sum[5m]) > 10
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} gets more requests than it can serve: add CPU time or nodes, or send less"
       - alert: PontoonSlowDisk
         expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(pontoon_log_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 5m

@@ -1,5 +1,7 @@
 // The fault tolerance of a cluster, as `GET /cluster/status`, the CLI and the dashboard show it.
 
+import type { OverloadView } from "./overload_view.ts";
+
 /** The kinds of unit that fail as a whole. */
 export const FAILURE_DOMAINS = ["node", "host", "zone"] as const;
 export type FailureDomain = typeof FAILURE_DOMAINS[number];
@@ -38,6 +40,10 @@ export interface ToleranceView {
   readonly stalledDisks: readonly string[];
   /** Members that cannot keep up with a partition's log, and do not count. Absent if none is. */
   readonly slowFollowers?: readonly string[];
+  /** The members at which requests wait for CPU time or memory, if there are any. */
+  readonly overloaded?: readonly ({ readonly name: string } & OverloadView)[];
+  /** The members that have much less CPU time than the others, if there are any. */
+  readonly slowCpus?: readonly string[];
   /** Members that did not report their state, and therefore count as failed. */
   readonly silent: readonly string[];
   /** The silent members that have been declared dead. Absent if there are none. */

@@ -14,6 +14,7 @@ import {
 } from "./faults.ts";
 import { dataPartitions, type Finding, type Tone } from "./finding.ts";
 import {
+  busyMembers,
   farMembers,
   fewNodes,
   fewPartitions,
@@ -75,6 +76,7 @@ export function summarizeHealth(whole: DashboardView): Health {
     ...unknownMembers(view),
     ...zoneAtRisk(view),
     ...wrongClocks(whole),
+    ...busyMembers(view),
     ...farMembers(view),
     ...mixedVersions(whole),
     ...fewNodes(view),

@@ -2,6 +2,7 @@
 // members, mixed versions and small clusters. All are pure functions.
 
 import { MORE_PARTITIONS_ADVICE } from "../base/load_view.ts";
+import { describeOverload } from "../base/overload_view.ts";
 import { type Finding, sinceLast } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
 import { bytes, counted, describeMove, duration, list } from "./format.ts";
@@ -81,6 +82,24 @@ export function wrongClocks(view: DashboardView): Finding[] {
       members: [name],
     }];
   });
+}
+
+export function busyMembers({ tolerance }: DashboardView): Finding[] {
+  const { overloaded = [], slowCpus = [] } = tolerance ?? {};
+  return [
+    ...overloaded.map((one): Finding => ({
+      tone: "busy",
+      what: `${one.name} is overloaded: ${describeOverload(one)}.`,
+      doing: "It serves what it can. If this lasts, add CPU time or nodes, or send less.",
+      members: [one.name],
+    })),
+    ...slowCpus.map((name): Finding => ({
+      tone: "note",
+      what: `${name} has much less CPU time than the other members.`,
+      doing: "It gives up its leaderships, and tries again later.",
+      members: [name],
+    })),
+  ];
 }
 
 export function farMembers({ members }: DashboardView): Finding[] {

@@ -147,6 +147,16 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     "Event loop delay, sampled 20 times per second.",
     meters.eventLoopDelay,
   );
+  families.timed(
+    "admission_delay_seconds",
+    "Time for which a request waited for CPU time or memory, if it had to.",
+    meters.admissionDelay,
+  );
+  families.counter(
+    "admission_rejected_total",
+    "Requests rejected as overloaded because they could not start in time.",
+    meters.admissionRejections,
+  );
   families.counter(
     "elections_won_total",
     "Elections won by replicas on this node.",
@@ -159,6 +169,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   );
   const gauge = families.gauge.bind(families);
   gauge("requests_in_flight", "Requests in flight.", stats.requestsInFlight);
+  gauge("requests_waiting", "Requests that wait for CPU time or memory.", stats.requestsWaiting);
   gauge("watchers", "Open watch streams.", meters.watchers);
   gauge("log_bytes", "Size of the write-ahead log.", stats.logBytes);
   gauge(

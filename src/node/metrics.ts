@@ -122,6 +122,8 @@ export interface NodeStats {
   /** The load of all partitions, including those that have left the node. */
   readonly load: LoadCounts;
   readonly requestsInFlight: number;
+  /** Number of requests that wait at the admission gate. */
+  readonly requestsWaiting: number;
   readonly logBytes: number;
   readonly diskFreeBytes: number;
   readonly diskLow: boolean;

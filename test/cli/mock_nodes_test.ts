@@ -54,6 +54,12 @@ Deno.test("status shows the margins, and fails if a required one is missing", as
     (await status("-o", "table")).out,
     /8 partitions are below the replication factor of 5.*\nMembers +all living.*\n +declared dead: n4/,
   );
+  const overloaded = [{ name: "n2", waiting: 840, delayMs: 1200, rejected: 7 }];
+  Object.assign(view, { overloaded, slowCpus: ["n3"] });
+  assertMatch(
+    (await status("-o", "table")).out,
+    /\nLoad +n2 is overloaded: 840 waiting, for about 1200 ms; 7 rejected.*\n +n3 is short of CPU/,
+  );
   view.tolerates.node.failures = -1;
   assertEquals((await status()).code, 5);
 });

@@ -248,6 +248,24 @@ const CASES: readonly {
     doing: "Other nodes lead its partitions until it has been fast for a minute.",
   },
   {
+    name: "a node is overloaded",
+    view: {
+      ...HEALTHY,
+      tolerance: {
+        ...{
+          tolerates: { node: { failures: 1, limit: "" } },
+          brokenLinks: [],
+          stalledDisks: [],
+          silent: [],
+        },
+        overloaded: [{ name: "n2", waiting: 840, delayMs: 1200, rejected: 7 }],
+      },
+    },
+    tone: "busy",
+    sentence: "n2 is overloaded: 840 waiting, for about 1200 ms; 7 rejected since its start.",
+    doing: "add CPU time",
+  },
+  {
     name: "a node has just started and knows no leaders",
     view: {
       ...withPartitions(withMember(SURVIVED, "n1", { uptimeMs: 900 }), () => true, () => ({

@@ -103,6 +103,7 @@ const TROUBLES: Readonly<Record<string, Series>> = {
   PontoonEventLoopDelayed: {
     [`pontoon_event_loop_delay_seconds_bucket{${NODE},le="0.01"}`]: "0+10x{n}",
   },
+  PontoonOverloaded: { [`pontoon_admission_rejected_total{${NODE}}`]: "0+600x{n}" },
   PontoonSlowDisk: { [`pontoon_log_sync_duration_seconds_bucket{${NODE},le="0.01"}`]: "0+10x{n}" },
   PontoonSlowWrites: {
     [`pontoon_request_duration_seconds_bucket{${NODE},operation="put",le="0.01"}`]: "0+10x{n}",

@@ -95,6 +95,8 @@ Deno.test("an overloaded node rejects in time and without effect, but renews lea
     assertEquals([renewal.status, `${await (await dialRedis()).call("PING")}`], [200, "PONG"]);
     const error = await kv.set("hasty", "v", { timeoutMs: 800 }).catch((error) => error);
     assertEquals([error.outcome, patient.value], ["none", undefined]);
+    const { overloaded } = await (await context.fetch("http://n0:80/cluster/status")).json();
+    assert(overloaded[0].waiting > 0 && overloaded[0].rejected >= responses.length);
     await busy;
     assertEquals([(await patient.promise).status, (await kv.get("hasty")).value], [201, null]);
     assertEquals(lease.signal.aborted, false);
@@ -103,7 +105,7 @@ Deno.test("an overloaded node rejects in time and without effect, but renews lea
 Deno.test("a Redis client that disconnects while it waits writes, but takes no job", () =>
   withSdkCluster(CLUSTER, async (context) => {
     const { dialRedis, saturate } = open(context);
-    const [producer, ...workers] = await Promise.all([0, 1, 2, 3].map(dialRedis));
+    const [producer, ...workers] = await Promise.all([0, 1, 2, 3, 4].map(dialRedis));
     await producer.call("RPUSH", "jobs", "a", "b", "c");
     await workers[2].pipeline([["MULTI"], ["LPOP", "jobs"]]);
     const busy = saturate(1000);
@@ -111,6 +113,7 @@ Deno.test("a Redis client that disconnects while it waits writes, but takes no j
     workers[0].send("SET sent 1\r\nLPOP jobs\r\n");
     workers[1].send("BRPOP jobs 0\r\n");
     workers[2].send("EXEC\r\n");
+    workers[3].send(`EVAL "return redis.call('LPOP', KEYS[1])" 1 jobs\r\n`);
     await sleep(200);
     for (const worker of workers) worker.close();
     await busy;

@@ -215,6 +215,12 @@ export const StatusSchema = z.object({
   slowFollowers: z.array(z.string()).optional().describe(
     "Members that cannot keep up with a partition's log.",
   ),
+  overloaded: z.array(
+    z.object({ name: z.string(), waiting: z.int(), delayMs: z.int(), rejected: z.int() }),
+  ).optional().describe("Members at which requests wait for CPU time or memory."),
+  slowCpus: z.array(z.string()).optional().describe(
+    "Members that lead nothing because they have much less CPU time than the others.",
+  ),
   silent: z.array(z.string()).describe("Members that did not respond."),
   dead: z.array(z.string()).optional().describe("The silent members that have been declared dead."),
   stalledMoves: z.array(

@@ -369,6 +369,8 @@ export interface WireReportResponse {
     forMs: number;
   }[];
   requestsInFlight: number;
+  overload?: { waiting: number; delayMs: number; rejected: number } | undefined;
+  cpuSlow?: boolean;
   requestsPerSecond: number;
   redis?: string;
   deadAfterMs: number;

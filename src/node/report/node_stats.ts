@@ -6,6 +6,7 @@ import type { Downtimes } from "../cluster/downtimes.ts";
 import { PONTOON_VERSION } from "../config.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeStats } from "../metrics.ts";
+import type { AdmissionGate } from "../admission/gate.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import type { Router } from "../routing/router.ts";
 import { sampleTiering } from "./tiering_stats.ts";
@@ -16,6 +17,7 @@ export interface StatsDeps extends NodeDeps {
   readonly memory: MemoryGuard;
   readonly router: Router;
   readonly downtimes: Downtimes;
+  readonly admission: AdmissionGate;
 }
 
 export function sampleStats(deps: StatsDeps): NodeStats {
@@ -23,6 +25,7 @@ export function sampleStats(deps: StatsDeps): NodeStats {
   return {
     load: hosting.load.counts,
     requestsInFlight: router.inFlight,
+    requestsWaiting: deps.admission.waitingCount,
     logBytes: wal.sizeBytes + wal.retainedBytes,
     diskFreeBytes: platform.disk.freeBytes(),
     diskLow: wal.diskLow,

@@ -33,6 +33,8 @@ function reportOf(hosted, options = {}) {
     downtimes: { listDead: () => [] },
     linkCosts: { listOwn: () => [] },
     router: {},
+    admission: { describe: () => undefined },
+    cpuPressure: { isSlow: () => false },
     elections: { leaderlessMs: () => leaderlessMs },
     startedMs: 100,
   }, redis);

@@ -24,7 +24,7 @@ export async function fetchCacheRules(context: Context): Promise<readonly CacheR
 }
 
 /** Returns the rules of the newest among the responses to `GET /cluster`. */
-export async function readCacheRules(
+async function readCacheRules(
   context: Context,
   responses: readonly NodeResponse<ClusterView>[],
 ): Promise<readonly CacheRuleView[]> {
@@ -102,12 +102,51 @@ export async function applyCacheRuleEdits(
     } catch (error) {
       const isFinal = error instanceof PontoonError && !error.retryable && error.outcome === "none";
       if (!isFinal || target.interrupted.aborted) throw error;
-      const commands = formatCacheCommands(edits.slice(i));
-      return note(`kv: cannot copy the cache rules: ${error.message}. Set them with:\n${commands}`);
+      // A general rule of the prefix must not go on evicting what the rule for Redis clients spares.
+      const isSafe = redisOnly &&
+        await admin.setCache(prefix, "noeviction", bulkCallOptions(target)).then(
+          () => true,
+          () => false,
+        );
+      const commands = formatCacheCommands(isSafe ? [edit] : edits.slice(i));
+      note(`kv: cannot copy the cache rules: ${error.message}. Set them with:\n${commands}`);
+      if (isSafe) continue;
+      return;
     }
     const rule = edit.policy === null
       ? `${JSON.stringify(prefix)} removed`
       : describeCacheRule(edit);
     note(`kv: cache rule ${rule}`);
+  }
+}
+
+/** Interval between requests for the rules of a cluster that does not report them with its cuts. */
+const POLL_INTERVAL_MS = 10_000;
+
+/** Keeps the newest cache rules that any node of one cluster has reported. */
+export class CacheRuleTracker {
+  readonly #context: Context;
+  #rules: readonly CacheRuleView[] = [];
+  #epoch = 0;
+  #heardMs = -Infinity;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Records a node's rules, unless they come from an older map than earlier ones. */
+  offer(rules: readonly CacheRuleView[], epoch: number): void {
+    this.#heardMs = performance.now();
+    if (epoch < this.#epoch) return;
+    this.#rules = rules;
+    this.#epoch = epoch;
+  }
+
+  /** Returns the rules, and first asks the cluster if no node has reported any of late. */
+  async read(): Promise<readonly CacheRuleView[]> {
+    if (performance.now() - this.#heardMs >= POLL_INTERVAL_MS) {
+      this.offer(await fetchCacheRules(this.#context), this.#epoch);
+    }
+    return this.#rules;
   }
 }

@@ -5,6 +5,7 @@ import {
   type CacheRule,
   DEFERRED_REDIS_PREFIX,
   evictsMore,
+  findDeferredPolicy,
 } from "../base/cache_rules.ts";
 import { type LogIndex, META_PARTITION } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
@@ -83,10 +84,9 @@ function editRules(
 
 /** Turns the policy that a Redis client has set below `Level.Unattended` into its rule. */
 function settleDeferredRule(rules: readonly CacheRule[]): readonly CacheRule[] {
-  const deferred = rules.find(({ prefix }) => prefix === DEFERRED_REDIS_PREFIX);
-  if (deferred === undefined) return rules;
-  const others = rules.filter((rule) => rule !== deferred);
-  return editRules(others, { prefix: "", policy: deferred.policy, scope: "config" });
+  const policy = findDeferredPolicy(rules);
+  const others = rules.filter(({ prefix }) => prefix !== DEFERRED_REDIS_PREFIX);
+  return policy === undefined ? others : editRules(others, { prefix: "", policy, scope: "config" });
 }
 
 export function recordWorkload(

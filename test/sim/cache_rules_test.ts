@@ -139,8 +139,16 @@ Deno.test("below its feature level, CONFIG SET in database 0 takes effect at the
     assertEquals(findCachePolicy((await kv.admin.view()).caches, "key"), "noeviction");
 
     const members = map.members.map(({ nodeId }) => nodeId);
-    const raised = applyCommand(map, 99, { kind: "raiseLevel", level: Level.Unattended, members });
+    const raise = { kind: "raiseLevel", level: Level.Unattended, members };
+    const raised = applyCommand(map, 99, raise);
     assertEquals(raised.map.caches, [{ prefix: "", policy: "allkeys-lru", redisOnly: true }]);
     assertEquals(raised.map.cachesEpoch, 99);
+
+    // A node of version 0.4 withdraws the policy without removing the deferred rule.
+    const kept = { prefix: "", policy: "noeviction" };
+    const withdrawn = applyCommand(map, 98, { kind: "setCache", ...kept }).map;
+    assertEquals(applyCommand(withdrawn, 99, raise).map.caches, [kept]);
+    await kv.admin.setCache("", null);
+    assertEquals((await kv.admin.view()).caches, []);
   });
 });

@@ -53,8 +53,8 @@ export async function restoreCacheRules(
 }
 
 /**
- * Returns the contents of the backup and of the cluster without the cluster's cache entries, any of
- * which it may have evicted. Returns undefined if the cluster has no cache.
+ * Returns the contents of the backup and of the cluster without the keys that both count as cache
+ * entries, any of which the cluster may have evicted. Returns undefined if the cluster has no cache.
  */
 export async function hashDurableKeys(
   target: BackupSource,
@@ -63,16 +63,19 @@ export async function hashDurableKeys(
   const { partitions } = await target.map();
   const rules = fromCacheRuleViews(await target.readCacheRules());
   if (listCacheRanges(rules).length === 0) return undefined;
+  const recorded = fromCacheRuleViews(keys.targetState.caches);
+  const isEntry = (record: Parameters<typeof isCacheEntry>[1]) =>
+    isCacheEntry(rules, record) && isCacheEntry(recorded, record);
   const [expected, found] = [new ContentSum(), new ContentSum()];
   for (const value of keys.values()) {
-    if (isCacheEntry(rules, { ...value, expiresAtMs: value.ttlMs })) continue;
+    if (isEntry({ ...value, expiresAtMs: value.ttlMs })) continue;
     const hash = "lists" in value ? hashCollection(value) : recordHash(value);
     expected.addHash(hash, value.ttlMs !== undefined);
   }
   for (const { partition } of partitions) {
     for await (const records of readDump(target, partition)) {
       for (const record of records) {
-        if (isCacheEntry(rules, record)) continue;
+        if (isEntry(record)) continue;
         found.addHash(hashDumped(record), record.expiresAtMs !== undefined);
       }
     }

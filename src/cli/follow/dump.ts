@@ -11,7 +11,6 @@ import {
   pieceHash,
   recordHash,
 } from "../../backup/mod.ts";
-import { type CacheRule, isCacheEntry } from "../../base/cache_rules.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { RecordView } from "../../store/types.ts";
@@ -68,7 +67,7 @@ export function hashDumped(record: DumpedRecord): Hash128 {
  * summed, because the target may lack any of them.
  */
 export class SlotChecksums {
-  readonly #rules: readonly CacheRule[];
+  readonly #isCacheEntry: (record: RecordView) => boolean;
   /** The deadline of each cache entry of a slot, by 53 bits of the entry's hash. */
   readonly #cacheEntries = new Array<Map<number, number | undefined> | undefined>(SLOT_COUNT);
   /** Sums of the keys without a TTL, followed by those of the keys with one. */
@@ -81,16 +80,15 @@ export class SlotChecksums {
   /** The last key of each slot, for messages. */
   readonly examples = new Map<number, string>();
 
-  /** `rules` are the cache rules of the target. */
-  constructor(rules: readonly CacheRule[] = []) {
-    this.#rules = rules;
+  constructor(isCacheEntry: (record: RecordView) => boolean = () => false) {
+    this.#isCacheEntry = isCacheEntry;
   }
 
   add(record: DumpedRecord): void {
     const { key, deadlineMs } = record;
     const slot = hashSlot(key);
     const hash = hashDumped(record);
-    if (isCacheEntry(this.#rules, record)) {
+    if (this.#isCacheEntry(record)) {
       (this.#cacheEntries[slot] ??= new Map()).set(
         hash[0] * 2 ** 21 + (hash[1] >>> 11),
         deadlineMs,

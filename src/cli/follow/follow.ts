@@ -117,6 +117,7 @@ class Migration implements AsyncDisposable {
   readonly #context: Context;
   readonly #deps: MigrationDeps;
   readonly #writer: TargetWriter;
+  readonly #rules: RuleCopier;
   readonly #replicator: Replicator;
   readonly #display: LagDisplay;
   /** Controller that stops the loops and the reads of the source. */
@@ -151,7 +152,7 @@ class Migration implements AsyncDisposable {
       force,
       save: () => writeCheckpoint(file, state),
     });
-    const rules = new RuleCopier(source, target, state, note);
+    const rules = this.#rules = new RuleCopier(source, target, state, note);
     const ensureLock = () => this.#ensureLock();
     this.#replicator = new Replicator({ source, target, writer, rules, state, ensureLock });
   }
@@ -337,7 +338,7 @@ class Migration implements AsyncDisposable {
       });
       if (changed.size > 0) isChecked = false;
       else if (this.#replicator.isVerified) {
-        if (isChecked) return;
+        if (isChecked) return this.#rules.warnOfWiderRules();
         await this.#checkBeyondAudit();
         isChecked = true;
       }

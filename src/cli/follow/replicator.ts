@@ -14,7 +14,6 @@
 //
 // The target may evict any of its cache entries, so it must only hold no entry that the source lacks.
 
-import { fromCacheRuleViews } from "../../base/cache_rules.ts";
 import {
   FOLLOW_BATCH_COUNT_MAX,
   FOLLOW_BATCH_SIZE_BYTES_MAX,
@@ -102,6 +101,8 @@ export class Replicator {
   readonly #partitions: readonly Partition[];
   /** The keys of `state.edited`. */
   readonly #edited: Set<string>;
+  /** The count of `rules.narrowings` that has been acted on. */
+  #narrowings = 0;
   /** The last step that writes to the target. Steps run sequentially. */
   #writing: Promise<unknown> = Promise.resolve();
 
@@ -141,6 +142,7 @@ export class Replicator {
     const step = async () => {
       await ensureLock();
       await rules.copy();
+      this.#noteNarrowing();
       await write();
       await this.#audit();
       afterAudit?.();
@@ -151,15 +153,26 @@ export class Replicator {
 
   /** Audits the target. A step also does so before it writes, to spare other clients' writes. */
   async #audit(): Promise<void> {
-    const { rules, state, writer } = this.#deps;
-    const unread = await writer.audit();
-    const mayLackKeys = await rules.noteTargetRules();
-    if (mayLackKeys) state.completeMs = undefined;
+    const { rules, writer } = this.#deps;
+    const unread = await writer.audit(async () => {
+      await rules.noteTargetRules();
+      this.#noteNarrowing();
+      return (key) => rules.excusesEviction(key);
+    });
     for (const partition of this.#partitions) {
-      if (!mayLackKeys && !partition.targets.some((target) => unread.includes(target))) continue;
+      if (!partition.targets.some((target) => unread.includes(target))) continue;
       partition.progress.isVerified = false;
       partition.auditGaps++;
     }
+  }
+
+  /** Has all partitions verified again if keys that the target has evicted may have become durable. */
+  #noteNarrowing(): void {
+    const { rules, state } = this.#deps;
+    if (rules.narrowings === this.#narrowings) return;
+    this.#narrowings = rules.narrowings;
+    state.completeMs = undefined;
+    for (const { progress } of this.#partitions) progress.isVerified = false;
   }
 
   /** Runs a step that writes dumped records. */
@@ -340,10 +353,9 @@ export class Replicator {
 
   /** Compares a group with the target, and returns what must be rewritten. */
   async #compare(group: readonly Partition[], differences: string[]): Promise<Repair[]> {
-    const { target, writer, state } = this.#deps;
-    const { targetCaches } = state;
-    const rules = fromCacheRuleViews(targetCaches ?? []);
-    const [expected, found] = [new SlotChecksums(rules), new SlotChecksums(rules)];
+    const { target, writer, rules } = this.#deps;
+    const [isEntry, narrowings] = [rules.createEntryTest(), rules.narrowings];
+    const [expected, found] = [new SlotChecksums(isEntry), new SlotChecksums(isEntry)];
     for (const partition of group) {
       const index = { applied: 0 };
       for await (const records of this.#dumpSource(partition, index)) {
@@ -383,7 +395,7 @@ export class Replicator {
         }
         // Keys with a TTL expire between any two dumps, so the audit alone verifies their repair.
         partition.progress.isVerified = isEqual && partition.auditGaps === gapsBefore[i] &&
-          state.targetCaches === targetCaches;
+          rules.narrowings === narrowings;
         if (slots.size > 0) repairs.push({ partition, slots });
       }
     });

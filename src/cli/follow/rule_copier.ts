@@ -1,46 +1,43 @@
 // Copies the cache rules of a migration's source to its target, whenever they change. A rule that
 // only the target has stays. The rules are copied before the writes that follow their change, so
 // the target never evicts a key that was written under a rule that protects it.
+//
+// The target may lack a key only if the rules of both clusters make it a cache entry.
 
-import { areSameCacheRules, type CacheRule, listCacheRanges } from "../../base/cache_rules.ts";
-import { applyCacheRuleEdits, fetchCacheRules, planCacheRuleEdits } from "../cache_rules.ts";
+import {
+  areSameCacheRules,
+  type CacheRule,
+  findCachePolicy,
+  fromCacheRuleViews,
+  isCacheEntry,
+  listCacheRanges,
+  mayEvictMore,
+} from "../../base/cache_rules.ts";
+import type { RecordView } from "../../store/types.ts";
 import type { BackupSource } from "../backup/source.ts";
+import {
+  applyCacheRuleEdits,
+  describeCacheRule,
+  fetchCacheRules,
+  planCacheRuleEdits,
+} from "../cache_rules.ts";
 import type { Context } from "../context.ts";
 import type { Checkpoint } from "./checkpoint.ts";
-
-/** Interval between requests for the rules of a cluster that does not report them with its cuts. */
-const POLL_INTERVAL_MS = 10_000;
 
 interface RuleSource {
   readonly context: Context;
   readonly api: BackupSource;
 }
 
-/** Reads a cluster's rules as of its last cut, or with an older version as of the last poll. */
-class RuleReader {
-  readonly #cluster: RuleSource;
-  #polled: { readonly rules: readonly CacheRule[]; readonly atMs: number } | undefined;
-
-  constructor(cluster: RuleSource) {
-    this.#cluster = cluster;
-  }
-
-  async read(): Promise<readonly CacheRule[]> {
-    const { api, context } = this.#cluster;
-    if (api.cutCaches !== undefined) return api.cutCaches;
-    if (this.#polled === undefined || performance.now() - this.#polled.atMs >= POLL_INTERVAL_MS) {
-      this.#polled = { rules: await fetchCacheRules(context), atMs: performance.now() };
-    }
-    return this.#polled.rules;
-  }
-}
-
 export class RuleCopier {
-  readonly #source: RuleReader;
-  readonly #target: RuleReader;
-  readonly #targetContext: Context;
+  /** Number of changes after which the target may lack keys that are no longer cache entries. */
+  narrowings = 0;
+  readonly #source: RuleSource;
+  readonly #target: RuleSource;
   readonly #state: Checkpoint;
   readonly #note: (line: string) => void;
+  /** The rules of `#state`, with their prefixes as keys have them. */
+  #rules: { readonly source: readonly CacheRule[]; readonly target: readonly CacheRule[] };
 
   constructor(
     source: RuleSource,
@@ -48,32 +45,61 @@ export class RuleCopier {
     state: Checkpoint,
     note: (line: string) => void,
   ) {
-    this.#source = new RuleReader(source);
-    this.#target = new RuleReader(target);
-    this.#targetContext = target.context;
+    this.#source = source;
+    this.#target = target;
     this.#state = state;
     this.#note = note;
+    this.#rules = readRules(state);
   }
 
   /** Copies the source's rules if they have changed since the last copy. */
   async copy(): Promise<void> {
-    const wanted = await this.#source.read();
+    const wanted = await this.#source.api.readCacheRules();
     const { sourceCaches: copied = [] } = this.#state;
     if (areSameCacheRules(wanted, copied)) return;
-    const edits = planCacheRuleEdits(await fetchCacheRules(this.#targetContext), wanted, copied);
-    await applyCacheRuleEdits(this.#targetContext, edits, this.#note);
-    this.#state.sourceCaches = wanted;
+    const { context } = this.#target;
+    const edits = planCacheRuleEdits(await fetchCacheRules(context), wanted, copied);
+    await applyCacheRuleEdits(context, edits, this.#note);
+    this.#record("sourceCaches", wanted);
   }
 
-  /**
-   * Records the target's rules. Returns whether they have changed after the target could evict, so
-   * that it may lack keys that are no longer cache entries.
-   */
-  async noteTargetRules(): Promise<boolean> {
-    const rules = await this.#target.read();
-    const { targetCaches: before = [] } = this.#state;
-    if (areSameCacheRules(rules, before)) return false;
-    this.#state.targetCaches = rules;
-    return listCacheRanges(before).length > 0;
+  /** Records the target's rules, which an operator may have changed too. */
+  async noteTargetRules(): Promise<void> {
+    this.#record("targetCaches", await this.#target.api.readCacheRules());
   }
+
+  #record(name: "sourceCaches" | "targetCaches", rules: readonly CacheRule[]): void {
+    const before = this.#state[name] ?? [];
+    if (areSameCacheRules(rules, before)) return;
+    if (listCacheRanges(before).length > 0) this.narrowings++;
+    this.#state[name] = rules;
+    this.#rules = readRules(this.#state);
+  }
+
+  /** Returns a test of whether a record is a cache entry by the present rules of both clusters. */
+  createEntryTest(): (record: RecordView) => boolean {
+    const { source, target } = this.#rules;
+    return (record) => isCacheEntry(source, record) && isCacheEntry(target, record);
+  }
+
+  /** Returns whether the source could have evicted whatever value of `key` the target has evicted. */
+  excusesEviction(key: string): boolean {
+    const { source, target } = this.#rules;
+    return findCachePolicy(target, key) !== "noeviction" && !mayEvictMore(target, source, key);
+  }
+
+  /** Names the target's rules that may evict keys that the source keeps. */
+  warnOfWiderRules(): void {
+    const { source, target } = this.#rules;
+    const prefixes = new Set([...source, ...target].map(({ prefix }) => prefix));
+    if (!prefixes.values().some((prefix) => mayEvictMore(target, source, prefix))) return;
+    const lines = this.#state.targetCaches!.map((rule) => `\n  ${describeCacheRule(rule)}`);
+    this.#note(
+      `kv: the new cluster may evict keys that the old one keeps. Its rules are:${lines.join("")}`,
+    );
+  }
+}
+
+function readRules({ sourceCaches = [], targetCaches = [] }: Checkpoint) {
+  return { source: fromCacheRuleViews(sourceCaches), target: fromCacheRuleViews(targetCaches) };
 }

@@ -339,15 +339,19 @@ export class TargetWriter {
   /**
    * Reads back the target's writes since the last audit, and returns the partitions whose history
    * no longer has them. Throws `Exit` if another client has written. No write may be in flight.
+   *
+   * @param readRules returns a test of whether the eviction of a key needs no repair
    */
-  async audit(): Promise<number[]> {
+  async audit(readRules: () => Promise<(key: string) => boolean>): Promise<number[]> {
     const heads = await this.#api.heads();
+    const excusesEviction = await readRules();
     const unread: number[] = [];
     const last = new Map<string, Expected>();
     const foreign = new Set<string>();
     const unclaimed = new WriteIntents(this.#intents);
     const inspect = (change: TargetChange & Timed, mayBeOwnEdit: boolean) => {
       const { key, kind, deadlineMs } = change;
+      if (change.evicted && !excusesEviction(key)) this.damage(key);
       if (kind === "expire" || change.evicted || isWaiterKey(key)) return;
       const found = fingerprintChange(change);
       last.set(key, { fingerprint: found, deadlineMs });

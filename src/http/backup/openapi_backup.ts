@@ -107,6 +107,7 @@ export const backupDescriptions = {
             z.object({ partition: z.int(), applied: z.int(), timeMs: z.number() }),
           ),
           caches: z.array(CacheSchema).describe("The cache rules."),
+          epoch: z.int().describe("Epoch of the map from which the node has these rules."),
         }),
       ),
       409: problemResponse("feature-level: not every node supports consistent cuts yet."),

@@ -43,12 +43,18 @@ export async function changeCacheRule(
 ): Promise<Accepted | Failure> {
   const { clock, metaProposals, topology } = deps;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  if (scope === "config" && policy !== undefined && topology.map.level < Level.Unattended) {
-    return await deferRedisPolicy(deps, policy, timeoutMs);
+  if (prefix === "" && topology.map.level < Level.Unattended) {
+    if (scope === "config" && policy !== undefined) {
+      return await deferRedisPolicy(deps, policy, timeoutMs);
+    }
+    // Any later rule for database 0 withdraws a deferred one.
+    const removal = { kind: "setCache", prefix: DEFERRED_REDIS_PREFIX } as const;
+    const withdrawn = scope === "all" && await metaProposals.propose(removal, timeoutMs);
+    if (withdrawn && !withdrawn.ok) return toAdminResponse(withdrawn);
   }
   const result = await metaProposals.propose(
     { kind: "setCache", prefix, policy, scope: scope === "all" ? undefined : scope },
-    timeoutMs,
+    deadlineMs - clock.monotonicMs(),
   );
   const protectsKeys = policy !== "allkeys-lru" || scope !== "all";
   if (!result.ok || result.cachesEpoch === undefined || !protectsKeys) {
@@ -82,10 +88,13 @@ async function deferRedisPolicy(
   const change = (prefix: string, policy: CachePolicy | undefined) =>
     changeCacheRule(deps, { prefix, policy, scope: "all" }, deadlineMs - deps.clock.monotonicMs());
   const inForce = findCachePolicy(deps.topology.map.caches ?? [], "");
-  if (evictsMore(policy, inForce)) return await change(DEFERRED_REDIS_PREFIX, policy);
-  const cancelled = await change(DEFERRED_REDIS_PREFIX, undefined);
-  const isInForce = policy === inForce && policy !== "noeviction";
-  return !cancelled.ok || isInForce ? cancelled : await change("", policy);
+  if (!evictsMore(policy, inForce)) {
+    const isInForce = policy === inForce && policy !== "noeviction";
+    return await (isInForce ? change(DEFERRED_REDIS_PREFIX, undefined) : change("", policy));
+  }
+  // A rule `noeviction` that exists beside the deferred one is then known to be newer.
+  const cleared = inForce === "noeviction" ? await change("", undefined) : undefined;
+  return cleared?.ok === false ? cleared : await change(DEFERRED_REDIS_PREFIX, policy);
 }
 
 /** Returns whether the partition has committed a fence of at least `epoch` by the deadline. */

@@ -184,13 +184,18 @@ Deno.test("a position is a safe revision with a 32-bit sub-index", () =>
 
 Deno.test("a cut lists the index and the time of each partition", () =>
   assertRows(async (query, found) => {
-    const { routes, service } = setUp([], { takeConsistentCut: () => found, caches: () => [] });
+    const { routes, service } = setUp([], {
+      takeConsistentCut: () => found,
+      caches: () => [],
+      cluster: () => ({ epoch: 3 }),
+    });
     const { body } = await summarize(routes.cut(createRequest("GET", `/?${query}`), service));
     return body.code ?? body;
   }, [
     ["", { ok: true, partitions: new Map([[1, { appliedIndex: 9, timeMs: 4 }]]) }, {
       partitions: [{ partition: 1, applied: 9, timeMs: 4 }],
       caches: [],
+      epoch: 3,
     }],
     ["", FAILURE, "no-leader"],
     ["a", FAILURE, rejected("invalid-parameter")],

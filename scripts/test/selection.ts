@@ -89,6 +89,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/batch_test.ts",
   "test/sim/bootstrap_test.ts",
   "test/sim/catch_up_test.ts",
+  "test/sim/removal_pacing_test.ts",
   "test/sim/commit_results_test.ts",
   "test/sim/consistent_cut_test.ts",
   "test/sim/damage_test.ts",

@@ -247,6 +247,13 @@ export class WatchHistory {
     return { events, resume: undefined };
   }
 
+  /** Estimates the fraction of the history's capacity that the events after `position` take. */
+  measureLag(position: WatchPosition): number {
+    if (this.#count === 0) return 0;
+    const fill = Math.max(this.#count / HISTORY_EVENTS_MAX, this.#sizeBytes / HISTORY_BYTES_MAX);
+    return Math.min(1, fill) * (this.#count - this.#firstAfter(position)) / this.#count;
+  }
+
   /**
    * Returns whether any of `keys` may have changed after `revision`. Conservatively returns true if
    * the history does not reach back that far, or has too many events to examine.

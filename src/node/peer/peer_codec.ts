@@ -65,6 +65,7 @@ export const enum RequestKind {
   DelegatedCut = 27,
   Cache = 28,
   Lease = 29,
+  LaggingReader = 30,
 }
 
 const requestWriter = new BytesWriter();
@@ -180,7 +181,7 @@ export function encodeHotKeysRequest(durationMs: number): Uint8Array<ArrayBuffer
 export function openRequest(body: Uint8Array): { kind: RequestKind; reader: BytesReader } {
   const reader = new BytesReader(body);
   const kind = reader.u8();
-  if (kind < RequestKind.Write || kind > RequestKind.Lease) {
+  if (kind < RequestKind.Write || kind > RequestKind.LaggingReader) {
     throw new CodecError(`peer request of unknown kind ${kind}`);
   }
   return { kind, reader };

@@ -489,4 +489,5 @@ export interface WireResponses {
   27: WireDelegatedCutResponse;
   28: WireCacheResponse;
   29: WireLeaseResponse;
+  30: WireOk;
 }

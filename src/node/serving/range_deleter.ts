@@ -13,6 +13,7 @@ import { busy, failure } from "../api/errors.ts";
 import type { Failure, Respond } from "../api/api_types.ts";
 import type { PartitionTime } from "./partition_time.ts";
 import type { Proposer } from "./proposer.ts";
+import type { RemovalPacer } from "./removal_pacer.ts";
 import type { TxnLockGate } from "./txn_lock_gate.ts";
 import type { TxnLockQueue } from "./txn_lock_queue.ts";
 
@@ -22,6 +23,7 @@ interface RangeClearingDeps {
   readonly store: Store;
   readonly time: PartitionTime;
   readonly proposer: Proposer;
+  readonly pacer: Pick<RemovalPacer, "isPaused" | "noteBatch">;
   readonly gate: Pick<TxnLockGate, "checkLocks">;
   readonly queue: Pick<TxnLockQueue, "waitForLocks">;
 }
@@ -50,9 +52,9 @@ export class RangeDeleter {
    * have changed.
    */
   tick(): void {
-    const { clock, store, time } = this.#deps;
+    const { clock, pacer, store, time } = this.#deps;
     if (this.#waiters.length > 0) this.#response(clock.monotonicMs());
-    if (this.#stepsInFlight > 0 || !store.isClearing || !time.isLeading) return;
+    if (this.#stepsInFlight > 0 || !store.isClearing || !time.isLeading || pacer.isPaused) return;
     const pending = store.listPendingDeletions();
     for (const { lockedKey } of pending) if (lockedKey !== undefined) this.#awaitLock(lockedKey);
     if (pending.some(({ lockedKey }) => lockedKey === undefined)) this.#step();
@@ -63,6 +65,9 @@ export class RangeDeleter {
     this.#deps.proposer.proposeOwn({ kind: "clearStep", limit: CLEAR_BATCH_KEYS }, (result) => {
       this.#stepsInFlight--;
       assert(this.#stepsInFlight >= 0, "a proposal must end only once");
+      if (result !== undefined && this.#deps.store.isClearing) {
+        this.#deps.pacer.noteBatch(CLEAR_BATCH_KEYS);
+      }
       // A rejected step, for example during a leadership transfer, is retried on the next tick.
       if (result !== undefined) this.tick();
     });

@@ -93,7 +93,11 @@ import { encodeCommand } from "../../../src/partition/mod.ts";
 import { allowLockWait, encodeChanges, encodeEnvelope } from "../../../src/store/mod.ts";
 
 const PARTITION = 7;
-const CACHE_REPORT = { share: 0.5, replicas: [{ partition: 3, appliedIndex: 2, hashes: [7] }] };
+const CACHE_REPORT = {
+  share: 0.5,
+  ageMsMin: 0,
+  replicas: [{ partition: 3, appliedIndex: 2, hashes: [7] }],
+};
 const NODE = "00112233445566778899aabbccddeeff";
 const READ_AT = { partition: PARTITION, appliedIndex: 41, timeMs: 1_700_000_000_000 };
 const RECORD = {
@@ -508,6 +512,16 @@ export const SAMPLES = {
     decode: (bytes) => readCacheReport(openRequest(bytes).reader),
   },
   "cache response": OK,
+  "cache request: least age": {
+    value: { share: 0.5, ageMsMin: 2, replicas: [] },
+    encode: () => encodeCacheReport({ share: 0.5, ageMsMin: 2, replicas: [] }),
+    decode: (bytes) => readCacheReport(openRequest(bytes).reader),
+  },
+  "cache response: ages": json({ ok: true, ages: [{ partition: 3, cacheBytes: 9, agesMs: [2] }] }),
+  "lagging-reader response": OK,
+  "lagging-reader request": encodeOnly(() =>
+    encodeRequest(RequestKind.LaggingReader, PARTITION, new Uint8Array())
+  ),
   "memory request: disk reserve": encodeOnly(() => encodeMemoryRequest(4)),
 
   "reservation request": partitionRequest(

@@ -20,6 +20,7 @@ function createDeleter(...pending) {
     clock,
     store,
     time: state,
+    pacer: { isPaused: false, noteBatch: () => {} },
     partition: { appliedIndex: 8 },
     proposer: { proposeOwn: (_, done) => step().then(done) },
     gate: { checkLocks: () => state.locked },

@@ -15,7 +15,8 @@ function createReaper(dueMs: number | undefined, asleep = false) {
     proposedMs.push(clock.monotonicMs());
     pending.push(done);
   };
-  const deps = { clock, time, store, replica: { asleep }, proposer: { proposeOwn } };
+  const pacer = { isPaused: false, noteBatch: () => {} };
+  const deps = { clock, time, store, pacer, replica: { asleep }, proposer: { proposeOwn } };
   return {
     reaper: new TtlReaper(deps as never),
     scheduler,

@@ -1,0 +1,83 @@
+// Backpressure from the readers of a partition's watch history on mass expiry and range deletion.
+// Either could otherwise overwrite the whole history between two reads of a prompt watcher.
+//
+// Every replica remembers the oldest position that was read in the last second or two. While a
+// third of the history lies after that position, the leader pauses between full batches. The pause
+// is bounded, and every created key earns one removal, so no reader can make a backlog grow.
+
+import type { Clock } from "../../platform/ports.ts";
+import type { Store, WatchPosition } from "../../store/mod.ts";
+import { isAfter } from "./watch_hub.ts";
+
+/** Length of the two periods whose reads are remembered. */
+const PERIOD_MS = 1000;
+/** Fraction of the history's capacity by which a reader may be behind. */
+const LAG_SHARE_MAX = 1 / 3;
+/** Longest pause after a batch, for each of its keys. */
+const PAUSE_MS_PER_KEY = 0.5;
+/** Time for which a leader believes a follower that has reported a lagging reader. */
+const REPORT_MS = 250;
+/** Most removals in one interval of the followers' reports, which must arrive in time. */
+const BURST_KEYS_MAX = 8000;
+const BURST_MS = 50;
+
+export class RemovalPacer {
+  readonly #clock: Clock;
+  readonly #store: Pick<Store, "measureHistoryLag" | "size">;
+  /** The oldest position that was read in the current period, and in the one before it. */
+  #oldest: [WatchPosition | undefined, WatchPosition | undefined] = [undefined, undefined];
+  #period = 0;
+  #reportedUntilMs = -Infinity;
+  /** The pause after the last full batch ends at this time, or when the store has this many keys. */
+  #pause = { untilMs: -Infinity, untilSize: 0 };
+  #burst = { untilMs: -Infinity, keyCount: 0 };
+
+  constructor(clock: Clock, store: Pick<Store, "measureHistoryLag" | "size">) {
+    this.#clock = clock;
+    this.#store = store;
+  }
+
+  /** Records a read of this replica's history. */
+  noteRead(position: WatchPosition): void {
+    const [oldest] = this.#advance();
+    if (oldest === undefined || isAfter(oldest, position)) this.#oldest[0] = position;
+  }
+
+  /** Whether a recent reader of this replica is in danger of missing changes. */
+  get hasLaggingReader(): boolean {
+    return this.#advance().some((position) =>
+      position !== undefined && this.#store.measureHistoryLag(position) >= LAG_SHARE_MAX
+    );
+  }
+
+  /** Records that another replica has a lagging reader. */
+  noteReport(): void {
+    this.#reportedUntilMs = this.#clock.monotonicMs() + REPORT_MS;
+  }
+
+  /** Records that the leader has applied a full batch of `keyCount` removals. */
+  noteBatch(keyCount: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs >= this.#burst.untilMs) this.#burst = { untilMs: nowMs + BURST_MS, keyCount: 0 };
+    this.#burst.keyCount += keyCount;
+    const untilMs = nowMs + keyCount * PAUSE_MS_PER_KEY;
+    this.#pause = { untilMs, untilSize: this.#store.size + keyCount };
+  }
+
+  /** Whether the leader must not propose the next batch yet. */
+  get isPaused(): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < this.#burst.untilMs && this.#burst.keyCount >= BURST_KEYS_MAX) return true;
+    return nowMs < this.#pause.untilMs && this.#store.size < this.#pause.untilSize &&
+      (nowMs < this.#reportedUntilMs || this.hasLaggingReader);
+  }
+
+  #advance(): readonly (WatchPosition | undefined)[] {
+    const period = Math.floor(this.#clock.monotonicMs() / PERIOD_MS);
+    if (period !== this.#period) {
+      this.#oldest = [undefined, period === this.#period + 1 ? this.#oldest[0] : undefined];
+      this.#period = period;
+    }
+    return this.#oldest;
+  }
+}

@@ -7,6 +7,7 @@ import { Cgroups } from "../support/cgroups.ts";
 
 /** The kernel's default period of 100 ms would stop a node for longer than many requests take. */
 const PERIOD_US = 5000;
+const DEFAULT_PERIOD_US = 100_000;
 /** The smallest quota per period that the kernel accepts. */
 const QUOTA_US_MIN = 1000;
 
@@ -15,10 +16,15 @@ const write = Deno.writeTextFileSync;
 /** A set of processes, each limited to the same share of a core. */
 export class CpuQuotas implements Disposable {
   readonly #cores: number;
+  readonly #isWholeProcess: boolean;
   readonly #cgroups = new Cgroups("cpu");
 
-  /** Throws if this process may not create cgroups. Call it before starting any child process. */
-  constructor(cores: number) {
+  /**
+   * Throws if this process may not create cgroups. Call it before starting any child process. With
+   * `isWholeProcess`, the quotas are those of a container: for all threads, with the default period.
+   */
+  constructor(cores: number, { isWholeProcess = false } = {}) {
+    this.#isWholeProcess = isWholeProcess;
     this.#cores = cores;
   }
 
@@ -28,14 +34,20 @@ export class CpuQuotas implements Disposable {
    */
   limit(pid: number): void {
     const dir = this.#cgroups.create(String(pid));
-    const periodUs = Math.max(PERIOD_US, Math.ceil(QUOTA_US_MIN / this.#cores));
+    const periodUs = Math.max(
+      this.#isWholeProcess ? DEFAULT_PERIOD_US : PERIOD_US,
+      Math.ceil(QUOTA_US_MIN / this.#cores),
+    );
     const quotaUs = Math.round(periodUs * this.#cores);
     if (this.#cgroups.isV2) write(`${dir}/cpu.max`, `${quotaUs} ${periodUs}`);
     else {
       write(`${dir}/cpu.cfs_period_us`, String(periodUs));
       write(`${dir}/cpu.cfs_quota_us`, String(quotaUs));
     }
-    write(`${dir}/${this.#cgroups.isV2 ? "cgroup.procs" : "tasks"}`, String(pid));
+    write(
+      `${dir}/${this.#cgroups.isV2 || this.#isWholeProcess ? "cgroup.procs" : "tasks"}`,
+      String(pid),
+    );
   }
 
   [Symbol.dispose](): void {

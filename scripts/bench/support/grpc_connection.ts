@@ -62,15 +62,16 @@ export class GrpcConnection {
 
   /**
    * Sends a framed message of less than 16 KiB, with one character per byte. Resolves to whether the
-   * call succeeded.
+   * call succeeded. The server gives up after `timeoutMs`.
    */
-  call(path: string, message: string): Promise<boolean> {
+  call(path: string, message: string, timeoutMs?: number): Promise<boolean> {
     if (this.#isClosed) return Promise.resolve(false);
     const stream = this.#nextStream;
     this.#nextStream += 2;
     const headers = this.#encodeField(":method", "POST") + this.#encodeField(":scheme", "http") +
       this.#encodeField(":path", path) + this.#encodeField(":authority", this.#host) +
-      this.#encodeField("content-type", "application/grpc");
+      this.#encodeField("content-type", "application/grpc") +
+      (timeoutMs === undefined ? "" : this.#encodeField("grpc-timeout", `${timeoutMs}m`));
     this.#send(encodeFrame(Frame.Headers, END_HEADERS, stream, headers));
     this.#blocked.push(encodeFrame(Frame.Data, END_STREAM, stream, message));
     this.#sendBlocked();

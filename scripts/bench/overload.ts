@@ -1,0 +1,172 @@
+// Goodput against offered load, for the SDK, plain HTTP and Redis, beside etcd: each node has a CPU
+// quota for its whole process, with the kernel's usual period.
+//
+//   deno task bench overload [put|txn|http|redis|etcd …] [--cores 0.2] [--times 0.5,1,2,5,10]
+//     [--seconds 8] [--against CHECKOUT] [--sdk CHECKOUT]
+//
+// Each workload gets a new cluster, and its closed-loop rate is the capacity. Every multiple of that
+// is then offered without waiting for responses, and followed by half of the capacity until service
+// is normal. A light client and a lock run beside the load. `--against` also measures another
+// version's nodes, and `--sdk` takes the SDK from another version. It writes
+// `out/bench/overload.svg`.
+
+import { fileURLToPath } from "node:url";
+import { TestCluster } from "../support/cluster.ts";
+import { sleep } from "../support/wait.ts";
+import { Bystander } from "./overload/bystander.ts";
+import { connectWorkload, type Outcome, type Workload, WORKLOADS } from "./overload/workloads.ts";
+import { CpuQuotas } from "./runner/cpu_quota.ts";
+import { EtcdCluster } from "./support/etcd.ts";
+import { partsAndFlags } from "./support/flags.ts";
+import { drawChart } from "./support/plot.ts";
+import { hasPrograms } from "./support/programs.ts";
+import { printTable, writeJson } from "./support/report.ts";
+
+const TIMEOUT_MS = 3000;
+const IN_FLIGHT = 384;
+/** Latency up to which service counts as normal, and the longest wait for that. */
+const NORMAL_MS = 1000;
+const RECOVERY_MS_MAX = 60_000;
+const STEP_MS = 10;
+
+const flags = partsAndFlags(
+  `usage: deno task bench overload [${WORKLOADS.join("|")} …] [--cores N] [--times N,…] ` +
+    "[--seconds N] [--against CHECKOUT] [--sdk CHECKOUT]",
+  WORKLOADS,
+  { cores: 0.2, times: [0.5, 1, 2, 5, 10], seconds: 8, against: "", sdk: "" },
+);
+const STEP_DURATION_MS = 1000 * flags.seconds;
+
+/** Sends requests and counts their outcomes. */
+class Generator {
+  readonly #workload: Workload;
+  counts: Record<Outcome, number> = { ok: 0, none: 0, unknown: 0 };
+  inFlight = 0;
+  /** The last time at which a request failed or was slow. */
+  abnormalMs = 0;
+
+  constructor(workload: Workload) {
+    this.#workload = workload;
+  }
+
+  async #send(): Promise<void> {
+    const sentMs = performance.now();
+    this.inFlight++;
+    const outcome = await this.#workload.send();
+    this.inFlight--;
+    this.counts[outcome]++;
+    const nowMs = performance.now();
+    if (outcome !== "ok" || nowMs - sentMs > NORMAL_MS) this.abnormalMs = nowMs;
+  }
+
+  /** Returns the successes per second during `run`, without its first third. */
+  async measureGoodput(durationMs: number, run: Promise<unknown>): Promise<number> {
+    await sleep(durationMs / 3);
+    const [sinceMs, before] = [performance.now(), this.counts.ok];
+    await sleep(2 * durationMs / 3);
+    const goodput = 1000 * (this.counts.ok - before) / (performance.now() - sinceMs);
+    await run;
+    return goodput;
+  }
+
+  runClosedLoop(durationMs: number): Promise<unknown> {
+    const endMs = performance.now() + durationMs;
+    return Promise.all(Array.from({ length: IN_FLIGHT }, async () => {
+      while (performance.now() < endMs) await Promise.all([this.#send(), sleep(0)]);
+    }));
+  }
+
+  /** Sends `rate` requests a second until `isOver`, and returns the rate that it has reached. */
+  async runOpenLoop(rate: number, isOver: (elapsedMs: number) => boolean): Promise<number> {
+    const startMs = performance.now();
+    let sent = 0;
+    for (let elapsedMs = 0; !isOver(elapsedMs); elapsedMs = performance.now() - startMs) {
+      // A generator that falls behind must still read its responses.
+      const due = Math.min(rate * elapsedMs / 1000, sent + rate / 10);
+      for (; sent < due; sent++) void this.#send();
+      await sleep(STEP_MS);
+    }
+    return 1000 * sent / (performance.now() - startMs);
+  }
+
+  /** Offers `rate` until service is normal. Returns how long that took, or Infinity. */
+  async recover(rate: number): Promise<number> {
+    const startMs = this.abnormalMs = performance.now();
+    const isNormal = () => performance.now() - this.abnormalMs > NORMAL_MS && this.inFlight < rate;
+    await this.runOpenLoop(rate, (elapsedMs) => isNormal() || elapsedMs > RECOVERY_MS_MAX);
+    return isNormal() ? this.abnormalMs - startMs : Infinity;
+  }
+}
+
+async function measure(kind: string, checkout: string | undefined) {
+  await using stack = new AsyncDisposableStack();
+  const quotas = stack.use(new CpuQuotas(flags.cores, { isWholeProcess: true }));
+  const etcd = kind === "etcd" ? stack.use(await EtcdCluster.start(3)) : undefined;
+  const cluster = etcd
+    ? undefined
+    : stack.use(TestCluster.start({ nodes: 3, redis: true, checkout }));
+  await cluster?.ready(120_000);
+  const hosts = etcd?.clients.map((url) => new URL(url).host) ??
+    cluster!.nodes.map(({ http }) => http);
+  const redisPorts = cluster?.nodes.map(({ redis }) => redis.plain) ?? [];
+  const target = { hosts, redisPorts, timeoutMs: TIMEOUT_MS, sdk: flags.sdk };
+  const generator = new Generator(await connectWorkload(kind, target, stack));
+  const bystander = cluster && stack.use(await Bystander.start(cluster));
+  // The compiler does its work before the quota applies.
+  await generator.runClosedLoop(STEP_DURATION_MS);
+  const pids = etcd?.pids.values() ?? cluster!.nodes.map(({ process }) => process!.pid);
+  for (const pid of pids) quotas.limit(pid);
+  const capacity = await generator.measureGoodput(
+    STEP_DURATION_MS,
+    generator.runClosedLoop(STEP_DURATION_MS),
+  );
+  const rows = [];
+  for (const times of flags.times) {
+    generator.counts = { ok: 0, none: 0, unknown: 0 };
+    await bystander?.takeReport();
+    const offering = generator.runOpenLoop(
+      times * capacity,
+      (elapsedMs) => elapsedMs > STEP_DURATION_MS,
+    );
+    const goodput = await generator.measureGoodput(STEP_DURATION_MS, offering);
+    const lightMs = bystander?.medianMs;
+    const recoveryMs = await generator.recover(capacity / 2);
+    const { none, unknown } = generator.counts;
+    rows.push({
+      workload: checkout === undefined ? kind : `${kind}, other`,
+      capacity: Math.round(capacity),
+      offered: Number((await offering / capacity).toFixed(2)),
+      goodput: Number((goodput / capacity).toFixed(2)),
+      "recovery s": (recoveryMs / 1000).toFixed(1),
+      failed: none + unknown,
+      unknown,
+      "light p50 ms": lightMs?.toFixed(0),
+      ...await bystander?.takeReport(),
+    });
+    if (recoveryMs === Infinity) break;
+  }
+  return rows;
+}
+
+const rows = [];
+for (const kind of flags.parts) {
+  if (kind === "etcd" && !hasPrograms("etcd")) {
+    console.log("skipped: needs etcd (apt-get install etcd-server): no comparison");
+    continue;
+  }
+  rows.push(...await measure(kind, undefined));
+  if (kind !== "etcd" && flags.against !== undefined) {
+    rows.push(...await measure(kind, flags.against));
+  }
+}
+printTable(rows);
+writeJson("overload", rows);
+const plot = fileURLToPath(new URL("../../out/bench/overload.svg", import.meta.url));
+const series = Array.from(Map.groupBy(rows, ({ workload }) => workload), ([name, steps]) => (
+  { name, points: steps.map(({ offered, goodput }) => [offered, goodput] as const) }
+));
+const chart = { title: "Goodput ÷ capacity", xLabel: "Offered load ÷ capacity", series };
+Deno.writeTextFileSync(plot, drawChart(chart));
+console.log(`\nOffered load and goodput are multiples of the capacity. The plot is ${plot}`);
+// Requests to a cluster that never recovered may still be open.
+Deno.exit();

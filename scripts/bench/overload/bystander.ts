@@ -1,0 +1,84 @@
+// A light client beside the load of the overload benchmark. It writes five times a second and holds
+// a lock with the default TTL, and it counts what the nodes log about their peers.
+
+import { connect, type Kv } from "../../../src/client/mod.ts";
+import type { TestCluster } from "../../support/cluster.ts";
+import { quantile } from "../support/measure.ts";
+
+const INTERVAL_MS = 200;
+
+export class Bystander implements Disposable {
+  readonly #cluster: TestCluster;
+  readonly #kv: Kv;
+  readonly #timer = setInterval(() => this.#put(), INTERVAL_MS);
+  readonly #stopped = new AbortController();
+  /** The calls since the last report. One that is still open has no end. */
+  #calls: { readonly sentMs: number; endedMs?: number }[] = [];
+  #lostLocks = 0;
+  #totals: Record<string, number> = {};
+
+  private constructor(cluster: TestCluster, kv: Kv) {
+    this.#cluster = cluster;
+    this.#kv = kv;
+    void this.#holdLocks();
+  }
+
+  static async start(cluster: TestCluster): Promise<Bystander> {
+    return new Bystander(cluster, await connect(cluster.nodes.map(({ http }) => `http://${http}`)));
+  }
+
+  #put(): void {
+    const call: { sentMs: number; endedMs?: number } = { sentMs: performance.now() };
+    this.#calls.push(call);
+    this.#kv.set("light", "v").then(() => call.endedMs = performance.now(), () => {});
+  }
+
+  async #holdLocks(): Promise<void> {
+    const { signal } = this.#stopped;
+    for (let n = 0; !signal.aborted; n++) {
+      const lock = await this.#kv.lock(`light${n}`, { signal }).catch(() => undefined);
+      if (lock === undefined || lock.signal.aborted) continue;
+      await new Promise((resolve) => lock.signal.addEventListener("abort", resolve));
+      this.#lostLocks++;
+    }
+  }
+
+  get medianMs(): number {
+    const nowMs = performance.now();
+    return quantile(this.#calls.map(({ sentMs, endedMs = nowMs }) => endedMs - sentMs), 0.5);
+  }
+
+  /** Returns the number of each kind of incident since the last report. */
+  async takeReport(): Promise<Record<string, number>> {
+    const { nodes } = this.#cluster;
+    const log = nodes.map(({ logFile }) => Deno.readTextFileSync(logFile)).join("");
+    const count = (event: string) => log.split(event).length - 1;
+    const elections = await Promise.all(nodes.map(({ http }) => countElections(http)));
+    const before = this.#totals;
+    this.#totals = {
+      "new leaders": elections.reduce((a, b) => a + b),
+      "lost links": count("peer.link_lost"),
+      "cut-offs": count("node.cut_off"),
+      "lost locks": this.#lostLocks,
+    };
+    this.#calls = [];
+    return Object.fromEntries(
+      Object.entries(this.#totals).map(([name, total]) => [name, total - (before[name] ?? 0)]),
+    );
+  }
+
+  [Symbol.dispose](): void {
+    clearInterval(this.#timer);
+    this.#stopped.abort();
+  }
+}
+
+/** Returns the number of elections that a node has won, including transfers, or NaN. */
+async function countElections(host: string): Promise<number> {
+  const signal = AbortSignal.timeout(10_000);
+  const text = await fetch(`http://${host}/metrics`, { signal }).then(
+    (response) => response.text(),
+    () => "",
+  );
+  return Number(/^pontoon_elections_won_total\S* (\d+)/m.exec(text)?.[1]);
+}

@@ -77,9 +77,12 @@ const STEP_DOWN_MS = 900;
 const FAILOVER_MS = 1600;
 /** Time without streaming after which a replica is assumed to have diverged and is rebuilt. */
 const REBUILD_MS = 3000;
-/** Matches the errors of a replica that has replayed more of an old timeline than its successor has. */
+/**
+ * Matches the messages of a replica that has replayed more of an old timeline than the primary has.
+ * While it runs, it keeps reconnecting and so seems to stream. After a restart, it exits.
+ */
 const DIVERGED =
-  /requested timeline \d+ (does not contain|is not a child)|not in this server's history/;
+  /forked off current database|requested timeline \d+ (does not contain|is not a child)/;
 const OUTPUT_CHARACTERS_MAX = 4096;
 /** Command prefix that drops root, which PostgreSQL requires, but keeps access to root's files. */
 const UNPRIVILEGED = Deno.uid() !== 0 ? [] : [
@@ -99,7 +102,7 @@ let slowMs = 0;
 /** Highest term that any server has reported. */
 let latestTerm = 0;
 let server: ChildProcess | undefined;
-/** True if the server has refused to start because it has diverged. */
+/** True if the server has reported that it has diverged. */
 let needsRebuild = false;
 
 function start(
@@ -126,6 +129,8 @@ function startServer(isReplica: boolean): void {
     port,
     unix_socket_directories: "",
     cluster_name: name,
+    // Commits that wait for a replica keep their connections, and the agents must still get one.
+    max_connections: 500,
     fsync: syncs ? "on" : "off",
     wal_retrieve_retry_interval: "200ms",
     wal_sender_timeout: "2s",
@@ -141,12 +146,12 @@ function startServer(isReplica: boolean): void {
   child.stderr!.on("data", (chunk) => {
     process.stderr.write(chunk);
     lastOutput = (lastOutput + chunk).slice(-OUTPUT_CHARACTERS_MAX);
+    if (server === child) needsRebuild ||= DIVERGED.test(lastOutput);
   });
   child.on("exit", async (code) => {
     // The last output may arrive after the exit.
     await sleep(ROUND_MS);
     if (server !== child) return;
-    needsRebuild = DIVERGED.test(lastOutput);
     // After any other exit, the chaos runner restarts the node.
     if (needsRebuild) server = undefined;
     else Deno.exit(code === 0 ? 1 : code ?? 1);
@@ -283,9 +288,10 @@ async function watch(): Promise<never> {
     const [own, ...responses] = await Promise.all([...servers.keys()].map(queryState));
     const others = responses.filter((one) => one !== undefined);
     const primary = others.filter((one) => one.isPrimary).sort((a, b) => b.term - a.term)[0];
-    if (needsRebuild && primary !== undefined && await copy(primary.name)) {
+    if (needsRebuild && !own?.isPrimary && primary !== undefined && await copy(primary.name)) {
       startServer(true);
       primaryMs = fedMs = performance.now();
+      continue;
     }
     if (own === undefined) continue;
     const nowMs = performance.now();

@@ -18,6 +18,8 @@ const STORES: Readonly<Record<string, (target: string) => Promise<Store>>> = {
     (await import("./external/redis_store.ts")).clusterStore(JSON.parse(target)),
   "postgres": async (target) =>
     (await import("./external/postgres_store.ts")).postgresStore(JSON.parse(target)),
+  "postgres-sync": async (target) =>
+    (await import("./external/postgres_store.ts")).postgresStore(JSON.parse(target), true),
   "deno-kv": async (target) => (await import("./deno_kv_store.ts")).remoteStore(target),
   "deno-kv-file": async (file) => {
     const { KvStore } = await import("./deno_kv_store.ts");

@@ -1,5 +1,5 @@
 // PostgreSQL as a system under test, with streaming replication and failover (`postgres_agent.ts`).
-// `postgres` replicates asynchronously; with `postgres-sync`, a commit waits for a majority.
+// `postgres` replicates asynchronously; with `postgres-sync`, writes and reads wait for a majority.
 
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { until } from "../../base/sleep.ts";
@@ -54,7 +54,7 @@ export function postgres(isSync: boolean): ExternalSystem {
     nodes: ({ locations, dialAddress }, { settings = {}, mayCutPower = false }) => {
       const othersOf = ({ name }: NodeLocation) => locations.filter((other) => other.name !== name);
       return {
-        store: "postgres",
+        store: isSync ? "postgres-sync" : "postgres",
         // A client tries its local server first.
         target: (place) =>
           JSON.stringify([place, ...othersOf(place)].map(({ clientHttp }) => clientHttp)),

@@ -39,8 +39,13 @@ async function connectToPrimary(servers: readonly string[]): Promise<Client> {
   throw new StoreError("no primary is reachable");
 }
 
-/** Returns a store for `servers`, a list of HOST:PORT addresses that are tried in order. */
-export function postgresStore(servers: readonly string[]): Store {
+/**
+ * Returns a store for `servers`, a list of HOST:PORT addresses that are tried in order.
+ *
+ * @param confirmsReads whether a read also waits for the synchronous replicas, as Raft's ReadIndex
+ *   does. Otherwise a deposed primary can serve it.
+ */
+export function postgresStore(servers: readonly string[], confirmsReads = false): Store {
   const idle: Client[] = [];
 
   async function transaction<T>(work: (client: Client) => Promise<T>): Promise<T> {
@@ -104,6 +109,10 @@ export function postgresStore(servers: readonly string[]): Store {
           "select key, value, revision from records where key = any($1)",
           [keys],
         );
+        // A commit waits for the replicas only if its transaction has written to the log.
+        if (isReading && confirmsReads) {
+          await client.query("select pg_logical_emit_message(true, 'read', '')");
+        }
         const present = new Map(
           rows.map((
             { key, value, revision },

@@ -45,11 +45,13 @@ Deno.test("a flush waits for its deletion until that ends, or stays at one locke
       [[running, failureOf("unavailable"), atA, atB, running, cleared], undefined],
       [[running, atA, atA, cleared], atA],
       [[running, lost, cleared], lost],
+      [[{ ok: true, applied: { result: { kind: "idempotency-table-full" } } }], undefined],
     ]
   ) {
     const service = {
       levelOf: () => Level.Leases,
       scanPage: asyncSpy({ ok: true, records: [record("k")] }),
+      write: asyncSpy({ ok: true, applied: {} }),
       clear: () => Promise.resolve(responses.shift()),
     };
     assertEquals(await flush(service), [expected, false]);

@@ -1,6 +1,7 @@
 // The catalogue of mutants: deliberate bugs that the tests, the simulator or the chaos runner must
 // detect.
 
+import { ADMISSION_MUTANTS } from "./catalogue/admission.ts";
 import { ANY_NODE_MUTANTS } from "./catalogue/any_node.ts";
 import { CALL_MUTANTS } from "./catalogue/calls.ts";
 import { CHECKPOINT_MUTANTS } from "./catalogue/checkpoints.ts";
@@ -78,4 +79,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...INPUT_MUTANTS,
   ...REGRESSION_MUTANTS,
   ...ANY_NODE_MUTANTS,
+  ...ADMISSION_MUTANTS,
 ];

@@ -38,8 +38,10 @@ const ATTEMPTS_MAX = 30;
 export function drawReadReplicas(schedule: SimSchedule): SimSchedule {
   const { seed, theme, options } = schedule;
   const random = new SeededRandom(seed).stream("read-replicas");
-  const { api, beginsOld, fleet, limits, progress, tiering, tools } = options;
-  if (beginsOld || fleet || progress || tools || limits?.INBOUND_HANDSHAKES_MAX) return schedule;
+  const { api, beginsOld, fleet, limits, overload, progress, tiering, tools } = options;
+  if (beginsOld || fleet || overload || progress || tools || limits?.INBOUND_HANDSHAKES_MAX) {
+    return schedule;
+  }
   // The rounds of the other API themes assume that every member votes.
   if (api && theme !== "api-model" || !random.chance(api ? API_CHANCE : CHANCE)) return schedule;
   const readReplicas = random.pick([1, 1, 2]);

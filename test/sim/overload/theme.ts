@@ -1,0 +1,51 @@
+// The theme `overload`: clients that do not wait for their responses offer more than the nodes can
+// serve. Each seed draws the nodes' speeds, the frontend and the size of the spike.
+
+import type { Cpu } from "../cpu_meter.ts";
+import type { SeededRandom } from "../random.ts";
+import type { SimOptions } from "../schedule.ts";
+import type { Plot } from "../themes.ts";
+
+export type LoadKind = "put" | "txn" | "http" | "redis";
+
+export interface OverloadOptions {
+  readonly scene: "spike" | "restart";
+  readonly kind: LoadKind;
+  /** The CPU of each node. */
+  readonly cpus: readonly Cpu[];
+  /** Rate of the spike, as a multiple of the capacity. */
+  readonly times: number;
+  /** Timeout of the load's requests. Redis has none. */
+  readonly timeoutMs: number;
+  /** The node that restarts. */
+  readonly victim: number;
+}
+
+export function overloadTheme(random: SeededRandom, drawn: SimOptions): Plot {
+  const scene = random.pick(["spike", "spike", "spike", "spike", "spike", "restart"] as const);
+  const kinds: LoadKind[] = ["put", "txn", "txn", "http", "redis"];
+  const quota = random.pick([undefined, 0.2]);
+  const slowdown = 1 + 0.5 * random.float();
+  const overload: OverloadOptions = {
+    scene,
+    kind: random.pick(scene === "spike" ? kinds : ["put", "txn"]),
+    cpus: [0, 1, 2].map(() => ({ slowdown: slowdown * (1 + 0.2 * random.float()), quota })),
+    times: random.pick([3, 5, 10]),
+    timeoutMs: random.pick([3000, 4000]),
+    victim: random.int(3),
+  };
+  const options: SimOptions = {
+    ...drawn,
+    nodes: 3,
+    spares: 0,
+    partitions: random.pick([3, 6]),
+    lostNode: -1,
+    beginsOld: false,
+    tokens: false,
+    networkDelayMsMean: random.pick([0.5, 2]),
+    syncDelayMsMean: random.pick([1, 4]),
+    safetyMs: 0,
+    overload,
+  };
+  return { options, faults: [] };
+}

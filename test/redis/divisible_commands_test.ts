@@ -1,10 +1,79 @@
-// Tests commands such as MSET and MGET, which run as one part per partition. Each part must be
-// atomic, and the reply must not deny the effect of any part. No other command may be divided.
+// Tests commands such as MSET and MGET, which are atomic unless they must be divided. Each part must
+// then be atomic, and the reply must not deny the effect of any part. No other command is divided.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { READ_RECORDS_MAX, TXN_OPERATIONS_MAX } from "../../src/base/limits.ts";
+import {
+  READ_RECORDS_MAX,
+  TXN_ENTRY_OPERATIONS_MAX,
+  TXN_OPERATIONS_MAX,
+} from "../../src/base/limits.ts";
 import { failureOf } from "../http/fake_node.ts";
+import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
+
+/** Opens a server whose two-phase commits are rejected, as they are for a key with a lease. */
+async function openDividing(): Promise<TestRedisServer> {
+  const test = await TestRedisServer.open();
+  test.node.transact = () => Promise.resolve(failureOf("conflict"));
+  return test;
+}
+
+Deno.test("DEL and UNLINK across partitions apply nothing if they fail", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  await client.call("MSET", "a", 1, "far", 1);
+  test.node.transact = () => Promise.resolve(failureOf("overloaded"));
+  for (const request of [["DEL", "a", "far"], ["UNLINK", "a", "far"]]) {
+    await assertRejects(() => client.call(...request), Error, "TRYAGAIN");
+    assertEquals(await client.call("MGET", "a", "far"), ["1", "1"]);
+  }
+});
+
+for (const [name, expected] of [["MGET", [null, "1"]], ["EXISTS", 1]]) {
+  Deno.test(`${name} sees one state while a key moves between its partitions`, async () => {
+    await using test = await TestRedisServer.open();
+    const [client, other] = [await test.client(), await test.client()];
+    await other.call("SET", "a", 1);
+    const readMany = test.node.readMany.bind(test.node);
+    test.node.readMany = async (partition, ...rest) => {
+      if (partition !== test.node.partitionOf("far")) return await readMany(partition, ...rest);
+      test.node.readMany = readMany;
+      await other.call("RENAME", "a", "far");
+      return await readMany(partition, ...rest);
+    };
+    assertEquals(await client.call(name, "a", "far"), expected);
+  });
+}
+
+Deno.test("pipelined commands keep their order and replies, whether or not they are divided", async () => {
+  for (const open of [() => TestRedisServer.open(), openDividing]) {
+    await using test = await open();
+    const lines = [
+      "mset a 1 far 1",
+      "del a far b",
+      "del a far",
+      "mset a 2 far 2",
+      "set a 3",
+      "mget a far",
+    ];
+    assertEquals(
+      await replies(await test.client(), ...lines, "exists a far a", "unlink far a", "get a"),
+      ["OK", 2, 0, "OK", "OK", ["3", "2"], 3, 2, null],
+    );
+  }
+});
+
+Deno.test("MSET in one partition is one transaction up to the limit of MULTI, and succeeds beyond it", async () => {
+  await using test = await TestRedisServer.open();
+  test.node.isLeader = false;
+  const client = await test.client();
+  for (const count of [TXN_OPERATIONS_MAX + 1, TXN_ENTRY_OPERATIONS_MAX + 1]) {
+    const pairs = Array.from({ length: count }, (_, i) => [`{t}${i}`, 1]).flat();
+    assertEquals(await client.pipeline([["MSET", ...pairs]]), ["OK"]);
+    assertEquals(test.node.writes.splice(0).length === 1, count <= TXN_ENTRY_OPERATIONS_MAX);
+    assertEquals(await client.call("DBSIZE"), count);
+  }
+});
 
 for (const outcomes of [["none", "unknown"], ["unknown", "none"]] as const) {
   Deno.test(`MSET returns UNKNOWN if its parts have the outcomes ${outcomes.join(", ")}`, async () => {
@@ -18,28 +87,18 @@ for (const outcomes of [["none", "unknown"], ["unknown", "none"]] as const) {
   });
 }
 
-Deno.test("DEL returns UNKNOWN if one part is applied and the other has too many conflicts", async () => {
-  await using test = await TestRedisServer.open();
+Deno.test("a divided DEL returns UNKNOWN if one part is applied and the other fails", async () => {
+  await using test = await openDividing();
   const { node } = test;
   const client = await test.client();
   await client.call("MSET", "a", 1, "far", 2);
-  // Every transaction on the partition of `a` fails a comparison.
   const write = node.write.bind(node);
-  node.write = (command, ...rest) => {
-    const conflicts = command.kind === "txn" &&
-      command.then.some((operation) => "key" in operation && operation.key.includes("{a}"));
-    const compares = [{ target: "exists", key: "{a}none", exists: true }] as const;
-    return write(conflicts ? { ...command, compares } : command, ...rest);
-  };
-  // The collection command makes its partition execute the deletion optimistically.
-  const remove = async (...keys: string[]) => {
-    const [, reply] = await client.pipeline([["SADD", "{a}set", "m"], ["DEL", ...keys]]);
-    return (reply as Error).message.split(" ")[0];
-  };
-  await client.call("SET", "{a}key", 1);
-  assertEquals(await remove("{a}key"), "TRYAGAIN");
-  assertEquals(await remove("{a}key", "far"), "UNKNOWN");
-  assertEquals(await client.call("MGET", "{a}key", "far"), ["1", null]);
+  node.write = (command, ...rest) =>
+    command.then[0].key === "a"
+      ? Promise.resolve(failureOf("overloaded"))
+      : write(command, ...rest);
+  await assertRejects(() => client.call("DEL", "a", "far"), Error, "UNKNOWN");
+  assertEquals(await client.call("MGET", "a", "far"), ["1", null]);
 });
 
 Deno.test("MGET reads one state, whatever the size of its values and of the reads before it", async () => {
@@ -75,23 +134,13 @@ Deno.test("MSET is one transaction even if the pipeline before it almost fills o
   );
 });
 
-Deno.test("a connection reads the large parts of an MGET one partition at a time", async () => {
+Deno.test("MGET returns large values of several partitions", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   const value = "x".repeat(700_000);
   const keys = ["{a}1", "{a}2", "{far}1", "{far}2"];
-  assertEquals(new Set(keys.map((key) => test.node.partitionOf(key))).size, 2);
   for (const key of keys) await client.call("SET", key, value);
-  let [inFlight, inFlightMax] = [0, 0];
-  const readMany = test.node.readMany.bind(test.node);
-  test.node.readMany = async (partition, query, options) => {
-    if (query.sizeBytesMax !== undefined) return await readMany(partition, query, options);
-    inFlightMax = Math.max(inFlightMax, ++inFlight);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-    return await readMany(partition, query, options).finally(() => inFlight--);
-  };
   assertEquals(await client.call("MGET", ...keys), keys.map(() => value));
-  assertEquals(inFlightMax, 1);
 });
 
 Deno.test("MGET is not divided to get past a damaged value, which may be repaired meanwhile", async () => {

@@ -45,7 +45,7 @@ export function readMetadata(key: Key, toReply: Parameters<typeof readOne>[1]): 
   return { ...readOne(key, toReply), operations: [getMetadata(key)] };
 }
 
-/** Builds a divisible read of keys that may span partitions. It is atomic in each partition. */
+/** Builds a divisible read of keys that may span partitions. */
 export function readMany(
   keys: readonly Key[],
   result: (records: readonly (RecordView | undefined)[]) => Reply,

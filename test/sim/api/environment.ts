@@ -36,6 +36,8 @@ export interface Environment<Node extends NamedNode = NamedNode> {
   readonly hasDrift?: boolean;
   /** Whether a wall clock is wrong, which may only make keys expire late. */
   readonly mayExpireLate?: boolean;
+  /** Whether no limit is so small that a Redis command such as DEL may have to be divided. */
+  readonly keepsCommandsWhole?: boolean;
   /** Returns the probability with which to interrupt an SDK call. */
   interruptChance(): number;
   /** Returns the lowest feature level of any replica. */

@@ -1,110 +1,112 @@
-// Measures how long BullMQ takes to process a batch of jobs through the Redis frontend, compared
-// with Redis with `appendfsync always`. The first round runs on nodes that have not executed any
-// script yet.
+// Measures job queues on the default cluster, against Redis with `appendfsync always`. The libraries
+// have their default settings, except for the concurrency of BullMQ's worker. Each queue keeps a
+// backlog, and BullMQ's queues start with a full event history.
 //
-//   deno task bench:jobs [--jobs N] [--rounds N]
+//   deno task bench:jobs [--only bullmq,tagged,enqueue,sidekiq,rq] [--backlogs N,…] [--nodes N]
+//     [--leaders spread|gathered] [--concurrency N,…] [--against CHECKOUT]
+//     [--rounds N] [--seconds N] [--warm-up N] [--jobs N]
+//
+// `tagged` is BullMQ with a hash tag, with the producer on the worker's node and on another.
+// `enqueue` is one client that sends Sidekiq's transaction, and removes a job in it.
 
-import { TestCluster } from "../support/cluster.ts";
-import { until } from "../support/wait.ts";
-import { alternateRounds, median, ratio, timeMs } from "./support/measure.ts";
-import { readFlags } from "./support/flags.ts";
-import { needPrograms } from "./support/programs.ts";
-import { acceptsCommands, RedisServer } from "./support/redis_server.ts";
-import { printTable, writeJson } from "./support/report.ts";
+import { Redis } from "ioredis";
+import { createBullMqLoad } from "./jobs/bullmq_load.ts";
+import { createWorkerLoad, WORKER_PROGRAMS } from "./jobs/worker_programs.ts";
+import { type Client, type ExternalLoad, TEXT } from "./runner/clients.ts";
+import { runComparison } from "./runner/runner.ts";
+import { redis, versions } from "./runner/systems.ts";
+import { exitWithUsage, readFlags } from "./support/flags.ts";
+import { closedLoop } from "./support/measure.ts";
+import { hasPrograms, needPrograms } from "./support/programs.ts";
+import { writeJson } from "./support/report.ts";
 
-/**
- * The subset of BullMQ's API used here. The package is imported at run time because nothing else
- * needs it.
- */
-interface BullMQ {
-  readonly Queue: new (name: string, options: Options) => Part & {
-    add(name: string, data: unknown, options: { readonly removeOnComplete: number }): Promise<Job>;
-  };
-  readonly Worker: new (
-    name: string,
-    work: (job: Job) => Promise<unknown>,
-    options: Options & { readonly concurrency: number },
-  ) => Part & {
-    on(event: "error", listener: (error: Error) => void): void;
-    on(event: "completed", listener: (job: Job) => void): void;
-  };
-}
-
-interface Options {
-  readonly connection: {
-    readonly host: string;
-    readonly port: number;
-    readonly maxRetriesPerRequest: null;
-  };
-  readonly prefix: string;
-}
-
-interface Part {
-  waitUntilReady(): Promise<unknown>;
-  close(): Promise<void>;
-}
-
-interface Job {
-  readonly id: string;
-}
-
-const PACKAGE = "npm:bullmq@5.81.6";
-const { Queue, Worker }: BullMQ = await import(PACKAGE);
-const CONCURRENCY = 50;
-
-let queues = 0;
-
-/** Adds all jobs concurrently and returns the time until one worker has completed them. */
-async function runJobs(port: number, jobs: number): Promise<number> {
-  const name = `queue-${queues++}`;
-  const options = {
-    connection: { host: "127.0.0.1", port, maxRetriesPerRequest: null },
-    prefix: "{jobs}",
-  };
-  const queue = new Queue(name, options);
-  const done = new Set<string>();
-  const worker = new Worker(name, ({ id }) => Promise.resolve(id), {
-    ...options,
-    concurrency: CONCURRENCY,
-  });
-  const all = new Promise<void>((resolve, reject) => {
-    worker.on("error", reject);
-    worker.on("completed", ({ id }) => {
-      done.add(id);
-      if (done.size === jobs) resolve();
-    });
-  });
-  await Promise.all([queue.waitUntilReady(), worker.waitUntilReady()]);
-  const tookMs = await timeMs(async () => {
-    const added = Array.from({ length: jobs }, (_, i) => {
-      return queue.add("job", { i }, { removeOnComplete: 1000 });
-    });
-    await Promise.all([all, ...added]);
-  });
-  await worker.close();
-  await queue.close();
-  return tookMs;
-}
-
-const { jobs, rounds } = readFlags({ jobs: 500, rounds: 5 });
-needPrograms("redis", "redis-server", "redis-cli");
-await using cluster = TestCluster.start({ nodes: 3, partitions: 1, redis: true });
-await using redis = new RedisServer("always");
-await cluster.ready(60_000);
-const leader = await cluster.leaderOf("any");
-const other = cluster.nodes.find((node) => node !== leader)!;
-await until("Redis responds", 20_000, () => acceptsCommands(redis.port));
-const times = await alternateRounds(rounds, {
-  "Redis, always": () => runJobs(redis.port, jobs),
-  "the leader": () => runJobs(leader.redis.plain, jobs),
-  "another node": () => runJobs(other.redis.plain, jobs),
+const flags = readFlags({
+  "only": "",
+  "backlogs": [100, 5000, 100_000],
+  "nodes": 3,
+  "leaders": "",
+  "concurrency": [10],
+  "against": "",
+  "rounds": 5,
+  "seconds": 2,
+  "warm-up": 6,
+  // A round of BullMQ also ends after this many jobs.
+  "jobs": 1_000_000,
 });
-const besides = times["Redis, always"];
-const rows = Object.entries(times).map(([asked, own]) => ({
-  asked,
-  "median, ms": Math.round(median(own)),
-  "times Redis": ratio(own, besides).toFixed(1),
-  "in the first round": (own[0] / besides[0]).toFixed(1),
-}));
-printTable(rows);
+const { backlogs, nodes, leaders, against, rounds, seconds, jobs: jobsMax } = flags;
+
+function createEnqueueLoad(port: number, backlog: number): ExternalLoad {
+  const key = `queue:list${backlog}`;
+  return {
+    async run(_, seconds) {
+      const client = new Redis(port, "127.0.0.1");
+      try {
+        for (let left = backlog - await client.llen(key); left > 0; left -= 1000) {
+          await client.lpush(key, ...Array(Math.min(left, 1000)).fill(TEXT));
+        }
+        const enqueue = () => client.multi().sadd("queues", key).lpush(key, TEXT).rpop(key).exec();
+        return await closedLoop(1, seconds, enqueue);
+      } finally {
+        client.disconnect();
+      }
+    },
+  };
+}
+
+function forEachBacklog(name: string, create: (backlog: number) => ExternalLoad): Client {
+  return Object.fromEntries(backlogs.map((backlog) => [`${name}-${backlog}`, create(backlog)]));
+}
+
+/** Returns the groups of workloads for a system. Those of a group are divided by its first. */
+function createGroups([port, otherPort = port]: readonly number[]): Record<string, Client> {
+  const bullMq = { workerPort: port, producerPort: port, backlog: backlogs[0], jobsMax };
+  const tagged = { ...bullMq, prefix: "{jobs}" };
+  return {
+    bullmq: forEachBacklog(
+      "bullmq",
+      (backlog) => createBullMqLoad({ ...bullMq, name: `backlog${backlog}`, backlog }),
+    ),
+    tagged: {
+      "tagged": createBullMqLoad({ ...tagged, name: "near" }),
+      "tagged-two-nodes": createBullMqLoad({ ...tagged, name: "far", producerPort: otherPort }),
+    },
+    enqueue: forEachBacklog("enqueue", (backlog) => createEnqueueLoad(port, backlog)),
+    sidekiq: forEachBacklog("sidekiq", (backlog) => createWorkerLoad("sidekiq", port, backlog)),
+    rq: forEachBacklog("rq", (backlog) => createWorkerLoad("rq", port, backlog)),
+  };
+}
+
+function isInstalled(group: string): boolean {
+  const [, program] = Object.entries(WORKER_PROGRAMS).find(([name]) => name === group) ?? [];
+  if (program === undefined || hasPrograms(program.work[0])) return true;
+  console.log(`skipped: needs ${group} (apt-get install ${program.package})`);
+  return false;
+}
+
+needPrograms("redis", "redis-server", "redis-cli");
+const groups = createGroups([0]);
+const selected = flags.only?.split(",") ?? Object.keys(groups);
+if (!selected.every((name) => name in groups)) exitWithUsage(`--only takes ${Object.keys(groups)}`);
+const createClient = (ports: readonly number[]): Client =>
+  Object.assign({}, ...Object.values(createGroups(ports)));
+const rows = await runComparison({
+  systems: [
+    ...versions(against, {
+      nodes,
+      partitions: 8,
+      leaders,
+      redis: true,
+      keyCount: 0,
+      clients: [],
+      connect: (all) => ({ library: createClient(all.map(({ redis }) => redis.plain)) }),
+    }),
+    redis("always", (port) => ({ library: createClient([port]) })),
+  ],
+  baselines: ["Redis", "other"],
+  workloads: selected.filter(isInstalled).map((name) => Object.keys(groups[name])),
+  inFlight: flags.concurrency,
+  warmUpSeconds: flags["warm-up"],
+  rounds,
+  seconds,
+});
 writeJson("jobs", rows);

@@ -8,6 +8,7 @@ import { readFlags, readNumbers } from "../support/flags.ts";
 import { needPrograms } from "../support/programs.ts";
 import { writeJson } from "../support/report.ts";
 import { connectByDenoKv, connectByRedisBenchmark, nameRedisWorkload } from "./clients.ts";
+import { APPLICATION_WORKLOADS, connectAsApplications } from "./redis_applications.ts";
 import { type Comparison, type Row, runComparison } from "./runner.ts";
 import {
   denoKvFile,
@@ -161,20 +162,27 @@ const TABLE = {
 
   /** The Redis frontend against one Redis server. */
   "redis": () => {
-    const { pipelines, partitions, against, "warm-up": warmUpSeconds, ...timing } = readFlags({
-      "rounds": 3,
-      // In cluster mode, `redis-benchmark` notices the end of a run only every 250 ms.
-      "seconds": 1.5,
-      "warm-up": 5,
-      "pipelines": [1, 64],
-      "partitions": 8,
-      "against": "",
-    });
+    const { pipelines, partitions, only, against, "warm-up": warmUpSeconds, ...timing } = readFlags(
+      {
+        "rounds": 3,
+        // In cluster mode, `redis-benchmark` notices the end of a run only every 250 ms.
+        "seconds": 1.5,
+        "warm-up": 5,
+        "pipelines": [1, 64],
+        "partitions": 8,
+        "only": "",
+        "against": "",
+      },
+    );
     needPrograms("redis", "redis-server", "redis-benchmark");
     // `redis-benchmark --cluster` rejects a cluster in which only one node has slots.
     const isAtLeader = partitions === 1;
-    const connect = ([{ redis: ports }]: readonly TestNode[]) => ({
-      "one node": connectByRedisBenchmark({ port: ports.plain }, pipelines),
+    const connectTo = (port: number, stack: AsyncDisposableStack) => ({
+      ...connectByRedisBenchmark({ port }, pipelines),
+      ...connectAsApplications(port, stack),
+    });
+    const connect = ([{ redis: ports }]: readonly TestNode[], stack: AsyncDisposableStack) => ({
+      "one node": connectTo(ports.plain, stack),
       ...!isAtLeader &&
         { cluster: connectByRedisBenchmark({ port: ports.cluster, cluster: true }, pipelines) },
     });
@@ -182,13 +190,17 @@ const TABLE = {
     return [{
       systems: [
         ...versions(against, options),
-        redis("always", pipelines),
-        redis("everysec", pipelines),
+        ...["always", "everysec"].map((appendfsync) =>
+          redis(appendfsync, (port, stack) => ({ [appendfsync]: connectTo(port, stack) }))
+        ),
       ],
       baselines: ["Redis", "other"],
-      workloads: (["set", "get"] as const).flatMap((test) =>
-        pipelines.map((pipeline) => nameRedisWorkload(test, pipeline))
-      ),
+      workloads: only?.split(",") ?? [
+        ...(["set", "get"] as const).flatMap((test) =>
+          pipelines.map((pipeline) => nameRedisWorkload(test, pipeline))
+        ),
+        ...APPLICATION_WORKLOADS,
+      ],
       inFlight: [64],
       warmUpSeconds,
       ...timing,

@@ -133,3 +133,18 @@ for (const options of [{ nodes: 3 }, { nodes: 6, budgetBytesOf: TIERED }]) {
       }
     }));
 }
+
+Deno.test("commands on huge or random members of a remote collection send a bounded amount", () =>
+  withIdleCluster({ nodes: 4, partitions: 1, redis: true }, async (cluster) => {
+    const far = cluster.nodes.find((node) => cluster.replicaCounts(node)[node.name] === 0);
+    const user = await RedisUser.connect(cluster, far);
+    const fields = Array.from({ length: 40 }, (_, i) => `f${i}`);
+    for (const field of fields) await user.call("HSET", "hash", field, field.repeat(130_000));
+    await fill(user, "set", "set", 1000);
+    await cluster.run(1500);
+    const totals = countBytes(cluster);
+    assertEquals((await user.call("SPOP", "set")).length, member(0).length);
+    assert(totals.sent < 20_000, `SPOP has sent ${totals.sent} bytes`);
+    assertEquals(await user.call("HDEL", "hash", ...fields.filter((_, i) => i % 2)), 20);
+    assert(totals.sent < 4_000_000, `HDEL has sent ${totals.sent} bytes`);
+  }));

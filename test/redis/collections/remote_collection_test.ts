@@ -103,6 +103,12 @@ Deno.test("the ends of a list take one round, and many fields of a hash take two
   ]]);
 });
 
+Deno.test("a request stops asking for a field whose items do not fit in an excerpt", () => {
+  const lists = build(LargeHash, 100, (hash, i) => hash.set(name(i), "v".repeat(2000)));
+  const { outcome, rounds } = runRemotely(LargeHash, lists, [(hash) => hash.get(name(50))], 1000);
+  assertEquals([outcome, rounds], [undefined, 3]);
+});
+
 Deno.test("a request that reads or adds very many items gets all of them, if they fit", () => {
   const lists = build(LargeList, 5000, TYPES.list[1]);
   const pushAll = (list) => list.splice(0, 0, ...Array(5000).fill("x"));

@@ -335,8 +335,12 @@ Deno.test("cache lists, sets and removes rules, and a slip changes none", async 
 });
 
 Deno.test("the transactions of a healthy partition are aborted only by force", async () => {
-  assertEquals((await kv(["transactions", "abort", "1"])).code, 4);
-  assertEquals((await kv(["transactions", "abort", "1", "--force"])).code, 0);
+  const [spared, forced] = [
+    await kv(["transactions", "abort", "1"]),
+    await kv(["transactions", "abort", "1", "--force"]),
+  ];
+  assertMatch(spared.err, /partition 1 is not lost/);
+  assertEquals([spared.code, forced.code, forced.err], [0, 0, ""]);
 });
 
 Deno.test("del empties the cluster only with --all", async () => {

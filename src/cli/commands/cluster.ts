@@ -299,16 +299,13 @@ async function abortTransactions(
       )
     );
   if (leader !== undefined) {
-    throw new Exit(
-      EXIT.conflict,
-      `Partition ${id} is not lost: ${leader.endpoint.name} leads it. Check the number with ` +
-        "kv partition list, or add --force",
+    context.note(
+      `kv: partition ${id} is not lost, because ${leader.endpoint.name} leads it. Check the number ` +
+        "with kv partition list, or add --force",
     );
   }
-  accepted(
-    context,
-    `abandoned ${await admin.abandon(Number(id))} transactions with partition ${id}`,
-  );
+  const count = leader === undefined ? await admin.abandon(Number(id)) : 0;
+  accepted(context, `abandoned ${count} transactions with partition ${id}`);
 }
 
 const OLD_PLACEMENT = {

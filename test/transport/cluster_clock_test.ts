@@ -80,6 +80,21 @@ for (const rate of [0.9, 1.1]) {
   });
 }
 
+Deno.test("a clock that is still fast after a gap is slewed at once", () => {
+  const { local, clock, ping } = createClock("abc");
+  let errorMs = 0;
+  const drift = (count: number) => {
+    for (let i = 0; i < count; i++) errorMs -= 20, ping(errorMs, errorMs);
+  };
+  drift(20);
+  local.nowMs += 4000;
+  errorMs -= 400;
+  drift(1);
+  const startMs = clock.elapsedMs();
+  drift(20);
+  assertAlmostEquals(clock.measureMs(startMs), 20 * 180, 70);
+});
+
 Deno.test("a backlog of reports after a pause is not taken for drift", () => {
   for (const drainMs of [0, 1, 10]) {
     const { local, clock, ping } = createClock("abc");
@@ -94,6 +109,27 @@ Deno.test("a backlog of reports after a pause is not taken for drift", () => {
       ping(0, 0);
       const errorMs = clock.measureMs(startMs) - (local.nowMs - startMs);
       assert(Math.abs(errorMs) < 50, `${errorMs} ms after a backlog at ${drainMs} ms per report`);
+    }
+  }
+});
+
+Deno.test("late reports after a gap shorten no interval of a term that spans the gap", () => {
+  const rows = [[8000, 800, 0, 18], [2000, 300, 0, 8], [8000, 600, 15, 16], [8000, 900, 3, 20]];
+  for (const [gapMs, lateMs, firstLate, endLate] of rows) {
+    const { local, clock, ping } = createClock("abc");
+    for (let i = 0; i < 10; i++) ping(0, 0);
+    const startMs = clock.elapsedMs();
+    local.nowMs += gapMs;
+    let mostBehindMs = 0;
+    for (let i = 0; i < 60; i++) {
+      const errorMs = i >= firstLate && i < endLate ? -lateMs : 0;
+      ping(errorMs, errorMs);
+      const behindMs = local.nowMs - startMs - clock.measureMs(startMs);
+      mostBehindMs = Math.max(mostBehindMs, behindMs);
+      assert(
+        mostBehindMs - behindMs < 5,
+        `${gapMs}, ${lateMs}: ${mostBehindMs - behindMs} ms early`,
+      );
     }
   }
 });

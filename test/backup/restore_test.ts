@@ -339,10 +339,42 @@ Deno.test("a merge keeps leased keys, and restores no holder of a lock", async (
     return response;
   };
   const { err } = await good(cluster, "restore", file, "--merge");
-  assertMatch(err, /kept 3 keys that have a live lease\n.*left out 2 holders/);
+  assertMatch(err, /kept 3 keys that have or may have a live lease\n.*left out 2 holders/);
   const { [held.key]: _entry, ...values } = valuesOf(cluster);
   assertEquals(values, { leased: "live", list: "live", late: "live", timed: "old", busy: "old" });
   assertEquals((await client.get(held.key)).revision, held.token);
   await lease.release();
   assertEquals(Object.keys(valuesOf(cluster)).sort(), ["busy", "timed", held.key]);
+});
+
+Deno.test("a merge that cannot list the leased keys keeps only the keys with a TTL", async () => {
+  using folder = new Folder();
+  await using cluster = new LoopbackCluster("live");
+  await using client = await connect(cluster.url);
+  const file = folder.file("a.kvb");
+  const grow = async (key, item, count) => {
+    const items = JSON.stringify(Array(count).fill(item));
+    await client.addItems(key, items, {
+      contentType: "application/x-redis-list+json",
+      ifRevision: (await client.items(key, { pageSize: 1 }).next()).value?.revision ?? 0,
+    });
+  };
+  await grow("list", "an item", 3000);
+  await set(cluster, { plain: "old", timed: "old", grown: "old" });
+  await good(cluster, "backup", file);
+  const before = valuesOf(cluster);
+  await set(cluster, { plain: "live", grown: null });
+  await client.set("timed", "live", { ttlMs: 3_600_000 });
+  for (const key of ["list", "grown"]) {
+    for (let i = 0; i < 5; i++) await grow(key, "x".repeat(1000), 300);
+  }
+  const { fetch } = globalThis;
+  using _ = { [Symbol.dispose]: () => void (globalThis.fetch = fetch) };
+  globalThis.fetch = (url, init) =>
+    String(url).includes("want=leased")
+      ? Promise.resolve(Response.json({ code: "forbidden" }, { status: 403 }))
+      : fetch(url, init);
+  assertMatch((await good(cluster, "restore", file, "--merge")).err, /kept 1 keys/);
+  assertEquals(valuesOf(cluster), { ...before, timed: "live" });
+  assertEquals((await client.get("list")).value.length, 3000);
 });

@@ -5,19 +5,25 @@
 // safe to replace for as long as it has a revision from before that list.
 
 import { latin1OfKey } from "../../client/encoding/key.ts";
-import { type Key, type Kv, PontoonError } from "../../client/mod.ts";
+import type { Key, Kv } from "../../client/mod.ts";
 import type { Revision } from "../../client/types.ts";
 import { bulkCallOptions, BulkWriter, type Change } from "../bulk_writer.ts";
 import { forEachLimited } from "../concurrency.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
+import { keyText, preferText } from "../format.ts";
 import { readDump } from "../follow/dump.ts";
 import type { BackupSource } from "./source.ts";
 
 /** Number of keys that are replaced in transactions at the same time. */
 const TRANSACT_CONCURRENCY = 32;
-/** A revision that no key has. */
-const NO_REVISION = Number.MAX_SAFE_INTEGER;
+/** Number of times that the replacement of a large collection may lose against its writers. */
+const CHANGE_ATTEMPTS_MAX = 50;
+
+interface KeyState {
+  readonly revision: Revision;
+  readonly ttlMs?: number | undefined;
+}
 
 /** The leased keys of a partition. */
 interface LeasedKeys {
@@ -79,25 +85,42 @@ export class MergeWriter {
 
   /** Returns what a merge would do with a key now, and writes nothing. */
   async predict(key: Key): Promise<"created" | "overwritten" | "kept"> {
-    // The first page of a collection has its revision and TTL, however large the collection is.
+    const { revision, mayBeLeased } = await this.#inspect(key);
+    return revision === 0 ? "created" : mayBeLeased ? "kept" : "overwritten";
+  }
+
+  /** Returns the state of a key, however large its value is. */
+  async #inspect(key: Key): Promise<{ revision: Revision; mayBeLeased: boolean }> {
     const options = { ...bulkCallOptions(this.#context), json: "text", pageSize: 1 } as const;
-    const { value: entry } = await this.#kv.items(key, options).next();
-    if (!entry) return "created";
-    const isKept = entry.ttlMs !== undefined && await this.#isLeased(key, entry.revision) !== false;
-    return isKept ? "kept" : "overwritten";
+    const { value: page } = await this.#kv.items(key, options).next();
+    return {
+      revision: page ? page.revision : 0,
+      mayBeLeased: !!page && await this.#mayBeLeased(key, page),
+    };
+  }
+
+  /** A leased key shows the TTL of its lease, so a key without a TTL has no lease. */
+  async #mayBeLeased(key: Key, { revision, ttlMs }: KeyState): Promise<boolean> {
+    return ttlMs !== undefined && await this.#isLeased(key, revision) !== false;
   }
 
   /** Deletes a key to make room for a collection. Returns false if the key has to be kept. */
   async makeRoom(key: Key): Promise<boolean> {
-    const options = bulkCallOptions(this.#context);
-    const { revision } = await this.#kv.delete(key, { ...options, ifRevision: NO_REVISION });
-    if (revision === 0) return true;
-    const isLeased = await this.#isLeased(key, revision);
-    const isDeleted = isLeased === false &&
-      (await this.#kv.delete(key, { ...options, ifRevision: revision })).ok;
-    if (isDeleted || !isLeased && await this.#transact({ op: "delete", key })) return true;
+    const change = { op: "delete", key } as const;
+    if (await this.#tryChange(change) ?? await this.#transact(change)) return true;
     this.skipped++;
     return false;
+  }
+
+  /** Makes a change, or returns false if the key may be leased. Returns undefined on a conflict. */
+  async #tryChange(change: Change): Promise<boolean | undefined> {
+    const { revision, mayBeLeased } = await this.#inspect(change.key);
+    if (mayBeLeased) return false;
+    if (revision === 0 && change.op === "delete") return true;
+    const options = bulkCallOptions(this.#context);
+    const [done] = await this.#kv.batch([{ ...change, ifRevision: revision }], options);
+    if (done.op === "error") throw done.error;
+    return done.op !== "get" && done.result.ok || undefined;
   }
 
   /** Flushes `writer`, and returns the changes whose conditions have failed. */
@@ -115,23 +138,28 @@ export class MergeWriter {
    */
   async #transact(change: Change): Promise<boolean> {
     const { key } = change;
-    try {
-      return await this.#kv.transact(async (tx) => {
-        // A leased key shows the TTL of its lease.
-        const { revision, ttlMs } = {
-          ttlMs: undefined,
-          ...await tx.getEntry(key, { json: "text" }),
-        };
-        if (ttlMs !== undefined && await this.#isLeased(key, revision) !== false) return false;
-        if (change.op === "delete") tx.delete(key);
-        else tx.set(key, change.value, { ttlMs: change.ttlMs, contentType: change.contentType });
-        return true;
-      }, bulkCallOptions(this.#context));
-    } catch (error) {
-      // A transaction cannot read a very large collection.
-      if (error instanceof PontoonError && error.code === "long-value") return false;
-      throw error;
+    const isChanged = await this.#kv.transact(async (tx) => {
+      const entry = await tx.getEntry(key, { json: "text" }).catch((error) => {
+        // A transaction cannot read a very large collection.
+        if (!(error instanceof TypeError)) throw error;
+      });
+      if (entry === undefined) return undefined;
+      if (await this.#mayBeLeased(key, entry)) return false;
+      if (change.op === "delete") tx.delete(key);
+      else tx.set(key, change.value, { ttlMs: change.ttlMs, contentType: change.contentType });
+      return true;
+    }, bulkCallOptions(this.#context));
+    if (isChanged !== undefined) return isChanged;
+    for (let attempt = 0; attempt < CHANGE_ATTEMPTS_MAX; attempt++) {
+      const isChanged = await this.#tryChange(change);
+      if (isChanged !== undefined) return isChanged;
     }
+    throw new Exit(
+      EXIT.conflict,
+      `Cannot replace ${
+        keyText(preferText(key))
+      }: another client keeps writing it. Stop that client`,
+    );
   }
 
   /** Returns whether the key was leased at `revision` or later, or undefined if that is unknown. */

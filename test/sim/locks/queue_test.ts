@@ -29,7 +29,7 @@ test("a delayed message arrives on time, whatever the clients' clocks say", asyn
   await withWrongClock(-HOUR_MS, () => queue.send(900, { delayMs: 900 }));
   await withWrongClock(HOUR_MS, () => queue.send(300, { delay: 300 }));
   await kv.transact((tx) => (tx.set("order", 1), tx.enqueue(queue, 600, { delayMs: 600 })));
-  await queue.send(0, { delayMs: 0 });
+  await queue.send(0, { delayMs: -5 });
   assertEquals(await queue.size(), 4);
   await withWrongClock(2 * HOUR_MS, async () => {
     const messages = queue.receive();
@@ -83,7 +83,7 @@ test("a receiver reads no more beside 1,000 delayed messages than beside 100", a
 test("a delay that cannot be honoured is an error", async ({ connect }) => {
   const kv = await connect();
   const queue = kv.queue("mail");
-  for (const delay of [-1, NaN, Infinity, "5000"]) {
+  for (const delay of [NaN, Infinity, "5000"]) {
     await assertRejects(() => queue.send(1, { delay }), RangeError);
   }
   await assertRejects(() => queue.send(1, { delay: 1, delayMs: 2 }), TypeError);

@@ -98,6 +98,8 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/full_memory_test.ts",
   "test/sim/join_cost_test.ts",
   "test/sim/leader_placement_test.ts",
+  "test/sim/locks/queue_test.ts",
+  "test/sim/locks/scenes_test.ts",
   "test/sim/membership_test.ts",
   "test/sim/memory_fit_test.ts",
   "test/sim/partial/scenario_test.ts",

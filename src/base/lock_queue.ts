@@ -15,6 +15,11 @@ export const LEASE_TTL_MS_DEFAULT = 10_000;
 export const LEASE_TTL_MS_MIN = 500;
 /** Number of renewals per TTL. If one is lost, the next still arrives in time. */
 export const RENEWALS_PER_TTL = 3;
+/**
+ * Duration of an SDK's long poll. A node cannot tell a proxy's timeout from the client's death, so
+ * the poll ends before a timeout of two seconds would.
+ */
+export const LOCK_POLL_MS = 1800;
 
 /** Identifies an entry of a queue. */
 export interface QueueEntry {

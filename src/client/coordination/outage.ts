@@ -50,7 +50,7 @@ export class Outage {
     this.#failures = 0;
   }
 
-  /** Repeats `step` until it succeeds. Throws its error if that is permanent or `signal` aborts. */
+  /** Repeats `step`, which must fail once `signal` aborts, until it succeeds or fails for good. */
   async outlast<T>(step: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     for (;;) {
       try {
@@ -58,8 +58,8 @@ export class Outage {
         this.end();
         return result;
       } catch (error) {
-        if (!signal?.aborted) await this.backOff(error, signal);
         if (signal?.aborted) throw error;
+        await this.backOff(error, signal);
       }
     }
   }

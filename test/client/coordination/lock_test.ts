@@ -27,7 +27,7 @@ Deno.test("a candidate's Blob is stored as bytes", async () => {
 
 Deno.test("a waiter whose entry is lost joins the queue again", async () => {
   using _time = new VirtualTime();
-  const txn = scripted(QUEUED, { ...QUEUED, revision: 9 });
+  const txn = scripted(QUEUED, {}, { ...QUEUED, revision: 9 });
   const caller = pollingCaller(sdkError("no-lease"), callResponse({ front: true }));
   assertEquals((await acquire({ txn }, caller, "lock", "job", null, {})).token, 9);
   assertEquals(caller.call.calls.map(([{ body }]) => JSON.parse(body).token), [7, 9]);
@@ -48,6 +48,17 @@ Deno.test("a lock wait that times out leaves the queue and reports the lock as h
       assertEquals([listOperations(txn), time.pendingMs], [["grant", "drop"], []]);
     }
   }
+});
+
+Deno.test("a waiter that has to join again keeps its timeout", async () => {
+  using time = new VirtualTime();
+  const steps = scripted(QUEUED, {});
+  const txn = (_document, { signal }) =>
+    steps.calls.length < 2 ? steps() : untilAborted(signal).catch(scripted(sdkError("aborted")));
+  const caller = pollingCaller(sdkError("no-lease"));
+  const wait = observe(acquire({ txn }, caller, "lock", "job", null, { timeoutMs: 50 }));
+  await time.advance(50);
+  assertEquals(wait.error.code, "locked");
 });
 
 Deno.test("an aborted wait leaves the queue and throws the signal's reason", async () => {

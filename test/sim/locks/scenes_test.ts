@@ -1,7 +1,7 @@
 // Scripted scenes of the SDK's locks behind a gateway, through failovers and through outages
 // (invariants: only-waiters-are-removed, holder-ends-first).
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
 import { repeat, type SdkCluster, sleep, withSdkCluster } from "../sdk_cluster.ts";
 import { Gateway, GATEWAY_URL } from "./gateway.ts";
@@ -132,6 +132,53 @@ for (const [timeoutMs, overtakesMax] of [[2000, 2], [700, 3]]) {
   });
 }
 
+test("a node answers the long polls of earlier SDKs before a proxy would cut them", async (scene) => {
+  const kv = await scene.connect();
+  await using _held = await kv.lock("job");
+  kv.lock("job").catch(() => {});
+  await sleep(50);
+  const [, { createRevision: token }] = await Array.fromAsync(kv.list({ prefix: "{lock/job}/" }));
+  const poll = JSON.stringify({ name: "job", token, wait: 5, leave: true });
+  const startMs = performance.now();
+  const response = await scene.fetch(`http://${scene.leader.name}:80/calls`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({
+      calls: [["POST", "/lock/wait", 8000, 0, 0, poll, { "content-type": "application/json" }]],
+    }),
+  });
+  assertMatch(await response.text(), /front\W+false/);
+  assert(performance.now() - startMs < 2000);
+});
+
+test("a request that a gateway repeats keeps its place when the first copy is closed", async (scene) => {
+  const { token } = await scene.post("/lock", { name: "job" });
+  const waiting = scene.gateway.fetch(`${GATEWAY_URL}/lock`, {
+    method: "POST",
+    headers: { "content-type": "application/json", "idempotency-key": "once" },
+    body: JSON.stringify({ name: "job", wait: 5 }),
+  });
+  await sleep(100);
+  for (const exchange of scene.gateway.open) exchange.repeat(scene.leader.name, 100);
+  await sleep(300);
+  await scene.post("/lock/release", { name: "job", token });
+  assertEquals((await waiting).status, 200);
+});
+
+test("a head whose renewals always come too late lets others take the lock", async (scene) => {
+  const fetch = async (url, init) => {
+    const response = await scene.fetch(url, init);
+    await sleep(920);
+    return response;
+  };
+  const stop = new AbortController();
+  const slow = (await scene.connect({ fetch })).lock("job", { ttlMs: 1000, signal: stop.signal });
+  await sleep(100);
+  await using _lock = await (await scene.connect()).lock("job", { timeoutMs: 5000 });
+  stop.abort();
+  await assertRejects(() => slow);
+});
+
 test("a waiter whose process dies leaves the queue at once", async (scene) => {
   const kv = await scene.connect();
   await using _held = await kv.lock("job");
@@ -205,7 +252,10 @@ test("lock(), elect() and leaders() wait through an outage, unless they have a l
   const observer = kv.leaders("cron");
   const observed = observer.next();
   await assertRejects(() => kv.lock("other", { timeoutMs: 2000 }), Error, "Deadline");
-  await assertRejects(() => kv.lock("other", { signal: AbortSignal.timeout(5000) }));
+  await Promise.all([1100, 1200, 2300, 3500, 5000].map(async (afterMs) => {
+    const signal = AbortSignal.timeout(afterMs);
+    assertEquals((await assertRejects(() => kv.lock("other", { signal }))).code, "aborted");
+  }));
   for (const node of scene.nodes) node.start();
   const held = await waiting;
   await sleep(2000);

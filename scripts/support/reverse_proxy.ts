@@ -32,7 +32,12 @@ http {
 `;
 }
 
-function haproxyConfig(port: number, nodes: readonly string[], mode = "http"): string {
+function haproxyConfig(
+  port: number,
+  nodes: readonly string[],
+  mode = "http",
+  settings: readonly string[] = [],
+): string {
   return `defaults
   mode ${mode}
   balance roundrobin
@@ -42,21 +47,31 @@ function haproxyConfig(port: number, nodes: readonly string[], mode = "http"): s
 listen pontoon
   bind 127.0.0.1:${port}
   ${mode === "http" ? "option httpchk GET /health/ready" : ""}
-${nodes.map((node, i) => `  server n${i + 1} ${node} check`).join("\n")}
+${settings.map((line) => `  ${line}\n`).join("")}${
+    nodes.map((node, i) => `  server n${i + 1} ${node} check`).join("\n")
+  }
 `;
 }
 
-/** Starts a proxy for the nodes at these `HOST:PORT` addresses, and waits until it forwards. */
+/**
+ * Starts a proxy for the nodes at these `HOST:PORT` addresses, and waits until it forwards.
+ *
+ * @param haproxySettings Lines that override HAProxy's defaults.
+ */
 export async function startProxy(
   name: ProxyName,
   nodes: readonly string[],
   port: number = freePorts(1)[0],
+  haproxySettings: readonly string[] = [],
 ): Promise<ReverseProxy> {
   const program = findProgram(name);
   if (program === undefined) throw new Error(`Cannot start ${name}: it is not installed`);
   const dir = Deno.makeTempDirSync({ prefix: `pontoon-${name}-` });
   const file = `${dir}/config`;
-  Deno.writeTextFileSync(file, (name === "nginx" ? nginxConfig : haproxyConfig)(port, nodes));
+  const config = name === "nginx"
+    ? nginxConfig(port, nodes)
+    : haproxyConfig(port, nodes, "http", haproxySettings);
+  Deno.writeTextFileSync(file, config);
   const args = name === "nginx"
     ? ["-p", dir, "-e", "error.log", "-c", file]
     : ["-q", "-db", "-f", file];

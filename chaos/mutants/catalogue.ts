@@ -17,6 +17,7 @@ import { GUARANTEE_MUTANTS } from "./catalogue/guarantees.ts";
 import { INPUT_MUTANTS } from "./catalogue/inputs.ts";
 import { LEASE_MUTANTS } from "./catalogue/leases.ts";
 import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
+import { LOCK_MUTANTS } from "./catalogue/locks.ts";
 import { LOG_MUTANTS } from "./catalogue/log.ts";
 import { COLLECTION_MUTANTS } from "./catalogue/collections.ts";
 import { PARTITION_MUTANTS } from "./catalogue/partitions.ts";
@@ -58,6 +59,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TIERING_MUTANTS,
   ...LEVEL_MUTANTS,
   ...LEASE_MUTANTS,
+  ...LOCK_MUTANTS,
   ...CALL_MUTANTS,
   ...CLIENT_CACHE_MUTANTS,
   ...COLLECTION_MUTANTS,

@@ -39,7 +39,7 @@ export function drawAftermath(schedule: SimSchedule): SimSchedule {
   const { seed, options, faults } = schedule;
   const { api, progress, tools, safetyMs, lostNode, nodes } = options;
   const isDisturbed = faults.length > 0 || api?.lossChance || api?.lostOutcomeChance;
-  if (progress || tools || !isDisturbed) return schedule;
+  if (progress || tools || options.locks || !isDisturbed) return schedule;
   const random = new SeededRandom(seed).stream("aftermath");
   // With that limit shrunk, errors keep their excuse, so a lasting fault would check little.
   const canLast = lostNode < 0 && nodes >= 3 && options.limits?.INBOUND_REQUESTS_MAX === undefined;

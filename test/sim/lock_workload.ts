@@ -4,9 +4,12 @@
 // request with the same idempotency key until it gets a definite result, so it can predict the
 // results under any fault.
 
+import { EARLY_EXPIRY_MS_MAX } from "../../src/base/clock_error.ts";
 import { waiterPrefix } from "../../src/base/lock_keys.ts";
 import type { Scheduler } from "./clock.ts";
+import { countWrongClocks, type Fault } from "./faults.ts";
 import { HttpClient } from "./http_client.ts";
+import { type Claim, findConflict } from "./locks/claims.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimOptions } from "./schedule.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -17,6 +20,8 @@ const PAUSE_MS = 60;
 const RETRY_MS = 60;
 /** Bound on the ratio of two clock rates. Each clock can run up to 10% fast or slow. */
 const DRIFT = 1.25;
+/** Longest time that a response takes to reach its client. */
+const TRANSIT_MS_MAX = 1.1;
 const LOCK = "shared";
 const LINE = `{lock/${LOCK}}/`;
 /**
@@ -33,13 +38,6 @@ export interface LockWorkloadHost {
   readonly nodes: readonly SimNode[];
   readonly options: SimOptions;
   onViolation(message: string): void;
-}
-
-/** Interval during which a client is entitled to believe that it holds the lock. */
-interface Claim {
-  readonly token: number;
-  readonly fromMs: number;
-  readonly untilMs: number;
 }
 
 /** Thrown when the run ends before a request gets a definite result. */
@@ -69,7 +67,11 @@ export class LockWorkload {
   /** Log index and fencing token of each write guarded by the lock. */
   readonly #guarded: (readonly [applied: number, token: number])[] = [];
 
-  constructor(host: LockWorkloadHost) {
+  /** Whether several clocks are wrong, which exceeds the fault model. */
+  readonly #hasWrongClocks: boolean;
+
+  constructor(host: LockWorkloadHost, faults: readonly Fault[]) {
+    this.#hasWrongClocks = countWrongClocks(faults) > 1;
     this.#host = host;
     this.#random = host.random.stream("coordinators");
     this.#http = new HttpClient(host.scheduler, this.#random, host.options.hangUpChance, host.load);
@@ -217,6 +219,16 @@ export class LockWorkload {
     this.#sums.add(value);
   }
 
+  /** Returns the least time that a TTL lasts. */
+  #shortestMs(ttlMs: number): number {
+    return (this.#hasWrongClocks ? ttlMs / DRIFT : ttlMs) - EARLY_EXPIRY_MS_MAX;
+  }
+
+  /** Returns the time until which a grant or a renewal that has just arrived may be relied on. */
+  #findEndMs({ body }: HttpResponse): number {
+    return this.#host.scheduler.nowMs - TRANSIT_MS_MAX + this.#shortestMs(JSON.parse(body).ttlMs);
+  }
+
   /**
    * Acquires the lock and writes under its fencing token, sometimes after pausing past the TTL.
    * Usually releases the lock afterwards.
@@ -224,20 +236,13 @@ export class LockWorkload {
   async #hold(): Promise<void> {
     const { scheduler } = this.#host;
     const ttlMs = this.#random.pick([500, 1000]);
-    let sentMs = scheduler.nowMs;
     const wait = this.#random.pick([0, 0, 0.4]);
     const taken = await this.#request("POST", "/lock", { name: LOCK, ttl: ttlMs / 1000, wait });
     if (taken.status === 409) return;
     if (taken.status !== 200) throw new Error(`/lock: ${taken.status}: ${taken.body}`);
     const { token } = JSON.parse(taken.body);
-    let fromMs = scheduler.nowMs;
-    if (wait > 0) {
-      // After a wait the grant time is unknown, so renew to get a known start for the TTL.
-      sentMs = scheduler.nowMs;
-      if (!await this.#renew(token)) return;
-      fromMs = scheduler.nowMs;
-    }
-    let untilMs = sentMs + ttlMs / DRIFT;
+    const claim = { token, fromMs: scheduler.nowMs, untilMs: this.#findEndMs(taken) };
+    this.#claims.push(claim);
     for (let writes = this.#random.int(4); writes > 0; writes--) {
       await this.#http.pause(this.#random.between(0, this.#random.chance(0.2) ? 1500 : 200));
       const guard = { prefix: waiterPrefix(LINE, token), exists: true };
@@ -247,20 +252,16 @@ export class LockWorkload {
       if (!JSON.parse(response.body).succeeded) break;
       this.#guarded.push([Number(response.headers.get("pontoon-applied")), token]);
       if (this.#random.chance(0.5)) continue;
-      const renewedMs = scheduler.nowMs;
-      if (!await this.#renew(token)) break;
-      untilMs = Math.max(untilMs, renewedMs + ttlMs / DRIFT);
+      const renewed = await this.#request("POST", "/lock/renew", { name: LOCK, token });
+      if (renewed.status === 409) break;
+      if (renewed.status !== 200) {
+        throw new Error(`/lock/renew: ${renewed.status}: ${renewed.body}`);
+      }
+      claim.untilMs = Math.max(claim.untilMs, this.#findEndMs(renewed));
     }
-    const releases = this.#random.chance(0.7);
-    if (releases) untilMs = Math.min(untilMs, scheduler.nowMs);
-    if (fromMs < untilMs) this.#claims.push({ token, fromMs, untilMs });
-    if (releases) await this.#ok("POST", "/lock/release", { name: LOCK, token });
-  }
-
-  async #renew(token: number): Promise<boolean> {
-    const { status, body } = await this.#request("POST", "/lock/renew", { name: LOCK, token });
-    if (status !== 200 && status !== 409) throw new Error(`/lock/renew: ${status}: ${body}`);
-    return status === 200;
+    if (!this.#random.chance(0.7)) return;
+    claim.untilMs = Math.min(claim.untilMs, scheduler.nowMs);
+    await this.#ok("POST", "/lock/release", { name: LOCK, token });
   }
 
   /** Checks that two keys attached to one lease expire atomically and not early. */
@@ -279,7 +280,7 @@ export class LockWorkload {
     const there = results.map(({ revision }: Json) => revision > 0);
     const ageMs = scheduler.nowMs - sentMs;
     if (there[0] !== there[1]) throw new Error(`only one of a lease's two keys exists: ${there}`);
-    if (!there[0] && ageMs < ttlMs / DRIFT) {
+    if (!there[0] && ageMs < this.#shortestMs(ttlMs)) {
       throw new Error(`a ${ttlMs} ms lease expired after ${ageMs.toFixed(0)} ms`);
     }
   }
@@ -345,13 +346,8 @@ export class LockWorkload {
   }
 
   #findLockViolation(): string | undefined {
-    const claims = this.#claims.toSorted((a, b) => a.fromMs - b.fromMs);
-    for (const [i, { token, fromMs }] of claims.entries()) {
-      const other = claims.slice(0, i).find((one) => one.untilMs > fromMs && one.token !== token);
-      if (other !== undefined) {
-        return `the lock had two holders at ${fromMs.toFixed(0)} ms: ${other.token} and ${token}`;
-      }
-    }
+    const conflict = findConflict(this.#claims);
+    if (conflict !== undefined) return conflict;
     let highest = 0;
     for (const [applied, token] of this.#guarded.toSorted(([a], [b]) => a - b)) {
       if (token < highest) {

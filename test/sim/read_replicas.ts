@@ -39,6 +39,7 @@ export function drawReadReplicas(schedule: SimSchedule): SimSchedule {
   const { seed, theme, options } = schedule;
   const random = new SeededRandom(seed).stream("read-replicas");
   const { api, beginsOld, fleet, limits, overload, progress, tiering, tools } = options;
+  if (options.locks) return schedule;
   if (beginsOld || fleet || overload || progress || tools || limits?.INBOUND_HANDSHAKES_MAX) {
     return schedule;
   }

@@ -19,7 +19,7 @@ const TXN_TOO_LARGE =
 const RETRIED =
   "^deadline .* (the attempt timed out|attempts, last error: timeout|the call was still queued)";
 const TABLE_FULL = `idempotency.table|${RETRIED}`;
-const TOO_MANY_LEASES = `too-many-leases|${RETRIED}`;
+const TOO_MANY_LEASES = "too-many-leases";
 const LEADER_OVERLOADED = "leader has too many requests in flight";
 const UNRESOLVED = "too many unresolved transactions";
 const TOO_MANY_SCANS = "too many snapshot scans are open";

@@ -184,6 +184,7 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
   ...coordination("lock"),
   ...coordination("election"),
   "POST /rate-limit": document("/rate-limit", { name: "n", limit: 1, window: 1 }),
+  "POST /queue/time": document("/queue/time", { name: "n" }),
   "POST /kv/{database}": document("/kv/db", { supportedVersions: [3] }),
   "POST /kv/{database}/snapshot_read": denoKv(
     "snapshot_read",

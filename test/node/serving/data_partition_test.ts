@@ -146,6 +146,8 @@ function createPartition({ level = NEWEST_LEVEL, verifier } = {}) {
   const wall = {
     read: () => ({ earliestMs: clock.nowMs, latestMs: clock.nowMs }),
     elapsedMs: () => clock.nowMs,
+    measureMs: (startMs) => clock.nowMs - startMs,
+    restartCount: 0,
   };
   const views = new PinnedViews(clock);
   const partition = new DataPartition({

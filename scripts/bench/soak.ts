@@ -178,6 +178,13 @@ try {
     flags: isShort ? ["--dead-after-ms", String(deadAfterMs)] : [],
     checkout: flags.checkout,
   });
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    Deno.addSignalListener(signal, async () => {
+      await site[Symbol.asyncDispose]();
+      console.log(`The run was interrupted. Its files are in ${dir}.`);
+      Deno.exit(1);
+    });
+  }
   remarks.push(...site.remarks);
   for (const remark of remarks) console.log(remark);
   const record = await soak(site, failures).finally(() => failures.push(...site.listCrashes()));

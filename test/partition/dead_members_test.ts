@@ -102,6 +102,32 @@ Deno.test("a lost member gives up its voters beside a dead one, so that it can r
   }
 });
 
+Deno.test("a lost member gives up its voters even if its host is the only third one", () => {
+  for (const [hosts, replication] of [["caab", 5], ["caaab", 4]]) {
+    const map = createMap(hosts.length, replication, hosts);
+    const leaving = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
+    for (const entry of settle(leaving, createStatus([1])).partitions) {
+      assertEquals(listNumbers(entry).map((n) => hosts[n - 1]), ["a", "b"]);
+    }
+  }
+});
+
+Deno.test("any lost member can be removed from groups that have their majorities", () => {
+  const hosts = fc.array(fc.constantFrom(..."aaabcd"), { minLength: 3, maxLength: 7 });
+  const factor = fc.integer({ min: 3, max: 7 });
+  const property = fc.property(hosts, factor, fc.boolean(), (hosts, replication, isOtherDead) => {
+    const dead = isOtherDead ? [2] : [];
+    let map = settle(createMap(hosts.length, replication, hosts), createStatus(dead));
+    const hasMajority = (entry) =>
+      2 * listNumbers(entry).filter((n) => n > dead.length + 1).length > entry.replicas.length;
+    fc.pre(map.partitions.every(hasMajority));
+    map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
+    map = settle(map, createStatus([...dead, 1]));
+    mustApply(map, { kind: "removeMember", nodeId: nodeId(1) });
+  });
+  fc.assert(property, { seed: testSeed(), numRuns: 200 });
+});
+
 Deno.test("a drain costs no replica because another member restarts or dies", () => {
   const drain = (map) => mustApply(map, { kind: "drainMember", nodeId: nodeId(2) });
   const spare = drain(join(createMap(3, 3), 4));

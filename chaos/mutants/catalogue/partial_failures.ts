@@ -105,8 +105,15 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
     replacement: "!isOut(nodeId) || absentVoters.length >= 0",
     also: {
       file: "src/partition/plan.ts",
-      target: "      this.#dropDead(partition);\n",
-      replacement: "",
+      target: "      this.#dropDead(partition);\n      this.#grow(partition);\n",
+      replacement: `      const { votersMin } = this.#findQuota(partition, []);
+      while (this.#layout.holders(partition).length < votersMin) {
+        const target = this.#findTarget(partition);
+        if (target === -1) break;
+        this.#layout.add(partition, target);
+        this.#touch(partition, "grow");
+      }
+`,
     },
   },
   {

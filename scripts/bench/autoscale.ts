@@ -17,7 +17,8 @@ import { printTable, writeJson } from "./support/report.ts";
 const PARTITIONS = 8;
 const WRITERS = 4;
 const WRITE_PAUSE_MS = 20;
-const DEAD_AFTER_MS = 5000;
+/** `--dead-after`, within which a successor can start even on a busy machine. */
+const DEAD_AFTER_MS = 15_000;
 const TIMEOUT_MS = 120_000;
 
 const { values: options } = parseArgs({
@@ -73,19 +74,25 @@ async function waitForTolerance(cluster: TestCluster): Promise<void> {
   await until("the cluster tolerates a failure", TIMEOUT_MS, isTolerant);
 }
 
-/** Replaces the oldest machine, and waits until its data replicas have been rebuilt. */
-async function replaceOldest(cluster: TestCluster, isLate: boolean): Promise<void> {
+/**
+ * Replaces the oldest machine, and waits until its data replicas have been rebuilt. Returns whether
+ * the successor joined before that machine could be declared dead.
+ */
+async function replaceOldest(cluster: TestCluster, isLate: boolean): Promise<boolean> {
   const [lost, seed] = listRunning(cluster);
   await cluster.kill(lost);
+  const lostMs = performance.now();
   Deno.removeSync(lost.dataDir, { recursive: true });
-  if (isLate) await sleep(1.5 * DEAD_AFTER_MS);
+  if (isLate) await sleep(1.2 * DEAD_AFTER_MS);
   cluster.join(`n${cluster.nodes.length + 1}`, seed);
   await cluster.ready();
+  const wasEarly = performance.now() - lostMs < DEAD_AFTER_MS;
   await until(`the replicas of ${lost.name} are rebuilt`, TIMEOUT_MS, async () => {
     const view = await clusterView(seed.http);
     return view?.moves.length === 0 &&
       view.members.find(({ name }) => name === lost.name)?.replicas === 0;
   });
+  return wasEarly;
 }
 
 /** Restarts each node with this checkout. */
@@ -111,12 +118,13 @@ async function measure(replacements: number, checkout: string | undefined) {
   await cluster.ready();
   await using kv = await connect(cluster.nodes.map(({ http }) => http));
   const load = new Load(kv);
+  let earlyCount = 0;
   let toleratedBefore: number | undefined;
   try {
     for (let i = 0; i < replacements; i++) {
       await waitForTolerance(cluster);
       // Every third successor starts after its predecessor has been declared dead.
-      await replaceOldest(cluster, i % 3 === 2);
+      if (await replaceOldest(cluster, i % 3 === 2)) earlyCount++;
     }
     if (checkout !== undefined) {
       await sleep(2 * DEAD_AFTER_MS);
@@ -133,6 +141,7 @@ async function measure(replacements: number, checkout: string | undefined) {
   for await (const { key } of kv.list({ prefix: "key/" })) missing.delete(String(key));
   return {
     replacements,
+    "before --dead-after": earlyCount,
     ...toleratedBefore === undefined ? {} : { "tolerated before the upgrade": toleratedBefore },
     writes: load.acknowledged.length,
     "failed writes": load.failed,

@@ -3,7 +3,7 @@
 import { isSameCacheRule } from "../base/cache_rules.ts";
 import { Level } from "../base/levels.ts";
 import { type CacheRuleView, type ClusterView, PontoonError } from "../client/mod.ts";
-import { bulkCallOptions } from "./bulk_writer.ts";
+import { bulkCallOptions } from "./transfer/bulk_writer.ts";
 import type { Context } from "./context.ts";
 import {
   DISCOVERY_TIMEOUT_MS,

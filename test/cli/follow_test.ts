@@ -1,7 +1,7 @@
 // Tests `kv follow`: live migration between clusters with different partition counts.
 
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
-import { readState } from "../../src/cli/resume_file.ts";
+import { readState } from "../../src/cli/transfer/resume_file.ts";
 import { connect } from "../../src/client/mod.ts";
 import { Folder, LoopbackCluster, seen, writeTransientKeys } from "../backup/loopback_cluster.ts";
 import { failureOf } from "../http/fake_node.ts";

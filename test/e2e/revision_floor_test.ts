@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../../scripts/support/cluster.ts";
 import { connect } from "../../src/client/mod.ts";
-import { computeRevisionFloor, REVISION_GAP } from "../../src/cli/revision_floor.ts";
+import { computeRevisionFloor, REVISION_GAP } from "../../src/cli/transfer/revision_floor.ts";
 import { run } from "../cli/terminal.ts";
 
 const DAY_MS = 86_400_000;

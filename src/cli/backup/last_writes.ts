@@ -7,7 +7,7 @@
 import { codeAt } from "../../base/bytes.ts";
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
 import { BACKUP_READ_SIZE_BYTES, RESTORE_TABLE_BYTES_MAX } from "../../base/limits.ts";
-import { TemporaryFile } from "../temporary_file.ts";
+import { TemporaryFile } from "../transfer/temporary_file.ts";
 
 /** Estimated memory of a table entry, apart from the characters of its key. */
 const ENTRY_OVERHEAD_BYTES = 100;

@@ -7,8 +7,8 @@
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import type { Key, Kv } from "../../client/mod.ts";
 import type { Revision } from "../../client/types.ts";
-import { bulkCallOptions, BulkWriter, type Change } from "../bulk_writer.ts";
-import { forEachLimited } from "../concurrency.ts";
+import { bulkCallOptions, BulkWriter, type Change } from "../transfer/bulk_writer.ts";
+import { forEachLimited } from "../transfer/concurrency.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { keyText, preferText } from "../format.ts";

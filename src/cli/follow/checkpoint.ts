@@ -5,7 +5,7 @@
 
 import type { CacheRule } from "../../base/cache_rules.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { readState, removeState, writeState } from "../resume_file.ts";
+import { readState, removeState, writeState } from "../transfer/resume_file.ts";
 
 const VERSION = 2;
 

@@ -9,7 +9,7 @@ import { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit } from "../exit.ts";
 import { formatCount } from "../format.ts";
 import { Progress } from "../progress.ts";
-import { raiseRevisionsAbove } from "../revision_floor.ts";
+import { raiseRevisionsAbove } from "../transfer/revision_floor.ts";
 import {
   type Checkpoint,
   type CursorCheckpoint,

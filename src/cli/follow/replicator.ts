@@ -35,7 +35,7 @@ import {
   type SlotRanges,
   type SourceMap,
 } from "../backup/source.ts";
-import { forEachLimited } from "../concurrency.ts";
+import { forEachLimited } from "../transfer/concurrency.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import type { Checkpoint, PartitionProgress } from "./checkpoint.ts";

@@ -5,7 +5,7 @@ import { FOLLOW_SAMPLE_SIZE } from "../../base/limits.ts";
 import type { Kv } from "../../client/mod.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
-import { keyExists } from "../collection_writer.ts";
+import { keyExists } from "../transfer/collection_writer.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { type Checkpoint, type CursorCheckpoint, newCheckpoint } from "./checkpoint.ts";
 import { findUnexplainedKeys } from "./compare.ts";

@@ -1,7 +1,7 @@
 // Reads the settings of an AWS profile from the shared config and credentials files.
 
 import type { Io } from "../io.ts";
-import { statFile } from "../replacement.ts";
+import { statFile } from "../transfer/replacement.ts";
 
 function readFile(path: string | undefined): string {
   // A backup service may run with keys in its environment, and no permission to read its home.

@@ -1,7 +1,7 @@
 // Tells the location of a repository from the name of a backup file.
 
 import { usage } from "../exit.ts";
-import { statFile } from "../replacement.ts";
+import { statFile } from "../transfer/replacement.ts";
 
 /** Reports whether `name` is a bucket or a directory. Throws `Exit` for other kinds of URL. */
 export function isRepository(name: string): boolean {

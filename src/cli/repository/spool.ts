@@ -4,7 +4,7 @@
 import { NO_BYTES } from "../../base/bytes.ts";
 import { REPOSITORY_OBJECT_SIZE_BYTES } from "../../base/limits.ts";
 import { OutputError } from "../io.ts";
-import { TemporaryFile } from "../temporary_file.ts";
+import { TemporaryFile } from "../transfer/temporary_file.ts";
 import type { Bytes } from "./store.ts";
 
 /** `Summary` describes everything that has been written up to the end of an object. */

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { until } from "../../../scripts/support/wait.ts";
 import { HISTORY_BYTES_MAX } from "../../../src/base/limits.ts";
-import { readState, writeState } from "../../../src/cli/resume_file.ts";
+import { readState, writeState } from "../../../src/cli/transfer/resume_file.ts";
 import { Folder } from "../../backup/loopback_cluster.ts";
 import { run } from "../terminal.ts";
 import {

@@ -6,7 +6,7 @@ import { TestCluster, type TestClusterOptions } from "../../../scripts/support/c
 import { until } from "../../../scripts/support/wait.ts";
 import { latin1FromBytes } from "../../../src/base/bytes.ts";
 import { isWaiterKey } from "../../../src/base/lock_keys.ts";
-import { readState } from "../../../src/cli/resume_file.ts";
+import { readState } from "../../../src/cli/transfer/resume_file.ts";
 import { connect, keyBytes } from "../../../src/client/mod.ts";
 import { DenoNetwork } from "../../../src/platform/deno/mod.ts";
 import { TestClient } from "../../redis/client.ts";

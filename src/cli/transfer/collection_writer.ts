@@ -1,12 +1,12 @@
 // Paginated reads and writes of collections that are too large for one request. In an export, each
 // page is a line numbered by `part`, and `more` is true on all but the last.
 
-import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
+import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import {
   COLLECTION_WRITE_ATTEMPTS_MAX,
   COLLECTION_WRITE_PAGE_SIZE_BYTES,
   ITEMS_PAGE_MAX,
-} from "../base/limits.ts";
+} from "../../base/limits.ts";
 import {
   type CallOptions,
   type Entry,
@@ -14,17 +14,17 @@ import {
   type Key,
   type Kv,
   PontoonError,
-} from "../client/mod.ts";
-import { latin1OfKey } from "../client/encoding/key.ts";
-import type { Lists } from "../store/collections/edits.ts";
-import { findLayout, itemsAfter, parsePageItems } from "../store/collections/layouts.ts";
-import type { ItemsPosition } from "../store/types.ts";
-import type { Context } from "./context.ts";
-import { EXIT, Exit } from "./exit.ts";
-import { entryDocument, exportDocument, jsonLine } from "./format.ts";
-import type { Output } from "./io.ts";
+} from "../../client/mod.ts";
+import { latin1OfKey } from "../../client/encoding/key.ts";
+import type { Lists } from "../../store/collections/edits.ts";
+import { findLayout, itemsAfter, parsePageItems } from "../../store/collections/layouts.ts";
+import type { ItemsPosition } from "../../store/types.ts";
+import type { Context } from "../context.ts";
+import { EXIT, Exit } from "../exit.ts";
+import { entryDocument, exportDocument, jsonLine } from "../format.ts";
+import type { Output } from "../io.ts";
 import { bulkCallOptions } from "./bulk_writer.ts";
-import { permanentError } from "../client/error.ts";
+import { permanentError } from "../../client/error.ts";
 
 /** Amount by which a key may seem to expire early, because a partition's time can step forward. */
 const CLOCK_ERROR_MS = 5000;

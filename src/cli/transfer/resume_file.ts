@@ -1,7 +1,7 @@
 // JSON checkpoint files that let long-running commands resume after an interruption.
 
 import { dirname } from "node:path";
-import { EXIT, Exit } from "./exit.ts";
+import { EXIT, Exit } from "../exit.ts";
 
 export function readState<T>(file: string): T | undefined {
   try {

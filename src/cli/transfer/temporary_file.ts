@@ -1,8 +1,8 @@
 // A first-in, first-out file in the temporary directory. It has no name, so a killed process leaves
 // nothing behind.
 
-import { assert } from "../base/assert.ts";
-import { osErrorMessage, OutputError } from "./io.ts";
+import { assert } from "../../base/assert.ts";
+import { osErrorMessage, OutputError } from "../io.ts";
 
 function openUnnamed(): Deno.FsFile {
   const path = Deno.makeTempFileSync({ prefix: "kv-spool-" });

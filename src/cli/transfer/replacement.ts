@@ -2,8 +2,8 @@
 // which is renamed when it is complete, so a failed run leaves the previous file intact.
 
 import fs from "node:fs";
-import { BACKUP_READ_SIZE_BYTES } from "../base/limits.ts";
-import { outputTo } from "./io.ts";
+import { BACKUP_READ_SIZE_BYTES } from "../../base/limits.ts";
+import { outputTo } from "../io.ts";
 import { syncDirectoryOf } from "./resume_file.ts";
 
 /** Returns a file's metadata, or undefined if it does not exist. */

@@ -11,7 +11,7 @@ import { parseArgs } from "node:util";
 import type { ToleranceView } from "../../src/base/tolerance_view.ts";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { clusterView, TestCluster, type TestNode } from "../support/cluster.ts";
-import { until } from "../support/wait.ts";
+import { sleep, until } from "../support/wait.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const PARTITIONS = 8;
@@ -24,10 +24,6 @@ const TIMEOUT_MS = 120_000;
 const { values: options } = parseArgs({
   options: { replacements: { type: "string", default: "10" }, "upgrade-from": { type: "string" } },
 });
-
-function sleep(delayMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, delayMs));
-}
 
 /** Writes new keys, so that no later write can hide the loss of an earlier one. */
 class Load {

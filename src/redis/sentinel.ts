@@ -6,6 +6,7 @@
 
 import { META_PARTITION, type NodeId } from "../base/ids.ts";
 import { listVoters } from "../base/roles.ts";
+import { sleep } from "../base/sleep.ts";
 import { parseAddress } from "./cluster_topology.ts";
 import type { NodeInfo } from "../auth/mod.ts";
 import type { Address, Clock } from "../platform/ports.ts";
@@ -107,7 +108,7 @@ export class Sentinel {
     while (!this.#service.isCutOff) {
       const master = await this.#update();
       if (master !== undefined || this.#clock.monotonicMs() >= deadlineMs) return master;
-      await new Promise<void>((resolve) => this.#clock.setTimer(ELECTION_POLL_MS, resolve));
+      await sleep(this.#clock, ELECTION_POLL_MS);
     }
     return undefined;
   }

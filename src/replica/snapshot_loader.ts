@@ -1,6 +1,7 @@
 // Loads snapshot files into the state machine one at a time, with pauses that leave most of the
 // event loop to other groups. The replica applies no entry during a load.
 
+import { sleep } from "../base/sleep.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { ColdTier } from "./cold_tier.ts";
 import type { GroupSnapshots, SnapshotFile } from "./storage_interfaces.ts";
@@ -75,7 +76,7 @@ export class SnapshotLoader {
       workedMs += this.#clock.monotonicMs() - startedMs;
       if (workedMs >= SLICE_MS) {
         const pauseMs = PAUSE_RATIO * workedMs;
-        await new Promise<void>((resolve) => this.#clock.setTimer(pauseMs, resolve));
+        await sleep(this.#clock, pauseMs);
         workedMs = 0;
       }
       return !this.#stopped;

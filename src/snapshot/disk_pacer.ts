@@ -10,6 +10,7 @@
 //    Otherwise a busy WAL would starve the snapshots that truncate it.
 
 import { SNAPSHOT_SYNC_BYTES_MIN, SNAPSHOT_SYNC_EVERY_BYTES } from "../base/limits.ts";
+import { sleep } from "../base/sleep.ts";
 import type { Clock, DiskFile } from "../platform/ports.ts";
 
 /** Transfer time of a step, unless the latency is high. */
@@ -70,9 +71,7 @@ export class DiskPacer {
       return this.#learn(sizeBytes, startedMs);
     });
     // The file fills its next step during the pause, which needs no disk.
-    this.#queue = synced.then((pauseMs) =>
-      pauseMs < 1 ? undefined : new Promise((resolve) => this.#clock.setTimer(pauseMs, resolve))
-    );
+    this.#queue = synced.then((pauseMs) => pauseMs < 1 ? undefined : sleep(this.#clock, pauseMs));
     return synced.then(() => {});
   }
 

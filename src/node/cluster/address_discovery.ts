@@ -4,6 +4,7 @@
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { type LogIndex, META_PARTITION, type NodeId } from "../../base/ids.ts";
+import { sleep } from "../../base/sleep.ts";
 import type { Address } from "../../platform/ports.ts";
 import {
   decodeMap,
@@ -13,7 +14,7 @@ import {
   sameDetails,
 } from "../../partition/mod.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../transport/mod.ts";
-import { pause, sendControlRequest } from "./bootstrap.ts";
+import { sendControlRequest } from "./bootstrap.ts";
 import type { ControlResponse } from "./control_messages.ts";
 import { displaceDeadMembers, type DisplacementDeps } from "./displacement.ts";
 import type { Liveness } from "./liveness.ts";
@@ -69,14 +70,14 @@ export async function findDuplicateProcess(
     if (peer !== undefined) addresses.set(peer, Math.max(epoch, addresses.get(peer) ?? 0));
   });
   // A map that cannot be decoded is skipped.
-  await Promise.race([Promise.allSettled(asking), pause(clock, OTHER_LIFE_MS)]);
+  await Promise.race([Promise.allSettled(asking), sleep(clock, OTHER_LIFE_MS)]);
   const newest = [...addresses].toSorted(([, a], [, b]) => b - a)[0]?.[0];
   if (newest === undefined) return undefined;
   const identity = await Promise.race([
     sendControlRequest(deps.transport, newest, { ask: "identity" }).then((response) =>
       response?.identity
     ),
-    pause(clock, OTHER_LIFE_MS),
+    sleep(clock, OTHER_LIFE_MS),
   ]);
   // Compare nonces, not addresses: another address may reach this process, and this node's own host
   // name may reach another.
@@ -120,7 +121,7 @@ export async function announce(deps: MembershipDeps, seeds: readonly Address[]):
         }
       }
     }
-    await pause(clock, pauseMs);
+    await sleep(clock, pauseMs);
   }
 }
 
@@ -137,7 +138,7 @@ async function announceByCalls(
   const { clock, details, topology } = deps;
   const { nodeId } = deps.metadata.record;
   for (let i = 0;; i++) {
-    await pause(clock, ANNOUNCE_INTERVAL_MS);
+    await sleep(clock, ANNOUNCE_INTERVAL_MS);
     if (isAnnounced() || deps.stopping.aborted) return;
     if (hearsMetaLeader(deps) || topology.member(nodeId) === undefined) continue;
     await Promise.all(
@@ -195,7 +196,7 @@ export async function offerMap(deps: MembershipDeps): Promise<void> {
       sendControlRequest(transport, peer, { ask: "adopt", clusterId: map.clusterId, map: text });
     }
     mute = members.map(({ nodeId }) => nodeId);
-    await pause(clock, OFFER_INTERVAL_MS);
+    await sleep(clock, OFFER_INTERVAL_MS);
   }
 }
 
@@ -231,7 +232,7 @@ export async function rediscoverPeers(
   const respondedBy = new Map<Address, NodeId>();
   let pauseMs = CHECK_INTERVAL_MS;
   while (!deps.stopping.aborted) {
-    await pause(clock, pauseMs);
+    await sleep(clock, pauseMs);
     const { nodeId: own, clusterId } = deps.metadata.record;
     const isWhole = topology.map.members.every(({ nodeId }) =>
       nodeId === own || deps.transport.isUp(nodeId)

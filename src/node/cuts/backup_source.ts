@@ -4,6 +4,7 @@
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { Level, READABLE_LEVEL } from "../../base/levels.ts";
+import { sleep } from "../../base/sleep.ts";
 import { EntryType, NONE } from "../../raft/mod.ts";
 import { encodeEnvelope, INDEX_ONLY_QUERY, type Store, StoreMachine } from "../../store/mod.ts";
 import { ValueReadError } from "../../values/mod.ts";
@@ -43,7 +44,7 @@ export async function freezePartition(
     if (clock.monotonicMs() >= deadlineMs) {
       return failure("unavailable", "none", "the replica did not catch up with the leader in time");
     }
-    await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve));
+    await sleep(clock, POLL_MS);
   }
   // The index and the state are captured in one synchronous step, so no entry is applied in
   // between.

@@ -4,6 +4,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import { WAL_REPLAY_PIECE_BYTES } from "../../base/limits.ts";
+import { sleep } from "../../base/sleep.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Entry } from "../../raft/mod.ts";
 import type { Replica } from "../../replica/replica.ts";
@@ -40,7 +41,7 @@ export async function replayTail(
   const applyPiece = async () => {
     deliver();
     while (piece.keys().some((group) => find(group)?.isApplying)) {
-      await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve));
+      await sleep(clock, POLL_MS);
     }
     for (const group of piece.keys()) find(group)?.dropAppliedEntries();
     piece.clear();

@@ -2,6 +2,7 @@
 // the watch history with one reader per partition, shared by all listeners on this node.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { sleep } from "../../base/sleep.ts";
 import type { NodeService } from "../../node/service.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { HistoryTailer, type HistoryTailerOptions } from "./history_tailer.ts";
@@ -70,7 +71,7 @@ export class ChangeFeed {
     while (isCurrent() && !service.hasMap && !await service.awaitMap(requestTimeoutMs)) {
       isLate = true;
       started.resolve();
-      await new Promise<void>((resolve) => clock.setTimer(MAP_RETRY_MS, resolve));
+      await sleep(clock, MAP_RETRY_MS);
     }
     if (!isCurrent()) return;
     await Promise.all(service.dataPartitions().map((partition) => this.#tail(partition)));

@@ -1,6 +1,7 @@
 // Tails a partition's watch history by long polling, starting at its current applied index.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { sleep } from "../../base/sleep.ts";
 import type { NodeService, PendingEvents } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
@@ -81,7 +82,7 @@ export class HistoryTailer {
         }
         if (result.code === "history-gone") position = undefined;
       }
-      await new Promise<void>((resolve) => this.#options.clock.setTimer(RETRY_MS, resolve));
+      await sleep(this.#options.clock, RETRY_MS);
     }
   }
 }

@@ -1,0 +1,87 @@
+// Creates the components that manage the cluster: its members, the placement of replicas and
+// leaders, and its feature level.
+
+import type { MemberDetails } from "../../partition/mod.ts";
+import type { Wal } from "../../wal/mod.ts";
+import type { CpuPressure } from "../admission/cpu_pressure.ts";
+import { levelKnownBy, type NodeConfig } from "../config.ts";
+import type { ReportCollector } from "../report/report_collector.ts";
+import { LeaderDiscovery } from "../routing/leader_discovery.ts";
+import { MetaProposals } from "../routing/meta_proposals.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
+import type { Router } from "../routing/router.ts";
+import { Administration } from "./administration.ts";
+import { ClusterHealth } from "./cluster_health.ts";
+import type { Downtimes } from "./downtimes.ts";
+import { FeatureLevelManager } from "./feature_level_manager.ts";
+import { LeaderHandover } from "./leader_handover.ts";
+import { LeaderTransfers } from "./leader_transfers.ts";
+import type { LinkCosts } from "./link_costs.ts";
+import type { Liveness } from "./liveness.ts";
+import { Maintenance } from "./maintenance.ts";
+import { Membership } from "./membership.ts";
+import type { MemoryPressureTracker } from "./memory_pressure.ts";
+import { MoveWatchdog } from "./move_watchdog.ts";
+import type { NodeMetadataStore } from "./node_metadata.ts";
+import { Rebalancer } from "./rebalancer.ts";
+import { ReplicaReconciler } from "./replica_reconciler.ts";
+
+interface ClusterDeps extends NodeDeps {
+  readonly config: NodeConfig;
+  readonly details: MemberDetails;
+  readonly metadata: NodeMetadataStore;
+  readonly wal: Wal;
+  readonly router: Router;
+  readonly liveness: Liveness;
+  readonly downtimes: Downtimes;
+  readonly linkCosts: LinkCosts;
+  readonly cpuPressure: CpuPressure;
+  readonly memoryUpdates: MemoryPressureTracker;
+  readonly stopping: AbortSignal;
+  readonly fetchReports: ReportCollector["fetchReports"];
+  readonly fetchCapacity: ReportCollector["fetchCapacity"];
+}
+
+export interface ClusterServices {
+  readonly metaProposals: MetaProposals;
+  readonly transfers: LeaderTransfers;
+  readonly leaderDiscovery: LeaderDiscovery;
+  readonly handover: LeaderHandover;
+  readonly health: ClusterHealth;
+  readonly reconciler: ReplicaReconciler;
+  readonly watchdog: MoveWatchdog;
+  readonly rebalancer: Rebalancer;
+  readonly membership: Membership;
+  readonly administration: Administration;
+  readonly levels: FeatureLevelManager;
+  readonly maintenance: Maintenance;
+}
+
+export function createClusterServices(deps: ClusterDeps): ClusterServices {
+  const { config } = deps;
+  const metaProposals = new MetaProposals(deps);
+  const transfers = new LeaderTransfers(deps);
+  const leaderDiscovery = new LeaderDiscovery(deps);
+  const health = new ClusterHealth({ ...deps, leaderDiscovery });
+  const watchdog = new MoveWatchdog({ ...deps, deadAfterMs: config.deadAfterMs });
+  const membership = new Membership({ ...deps, metaProposals });
+  return {
+    metaProposals,
+    transfers,
+    leaderDiscovery,
+    health,
+    watchdog,
+    membership,
+    handover: new LeaderHandover({ ...deps, leaderDiscovery }),
+    reconciler: new ReplicaReconciler({ ...deps, metaProposals }),
+    rebalancer: new Rebalancer({ ...deps, health, metaProposals, transfers, watchdog }),
+    administration: new Administration({ ...deps, health, membership, metaProposals }),
+    levels: new FeatureLevelManager({
+      ...deps,
+      newest: levelKnownBy(config),
+      raiseAfterMs: config.raiseLevelAfterMs,
+      metaProposals,
+    }),
+    maintenance: new Maintenance({ ...deps, health }),
+  };
+}

@@ -1,0 +1,52 @@
+// Creates the components that keep a node within its memory limit.
+
+import type { Platform } from "../../platform/ports.ts";
+import { CacheEviction } from "../cluster/cache_eviction.ts";
+import { MemoryPressureTracker } from "../cluster/memory_pressure.ts";
+import type { NodeConfig } from "../config.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
+import { HistoryTrimming } from "./history_trimming.ts";
+import { IdleMemoryReclaimer } from "./idle_memory_reclaimer.ts";
+import { MemoryGuard } from "./memory_guard.ts";
+
+export interface MemoryServices {
+  readonly memory: MemoryGuard;
+  /** Exchanges the state of the memory with the other nodes. */
+  readonly memoryUpdates: MemoryPressureTracker;
+  readonly historyTrimming: HistoryTrimming;
+  readonly cacheEviction: CacheEviction;
+  readonly idleMemoryReclaimer: IdleMemoryReclaimer;
+}
+
+export function createMemoryServices(
+  deps: NodeDeps,
+  config: NodeConfig,
+  { process, random }: Platform,
+): MemoryServices {
+  const { clock, hosting, log } = deps;
+  const memory: MemoryGuard = new MemoryGuard({
+    clock,
+    log,
+    process,
+    maxBytes: config.memoryMaxBytes,
+    hosting,
+    tiering: config.tiering && hosting.tiering,
+    hasFullFollower: (partition) => memoryUpdates.hasFullFollower(partition),
+    caches: {
+      isOn: () => cacheEviction.isOn(),
+      hasWaitingFollower: (partition) => memoryUpdates.hasWaitingFollower(partition),
+    },
+    makeRoom: () => historyTrimming.run(),
+  });
+  const memoryUpdates = new MemoryPressureTracker({ ...deps, memory });
+  const historyTrimming = new HistoryTrimming({
+    hosting,
+    memory,
+    hasShortFollower: (partition) => memoryUpdates.hasShortFollower(partition),
+    hasWaitingFollower: (partition) => memoryUpdates.hasWaitingFollower(partition),
+  });
+  const isVoter = config.role === undefined;
+  const cacheEviction = new CacheEviction({ ...deps, random, memory, isVoter });
+  const idleMemoryReclaimer = new IdleMemoryReclaimer({ clock, process, hosting });
+  return { memory, memoryUpdates, historyTrimming, cacheEviction, idleMemoryReclaimer };
+}

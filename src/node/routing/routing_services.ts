@@ -1,0 +1,24 @@
+// Creates the components that take a request to the leader of its partition.
+
+import { CutOffDetector } from "../cluster/cut_off.ts";
+import { LinkCosts } from "../cluster/link_costs.ts";
+import { CommandForwarder } from "./command_forwarding.ts";
+import { LeaderIndexProbe } from "./leader_index_probe.ts";
+import type { NodeDeps } from "./node_deps.ts";
+import { Router } from "./router.ts";
+
+export interface RoutingServices {
+  readonly linkCosts: LinkCosts;
+  readonly cutOff: CutOffDetector;
+  readonly router: Router;
+  readonly indexProbe: LeaderIndexProbe;
+  readonly forwarder: CommandForwarder;
+}
+
+export function createRoutingServices(deps: NodeDeps, stopping: AbortSignal): RoutingServices {
+  const linkCosts = new LinkCosts(deps);
+  const cutOff = new CutOffDetector({ ...deps, linkCosts });
+  const router = new Router({ ...deps, cutOff, stopping });
+  const indexProbe = new LeaderIndexProbe({ ...deps, router });
+  return { linkCosts, cutOff, router, indexProbe, forwarder: new CommandForwarder(router) };
+}

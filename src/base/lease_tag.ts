@@ -1,5 +1,5 @@
-// The message for a key that cannot join a lease, shared by the SDK and the HTTP API. A lease ID is a
-// revision of one partition, so in another partition it would name another client's lease.
+// The message for a key that cannot join a lease, shared by the SDK and the HTTP API. A lease ID is
+// a revision of one partition, so in another partition it would name another client's lease.
 
 import { bytesFromLatin1, utf8TextOrUndefined } from "./bytes.ts";
 import { hashTag } from "./slot.ts";

@@ -1,5 +1,5 @@
-// FIFO wait queue of a lock or an election, as in the lock recipes of ZooKeeper and etcd. The SDK and
-// the HTTP routes both build their transactions here, in the form that `POST /txn` takes.
+// FIFO wait queue of a lock or an election, as in the lock recipes of ZooKeeper and etcd. The SDK
+// and the HTTP routes both build their transactions here, in the form that `POST /txn` takes.
 //
 // 1. Join: one transaction grants a lease and creates a leased entry under the queue's prefix
 //    (`lock_keys.ts`). Its revision is both the lease ID and the fencing token.

@@ -1,6 +1,6 @@
 // Works around a fault in the `JSON.parse` of Deno 2.9. V8 guesses an object's next field name from
-// earlier objects, and compares its guess with the text before unescaping. After `{"a":1,"\\":2}`, it
-// therefore reads `{"a":1,"\n":2}` as the same object. A wrong name always contains a backslash.
+// earlier objects, and compares its guess with the text before unescaping. After `{"a":1,"\\":2}`,
+// it therefore reads `{"a":1,"\n":2}` as the same object. A wrong name always contains a backslash.
 
 const STRING = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?/g;
 

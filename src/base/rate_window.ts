@@ -1,5 +1,5 @@
-// Window counters of rate limits. The SDK and `POST /rate-limit` both build their transactions here,
-// in the form that `POST /txn` takes, so they share one count.
+// Window counters of rate limits. The SDK and `POST /rate-limit` both build their transactions
+// here, in the form that `POST /txn` takes, so they share one count.
 
 import { coordinationPrefix } from "./lock_keys.ts";
 
@@ -74,7 +74,8 @@ export function judgeSliding(
   const leftMs = windowMs - elapsedMs;
   const room = limit - current - previous * leftMs / windowMs;
   if (cost <= room) return { allowed: true, remaining: Math.floor(room - cost), retryAfterMs: 0 };
-  // The hit fits once the older interval's overlap has shrunk to the room that the newer one leaves.
+  // The hit fits once the older interval's overlap has shrunk to the room that the newer one
+  // leaves.
   let waitMs = leftMs;
   if (current + cost <= limit) waitMs -= windowMs * (limit - current - cost) / previous;
   else if (cost <= limit) waitMs += windowMs - windowMs * (limit - cost) / current;

@@ -14,7 +14,9 @@ import {
 } from "./endpoints.ts";
 import { EXIT, Exit } from "./exit.ts";
 
-/** Returns the rules of the newest cluster map that any member has. Throws `Exit` if none responds. */
+/**
+ * Returns the rules of the newest cluster map that any member has. Throws `Exit` if none responds.
+ */
 export async function fetchCacheRules(context: Context): Promise<readonly CacheRuleView[]> {
   const ask = (timeoutMs: number) => queryCluster<ClusterView>(context, "/cluster", timeoutMs);
   // A node that hangs is waited for only if no node is quick.
@@ -56,10 +58,10 @@ export function describeCacheRule({ prefix, policy, redisOnly }: CacheRuleView):
 export type CacheRuleEdit = CacheRuleView | { prefix: string; policy: null; redisOnly?: undefined };
 
 /**
- * Returns the edits that give a cluster with the rules `present` the rules `wanted`, and remove those
- * of `obsolete`. No step on the way lets a key be evicted that is protected both before and after:
- * rules are set with the longest prefix first, so that an exception precedes its cache, and are then
- * removed with the shortest prefix first.
+ * Returns the edits that give a cluster with the rules `present` the rules `wanted`, and remove
+ * those of `obsolete`. No step on the way lets a key be evicted that is protected both before and
+ * after: rules are set with the longest prefix first, so that an exception precedes its cache, and
+ * are then removed with the shortest prefix first.
  */
 export function planCacheRuleEdits(
   present: readonly CacheRuleView[],
@@ -102,7 +104,8 @@ export async function applyCacheRuleEdits(
     } catch (error) {
       const isFinal = error instanceof PontoonError && !error.retryable && error.outcome === "none";
       if (!isFinal || target.interrupted.aborted) throw error;
-      // A general rule of the prefix must not go on evicting what the rule for Redis clients spares.
+      // A general rule of the prefix must not go on evicting what the rule for Redis clients
+      // spares.
       const isSafe = redisOnly &&
         await admin.setCache(prefix, "noeviction", bulkCallOptions(target)).then(
           () => true,

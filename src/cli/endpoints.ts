@@ -131,8 +131,8 @@ export function newestView<View extends ClusterView>(
 }
 
 /**
- * Returns the members in the newest cluster map, plus any other nodes in `--endpoints`. Dead members
- * that have been replaced are left out, unless `withReplaced` is set.
+ * Returns the members in the newest cluster map, plus any other nodes in `--endpoints`. Dead
+ * members that have been replaced are left out, unless `withReplaced` is set.
  */
 export async function discoverEndpoints(
   context: Context,

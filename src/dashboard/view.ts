@@ -169,7 +169,9 @@ export interface DashboardView {
   readonly tolerance?: ToleranceView;
   /** Names of the members that lead nothing because there are too few partitions. */
   readonly idleMembers?: readonly string[];
-  /** The cache rules. Omitted if there are none, or if the reader's token is limited to prefixes. */
+  /**
+   * The cache rules. Omitted if there are none, or if the reader's token is limited to prefixes.
+   */
   readonly caches?: readonly CacheRule[] | undefined;
   /** Partitions, sorted by number. */
   readonly partitions: readonly PartitionRow[];

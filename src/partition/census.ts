@@ -2,8 +2,8 @@
 // many voters each group has, and whether the rule for hosts is binding.
 //
 // An active member counts while it is reachable, and wherever it holds a voter. Elsewhere, an
-// unreachable member makes no group grow. Until it is declared dead, it keeps groups from shrinking,
-// so that a restart costs no replica.
+// unreachable member makes no group grow. Until it is declared dead, it keeps groups from
+// shrinking, so that a restart costs no replica.
 //
 // A dead member therefore counts only for a voter that the planner could neither replace nor drop.
 // A meta leader that has not yet declared it dead wants no further voters, and so starts no move.

@@ -4,7 +4,9 @@
 import type { Records } from "./records/records.ts";
 import type { Key, PartitionTimeMs } from "./types.ts";
 
-/** Number of records up to which a range is read instead, and of expired records that are examined. */
+/**
+ * Number of records up to which a range is read instead, and of expired records that are examined.
+ */
 const READ_RECORDS_MAX = 2048;
 /** Number of evenly spaced records from which the share of those with an expiry is estimated. */
 const EXPIRY_SAMPLE_SIZE = 256;

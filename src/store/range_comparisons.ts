@@ -3,8 +3,8 @@
 //
 // A range comparison holds if the transaction also compares the revision of every live key in the
 // range. The revision comparisons detect changed and deleted keys, and the range comparison detects
-// inserted keys. A range that has too many keys for that is compared with `since`, against the watch
-// history.
+// inserted keys. A range that has too many keys for that is compared with `since`, against the
+// watch history.
 
 import { overlapsAny } from "../base/key_ranges.ts";
 import { listComparedRanges } from "./commands/operations.ts";

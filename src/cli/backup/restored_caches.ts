@@ -54,7 +54,8 @@ export async function restoreCacheRules(
 
 /**
  * Returns the contents of the backup and of the cluster without the keys that both count as cache
- * entries, any of which the cluster may have evicted. Returns undefined if the cluster has no cache.
+ * entries, any of which the cluster may have evicted. Returns undefined if the cluster has no
+ * cache.
  */
 export async function hashDurableKeys(
   target: BackupSource,

@@ -103,8 +103,9 @@ export class SlotChecksums {
   }
 
   /**
-   * Returns which keys of a slot differ in the target. "expiring" means that only keys with a TTL or
-   * cache entries do. With `mayLackEntries`, a cache entry that the target lacks is no difference.
+   * Returns which keys of a slot differ in the target. "expiring" means that only keys with a TTL
+   * or cache entries do. With `mayLackEntries`, a cache entry that the target lacks is no
+   * difference.
    */
   compare(
     target: SlotChecksums,

@@ -12,7 +12,8 @@
 // outcome and, with `--force`, another client's write all mark slots as damaged, and `verify`
 // repairs them.
 //
-// The target may evict any of its cache entries, so it must only hold no entry that the source lacks.
+// The target may evict any of its cache entries, so it must only hold no entry that the source
+// lacks.
 
 import {
   FOLLOW_BATCH_COUNT_MAX,
@@ -166,7 +167,9 @@ export class Replicator {
     }
   }
 
-  /** Has all partitions verified again if keys that the target has evicted may have become durable. */
+  /**
+   * Has all partitions verified again if keys that the target has evicted may have become durable.
+   */
   #noteNarrowing(): void {
     const { rules, state } = this.#deps;
     if (rules.narrowings === this.#narrowings) return;

@@ -82,7 +82,9 @@ export class RuleCopier {
     return (record) => isCacheEntry(source, record) && isCacheEntry(target, record);
   }
 
-  /** Returns whether the source could have evicted whatever value of `key` the target has evicted. */
+  /**
+   * Returns whether the source could have evicted whatever value of `key` the target has evicted.
+   */
   excusesEviction(key: string): boolean {
     const { source, target } = this.#rules;
     return findCachePolicy(target, key) !== "noeviction" && !mayEvictMore(target, source, key);

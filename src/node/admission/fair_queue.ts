@@ -1,5 +1,5 @@
-// Self-clocked fair queueing (Golestani, 1994). Each flow is served in order, and the flows that have
-// items get equal shares of the cost. A cheap item of a new flow therefore goes first.
+// Self-clocked fair queueing (Golestani, 1994). Each flow is served in order, and the flows that
+// have items get equal shares of the cost. A cheap item of a new flow therefore goes first.
 
 import { Heap } from "../../base/heap.ts";
 

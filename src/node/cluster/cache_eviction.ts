@@ -40,7 +40,9 @@ const SURVEY_KEYS = 500;
 const ROUND_KEYS_MAX = 8_000;
 /** Memory of the watch history above which trimming it comes before eviction. */
 const HISTORIC_BYTES_MAX = 4 * HISTORY_BYTES_SHORT;
-/** Fraction of a small partition's size to which its history is trimmed. It holds evicted values. */
+/**
+ * Fraction of a small partition's size to which its history is trimmed. It holds evicted values.
+ */
 const HISTORY_SHARE = 1 / 16;
 
 interface CacheEvictionDeps extends NodeDeps {

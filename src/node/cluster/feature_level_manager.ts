@@ -3,8 +3,8 @@
 // the last upgrade. Until then, any node can be downgraded.
 //
 // This node learns the supported levels from its peer connections. The proposal lists the members
-// that were checked, so it fails if another member has joined since. A dead member without replicas is
-// not waited for, and must be upgraded before it can return.
+// that were checked, so it fails if another member has joined since. A dead member without replicas
+// is not waited for, and must be upgraded before it can return.
 
 import { Level } from "../../base/levels.ts";
 import type { NodeId } from "../../base/ids.ts";

@@ -2,10 +2,10 @@
 // replicas come no closer to their leader, although their nodes are neither dead nor damaged. The
 // rebalancer cancels such a move, and prefers other nodes for a while.
 //
-// A move progresses when more of a snapshot has been sent than ever before, or when the lag is lower
-// than ever before. A transfer that keeps restarting, or a replica that is slower than the writes,
-// therefore counts as stalled. Writing and loading a snapshot show no progress, so the timeout
-// doubles with each move to a node that stalls, until one succeeds.
+// A move progresses when more of a snapshot has been sent than ever before, or when the lag is
+// lower than ever before. A transfer that keeps restarting, or a replica that is slower than the
+// writes, therefore counts as stalled. Writing and loading a snapshot show no progress, so the
+// timeout doubles with each move to a node that stalls, until one succeeds.
 //
 // A move that hangs for another reason, such as a lost quorum, is only reported.
 

@@ -1,4 +1,5 @@
-// Notifies the local replicas when a peer node connects, disconnects or is suspected of having failed.
+// Notifies the local replicas when a peer node connects, disconnects or is suspected of having
+// failed.
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import { findLeaderPlacement } from "../../partition/mod.ts";

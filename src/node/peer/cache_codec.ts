@@ -3,8 +3,8 @@
 //   kind u8 = 28 | share f64 | for each partition: ID u32 | applied index f64 | count u32
 //   | hashes u32
 //
-// An item for the meta group, which has no cache entries, carries the least age of a victim in place
-// of the applied index. Version 0.4 ignores that item, and responds without ages.
+// An item for the meta group, which has no cache entries, carries the least age of a victim in
+// place of the applied index. Version 0.4 ignores that item, and responds without ages.
 
 import { type BytesReader, BytesWriter } from "../../base/codec.ts";
 import { META_PARTITION, type PartitionId, type Revision } from "../../base/ids.ts";

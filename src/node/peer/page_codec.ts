@@ -5,7 +5,8 @@
 //             | flags u8 (1 reverse, 2 keys, 4 count, 8 has an end, 16 names a cut, 32 samples)
 //             | limit u32 | size u32 | start: u16 length, bytes | end: u16 length, bytes
 //             | cut name: u16 length, bytes (only with flag 16) | fraction f64 (only with flag 32)
-//   response: the JSON header of peer_codec.ts with `recordCount` and `contentTypes`, then per record:
+//   response: the JSON header of peer_codec.ts with `recordCount` and `contentTypes`, then per
+//   record:
 //             key: u16 length, bytes | index in `contentTypes` u16 | revision f64
 //             | create revision f64 | expiry f64 (0 for none) | value (store/value.ts)
 //

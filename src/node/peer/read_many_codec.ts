@@ -11,8 +11,9 @@
 //              count, then per run of wanted items: list u8 | count u32 | margin u32
 //              | either u8 0, index f64 or u8 1, u32 length, item key
 //   next:      kind u8 = 12 | read ID f64 | items received u32
-//   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
-//   check:     kind u8 = 22 | partition u32 | applied index f64 | u16 count, then comparisons as in
+//   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision
+//   f64 check:     kind u8 = 22 | partition u32 | applied index f64 | u16 count, then comparisons
+//   as in
 //              the log (store/entries/fields.ts)
 //   lease:     kind u8 = 29 | partition u32 | lease ID f64
 //   response:  the JSON header of peer_codec.ts, then per item either u8 0 (no such key), or u8 1 | key

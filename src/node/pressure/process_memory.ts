@@ -32,7 +32,9 @@ const COLLECT_INTERVAL_MS = 50;
  */
 const SHRINK_INTERVAL_MS_MIN = 2_000;
 const SHRINK_INTERVAL_MS_MAX = 60_000;
-/** Minimum interval between returning the allocator's free memory to the system, which pauses too. */
+/**
+ * Minimum interval between returning the allocator's free memory to the system, which pauses too.
+ */
 const TRIM_INTERVAL_MS = 5_000;
 /** That interval while the process uses too much. */
 const TRIM_INTERVAL_MS_EXCESS = 500;

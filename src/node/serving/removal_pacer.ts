@@ -28,7 +28,9 @@ export class RemovalPacer {
   #oldest: [WatchPosition | undefined, WatchPosition | undefined] = [undefined, undefined];
   #period = 0;
   #reportedUntilMs = -Infinity;
-  /** The pause after the last full batch ends at this time, or when the store has this many keys. */
+  /**
+   * The pause after the last full batch ends at this time, or when the store has this many keys.
+   */
   #pause = { untilMs: -Infinity, untilSize: 0 };
   #burst = { untilMs: -Infinity, keyCount: 0 };
 

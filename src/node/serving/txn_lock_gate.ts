@@ -104,7 +104,8 @@ export class TxnLockGate {
 
   /**
    * Treats the keys of a proposed prepare as locked. When the proposal completes, call the returned
-   * function with whether its outcome is known. `claims` are those of a large prepare without ranges.
+   * function with whether its outcome is known. `claims` are those of a large prepare without
+   * ranges.
    */
   enter(command: PrepareCommand, claims?: Claims): (isKnown: boolean) => void {
     const coming = this.#pendingLocks;

@@ -1,9 +1,9 @@
-// The scripts that EVALSHA can run. As in Redis, scripts from SCRIPT LOAD and scripts from EVAL have
-// separate caches, because a client that loads a script once may never send it again.
+// The scripts that EVALSHA can run. As in Redis, scripts from SCRIPT LOAD and scripts from EVAL
+// have separate caches, because a client that loads a script once may never send it again.
 //
-// SCRIPT LOAD and SCRIPT FLUSH go to all nodes. A node that starts copies the loaded scripts from its
-// peers (`script_recovery.ts`). A node that still lacks a script, for example because EVAL brought
-// the script to another node, fetches it when a client asks for it.
+// SCRIPT LOAD and SCRIPT FLUSH go to all nodes. A node that starts copies the loaded scripts from
+// its peers (`script_recovery.ts`). A node that still lacks a script, for example because EVAL
+// brought the script to another node, fetches it when a client asks for it.
 
 import type { PeerQueries } from "../peer_queries.ts";
 import type { Script } from "./engine.ts";

@@ -96,7 +96,9 @@ export class Escalation {
       await this.#caller.service().renewReservation(this.reservation);
   }
 
-  /** Waits for the request's turn. A holder never waits, so this releases the earlier keys first. */
+  /**
+   * Waits for the request's turn. A holder never waits, so this releases the earlier keys first.
+   */
   async reserve(options: RequestOptions): Promise<Failure | undefined> {
     this.release();
     const ranges = this.#ranges.map((range) => ({ ...range, isRange: true, writes: false }));

@@ -41,7 +41,9 @@ export class ReadPlan {
     return collection;
   }
 
-  /** Fetches the cold values among the keys that a batch has missed. The first is certainly needed. */
+  /**
+   * Fetches the cold values among the keys that a batch has missed. The first is certainly needed.
+   */
   async fetchValues(
     keyspace: Keyspace,
     missing: readonly Key[],

@@ -37,7 +37,9 @@ export interface Source {
   isLocked?(key: Key): boolean;
   /** The load of the local replicas. A leader has counted the reads that it served. */
   readonly load?: AppliedState["load"];
-  /** Returns how far the key's partition is ahead of the execution's time (`partition_times.ts`). */
+  /**
+   * Returns how far the key's partition is ahead of the execution's time (`partition_times.ts`).
+   */
   skewMs?(key: Key): number;
 }
 

@@ -54,8 +54,8 @@ export class CommitResults {
   }
 
   /**
-   * Keeps the results of a commit, and drops them at its `forget`. Call for each applied entry, with
-   * the part that was prepared before a `settle`.
+   * Keeps the results of a commit, and drops them at its `forget`. Call for each applied entry,
+   * with the part that was prepared before a `settle`.
    */
   observe(command: Command, applied: Applied, part?: Prepared): void {
     // A fenced part is aborted even if the abandoned partition has committed.

@@ -2,8 +2,8 @@
 //
 // A cursor cycles through the cache ranges in key order, which covers both tiers. Each pass samples
 // the entries that it keeps. The next pass evicts the entries that are as old as the oldest eighth
-// of that sample, so the first pass only measures. While nothing is evicted, a slow survey continues
-// the passes, so that every replica knows the size and the ages of its cache entries.
+// of that sample, so the first pass only measures. While nothing is evicted, a slow survey
+// continues the passes, so that every replica knows the size and the ages of its cache entries.
 
 import { type CacheRule, isCacheEntry, listCacheRanges } from "../../../base/cache_rules.ts";
 import type { Revision } from "../../../base/ids.ts";
@@ -122,7 +122,8 @@ export class LruSweep {
       this.#fruitlessPasses = 0;
     }
     const { keptBytes, visitedKeys } = this.#endPass(nowMs);
-    // The first of these passes may have begun earlier, and the second may have had a stale horizon.
+    // The first of these passes may have begun earlier, and the second may have had a stale
+    // horizon.
     if (keptBytes === 0 || ++this.#fruitlessPasses === 3) this.share = 0;
     if (keptBytes === 0) this.#pausedUntilMs = nowMs + visitedKeys * PAUSE_MS_PER_KEY;
   }

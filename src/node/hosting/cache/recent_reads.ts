@@ -22,7 +22,9 @@ export class RecentReads {
   readonly #partition: ReadPartition;
   readonly #rules: readonly CacheRule[];
   readonly #clock: Clock;
-  /** The low 32 bits of a monotonic time in ms for each slot, or 0. The length is a power of two. */
+  /**
+   * The low 32 bits of a monotonic time in ms for each slot, or 0. The length is a power of two.
+   */
   #times = new Uint32Array(1);
   /** Hashes of the keys that this follower has read since it last told its leader. */
   readonly #unsent = new Set<number>();

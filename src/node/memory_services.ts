@@ -1,13 +1,13 @@
 // Creates the components that keep a node within its memory limit.
 
-import type { Platform } from "../../platform/ports.ts";
-import { CacheEviction } from "../cluster/cache_eviction.ts";
-import { MemoryPressureTracker } from "../cluster/memory_pressure.ts";
-import type { NodeConfig } from "../config.ts";
-import type { NodeDeps } from "../routing/node_deps.ts";
-import { HistoryTrimming } from "./history_trimming.ts";
-import { IdleMemoryReclaimer } from "./idle_memory_reclaimer.ts";
-import { MemoryGuard } from "./memory_guard.ts";
+import type { Platform } from "../platform/ports.ts";
+import { CacheEviction } from "./cluster/cache_eviction.ts";
+import { MemoryPressureTracker } from "./cluster/memory_pressure.ts";
+import type { NodeConfig } from "./config.ts";
+import type { NodeDeps } from "./routing/node_deps.ts";
+import { HistoryTrimming } from "./pressure/history_trimming.ts";
+import { IdleMemoryReclaimer } from "./pressure/idle_memory_reclaimer.ts";
+import { MemoryGuard } from "./pressure/memory_guard.ts";
 
 export interface MemoryServices {
   readonly memory: MemoryGuard;

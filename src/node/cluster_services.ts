@@ -1,30 +1,30 @@
 // Creates the components that manage the cluster: its members, the placement of replicas and
 // leaders, and its feature level.
 
-import type { MemberDetails } from "../../partition/mod.ts";
-import type { Wal } from "../../wal/mod.ts";
-import type { CpuPressure } from "../admission/cpu_pressure.ts";
-import { levelKnownBy, type NodeConfig } from "../config.ts";
-import type { ReportCollector } from "../report/report_collector.ts";
-import { LeaderDiscovery } from "../routing/leader_discovery.ts";
-import { MetaProposals } from "../routing/meta_proposals.ts";
-import type { NodeDeps } from "../routing/node_deps.ts";
-import type { Router } from "../routing/router.ts";
-import { Administration } from "./administration.ts";
-import { ClusterHealth } from "./cluster_health.ts";
-import type { Downtimes } from "./downtimes.ts";
-import { FeatureLevelManager } from "./feature_level_manager.ts";
-import { LeaderHandover } from "./leader_handover.ts";
-import { LeaderTransfers } from "./leader_transfers.ts";
-import type { LinkCosts } from "./link_costs.ts";
-import type { Liveness } from "./liveness.ts";
-import { Maintenance } from "./maintenance.ts";
-import { Membership } from "./membership.ts";
-import type { MemoryPressureTracker } from "./memory_pressure.ts";
-import { MoveWatchdog } from "./move_watchdog.ts";
-import type { NodeMetadataStore } from "./node_metadata.ts";
-import { Rebalancer } from "./rebalancer.ts";
-import { ReplicaReconciler } from "./replica_reconciler.ts";
+import type { MemberDetails } from "../partition/mod.ts";
+import type { Wal } from "../wal/mod.ts";
+import type { CpuPressure } from "./admission/cpu_pressure.ts";
+import { levelKnownBy, type NodeConfig } from "./config.ts";
+import type { ReportCollector } from "./report/report_collector.ts";
+import { LeaderDiscovery } from "./routing/leader_discovery.ts";
+import { MetaProposals } from "./routing/meta_proposals.ts";
+import type { NodeDeps } from "./routing/node_deps.ts";
+import type { Router } from "./routing/router.ts";
+import { Administration } from "./cluster/administration.ts";
+import { ClusterHealth } from "./cluster/cluster_health.ts";
+import type { Downtimes } from "./cluster/downtimes.ts";
+import { FeatureLevelManager } from "./cluster/feature_level_manager.ts";
+import { LeaderHandover } from "./cluster/leader_handover.ts";
+import { LeaderTransfers } from "./cluster/leader_transfers.ts";
+import type { LinkCosts } from "./cluster/link_costs.ts";
+import type { Liveness } from "./cluster/liveness.ts";
+import { Maintenance } from "./cluster/maintenance.ts";
+import { Membership } from "./cluster/membership.ts";
+import type { MemoryPressureTracker } from "./cluster/memory_pressure.ts";
+import { MoveWatchdog } from "./cluster/move_watchdog.ts";
+import type { NodeMetadataStore } from "./cluster/node_metadata.ts";
+import { Rebalancer } from "./cluster/rebalancer.ts";
+import { ReplicaReconciler } from "./cluster/replica_reconciler.ts";
 
 interface ClusterDeps extends NodeDeps {
   readonly config: NodeConfig;

@@ -1,11 +1,11 @@
 // Creates the components that take a request to the leader of its partition.
 
-import { CutOffDetector } from "../cluster/cut_off.ts";
-import { LinkCosts } from "../cluster/link_costs.ts";
-import { CommandForwarder } from "./command_forwarding.ts";
-import { LeaderIndexProbe } from "./leader_index_probe.ts";
-import type { NodeDeps } from "./node_deps.ts";
-import { Router } from "./router.ts";
+import { CutOffDetector } from "./cluster/cut_off.ts";
+import { LinkCosts } from "./cluster/link_costs.ts";
+import { CommandForwarder } from "./routing/command_forwarding.ts";
+import { LeaderIndexProbe } from "./routing/leader_index_probe.ts";
+import type { NodeDeps } from "./routing/node_deps.ts";
+import { Router } from "./routing/router.ts";
 
 export interface RoutingServices {
   readonly linkCosts: LinkCosts;

@@ -343,11 +343,19 @@ Deno.test("the transactions of a healthy partition are aborted only by force", a
   assertEquals([spared.code, forced.code, forced.err], [0, 0, ""]);
 });
 
-Deno.test("del empties the cluster only with --all", async () => {
+Deno.test("at a terminal, del empties the cluster only with --all", async () => {
+  const type = (...args) => kv(args, { stdinIsTerminal: true });
   await kv(["put", "kept", "v"]);
-  for (const flag of ["--prefix", "--start"]) assertEquals((await kv(["del", flag, ""])).code, 2);
-  assertEquals((await kv(["del", "--prefix", "", "--start", "a"])).code, 2);
+  for (const flag of ["--prefix", "--start"]) assertEquals((await type("del", flag, "")).code, 2);
+  assertEquals((await type("del", "--prefix", "", "--start", "a")).code, 2);
   assertEquals((await kv(["get", "kept"])).code, 0);
-  assertEquals((await kv(["del", "--all"])).code, 0);
+  assertEquals((await type("del", "--all")).code, 0);
   assertEquals((await kv(["get", "kept"])).code, 3);
+});
+
+Deno.test("a script can still empty the cluster with an empty prefix, and is warned", async () => {
+  await kv(["put", "gone", "v"]);
+  const { code, err } = await kv(["del", "--prefix", ""]);
+  assertEquals([code, (await kv(["get", "gone"])).code], [0, 3]);
+  assertMatch(err, /--all/);
 });

@@ -8,6 +8,7 @@ export interface RunInit {
   readonly env?: Readonly<Record<string, string>>;
   /** Whether to simulate a terminal of 100 columns and 30 rows. */
   readonly terminal?: boolean;
+  readonly stdinIsTerminal?: boolean;
   /** Callback for each write to standard output. Returning true sends SIGINT. */
   readonly onOutput?: (text: string) => boolean;
   /** Callback for each write to standard error. */
@@ -55,7 +56,7 @@ export async function run(args: readonly string[], init: RunInit = {}): Promise<
     }),
     err: recorded(terminal, err, init.onNote),
     stdin: () => new Blob([stdin]).stream(),
-    stdinIsTerminal: false,
+    stdinIsTerminal: init.stdinIsTerminal ?? false,
     env: (name) => env[name],
     onSignal: (signals, callback) => {
       const listener = (signal: Signal) => signals.includes(signal) && callback(signal);

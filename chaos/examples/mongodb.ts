@@ -5,6 +5,9 @@
 //
 // The defaults are the safe settings. `--set` changes `w` (majority), `read` (linearizable), `txn`
 // (snapshot, the read concern of transactions) and `election` (MongoDB's own, in milliseconds).
+//
+// MongoDB's transactions promise snapshot isolation, which allows write skew. Test them with
+// `--consistency snapshot-isolation`, and single keys with `--workload register+durability`.
 
 // deno-lint-ignore-file no-import-prefix -- the file must work when it is copied elsewhere
 import { MongoClient, MongoError, type ReadConcernLevel } from "npm:mongodb@6.20.0";

@@ -1,11 +1,12 @@
 // The message for a key that cannot join a lease, shared by the SDK and the HTTP API. A lease ID is
 // a revision of one partition, so in another partition it would name another client's lease.
 
-import { bytesFromLatin1, utf8TextOrUndefined } from "./bytes.ts";
 import { hashTag } from "./slot.ts";
 
 function quote(latin1: string): string {
-  return JSON.stringify(utf8TextOrUndefined(bytesFromLatin1(latin1)) ?? latin1);
+  // The SDK also runs in browsers, so it cannot use `bytes.ts`.
+  const bytes = Uint8Array.from(latin1, (byte) => byte.charCodeAt(0));
+  return JSON.stringify(new TextDecoder().decode(bytes));
 }
 
 /** Says how to name a key so that it can join the lease of `leaseKey`, which is a latin1 string. */

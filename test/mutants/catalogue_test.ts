@@ -42,8 +42,9 @@ Deno.test("every mutant has a stored kill, a dedicated test or an entry in open.
 
 Deno.test("the filter of every dedicated test occurs in its test file", () => {
   for (const { name, recipe } of MUTANTS.filter(hasOwnTest)) {
-    const [, filter, file] = /--filter (\S+) .*?(\S+)$/.exec(recipe!) ?? [];
+    const [, filter, file] = /--filter (.+) (\S+)$/.exec(recipe!) ?? [];
     if (filter === undefined) continue;
+    assert(!filter.includes(" "), `${name}: a shell would split the filter "${filter}"`);
     assert(Deno.readTextFileSync(new URL(file, ROOT)).includes(filter), `${name}: ${filter}`);
   }
 });

@@ -64,7 +64,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     recipe: scene("replayed"),
     file: SERVICE,
     target: "{ ttlMs: renewal.ttlMs, renewedMs: replayed ? -Infinity : sentMs }",
-    replacement: "{ ttlMs: renewal.ttlMs, renewedMs: sentMs }",
+    replacement: "{ ttlMs: renewal.ttlMs, renewedMs: replayed ? sentMs : sentMs }",
   },
   {
     name: "bare-lease-id-trusted",

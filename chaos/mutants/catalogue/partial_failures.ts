@@ -106,7 +106,8 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
     also: {
       file: "src/partition/plan.ts",
       target: "      this.#dropDead(partition);\n      this.#grow(partition);\n",
-      replacement: `      const { votersMin } = this.#findQuota(partition, []);
+      replacement: `      if (partition < 0) (this.#dropDead(partition), this.#grow(partition));
+      const { votersMin } = this.#findQuota(partition, []);
       while (this.#layout.holders(partition).length < votersMin) {
         const target = this.#findTarget(partition);
         if (target === -1) break;

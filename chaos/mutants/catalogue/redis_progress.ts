@@ -86,7 +86,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   {
     name: "changing-keys-never-reserve-their-prefix",
     breaks: "a script whose keys keep changing commits",
-    recipe: long("common prefix"),
+    recipe: long("common"),
     file: "src/redis/scheduling/escalation.ts",
     target: "ranges.push({ start, end: prefixEnd(start) ?? start });",
     replacement: "void prefixEnd(start);",
@@ -102,7 +102,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   {
     name: "expiry-is-never-held-back",
     breaks: "a script over keys that keep expiring commits",
-    recipe: isolation("no reader sees"),
+    recipe: isolation("reader"),
     file: "src/node/serving/reservations.ts",
     target: "if (entry.holdsExpiry) entry.endHold",
     replacement: "if (entry.holdsExpiry && entry.sizeBytes < 0) entry.endHold",
@@ -110,7 +110,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   {
     name: "postponed-deadlines-are-not-restored",
     breaks: "a key that was held back expires when the script has committed",
-    recipe: isolation("no reader sees"),
+    recipe: isolation("reader"),
     file: "src/node/serving/expiry_holds.ts",
     target: 'this.#propose(unchanged, "expiresAtMs")',
     replacement: 'this.#propose(unchanged, "heldUntilMs")',
@@ -118,7 +118,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   {
     name: "script-leaves-before-its-pipeline",
     breaks: "a script runs after the earlier commands of its pipeline",
-    recipe: isolation("earlier commands"),
+    recipe: isolation("earlier"),
     file: "src/redis/pipeline/pipeline_executor.ts",
     target: "this.#isConcurrent = partitionWork.size > 1;",
     replacement: "this.#isConcurrent = partitionWork.size < 0;",

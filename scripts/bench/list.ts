@@ -33,7 +33,9 @@ function findBenchmarks(): Benchmark[] {
     if (!isFile || !file.endsWith(".ts") || commands.includes(`scripts/bench/${file}`)) continue;
     const script = new URL(file, FOLDER);
     const name = file.slice(0, -".ts".length).replaceAll("_", "-");
-    found.push({ name, measures: readSummary(script), args: ["run", "-A", fileURLToPath(script)] });
+    // A package that a benchmark imports at run time must stay out of the lock file.
+    const args = ["run", "-A", "--no-lock", fileURLToPath(script)];
+    found.push({ name, measures: readSummary(script), args });
   }
   return found.sort((a, b) => a.name.localeCompare(b.name));
 }

@@ -1,9 +1,9 @@
 // Loads a Redis port with one BullMQ producer and one worker. The producer adds a job for each that
 // the worker completes, so the backlog keeps its length.
 
-import { Queue, Worker } from "bullmq";
 import { Redis } from "ioredis";
 import { type ExternalLoad, TEXT } from "../runner/clients.ts";
+import { Queue, Worker } from "../support/bullmq.ts";
 
 export interface BullMqOptions {
   readonly name: string;

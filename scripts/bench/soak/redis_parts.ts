@@ -1,7 +1,6 @@
 // The parts of the soak run's application that use Redis libraries, each with its default settings.
 
 import KeyvRedis from "@keyv/redis";
-import { Queue, Worker } from "bullmq";
 import { createCache } from "cache-manager";
 import { RedisStore } from "connect-redis";
 import { Redis } from "ioredis";
@@ -10,6 +9,7 @@ import { RateLimiterRedis, RateLimiterRes } from "rate-limiter-flexible";
 import { createClient } from "redis";
 import { sleep } from "../../support/wait.ts";
 import { createText, type Part, type PartContext, pick, reportMissing } from "./part.ts";
+import { Queue, Worker } from "../support/bullmq.ts";
 
 /** The prefix of the page cache's keys, which the run declares a cache. */
 export const PAGE_PREFIX = "page:";

@@ -51,9 +51,12 @@ Deno.test("admin commands work through membership changes and a node failure", a
   assertEquals((await kv("drain", "n9", "--check")).code, 3);
   assertEquals((await kv("drain")).code, 2);
   await cluster.kill(cluster.nodes[2]);
-  const kept = await kv("drain", "n1", "--check");
-  assertEquals(kept.code, 5);
-  assertMatch(kept.err, /n1 should not be stopped now: .*would lose its majority/);
+  // Until the groups that n3 led have new leaders, the command gives that as its reason.
+  await until("n1 is needed for a majority", TIMEOUT_MS, async () => {
+    const kept = await kv("drain", "n1", "--check");
+    assertEquals(kept.code, 5);
+    return /n1 should not be stopped now: .*would lose its majority/.test(kept.err);
+  });
   const health = await kv("endpoint", "health", "--timeout", "2s");
   assertEquals(health.code, 5);
   assertMatch(health.out, new RegExp(`${cluster.nodes[2].http} +no `));

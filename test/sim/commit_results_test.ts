@@ -2,14 +2,15 @@
 // was slow, and recovery resolved it first.
 
 import { assert, assertEquals } from "@std/assert";
+import { META_PARTITION } from "../../src/base/ids.ts";
 import { IDEMPOTENCY_RETENTION_MS } from "../../src/base/limits.ts";
 import { bareKey } from "../store/support.ts";
 import { add, OPTIONS, put, txn, withServices } from "./service_calls.ts";
 
-/** Calls `act` once, when the leader of partition 2 has applied the `count`th prepare. */
-function afterVote({ cluster, leaderOf }, count, act) {
-  const { machine } = cluster.replicas([cluster.nodes[leaderOf(2)]])
-    .find(({ partition }) => partition === 2);
+/** Calls `act` once, when the leader of the partition `voter` has applied the `count`th prepare. */
+function afterVote({ cluster, leaderOf }, voter, count, act) {
+  const { machine } = cluster.replicas([cluster.nodes[leaderOf(voter)]])
+    .find(({ partition }) => partition === voter);
   const apply = machine.apply.bind(machine);
   machine.apply = (...args) => {
     const applied = apply(...args);
@@ -29,15 +30,23 @@ for (const { pauseMs, hasKey } of CASES) {
     const name =
       `a batch of ${size} ${how} idempotency keys has results after ${pauseMs} ms of pause`;
     Deno.test(name, () =>
-      withServices({}, async (rig) => {
+      withServices({ partitions: 6 }, async (rig) => {
         const { cluster, apis, key, leaderOf, sleep } = rig;
-        const at = [0, 1, 2].find((node) => node !== leaderOf(1) && node !== leaderOf(2));
-        const [large, counter] = [key("large", 1), key("counter", 2)];
+        // Any other node would pass concurrent transactions on to the meta group's leader.
+        const at = cluster.nodes.findIndex((node) =>
+          cluster.replicas([node]).some(({ partition, replica }) =>
+            partition === META_PARTITION && replica.isLeader
+          )
+        );
+        const [first, second] = [1, 2, 3, 4, 5, 6].filter((partition) =>
+          leaderOf(partition) !== at
+        );
+        const [large, counter] = [key("large", first), key("counter", second)];
         const text = "x".repeat(10_000);
         await apis[at].write(txn([put(large, text)]), undefined, OPTIONS);
         const { incarnation } = cluster.nodes[at].process;
         // The first transaction runs alone, and the others share the second prepare.
-        afterVote(rig, Math.min(size, 2), () => {
+        afterVote(rig, second, Math.min(size, 2), () => {
           incarnation.pause();
           sleep(pauseMs).then(() => incarnation.resume());
         });
@@ -79,7 +88,7 @@ Deno.test("a pause that outlasts the idempotency record does not apply a transac
     const keys = [key("a", 1), key("b", 2)];
     const other = apis[leaderOf(1)];
     const { incarnation } = cluster.nodes[at].process;
-    afterVote(rig, 1, async () => {
+    afterVote(rig, 2, 1, async () => {
       incarnation.pause();
       await sleep(IDEMPOTENCY_RETENTION_MS + 10_000);
       for (const one of keys) await other.write(txn([add(one, 0)]), bareKey(one), OPTIONS);

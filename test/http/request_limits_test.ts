@@ -70,6 +70,8 @@ Deno.test("a large /calls batch yields to the event loop, and every call gets a 
   let [started, startedInFirstTurn] = [0, 0];
   api.node.read = (...given) => {
     if (started++ === 0) clock.defer(() => startedInFirstTurn = started);
+    // Each call takes CPU time, so that no machine can start them all in one time slice.
+    for (const endMs = performance.now() + 0.2; performance.now() < endMs;);
     return reads(...given);
   };
   const response = await post(api, "/calls", `{"calls":[${Array(1000).fill(CALL)}]}`);

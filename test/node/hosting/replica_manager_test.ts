@@ -185,7 +185,7 @@ Deno.test("a message reaches only its running addressee, and a paused one only t
   record(calls, manager.data(1).replica, "step");
   record(calls, manager.data(1).data.hub, "replaced");
   const isDelivered = (partition, to, type = MessageType.Append) => {
-    manager.onRaft(partition, { to, type, term: 1, commit: 0 });
+    manager.onRaft(partition, { to, type, term: 1, commit: 0, entries: [] });
     return calls.take().length > 0;
   };
   const addresses = [[1, 3], [1, 2], [2, 3], [3, 3]];

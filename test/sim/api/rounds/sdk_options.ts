@@ -317,12 +317,12 @@ const useQueue: Step = async (scene) => {
   const sending = scene.draw("send");
   const id = await queue.send(7, sending);
   const delayMs = sending.delayMs ?? sending.delay ?? 0;
-  if (delayMs > 0) await scene.env.sleep(delayMs + 100);
+  if (delayMs > 0) await scene.round.env.sleep(delayMs + 100);
   for (let attempt = 1; attempt <= options.maxAttempts; attempt++) {
     const message = (await queue.tryReceive(scene.draw("call")))!;
     // A wrong clock, or an election, can hold the partition's time back.
     if (message === undefined && delayMs > 0 && attempt === 1) {
-      const { hasClockFaults, hasDrift, mayExpireLate, waives } = scene.env;
+      const { hasClockFaults, hasDrift, mayExpireLate, waives } = scene.round.env;
       if (hasClockFaults || hasDrift || mayExpireLate || waives("a delay ends in time")) return;
     }
     assertEquals([message.id, message.attempt, await queue.tryReceive()], [id, attempt, undefined]);

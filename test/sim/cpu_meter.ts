@@ -27,7 +27,7 @@ export function computeSliceMs(): number {
 /** The CPU of a simulated node. */
 export interface Cpu {
   /** Factor by which its work takes longer than the costs below. */
-  readonly slowdown: number;
+  slowdown: number;
   /**
    * Share of each period of 100 ms in which it may run, as under a cgroup's quota. It then works
    * faster, and stands still for the rest of the period.

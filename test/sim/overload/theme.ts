@@ -9,7 +9,7 @@ import type { Plot } from "../themes.ts";
 export type LoadKind = "put" | "txn" | "http" | "redis";
 
 export interface OverloadOptions {
-  readonly scene: "spike" | "restart";
+  readonly scene: "spike" | "slow-node" | "restart";
   readonly kind: LoadKind;
   /** The CPU of each node. */
   readonly cpus: readonly Cpu[];
@@ -17,12 +17,12 @@ export interface OverloadOptions {
   readonly times: number;
   /** Timeout of the load's requests. Redis has none. */
   readonly timeoutMs: number;
-  /** The node that restarts. */
+  /** The node that slows down or restarts. */
   readonly victim: number;
 }
 
 export function overloadTheme(random: SeededRandom, drawn: SimOptions): Plot {
-  const scene = random.pick(["spike", "spike", "spike", "spike", "spike", "restart"] as const);
+  const scene = random.pick(["spike", "spike", "spike", "spike", "slow-node", "restart"] as const);
   const kinds: LoadKind[] = ["put", "txn", "txn", "http", "redis"];
   const quota = random.pick([undefined, 0.2]);
   const slowdown = 1 + 0.5 * random.float();

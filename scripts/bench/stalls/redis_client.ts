@@ -16,14 +16,18 @@ export interface Outcome {
   readonly head: string;
 }
 
-/** Sends requests over a new connection, and reads until all are answered or it is closed. */
-export async function send(port: number, requests: readonly Words[]): Promise<Outcome> {
+export function encodeRequests(requests: readonly Words[]): Uint8Array {
   const parts: string[] = [];
-  for (const words of [...requests, ["RESET"], ["ECHO", END]]) {
+  for (const words of requests) {
     parts.push(`*${words.length}\r\n`);
     for (const word of words) parts.push(`$${word.length}\r\n${word}\r\n`);
   }
-  const bytes = Buffer.from(parts.join(""), "latin1");
+  return Buffer.from(parts.join(""), "latin1");
+}
+
+/** Sends requests over a new connection, and reads until all are answered or it is closed. */
+export async function send(port: number, requests: readonly Words[]): Promise<Outcome> {
+  const bytes = encodeRequests([...requests, ["RESET"], ["ECHO", END]]);
   using connection = await Deno.connect({ hostname: "127.0.0.1", port });
   const written = (async () => {
     for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));

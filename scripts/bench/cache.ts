@@ -6,7 +6,7 @@
 // benchmark fails if a write gets OOM, a durable key or job is lost, the replicas differ, or the
 // cache keeps or hits too little.
 //
-//   deno task bench:cache [--memory MiB] [--value BYTES] [--times N]
+//   deno task bench:cache [--memory MiB] [--value BYTES] [--times N] [--checkout DIR]
 
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
@@ -18,7 +18,12 @@ import { readFlags } from "./support/flags.ts";
 import { RedisServer } from "./support/redis_server.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const { memory, value: valueBytes, times } = readFlags({ memory: 512, value: 65_536, times: 5 });
+const { memory, value: valueBytes, times, checkout } = readFlags({
+  memory: 512,
+  value: 65_536,
+  times: 5,
+  checkout: "",
+});
 const LIMIT_BYTES = memory * 1024 * 1024;
 const WRITES = Math.ceil(times * LIMIT_BYTES / valueBytes);
 const ZIPF_EXPONENT = 0.9;
@@ -94,6 +99,7 @@ await using cluster = TestCluster.start({
   nodes: 3,
   partitions: 8,
   redis: true,
+  checkout,
   flags: ["--memory-max", String(LIMIT_BYTES)],
 });
 await cluster.ready();

@@ -15,7 +15,7 @@ import { ROOT } from "../support/bundle.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { sleep, until } from "../support/wait.ts";
 import { Application } from "./soak/application.ts";
-import { runKv, startKv } from "./soak/kv_command.ts";
+import { runKv, startKv } from "./support/kv_command.ts";
 import { renderPage } from "./soak/page.ts";
 import { fetchMetric, type NodeSample, sampleNode } from "./soak/sampler.ts";
 import { awaitHealth, playSchedule, type Span } from "./soak/schedule.ts";

@@ -8,7 +8,7 @@ import type { ToleranceView } from "../../../src/base/tolerance_view.ts";
 import { clusterView, type TestNode } from "../../support/cluster.ts";
 import { sleep, until } from "../../support/wait.ts";
 import type { Application } from "./application.ts";
-import { runKv } from "./kv_command.ts";
+import { runKv } from "../support/kv_command.ts";
 import type { Site } from "./site.ts";
 
 /** A span of the run, in ms since its start. */

@@ -12,8 +12,13 @@ import { describeFile, summarize } from "./test/report.ts";
 import { type FileResult, runTestFile, runTogether } from "./test/run_file.ts";
 import { mergeRetries, RETRIED_FILES_MAX, selectRetries } from "./test/retry_flaky.ts";
 import { chooseSeed, SEED_VARIABLE } from "./test/seed.ts";
-import { isSelected, type Selection } from "./test/selection.ts";
-import { findTestFiles, QUICK_TIMEOUT_MS, type TestFile } from "./test/suites.ts";
+import {
+  findTestFiles,
+  isSelected,
+  QUICK_TIMEOUT_MS,
+  type Selection,
+  type TestFile,
+} from "./test/suites.ts";
 
 const HELP = `Usage: deno task test [options] [FILTER…]
 
@@ -108,8 +113,7 @@ function planFiles(
   };
   const sharing = Map.groupBy(
     files.filter(({ suite }) => together && suite.shares),
-    ({ path, suite }) =>
-      suite.timeoutMs <= QUICK_TIMEOUT_MS ? "fast" : path.slice(0, path.lastIndexOf("/")),
+    ({ suite }) => suite.timeoutMs <= QUICK_TIMEOUT_MS ? "fast" : suite.path,
   );
   const planned: Job[] = files.filter(({ suite }) => !together || !suite.shares)
     .map(({ path, suite }) => ({

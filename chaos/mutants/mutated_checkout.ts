@@ -8,7 +8,7 @@ import type { Mutant } from "./types.ts";
 const ROOT = new URL("../../", import.meta.url);
 const COPIED = [
   ...["src", "checker", "chaos", "test/sim", "test/mutants", "scripts/types", "scripts/support"],
-  ...["test/backup/fake_s3.ts", "test/redis/client.ts", "test/redis/comparable_replies.ts"],
+  ...["test/cli/backup/fake_s3.ts", "test/redis/client.ts", "test/redis/comparable_replies.ts"],
   ...["deno.json", "deno.lock"],
 ];
 /** Names that are not copied: dependencies, outputs, hidden files and tests. */

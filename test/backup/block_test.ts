@@ -19,7 +19,7 @@ import {
 import { BytesWriter, CodecError } from "../../src/base/codec.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 import type { RecordView } from "../../src/store/types.ts";
-import { randomFrom } from "./support.ts";
+import { randomFrom } from "../cli/backup/support.ts";
 
 function blockOf(sequence: number, size: number): Block {
   const payload = Uint8Array.from({ length: size }, (_, i) => (i * 7 + sequence) & 0xff);

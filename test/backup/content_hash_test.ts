@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
 import { type Content, ContentSum, murmur128 } from "../../src/backup/mod.ts";
 import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../../src/base/bytes.ts";
 import type { RecordView } from "../../src/store/types.ts";
-import { randomFrom } from "./support.ts";
+import { randomFrom } from "../cli/backup/support.ts";
 
 function record(key: string, value: RecordView["value"], more: Partial<RecordView> = {}) {
   return {

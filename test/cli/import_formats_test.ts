@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { readDocument, sniffNdjson } from "../../src/cli/import/formats.ts";
 import { readTextFile } from "../../src/cli/input.ts";
 import { watchFiles } from "../../src/platform/deno/mod.ts";
-import { LoopbackCluster, seen } from "../backup/loopback_cluster.ts";
+import { LoopbackCluster, seen } from "./backup/loopback_cluster.ts";
 import { run } from "./terminal.ts";
 
 const streamOf = (input) => new Blob([input]).stream();

@@ -8,7 +8,7 @@ import { Context } from "../../src/cli/context.ts";
 import type { Io } from "../../src/cli/io.ts";
 import { connect } from "../../src/client/mod.ts";
 import { problem } from "../../src/http/problem.ts";
-import { Folder, LoopbackCluster, seen } from "../backup/loopback_cluster.ts";
+import { Folder, LoopbackCluster, seen } from "./backup/loopback_cluster.ts";
 import { run } from "./terminal.ts";
 
 function serve(handle: (request: Request) => Response | Promise<Response>) {

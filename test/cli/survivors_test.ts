@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { BlockType, dumpBlocks, encodeBlock, encodeMetadata } from "../../src/backup/mod.ts";
 import { encodeEnvelope, Store } from "../../src/store/mod.ts";
-import { Folder, LoopbackCluster, seen } from "../backup/loopback_cluster.ts";
+import { Folder, LoopbackCluster, seen } from "./backup/loopback_cluster.ts";
 import { run } from "./terminal.ts";
 
 /** An address with no listener. */

@@ -1,5 +1,5 @@
 // Tests `kv.transact` against the HTTP API of a fake cluster: conflicts, deadlines, outcomes and
-// token prefixes. `test/local/transact_test.ts` covers a real node.
+// token prefixes. `test/local/e2e/transact_long_test.ts` covers a real node.
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";

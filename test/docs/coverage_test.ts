@@ -1,4 +1,4 @@
-// Checks that every HTTP route and SDK method has an example that `examples_test.ts` runs.
+// Checks that every HTTP route and SDK method has an example that `e2e/examples_long_test.ts` runs.
 
 import { assert, assertEquals } from "@std/assert";
 import { Kv } from "../../src/client/mod.ts";

@@ -1,5 +1,5 @@
 // Keeps the mutant catalogue consistent with the source: each target fragment occurs exactly once,
-// and each mutant has a recorded status. `catalogue_types_test.ts` type-checks the mutants.
+// and each mutant has a recorded status. `catalogue_types_long_test.ts` type-checks the mutants.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";

@@ -1,4 +1,4 @@
-// Tests the HyperLogLog commands. `against_redis_test.ts` compares their counts with those of Redis.
+// Tests the HyperLogLog commands. `e2e/against_redis_long_test.ts` compares their counts with those of Redis.
 
 import { assert, assertEquals } from "@std/assert";
 import { replies } from "./client.ts";

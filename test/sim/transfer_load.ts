@@ -1,5 +1,5 @@
 // Contended cross-partition transfers in a simulated cluster without faults, with bystanders that
-// read and write the same keys. `txn_contention_test.ts` checks the results, and
+// read and write the same keys. `scenarios/txn/contention_long_test.ts` checks the results, and
 // `scripts/bench/contention.ts` reports the rates.
 
 import { HttpClient } from "./http_client.ts";

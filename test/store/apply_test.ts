@@ -17,7 +17,7 @@ import {
   touchOf,
   txn,
 } from "./builders.ts";
-import { FILED, spilled } from "./cold_support.ts";
+import { FILED, spilled } from "./cold/fixtures.ts";
 import { bareKey, Driver, put } from "./support.ts";
 import { eventsAfter } from "./events.ts";
 

@@ -6,7 +6,7 @@ import { txnLimits } from "../../src/store/commands/limits.ts";
 import { evaluateAhead, evaluateTxn } from "../../src/store/extended_txn.ts";
 import { PartitionState } from "../../src/store/state.ts";
 import { existsIs, putOf, txn } from "./builders.ts";
-import { FILED, spilled } from "./cold_support.ts";
+import { FILED, spilled } from "./cold/fixtures.ts";
 import { put } from "./support.ts";
 
 const command = txn([putOf("a"), putOf("b"), putOf("c")], [existsIs("x", false)]);

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { spilled } from "./cold_support.ts";
+import { spilled } from "./cold/fixtures.ts";
 import { Driver, put } from "./support.ts";
 
 const KEYS = Array.from({ length: 9000 }, (_, i) => `${"abc"[i % 3]}${i * 7919 % 9000}`);

@@ -6,7 +6,7 @@ import { readMany } from "../../src/store/read_many.ts";
 import { Records } from "../../src/store/records/records.ts";
 import { recordOf } from "./builders.ts";
 import { StrictValueLog } from "./cold/support.ts";
-import { FILED } from "./cold_support.ts";
+import { FILED } from "./cold/fixtures.ts";
 
 const rangeOf = (start, end, limit = 9, reverse = false) => ({ start, end, limit, reverse });
 

@@ -27,7 +27,7 @@ import {
   txn,
 } from "./builders.ts";
 import { StrictValueLog } from "./cold/support.ts";
-import { coldIndexOf, FILED } from "./cold_support.ts";
+import { coldIndexOf, FILED } from "./cold/fixtures.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put } from "./support.ts";
 
 /** Returns the state of a partition that has one item of every type. */

@@ -17,7 +17,7 @@ import {
   txn,
 } from "./builders.ts";
 import { TieredDriver } from "./cold/support.ts";
-import { FILED, spilled } from "./cold_support.ts";
+import { FILED, spilled } from "./cold/fixtures.ts";
 import { imageOf, put } from "./support.ts";
 
 Deno.test("an entry or snapshot above the announced level is neither precomputed nor accepted", () => {

@@ -27,7 +27,7 @@ import {
   txn,
 } from "./builders.ts";
 import { TieredDriver } from "./cold/support.ts";
-import { FILED } from "./cold_support.ts";
+import { FILED } from "./cold/fixtures.ts";
 import { eventsAfter } from "./events.ts";
 
 const absent: Condition = { kind: "absent" };

@@ -2,7 +2,7 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
-const tieringTest = killedBy("test/sim/tiering_test.ts");
+const tieringTest = killedBy("test/sim/scenarios/storage/tiering_long_test.ts");
 
 export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
   {

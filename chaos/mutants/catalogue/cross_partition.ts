@@ -123,7 +123,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "recovered-commit-loses-results",
     breaks: "a committed transaction returns its results",
-    recipe: "deno test -A test/sim/commit_results_test.ts",
+    recipe: "deno test -A test/sim/scenarios/txn/commit_results_long_test.ts",
     file: "src/node/txn/txn_recovery.ts",
     target: '    if (decided !== "committed") return;\n',
     replacement: "",

@@ -3,7 +3,7 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const SERVICE = "src/http/coordination/lock_service.ts";
-const scene = killedBy("test/sim/locks/scenes_test.ts");
+const scene = killedBy("test/sim/locks/scenes_long_test.ts");
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {

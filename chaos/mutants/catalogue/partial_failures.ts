@@ -4,7 +4,7 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const relayTest = killedBy("test/transport/relay_test.ts");
 const availabilityTest = killedBy("test/sim/partial/availability_test.ts");
-const SCENARIO = "deno test -A test/sim/partial/scenario_test.ts";
+const SCENARIO = "deno test -A test/sim/partial/scenario_long_test.ts";
 
 export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
@@ -82,7 +82,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "voters-counted-by-zone-alone",
     breaks: "no-host-majority",
-    recipe: killedBy("test/sim/partial/hosts_test.ts")("uneven"),
+    recipe: killedBy("test/sim/partial/hosts_long_test.ts")("uneven"),
     file: "src/partition/failure_domains.ts",
     target: 'fitVoters(active, "host", target)',
     replacement: 'fitVoters(active, "zone", target)',
@@ -90,7 +90,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "repair-crowds-one-host",
     breaks: "no-host-majority",
-    recipe: killedBy("test/sim/partial/hosts_test.ts")("blocked"),
+    recipe: killedBy("test/sim/partial/hosts_long_test.ts")("blocked"),
     file: "src/partition/plan.ts",
     target: " && this.#findHostBlocker(partition, target, except) === undefined",
     replacement: "",

@@ -2,9 +2,9 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
-const repairTest = killedBy("test/sim/tiering_repair_test.ts");
-const limitsTest = killedBy("test/sim/tiering_limits_test.ts");
-const storeTest = killedBy("test/store/cold/tiering_test.ts");
+const repairTest = killedBy("test/sim/scenarios/storage/tiering_repair_long_test.ts");
+const limitsTest = killedBy("test/sim/scenarios/storage/tiering_limits_long_test.ts");
+const storeTest = killedBy("test/store/cold/tiering_long_test.ts");
 
 export const REPAIR_MUTANTS: readonly Mutant[] = [
   {

@@ -2,7 +2,7 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
-const recoveryTest = killedBy("test/sim/snapshot_recovery_test.ts");
+const recoveryTest = killedBy("test/sim/scenarios/storage/snapshot_recovery_long_test.ts");
 
 export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
@@ -10,7 +10,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: "a snapshot equals the replay of the log",
     seenIn: "use after free: memory is released while a reader still uses it",
     // The simulator cannot show this bug: the watch history pins pages for longer than a run lasts.
-    recipe: "deno test -A test/store/records_test.ts",
+    recipe: "deno test -A test/store/records/records_long_test.ts",
     file: "src/store/records/record_heap.ts",
     target: "if (generation > page.begun) return true;",
     replacement: "if (generation > page.begun && page.used === 0) return true;",
@@ -19,7 +19,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     name: "order-changed-under-a-clone",
     breaks: "a snapshot equals the replay of the log",
     seenIn: "copy-on-write that fails to copy",
-    recipe: "deno test -A test/store/ordered_index_test.ts",
+    recipe: "deno test -A test/store/records/ordered_index_test.ts",
     file: "src/store/records/ordered_index.ts",
     target: "    this.#owned = copy.#owned.slice();\n",
     replacement: "",
@@ -28,7 +28,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     name: "key-compared-by-an-old-hint",
     breaks: "a key that exists is found",
     seenIn: "prefix-compressed indexes that are not updated when the common prefix shrinks",
-    recipe: "deno test -A test/store/ordered_index_test.ts",
+    recipe: "deno test -A test/store/records/ordered_index_test.ts",
     file: "src/store/records/ordered_index.ts",
     target: "      if (shared < leaf[SHARED]) this.#makeHints(leaf, shared);\n    }\n",
     replacement: "      if (shared < 0) this.#makeHints(leaf, shared);\n    }\n",
@@ -37,7 +37,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     name: "old-value-moved-by-the-cleaner",
     breaks: "equal state at equal index",
     seenIn: "log-structured stores that relocate a record that was concurrently replaced",
-    recipe: "deno test -A test/store/records_test.ts",
+    recipe: "deno test -A test/store/records/records_long_test.ts",
     file: "src/store/records/compactor.ts",
     target: "this.#addresses.get(slot) === address",
     replacement: "this.#addresses.get(slot) !== 0",

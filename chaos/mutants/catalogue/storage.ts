@@ -5,7 +5,7 @@ import { killedBy, type Mutant } from "../types.ts";
 const COMMITTED_ONLY = "a follower receives only committed entries from the WAL";
 
 const byValueFiles = killedBy("test/values/files_test.ts");
-const byRecordHeap = killedBy("test/store/record_heap_test.ts");
+const byRecordHeap = killedBy("test/store/records/record_heap_test.ts");
 const byValueDamage = killedBy("test/values/damage_test.ts");
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [

@@ -4,7 +4,7 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const RELEASED = "a bug of an earlier release";
 const SIMULATED = "a bug that the theme tools found";
-const parts = killedBy("test/backup/import_parts_test.ts");
+const parts = killedBy("test/cli/backup/import_parts_test.ts");
 
 const BUGS: readonly Omit<Mutant, "theme">[] = [
   {

@@ -1,33 +1,60 @@
-// Tests of how test files are found and assigned to suites.
+// Tests of how test files are found, and of how their paths decide how they run.
 
 import { assert, assertEquals } from "@std/assert";
-import { findSuite, findTestFiles, TEST_ROOTS } from "../../../scripts/test/suites.ts";
+import { existsSync } from "node:fs";
+import {
+  EXCEPTIONS,
+  findSuite,
+  findTestFiles,
+  isSelected,
+  TEST_ROOTS,
+} from "../../../scripts/test/suites.ts";
 
-Deno.test("the suite with the longest matching path wins", () => {
-  const defaults = { gate: false, alone: false, shares: false, timeoutMs: 1 };
-  const suites = [
-    { path: "test", ...defaults },
-    { path: "test/raft", ...defaults },
-    { path: "test/raft/long_test.ts", ...defaults },
-  ];
-  const path = (file: string) => findSuite(file, suites).path;
-  assertEquals(path("test/raft/log_test.ts"), "test/raft");
-  assertEquals(path("test/raft/long_test.ts"), "test/raft/long_test.ts");
-  assertEquals(path("test/rafting/log_test.ts"), "test");
+const ROOT = new URL("../../../", import.meta.url);
+const FILES = findTestFiles(ROOT);
+
+function listSources(selects) {
+  return FILES.filter((file) => selects(file) && !file.path.startsWith("test/scripts/test/"))
+    .map(({ path }) => ({ path, source: Deno.readTextFileSync(new URL(path, ROOT)) }));
+}
+
+Deno.test("the folder says whether a file runs alone, and the name says which suite has it", () => {
+  const describe = (path) => {
+    const file = { path, suite: findSuite(path) };
+    const selections = ["gate", "short", "long"].filter((name) => isSelected(file, name));
+    return [...selections, ...file.suite.alone ? ["alone"] : []].join();
+  };
+  assertEquals(describe("test/new/a_test.ts"), "gate,short");
+  assertEquals(describe("test/new/a_long_test.ts"), "long");
+  assertEquals(describe("test/new/e2e/a_test.ts"), "short,alone");
+  assertEquals(describe("test/new/e2e/a_long_test.ts"), "long,alone");
+  assertEquals(describe("test/redis/a_test.ts"), "short");
+  assertEquals(describe("test/redistribution/a_test.ts"), "gate,short");
 });
 
-Deno.test("an unlisted file runs alone and outside the gate", () => {
-  const { gate, alone } = findSuite("elsewhere/x_test.ts");
-  assertEquals([gate, alone], [false, true]);
+Deno.test("every exception names a path that exists", () => {
+  assertEquals(Object.keys(EXCEPTIONS).filter((path) => !existsSync(new URL(path, ROOT))), []);
+});
+
+Deno.test("no file of the short suite needs an optional program", () => {
+  const needs = /\blacks\("(?!node")|support\/browser\.ts/;
+  const needy = listSources((file) => isSelected(file, "short"))
+    .filter(({ path, source }) => !path.startsWith("test/support/") && needs.test(source));
+  assertEquals(needy.map(({ path }) => path), []);
+});
+
+Deno.test("only files in an e2e folder start nodes", () => {
+  const starting = listSources(({ suite }) => !suite.startsProcesses)
+    .filter(({ source }) => source.includes("TestCluster.start("));
+  assertEquals(starting.map(({ path }) => path), []);
 });
 
 Deno.test("findTestFiles() searches only the roots, and puts the files that run alone last", () => {
-  const root = new URL("../../../", import.meta.url);
-  const files = findTestFiles(root);
-  const paths = files.map(({ path }) => path);
+  const paths = FILES.map(({ path }) => path);
   assert(paths.includes("test/scripts/test/suites_test.ts"));
   assert(paths.every((path) => TEST_ROOTS.some((name) => path.startsWith(`${name}/`))));
   assertEquals(new Set(paths).size, paths.length);
-  const firstAlone = files.findIndex(({ suite }) => suite.alone);
-  if (firstAlone >= 0) assert(files.slice(firstAlone).every(({ suite }) => suite.alone));
+  assert(
+    FILES.slice(FILES.findIndex(({ suite }) => suite.alone)).every(({ suite }) => suite.alone),
+  );
 });

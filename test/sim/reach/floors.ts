@@ -1,4 +1,4 @@
-// The floors that `reach_test.ts` enforces on a fixed set of seeds. Any change to the product or
+// The floors that `reach_long_test.ts` enforces on a fixed set of seeds. Any change to the product or
 // the workload changes what those seeds do, so the floors leave a margin.
 
 import { sumByFolder } from "./coverage.ts";

@@ -13,7 +13,7 @@ Runs a campaign, then prints the line coverage of src/ by folder, and the number
 reached each limit and each fixed bug. The exit code is that of the campaign.
 
   --unreached FOLDER  Also list the lines of this folder that no seed ran
-  --record            Run the seeds of reach_test.ts instead, and rewrite their floors; with
+  --record            Run the seeds of reach_long_test.ts instead, and rewrite their floors; with
                       --theme tools, those of that theme instead of whole-api`;
 
 /** Flags of `deno task sim` that do not start a new campaign on the unmodified source. */

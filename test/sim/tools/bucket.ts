@@ -1,7 +1,7 @@
 // A simulated S3 bucket, at which any request can fail, lose its response, or arrive late. It checks
 // the repository after every request.
 
-import { BUCKET, FakeS3, s3Error } from "../../backup/fake_s3.ts";
+import { BUCKET, FakeS3, s3Error } from "../../cli/backup/fake_s3.ts";
 import type { Schedule } from "../api/runtime.ts";
 import type { SeededRandom } from "../random.ts";
 import type { Nemesis } from "./nemesis.ts";

@@ -1,137 +1,110 @@
-// Model test of the cold index against a map, including its clones and its checkpoint codec.
+// Example-based tests of the cold index. `cold_index_long_test.ts` compares it with a model.
 
-import { assert, assertEquals } from "@std/assert";
-import { bytesFromLatin1 } from "../../../src/base/bytes.ts";
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { InvariantError } from "../../../src/base/assert.ts";
+import { COLD_LEAF_SIZE_BYTES } from "../../../src/base/limits.ts";
 import { ColdIndex } from "../../../src/store/cold/cold_index.ts";
-import { ColdIndexDecoder, encodeColdIndex } from "../../../src/store/cold/index_codec.ts";
-import { KeyView } from "../../../src/store/records/key_view.ts";
-import { encodedValueLength, writeEncodedValue } from "../../../src/store/value.ts";
-import { testSeed } from "../../support/seed.ts";
-import { generator } from "../random.ts";
-import { assertLiveBytes, StrictValueLog } from "./support.ts";
+import { FILE_SPAN_BYTES } from "../../../src/store/cold/value_log.ts";
+import { COLLECTION_MARKER } from "../../../src/store/value.ts";
+import { keysOf, numbered, recordOf, times, viewOf } from "../builders.ts";
+import { addCold, coldIndexOf, FILED } from "./fixtures.ts";
 
-const view = new KeyView();
-const viewOf = (key) => (view.takeKey(key), view);
-
-function add(index, record) {
-  const bytes = new Uint8Array(3 + encodedValueLength(record.value));
-  writeEncodedValue(bytes, 3, record.value);
-  return index.add(viewOf(record.key), { ...record, bytes, valueAt: 3 });
-}
-
-function reloaded(index) {
-  const copy = new ColdIndex(index.log);
-  const decoder = new ColdIndexDecoder(copy);
-  for (const chunk of encodeColdIndex(index, 0)) decoder.push(chunk);
-  assert(decoder.isComplete);
-  index.release();
-  return copy;
-}
-
-const KEY_SHAPES = {
-  "numbered keys": (random) => `user:${String(random(5000)).padStart(8, "0")}`,
-  "keys that are prefixes of each other": (random) =>
-    Array.from({ length: 1 + random(8) }, () => "\0a\xff"[random(3)]).join(""),
-  "long keys": (random) => "p".repeat(random(3) * 100) + `${random(400)}`.padEnd(random(56), "s"),
+/** Keys so long that 32 entries fill a leaf exactly, and that differ in their first byte. */
+const wideKey = (i) => String.fromCharCode(i).padEnd(122, ".");
+const wide = (i, fields = {}) => recordOf(wideKey(i), "", 1, fields);
+const leafCounts = (index) => Array.from(index.leafBytes(), ({ length }) => length / 128);
+const remove = (index, from, to) => {
+  for (let i = from; i < to; i++) assert(index.remove(viewOf(wideKey(i))));
+  return leafCounts(index);
 };
 
-function assertMatches(index, model, random, drawKey) {
-  const { log } = index;
-  const sorted = [...model.values()].sort((a, b) => a.key < b.key ? -1 : 1);
-  const keysOf = (records) => Array.from(records, ({ key }) => key).join();
-  assertEquals(index.size, model.size);
-  assertEquals(index.expiringCount, sorted.filter((one) => one.expiresAtMs !== undefined).length);
-  const found = log.read(() => Array.from(index.range("", undefined), (one) => one.view()));
-  assertEquals(JSON.stringify(found), JSON.stringify(sorted));
-  for (let i = 0; i < 4; i++) {
-    const start = i === 0 ? "" : drawKey(random) + "z".repeat(random(2) * 300);
-    const end = i < 2 ? undefined : drawKey(random);
-    const inside = sorted.filter(({ key }) => key >= start && (end === undefined || key < end));
-    assertEquals(keysOf(index.range(start, end)), keysOf(inside));
-    assertEquals(keysOf(index.range(start, end, true)), keysOf(inside.reverse()));
+Deno.test("ranges are half-open in both orders, across leaves", () => {
+  const index = coldIndexOf(times(70, wide));
+  for (const [from, to] of [[0, undefined], [31, 33], [32, 64], [5, 5]]) {
+    const expected = times(70, wideKey).slice(from, to);
+    const range = (reverse) => keysOf(index.range(wideKey(from), to && wideKey(to), reverse));
+    assertEquals([range(false), range(true)], [expected, expected.toReversed()]);
   }
-  const expiring = sorted.filter(({ expiresAtMs }) => expiresAtMs !== undefined)
-    .sort((a, b) => a.expiresAtMs - b.expiresAtMs);
-  assertEquals(index.nextDueMs, expiring[0]?.expiresAtMs);
-  const timeMs = random(60);
-  const due = expiring.filter(({ expiresAtMs }) => expiresAtMs <= timeMs);
-  assertEquals(keysOf(index.due(timeMs)), keysOf(due));
-  assertLiveBytes(index);
-}
+  assertEquals([2, 40].map((count) => index.findKeyAfter(wideKey(30), count)), [
+    wideKey(32),
+    undefined,
+  ]);
+});
 
-for (const [shape, drawKey] of Object.entries(KEY_SHAPES)) {
-  Deno.test(`the cold index and its clones match a map, with ${shape}`, () => {
-    const random = generator(testSeed());
-    const log = new StrictValueLog();
-    let index = new ColdIndex(log);
-    const model = new Map();
-    let clone;
-    for (let round = 0; round < 12; round++) {
-      // The index grows and shrinks twice, so that leaves are split and merged.
-      const addPercent = round % 6 < 3 ? 90 : 5;
-      for (let step = 0; step < 1200; step++) {
-        const adds = random(100) < addPercent;
-        const key = adds || random(4) === 0 ? drawKey(random) : model.keys().next().value ?? "k";
-        assertEquals(index.get(key)?.revision, model.get(key)?.revision);
-        const location = index.locate(key);
-        if (location !== undefined && random(4) === 0) {
-          const { value } = log.entries.get(location.address);
-          const to = log.append(bytesFromLatin1(key), location.revision, value);
-          assert(!index.relocate(key, location.address + 1, to));
-          assert(index.relocate(key, location.address, to));
-          continue;
-        }
-        assertEquals(index.remove(viewOf(key)), model.delete(key));
-        if (!adds) continue;
-        const revision = [1 + random(200), 2 ** 32 + step, Number.MAX_SAFE_INTEGER][random(3)];
-        const text = String(step).padEnd(random(2) ? random(23) : random(200), "v");
-        const record = {
-          key,
-          value: random(5) > 0 ? text : { zstd: text, plainLength: 9, plainChecksum: step },
-          contentType: `type/${random(3)}`,
-          revision,
-          createRevision: random(2) ? revision : random(1000),
-          expiresAtMs: [undefined, 1 + random(50), 2 ** 45 + random(9)][random(3)],
-        };
-        assert(add(index, record));
-        model.set(key, record);
-      }
-      log.collect();
-      assertMatches(index, model, random, drawKey);
-      if (clone !== undefined) assertMatches(clone.index, clone.model, random, drawKey);
-      clone?.index.release();
-      if (random(3) === 0) index = reloaded(index);
-      clone = { index: new ColdIndex(log, index), model: new Map(model) };
+Deno.test("an index ends before a key only if the key is greater than its last", () => {
+  const index = coldIndexOf(times(33, wide));
+  const keys = [wideKey(31) + "!", wideKey(32), wideKey(33)];
+  assertEquals(keys.map((key) => index.endsBefore(viewOf(key))), [false, false, true]);
+  assert(coldIndexOf([]).endsBefore(viewOf("")));
+});
+
+Deno.test("expired records of several leaves are merged by expiry and key", () => {
+  const records = times(90, (i) => wide(i, { expiresAtMs: [30, 10 + i % 7, undefined][i % 3] }));
+  const index = coldIndexOf(records.toReversed());
+  const check = (left) => {
+    const expiring = left.filter(({ expiresAtMs }) => expiresAtMs !== undefined)
+      .sort((a, b) => a.expiresAtMs - b.expiresAtMs);
+    assertEquals([index.nextDueMs, index.expiringCount], [
+      expiring[0]?.expiresAtMs,
+      expiring.length,
+    ]);
+    for (const timeMs of [9, 10, 13, 30]) {
+      assertEquals(
+        keysOf(index.due(timeMs)),
+        keysOf(expiring.filter((one) => one.expiresAtMs <= timeMs)),
+      );
     }
-    for (const key of model.keys()) assert(index.remove(viewOf(key)));
-    assertEquals([index.size, index.liveBytes.size, index.nextDueMs], [0, 0, undefined]);
-    assert(index.sizeBytes < 1024, `an empty index takes ${index.sizeBytes} bytes`);
-  });
-}
-
-const numbered = (i) => ({
-  key: `user:${String(i).padStart(11, "0")}`,
-  value: "v".repeat(100),
-  contentType: "text/plain",
-  revision: 20_000_000 + i,
-  createRevision: 20_000_000 + i,
-});
-
-Deno.test("a numbered key takes at most 24 bytes of the index, in any insertion order", () => {
-  for (const step of [1, 7919, 19_999]) {
-    const index = new ColdIndex(new StrictValueLog());
-    for (let i = 0; i < 20_000; i++) add(index, numbered(8 * (i * step % 20_000)));
-    assert(index.sizeBytes <= 24 * index.size, `${index.sizeBytes / index.size} bytes per key`);
+  };
+  for (let from = 0; from <= 90; from += 30) {
+    remove(index, Math.max(0, from - 30), from);
+    check(records.slice(from));
   }
 });
 
-Deno.test("a clone counts the leaves and the files that only it retains separately", () => {
-  const index = new ColdIndex(new StrictValueLog());
-  for (let i = 0; i < 2000; i++) add(index, numbered(i));
+Deno.test("long keys, collections and the 256th content type are not admitted", () => {
+  const index = coldIndexOf(
+    times(255, (i) => recordOf(numbered(i), "", 1, { contentType: `${i}` })),
+  );
+  const typed = (key, value = "") => recordOf(key, value, 1, { contentType: "0" });
+  const records = [
+    typed("k".repeat(256)),
+    typed("a", COLLECTION_MARKER),
+    recordOf("a"),
+    typed("k".repeat(255)),
+  ];
+  assertEquals(records.map((record) => addCold(index, record)), [false, false, false, true]);
+  assertEquals([index.size, index.get(numbered(254)).contentType], [256, "254"]);
+  assertThrows(() => addCold(index, typed(numbered(0))), InvariantError);
+});
+
+Deno.test("a found record is displaced only before its expiry", () => {
+  const index = coldIndexOf([recordOf("a", FILED, 5, { createRevision: 2, expiresAtMs: 10 })]);
+  const key = viewOf("a");
+  const displace = (timeMs) => [index.has(key) && index.removeFoundIfLive(key, timeMs), index.size];
+  assertEquals([displace(10), displace(9)], [[undefined, 1], [2, 0]]);
+  assertEquals(index.liveBytes.size, 0);
+});
+
+Deno.test("a value is relocated only from its current address, and never in a clone", () => {
+  const index = coldIndexOf([recordOf("a", FILED), recordOf("inline"), recordOf("z", FILED)]);
   const clone = new ColdIndex(index.log, index);
-  assertEquals(clone.outlivedBytes, 0);
-  index.remove(viewOf(numbered(1000).key));
-  assert(clone.outlivedBytes > 2048 && clone.outlivedBytes < 8192, "one leaf was copied");
-  for (let i = 0; i < 2000; i++) index.remove(viewOf(numbered(i).key));
-  assertEquals([clone.outlivedBytes, clone.outlivedFileBytes], [clone.sizeBytes, clone.fileBytes]);
+  const from = index.locate("a").address;
+  const to = 900 * FILE_SPAN_BYTES;
+  const moves = [["0", from], ["inline", from], ["a", from + 1], ["a", from]];
+  assertEquals(moves.map((move) => index.relocate(...move, to)), [false, false, false, true]);
+  assertEquals([index.locate("a").address, clone.locate("a").address], [to, from]);
+  assertEquals([index.liveBytes, index.fileBytes], [new Map([[1, 41], [900, 41]]), 82]);
+  assertEquals([keysOf(index.values("")), index.sizeBytes], [["a", "z"], clone.sizeBytes]);
+});
+
+Deno.test("a clone outlives the leaves that its origin changes, and all files of a released one", () => {
+  const index = coldIndexOf([...times(96, wide), recordOf("\xff", FILED)]);
+  const clone = new ColdIndex(index.log, index);
+  assertEquals([clone.outlivedBytes, clone.outlivedFileBytes], [0, 0]);
+  remove(index, 40, 41);
+  assertEquals(Math.floor(clone.outlivedBytes / COLD_LEAF_SIZE_BYTES), 1);
+  index.release();
+  index.release();
+  assertEquals([clone.outlivedBytes, clone.outlivedFileBytes], [clone.sizeBytes, 41]);
+  assertEquals([index.log.users.size, clone.get(wideKey(40)).revision], [1, 1]);
 });

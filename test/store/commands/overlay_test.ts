@@ -5,7 +5,7 @@ import { Level } from "../../../src/base/levels.ts";
 import { Overlay } from "../../../src/store/commands/overlay.ts";
 import { Leases } from "../../../src/store/leases.ts";
 import { after, editOf, keysOf, LIST, recordOf, TEXT, underLease } from "../builders.ts";
-import { coldIndexOf, FILED } from "../cold_support.ts";
+import { coldIndexOf, FILED } from "../cold/fixtures.ts";
 
 const NOW_MS = 100;
 const KEEP = { kind: "keep" };

@@ -1,4 +1,4 @@
-// Example-based tests of a partition's records in both tiers. `../records_test.ts` is randomized.
+// Example-based tests of a partition's records in both tiers. `records_long_test.ts` is randomized.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { InvariantError } from "../../../src/base/assert.ts";

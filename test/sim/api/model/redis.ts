@@ -1,6 +1,6 @@
 // The table of modelled Redis commands. Each row has the requests to generate and their meaning.
 // `../coverage_test.ts` compares the table with the frontend's command table, and
-// `../against_redis_test.ts` compares the model with a real Redis server.
+// `../against_redis_long_test.ts` compares the model with a real Redis server.
 
 import type { ModelCommand } from "./command.ts";
 import { catchFailure, type Database, type Expected, type Reply, type Words } from "./database.ts";

@@ -1,0 +1,113 @@
+// Tests that `kv export` reads a consistent snapshot under concurrent writes, and warns if it
+// cannot.
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { run } from "../terminal.ts";
+import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
+import { scanStore } from "../../store/scan.ts";
+
+/** Enough keys to need more than one export page. */
+const KEYS = 2500;
+
+async function filled(): Promise<LoopbackCluster> {
+  const cluster = new LoopbackCluster("source");
+  for (let from = 0; from < KEYS; from += 500) {
+    const operations = Array.from({ length: 500 }, (_, i) => ({
+      op: "put",
+      key: `${i % 2 === 0 ? "near" : "far"}${from + i}`,
+      value: "1",
+    }));
+    await put(cluster, operations);
+  }
+  return cluster;
+}
+
+async function put(cluster: LoopbackCluster, operations: unknown[]): Promise<void> {
+  const response = await fetch(`http://${cluster.url}/batch`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ operations }),
+  });
+  await response.body?.cancel();
+  assertEquals(response.status, 200);
+}
+
+/** Calls `act` when the second page of each snapshot is requested. */
+function beforeSecondPage(cluster: LoopbackCluster, act: () => void): void {
+  const { node } = cluster;
+  const read = node.scanPages.bind(node);
+  const snapshotIds = new Set<string | undefined>();
+  node.scanPages = (partitions, queryFor, boundsOf, options) => {
+    const { want, start, snapshotId } = queryFor(1);
+    if (want === "records" && start !== "" && !snapshotIds.has(snapshotId)) {
+      snapshotIds.add(snapshotId);
+      act();
+    }
+    return read(partitions, queryFor, boundsOf, options);
+  };
+}
+
+function change(cluster: LoopbackCluster): void {
+  for (const store of cluster.node.stores.values()) {
+    for (const { key } of [...scanStore(store)]) {
+      cluster.node.applyAt(key, { kind: "put", key, value: new Uint8Array([50]), contentType: "" });
+    }
+  }
+}
+
+function valuesIn(file: string): { values: Set<string>; end: Record<string, unknown> } {
+  const lines = Deno.readTextFileSync(file).trim().split("\n").map((line) => JSON.parse(line));
+  const end = lines.pop();
+  assertEquals([end.done, end.count, lines.length], [true, KEYS, KEYS]);
+  return { values: new Set(lines.map(({ value }) => value)), end };
+}
+
+Deno.test("an export is a consistent snapshot despite concurrent writes", async () => {
+  using folder = new Folder();
+  await using cluster = await filled();
+  const file = folder.file("all.ndjson");
+  beforeSecondPage(cluster, () => change(cluster));
+  const { code, err } = await run(["export", file, "-e", cluster.url]);
+  assertEquals(code, 0, err);
+  const { values, end } = valuesIn(file);
+  assertEquals([values.size, end.oneMoment], [1, true]);
+});
+
+Deno.test("after losing its snapshot, an export restarts to a file and continues with a warning to a pipe", async () => {
+  using folder = new Folder();
+  await using cluster = await filled();
+  const file = folder.file("all.ndjson");
+  let losses = 0;
+  beforeSecondPage(cluster, () => {
+    if (++losses > 2) return;
+    cluster.node.forgetPinnedViews();
+    change(cluster);
+  });
+  const { code, err } = await run(["export", file, "-e", cluster.url]);
+  assertEquals(code, 0, err);
+  assertStringIncludes(err, "restarting the export");
+  const { values, end } = valuesIn(file);
+  assertEquals([values.size, end.oneMoment], [1, true]);
+  losses = 0;
+  const piped = await run(["export", "-e", cluster.url]);
+  assertEquals(piped.code, 0, piped.err);
+  assertStringIncludes(piped.err, "uses a later snapshot");
+  const lines = piped.out.trim().split("\n").map((line) => JSON.parse(line));
+  const { count, oneMoment, watchCursor } = lines.pop();
+  assertEquals([count, oneMoment], [KEYS, false]);
+  assertEquals(new Set(lines.map(({ key }) => key)).size, KEYS, "each key was exported once");
+  assert(watchCursor !== undefined);
+});
+
+Deno.test("a cluster without snapshot scans is exported with a warning and oneMoment false", async () => {
+  using folder = new Folder();
+  await using cluster = await filled();
+  const { node } = cluster;
+  node.takeConsistentCut = () =>
+    Promise.resolve({ ok: false, code: "feature-level", outcome: "none", detail: "older" });
+  const file = folder.file("all.ndjson");
+  const { code, err } = await run(["export", file, "-e", cluster.url]);
+  assertEquals(code, 0, err);
+  assertStringIncludes(err, "the export is not a consistent snapshot");
+  assertEquals(valuesIn(file).end.oneMoment, false);
+});

@@ -1,0 +1,138 @@
+// Runs the first command of every how-to page. Each page gets what it presupposes, such as a running
+// cluster, and its example addresses and paths are replaced with local ones.
+
+import { assert, assertMatch } from "@std/assert";
+import { isReady } from "../../../scripts/support/cluster.ts";
+import { freePorts } from "../../../scripts/support/ports.ts";
+import { until } from "../../../scripts/support/wait.ts";
+import { lacks } from "../../support/needs.ts";
+import { codeBlocks, pageFile } from "../../support/pages.ts";
+import { Terminal } from "../terminal.ts";
+import { SDK_PAGES } from "../tested_pages.ts";
+
+const FOLDER = "docs/how-to/";
+const READY_MS_MAX = 60_000;
+
+/** Returns the commands of a page's shell blocks. */
+function listCommands(name: string): string[] {
+  return codeBlocks(`${FOLDER}${name}.md`).flatMap(({ language, source }) => {
+    const lines = source.replaceAll(/\\\n */g, "").trim().split(/\n+/);
+    if (language === "sh") return lines;
+    return language === "console" ? lines.flatMap((line) => line.match(/(?<=^\$ ).*/) ?? []) : [];
+  });
+}
+
+const first = (name: string) => listCommands(name)[0];
+const run = (terminal: Terminal, command: string) =>
+  terminal.perform({ command, exitCode: 0, output: undefined });
+
+/** Starts the nodes of the pages, each with a loopback port for every example address. */
+class Machines {
+  readonly #terminal: Terminal;
+  readonly #free = freePorts(16);
+  readonly #addresses = new Map<string, string>();
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal;
+  }
+
+  /** Starts a node in the background, and returns its HTTP address. */
+  async start(command: string): Promise<string> {
+    const { dir } = this.#terminal;
+    const local = command
+      .replaceAll(/\b10(\.\d+){3}:\d+/g, (address) => this.#localize(address))
+      .replace("/var/lib/pontoon", `${dir}/${/--name (\S+)/.exec(command)![1]}`)
+      .replaceAll(/peer\.secret|tokens\.json/g, `${dir}/$&`);
+    await run(this.#terminal, `${local} &`);
+    return /--http (\S+)/.exec(local)![1];
+  }
+
+  #localize(address: string): string {
+    if (!this.#addresses.has(address)) {
+      this.#addresses.set(address, `127.0.0.1:${this.#free.pop()}`);
+    }
+    return this.#addresses.get(address)!;
+  }
+}
+
+const awaitReady = (http: string) => until(`${http} is ready`, READY_MS_MAX, () => isReady(http));
+
+/** The pages whose first command needs more than a running cluster. */
+const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
+  "secure deploy scale edge-caching": async (terminal) => {
+    await run(terminal, first("secure"));
+    await run(terminal, listCommands("secure").find((line) => line.includes("peer.secret"))!);
+    const machines = new Machines(terminal);
+    const initial = [1, 2, 3].map((n) =>
+      first("deploy").replace("--name n1", `--name n${n}`)
+        .replaceAll(/(--(?:http|peer) 10\.0\.0\.)1/g, `$1${n}`)
+    );
+    for (const http of await Promise.all(initial.map((node) => machines.start(node)))) {
+      await awaitReady(http);
+    }
+    for (const page of ["scale", "edge-caching"]) {
+      await awaitReady(await machines.start(first(page)));
+    }
+  },
+  "tiering": async (terminal) => {
+    const command = `${first("tiering")} --http 10.0.0.1:7001 --peer 10.0.0.1:8001`;
+    await awaitReady(await new Machines(terminal).start(command));
+  },
+  "continuous-backup disaster-recovery": async (terminal) => {
+    await run(terminal, first("continuous-backup"));
+    await run(terminal, "deno task cluster --nodes 1");
+    await run(terminal, "deno task kv put tenant/7/name ada");
+    await run(terminal, "deno task kv backup repository/ --key-file backup.key");
+    const command = listCommands("disaster-recovery").slice(0, 2).join("; ")
+      .replace("s3://bucket/prod", "repository/").replace(/ --at [^"]*/, "");
+    await run(terminal, command);
+  },
+  "migrate": async (terminal) => {
+    await using target = new Terminal();
+    for (const side of [terminal, target]) await run(side, "deno task cluster --nodes 1");
+    await run(terminal, "deno task kv put greeting hello");
+    const command = first("migrate").replace("old1:7001", terminal.address)
+      .replace("new1:7001", target.address);
+    await run(terminal, `${command} &`);
+    const read = () => fetch(`http://${target.address}/key/greeting?raw`).then((got) => got.text());
+    await until("the key is copied", READY_MS_MAX, async () => await read() === "hello");
+  },
+  "monitor": async (terminal) => {
+    await run(terminal, "deno task cluster --nodes 1");
+    const command = `${first("monitor").replace(/ +#.*/, "")} &`;
+    await terminal.perform({ command, exitCode: 0, output: "… writes/s …" });
+  },
+  "caches": (terminal) => run(terminal, first("caches")),
+  "test-your-own-system": async (terminal) => {
+    const source = pageFile(`${FOLDER}test-your-own-system.md`, "store.py");
+    await terminal.perform({ file: "store.py", source });
+    await run(terminal, `${first("test-your-own-system")} --time-limit 8s`);
+  },
+};
+
+/** First commands that need a registry or Docker. `test/scripts` builds and runs both packages. */
+const PACKAGED = { embed: /^npm install "git\+https:/, kubernetes: /^docker build -f scripts/ };
+
+const ignore = lacks("openssl") || lacks("python3");
+
+for (const [pages, play] of Object.entries(SCENES)) {
+  Deno.test(`the first commands of these pages work: ${pages}`, { ignore }, async () => {
+    await using terminal = new Terminal();
+    await play(terminal);
+  });
+}
+
+Deno.test("the first command of every other how-to page works on a local cluster", async () => {
+  const staged = Object.keys(SCENES).flatMap((pages) => pages.split(" "));
+  await using terminal = new Terminal();
+  await run(terminal, "deno task cluster");
+  for (const { name: file } of Deno.readDirSync(new URL(`../../../${FOLDER}`, import.meta.url))) {
+    const name = file.replace(/\.md$/, "");
+    const command = first(name);
+    if (name in PACKAGED) assertMatch(command, PACKAGED[name]);
+    else if (staged.includes(name)) assert(command !== undefined, `${file} has no command`);
+    else if (command !== undefined && !SDK_PAGES.includes(FOLDER + file)) {
+      await run(terminal, command);
+    }
+  }
+});

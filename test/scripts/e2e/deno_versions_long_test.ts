@@ -1,0 +1,104 @@
+// Runs the README's first command, the CLI, `openLocal()` and the SDK tour on older Deno
+// versions from npm, and checks that an unsupported version stops at start.
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { BUILT_VARIABLE } from "../../../scripts/support/node_script.ts";
+import { run } from "../../../scripts/support/run.ts";
+import { until } from "../../../scripts/support/wait.ts";
+import { lacks } from "../../support/needs.ts";
+import { freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
+
+const SUPPORTED = ["2.7.14", "2.8.3", "2.9.0"];
+const UNSUPPORTED = "2.6.8";
+const ignore = lacks("node");
+
+/** Returns a runner for Deno `version`, with its own cache of everything except npm packages. */
+async function install(version) {
+  const dir = Deno.makeTempDirSync({ prefix: "pontoon-deno-" });
+  // The name has a space and a comma, which command lines and permission lists must survive.
+  const data = `${dir}/my data, old`;
+  const { npmCache } = JSON.parse(await run(Deno.execPath(), ["info", "--json"]));
+  Deno.symlinkSync(npmCache, `${dir}/npm`);
+  const env = { DENO_DIR: dir, DENO_NO_UPDATE_CHECK: "1", NO_COLOR: "1", [BUILT_VARIABLE]: "" };
+  const args = ["-y", `deno@${version}`, "eval", "console.log(Deno.execPath())"];
+  const program = (await run("npx", args, { cwd: dir, env })).trim();
+  return {
+    data,
+    command: (...args) =>
+      new Deno.Command(program, {
+        args,
+        cwd: ROOT,
+        env,
+        stdin: "null",
+        stdout: "piped",
+        stderr: "piped",
+      }),
+    run: (...args) => run(program, args, { cwd: ROOT, env }),
+    [Symbol.dispose]() {
+      for (const { pid } of processesWith(data)) Deno.kill(pid, "SIGKILL");
+      Deno.removeSync(dir, { recursive: true });
+    },
+  };
+}
+
+for (const version of SUPPORTED) {
+  Deno.test(
+    `a cluster, the CLI, openLocal() and the tour work on Deno ${version}`,
+    { ignore },
+    async () => {
+      using deno = await install(version);
+      const port = freePortRange(3);
+      const options = ["--port", `${port}`, "--data", deno.data, "--no-redis"];
+      const cluster = deno.command("task", "cluster", ...options).spawn();
+      let output = "";
+      const streams = [cluster.stdout, cluster.stderr].map(async (stream) => {
+        for await (const text of stream.pipeThrough(new TextDecoderStream())) output += text;
+      });
+      let hasEnded = false;
+      const ended = Promise.all([cluster.status, ...streams]).finally(() => hasEnded = true);
+      try {
+        await until(
+          "the cluster is ready",
+          120_000,
+          () => hasEnded || /cluster ready/.test(output),
+        );
+        assertMatch(output, /cluster ready/);
+        // The value is long enough to be compressed.
+        const body = "hello ".repeat(5000);
+        const put = await fetch(`http://127.0.0.1:${port}/key/greeting`, { method: "PUT", body });
+        assertEquals(put.status, 201, await put.text());
+        const read = await deno.run("task", "kv", "get", "greeting", "-e", `127.0.0.1:${port + 2}`);
+        assertEquals(read.trim(), body.trim());
+      } finally {
+        if (!hasEnded) {
+          cluster.kill("SIGTERM");
+        }
+        await ended;
+      }
+      assertMatch(output, /^stopped$/m);
+
+      const program = `
+      import { openLocal } from "pontoon/local";
+      await using kv = await openLocal();
+      await kv.set("version", Deno.version.deno);
+      console.log((await kv.get("version")).value);`;
+      assertEquals(await deno.run("eval", program), `${version}\n`);
+
+      const tour = await deno.run("run", "--quiet", "-A", "test/client/e2e/tour_main.ts");
+      assertEquals(tour, "lost attempts: 0\n");
+    },
+  );
+}
+
+Deno.test(
+  `the launcher, the node and the CLI stop on Deno ${UNSUPPORTED}`,
+  { ignore },
+  async () => {
+    using deno = await install(UNSUPPORTED);
+    for (const task of ["cluster", "node", "kv"]) {
+      const { code, stderr } = await deno.command("task", task, "--help").output();
+      assertMatch(new TextDecoder().decode(stderr), /Deno 2\.7 or later is required/);
+      assertEquals(code, 78);
+    }
+  },
+);

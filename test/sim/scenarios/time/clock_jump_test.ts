@@ -1,0 +1,46 @@
+// Tests a forward jump of partition time. All wall clocks move ten minutes forward and the leader
+// crashes, so the next leader advances partition time by that much. Idempotency records and locks
+// must not expire because of it (invariants: partition-time, steady-time).
+
+import { assertEquals } from "@std/assert";
+import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { SimNode } from "../../sim_node.ts";
+
+const BEHIND_MS = 10 * 60_000;
+
+function leaderOf(cluster: IdleCluster): SimNode {
+  return cluster.nodes.find((node) =>
+    cluster.replicas([node]).some(({ kind, replica }) => kind === "data" && replica.isLeader)
+  )!;
+}
+
+/** Crashes the leader, restarts it after 2 s and waits for the cluster to settle. */
+async function killLeader(cluster: IdleCluster): Promise<void> {
+  const leader = leaderOf(cluster);
+  leader.crash();
+  await cluster.run(2000);
+  leader.start();
+  await cluster.settle();
+}
+
+Deno.test("a forward clock jump neither reapplies a retried write nor expires a lock", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const post = async (path: string, document: unknown) => {
+      const response = await cluster.fetch(node, path, {
+        method: "POST",
+        body: JSON.stringify(document),
+        headers: { "content-type": "application/json", "idempotency-key": JSON.stringify(path) },
+      });
+      return { status: response.status, replayed: response.headers.get("pontoon-replayed") };
+    };
+    assertEquals((await post("/key/n/increment", {})).status, 200);
+    assertEquals((await post("/lock", { name: "l", ttl: 60 })).status, 200);
+    for (const node of cluster.nodes) node.jumpWall(BEHIND_MS);
+    await killLeader(cluster);
+    assertEquals(await post("/key/n/increment", {}), { status: 200, replayed: "true" });
+    const other = { name: "l", ttl: 59 };
+    const taken = await cluster.post(node, "/lock", other);
+    assertEquals([taken.status, taken.json.code], [409, "locked"]);
+  });
+});

@@ -1,0 +1,161 @@
+// Tests key expiry when one node's wall clock is off by a day. Before, while and after that node
+// leads, keys must not expire early and must disappear within 200 ms of their deadline (invariants:
+// partition-time, logical-expiry).
+
+import { assert, assertEquals } from "@std/assert";
+import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { SimNode } from "../../sim_node.ts";
+
+const DAY_MS = 24 * 3600 * 1000;
+const PARTITION = 1;
+/** Maximum time until an expiry becomes visible, given a stable leader. */
+const VISIBLE_MS = 200;
+/** Upper bound on the time to commit an entry. */
+const COMMIT_MS = 10;
+/** Simulated time allowed for the reads of one check. */
+const SLACK_MS = 40;
+
+class Keys {
+  readonly #cluster: IdleCluster;
+
+  constructor(cluster: IdleCluster) {
+    this.#cluster = cluster;
+  }
+
+  /** Puts a key and returns the simulated time of the acknowledgement. */
+  async put(node: SimNode, key: string, ttlMs: number): Promise<number> {
+    const path = `/key/${key}?ttl=${ttlMs / 1000}`;
+    const response = await this.#cluster.fetch(node, path, { method: "PUT", body: "v" });
+    assertEquals(response.status, 201);
+    return this.#cluster.scheduler.nowMs;
+  }
+
+  async exists(node: SimNode, key: string): Promise<boolean> {
+    const { status } = await this.#cluster.fetch(node, `/key/${key}`);
+    assert(status === 200 || status === 404, `${status}`);
+    return status === 200;
+  }
+
+  /** Puts a key and asserts that every node serves it for its TTL and no longer. */
+  async assertExpiresOnTime(key: string, ttlMs: number): Promise<void> {
+    const { nodes, scheduler } = this.#cluster;
+    const putMs = await this.put(nodes[0], key, ttlMs);
+    await this.#cluster.run(ttlMs - 100);
+    for (const node of nodes) assert(await this.exists(node, key), `${key} expired early`);
+    assert(scheduler.nowMs < putMs + ttlMs, "the reads took too long");
+    await this.#cluster.run(putMs + ttlMs + VISIBLE_MS - scheduler.nowMs);
+    for (const node of nodes) assert(!await this.exists(node, key), `${key} did not expire`);
+    assert(
+      scheduler.nowMs < putMs + ttlMs + VISIBLE_MS + SLACK_MS,
+      "the reads took too long",
+    );
+  }
+}
+
+function findLeader(cluster: IdleCluster): SimNode {
+  const leader = cluster.nodes.find((node) =>
+    node.process!.running!.node.hosting!.get(PARTITION)?.kind === "data" &&
+    node.process!.running!.node.hosting!.data(PARTITION)!.replica.isLeader
+  );
+  assert(leader !== undefined, "the partition has no leader");
+  return leader;
+}
+
+async function transferLeadership(cluster: IdleCluster, to: SimNode): Promise<void> {
+  await cluster.fetch(findLeader(cluster), "/cluster/transfer", {
+    method: "POST",
+    body: JSON.stringify({ partition: PARTITION, to: to.name }),
+    headers: { "content-type": "application/json" },
+  });
+  await cluster.until(
+    `${to.name} leads`,
+    5000,
+    () => to.process!.running!.node.hosting!.data(PARTITION)!.replica.isLeader,
+  );
+}
+
+Deno.test("a key expires at its deadline rather than at the next tick", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const { scheduler } = cluster;
+    const keys = new Keys(cluster);
+    const leader = findLeader(cluster);
+    const { store } = leader.process!.running!.node.hosting!.data(PARTITION)!.data;
+    for (let ttlMs = 100; ttlMs < 150; ttlMs += 7) {
+      const putMs = await keys.put(leader, "k", ttlMs);
+      await scheduler.runUntil("the key has expired", 1000, () => store.get("k") === undefined);
+      const lateMs = scheduler.nowMs - putMs - ttlMs;
+      assert(lateMs > -COMMIT_MS && lateMs < COMMIT_MS, `${lateMs} ms late`);
+    }
+  });
+});
+
+for (const offsetMs of [DAY_MS, -DAY_MS]) {
+  const skew = offsetMs > 0 ? "a day ahead" : "a day behind";
+  Deno.test(`TTLs are honoured across leader changes when one wall clock is ${skew}`, async () => {
+    await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+      const keys = new Keys(cluster);
+      const first = findLeader(cluster);
+      const skewed = cluster.nodes.find((node) => node !== first)!;
+      skewed.jumpWall(offsetMs);
+      await keys.put(first, "steady", 3_600_000);
+      await keys.assertExpiresOnTime("before", 3000);
+      const putMs = await keys.put(first, "across", 4000);
+      await transferLeadership(cluster, skewed);
+      await cluster.run(putMs + 3900 - cluster.scheduler.nowMs);
+      assert(await keys.exists(first, "across"), "the key expired early under the new leader");
+      await cluster.run(1000);
+      assert(!await keys.exists(first, "across"), "the key did not expire under the new leader");
+      await keys.assertExpiresOnTime("while", 2000);
+      await transferLeadership(cluster, first);
+      await keys.assertExpiresOnTime("after", 2000);
+      assert(await keys.exists(skewed, "steady"), "a key with a one-hour TTL expired");
+    });
+  });
+}
+
+/** Fetches `path` and returns the response body. */
+async function fetchText(cluster: IdleCluster, node: SimNode, path: string): Promise<string> {
+  const response = await cluster.fetch(node, path);
+  let text: string | undefined;
+  response.text().then((read) => text = read);
+  await cluster.until(`the body of ${path}`, 1000, () => text !== undefined);
+  return text!;
+}
+
+Deno.test("the reported TTL counts down in an idle partition", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const keys = new Keys(cluster);
+    const putMs = await keys.put(cluster.nodes[0], "k", 20_000);
+    for (const idleMs of [15_000, 1000]) {
+      await cluster.run(idleMs);
+      for (const node of cluster.nodes) {
+        for (const path of ["/key/k", "/key/k?consistency=stale", "/keys", "/keys?keysOnly"]) {
+          const text = await fetchText(cluster, node, path);
+          const ttlMs = Number(/"ttlMs":(\d+)/.exec(text)?.[1]);
+          const remainingMs = putMs + 20_000 - cluster.scheduler.nowMs;
+          // A follower observes an entry's timestamp only at its next tick.
+          assert(
+            Math.abs(ttlMs - remainingMs) < 100,
+            `${node.name} ${path}: TTL is ${ttlMs}, expected ${remainingMs}`,
+          );
+        }
+      }
+    }
+  });
+});
+
+Deno.test("keys do not expire early after a leader was elected with a slow disk", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const keys = new Keys(cluster);
+    const slow = cluster.nodes.find((node) => node !== findLeader(cluster))!;
+    const other = cluster.nodes.find((node) => node !== slow)!;
+    // The other votes arrive long before the candidate's own vote is durable.
+    slow.slowSyncs(400, 1000);
+    await transferLeadership(cluster, slow);
+    await cluster.run(1000);
+    const putMs = await keys.put(slow, "k", 2000);
+    await transferLeadership(cluster, other);
+    await cluster.run(putMs + 1900 - cluster.scheduler.nowMs);
+    assert(await keys.exists(slow, "k"), "the key expired early under the next leader");
+  });
+});

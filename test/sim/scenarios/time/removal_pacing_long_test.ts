@@ -1,0 +1,33 @@
+// Tests that mass expiry and range deletion wait for the readers of the watch history.
+
+import { assert, assertEquals } from "@std/assert";
+import { HISTORY_EVENTS_MAX } from "../../../../src/base/limits.ts";
+import { OPTIONS, put, txn, withServices } from "../../service_calls.ts";
+
+/** More keys than the history holds changes. */
+const KEYS = 1.25 * HISTORY_EVENTS_MAX;
+const BATCH = 4096;
+const ALL = { kind: "prefix", prefix: "" };
+
+for (const [cause, place] of [["expiry", 1], ["range deletion", 0]]) {
+  const role = place === 0 ? "leader" : "follower";
+  Deno.test(`a slow reader of a ${role} misses nothing of a large ${cause}`, () =>
+    withServices({ partitions: 1 }, async ({ apis, leaderOf, sleep }) => {
+      const api = apis[(leaderOf(1) + place) % 3];
+      const expiry = cause === "expiry" ? { kind: "after", ttlMs: 3000 } : { kind: "none" };
+      let revision;
+      for (let at = 0; at < KEYS; at += BATCH) {
+        const puts = Array.from({ length: BATCH }, (_, i) => put(`${at + i}`, "", { expiry }));
+        revision = (await api.write(txn(puts), undefined, OPTIONS)).applied.appliedIndex;
+      }
+      if (cause !== "expiry") void api.clear(1, "", undefined, undefined, OPTIONS);
+      let count = 0;
+      for (let position = { revision, subIndex: 0xffffffff }; count < KEYS; await sleep(100)) {
+        const batch = await api.events(1, position, ALL, true).result;
+        assert(batch.ok, `after ${count} changes: ${batch.detail}`);
+        count += batch.events.length;
+        position = batch.position;
+      }
+      assertEquals(count, KEYS);
+    }));
+}

@@ -18,7 +18,7 @@ function setUp() {
     while (keep(1000, 0, 0, 0));
     return nowMs - sinceMs;
   };
-  return { keep, measureHoldMs };
+  return { keep, measureHoldMs, notePeerTry: () => detector.notePeerTry(nowMs) };
 }
 
 Deno.test("a node is not slow if it is alone, briefly busy, or as busy as a peer", () => {
@@ -43,4 +43,16 @@ Deno.test("a node whose pressure has followed its leaderships takes them back an
     false,
     false,
   ]);
+});
+
+Deno.test("a node that only has somewhat more work than its peers is not slow", () => {
+  assertEquals(setUp().keep(9000, 0.55, 0.12, 0), false);
+});
+
+Deno.test("a hot partition that a peer has given up is not passed on, but two nodes can be slow", () => {
+  const [heir, other] = [setUp(), setUp()];
+  heir.keep(3000, 0, 0.9, 0);
+  other.keep(1800, 0.9, 0, 0);
+  for (const { notePeerTry } of [heir, other]) notePeerTry();
+  assertEquals([heir.keep(30_000, 0.9, 0), other.keep(1000, 0.9, 0, 0)], [false, true]);
 });

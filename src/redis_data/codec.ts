@@ -156,7 +156,7 @@ export function measureJson(collection: InlineCollection): number {
       add(id);
       values.forEach(add);
     }
-    for (const { pending } of collection.groups.values()) count += 2 * pending.length;
+    for (const [, { pending }] of collection.groups) count += 2 * pending.length;
   } else if (collection instanceof SortedSet) {
     for (const member of collection.members()) add(member);
   } else if (collection instanceof Map) {

@@ -11,7 +11,7 @@ import {
   type StreamId,
   ZERO_ID,
 } from "./stream_id.ts";
-import type { ConsumerGroup, PendingItems } from "./stream_group.ts";
+import { ConsumerGroup } from "./stream_group.ts";
 import { readRange } from "./large_collections.ts";
 import type { Steps } from "./steps.ts";
 import { Cost, spend } from "./budget.ts";
@@ -34,11 +34,19 @@ export interface Trimming {
   readonly countMax: number;
 }
 
+/** Consumer groups by name. A `Map` is one. */
+export interface Groups extends Iterable<[string, ConsumerGroup]> {
+  readonly size: number;
+  get(name: string): ConsumerGroup | undefined;
+  has(name: string): boolean;
+  set(name: string, group: ConsumerGroup): unknown;
+  delete(name: string): boolean;
+}
+
 export class Stream {
   /** Entries in ID order. */
   readonly entries: ItemsById<Entry>;
-  /** Consumer groups by name. */
-  readonly groups: Map<string, ConsumerGroup>;
+  readonly groups: Groups;
   /** Last generated ID. Invariant: no entry has a greater ID. */
   last = ZERO_ID;
   /** Number of entries ever added. */
@@ -46,7 +54,7 @@ export class Stream {
   /** Greatest ID removed by XDEL. Trimming does not update it. */
   deleted = ZERO_ID;
 
-  constructor(entries: ItemsById<Entry> = [], groups: Map<string, ConsumerGroup> = new Map()) {
+  constructor(entries: ItemsById<Entry> = [], groups: Groups = new Map()) {
     this.entries = entries;
     this.groups = groups;
   }
@@ -83,14 +91,11 @@ export class Stream {
     return position === undefined ? undefined : this.entries.at(position);
   }
 
-  /** Creates the pending entries list of a new group. */
-  pendingFor(_group: string): PendingItems {
-    return [];
-  }
-
-  /** Removes a group. Returns false if it did not exist. */
-  removeGroup(name: string): boolean {
-    return this.groups.delete(name);
+  /** Adds a group without consumers. No group must have that name. */
+  addGroup(name: string, last: StreamId, read: number | undefined): ConsumerGroup {
+    const group = new ConsumerGroup(last, read);
+    this.groups.set(name, group);
+    return group;
   }
 
   /**

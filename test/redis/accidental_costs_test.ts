@@ -4,7 +4,11 @@ import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { crc32, zstdCompressSync } from "node:zlib";
 import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { readValue } from "../../src/redis/collections/accessor.ts";
-import { withBudget } from "../../src/redis_data/budget.ts";
+import { spentFraction, withBudget } from "../../src/redis_data/budget.ts";
+import { copyInto } from "../../src/redis_data/conversion.ts";
+import { LargeStream } from "../../src/redis_data/large_stream.ts";
+import { Stream } from "../../src/redis_data/stream.ts";
+import { CollectionEditBuilder } from "../../src/store/mod.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -83,4 +87,20 @@ Deno.test("trimming a small share of a large sorted set changes its key once", a
   await client.call("WATCH", "z");
   for (let i = 0; i < 20; i++) assertEquals(await client.call("ZSCORE", "z", "member-7"), null);
   assertEquals((await replies(client, "MULTI", "ZCARD z", "EXEC")).at(-1), [8899]);
+});
+
+Deno.test("using one group of a stream takes the same work beside a thousand others", () => {
+  const [few, many] = [2, 1000].map((count) => {
+    const inline = new Stream();
+    for (let i = 0; i < count; i++) inline.addGroup(`g${i}`, `${i}-0`, i);
+    const builder = new CollectionEditBuilder([]);
+    Array.from(copyInto(builder, inline));
+    return withBudget(() => {
+      const stream = new LargeStream(builder);
+      assertEquals(stream.groups.get("g1").last, "1-0");
+      stream.flush();
+      return spentFraction();
+    });
+  });
+  assertEquals(many, few);
 });

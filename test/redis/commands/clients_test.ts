@@ -75,7 +75,11 @@ function createClients(...properties) {
     const line = { close: () => closed.push(i + 1) };
     return Object.assign(new Client(i + 1, `remote:${i + 1}`, "local:1", false, 0, line), own);
   });
-  const context = { clients: () => clients, clock: new ManualClock() };
+  const context = {
+    clients: () => clients,
+    findClient: (id) => clients.find((client) => client.id === id),
+    clock: new ManualClock(),
+  };
   const send = (kind, request) =>
     show(handle(kind, `CLIENT ${request}`, { client: clients[0], context }));
   const list = (field, filter = "") =>

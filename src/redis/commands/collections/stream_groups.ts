@@ -3,7 +3,7 @@
 import { OK } from "../../../redis_data/resp/reply.ts";
 import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { Stream } from "../../../redis_data/stream.ts";
-import { ConsumerGroup } from "../../../redis_data/stream_group.ts";
+import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { parseInteger } from "../arguments.ts";
 import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "../command.ts";
@@ -96,7 +96,7 @@ function create(call: Call): CollectionAccess {
         throw new CommandError("BUSYGROUP Consumer Group name already exists");
       }
       const stream = found ?? new Stream();
-      stream.groups.set(name, new ConsumerGroup(last, read, stream.pendingFor(name)));
+      stream.addGroup(name, last, read);
       if (found === undefined) collections.replace(key, "stream", stream);
       else collections.changed(key);
       return OK;
@@ -117,7 +117,7 @@ function destroy({ words: [, key, name] }: Call): CollectionAccess {
   return {
     keys: [key],
     run: (collections) => {
-      if (!requireStream(collections, key).removeGroup(name)) return 0;
+      if (!requireStream(collections, key).groups.delete(name)) return 0;
       collections.changed(key);
       return 1;
     },

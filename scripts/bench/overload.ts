@@ -28,6 +28,8 @@ const IN_FLIGHT = 384;
 const NORMAL_MS = 1000;
 const RECOVERY_MS_MAX = 60_000;
 const STEP_MS = 10;
+/** Time in which V8 compiles a node, and a new cluster balances its leaders. */
+const WARM_UP_MS = 20_000;
 
 const flags = partsAndFlags(
   `usage: deno task bench overload [${WORKLOADS.join("|")} …] [--cores N] [--times N,…] ` +
@@ -104,7 +106,7 @@ async function measure(kind: string, checkout: string | undefined) {
   const etcd = kind === "etcd" ? stack.use(await EtcdCluster.start(3)) : undefined;
   const cluster = etcd
     ? undefined
-    : stack.use(TestCluster.start({ nodes: 3, redis: true, checkout }));
+    : stack.use(TestCluster.start({ nodes: 3, partitions: 8, redis: true, checkout }));
   await cluster?.ready(120_000);
   const hosts = etcd?.clients.map((url) => new URL(url).host) ??
     cluster!.nodes.map(({ http }) => http);
@@ -113,9 +115,11 @@ async function measure(kind: string, checkout: string | undefined) {
   const generator = new Generator(await connectWorkload(kind, target, stack));
   const bystander = cluster && stack.use(await Bystander.start(cluster));
   // The compiler does its work before the quota applies.
-  await generator.runClosedLoop(STEP_DURATION_MS);
+  await generator.runClosedLoop(etcd ? STEP_DURATION_MS : WARM_UP_MS);
   const pids = etcd?.pids.values() ?? cluster!.nodes.map(({ process }) => process!.pid);
   for (const pid of pids) quotas.limit(pid);
+  // The gates need a moment to adapt to the quota.
+  await generator.runClosedLoop(STEP_DURATION_MS);
   const capacity = await generator.measureGoodput(
     STEP_DURATION_MS,
     generator.runClosedLoop(STEP_DURATION_MS),

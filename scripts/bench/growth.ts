@@ -5,7 +5,7 @@
 //   deno task bench growth [keys|members|consumers|listeners|partitions …] [--only REGEXP]
 //     [--nodes 1] [--all]
 //
-// `--only` selects inputs, and `--all` prints those that pass too.
+// `--only` selects inputs, and `--all` prints each result as it is measured. It needs Linux.
 
 import { AXES, type Axis, BASE_SIZES, FACTORS } from "./growth/axes.ts";
 import { findExcess, mayBeLinear } from "./growth/complexity.ts";
@@ -77,11 +77,15 @@ for (const axis of flags.parts as readonly Axis[]) {
     stack.use(new Subject({ ...BASE_SIZES, [axis]: factor * BASE_SIZES[axis] }, flags.nodes))
   );
   await Promise.all(subjects.map((subject) => subject.open()));
-  for (const input of inputs) rows.push(await measure(subjects, axis, input));
-  console.error(`${axis}: done after ${Math.round(performance.now() / 1000)} s`);
+  for (const input of inputs) {
+    const row = await measure(subjects, axis, input);
+    rows.push(row);
+    const seconds = (performance.now() / 1000).toFixed(1);
+    if (flags.all) console.log([`${seconds} s`, ...Object.values(row)].join(" | "));
+  }
 }
 const failed = rows.filter((row) => row["grows too fast"] !== undefined);
-printTable(flags.all ? rows : failed);
+printTable(failed);
 console.log(`${inputs.length} inputs on ${flags.parts.length} axes; ${failed.length} failures`);
 writeJson("growth", rows);
 Deno.exitCode = failed.length > 0 ? 1 : 0;

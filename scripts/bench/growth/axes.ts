@@ -5,7 +5,7 @@ import { FIXTURES as STALL_FIXTURES } from "../stalls/redis_inputs.ts";
 /** The smallest size along each axis. */
 export const BASE_SIZES = {
   keys: 2000,
-  members: 1000,
+  members: 500,
   consumers: 100,
   listeners: 20,
   partitions: 2,

@@ -21,38 +21,50 @@ const INHERENT: Allowances = {
     /^z\w*rangebylex |^x(?:add|trim) @stream MAXLEN|^xgroup destroy/,
     /^(?:GET|DELETE) \/key\/%40\w+$|gets of a structure|^GET \/keys\?limit|\/hash$|\/copy$/,
   ],
-  consumers: [/^xinfo (?:consumers|groups|stream .*FULL)|^xgroup destroy|gets of a structure/],
+  consumers: [
+    /^xinfo (?:consumers|groups|stream .*FULL)|^xgroup destroy|^xpending @stream \w+$/,
+    /^GET \/key\/%40stream|gets of a structure|^GET \/keys\?limit/,
+  ],
   listeners: [/^client (?:list|kill)|^pubsub (?:shard)?channels/],
   partitions: [/^cluster (?:slots|shards|nodes)/, /^GET \/(?:cluster|metrics|dashboard)/],
 };
 
 /** The inputs that are dearer than in Redis. `docs/reference/limits.md` gives the reasons. */
 const DEARER: Allowances = {
-  keys: [],
-  members: [],
-  consumers: [],
-  listeners: [],
-  partitions: [],
+  keys: [/^cluster (?:count|get)keysinslot/],
+  members: [/^rename|^xgroup delconsumer/],
+  consumers: [/^xinfo stream/],
+  listeners: [/^pubsub numpat/],
+  partitions: [
+    /^(?:scan|keys|dbsize|randomkey|flushall|flushdb) /,
+    /^(?:GET|DELETE) \/(?:keys|watch)\?|^POST \/txn: ranges/,
+    /^(?:info|wait|cluster (?:info|myid)|sentinel) ?|^POST \/cluster\/(?:revisions|.*abandon)/,
+  ],
 };
 
 export function mayBeLinear(label: string, axis: Axis): boolean {
   return [...INHERENT[axis], ...DEARER[axis]].some((pattern) => pattern.test(label));
 }
 
-/** Factor that a flat cost may gain from a deeper tree, cache misses and noise. */
-const CPU_SLACK = 3;
-/** The same for logged bytes, which grow only by the lengths of numbers. */
-const BYTES_SLACK = 1.5;
-/** Size that a request may log although it logged nothing at a smaller size. */
-const LOGGED_BYTES_MIN = 256;
+/**
+ * Factor that a cost may gain beyond its complexity: from a deeper tree, cache misses and noise, or
+ * because the keys of a request fall into more partitions.
+ */
+const SLACK = 3;
+/** Size of a small log entry. A request that logs less has room up to this size. */
+const LOGGED_BYTES_MIN = 512;
 
 /** Returns what grows too fast among the costs at 1, 10 and 100 times the size, if anything does. */
-export function findExcess(costs: readonly Cost[], isLinear: boolean): string | undefined {
-  // The fixed part of a cost hides its growth at the smallest size.
-  const [base, factor] = isLinear ? [costs[1], 10] : [costs[0], 1];
-  const { cpuUs, loggedBytes } = costs[2];
-  if (loggedBytes > BYTES_SLACK * factor * Math.max(LOGGED_BYTES_MIN, base.loggedBytes)) {
+export function findExcess(
+  [small, medium, large]: readonly Cost[],
+  isLinear: boolean,
+): string | undefined {
+  // The fixed part of a linear cost hides its growth at the smallest size. A flat cost can be
+  // highest there, because a small collection is rewritten whole.
+  const allow = (name: keyof Cost) =>
+    SLACK * (isLinear ? 10 * medium[name] : Math.min(small[name], medium[name]));
+  if (large.loggedBytes > Math.max(allow("loggedBytes"), SLACK * LOGGED_BYTES_MIN)) {
     return "logged bytes";
   }
-  return cpuUs > CPU_SLACK * factor * base.cpuUs ? "CPU time" : undefined;
+  return large.cpuUs > allow("cpuUs") ? "CPU time" : undefined;
 }

@@ -23,6 +23,7 @@ const FURTHER_TEMPLATES: readonly string[] = [
   "lrem @list 1 9",
   "xadd @stream MINID 1-1 * f v",
   "xtrim @stream MINID 1-2",
+  "xinfo stream @stream",
   "zrange @zset -4 -1",
   "zrangebyscore @zset -inf +inf LIMIT 0 4",
   "zremrangebyscore @zset -inf 1",
@@ -38,7 +39,7 @@ const MERELY_LARGE = /\$huge|^eval\S* \$|^PSUBSCRIBE|nesting|1 MiB|large reads/;
 
 function shrinkTemplate(template: string): string {
   const requests = [...new Set(template.split(" ; "))].join(" ; ");
-  return requests.replace(/(?<=@)\w+/g, findStandIn)
+  return requests.replace(/(?<=@)\w+/g, findStandIn).replace(" 8000000 ", " 8 ")
     .replace("$digits", "1").replace("$source", "return").replace(/\$\w+/g, "m1");
 }
 

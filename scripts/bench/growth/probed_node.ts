@@ -1,8 +1,6 @@
-// A node that reports what it has spent. For each byte that it reads from the Unix socket
-// `DATA_DIRECTORY.probe`, it sends two doubles: the CPU time of its main thread in microseconds,
-// and the size of the entries that it has logged.
+// A node that reports the size of the entries that it has logged. It sends that as a double for
+// each byte that it reads from the Unix socket `DATA_DIRECTORY.probe`.
 
-import process from "node:process";
 import { startNode } from "../../../src/main.ts";
 import { SharedGroupLog } from "../../../src/replica/group_storage.ts";
 
@@ -16,8 +14,7 @@ SharedGroupLog.prototype.append = function (record, done) {
 async function respond(listener: Deno.UnixListener): Promise<void> {
   using connection = await listener.accept();
   while (await connection.read(new Uint8Array(1)) !== null) {
-    const { user, system } = process.threadCpuUsage();
-    await connection.write(new Uint8Array(Float64Array.of(user + system, loggedBytes).buffer));
+    await connection.write(new Uint8Array(Float64Array.of(loggedBytes).buffer));
   }
 }
 

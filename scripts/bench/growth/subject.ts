@@ -18,6 +18,11 @@ export interface Sample extends Cost {
   readonly error: string | undefined;
 }
 
+/** Returns the CPU time of a process's main thread. Other sources count only whole ticks. */
+function readCpuUs(pid: number): number {
+  return parseInt(Deno.readTextFileSync(`/proc/${pid}/schedstat`)) / 1000;
+}
+
 export class Subject implements AsyncDisposable {
   readonly #cluster: TestCluster;
   readonly #sizes: Sizes;
@@ -123,16 +128,19 @@ export class Subject implements AsyncDisposable {
   }
 
   async #readProbes(): Promise<Cost> {
-    let [cpuUs, loggedBytes] = [0, 0];
+    let loggedBytes = 0;
     for (const probe of this.#probes) {
-      const numbers = new Float64Array(2);
+      const numbers = new Float64Array(1);
       await probe.write(Uint8Array.of(0));
       if (await probe.read(new Uint8Array(numbers.buffer)) === null) {
         throw new Error("Cannot measure: a node has died");
       }
-      cpuUs += numbers[0];
-      loggedBytes += numbers[1];
+      loggedBytes += numbers[0];
     }
+    const cpuUs = this.#cluster.nodes.reduce(
+      (sum, { process }) => sum + readCpuUs(process!.pid),
+      0,
+    );
     return { cpuUs, loggedBytes };
   }
 

@@ -34,6 +34,7 @@ function createColocation(nodeId = "a", state = {}) {
     transport: {
       isUsable: (id) => id !== down,
       closestMs: (id) => state.distancesMs?.[id] ?? 1,
+      distanceMs: (id) => state.recentMs?.[id] ?? state.distancesMs?.[id] ?? 1,
     },
     topology: {
       map: { level, leaderPlacement, partitions, members: [], replication: 3 },
@@ -69,6 +70,16 @@ Deno.test("a busy node uses the proxy if it is near and can pool the transaction
     const found = colocation.findCoordinator(callIn(...partitions), true, isBusy);
     assertEquals(found, expected, JSON.stringify([partitions, isBusy, state]));
   }
+});
+
+Deno.test("a proxy that has been near stays in use while overload delays its responses", () => {
+  const recentMs = {};
+  const { colocation } = createColocation("a", { recentMs });
+  const found = [40, 150, 700, 40].map((roundTripMs) => {
+    recentMs.c = roundTripMs;
+    return colocation.findCoordinator(callIn(1, 3), true, true);
+  });
+  assertEquals(found, ["c", "c", undefined, "c"]);
 });
 
 Deno.test("a transaction without the time to outwait a failover stays out of the pool", () => {

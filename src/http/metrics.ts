@@ -128,7 +128,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   );
   families.timed(
     "apply_duration_seconds",
-    "Time to apply one batch of committed entries of a Raft group.",
+    "Time to apply one slice of committed entries of a Raft group.",
     meters.apply,
   );
   families.timed(

@@ -111,8 +111,8 @@ function describeStream(call: Call): CollectionAccess {
   })(call);
 }
 
-function describeGroups(stream: Stream): Reply {
-  return sortedGroups(stream).map(([name, group]) =>
+function describeGroups(stream: Stream): Steps<Reply> {
+  return mapInSteps(sortedGroups(stream), ([name, group]) =>
     new MapReply([
       ["name", name],
       ["consumers", group.seenMs.size],
@@ -120,8 +120,7 @@ function describeGroups(stream: Stream): Reply {
       ["last-delivered-id", group.last],
       ["entries-read", group.read ?? null],
       ["lag", stream.lagOf(group) ?? null],
-    ])
-  );
+    ]));
 }
 
 function describeConsumers({ words: [, key, name] }: Call): CollectionAccess {

@@ -29,13 +29,15 @@ Deno.test("a rejected call stops early, so that its outcome stays none", () => {
   for (const ms of [0.5, 240_001, NaN]) assertThrows(() => checkedTimeoutMs(ms), RangeError);
 });
 
-Deno.test("under overload, only a renewal is still sent just before its deadline", () => {
-  const isLate = (nowMs, isOverloaded, request = {}) => {
+Deno.test("under overload, only renewals and reads are still sent just before their deadline", () => {
+  const isLate = (nowMs, isOverloaded, request = { kind: "session" }) => {
     const call = { startedMs: 0, deadlineMs: 3000, nowMs, outcome: { value: "none" }, request };
     return isTooLate(call, isOverloaded);
   };
   assertEquals([isLate(2900, false), isLate(2900, true), isLate(1500, true)], [false, true, false]);
-  assertEquals(isLate(2900, true, { isUrgent: true }), false);
+  for (const request of [{ kind: "session", isUrgent: true }, { kind: "read" }]) {
+    assertEquals(isLate(2900, true, request), false);
+  }
 });
 
 Deno.test("a deadline error counts the attempts and names the last error", () => {

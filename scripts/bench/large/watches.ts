@@ -31,10 +31,12 @@ export async function measureWatches(scale: number): Promise<Outcome> {
   /** The keys that have been written, and that their watch has not reported yet. */
   const awaited = new Set<string>();
   const counts = { writes: 0, unexpected: 0, ended: 0 };
+  let failure: string | undefined;
 
   const follow = async (prefix: string, body: ReadableStream<BufferSource>) => {
     const text = body.pipeThrough(new TextDecoderStream());
     for await (const { event, data } of text.pipeThrough(new EventSourceParserStream())) {
+      if (event === "error") failure ??= data;
       if (event !== "put") continue;
       const { key } = JSON.parse(data);
       if (!key.startsWith(prefix) || !awaited.delete(key)) counts.unexpected++;
@@ -44,7 +46,8 @@ export async function measureWatches(scale: number): Promise<Outcome> {
     const prefix = `user/${i}/`;
     const response = await fetch(`http://${watched.http}/watch?prefix=${prefix}`);
     if (!response.ok) throw new Error(`Cannot open a watch: ${await response.text()}`);
-    void follow(prefix, response.body!).catch(() => {}).finally(() => counts.ended++);
+    void follow(prefix, response.body!).catch((error) => failure ??= String(error))
+      .finally(() => counts.ended++);
   });
   const write = (i: number) => {
     const key = `user/${i}/${counts.writes++}`;
@@ -54,18 +57,20 @@ export async function measureWatches(scale: number): Promise<Outcome> {
 
   const [startedMs, durationMs] = [performance.now(), scale * DURATION_MS];
   const cpuBeforeMs = cpuMs(watched.process!.pid);
-  const failover = sleep(durationMs / 2).then(async () => {
-    await cluster.kill(others[0]);
-    await sleep(DOWN_MS);
-    cluster.spawn(others[0]);
-  });
-  while (performance.now() - startedMs < durationMs) {
-    await Promise.all([write(Math.floor(Math.random() * count)), sleep(WRITE_INTERVAL_MS)]);
-  }
-  await failover;
+  const writeUntil = async (endMs: number) => {
+    while (performance.now() - startedMs < endMs && counts.ended === 0) {
+      await Promise.all([write(Math.floor(Math.random() * count)), sleep(WRITE_INTERVAL_MS)]);
+    }
+  };
+  await writeUntil(durationMs / 2);
+  await cluster.kill(others[0]);
+  await writeUntil(durationMs / 2 + DOWN_MS);
+  cluster.spawn(others[0]);
+  await writeUntil(durationMs);
   const cores = (cpuMs(watched.process!.pid) - cpuBeforeMs) / (performance.now() - startedMs);
-  await runInGroups(count, write);
-  await until("all events arrive", WAIT_MS_MAX, () => awaited.size === 0).catch(() => {});
+  if (counts.ended === 0) await runInGroups(count, write);
+  const isOver = () => awaited.size === 0 || counts.ended > 0;
+  await until("all events arrive", WAIT_MS_MAX, isOver).catch(() => {});
   const row = {
     watches: count,
     seconds: Math.round((performance.now() - startedMs) / 1000),
@@ -73,6 +78,7 @@ export async function measureWatches(scale: number): Promise<Outcome> {
     missed: awaited.size,
     "cores of their node": cores.toFixed(2),
     "peak MiB": Math.round(peakResidentBytes(watched.process!.pid) / 2 ** 20),
+    failure,
   };
   return { rows: [row], holds: awaited.size + counts.unexpected + counts.ended === 0 };
 }

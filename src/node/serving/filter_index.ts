@@ -45,9 +45,13 @@ export class FilterIndex<Watcher extends { readonly filter: WatchFilter }> {
     return found;
   }
 
+  listAll(): Watcher[] {
+    return [...this.#byKey.values(), ...this.#byPrefix.values()].flatMap((set) => [...set]);
+  }
+
   /** Removes and returns all watchers. */
   takeAll(): Watcher[] {
-    const all = [...this.#byKey.values(), ...this.#byPrefix.values()].flatMap((set) => [...set]);
+    const all = this.listAll();
     this.#byKey.clear();
     this.#byPrefix.clear();
     this.#lengths.clear();

@@ -7,7 +7,9 @@ import {
   encodeEventsRequest,
 } from "../../../../src/node/peer/watch_codec.ts";
 import { WHOLE_REVISION } from "../../../../src/store/mod.ts";
+import { testSeed } from "../../../support/seed.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
+import { SeededRandom } from "../../random.ts";
 import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
 
 Deno.test("a node forwards writes while its long polls are at their limit", async () => {
@@ -60,5 +62,40 @@ Deno.test("watches of remote partitions stay open through a failover, and miss n
     for (const [i, text] of texts.entries()) {
       const seen = text.match(/event: error|(?<="key":")[^"]*/g);
       assertEquals(seen, [`user/${i}/before`, `user/${i}/after`]);
+    }
+  }));
+
+Deno.test("many watches get each change once and resume from their cursors, beside bursts and crashes", () =>
+  withSdkCluster({ nodes: 5, partitions: 6 }, async ({ cluster, fetch, connect }) => {
+    const random = new SeededRandom(testSeed());
+    const [home, ...others] = cluster.nodes;
+    const watches = Array.from(
+      { length: 40 },
+      (_, i) => ({ prefix: `u${i}/`, text: "", keys: [] }),
+    );
+    const open = async (watch) => {
+      const after = [...watch.text.matchAll(/^id: (.*)\n(?:.+\n)*\n/gm)].at(-1)?.[1] ?? "";
+      const { body } = await fetch(
+        `http://${home.name}:80/watch?prefix=${watch.prefix}&after=${after}`,
+      );
+      watch.stop = new AbortController();
+      const write = (chunk) => void (watch.text += new TextDecoder().decode(chunk));
+      body.pipeTo(new WritableStream({ write }), { signal: watch.stop.signal }).catch(() => {});
+    };
+    await Promise.all(watches.map(open));
+    await using kv = await connect();
+    for (let step = 0; step < 120; step++) {
+      const watch = random.pick(watches);
+      watch.keys.push(`${watch.prefix}${step}`);
+      await kv.set(watch.keys.at(-1), step);
+      await sleep(random.pick([0, 0, 20, 1200]));
+      if (step % 10 === 0) watch.stop.abort(), await sleep(10), await open(watch);
+      if (step % 40 === 15) others[step % 4].crash(), await sleep(1000), others[step % 4].start();
+      if (step % 40 !== 30) continue;
+      await Promise.all(Array.from({ length: 1500 }, (_, i) => kv.set(`{${step}}burst${i}`, i)));
+    }
+    await sleep(2000);
+    for (const { text, keys } of watches) {
+      assertEquals((text.match(/event: error|(?<="key":")[^"]*/g) ?? []).sort(), keys.sort());
     }
   }));

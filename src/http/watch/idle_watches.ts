@@ -1,0 +1,123 @@
+// Waits for changes in place of a node's idle watches. A prefix watch otherwise has a pending read
+// in every partition, so 10,000 watches of 64 partitions would keep a gigabyte of small objects.
+//
+// One reader per partition follows all keys, and wakes the watches that a change matches. It
+// delivers nothing: a woken watch reads that partition by itself, with its own rights, until it is
+// idle again. A reader that fails or cannot keep up wakes all watches, so it never costs one its
+// history.
+//
+// Invariant: no change up to a reader's position matches a sleeper after the sleeper's own position.
+
+import type { PartitionId } from "../../base/ids.ts";
+import { isFullBatch } from "../../node/routing/watch_source.ts";
+import type { NodeService, PendingEvents } from "../../node/service.ts";
+import { FilterIndex } from "../../node/serving/filter_index.ts";
+import { isAfter } from "../../node/serving/watch_hub.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { WatchFilter, WatchPosition } from "../../store/types.ts";
+
+/** Time for which a reader may find no replica. It outlasts a failover. */
+const FAILING_MS_MAX = 2000;
+/** Time for which a reader may get only full batches. */
+const LAGGING_MS_MAX = 250;
+/** Time for which watches read a partition by themselves after its reader has given up. */
+const PAUSE_MS = 10_000;
+
+const ALL_KEYS: WatchFilter = { kind: "prefix", prefix: "" };
+
+/** A watch that does not read some of its partitions. */
+export interface Sleeper {
+  readonly filter: WatchFilter;
+  /**
+   * Resumes reading a partition, unless the watch reads it already. No change up to `position`
+   * matches the watch.
+   */
+  wake(partition: PartitionId, position: WatchPosition): void;
+}
+
+interface Reader {
+  position: WatchPosition;
+  pending?: PendingEvents;
+}
+
+export class IdleWatches {
+  readonly #service: Pick<NodeService, "events">;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #sleepers = new FilterIndex<Sleeper>();
+  readonly #readers = new Map<PartitionId, Reader>();
+  readonly #pausedUntilMs = new Map<PartitionId, number>();
+
+  /** `service` must be able to read all keys. */
+  constructor(service: Pick<NodeService, "events">, clock: Pick<Clock, "monotonicMs">) {
+    this.#service = service;
+    this.#clock = clock;
+  }
+
+  /** Waits for a partition's changes after `position` in the watch's place, if that is possible. */
+  tryAdopt(sleeper: Sleeper, partition: PartitionId, position: WatchPosition): boolean {
+    const reader = this.#readers.get(partition);
+    const mayAdopt = reader === undefined
+      ? this.#clock.monotonicMs() >= (this.#pausedUntilMs.get(partition) ?? -Infinity)
+      : !isAfter(reader.position, position);
+    if (!mayAdopt) return false;
+    this.#sleepers.add(sleeper);
+    if (reader === undefined) void this.#run(partition, { position });
+    return true;
+  }
+
+  /** Returns the position up to which a partition has no change for those that sleep on it. */
+  findPosition(partition: PartitionId): WatchPosition | undefined {
+    const reader = this.#readers.get(partition);
+    return reader?.pending?.seen() ?? reader?.position;
+  }
+
+  /** Forgets a watch that has ended. */
+  remove(sleeper: Sleeper): void {
+    this.#sleepers.delete(sleeper);
+    if (this.#sleepers.size === 0) this.stop();
+  }
+
+  /** Wakes all watches, and ends the readers. */
+  stop(): void {
+    for (const [partition, reader] of this.#readers) this.#stopReader(partition, reader);
+    this.#sleepers.takeAll();
+  }
+
+  #stopReader(partition: PartitionId, { pending, position }: Reader): void {
+    this.#readers.delete(partition);
+    pending?.cancel();
+    for (const sleeper of this.#sleepers.listAll()) sleeper.wake(partition, position);
+  }
+
+  async #run(partition: PartitionId, reader: Reader): Promise<void> {
+    this.#readers.set(partition, reader);
+    // The watches meet an unexpected error too, and report it.
+    await this.#follow(partition, reader).catch(() => {});
+    if (this.#readers.get(partition) !== reader) return;
+    this.#pausedUntilMs.set(partition, this.#clock.monotonicMs() + PAUSE_MS);
+    this.#stopReader(partition, reader);
+  }
+
+  /** Reads until the reader is stopped or gives up. */
+  async #follow(partition: PartitionId, reader: Reader): Promise<void> {
+    for (let troubledSinceMs: number | undefined;;) {
+      reader.pending = this.#service.events(partition, reader.position, ALL_KEYS, true);
+      const response = await reader.pending.result;
+      reader.pending = undefined;
+      if (this.#readers.get(partition) !== reader) return;
+      if (!response.ok && response.code === "history-gone") return;
+      if (response.ok) {
+        for (const { key } of response.events) {
+          for (const sleeper of this.#sleepers.find(key)) sleeper.wake(partition, reader.position);
+        }
+        reader.position = response.position;
+      }
+      const nowMs = this.#clock.monotonicMs();
+      troubledSinceMs = !response.ok || isFullBatch(response)
+        ? troubledSinceMs ?? nowMs
+        : undefined;
+      const troubledMsMax = response.ok ? LAGGING_MS_MAX : FAILING_MS_MAX;
+      if (nowMs - (troubledSinceMs ?? nowMs) > troubledMsMax) return;
+    }
+  }
+}

@@ -1,0 +1,50 @@
+// Tests the readers that wait for changes in place of idle watches.
+
+import { assertEquals } from "@std/assert";
+import { WATCH_BATCH_EVENTS_MAX } from "../../../src/base/limits.ts";
+import { IdleWatches } from "../../../src/http/watch/idle_watches.ts";
+import { flush, VirtualClock } from "../../support/virtual_clock.ts";
+import { failureOf } from "../fake_node.ts";
+import { at } from "./support.ts";
+
+function setUp() {
+  const clock = new VirtualClock();
+  let resolve;
+  const events = () => (
+    { result: new Promise((done) => resolve = done), seen: () => undefined, cancel: () => {} }
+  );
+  const idle = new IdleWatches({ events }, clock);
+  const woken = [];
+  const adopt = (prefix, revision) => {
+    const wake = (_, position) => woken.push(`${prefix} from ${position.revision}`);
+    return idle.tryAdopt({ filter: { kind: "prefix", prefix }, wake }, 1, at(revision));
+  };
+  const respond = async (response, afterMs = 0) => {
+    clock.nowMs += afterMs;
+    resolve(response);
+    await flush();
+    return woken.splice(0);
+  };
+  return { adopt, respond };
+}
+
+const changes = (revision, keys) => (
+  { ok: true, position: at(revision), events: keys.map((key) => ({ key })) }
+);
+
+Deno.test("a change wakes only the watches that it matches, from before that change", async () => {
+  const { adopt, respond } = setUp();
+  assertEquals([adopt("a", 5), adopt("b", 6), adopt("late", 4)], [true, true, false]);
+  assertEquals(await respond(changes(8, ["c1"])), []);
+  assertEquals(await respond(changes(9, ["b1"])), ["b from 8"]);
+});
+
+Deno.test("a reader that loses its history, finds no replica or lags wakes every watch", async () => {
+  const burst = changes(5, new Array(WATCH_BATCH_EVENTS_MAX).fill("other"));
+  for (const trouble of [failureOf("history-gone"), failureOf("no-leader"), burst]) {
+    const { adopt, respond } = setUp();
+    adopt("a", 5);
+    const woken = [...await respond(trouble), ...await respond(trouble, 5000)];
+    assertEquals([woken, adopt("b", 9)], [["a from 5"], false]);
+  }
+});

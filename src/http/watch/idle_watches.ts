@@ -3,8 +3,8 @@
 //
 // One reader per partition follows all keys, and wakes the watches that a change matches. It
 // delivers nothing: a woken watch reads that partition by itself, with its own rights, until it is
-// idle again. A reader that fails or cannot keep up wakes all watches, so it never costs one its
-// history.
+// idle again. At a local replica, the reader sees each change while it is applied, and so needs no
+// history. A reader that fails or cannot keep up with another node wakes all watches.
 //
 // Invariant: no change up to a reader's position matches a sleeper after the sleeper's own position.
 
@@ -12,13 +12,14 @@ import type { PartitionId } from "../../base/ids.ts";
 import { isFullBatch } from "../../node/routing/watch_source.ts";
 import type { NodeService, PendingEvents } from "../../node/service.ts";
 import { FilterIndex } from "../../node/serving/filter_index.ts";
-import { isAfter } from "../../node/serving/watch_hub.ts";
+import { findPositionBefore, isAfter } from "../../node/serving/watch_hub.ts";
 import type { Clock } from "../../platform/ports.ts";
-import type { WatchFilter, WatchPosition } from "../../store/types.ts";
+import type { WatchPosition } from "../../store/mod.ts";
+import type { WatchEvent, WatchFilter } from "../../store/types.ts";
 
 /** Time for which a reader may find no replica. It outlasts a failover. */
 const FAILING_MS_MAX = 2000;
-/** Time for which a reader may get only full batches. */
+/** Time within which a second full batch shows that a reader is behind, and was not waiting. */
 const LAGGING_MS_MAX = 250;
 /** Time for which watches read a partition by themselves after its reader has given up. */
 const PAUSE_MS = 10_000;
@@ -30,7 +31,7 @@ export interface Sleeper {
   readonly filter: WatchFilter;
   /**
    * Resumes reading a partition, unless the watch reads it already. No change up to `position`
-   * matches the watch.
+   * matches the watch. An entry may be halfway applied during the call.
    */
   wake(partition: PartitionId, position: WatchPosition): void;
 }
@@ -38,6 +39,10 @@ export interface Sleeper {
 interface Reader {
   position: WatchPosition;
   pending?: PendingEvents;
+}
+
+function findReached({ pending, position }: Reader): WatchPosition {
+  return pending?.seen() ?? position;
 }
 
 export class IdleWatches {
@@ -58,7 +63,7 @@ export class IdleWatches {
     const reader = this.#readers.get(partition);
     const mayAdopt = reader === undefined
       ? this.#clock.monotonicMs() >= (this.#pausedUntilMs.get(partition) ?? -Infinity)
-      : !isAfter(reader.position, position);
+      : !isAfter(findReached(reader), position);
     if (!mayAdopt) return false;
     this.#sleepers.add(sleeper);
     if (reader === undefined) void this.#run(partition, { position });
@@ -68,7 +73,7 @@ export class IdleWatches {
   /** Returns the position up to which a partition has no change for those that sleep on it. */
   findPosition(partition: PartitionId): WatchPosition | undefined {
     const reader = this.#readers.get(partition);
-    return reader?.pending?.seen() ?? reader?.position;
+    return reader && findReached(reader);
   }
 
   /** Forgets a watch that has ended. */
@@ -83,9 +88,10 @@ export class IdleWatches {
     this.#sleepers.takeAll();
   }
 
-  #stopReader(partition: PartitionId, { pending, position }: Reader): void {
+  #stopReader(partition: PartitionId, reader: Reader): void {
+    const position = findReached(reader);
     this.#readers.delete(partition);
-    pending?.cancel();
+    reader.pending?.cancel();
     for (const sleeper of this.#sleepers.listAll()) sleeper.wake(partition, position);
   }
 
@@ -100,24 +106,28 @@ export class IdleWatches {
 
   /** Reads until the reader is stopped or gives up. */
   async #follow(partition: PartitionId, reader: Reader): Promise<void> {
-    for (let troubledSinceMs: number | undefined;;) {
-      reader.pending = this.#service.events(partition, reader.position, ALL_KEYS, true);
+    const observe = (event: WatchEvent) => {
+      for (const sleeper of this.#sleepers.find(event.key)) {
+        sleeper.wake(partition, findPositionBefore(event));
+      }
+    };
+    let [failingSinceMs, fullMs] = [Infinity, -Infinity];
+    for (;;) {
+      reader.pending = this.#service.events(partition, reader.position, ALL_KEYS, true, observe);
       const response = await reader.pending.result;
       reader.pending = undefined;
       if (this.#readers.get(partition) !== reader) return;
-      if (!response.ok && response.code === "history-gone") return;
-      if (response.ok) {
-        for (const { key } of response.events) {
-          for (const sleeper of this.#sleepers.find(key)) sleeper.wake(partition, reader.position);
-        }
-        reader.position = response.position;
-      }
       const nowMs = this.#clock.monotonicMs();
-      troubledSinceMs = !response.ok || isFullBatch(response)
-        ? troubledSinceMs ?? nowMs
-        : undefined;
-      const troubledMsMax = response.ok ? LAGGING_MS_MAX : FAILING_MS_MAX;
-      if (nowMs - (troubledSinceMs ?? nowMs) > troubledMsMax) return;
+      if (!response.ok) {
+        failingSinceMs = Math.min(failingSinceMs, nowMs);
+        if (response.code === "history-gone" || nowMs - failingSinceMs > FAILING_MS_MAX) return;
+        continue;
+      }
+      response.events.forEach(observe);
+      reader.position = response.position;
+      failingSinceMs = Infinity;
+      if (isFullBatch(response) && nowMs - fullMs < LAGGING_MS_MAX) return;
+      fullMs = isFullBatch(response) ? nowMs : -Infinity;
     }
   }
 }

@@ -29,7 +29,7 @@ function setUp() {
 }
 
 const changes = (revision, keys) => (
-  { ok: true, position: at(revision), events: keys.map((key) => ({ key })) }
+  { ok: true, position: at(revision), events: keys.map((key) => ({ key, revision, subIndex: 0 })) }
 );
 
 Deno.test("a change wakes only the watches that it matches, from before that change", async () => {
@@ -41,10 +41,18 @@ Deno.test("a change wakes only the watches that it matches, from before that cha
 
 Deno.test("a reader that loses its history, finds no replica or lags wakes every watch", async () => {
   const burst = changes(5, new Array(WATCH_BATCH_EVENTS_MAX).fill("other"));
-  for (const trouble of [failureOf("history-gone"), failureOf("no-leader"), burst]) {
+  const troubles = [[failureOf("history-gone"), 0], [failureOf("no-leader"), 5000], [burst, 10]];
+  for (const [trouble, afterMs] of troubles) {
     const { adopt, respond } = setUp();
     adopt("a", 5);
-    const woken = [...await respond(trouble), ...await respond(trouble, 5000)];
+    const woken = [...await respond(trouble), ...await respond(trouble, afterMs)];
     assertEquals([woken, adopt("b", 9)], [["a from 5"], false]);
   }
+});
+
+Deno.test("large values at intervals wake no watch of other keys", async () => {
+  const { adopt, respond } = setUp();
+  adopt("a", 5);
+  const large = { ...changes(6, []), events: [{ key: "other", value: "v".repeat(1 << 20) }] };
+  for (let i = 0; i < 3; i++) assertEquals(await respond(large, 1000), []);
 });

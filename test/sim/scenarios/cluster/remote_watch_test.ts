@@ -65,9 +65,10 @@ Deno.test("watches of remote partitions stay open through a failover, and miss n
     }
   }));
 
+const random = new SeededRandom(testSeed());
+
 Deno.test("many watches get each change once and resume from their cursors, beside bursts and crashes", () =>
   withSdkCluster({ nodes: 5, partitions: 6 }, async ({ cluster, fetch, connect }) => {
-    const random = new SeededRandom(testSeed());
     const [home, ...others] = cluster.nodes;
     const watches = Array.from(
       { length: 40 },
@@ -97,5 +98,30 @@ Deno.test("many watches get each change once and resume from their cursors, besi
     await sleep(2000);
     for (const { text, keys } of watches) {
       assertEquals((text.match(/event: error|(?<="key":")[^"]*/g) ?? []).sort(), keys.sort());
+    }
+  }));
+
+Deno.test("many idle watches outlast a trim of the history that follows a write of another key", () =>
+  withSdkCluster({ nodes: 1, partitions: 2 }, async ({ cluster, fetch, connect }) => {
+    const [home] = cluster.nodes;
+    const texts = Array.from({ length: 40 }, () => "");
+    await Promise.all(texts.map(async (_, i) => {
+      const { body } = await fetch(`http://${home.name}:80/watch?prefix=user/`);
+      const write = (chunk) => void (texts[i] += new TextDecoder().decode(chunk));
+      body.pipeTo(new WritableStream({ write })).catch(() => {});
+    }));
+    await using kv = await connect();
+    await sleep(2500);
+    const { hosting } = home.process.running.node;
+    const { store } = hosting.data(2).data;
+    // From now on, the history keeps nothing that was applied before a read.
+    const history = store.history.bind(store);
+    store.history = () => undefined;
+    await Promise.all(Array.from({ length: 20 }, (_, i) => kv.set(`other/${i}`, i)));
+    store.history = history;
+    await Promise.all(Array.from({ length: 6 }, (_, i) => kv.set(`user/${i}`, i)));
+    await sleep(100);
+    for (const text of texts) {
+      assertEquals(text.match(/event: (?:put|error)/g), Array(6).fill("event: put"));
     }
   }));

@@ -50,6 +50,8 @@ export class LoopbackCluster implements AsyncDisposable {
   /** Paths and query strings of all requests received. */
   readonly asked: string[] = [];
   cut: Cut = () => undefined;
+  /** Returns a promise for which a request waits, if it should. */
+  delay: (path: string) => Promise<unknown> | undefined = () => undefined;
   readonly #server: Deno.HttpServer<Deno.NetAddr>;
   #app;
 
@@ -89,6 +91,7 @@ export class LoopbackCluster implements AsyncDisposable {
     const { pathname, search } = new URL(request.url);
     const path = pathname + search;
     this.asked.push(path);
+    await this.delay(path);
     const limitBytes = this.cut(path);
     if (limitBytes === "refuse") {
       await request.body?.cancel();

@@ -5,6 +5,7 @@ import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "
 import { randomBytes } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { freePorts } from "../../../scripts/support/ports.ts";
+import { until } from "../../../scripts/support/wait.ts";
 import { concatBytes } from "../../../src/base/bytes.ts";
 import { decodeManifest, encodeManifest } from "../../../src/cli/repository/manifest.ts";
 import { selectExpired } from "../../../src/cli/repository/retention.ts";
@@ -244,6 +245,24 @@ Deno.test("two writers share a prefix, and one whose generation is deleted start
   }
   await good(source, "verify", folder.path);
   assertEquals(await restoredValue(folder.path), "second");
+});
+
+Deno.test("a backup goes on taking cuts while it catches up with one", async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  await using agent = startAgent(source, folder.path);
+  await agent.says(/is restorable from/);
+  const countCuts = () => source.asked.filter((path) => path === "/cluster/moment").length;
+  const before = countCuts();
+  const caughtUp = Promise.withResolvers();
+  source.delay = (path) =>
+    path.includes("/changes") && countCuts() > before ? caughtUp.promise : undefined;
+  await until("further cuts are taken", 30_000, () => countCuts() > before + 2)
+    .finally(caughtUp.resolve);
+  await good(source, "put", "a", "late");
+  assertEquals((await agent.stop()).code, 0);
+  await good(source, "verify", folder.path);
+  assertEquals(await restoredValue(folder.path), "late");
 });
 
 Deno.test("a cluster that takes over the addresses gets generations of its own", async () => {

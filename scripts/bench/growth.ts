@@ -25,10 +25,14 @@ const flags = partsAndFlags(
   { only: "", nodes: 1, all: false },
 );
 
-/** Returns the least cost of the samples, because compilation and garbage collection only add. */
-function findLeast(samples: readonly Sample[]): Sample {
+/**
+ * Returns a low cost among the samples, because compilation and garbage collection only add. The
+ * lowest CPU time may lack a time slice that the kernel had not counted yet.
+ */
+function findLowCost(samples: readonly Sample[]): Sample {
+  const timesUs = samples.map(({ cpuUs }) => cpuUs).sort((a, b) => a - b);
   return {
-    cpuUs: Math.min(...samples.map(({ cpuUs }) => cpuUs)),
+    cpuUs: timesUs[Math.ceil((timesUs.length - 1) / 4)],
     loggedBytes: Math.min(...samples.map(({ loggedBytes }) => loggedBytes)),
     error: samples[0].error,
   };
@@ -49,12 +53,12 @@ async function measure(subjects: readonly Subject[], axis: Axis, input: Input) {
   // A first run includes compilation, which would hide the growth of the request's own cost.
   if (!isOnce) await addSamples(2);
   let excess: string | undefined;
-  for (const sampleCount of isOnce ? [1, 1] : ROUNDS) {
+  for (const sampleCount of isOnce ? [1, 2] : ROUNDS) {
     await addSamples(sampleCount);
-    excess = findExcess(samples.map(findLeast), isLinear);
+    excess = findExcess(samples.map(findLowCost), isLinear);
     if (excess === undefined) break;
   }
-  const costs = samples.map(findLeast);
+  const costs = samples.map(findLowCost);
   return {
     axis,
     input: input.label.slice(0, 70),

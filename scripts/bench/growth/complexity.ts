@@ -38,7 +38,7 @@ const DEARER: Allowances = {
   partitions: [
     /^(?:scan|keys|dbsize|randomkey|flushall|flushdb) /,
     /^(?:GET|DELETE) \/(?:keys|watch)\?|^POST \/txn: ranges/,
-    /^(?:info|wait|cluster (?:info|myid)|sentinel) ?|^POST \/cluster\/(?:revisions|.*abandon)/,
+    /^(?:info|config resetstat|wait|cluster (?:info|myid)|sentinel) ?|^POST \/cluster\/(?:revisions|.*abandon)/,
   ],
 };
 

@@ -62,6 +62,14 @@ export async function measureExpiry(scale: number): Promise<Outcome> {
   await backup.status;
   const { restorable }: Listing = JSON.parse(await runKv("backups", repository, "-o", "json"));
   const isRestorable = restorable.some(({ fromMs, toMs }) => fromMs <= dueMs && endedMs <= toMs);
+  if (!isRestorable) {
+    const toSeconds = (atMs: number) => Math.round((atMs - dueMs) / 1000);
+    const intervals = restorable.map(({ fromMs, toMs }) =>
+      `${toSeconds(fromMs)} to ${toSeconds(toMs)}`
+    );
+    console.error(`Restorable, in seconds after the deadline: ${intervals.join(", ")}`);
+    console.error(Deno.readTextFileSync(`${cluster.dir}/backup.log`));
+  }
   const row = {
     keys: count,
     seconds: Math.round((endedMs - dueMs) / 1000),

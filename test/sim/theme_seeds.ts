@@ -7,11 +7,7 @@ import { drawSchedule } from "./schedule.ts";
 import type { ThemeName } from "./themes.ts";
 
 /** The themes of the short suite, which check the most for their cost. */
-export const SMOKE_THEMES: readonly ThemeName[] = [
-  "everything-at-once",
-  "sustained-load",
-  "api-model",
-];
+export const SMOKE_THEMES: readonly ThemeName[] = ["sustained-load", "api-model"];
 
 /** Asserts that no invariant is violated, with the seed that is `offset` after the run's. */
 export async function runThemes(t: Deno.TestContext, themes: readonly ThemeName[], offset = 0) {

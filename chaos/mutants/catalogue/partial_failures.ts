@@ -3,7 +3,7 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const relayTest = killedBy("test/transport/relay_test.ts");
-const availabilityTest = killedBy("test/sim/partial/availability_test.ts");
+const availabilityTest = killedBy("test/sim/partial/availability_long_test.ts");
 const SCENARIO = "deno test -A test/sim/partial/scenario_long_test.ts";
 
 export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
@@ -99,7 +99,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
     name: "dead-members-count-as-voters",
     breaks: "a cluster tolerates as many failures as its living nodes allow",
     seenIn: "the planner of version 0.4, which a third replaced machine brought to a halt",
-    recipe: killedBy("test/sim/fleet/replacements_test.ts")("outlives"),
+    recipe: killedBy("test/sim/fleet/replacements_long_test.ts")("outlives"),
     file: "src/partition/census.ts",
     target: "!isOut(nodeId) || absentVoters.includes(nodeId)",
     replacement: "!isOut(nodeId) || absentVoters.length >= 0",

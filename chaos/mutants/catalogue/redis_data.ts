@@ -38,7 +38,7 @@ export const REDIS_DATA_MUTANTS: readonly Mutant[] = [
     name: "bulk-commands-never-pause",
     breaks: "a command whose work is linear in its input finishes",
     seenIn: "work limits that refuse a request instead of yielding",
-    recipe: killedBy("test/redis/bulk_commands_test.ts")("hundreds"),
+    recipe: killedBy("test/redis/bulk_commands_long_test.ts")("hundreds"),
     file: "src/redis_data/budget.ts",
     target: "  spent.unitsAtPause = spent.units;\n  return true;",
     replacement: "  spent.unitsAtPause = spent.units;\n  return false;",

@@ -62,11 +62,12 @@ export class RangeDeleter {
 
   #step(): void {
     this.#stepsInFlight++;
+    const proposedMs = this.#deps.clock.monotonicMs();
     this.#deps.proposer.proposeOwn({ kind: "clearStep", limit: CLEAR_BATCH_KEYS }, (result) => {
       this.#stepsInFlight--;
       assert(this.#stepsInFlight >= 0, "a proposal must end only once");
       if (result !== undefined && this.#deps.store.isClearing) {
-        this.#deps.pacer.noteBatch(CLEAR_BATCH_KEYS);
+        this.#deps.pacer.noteBatch(CLEAR_BATCH_KEYS, proposedMs);
       }
       // A rejected step, for example during a leadership transfer, is retried on the next tick.
       if (result !== undefined) this.tick();

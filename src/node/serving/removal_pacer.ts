@@ -4,10 +4,15 @@
 // Every replica remembers the oldest position that was read in the last second or two. While a
 // third of the history lies after that position, the leader pauses between full batches. The pause
 // is bounded, and every created key earns one removal, so no reader can make a backlog grow.
+//
+// A continuous backup also needs a consistent cut every second, which fails while the batches of
+// many partitions queue for the CPU. While cuts are taken, the leader pauses after a slow batch.
 
+import { CUT_LAG_MS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Store, WatchPosition } from "../../store/mod.ts";
 import { isAfter } from "./watch_hub.ts";
+import type { WriteBarrier } from "./write_barrier.ts";
 
 /** Length of the two periods whose reads are remembered. */
 const PERIOD_MS = 1000;
@@ -20,10 +25,15 @@ const REPORT_MS = 250;
 /** Most removals in one interval of the followers' reports, which must arrive in time. */
 const BURST_KEYS_MAX = 8000;
 const BURST_MS = 50;
+/** Duration of a batch that does not delay a cut. */
+const PROMPT_BATCH_MS = 20;
+/** Pause after a slower batch, as a multiple of its excess. */
+const SLOW_BATCH_FACTOR = 10;
 
 export class RemovalPacer {
   readonly #clock: Clock;
   readonly #store: Pick<Store, "measureHistoryLag" | "size">;
+  readonly #barrier: Pick<WriteBarrier, "startedMs">;
   /** The oldest position that was read in the current period, and in the one before it. */
   #oldest: [WatchPosition | undefined, WatchPosition | undefined] = [undefined, undefined];
   #period = 0;
@@ -32,9 +42,15 @@ export class RemovalPacer {
    * The pause after the last full batch ends at this time, or when the store has this many keys.
    */
   #pause = { untilMs: -Infinity, untilSize: 0 };
+  #yieldsToCutsUntilMs = -Infinity;
   #burst = { untilMs: -Infinity, keyCount: 0 };
 
-  constructor(clock: Clock, store: Pick<Store, "measureHistoryLag" | "size">) {
+  constructor(
+    clock: Clock,
+    store: Pick<Store, "measureHistoryLag" | "size">,
+    barrier: Pick<WriteBarrier, "startedMs">,
+  ) {
+    this.#barrier = barrier;
     this.#clock = clock;
     this.#store = store;
   }
@@ -57,13 +73,17 @@ export class RemovalPacer {
     this.#reportedUntilMs = this.#clock.monotonicMs() + REPORT_MS;
   }
 
-  /** Records that the leader has applied a full batch of `keyCount` removals. */
-  noteBatch(keyCount: number): void {
+  /** Records that the leader has applied a full batch that it proposed at `proposedMs`. */
+  noteBatch(keyCount: number, proposedMs: number): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#burst.untilMs) this.#burst = { untilMs: nowMs + BURST_MS, keyCount: 0 };
     this.#burst.keyCount += keyCount;
     const untilMs = nowMs + keyCount * PAUSE_MS_PER_KEY;
     this.#pause = { untilMs, untilSize: this.#store.size + keyCount };
+    if (nowMs < this.#barrier.startedMs + CUT_LAG_MS_MAX) {
+      const excessMs = nowMs - proposedMs - PROMPT_BATCH_MS;
+      this.#yieldsToCutsUntilMs = nowMs + SLOW_BATCH_FACTOR * excessMs;
+    }
   }
 
   /** Whether the leader must not propose the next batch yet. */
@@ -71,7 +91,7 @@ export class RemovalPacer {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#burst.untilMs && this.#burst.keyCount >= BURST_KEYS_MAX) return true;
     return nowMs < this.#pause.untilMs && this.#store.size < this.#pause.untilSize &&
-      (nowMs < this.#reportedUntilMs || this.hasLaggingReader);
+      (nowMs < this.#reportedUntilMs || nowMs < this.#yieldsToCutsUntilMs || this.hasLaggingReader);
   }
 
   #advance(): readonly (WatchPosition | undefined)[] {

@@ -49,7 +49,7 @@ export class WriteBarrier {
   #waiting: (() => void)[] = [];
   readonly #waitingCuts = new Set<WaitingCut>();
   #cooldown: TimerHandle | undefined;
-  #startedMs = 0;
+  #startedMs = -Infinity;
   #nextMs = -Infinity;
 
   constructor(deps: WriteBarrierDeps) {
@@ -58,6 +58,11 @@ export class WriteBarrier {
 
   get isActive(): boolean {
     return this.#holders.size > 0;
+  }
+
+  /** The monotonic time at which the barrier was last raised. */
+  get startedMs(): number {
+    return this.#startedMs;
   }
 
   /**

@@ -1,7 +1,9 @@
-// Tests that mass expiry and range deletion wait for the readers of the watch history.
+// Tests that mass expiry and range deletion wait for the readers of the watch history, and for
+// consistent cuts.
 
 import { assert, assertEquals } from "@std/assert";
-import { HISTORY_EVENTS_MAX } from "../../../../src/base/limits.ts";
+import { CUT_LAG_MS_MAX, HISTORY_EVENTS_MAX } from "../../../../src/base/limits.ts";
+import { meterRequests } from "../../cpu_meter.ts";
 import { OPTIONS, put, txn, withServices } from "../../service_calls.ts";
 
 /** More keys than the history holds changes. */
@@ -31,3 +33,22 @@ for (const [cause, place] of [["expiry", 1], ["range deletion", 0]]) {
       assertEquals(count, KEYS);
     }));
 }
+
+Deno.test("cuts are in time for a backup while a mass expiry uses all of the CPU", () =>
+  withServices({ partitions: 8 }, async ({ apis, cluster, sleep, timed }) => {
+    const { nodes, scheduler } = cluster;
+    const [api] = apis;
+    const dueMs = scheduler.nowMs + 20_000;
+    for (let at = 0; at < 160_000; at += BATCH) {
+      const expiry = { kind: "after", ttlMs: Math.round(dueMs - scheduler.nowMs) };
+      const puts = Array.from({ length: BATCH }, (_, i) => put(`${at + i}`, "", { expiry }));
+      assert((await api.transact(txn(puts), undefined, OPTIONS)).ok);
+    }
+    await sleep(dueMs - scheduler.nowMs);
+    using _ = meterRequests(scheduler, new Map(nodes.map(({ name }) => [name, { slowdown: 8 }])));
+    for (let i = 0; i < 3; i++) {
+      await sleep(500);
+      const cut = await timed(api.takeConsistentCut(OPTIONS));
+      assert(cut.ok && cut.ms < CUT_LAG_MS_MAX / 2, `cut ${i} took ${cut.ms} ms`);
+    }
+  }));

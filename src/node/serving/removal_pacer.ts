@@ -25,15 +25,19 @@ const REPORT_MS = 250;
 /** Most removals in one interval of the followers' reports, which must arrive in time. */
 const BURST_KEYS_MAX = 8000;
 const BURST_MS = 50;
-/** Duration of a batch that does not delay a cut. */
-const PROMPT_BATCH_MS = 20;
+/**
+ * Duration of a batch that does not delay a cut: a share of the time that the cut allows itself,
+ * which grows with the distance between the nodes.
+ */
+const PROMPT_BATCH_SHARE = 1 / 8;
+const PROMPT_BATCH_MS_MIN = 20;
 /** Pause after a slower batch, as a multiple of its excess. */
 const SLOW_BATCH_FACTOR = 10;
 
 export class RemovalPacer {
   readonly #clock: Clock;
   readonly #store: Pick<Store, "measureHistoryLag" | "size">;
-  readonly #barrier: Pick<WriteBarrier, "startedMs">;
+  readonly #barrier: Pick<WriteBarrier, "latest">;
   /** The oldest position that was read in the current period, and in the one before it. */
   #oldest: [WatchPosition | undefined, WatchPosition | undefined] = [undefined, undefined];
   #period = 0;
@@ -48,7 +52,7 @@ export class RemovalPacer {
   constructor(
     clock: Clock,
     store: Pick<Store, "measureHistoryLag" | "size">,
-    barrier: Pick<WriteBarrier, "startedMs">,
+    barrier: Pick<WriteBarrier, "latest">,
   ) {
     this.#barrier = barrier;
     this.#clock = clock;
@@ -79,11 +83,14 @@ export class RemovalPacer {
     if (nowMs >= this.#burst.untilMs) this.#burst = { untilMs: nowMs + BURST_MS, keyCount: 0 };
     this.#burst.keyCount += keyCount;
     const untilMs = nowMs + keyCount * PAUSE_MS_PER_KEY;
-    this.#pause = { untilMs, untilSize: this.#store.size + keyCount };
-    if (nowMs < this.#barrier.startedMs + CUT_LAG_MS_MAX) {
-      const excessMs = nowMs - proposedMs - PROMPT_BATCH_MS;
-      this.#yieldsToCutsUntilMs = nowMs + SLOW_BATCH_FACTOR * excessMs;
-    }
+    // Keys that were created while this batch was in flight count towards the next one.
+    const { size } = this.#store;
+    const untilSize = Math.min(Math.max(this.#pause.untilSize, size), size + keyCount);
+    this.#pause = { untilMs, untilSize };
+    const { raisedMs, durationMs } = this.#barrier.latest;
+    if (nowMs >= raisedMs + CUT_LAG_MS_MAX) return;
+    const promptMs = Math.max(PROMPT_BATCH_MS_MIN, PROMPT_BATCH_SHARE * durationMs);
+    this.#yieldsToCutsUntilMs = nowMs + SLOW_BATCH_FACTOR * (nowMs - proposedMs - promptMs);
   }
 
   /** Whether the leader must not propose the next batch yet. */

@@ -49,7 +49,8 @@ export class WriteBarrier {
   #waiting: (() => void)[] = [];
   readonly #waitingCuts = new Set<WaitingCut>();
   #cooldown: TimerHandle | undefined;
-  #startedMs = -Infinity;
+  #startedMs = 0;
+  #latest = { raisedMs: -Infinity, durationMs: 0 };
   #nextMs = -Infinity;
 
   constructor(deps: WriteBarrierDeps) {
@@ -60,9 +61,9 @@ export class WriteBarrier {
     return this.#holders.size > 0;
   }
 
-  /** The monotonic time at which the barrier was last raised. */
-  get startedMs(): number {
-    return this.#startedMs;
+  /** The monotonic time of the latest hold, and the duration that its cut asked for. */
+  get latest(): { readonly raisedMs: number; readonly durationMs: number } {
+    return this.#latest;
   }
 
   /**
@@ -118,6 +119,7 @@ export class WriteBarrier {
     this.#cooldown?.cancel();
     const nowMs = clock.monotonicMs();
     if (!this.isActive) this.#startedMs = nowMs;
+    this.#latest = { raisedMs: nowMs, durationMs };
     // The bound counts from the start of the barrier, so cuts that join it cannot keep it up.
     const boundMs = Math.min(
       Math.max(durationMs, WRITE_BARRIER_MS_MAX),

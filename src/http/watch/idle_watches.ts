@@ -107,9 +107,10 @@ export class IdleWatches {
   /** Reads until the reader is stopped or gives up. */
   async #follow(partition: PartitionId, reader: Reader): Promise<void> {
     const observe = (event: WatchEvent) => {
-      for (const sleeper of this.#sleepers.find(event.key)) {
-        sleeper.wake(partition, findPositionBefore(event));
-      }
+      const position = findPositionBefore(event);
+      for (const sleeper of this.#sleepers.find(event.key)) sleeper.wake(partition, position);
+      // A wait at a local replica can outlast the history of the position at which it began.
+      if (isAfter(position, reader.position)) reader.position = position;
     };
     let [failingSinceMs, fullMs] = [Infinity, -Infinity];
     for (;;) {

@@ -9,10 +9,12 @@ import { at } from "./support.ts";
 
 function setUp() {
   const clock = new VirtualClock();
-  let resolve;
-  const events = () => (
-    { result: new Promise((done) => resolve = done), seen: () => undefined, cancel: () => {} }
-  );
+  let resolve, observe;
+  const events = (...args) => {
+    observe = args.at(-1);
+    const result = new Promise((done) => resolve = done);
+    return { result, seen: () => undefined, cancel: () => {} };
+  };
   const idle = new IdleWatches({ events }, clock);
   const woken = [];
   const adopt = (prefix, revision) => {
@@ -25,7 +27,7 @@ function setUp() {
     await flush();
     return woken.splice(0);
   };
-  return { adopt, respond };
+  return { adopt, respond, apply: (event) => observe(event) };
 }
 
 const changes = (revision, keys) => (
@@ -55,4 +57,11 @@ Deno.test("large values at intervals wake no watch of other keys", async () => {
   adopt("a", 5);
   const large = { ...changes(6, []), events: [{ key: "other", value: "v".repeat(1 << 20) }] };
   for (let i = 0; i < 3; i++) assertEquals(await respond(large, 1000), []);
+});
+
+Deno.test("a reader that gives up after a long local wait wakes the watches from its end", async () => {
+  const { adopt, apply, respond } = setUp();
+  adopt("a", 5);
+  apply({ key: "other", revision: 900, subIndex: 1 });
+  assertEquals(await respond(failureOf("history-gone")), ["a from 900"]);
 });

@@ -255,8 +255,13 @@ Deno.test("a backup goes on taking cuts while it catches up with one", async () 
   const countCuts = () => source.asked.filter((path) => path === "/cluster/moment").length;
   const before = countCuts();
   const caughtUp = Promise.withResolvers();
-  source.delay = (path) =>
-    path.includes("/changes") && countCuts() > before ? caughtUp.promise : undefined;
+  source.delay = (path) => {
+    // The next cut needs a change, or there is nothing to catch up with.
+    if (path === "/cluster/moment" && countCuts() === before + 1) {
+      return good(source, "put", "a", "early");
+    }
+    return path.includes("/changes") && countCuts() > before ? caughtUp.promise : undefined;
+  };
   await until("further cuts are taken", 30_000, () => countCuts() > before + 2)
     .finally(caughtUp.resolve);
   await good(source, "put", "a", "late");

@@ -1,4 +1,4 @@
-// Runs a fresh seed of two themes, for the short suite. `themes_long_test.ts` runs the others.
+// Runs a fresh seed of one theme, for the short suite. `themes_long_test.ts` runs the others.
 
 import { runThemes, SMOKE_THEMES } from "./theme_seeds.ts";
 

@@ -6,8 +6,8 @@ import { RunProcess } from "./run_process.ts";
 import { drawSchedule } from "./schedule.ts";
 import type { ThemeName } from "./themes.ts";
 
-/** The themes of the short suite, which check the most for their cost. */
-export const SMOKE_THEMES: readonly ThemeName[] = ["sustained-load", "api-model"];
+/** The themes of the short suite. The others take too long for some seeds. */
+export const SMOKE_THEMES: readonly ThemeName[] = ["sustained-load"];
 
 /** Asserts that no invariant is violated, with the seed that is `offset` after the run's. */
 export async function runThemes(t: Deno.TestContext, themes: readonly ThemeName[], offset = 0) {

@@ -128,7 +128,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "isolated-node-keeps-sentinel-clients",
     breaks: "Sentinel clients leave a node that has no majority",
-    recipe: killedBy("test/sim/partial/sentinel_test.ts")("isolated"),
+    recipe: killedBy("test/sim/partial/sentinel_long_test.ts")("isolated"),
     file: "src/redis/cut_off.ts",
     target: "closesAll && !client.isClusterMode",
     replacement: "closesAll && client.isClusterMode",

@@ -98,7 +98,9 @@ interface ChartProps {
 function Chart({ live, line, kind, minutes, label, onPoint }: ChartProps) {
   const ref = useRef<HTMLDivElement>(null);
   useEffect(() => {
-    const holder = ref.current!;
+    const holder = ref.current;
+    // An effect can run after the user has left the page.
+    if (holder === null) return;
     const range = (): [number, number] => {
       const { samples } = live.history;
       const last = samples.at(-1)?.atMs ?? Date.now();

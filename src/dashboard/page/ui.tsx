@@ -31,15 +31,17 @@ export function useCanvas(
   const ref = useRef<HTMLCanvasElement>(null);
   const latest = useRef(draw);
   latest.current = draw;
-  useEffect(() => {
+  // Effects and observers can run after the canvas has been removed.
+  const again = () => {
     const canvas = ref.current;
-    if (canvas !== null) latest.current!(canvas, canvas.parentElement!.clientWidth);
-  });
+    if (canvas?.parentElement) latest.current!(canvas, canvas.parentElement.clientWidth);
+  };
+  useEffect(again);
   useEffect(() => {
-    const canvas = ref.current!;
-    const again = () => latest.current!(canvas, canvas.parentElement!.clientWidth);
+    const parent = ref.current?.parentElement;
+    if (!parent) return;
     const observer = new ResizeObserver(again);
-    observer.observe(canvas.parentElement!);
+    observer.observe(parent);
     const stop = onColours(again);
     return () => {
       observer.disconnect();
@@ -103,7 +105,8 @@ export function Dialog(
 ) {
   const ref = useRef<HTMLDialogElement>(null);
   useEffect(() => {
-    const dialog = ref.current!;
+    const dialog = ref.current;
+    if (dialog === null) return;
     dialog.showModal();
     const close = () => props.onClose();
     const backdrop = (event: MouseEvent) => {

@@ -56,7 +56,7 @@ const HEAVY = { gate: false, shares: false, timeoutMs: SLOW_TIMEOUT_MS } as cons
  * wins. Files start in the order of this table, so the slowest come first.
  */
 export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
-  "test/scripts/e2e/npm_package_long_test.ts": { ...PATIENT, timeoutMs: 1_200_000 },
+  "test/scripts/e2e/npm_package_long_test.ts": { ...PATIENT, timeoutMs: 1_800_000 },
   "test/local/e2e": PATIENT,
   "test/scripts/e2e/release_checker_long_test.ts": PATIENT,
   "test/chaos/e2e/maelstrom_long_test.ts": PATIENT,

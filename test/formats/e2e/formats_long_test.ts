@@ -26,8 +26,8 @@ function expectedOf(version: string): Expected {
   return JSON.parse(Deno.readTextFileSync(new URL(`${version}/expected.jsonl`, ROOT)));
 }
 
-const versions = [...Deno.readDirSync(ROOT)].flatMap(({ name, isDirectory }) =>
-  isDirectory ? [name] : []
+const versions = [...Deno.readDirSync(ROOT)].map(({ name }) => name).filter((name) =>
+  /^v\d+$/.test(name)
 );
 
 for (const version of versions) {

@@ -1,4 +1,4 @@
-"""A redis-py client in Sentinel mode, which sentinel_test.ts drives.
+"""A redis-py client in Sentinel mode, which sentinel_long_test.ts drives.
 
 The arguments are the ports of the nodes. For each line of input, the client adds that line to a
 set, and prints the size of the set and the port of the node that answered.

@@ -8,7 +8,8 @@ import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
 import { freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
 
-const INSTALL_TIMEOUT_MS = 300_000;
+/** An installation builds the package, at a low priority beside the other tests. */
+const INSTALL_TIMEOUT_MS = 600_000;
 const PROGRAM = `
 import { connect } from "pontoon";
 const kv = await connect(process.argv[2]);

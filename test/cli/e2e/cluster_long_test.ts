@@ -47,7 +47,10 @@ Deno.test("admin commands work through membership changes and a node failure", a
   await until("n3 may be stopped", TIMEOUT_MS, async () => {
     return (await kv("drain", "n3", "--check")).code === 0;
   });
-  assertEquals((await kv("drain", "--check")).out, `${cluster.nodes[0].http} may be stopped\n`);
+  // Replicas may still move after the removal, and the check fails meanwhile.
+  await until("the endpoint may be stopped", TIMEOUT_MS, async () => {
+    return (await kv("drain", "--check")).out === `${cluster.nodes[0].http} may be stopped\n`;
+  });
   assertEquals((await kv("drain", "n9", "--check")).code, 3);
   assertEquals((await kv("drain")).code, 2);
   await cluster.kill(cluster.nodes[2]);

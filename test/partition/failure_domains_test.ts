@@ -56,6 +56,12 @@ Deno.test("no host gets a majority at the start, in a repair or with another rep
   fc.assert(property, { seed: testSeed(), numRuns: 300 });
 });
 
+Deno.test("a lower replication factor gives no host a majority while the third host is dead", () => {
+  const map = createMap("abcca", 4);
+  const voters = planVoters({ ...map, replication: 3 }, withDead([2]));
+  assertEquals(voters.filter((nodeIds) => hasHostMajority(map, nodeIds)), []);
+});
+
 Deno.test("an older cluster's majorities are dissolved when its level rises", () => {
   const old = createMap("aaaabc", 5, Level.Reservations);
   assertEquals(planVoters(old).filter((nodeIds) => hasHostMajority(old, nodeIds)).length, 7);

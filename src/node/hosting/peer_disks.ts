@@ -1,6 +1,6 @@
 // What the other members have reported about the speed of their disks. A leader slows a group's
-// writes for a lagging follower, unless that follower's disk is what holds it back: it would never
-// catch up for good, and clients would fare worse than if its node were down.
+// writes for a lagging follower, unless that follower's disk is the bottleneck: it would never
+// catch up permanently, and clients would be served worse than if its node were down.
 
 import type { Wal } from "../../wal/mod.ts";
 
@@ -27,7 +27,7 @@ export function reportDisk(
   };
 }
 
-/** Returns whether a disk holds its node back, and this node's own disk is clearly faster. */
+/** Returns whether a disk is its node's bottleneck, and this node's own disk is clearly faster. */
 export function isSlowerDisk(other: DiskReport | undefined, own: OwnDisk): boolean {
   if (other?.slowDisk === true && !own.diskSlow) return true;
   const bytesPerSecond = other?.saturatedBytesPerSecond;

@@ -265,11 +265,12 @@ Deno.test("a script's messages are published over several turns of the event loo
 Deno.test("long requests that wait count against the memory of all connections", async () => {
   const clock = new SwitchClock();
   await using test = await TestRedisServer.open({ clock });
+  // The node may close any of the connections, so the number of requests need not grow after that.
+  let isAnyClosed = false;
   const start = async (...words: string[]) => {
     const size = test.door.longTurns.size;
-    let isClosed = false;
-    const reply = (await test.client()).call(...words).catch(() => (isClosed = true, "closed"));
-    await waitFor(() => isClosed || test.door.longTurns.size > size);
+    const reply = (await test.client()).call(...words).catch(() => (isAnyClosed = true, "closed"));
+    await waitFor(() => isAnyClosed || test.door.longTurns.size > size);
     return { reply };
   };
   const started = [];

@@ -15,6 +15,7 @@ import { readFlags } from "./support/flags.ts";
 import { GrpcConnection } from "./support/grpc_connection.ts";
 import { createHttpSender, createPool } from "./support/http_connection.ts";
 import { quantile } from "./support/measure.ts";
+import { sumMetric } from "./support/metrics.ts";
 import { latencyRow, OpenLoop } from "./support/open_loop.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable } from "./support/report.ts";
@@ -45,13 +46,6 @@ interface Subject extends AsyncDisposable {
   countElections(): Promise<number>;
   /** Lists the snapshot files of the data partitions. etcd has none. */
   listSnapshots(): string[];
-}
-
-/** Adds up a counter over the nodes. */
-async function sumMetric(urls: readonly string[], name: string): Promise<number> {
-  const pages = await Promise.all(urls.map(async (url) => (await fetch(`${url}/metrics`)).text()));
-  return pages.flatMap((page) => page.split("\n")).filter((line) => line.startsWith(name))
-    .reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
 }
 
 async function startPontoon(dir: string, checkout: string | undefined): Promise<Subject> {

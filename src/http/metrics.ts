@@ -163,6 +163,11 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     meters.electionsWon,
   );
   families.counter(
+    "transfers_won_total",
+    "Those of the elections won that an orderly leadership transfer started.",
+    meters.transfersWon,
+  );
+  families.counter(
     "transactions_finished_total",
     "Cross-partition transactions that this node resolved on behalf of their coordinator.",
     meters.transactionsFinished,

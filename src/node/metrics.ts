@@ -67,6 +67,8 @@ export class NodeMetrics {
   admissionRejections = 0;
   /** Number of elections won by replicas on this node. */
   electionsWon = 0;
+  /** The part of `electionsWon` that leadership transfers have started. */
+  transfersWon = 0;
   /**
    * Number of cross-partition transactions that recovery resolved here in place of their
    * coordinator.

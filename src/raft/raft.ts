@@ -71,6 +71,8 @@ export class Raft {
    */
   electionElapsed = 0;
   heartbeatElapsed = 0;
+  /** Whether a leadership transfer started the latest campaign. Only statistics use it. */
+  isTransferee = false;
   /** Election timeout in [electionTicks, 2 * electionTicks). Redrawn by each `reset`. */
   randomizedElectionTicks = 0;
 

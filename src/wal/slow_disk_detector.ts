@@ -17,6 +17,8 @@ const QUEUED_SYNC_MS = 25;
 const QUEUED_MS = 2_000;
 /** Time for which a fast sync shows that the disk has no queue. */
 const PROMPT_MS = 10;
+/** CPU pressure from which only a very slow sync is blamed on the disk. */
+const STARVED_PRESSURE = 0.4;
 
 export class SlowDiskDetector {
   #startedMs: number | undefined;
@@ -24,6 +26,13 @@ export class SlowDiskDetector {
   #slowUntilMs = -Infinity;
   #queuedUntilMs = -Infinity;
   #promptUntilMs = -Infinity;
+  #slowMs = SLOW_SYNC_MS;
+
+  /** Records the share of time for which the process waits for a CPU, which lengthens its syncs. */
+  noteCpuPressure(pressure: number): void {
+    const share = Math.min(1, pressure / STARVED_PRESSURE);
+    this.#slowMs = SLOW_SYNC_MS + share * (VERY_SLOW_MS - SLOW_SYNC_MS);
+  }
 
   /** Records the start of a sync. All times are monotonic. */
   began(nowMs: number): void {
@@ -36,7 +45,7 @@ export class SlowDiskDetector {
     this.#startedMs = undefined;
     if (durationMs >= QUEUED_SYNC_MS) this.#queuedUntilMs = nowMs + QUEUED_MS;
     else if (nowMs >= this.#queuedUntilMs) this.#promptUntilMs = nowMs + PROMPT_MS;
-    if (durationMs < SLOW_SYNC_MS) return durationMs;
+    if (durationMs < this.#slowMs) return durationMs;
     const isSlow = durationMs >= VERY_SLOW_MS || nowMs - this.#lastSlowMs < PAIR_MS ||
       nowMs < this.#slowUntilMs;
     this.#lastSlowMs = nowMs;

@@ -179,3 +179,13 @@ Deno.test("a node's latest epoch wins even when updates are delayed and reordere
     assertEquals(gossip.members().find(({ nodeId }) => nodeId === reported.nodeId)?.epoch, 20);
   }
 });
+
+Deno.test("members that are known to be slow are not suspected for responding late", () => {
+  const areSuspected = [1, 3].map((timeoutMultiplier) => {
+    const delayMs = [300, 400] as const;
+    const simulation = new GossipSimulation({ nodes: 3, seed: 1, delayMs, timeoutMultiplier });
+    simulation.run(40);
+    return simulation.falseSuspicions > 0;
+  });
+  assertEquals(areSuspected, [true, false]);
+});

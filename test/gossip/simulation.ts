@@ -43,6 +43,7 @@ export interface SimulationOptions {
   readonly delayMs?: readonly [number, number];
   /** Round-trip time reported to the nodes. */
   readonly distanceMs?: number;
+  readonly timeoutMultiplier?: number;
 }
 
 export class GossipSimulation {
@@ -92,6 +93,7 @@ export class GossipSimulation {
       boots: node.boots,
       random: randomOf(this.#random.int(2 ** 32)),
       distanceMs: () => this.#options.distanceMs ?? 0,
+      timeoutMultiplier: () => this.#options.timeoutMultiplier ?? 1,
       send: (to, envelope) => this.#send(node, to, encodeEnvelope(envelope)),
       onStatus: (nodeId, status, before) => this.#noteStatus(nodeId, status, before),
       onEpoch: (epoch) => node.newestEpoch = epoch,

@@ -116,11 +116,17 @@ Deno.test("the node's statistics are exported in base units, summed or as their 
   const more = { compactedBytes: 6, scrubbedBytes: 7, damagedReads: 8, damagedFiles: 9 };
   const tiering = { ...stats.tiering, values: { ...stats.tiering.values, ...counters, ...more } };
   node.stats = () => ({ ...stats, load, partitions, links, tiering }) as never;
-  Object.assign(node.meters, { electionsWon: 2, transactionsFinished: 3, watchers: 4 });
+  Object.assign(node.meters, {
+    electionsWon: 2,
+    transfersWon: 1,
+    transactionsFinished: 3,
+    watchers: 4,
+  });
   node.meters.refused("forbidden");
   for (const durationMs of [250, 1e6]) node.meters.sync.observeMs(durationMs);
   await assertSamples(node, {
     elections_won_total: 2,
+    transfers_won_total: 1,
     transactions_finished_total: 3,
     watchers: 4,
     "refused_total forbidden": 1,

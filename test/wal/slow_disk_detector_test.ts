@@ -35,3 +35,20 @@ Deno.test("a slow disk recovers after one minute without a slow sync", () => {
     false,
   ]);
 });
+
+Deno.test("a process that lacks CPU time blames the disk only for a very slow sync", () => {
+  const isSlowAfter = (durationMs: number, pressure: number) => {
+    const pace = new SlowDiskDetector();
+    for (const startedMs of [0, 5000]) {
+      pace.began(startedMs);
+      pace.noteCpuPressure(pressure);
+      pace.ended(startedMs + durationMs);
+    }
+    return pace.isSlow(9000);
+  };
+  assertEquals([isSlowAfter(900, 0.5), isSlowAfter(3000, 1), isSlowAfter(900, 0.05)], [
+    false,
+    true,
+    true,
+  ]);
+});

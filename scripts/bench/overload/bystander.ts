@@ -4,6 +4,7 @@
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import type { TestCluster } from "../../support/cluster.ts";
 import { quantile } from "../support/measure.ts";
+import { sumMetric } from "../support/metrics.ts";
 
 const INTERVAL_MS = 200;
 
@@ -53,10 +54,12 @@ export class Bystander implements Disposable {
     const { nodes } = this.#cluster;
     const log = nodes.map(({ logFile }) => Deno.readTextFileSync(logFile)).join("");
     const count = (event: string) => log.split(event).length - 1;
-    const elections = await Promise.all(nodes.map(({ http }) => countElections(http)));
+    const urls = nodes.map(({ http }) => `http://${http}`);
+    const transfers = await sumMetric(urls, "pontoon_transfers_won_total");
     const before = this.#totals;
     this.#totals = {
-      "new leaders": elections.reduce((a, b) => a + b),
+      transfers,
+      elections: await sumMetric(urls, "pontoon_elections_won_total") - transfers,
       "lost links": count("peer.link_lost"),
       "cut-offs": count("node.cut_off"),
       "lost locks": this.#lostLocks,
@@ -71,14 +74,4 @@ export class Bystander implements Disposable {
     clearInterval(this.#timer);
     this.#stopped.abort();
   }
-}
-
-/** Returns the number of elections that a node has won, including transfers, or NaN. */
-async function countElections(host: string): Promise<number> {
-  const signal = AbortSignal.timeout(10_000);
-  const text = await fetch(`http://${host}/metrics`, { signal }).then(
-    (response) => response.text(),
-    () => "",
-  );
-  return Number(/^pontoon_elections_won_total\S* (\d+)/m.exec(text)?.[1]);
 }

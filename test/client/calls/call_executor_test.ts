@@ -493,3 +493,17 @@ Deno.test("a poll that a lagging node ends with an error is repeated at another 
   assertEquals((await poll(caller, { key: "a" }, "c1")).cursor, "c9");
   assert(sent[0].host !== sent[1].host);
 });
+
+Deno.test("an attempt may wait longer at a node that has reported overload", async () => {
+  const { caller, sent } = setUp([problem(503, "overloaded")]);
+  await caller.call(WRITE);
+  const [first, second] = sent.map((request) => Number(request["pontoon-timeout-ms"]));
+  assert(second > first, `${first} ms, then ${second} ms`);
+  // A renewal never waits at the node, and a short call keeps the time for a second attempt.
+  await caller.call({ ...WRITE, isUrgent: true });
+  await caller.call(WRITE, { timeoutMs: 2 * first });
+  assertEquals(sent.slice(2).map((request) => Number(request["pontoon-timeout-ms"])), [
+    first,
+    first,
+  ]);
+});

@@ -53,3 +53,13 @@ Deno.test("a voter's report holds for a while, and a read replica's not at all",
   const reader = setUp("reader");
   assertEquals([reader.tick(50, 5).isBusy, reader.sent], [true, []]);
 });
+
+Deno.test("a node under pressure relieves only a leader that is under much more", () => {
+  const results = [[0, 0], [5, 0], [30, 0], [30, 30], [20, 80]].map(([own, leader]) => {
+    const { pressure } = setUp();
+    pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, own, 0));
+    pressure.onReport("c", Uint8Array.of(PRESSURE_DATAGRAM, leader, 0));
+    return pressure.canRelieve("b", "c");
+  });
+  assertEquals(results, [true, true, false, false, true]);
+});

@@ -34,6 +34,7 @@ function createRebalancer(map) {
     metaLeader: A,
     leaders: new Map(map.partitions.slice(1).map(({ partition }) => [partition, A])),
     disconnected: [],
+    hasBacklog: false,
     result: undefined,
   };
   const times = { propose: [], fetch: [], transfer: [], forget: [] };
@@ -46,6 +47,7 @@ function createRebalancer(map) {
     topology,
     hosting: createHosting([meta]),
     transport: { isConnected: (nodeId) => nodeId !== A && !state.disconnected.includes(nodeId) },
+    cpuPressure: { canRelieve: () => !state.hasBacklog },
     leaders: { metaLeader: () => state.metaLeader, known: () => state.leaders },
     health: {
       status: () => state.status,
@@ -128,4 +130,14 @@ Deno.test("a leaving member is removed once it has no vote and no data, a read r
     const removals = proposed.filter(({ kind }) => kind === "removeMember");
     assertEquals(removals, isRemoved ? [{ kind: "removeMember", nodeId: D }] : []);
   }
+});
+
+Deno.test("a node gets leaderships only once it has worked off its backlog", async () => {
+  const { state, times, tickUntil } = createRebalancer(createMap(["abc", "abc", "abc", "abc"]));
+  state.hasBacklog = true;
+  await tickUntil(20_000);
+  assertEquals(times.transfer, []);
+  state.hasBacklog = false;
+  await tickUntil(30_000);
+  assertEquals(times.transfer.length > 0, true);
 });

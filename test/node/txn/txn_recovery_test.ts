@@ -8,7 +8,7 @@ import { appliedAs, attemptId, createStub, LOST, repeat, txn } from "../doubles.
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 /** Creates the recovery of the leader of partition 1, in transactions with partitions 2 and 3. */
-function createRecovery() {
+function createRecovery(cpuPressure = undefined) {
   const clock = new VirtualClock();
   const prepared = [];
   const committed = [];
@@ -30,7 +30,7 @@ function createRecovery() {
     return [{ kind: "meta", replica }, { kind: "data", partition: 1, replica, data }];
   };
   const isDisconnected = (nodeId) => nodeId === "gone";
-  const deps = { clock, meters, isDisconnected, hosting: { all }, router: { write } };
+  const deps = { clock, meters, cpuPressure, isDisconnected, hosting: { all }, router: { write } };
   const recovery = new TxnRecovery(deps);
   const participants = [1, 2, 3];
   const addPrepared = ({ node, itemCount = 1, ...rest } = {}) => {
@@ -107,4 +107,13 @@ Deno.test("one pass starts a bounded number of recoveries, not counting those in
     const counts = [OLD_MS, 2 * OLD_MS].map((nowMs) => tickAt(nowMs).length / 3);
     assertEquals(counts, [TXN_RECOVERIES_MAX, TXN_RECOVERIES_MAX + 2]);
   }
+});
+
+Deno.test("an overloaded coordinator gets more time before its prepare is recovered", () => {
+  const asked = [false, true].map((isAnyStrained) => {
+    const { addPrepared, tickAt } = createRecovery({ isAnyStrained });
+    addPrepared();
+    return [tickAt(1500).length > 0, tickAt(OLD_MS).length > 0];
+  });
+  assertEquals(asked, [[true, true], [false, true]]);
 });

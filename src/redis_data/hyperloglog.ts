@@ -13,6 +13,7 @@
 import { bytesFromLatin1, writeLatin1 } from "../base/bytes.ts";
 import { Cost, spend } from "./budget.ts";
 import { CommandError } from "./command_error.ts";
+import { murmurHash64A } from "./murmur_hash.ts";
 
 const INDEX_BITS = 14;
 const REGISTERS = 1 << INDEX_BITS;
@@ -25,8 +26,7 @@ const DENSE_BYTES = HEADER_BYTES + REGISTERS * 6 / 8;
 /** Size above which a value becomes dense, which is Redis's default. */
 const SPARSE_BYTES_MAX = 3000;
 const SPARSE_VALUE_MAX = 32;
-const MURMUR_SEED = 0xadc83b19n;
-const MURMUR_FACTOR = 0xc6a4a7935bd1e995n;
+const MURMUR_SEED = 0xadc83b19;
 
 /** Returns the count in a value's header, unless it is outdated. Throws for another string. */
 export function readCachedCount(text: string): number | undefined {
@@ -76,11 +76,11 @@ export class HyperLogLog {
   /** Adds an element, and returns whether that changed a register. */
   add(element: string): boolean {
     spend(Cost.key + element.length * Cost.element);
-    const hash = murmurHash64A(element);
-    const rest = Number(hash >> BigInt(INDEX_BITS)) + 2 ** RANK_BITS;
+    const { high, low } = murmurHash64A(element, MURMUR_SEED);
+    const rest = high * 2 ** (32 - INDEX_BITS) + (low >>> INDEX_BITS) + 2 ** RANK_BITS;
     let rank = 1;
     while (rest % 2 ** rank === 0) rank++;
-    return this.#raise(Number(hash % BigInt(REGISTERS)), rank);
+    return this.#raise(low % REGISTERS, rank);
   }
 
   /** Estimates the number of distinct elements (Ertl, arXiv:1702.01284, algorithm 6). */
@@ -128,17 +128,6 @@ export class HyperLogLog {
 function readInt64(text: string, at: number): bigint {
   const { buffer, byteOffset } = bytesFromLatin1(text.slice(at, at + 8).padEnd(8, "\0"));
   return new DataView(buffer, byteOffset).getBigUint64(0, true);
-}
-
-function murmurHash64A(text: string): bigint {
-  const multiply = (value: bigint): bigint => BigInt.asUintN(64, value * MURMUR_FACTOR);
-  const fold = (value: bigint): bigint => value ^ value >> 47n;
-  let hash = MURMUR_SEED ^ multiply(BigInt(text.length));
-  for (let at = 0; at < text.length; at += 8) {
-    const word = readInt64(text, at);
-    hash = multiply(hash ^ (at + 8 <= text.length ? multiply(fold(multiply(word))) : word));
-  }
-  return fold(multiply(fold(hash)));
 }
 
 /** Ertl's correction for the share `x` of the registers that are 0. */

@@ -5,15 +5,14 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { LoggedProcess } from "./logged_process.ts";
-import { NODE_V8_FLAGS } from "./node_flags.ts";
+import { NODE_V8_FLAGS, readNodeV8Flags } from "./node_flags.ts";
 import { builtFile, nodeScript } from "./node_script.ts";
 import { freePorts } from "./ports.ts";
 import { until } from "./wait.ts";
 import type { ClusterView } from "../../src/node/service.ts";
 
-/** The V8 flags and permissions of a node process. */
+/** The permissions of a node process. */
 const NODE_PERMISSIONS = [
-  NODE_V8_FLAGS,
   "--allow-read",
   "--allow-write",
   "--allow-net",
@@ -98,6 +97,7 @@ export class TestCluster implements AsyncDisposable {
   spawn(node: TestNode, extra: readonly string[] = []): void {
     const root = node.checkout ?? ROOT;
     const args = ["run", "--quiet", "--config", `${root}/deno.json`, ...NODE_PERMISSIONS];
+    args.push(node.checkout === undefined ? NODE_V8_FLAGS : readNodeV8Flags(root));
     const wrapper = this.#options.wrapper?.(node.name) ?? [];
     if (wrapper.length > 0) args.push("--allow-sys=systemMemoryInfo");
     // A checkout given to a benchmark may have no bundle.
@@ -144,7 +144,15 @@ export class TestCluster implements AsyncDisposable {
   /** Runs a node on fresh ports until it exits, for tests of startup failures. */
   async runOnce(flags: readonly string[]): Promise<{ code: number; stderr: string }> {
     const [http, peer] = freePorts(2);
-    const args = ["run", "--quiet", "--config", CONFIG, ...NODE_PERMISSIONS, ...MAIN];
+    const args = [
+      "run",
+      "--quiet",
+      "--config",
+      CONFIG,
+      NODE_V8_FLAGS,
+      ...NODE_PERMISSIONS,
+      ...MAIN,
+    ];
     args.push("--name", "x", "--http", `127.0.0.1:${http}`);
     if (!flags.includes("--peer")) args.push("--peer", `127.0.0.1:${peer}`);
     const { code, stderr } = await new Deno.Command(Deno.execPath(), {

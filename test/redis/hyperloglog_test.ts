@@ -39,3 +39,12 @@ Deno.test("the count that PFCOUNT stores never outlives a change", async () => {
     assertEquals(await client.call("PFCOUNT", "k"), count + 1);
   }
 });
+
+Deno.test("PFCOUNT of very many keys counts each sketch, wherever it is named", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+  const client = await test.client();
+  await replies(client, "PFADD k0 x y", "PFADD k5000 y z", "PFADD k9999 w");
+  const keys = Array.from({ length: 10_000 }, (_, i) => `k${i}`);
+  assertEquals(await client.call("PFCOUNT", ...keys), 4);
+  assertEquals(await client.call("PFCOUNT", ...keys.fill("k0")), 2);
+});

@@ -192,7 +192,7 @@ const lost = values.filter((value) => value === null).length +
 const areEqual = await haveEqualHashes();
 for (const client of [...caches, durable, redis]) client.disconnect();
 
-const mean = (sizes: number[]) => Math.round(sizes.reduce((a, b) => a + b) / sizes.length);
+const mean = (sizes: number[]) => Math.round(sizes.reduce((a, b) => a + b, 0) / sizes.length);
 const percent = (part: number, whole: number) => `${(100 * part / whole).toFixed(1)} %`;
 const rows = Object.entries({
   "entries written": `${counts.written} in ${seconds.toFixed(0)} s`,

@@ -45,7 +45,8 @@ export class SlowDiskDetector {
     this.#startedMs = undefined;
     if (durationMs >= QUEUED_SYNC_MS) this.#queuedUntilMs = nowMs + QUEUED_MS;
     else if (nowMs >= this.#queuedUntilMs) this.#promptUntilMs = nowMs + PROMPT_MS;
-    if (durationMs < this.#slowMs) return durationMs;
+    // Load does not clear a disk that is known to be slow.
+    if (durationMs < (nowMs < this.#slowUntilMs ? SLOW_SYNC_MS : this.#slowMs)) return durationMs;
     const isSlow = durationMs >= VERY_SLOW_MS || nowMs - this.#lastSlowMs < PAIR_MS ||
       nowMs < this.#slowUntilMs;
     this.#lastSlowMs = nowMs;

@@ -338,3 +338,11 @@ Deno.test("a node whose data exceeds the limit by two reserves admits no drainin
     assertEquals(elsewhere, [undefined, "memory-full"]);
   }
 });
+
+Deno.test("a full node that uses too much lets large writes wait unread, but not for ever", () => {
+  const { guard, refuses, clock } = guardOf(1000);
+  assertEquals([refuses({ resident: 1010, sizeBytes: 900 }), guard.isDraining], [true, false]);
+  assertEquals([refuses({ resident: 1300 }), guard.isDraining], [true, true]);
+  clock.nowMs += 60_000;
+  assertEquals([refuses(), guard.isDraining], [true, false]);
+});

@@ -79,10 +79,13 @@ const FAILOVER_MS = 1600;
 const REBUILD_MS = 3000;
 /**
  * Matches the messages of a replica that has replayed more of an old timeline than the primary has.
- * While it runs, it keeps reconnecting and so seems to stream. After a restart, it exits.
+ * While it runs, it keeps reconnecting and so seems to stream. After a restart, it exits, or panics
+ * when a record of the new timeline does not fit its pages.
  */
 const DIVERGED =
-  /forked off current database|requested timeline \d+ (does not contain|is not a child)/;
+  /forked off current database|requested timeline \d+ (does not contain|is not a child)|PANIC: .*\n.*WAL redo at/;
+/** Number of rounds without a response after which a base backup from that server is given up. */
+const SILENT_ROUNDS_MAX = 2;
 const OUTPUT_CHARACTERS_MAX = 4096;
 /** Command prefix that drops root, which PostgreSQL requires, but keeps access to root's files. */
 const UNPRIVILEGED = Deno.uid() !== 0 ? [] : [
@@ -132,6 +135,8 @@ function startServer(isReplica: boolean): void {
     // Commits that wait for a replica keep their connections, and the agents must still get one.
     max_connections: 500,
     fsync: syncs ? "on" : "off",
+    // A base backup fetches its log at the end, and a replica may return after a long fault.
+    wal_keep_size: "256MB",
     wal_retrieve_retry_interval: "200ms",
     wal_sender_timeout: "2s",
     wal_receiver_timeout: "2s",
@@ -231,14 +236,27 @@ async function create(): Promise<void> {
   while (await query(name, tables).catch(() => undefined) === undefined) await sleep(ROUND_MS);
 }
 
+/** Takes a base backup of `node`. It fails if that server hangs, so that another can be copied. */
+async function backUp(node: string, toDir: string): Promise<boolean> {
+  const source = `${upstreamOf(node)} dbname=${DATABASE}`;
+  // Fetching the log needs no second process, which would outlive a killed backup.
+  const child = start("pg_basebackup", ["-D", toDir, "-d", source, "-N", "-c", "fast", "-X", "f"]);
+  const exited = once(child, "exit");
+  const isRunning = () => child.exitCode === null && child.signalCode === null;
+  for (let silentRounds = 0; isRunning(); await Promise.race([exited, sleep(ROUND_MS)])) {
+    silentRounds = await queryState(node) === undefined ? silentRounds + 1 : 0;
+    if (silentRounds === SILENT_ROUNDS_MAX) child.kill("SIGKILL");
+  }
+  return child.exitCode === 0;
+}
+
 /** Replaces the local data with a base backup of `node`. */
 async function copy(node: string): Promise<boolean> {
   // A copy from before the first server has created its tables could never report its state.
   if (await queryState(node) === undefined) return false;
   const fresh = `${dataDir}.new`;
   rmSync(fresh, { recursive: true, force: true });
-  const source = `${upstreamOf(node)} dbname=${DATABASE}`;
-  if (!await run("pg_basebackup", "-D", fresh, "-d", source, "-N", "-c", "fast")) return false;
+  if (!await backUp(node, fresh)) return false;
   // The node has a file system of its own, and one sync of it is far faster than one of each file.
   if (syncs) execFileSync("sync", ["--file-system", fresh]);
   if (server !== undefined) await stopServer();

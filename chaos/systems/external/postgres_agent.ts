@@ -3,7 +3,7 @@
 // servers in rounds.
 //
 // - If a replica reaches a majority and sees no primary for `FAILOVER_MS`, the most advanced
-//   replica is promoted.
+//   replica is promoted, unless another replica still streams from the primary.
 // - A primary steps down if it reaches no majority for `STEP_DOWN_MS`, or if it sees a newer primary.
 // - A restarted server always starts as a replica.
 // - A replica that has diverged from the primary is rebuilt from a base backup.
@@ -54,6 +54,8 @@ interface ServerState {
   readonly position: number;
   /** True if the server is streaming from another server. */
   readonly isFed: boolean;
+  /** True if another server is streaming from this one. */
+  readonly isFeeding: boolean;
   readonly upstream: string;
 }
 
@@ -63,6 +65,7 @@ const STATE_QUERY = `select not pg_is_in_recovery() as "isPrimary",
     then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
     else pg_current_wal_flush_lsn() end - '0/0' as position,
   exists (select from pg_stat_wal_receiver where status = 'streaming') as "isFed",
+  exists (select from pg_stat_replication) as "isFeeding",
   current_setting('primary_conninfo') as upstream`;
 const ROUND_MS = 200;
 const ASK_TIMEOUT_MS = 500;
@@ -341,7 +344,11 @@ async function watch(): Promise<never> {
         fedMs = performance.now();
       }
     } else if (isMajority && nowMs - primaryMs > FAILOVER_MS + 2 * timeoutMs) {
-      await elect(others).catch(() => {});
+      // A voter that still reaches the primary would return to it, and confirm further commits.
+      // After a restart, replicas stream from each other instead.
+      const isPrimaryAlive = others.some((one) => one.isFed) &&
+        ![own, ...others].some((one) => one.isFeeding);
+      if (!isPrimaryAlive) await elect(others).catch(() => {});
     }
   }
 }

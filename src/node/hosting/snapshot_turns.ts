@@ -8,12 +8,12 @@ export class SnapshotTurns {
   readonly #sizeBytesMax: number;
   #activeCount = 0;
   #activeBytes = 0;
-  /** Functions that wake the refused replicas, in order of arrival. */
+  /** Functions that wake the waiting replicas, in order of arrival. */
   readonly #waiting = new Set<() => void>();
   /** The same for replicas whose snapshot a follower waits for. They go first. */
   readonly #urgent = new Set<() => void>();
 
-  /** Admits clones of `sizeBytesMax` in total. A larger clone passes alone. */
+  /** Admits clones of `sizeBytesMax` in total. A larger clone is admitted alone. */
   constructor(sizeBytesMax: number) {
     this.#sizeBytesMax = sizeBytesMax;
   }

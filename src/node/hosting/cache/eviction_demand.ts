@@ -2,7 +2,7 @@
 // entries loses none while another has idle ones.
 //
 // Each leader responds to a demand with the ages of its partition's entries. The node merges them,
-// and its next demand spares all entries but the oldest eighth of its whole cache.
+// and its next demand evicts only the oldest eighth of its whole cache.
 
 import type { PartitionId } from "../../../base/ids.ts";
 import type { CacheAges } from "../../peer/cache_codec.ts";
@@ -20,7 +20,7 @@ export class EvictionDemand {
   /** The last response about each partition, with its monotonic arrival time. */
   readonly #known = new Map<PartitionId, CacheAges & { readonly atMs: number }>();
 
-  /** Records a response. Without `ages`, the partition has no say until it responds again. */
+  /** Records a response. Without `ages`, the partition is ignored until it responds again. */
   record(partition: PartitionId, ages: CacheAges | undefined, atMs: number): void {
     this.#known.set(partition, { partition, cacheBytes: 0, agesMs: [], ...ages, atMs });
   }
@@ -49,7 +49,7 @@ export class EvictionDemand {
       ageMsMin = ageMs;
       owners.add(owner);
     }
-    // The partitions that have such old entries also give the share of the others.
+    // The partitions that have such old entries also evict the share of the others.
     const ownersBytes = owners.values().reduce((sum, { cacheBytes }) => sum + cacheBytes, 0);
     const share = Math.min(1, excessShare * totalBytes / ownersBytes);
     return { share, ageMsMin: Math.floor(ageMsMin) };

@@ -18,7 +18,9 @@ export async function checkTranscript(round: Round, topic: Topic): Promise<void>
     (hasClockFaults || mayExpireLate) && /expire|'px'/.test(words.join()) ||
     mayMissTransients && words[0] === "watch" && all[i - 1]?.words[0] === "del"
   );
-  const exchanges = transcript.exchanges.slice(0, end >= 0 ? end : undefined);
+  // `SCRIPT KILL` would end the scripts of other clients, which the recording does not have.
+  const exchanges = transcript.exchanges.slice(0, end >= 0 ? end : undefined)
+    .filter(({ words }) => words.join(" ") !== "script kill");
   const session = await round.connect({ resp: transcript.resp });
   await replay({ ...transcript, exchanges }, {
     random,

@@ -70,11 +70,6 @@ function mayQueue({ words, reply }: Exchange): boolean {
   return !REJECTED_EARLY.test(reply) && !/^(b[lrz]|x.* block )/.test(words.join(" "));
 }
 
-/** Returns whether SCRIPT KILL found another client's script, which the recording lacks. */
-function meetsOtherScript(words: Words, reply: string): boolean {
-  return words.join(" ") === "script kill" && /^"(OK"|error: UNKILLABLE)/.test(reply);
-}
-
 /** Replays a transcript in pipelines and transactions of random lengths, and checks each reply. */
 export async function replay({ topic, exchanges }: Transcript, replayer: Replayer): Promise<void> {
   const { random, prefix, send, throwIfExplained } = replayer;
@@ -93,7 +88,7 @@ export async function replay({ topic, exchanges }: Transcript, replayer: Replaye
     } else replies = await send(requests);
     batch.forEach((exchange, i) => {
       const actual = describeReply(exchange, replies[i], prefix);
-      if (actual === exchange.reply || meetsOtherScript(requests[i], actual)) return;
+      if (actual === exchange.reply) return;
       throwIfExplained(requests[i], replies[i]);
       throw new Error(
         `${JSON.stringify(requests[i])} returned ${actual}, but Redis returned ${exchange.reply}`,

@@ -21,6 +21,11 @@ const HANDOVER_MS = 3500;
 const RECOVERY_MS = 1500;
 /** Time in which a node that has been cut off for long dials its peers again. */
 const RECONNECT_MS = DIAL_TIMEOUT_MS + BACKOFF_MS_MAX + 200;
+/**
+ * Time in which a node finds relays after a partition has healed in part. It links to the relay
+ * first, and uses it only after a direct attempt that began later has failed.
+ */
+const RELAY_MS = RECONNECT_MS + 2 * DIAL_TIMEOUT_MS;
 /** Time after a fault in which elections may keep failing, for example through split votes. */
 const ELECTIONS_MS_MAX = 4000;
 /** Time within which a node notices that it is cut off. */
@@ -48,6 +53,8 @@ export class Outages {
   readonly #untilMs = new Map<string, number>();
   /** Time since which a working node has had no working link, by its name. */
   readonly #isolatedFromMs = new Map<string, number>();
+  /** The working voters that were outside the connected core at the last sample. */
+  #separated: readonly SimNode[] = [];
   /** Faults that were in effect at the last sample. */
   #ongoing = new Set<unknown>();
   /** Number of the last process of each node that was seen to be ready. */
@@ -81,10 +88,10 @@ export class Outages {
       this.#allUntilMs = Math.max(this.#allUntilMs, nowMs + forMs);
       this.#struckMs = nowMs;
     };
-    const affect = ({ name }: SimNode) => {
-      const recoveryMs = this.knowsCutOff(name, nowMs) ? RECONNECT_MS : RECOVERY_MS;
-      this.#untilMs.set(name, Math.max(nowMs + recoveryMs, this.#untilMs.get(name) ?? 0));
-    };
+    const affectFor = ({ name }: SimNode, forMs: number) =>
+      this.#untilMs.set(name, Math.max(nowMs + forMs, this.#untilMs.get(name) ?? 0));
+    const affect = (node: SimNode) =>
+      affectFor(node, this.knowsCutOff(node.name, nowMs) ? RECONNECT_MS : RECOVERY_MS);
     const begin = (fault: unknown, failoverMs: number) => {
       ongoing.add(fault);
       if (!this.#ongoing.has(fault)) affectAll(failoverMs);
@@ -119,8 +126,13 @@ export class Outages {
     }
     const voters = working.filter(isVoter);
     const core = findCore(voters, links);
-    for (const node of voters) if (!core.includes(node)) affect(node);
     const broken = links.filter(({ isBroken }) => isBroken);
+    for (const node of this.#separated.filter((node) => core.includes(node))) {
+      const needsRelay = core.some((peer) => broken.some((link) => joins(link, node, peer)));
+      if (needsRelay) affectFor(node, RELAY_MS);
+    }
+    this.#separated = voters.filter((node) => !core.includes(node));
+    this.#separated.forEach(affect);
     for (const node of nodes) {
       const isIsolated = broken.length > 0 && working.includes(node) &&
         nodes.every((peer) => peer === node || broken.some((link) => joins(link, node, peer)));

@@ -55,8 +55,7 @@ async function startPontoon(dir: string, checkout: string | undefined): Promise<
   const send = createHttpSender(hosts);
   return {
     put: (key, value) => send("PUT", `/key/${key}`, value),
-    countElections: () =>
-      sumMetric(hosts.map((host) => `http://${host}`), "pontoon_elections_won_total"),
+    countElections: () => sumMetric(hosts.map((http) => ({ http })), "elections_won_total"),
     listSnapshots: () =>
       cluster.nodes.flatMap(({ dataDir }) =>
         Array.from(Deno.readDirSync(`${dataDir}/snapshots`), ({ name }) => name)
@@ -76,7 +75,10 @@ async function startEtcd(dir: string): Promise<Subject> {
       return lend((connection) => connection.call("/etcdserverpb.KV/Put", body));
     },
     countElections: async () =>
-      await sumMetric(cluster.clients, "etcd_server_leader_changes_seen_total") / NODES,
+      await sumMetric(
+        cluster.clients.map((url) => ({ http: new URL(url).host })),
+        "etcd_server_leader_changes_seen_total",
+      ) / NODES,
     listSnapshots: () => [],
     [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
   };

@@ -113,7 +113,7 @@ async function soak(site: Site, failures: string[]): Promise<SoakRecord> {
   await using application = new Application();
   await awaitHealth(site, 0);
   const measureFill = async () => {
-    const fills = site.nodes.map((node) => fetchMetric(node, "pontoon_memory_fill_ratio"));
+    const fills = site.nodes.map((node) => fetchMetric(node, "memory_fill_ratio"));
     return Math.max(0, ...(await Promise.all(fills)).filter(Number.isFinite));
   };
   await application.prepare({ entrance, backlog: flags.backlog, fill: flags.fill, measureFill });

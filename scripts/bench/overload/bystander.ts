@@ -54,12 +54,11 @@ export class Bystander implements Disposable {
     const { nodes } = this.#cluster;
     const log = nodes.map(({ logFile }) => Deno.readTextFileSync(logFile)).join("");
     const count = (event: string) => log.split(event).length - 1;
-    const urls = nodes.map(({ http }) => `http://${http}`);
-    const transfers = await sumMetric(urls, "pontoon_transfers_won_total");
+    const transfers = await sumMetric(nodes, "transfers_won_total");
     const before = this.#totals;
     this.#totals = {
       transfers,
-      elections: await sumMetric(urls, "pontoon_elections_won_total") - transfers,
+      elections: await sumMetric(nodes, "elections_won_total") - transfers,
       "lost links": count("peer.link_lost"),
       "cut-offs": count("node.cut_off"),
       "lost locks": this.#lostLocks,

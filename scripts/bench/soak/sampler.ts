@@ -1,6 +1,7 @@
 // Samples each node's resources and counters through `/metrics`, `/proc` and its data directory.
 
 import { cpuMs, residentBytes, type TestNode } from "../../support/cluster.ts";
+import { fetchMetrics } from "../support/metrics.ts";
 
 export interface NodeSample {
   readonly node: string;
@@ -15,15 +16,9 @@ export interface NodeSample {
   readonly elections: number;
 }
 
-/** Returns the value of a node's metric, or NaN if the node does not respond. */
-export async function fetchMetric({ http }: TestNode, name: string): Promise<number> {
-  try {
-    const response = await fetch(`http://${http}/metrics`, { signal: AbortSignal.timeout(2000) });
-    const line = new RegExp(`^${name}(?:{.*})? (.*)`, "m").exec(await response.text());
-    return Number(line?.[1]);
-  } catch {
-    return NaN;
-  }
+/** Returns the value of a node's metric, or NaN if the node does not respond or lacks it. */
+export function fetchMetric(node: TestNode, name: string): Promise<number> {
+  return fetchMetrics(node, AbortSignal.timeout(2000)).then((all) => all[name] ?? NaN, () => NaN);
 }
 
 function measureFolderBytes(folder: string): number {
@@ -48,7 +43,7 @@ export async function sampleNode(node: TestNode, atMs: number): Promise<NodeSamp
       residentBytes: residentBytes(pid),
       diskBytes: measureFolderBytes(node.dataDir),
       openFiles: [...Deno.readDirSync(`/proc/${pid}/fd`)].length,
-      elections: await fetchMetric(node, "pontoon_elections_won_total"),
+      elections: await fetchMetric(node, "elections_won_total"),
     };
   } catch (error) {
     if (error instanceof Deno.errors.NotFound || node.process?.pid !== pid) return undefined;

@@ -12,8 +12,9 @@ import {
 } from "../../support/cluster.ts";
 import { sleep, until } from "../../support/wait.ts";
 import { benchDir } from "../support/etcd.ts";
+import { fetchMetrics } from "../support/metrics.ts";
 import type { Dataset } from "./dataset.ts";
-import { fetchMetrics, printTroubles } from "./measured_node.ts";
+import { printTroubles } from "./measured_node.ts";
 import { RedisLane } from "./redis_lane.ts";
 import { SteadyWriter } from "./steady_writer.ts";
 import { DEPTH, Workload } from "./workload.ts";
@@ -90,7 +91,7 @@ class ClusterRun implements AsyncDisposable {
     const outcome = await this.#writer.during(work());
     const { writes, rejections, slowestStepMs } = this.#writer.takeTally();
     const { nodes } = this.#cluster;
-    const metrics = await Promise.all(nodes.map(fetchMetrics));
+    const metrics = await Promise.all(nodes.map((node) => fetchMetrics(node)));
     const peaks = nodes.map(({ process }) => peakResidentBytes(process!.pid));
     const row = {
       step,

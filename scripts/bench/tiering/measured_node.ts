@@ -9,6 +9,7 @@ import {
 } from "../../support/cluster.ts";
 import { until } from "../../support/wait.ts";
 import { benchDir } from "../support/etcd.ts";
+import { fetchMetrics, type Metrics } from "../support/metrics.ts";
 import type { Dataset } from "./dataset.ts";
 import { RedisLane } from "./redis_lane.ts";
 import { Workload } from "./workload.ts";
@@ -40,13 +41,6 @@ export async function measureCost(
     wallUs: 1000 * (performance.now() - startMs) / count,
     writtenBytes: (readWrittenBytes(pid) - startBytes) / count,
   };
-}
-
-/** Returns the last sample of each metric, by its name without the `pontoon_` prefix. */
-export async function fetchMetrics({ http }: TestNode): Promise<Record<string, number>> {
-  const text = await (await fetch(`http://${http}/metrics`)).text();
-  const samples = text.matchAll(/^pontoon_(\w+)\S* (\S+)$/gm);
-  return Object.fromEntries(samples.map(([, name, value]) => [name, Number(value)]));
 }
 
 /** Prints a node's first warnings and errors. */
@@ -93,7 +87,7 @@ export class MeasuredNode implements AsyncDisposable {
     return cpuMs(this.pid);
   }
 
-  fetchMetrics(): Promise<Record<string, number>> {
+  fetchMetrics(): Promise<Metrics> {
     return fetchMetrics(this.#cluster.nodes[0]);
   }
 

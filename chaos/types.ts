@@ -119,6 +119,8 @@ export interface PartitionStatus {
   readonly term: number;
   /** Name of the leader, according to this node. */
   readonly leader: string | undefined;
+  /** True if the node is known to be unfit to take over, although its clients may be served. */
+  readonly isRejoining?: boolean;
 }
 
 /** An unexpected exit of a node. */

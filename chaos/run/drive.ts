@@ -8,7 +8,7 @@ import { untilViolation } from "../check/online_check.ts";
 import { runBackgroundLoad } from "../loads/background_load.ts";
 import { awaitFailover, type Failover } from "../nemeses/failover.ts";
 import { runNemeses } from "../nemeses/mod.ts";
-import type { Deposed } from "../types.ts";
+import type { Deposed, System } from "../types.ts";
 import type { WorkloadRun } from "../workloads/types.ts";
 import type { Prepared } from "./prepare.ts";
 import { RunClock } from "./run_clock.ts";
@@ -22,6 +22,7 @@ export interface Driven {
 const SETUP_TIMEOUT_MS = 20_000;
 /** Longest wait before the next fault of a sequential schedule, until every node serves again. */
 const REJOIN_TIMEOUT_MS = 4000;
+const REJOIN_POLL_MS = 100;
 /** Time without faults at the start of a sequential schedule. */
 const WARM_UP_MS = 1000;
 /** Time before a crash in which a combined run favours transactions. */
@@ -105,7 +106,9 @@ function injectFaults(
     warmUpMs: isSequential ? WARM_UP_MS : 0,
     awaitRecovery: async (healedAtMs) => {
       await clock.awaitRecovery(healedAtMs - log.originMs, stopped, choosePauseMs(prepared));
-      if (isSequential) await awaitAllNodes(prepared, healedAtMs - log.originMs, stopped);
+      if (!isSequential) return;
+      await awaitAllNodes(prepared, healedAtMs - log.originMs, stopped);
+      await awaitReplicas(system, stopped);
     },
     awaitFailover: (deposed) => holdUntilFailover(prepared, deposed, stopped),
     beforeStrike: (nemesis) => fillWithTransfers(run, nemesis),
@@ -151,6 +154,16 @@ async function awaitAllNodes(
     return waiting.size === 0;
   };
   await sleepUnlessAborted(REJOIN_TIMEOUT_MS, () => stopped() || haveServed());
+}
+
+/** Waits until no node is rejoining. A fault on the leader would leave no majority to take over. */
+async function awaitReplicas(system: System, stopped: () => boolean): Promise<void> {
+  const deadlineMs = performance.now() + REJOIN_TIMEOUT_MS;
+  while (!stopped() && performance.now() < deadlineMs) {
+    const statuses = await Promise.all(system.nodes.map((node) => system.status(node)));
+    if (!statuses.flat().some((status) => status?.isRejoining)) return;
+    await sleepUnlessAborted(REJOIN_POLL_MS, stopped);
+  }
 }
 
 /** Holds a fault on the leader until another node acknowledges a write. */

@@ -76,8 +76,12 @@ export function postgres(isSync: boolean): ExternalSystem {
           return denoCommand(PERMISSIONS, AGENT, [JSON.stringify(options)]);
         },
         status: (place) => {
-          const { term, leader } = readAgentStatus(place);
-          return Promise.resolve([{ partition: "1", term, leader }]);
+          const { term, leader, isLinked } = readAgentStatus(place);
+          const isDeposed = othersOf(place).some((other) =>
+            existsSync(statusFile(other)) && readAgentStatus(other).term > term
+          );
+          const isRejoining = !isLinked || isDeposed;
+          return Promise.resolve([{ partition: "1", term, leader, isRejoining }]);
         },
         /**
          * Waits until the node is replicating, because a replica without the log cannot be

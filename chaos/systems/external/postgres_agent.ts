@@ -39,7 +39,7 @@ export interface AgentOptions {
 export interface AgentStatus {
   readonly term: number;
   readonly leader?: string;
-  /** True if the server is the primary or is streaming from another server. */
+  /** True if the server is the primary, or streams and has reached the primary's term. */
   readonly isLinked: boolean;
   readonly wallMs: number;
 }
@@ -323,7 +323,7 @@ async function watch(): Promise<never> {
     writeStatus({
       term: own.isPrimary ? own.term : primary?.term ?? own.term,
       ...leader === undefined ? {} : { leader },
-      isLinked: own.isPrimary || own.isFed,
+      isLinked: own.isPrimary || own.isFed && own.term === primary?.term,
       wallMs: Date.now(),
     });
     if (own.isPrimary) {

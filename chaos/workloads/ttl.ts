@@ -1,7 +1,7 @@
 // The `ttl` workload. The model checks that an expired key never reappears. This file adds the
 // timing guarantees of `docs/reference/guarantees.md`:
 //
-// - A key never expires early, even if one node's wall clock is wrong.
+// - A key expires at most 100 ms early, even if one node's wall clock is wrong.
 // - With a stable leader, a key expires at most 200 ms late. Under faults, it must be gone once the
 //   store accepts writes again.
 //
@@ -27,8 +27,8 @@ import type {
 
 /** Default TTLs and lateness: the guaranteed 200 ms, plus 400 ms for a busy machine. */
 const LEASES: TtlBehaviour = { ttlMs: [300, 500, 900, 1500, 2500], lateMs: 200 + 400 };
-/** Tolerance for early expiry, covering monotonic clock divergence and rounding. */
-const EARLY_SLACK_MS = 30;
+/** The guaranteed bound on early expiry: the error with which nodes compare their clocks. */
+const EARLY_SLACK_MS = 100;
 /** Time allowed for the system to recover after a fault. */
 const SETTLE_MS = 4000;
 /** Maximum age of a vote that can still elect a leader. A longer election starts a new term. */
@@ -45,10 +45,11 @@ const LONG_LEASES_MAX = 4;
  * first, because a write may advance the store's clock.
  */
 const IDLE = { periodMs: 8000, fromMs: 1800, untilMs: 3000, writesFromMs: 3150 };
-/** Time by which an election may move a deadline: the difference between correct clocks. */
-const ELECTION_STEP_MS = 50;
-/** The same after an outage, when a network round trip includes a node that is busy recovering. */
-const BUSY_STEP_MS = 400;
+/**
+ * Further time by which an election may move a deadline after an outage, when a network round trip
+ * includes a node that is busy recovering.
+ */
+const BUSY_STEP_MS = 330;
 /** Matches the faults that can delay a vote, instead of losing it. */
 const DELAYS = /^(slow|lag|stall|loss|repeat|pause|swizzle|failing-sync|full-disk)/;
 /** Result of a check that the guarantee does not cover. */
@@ -285,7 +286,7 @@ function stepMs(
     );
   });
   if (earlierFaults.some(({ kind }) => DELAYS.test(kind))) return VOTE_AGE_MS;
-  return earlierFaults.length > 0 ? BUSY_STEP_MS : stepped.length > 0 ? ELECTION_STEP_MS : 0;
+  return earlierFaults.length > 0 ? BUSY_STEP_MS : 0;
 }
 
 function checkExpiry(

@@ -167,8 +167,8 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
       faults,
       elections: electedMs.map((atMs, i) => ({ atMs, partition: `${i}`, term: 2, leader: "n1" })),
     }).length;
-  assertEquals(violations(gone, 1000), 1);
-  assertEquals(violations(gone, 1200), 0);
+  assertEquals(violations(gone, 980), 1);
+  assertEquals(violations(gone, 1060), 0, "35 ms early is within the guarantee");
   const clock = (kind: string, ...targets: string[]): Fault => ({
     ...KILL,
     kind,
@@ -176,21 +176,21 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
     atMs: 20,
     untilMs: 80,
   });
-  assertEquals(violations(gone, 1000, [clock("clock-jump", "n1")]), 1);
-  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")]), 0);
-  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")], [60]), 0);
+  assertEquals(violations(gone, 980, [clock("clock-jump", "n1")]), 1);
+  assertEquals(violations(gone, 980, [clock("clock-drift", "n1")]), 0);
+  assertEquals(violations(gone, 980, [clock("clock-drift", "n1")], [60]), 0);
   // The election may have happened during the drift, or happened in only one of two partitions.
-  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")], [90]), 0);
-  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")], [1500, 60]), 0);
-  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")], [1500, 1600]), 1);
+  assertEquals(violations(gone, 980, [clock("clock-drift", "n1")], [90]), 0);
+  assertEquals(violations(gone, 980, [clock("clock-drift", "n1")], [1500, 60]), 0);
+  assertEquals(violations(gone, 980, [clock("clock-drift", "n1")], [1500, 1600]), 1);
   assertEquals(violations(gone, 500, [clock("clock-jump", "n1"), clock("clock-strobe", "n2")]), 0);
   // Time lost by a leader that was elected with delayed votes is recovered at the next election.
   const stall: Fault = { ...KILL, kind: "stall", atMs: 20, untilMs: 80 };
-  assertEquals(violations(gone, 1000, [stall], [60]), 1);
-  assertEquals(violations(gone, 1000, [stall], [60, 2600]), 1);
+  assertEquals(violations(gone, 980, [stall], [60]), 1);
+  assertEquals(violations(gone, 980, [stall], [60, 2600]), 1);
   const twice = (beforeMs: number) =>
     runOf("ttl").violations!({
-      calls: callsOf([lease, gone], [[2100, 2110], [3000, 3005]]),
+      calls: callsOf([lease, gone], [[2100, 2110], [2980, 2985]]),
       faults: [stall],
       elections: [beforeMs, 2600].map((atMs, i) => ({
         atMs,

@@ -95,7 +95,7 @@ export class MemoryPressureTracker {
 
   /** Whether another member has reported memory pressure. */
   get isSomeoneShort(): boolean {
-    return this.#reported.size > 0;
+    return this.#reported.keys().some((nodeId) => this.#needOf(nodeId) !== MemoryPressure.None);
   }
 
   /** Returns whether another replica of the partition is on a node that is short of memory. */

@@ -136,3 +136,11 @@ Deno.test("a node reports only the pressure that the feature level defines", () 
     assertEquals(sentAt(0), expected, `level ${level}`);
   }
 });
+
+Deno.test("the pressure of a member that has gone is forgotten", () => {
+  const { tracker, clock } = createTracker();
+  tracker.heard("gone", 1);
+  assertEquals(tracker.isSomeoneShort, true);
+  clock.nowMs += 60_000;
+  assertEquals(tracker.isSomeoneShort, false);
+});

@@ -88,3 +88,22 @@ Deno.test("DenoHttpServer does not reveal a handler's exception to the client", 
   assert(!(await response.text()).includes("secret"));
   await server.shutdown(1000);
 });
+
+Deno.test({
+  name: "the kernel probes an idle connection, so that a vanished client's is closed",
+  ignore: Deno.build.os !== "linux",
+  async fn() {
+    const accepted = Promise.withResolvers<Connection>();
+    const listener = await new DenoNetwork().listen("127.0.0.1:0", accepted.resolve);
+    using client = await Deno.connect(parseAddress(listener.address));
+    const connection = await accepted.promise;
+    const [local, remote] = [client.remoteAddr, client.localAddr].map(({ port }) =>
+      `0100007F:${port.toString(16).toUpperCase().padStart(4, "0")}`
+    );
+    const sockets = Deno.readTextFileSync("/proc/net/tcp");
+    connection.close();
+    listener.close();
+    // The sixth column begins with the socket's timer, and 2 is the keepalive timer.
+    assertEquals(new RegExp(`${local} ${remote} \\S+ \\S+ (\\d+):`).exec(sockets)?.[1], "02");
+  },
+});

@@ -34,6 +34,8 @@ class DenoConnection implements Connection {
     this.#connection = connection;
     this.remote = formatAddress(connection.remoteAddr);
     connection.setNoDelay(true);
+    // Otherwise the idle connection of a client whose machine has vanished would never end.
+    connection.setKeepAlive(true);
   }
 
   read(into: Uint8Array): Promise<number | null> {

@@ -31,6 +31,7 @@ class TlsConnection implements Connection {
     this.#socket = socket;
     this.remote = `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? 0}`;
     socket.setNoDelay(true);
+    socket.setKeepAlive(true);
     socket.on("data", (chunk: Uint8Array) => {
       this.#chunks.push(chunk);
       this.#unreadBytes += chunk.length;

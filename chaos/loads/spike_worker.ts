@@ -34,7 +34,7 @@ interface Sender {
 const KEYS = 60_000;
 const VALUE = "v".repeat(100);
 const TICK_MS = 8;
-/** Longest stall of this thread whose writes are made up for. */
+/** Longest stall of this thread after which it still sends the writes that it has missed. */
 const CATCH_UP_MS = 100;
 const HTTP_TIMEOUT_MS = 3000;
 

@@ -1,4 +1,4 @@
-// Reads, words and copies a cluster's cache rules, for the commands that list, save and move data.
+// Reads, formats and copies a cluster's cache rules, for the commands that list, save and move data.
 
 import { isSameCacheRule } from "../base/cache_rules.ts";
 import { Level } from "../base/levels.ts";
@@ -19,7 +19,7 @@ import { EXIT, Exit } from "./exit.ts";
  */
 export async function fetchCacheRules(context: Context): Promise<readonly CacheRuleView[]> {
   const ask = (timeoutMs: number) => queryCluster<ClusterView>(context, "/cluster", timeoutMs);
-  // A node that hangs is waited for only if no node is quick.
+  // The longer timeout applies only if no node responds within the short one.
   let responses = await ask(Math.min(context.timeoutMs, DISCOVERY_TIMEOUT_MS));
   if (newestView(responses) === undefined) responses = await ask(context.timeoutMs);
   return await readCacheRules(context, responses);
@@ -88,8 +88,8 @@ export function formatCacheCommands(edits: readonly CacheRuleEdit[]): string {
 }
 
 /**
- * Makes the edits in order. If the cluster rejects one for good, as it does for a token without the
- * role `admin`, the user gets the remaining commands instead. Throws any error that may pass.
+ * Makes the edits in order. If the cluster rejects an edit permanently, as it does for a token without the
+ * role `admin`, the user gets the remaining commands instead. Throws a transient error.
  */
 export async function applyCacheRuleEdits(
   target: Context,
@@ -145,7 +145,7 @@ export class CacheRuleTracker {
     this.#epoch = epoch;
   }
 
-  /** Returns the rules, and first asks the cluster if no node has reported any of late. */
+  /** Returns the rules, and first asks the cluster if no node has reported any recently. */
   async read(): Promise<readonly CacheRuleView[]> {
     if (performance.now() - this.#heardMs >= POLL_INTERVAL_MS) {
       this.offer(await fetchCacheRules(this.#context), this.#epoch);

@@ -57,6 +57,7 @@ const HEAVY = { gate: false, shares: false, timeoutMs: SLOW_TIMEOUT_MS } as cons
  */
 export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/scripts/e2e/npm_package_long_test.ts": { ...PATIENT, timeoutMs: 1_800_000 },
+  "test/e2e/soak_long_test.ts": { timeoutMs: 900_000 },
   "test/local/e2e": PATIENT,
   "test/scripts/e2e/release_checker_long_test.ts": PATIENT,
   "test/chaos/e2e/maelstrom_long_test.ts": PATIENT,

@@ -1,5 +1,5 @@
 // The machines of a soak run: nodes in memory cgroups, optionally on slow volumes, behind a balancer.
-// What this computer cannot provide is left out, and listed in `remarks`.
+// Parts that this computer cannot provide are left out, and listed in `remarks`.
 
 import { isReady, TestCluster, type TestNode } from "../../support/cluster.ts";
 import { split } from "../../support/ports.ts";
@@ -84,7 +84,7 @@ export class Site implements AsyncDisposable {
     for (const node of this.nodes) await this.#balancer?.add(node);
   }
 
-  /** Returns what starts a node in its memory cgroup, or undefined if there can be none. */
+  /** Returns the command prefix that puts a node in its cgroup, or undefined without cgroups. */
   #createWrapper(): ((name: string) => string[]) | undefined {
     let cgroups: Cgroups;
     try {

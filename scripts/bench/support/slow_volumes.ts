@@ -46,7 +46,15 @@ export function findVolumeObstacle(): string | undefined {
 /** Runs the main module again in a private mount namespace and exits, unless it is in one. */
 export async function enterPrivateMounts(): Promise<void> {
   if (Deno.env.has(PRIVATE_VARIABLE)) return;
-  const again = [Deno.execPath(), "run", "--quiet", "-A", Deno.mainModule, ...Deno.args];
+  const again = [
+    Deno.execPath(),
+    "run",
+    "--quiet",
+    "-A",
+    "--no-lock",
+    Deno.mainModule,
+    ...Deno.args,
+  ];
   const { code } = await new Deno.Command("unshare", {
     args: ["--mount", "--propagation", "private", ...again],
     env: { [PRIVATE_VARIABLE]: "1" },

@@ -51,6 +51,23 @@ Deno.test("reports that an overloaded node reads late do not add up", () => {
   assert(Math.abs(clock.elapsedMs() - local.nowMs) < 100, `${clock.elapsedMs() - local.nowMs}`);
 });
 
+Deno.test("the backlogs of many short pauses do not put the clock ahead", () => {
+  const { local, clock } = createClock("abc");
+  const random = new SeededRandom(1);
+  const sentMs = { n1: 0, n2: 7 };
+  // The node reads all that one link holds before it turns to the next.
+  const readLinks = () => {
+    for (const peer of random.chance(0.5) ? ["n1", "n2"] : ["n2", "n1"]) {
+      while (sentMs[peer] + 200 <= local.nowMs) clock.record(peer, sentMs[peer] += 200, 1);
+    }
+  };
+  for (let pause = 0; pause < 500; pause++) {
+    for (let i = 0; i < 2000; i++) local.nowMs++, readLinks();
+    local.nowMs += random.int(900);
+  }
+  assertAlmostEquals(clock.elapsedMs(), local.nowMs, 20);
+});
+
 Deno.test("a silent member does not decide between clocks that may have drifted apart", () => {
   const { local, clock, ping } = createClock("abc");
   ping(0, 0);

@@ -1,4 +1,4 @@
-// Reads, formats and copies a cluster's cache rules, for the commands that list, save and move data.
+// Reads, formats and copies cache rules, for the commands that list, save and move data.
 
 import { isSameCacheRule } from "../base/cache_rules.ts";
 import { Level } from "../base/levels.ts";
@@ -88,8 +88,8 @@ export function formatCacheCommands(edits: readonly CacheRuleEdit[]): string {
 }
 
 /**
- * Makes the edits in order. If the cluster rejects an edit permanently, as it does for a token without the
- * role `admin`, the user gets the remaining commands instead. Throws a transient error.
+ * Makes the edits in order. If the cluster rejects an edit permanently, as it does for a token
+ * without the role `admin`, the user gets the remaining commands instead. Throws a transient error.
  */
 export async function applyCacheRuleEdits(
   target: Context,

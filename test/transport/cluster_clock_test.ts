@@ -68,6 +68,20 @@ Deno.test("the backlogs of many short pauses do not put the clock ahead", () => 
   assertAlmostEquals(clock.elapsedMs(), local.nowMs, 20);
 });
 
+Deno.test("jumps of one of two clocks, which also drifts, shorten no interval by 100 ms", () => {
+  let trueMs = 0;
+  const monotonicMs = () => trueMs * 1.02;
+  const wallMs = () => monotonicMs() - (trueMs >= 6225 ? 178 : 0) - (trueMs >= 6464 ? 76 : 0);
+  const clock = new ClusterClock({ monotonicMs, wallMs });
+  clock.setSources("n0", [{ nodeId: "n0" }, { nodeId: "n1" }]);
+  for (let leastMs = Infinity; trueMs < 30_000; trueMs += 200) {
+    clock.record("n1", trueMs, 1);
+    const aheadMs = clock.elapsedMs() - trueMs;
+    if (trueMs >= 3000) leastMs = Math.min(leastMs, aheadMs);
+    assert(aheadMs - leastMs < 100, `${aheadMs - leastMs} ms early`);
+  }
+});
+
 Deno.test("a silent member does not decide between clocks that may have drifted apart", () => {
   const { local, clock, ping } = createClock("abc");
   ping(0, 0);

@@ -15,7 +15,7 @@ const CATCH_UP_MS_MAX = 60_000;
 
 const formatUrl = ({ entrance }: PartContext): string => `http://127.0.0.1:${entrance.http}`;
 
-/** The acknowledged items that a consumer has not seen yet. It may see one before the producer does. */
+/** The acknowledged items that a consumer has not seen. It may see an item before the producer. */
 class Deliveries {
   readonly #awaited = new Set<number>();
   readonly #early = new Set<number>();

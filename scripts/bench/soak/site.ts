@@ -1,4 +1,4 @@
-// The machines of a soak run: nodes in memory cgroups, optionally on slow volumes, behind a balancer.
+// The machines of a soak run: nodes in memory cgroups, optionally on slow disks, behind a balancer.
 // Parts that this computer cannot provide are left out, and listed in `remarks`.
 
 import { isReady, TestCluster, type TestNode } from "../../support/cluster.ts";
@@ -114,7 +114,7 @@ export class Site implements AsyncDisposable {
     return this.#cluster.nodes;
   }
 
-  /** The node that only the rolling restart stops, so that its figures can be compared over time. */
+  /** The node that only the rolling restart stops, so that its figures stay comparable. */
   get veteran(): TestNode {
     return this.nodes[NODES - 1];
   }

@@ -19,6 +19,9 @@ export interface Simulation {
 }
 
 function describe(cause: unknown): string {
+  if (cause instanceof SuppressedError) {
+    return `${describe(cause.suppressed)}\nand during the disposal: ${describe(cause.error)}`;
+  }
   return cause instanceof Error ? cause.stack ?? cause.message : String(cause);
 }
 

@@ -45,8 +45,9 @@ Deno.test("a node whose pressure has followed its leaderships takes them back an
   ]);
 });
 
-Deno.test("a node that only has somewhat more work than its peers is not slow", () => {
-  assertEquals(setUp().keep(9000, 0.55, 0.12, 0), false);
+Deno.test("a saturated node with moderately busy peers is slow only if that outlasts a spike", () => {
+  const { keep } = setUp();
+  assertEquals([keep(9000, 0.55, 0.12, 0), keep(9000, 0.55, 0.12, 0)], [false, true]);
 });
 
 Deno.test("a hot partition that a peer has given up is not passed on, but two nodes can be slow", () => {

@@ -66,10 +66,12 @@ async function checkBystander(stage: Stage, disturb: () => Promise<void>): Promi
   }
   const quietMs = median(quiet);
   const detail = `${kind} took ${loaded.map(Math.round)} ms instead of ${quiet.map(Math.round)} ms`;
-  const hasLongScript = contenders.flat().some((one) => /^(long-|endless)/.test(one));
-  const slicesMs = hasLongScript ? BYSTANDER_SLICES * computeSliceMs() : 0;
+  const longCount = contenders.flat().filter((one) => /^(long-|endless)/.test(one)).length;
+  const slicesMs = longCount > 0 ? BYSTANDER_SLICES * computeSliceMs() : 0;
+  // Each long script's first attempt delays one sample, which only the second bound covers.
+  const typical = loaded.toSorted((a, b) => b - a).slice(Math.min(longCount, loaded.length / 3));
   const typicalMsMax = Math.max(BYSTANDER_FACTOR * quietMs, quietMs + slicesMs);
-  const isFast = loaded.length < BYSTANDER_SAMPLES || median(loaded) <= typicalMsMax;
+  const isFast = loaded.length < BYSTANDER_SAMPLES || median(typical) <= typicalMsMax;
   const isSteady = Math.max(...loaded) <= quietMs + BYSTANDER_DELAY_MS_MAX;
   require(isFast && isSteady, "a bystander keeps its latency", detail);
 }

@@ -228,6 +228,7 @@ export class CountedBTree {
       page = new Uint8Array(COLLECTION_LEAF_SIZE_BYTES);
     }
     this.#made.push(page);
+    this.#sizeBytes += page.length;
     return page;
   }
 

@@ -85,6 +85,10 @@ for (const [lengths, lengthOf] of Object.entries(LENGTHS)) {
             own.splice(gone, 1);
           }
           assertEquals(read(fork), own);
+          assert(
+            fork.sizeBytes >= fork.itemBytes,
+            `${fork.sizeBytes} bytes hold ${fork.itemBytes}`,
+          );
           fork.release();
         }
       }

@@ -159,7 +159,8 @@ function report(record: SoakRecord, failures: readonly string[], remarks: readon
   printTable(parts);
   console.log();
   printTable(drifts);
-  writeJson("soak", { flags, parts, drifts, events: record.events, failures, remarks });
+  const { events, samples } = record;
+  writeJson("soak", { flags, parts, drifts, events, samples, failures, remarks });
   Deno.writeTextFileSync(`${ROOT}out/bench/soak.html`, renderPage(record, failures, remarks));
   console.log("\nThe charts are in out/bench/soak.html.");
 }

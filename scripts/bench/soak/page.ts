@@ -1,5 +1,5 @@
 // Renders a soak run as one self-contained page: the verdict, each part's rate, p99 and errors, and
-// each node's memory, disk use and open files.
+// each node's CPU time, requests, memory, disk use and open files.
 
 import { quantile } from "../support/measure.ts";
 import { drawChart, escapeMarkup, type Series } from "../support/plot.ts";
@@ -10,7 +10,20 @@ import type { SoakRecord } from "./verdict.ts";
 const BUCKETS = 180;
 const MiB = 1024 * 1024;
 
-const NODE_FIGURES: Readonly<Record<string, (sample: NodeSample) => number>> = {
+/** Returns a figure from a sample and an earlier one of the same node, or NaN. */
+type NodeFigure = (sample: NodeSample, earlier: NodeSample) => number;
+
+/** Number of samples over which a rate is averaged. */
+const RATE_SAMPLES = 10;
+
+const perSecond = (counter: "cpuMs" | "executed"): NodeFigure => (sample, earlier) =>
+  sample.pid === earlier.pid
+    ? 1000 * (sample[counter] - earlier[counter]) / (sample.atMs - earlier.atMs)
+    : NaN;
+
+const NODE_FIGURES: Readonly<Record<string, NodeFigure>> = {
+  "CPU time, ms per second": perSecond("cpuMs"),
+  "Requests executed per second": perSecond("executed"),
   "Memory, MiB": ({ residentBytes }) => residentBytes / MiB,
   "Disk use, MiB": ({ diskBytes }) => diskBytes / MiB,
   "Open files": ({ openFiles }) => openFiles,
@@ -53,9 +66,16 @@ export function renderPage(
       drawChart({ ...common, title, series: summarizePart(own, bucketMs), isLog: true })
     );
   const nodes = Object.entries(NODE_FIGURES).map(([title, measure]) => {
-    const series = [...Map.groupBy(samples, ({ node }) => node)].map(([name, own]): Series => (
-      { name, points: own.map((sample) => [sample.atMs / 60_000, measure(sample)]) }
-    ));
+    const series = [...Map.groupBy(samples, ({ node }) => node)].map(([name, own]): Series => {
+      const points = own.map((
+        sample,
+        i,
+      ): [number, number] => [
+        sample.atMs / 60_000,
+        measure(sample, own[Math.max(0, i - RATE_SAMPLES)]),
+      ]);
+      return { name, points: points.filter(([, value]) => !Number.isNaN(value)) };
+    });
     return drawChart({ ...common, title, series });
   });
   const list = (lines: readonly string[]) =>

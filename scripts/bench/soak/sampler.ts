@@ -14,6 +14,8 @@ export interface NodeSample {
   readonly openFiles: number;
   /** The elections that the process has won, or NaN if it did not respond. */
   readonly elections: number;
+  /** The requests that the process has executed for its partitions, or NaN. */
+  readonly executed: number;
 }
 
 /** Returns the value of a node's metric, or NaN if the node does not respond or lacks it. */
@@ -44,6 +46,7 @@ export async function sampleNode(node: TestNode, atMs: number): Promise<NodeSamp
       diskBytes: measureFolderBytes(node.dataDir),
       openFiles: [...Deno.readDirSync(`/proc/${pid}/fd`)].length,
       elections: await fetchMetric(node, "elections_won_total"),
+      executed: await fetchMetric(node, "executed_requests_total"),
     };
   } catch (error) {
     if (error instanceof Deno.errors.NotFound || node.process?.pid !== pid) return undefined;

@@ -25,6 +25,7 @@ class NodeModel {
   /** Garbage in the stores, which compaction frees unless it is pinned. */
   waste = 0;
   isWastePinned = false;
+  hasCaches = false;
   garbage = 0;
   inFlight = 0;
   peak = 0;
@@ -43,7 +44,7 @@ class NodeModel {
       metadata() {},
       coldSizeBytes: () => 0,
       limitWaste() {},
-      compact: () => this.waste = this.isWastePinned ? this.waste : Math.max(0, this.waste - 20),
+      compact: () => !this.isWastePinned && (this.waste = Math.max(0, this.waste - 20)) > 0,
     });
     this.guard = new MemoryGuard({
       clock: this.clock,
@@ -56,6 +57,7 @@ class NodeModel {
       hosting: { stores: () => [[1, store()]] },
       hasFullFollower: () => false,
       makeRoom() {},
+      caches: { isOn: () => this.hasCaches, hasWaitingFollower: () => false },
     });
     this.guard.measure();
   }
@@ -138,4 +140,18 @@ Deno.test("a node that starts above its limit accepts deletions, and collects ev
   }
   const { quick, thorough } = node.collections;
   assert(quick + thorough < 10, JSON.stringify(node.collections));
+});
+
+Deno.test("a cache evicts if its writes wait for garbage that compaction cannot free", () => {
+  const demands = [false, true].map((isWastePinned) => {
+    const node = Object.assign(new NodeModel(), { hasCaches: true, live: 600, waste: 500 });
+    node.isWastePinned = isWastePinned;
+    let shareMax = 0;
+    for (let i = 0; i < 20; i++) {
+      node.run(TICK_MS);
+      shareMax = Math.max(shareMax, node.guard.cacheBudget.excessShare);
+    }
+    return shareMax > 0;
+  });
+  assertEquals(demands, [false, true]);
 });

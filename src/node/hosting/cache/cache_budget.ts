@@ -1,6 +1,6 @@
 // Decides how much of the caches a node needs evicted. It compares the live data with a budget,
-// because the process shrinks only after compaction. An eviction therefore
-// counts as soon as it is applied, and one shortage is not cured twice.
+// because the process shrinks only after compaction. An eviction therefore counts as soon as it is
+// applied, and one shortage is not cured twice.
 
 import { CACHE_DATA_SHARE } from "../../../base/limits.ts";
 
@@ -18,6 +18,11 @@ export interface MemorySample {
   readonly liveBytes: number;
   /** Memory that tiering can free by moving values to disk. */
   readonly movableBytes: number;
+  /**
+   * Whether writes wait for garbage that compaction cannot free, because it lies in open pages or
+   * the watch history pins it. A round of eviction trims the history and empties pages.
+   */
+  readonly isStuck?: boolean;
 }
 
 export class CacheBudget {
@@ -38,7 +43,8 @@ export class CacheBudget {
     const overheadBytes = sample.overheadBytes +
       Math.max(0, sample.compactedBytes - COMPACTED_RATIO * liveBytes);
     const budgetBytes = CACHE_DATA_SHARE * Math.max(0, this.#maxBytes - overheadBytes);
-    const excessBytes = hasCaches ? liveBytes - sample.movableBytes - budgetBytes : 0;
+    const overBudgetBytes = liveBytes - sample.movableBytes - budgetBytes;
+    const excessBytes = hasCaches ? Math.max(overBudgetBytes, sample.isStuck ? 1 : 0) : 0;
     this.excessShare = excessBytes > 0 ? Math.min(1, excessBytes / liveBytes + BATCH_SHARE) : 0;
     if (excessBytes <= 0) this.isExhausted = false;
     this.canMakeRoom = hasCaches && !this.isExhausted;

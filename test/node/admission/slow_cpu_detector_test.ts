@@ -57,3 +57,21 @@ Deno.test("a hot partition that a peer has given up is not passed on, but two no
   for (const { notePeerTry } of [heir, other]) notePeerTry();
   assertEquals([heir.keep(30_000, 0.9, 0), other.keep(1000, 0.9, 0, 0)], [false, true]);
 });
+
+Deno.test("a saturated node is still found slow after another has given up its leaderships", () => {
+  const { keep, notePeerTry } = setUp();
+  keep(8000, 0.5, 0.1, 0.1, 0.1, 0.5);
+  notePeerTry();
+  assert(keep(8000, 0.5, 0.1, 0.1, 0.1));
+});
+
+Deno.test("the leader of a lastingly hot partition tries less and less often", () => {
+  const { keep } = setUp();
+  const [, second, third] = [0, 1, 2].map(() => {
+    let seconds = 0;
+    while (!keep(1000, 0.5, 0.1, 0.1)) seconds++;
+    keep(5000, 0.1, 0.5, 0.1);
+    return seconds;
+  });
+  assert(third > 1.5 * second, `${second} s, then ${third} s`);
+});

@@ -68,8 +68,20 @@ export class Balancer implements AsyncDisposable {
 
   /** Removes a machine, so that a later process on one of its ports gets no traffic. */
   async remove(node: TestNode): Promise<void> {
-    const servers = Object.keys(this.entrance).map((name) => `${name}/n${this.#slots.get(node)}`);
-    await this.#send(servers.map((server) => `set server ${server} state maint`));
+    await this.#send(this.#listServers(node).map((server) => `set server ${server} state maint`));
+  }
+
+  /** Closes the connections to a machine, which gets no new ones until `whileAway` has settled. */
+  async evacuate(node: TestNode, whileAway: () => Promise<void>): Promise<void> {
+    const servers = this.#listServers(node);
+    await this.remove(node);
+    await this.#send(servers.map((server) => `shutdown sessions server ${server}`));
+    await whileAway();
+    await this.#send(servers.map((server) => `set server ${server} state ready`));
+  }
+
+  #listServers(node: TestNode): string[] {
+    return Object.keys(this.entrance).map((name) => `${name}/n${this.#slots.get(node)}`);
   }
 
   async #send(commands: readonly string[]): Promise<void> {

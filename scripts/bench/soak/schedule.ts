@@ -2,7 +2,9 @@
 // An event ends when the cluster tolerates a failure again and its leaders have settled.
 //
 // The rolling restart comes first, so that one node runs undisturbed from the first measured window
-// to the last.
+// to the last. That node has no long-lived connection after its restart, and inherits them all from
+// the destroyed machines. The last event moves them away, so that it has the same work in both
+// windows.
 
 import type { ToleranceView } from "../../../src/base/tolerance_view.ts";
 import { clusterView, type TestNode } from "../../support/cluster.ts";
@@ -119,6 +121,10 @@ const EVENTS: readonly ScheduledEvent[] = [{
   name: "n2 is replaced",
   at: 0.66,
   play: (stage) => replaceMachine(stage, stage.site.nodes[1]),
+}, {
+  name: "clients reconnect",
+  at: 0.8,
+  play: ({ site }) => site.moveConnections(site.veteran),
 }];
 
 /** Plays all events, and appends each to `spans`. Throws if the cluster does not heal from one. */

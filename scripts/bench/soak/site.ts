@@ -3,7 +3,7 @@
 
 import { isReady, TestCluster, type TestNode } from "../../support/cluster.ts";
 import { split } from "../../support/ports.ts";
-import { until } from "../../support/wait.ts";
+import { sleep, until } from "../../support/wait.ts";
 import { Cgroups } from "../support/cgroups.ts";
 import { hasPrograms } from "../support/programs.ts";
 import { SlowVolume } from "../support/slow_volumes.ts";
@@ -28,6 +28,8 @@ const PARTITIONS = 8;
 const MEMORY_SHARE = 0.7;
 /** The operations per second of a slow volume, as on a small rented disk. */
 const DISK_IOPS = 3000;
+/** Time in which the libraries replace a closed connection. */
+const RECONNECT_MS = 3000;
 const READY_MS_MAX = 180_000;
 
 export class Site implements AsyncDisposable {
@@ -169,6 +171,11 @@ export class Site implements AsyncDisposable {
     await this.#volumes.get(node.name)?.[Symbol.asyncDispose]();
     this.#volumes.delete(node.name);
     Deno.removeSync(node.dataDir, { recursive: true });
+  }
+
+  /** Moves the balancer's long-lived connections from a node to the others. */
+  async moveConnections(node: TestNode): Promise<void> {
+    await this.#balancer?.evacuate(node, () => sleep(RECONNECT_MS));
   }
 
   async #awaitReady({ name, http }: TestNode): Promise<void> {

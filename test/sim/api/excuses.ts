@@ -115,10 +115,15 @@ export class Excuses {
     const isDamaged = this.#scene.nodes.some(({ undamagedFiles }) => undamagedFiles.size > 0);
     if (isDamaged && VALUE_DAMAGED.test(message)) return "a damaged value file";
     this.outages.sample();
+    const hasFaultyNode = this.#scene.nodes.some((node) =>
+      node.hasStarted && !this.outages.isSound(node, this.#nowMs)
+    );
+    if (isDamaged && hasFaultyNode && message.startsWith("value-damaged")) {
+      return "a damaged value whose sound copy may be on a faulty node";
+    }
     // A request that waits on a faulty node may hold its client's whole share of that node's budget.
     const isCrowded = this.limits.RESPONSES_SIZE_BYTES_MAX !== undefined &&
-      message.includes("Too many large responses") &&
-      this.#scene.nodes.some((node) => node.hasStarted && !this.outages.isSound(node, this.#nowMs));
+      message.includes("Too many large responses") && hasFaultyNode;
     if (isCrowded) return "a shrunk response budget on a faulty node";
     return this.#findCause(message, request) ?? findOpenFault(message);
   }

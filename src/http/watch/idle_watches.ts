@@ -21,7 +21,7 @@ import type { WatchEvent, WatchFilter } from "../../store/types.ts";
 const FAILING_MS_MAX = 2000;
 /** Time within which a second full batch shows that a reader is behind, and was not waiting. */
 const LAGGING_MS_MAX = 250;
-/** Time for which watches read a partition by themselves after its reader has given up. */
+/** Time for which watches read a partition by themselves after its reader has failed. */
 const PAUSE_MS = 10_000;
 
 const ALL_KEYS: WatchFilter = { kind: "prefix", prefix: "" };
@@ -70,7 +70,7 @@ export class IdleWatches {
     return true;
   }
 
-  /** Returns the position up to which a partition has no change for those that sleep on it. */
+  /** Returns the position up to which a partition has no change for its idle watches. */
   findPosition(partition: PartitionId): WatchPosition | undefined {
     const reader = this.#readers.get(partition);
     return reader && findReached(reader);
@@ -97,14 +97,14 @@ export class IdleWatches {
 
   async #run(partition: PartitionId, reader: Reader): Promise<void> {
     this.#readers.set(partition, reader);
-    // The watches meet an unexpected error too, and report it.
+    // The watches get an unexpected error too, and report it.
     await this.#follow(partition, reader).catch(() => {});
     if (this.#readers.get(partition) !== reader) return;
     this.#pausedUntilMs.set(partition, this.#clock.monotonicMs() + PAUSE_MS);
     this.#stopReader(partition, reader);
   }
 
-  /** Reads until the reader is stopped or gives up. */
+  /** Reads until the reader is stopped or fails. */
   async #follow(partition: PartitionId, reader: Reader): Promise<void> {
     const observe = (event: WatchEvent) => {
       const position = findPositionBefore(event);

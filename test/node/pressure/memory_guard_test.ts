@@ -25,8 +25,8 @@ const PUT = encodeEnvelope({
 const DELETE = encodeEnvelope({ timeMs: 0, command: { kind: "delete", key: "k" } });
 
 /**
- * Creates a guard with the limit `maxBytes`. Its
- * process has no garbage, so every measurement counts at once.
+ * Creates a guard with the limit `maxBytes`. Its process has no garbage, so every measurement takes
+ * effect immediately.
  */
 function guardOf(maxBytes = 700, tiering?) {
   const process = {

@@ -75,3 +75,16 @@ Deno.test("the leader of a lastingly hot partition tries less and less often", (
   });
   assert(third > 1.5 * second, `${second} s, then ${third} s`);
 });
+
+Deno.test("a hot partition of long ago does not delay the next try", () => {
+  const { keep } = setUp();
+  const measureWaitSeconds = () => {
+    let seconds = 0;
+    while (!keep(1000, 0.5, 0.1, 0.1)) seconds++;
+    keep(5000, 0.1, 0.5, 0.1);
+    return seconds;
+  };
+  const [, first] = [0, 1, 2, 3].map(measureWaitSeconds);
+  keep(3 * 3_600_000, 0, 0, 0);
+  assertEquals([0, 1].map(measureWaitSeconds)[1], first);
+});

@@ -17,7 +17,7 @@ import { sleep, until } from "../support/wait.ts";
 import { Application } from "./soak/application.ts";
 import { runKv, startKv } from "./support/kv_command.ts";
 import { renderPage } from "./soak/page.ts";
-import { fetchMetric, type NodeSample, sampleNode } from "./soak/sampler.ts";
+import { type NodeSample, sampleNode, tryFetchMetrics } from "./soak/sampler.ts";
 import { awaitHealth, playSchedule, type Span } from "./soak/schedule.ts";
 import { Site } from "./soak/site.ts";
 import { judgeSteadiness, measureDrifts, type SoakRecord, WINDOW_SHARE } from "./soak/verdict.ts";
@@ -113,8 +113,8 @@ async function soak(site: Site, failures: string[]): Promise<SoakRecord> {
   await using application = new Application();
   await awaitHealth(site, 0);
   const measureFill = async () => {
-    const fills = site.nodes.map((node) => fetchMetric(node, "memory_fill_ratio"));
-    return Math.max(0, ...(await Promise.all(fills)).filter(Number.isFinite));
+    const metrics = await Promise.all(site.nodes.map(tryFetchMetrics));
+    return Math.max(0, ...metrics.map(({ memory_fill_ratio }) => memory_fill_ratio || 0));
   };
   await application.prepare({ entrance, backlog: flags.backlog, fill: flags.fill, measureFill });
   const repository = `${site.dir}/backup/`;

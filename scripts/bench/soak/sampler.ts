@@ -1,7 +1,7 @@
 // Samples each node's resources and counters through `/metrics`, `/proc` and its data directory.
 
 import { cpuMs, residentBytes, type TestNode } from "../../support/cluster.ts";
-import { fetchMetrics } from "../support/metrics.ts";
+import { fetchMetrics, type Metrics } from "../support/metrics.ts";
 
 export interface NodeSample {
   readonly node: string;
@@ -18,9 +18,9 @@ export interface NodeSample {
   readonly executed: number;
 }
 
-/** Returns the value of a node's metric, or NaN if the node does not respond or lacks it. */
-export function fetchMetric(node: TestNode, name: string): Promise<number> {
-  return fetchMetrics(node, AbortSignal.timeout(2000)).then((all) => all[name] ?? NaN, () => NaN);
+/** Returns a node's metrics, or none if it does not respond. */
+export function tryFetchMetrics(node: TestNode): Promise<Partial<Metrics>> {
+  return fetchMetrics(node, AbortSignal.timeout(2000)).catch(() => ({}));
 }
 
 function measureFolderBytes(folder: string): number {
@@ -37,7 +37,7 @@ export async function sampleNode(node: TestNode, atMs: number): Promise<NodeSamp
   const pid = node.process?.pid;
   if (pid === undefined) return undefined;
   try {
-    return {
+    const resources = {
       node: node.name,
       atMs,
       pid,
@@ -45,8 +45,12 @@ export async function sampleNode(node: TestNode, atMs: number): Promise<NodeSamp
       residentBytes: residentBytes(pid),
       diskBytes: measureFolderBytes(node.dataDir),
       openFiles: [...Deno.readDirSync(`/proc/${pid}/fd`)].length,
-      elections: await fetchMetric(node, "elections_won_total"),
-      executed: await fetchMetric(node, "executed_requests_total"),
+    };
+    const metrics = await tryFetchMetrics(node);
+    return {
+      ...resources,
+      elections: metrics.elections_won_total ?? NaN,
+      executed: metrics.executed_requests_total ?? NaN,
     };
   } catch (error) {
     if (error instanceof Deno.errors.NotFound || node.process?.pid !== pid) return undefined;

@@ -73,7 +73,12 @@ function createApi({ level = NEWEST_LEVEL, hasMap = true, config = {} } = {}) {
     clock,
     nodeId: A,
     config: { valueSizeBytesMax: 4 * 1024 * 1024, ...config },
-    platform: { clock, random: { float: () => 0.5 }, process: {}, http: {} },
+    platform: {
+      clock,
+      random: { float: () => 0.5, bytes: (length) => new Uint8Array(length) },
+      process: {},
+      http: {},
+    },
     wal: {},
     metadata: { record: { nodeId: A, clusterId: CLUSTER_ID, bootNonce: 1 } },
     meters: new NodeMetrics(),
@@ -141,7 +146,7 @@ Deno.test("a write is repeatable only with idempotency, and carries its reservat
   await api.clear(2, "a", undefined, undefined, OPTIONS);
   assertEquals(
     writes.map((write) => [write.partition, write.isRepeatable, write.idempotency?.sequence]),
-    [[1, false, undefined], [1, true, 1], [1, false, undefined], [2, false, undefined]],
+    [[1, false, undefined], [1, true, 1], [1, false, undefined], [2, true, 1]],
   );
   assertEquals(writes.map(({ timeMs }) => timeMs), [0, 0, RESERVED.reservation.id, 0]);
   assertEquals(writes[3].command, { kind: "clear", start: "a", end: "" });

@@ -24,6 +24,12 @@ export interface Operation<Result> {
   /** Whether it is safe to resend after an attempt whose outcome is unknown. */
   readonly repeatable: boolean;
   /**
+   * Whether the operation runs for so long that even a planned transfer of leadership interrupts
+   * it. The node then repeats it at the next leader. Any other write that its own node leaves
+   * undecided returns at once, because the node may be cut off and the client can try another.
+   */
+  readonly outlastsLeader?: boolean;
+  /**
    * Whether it fails fast, because locks elsewhere wait for it: it does not wait for locked keys,
    * and only briefly for a leader.
    */
@@ -55,6 +61,7 @@ function reportWrite(
 
 export class WriteOperation implements Operation<WriteResponse> {
   readonly changes = true;
+  outlastsLeader = false;
   #isGiven = false;
 
   constructor(

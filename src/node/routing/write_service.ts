@@ -5,6 +5,7 @@ import { assert } from "../../base/assert.ts";
 import { CodecError } from "../../base/codec.ts";
 import type { PartitionId, Revision } from "../../base/ids.ts";
 import { Level, readEntryLevel } from "../../base/levels.ts";
+import type { Random } from "../../platform/ports.ts";
 import { findRoutingKey } from "../../store/commands/operations.ts";
 import {
   type Command,
@@ -23,12 +24,14 @@ import { DISK_FULL } from "../pressure/disk_admission.ts";
 import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import { RequestOutcome } from "../api/request_outcome.ts";
+import { WriteSession } from "../api/write_session.ts";
 import type { NodeDeps } from "./node_deps.ts";
 import type { Reserver } from "./reserver.ts";
 import type { Router } from "./router.ts";
 import { writeBatch, type WriteBatchDeps } from "./write_batch.ts";
 
 export interface WriteDeps extends NodeDeps {
+  readonly random: Random;
   readonly router: Router;
   readonly wal: Wal;
   readonly meters: Pick<NodeMetrics, "requestsBegun">;
@@ -42,6 +45,7 @@ export class WriteService {
   readonly #compressor: Compressor | undefined;
   readonly #txnLimits: TxnLimits;
   readonly #batchDeps: WriteBatchDeps;
+  readonly #clearSessions = new Map<PartitionId, WriteSession>();
 
   constructor(deps: WriteDeps) {
     this.#deps = deps;
@@ -76,7 +80,11 @@ export class WriteService {
     );
   }
 
-  clear(
+  /**
+   * Deletes a range. A deletion can outlast its leader, so a request without an idempotency key
+   * uses a session of this node, with which the router can wait for it at the next leader.
+   */
+  async clear(
     partition: PartitionId,
     start: Key,
     end: Key | undefined,
@@ -84,7 +92,15 @@ export class WriteService {
     options: RequestOptions,
   ): Promise<WriteResponse | Failure> {
     const command = { kind: "clear", start, end: end ?? "" } as const;
-    return this.#writeTo(partition, command, idempotency, options);
+    const send = (identity?: Idempotency) => this.#writeTo(partition, command, identity, options);
+    if (idempotency !== undefined) return await send(idempotency);
+    const session = this.#clearSessions.get(partition) ?? new WriteSession(this.#deps.random);
+    this.#clearSessions.set(partition, session);
+    const response = await session.run(send);
+    if (!response.ok) return response;
+    // The client has not asked for a session, so the lack of room for one must not stop it.
+    if (response.applied.result.kind === "idempotency-table-full") return await send();
+    return { ...response, applied: { ...response.applied, replayed: false } };
   }
 
   async abandon(
@@ -163,7 +179,8 @@ export class WriteService {
     const rejection = this.checkDiskSpace(partition);
     if (rejection !== undefined) return Promise.resolve(rejection);
     this.#deps.meters.requestsBegun++;
-    return this.#deps.router.write(partition, envelope, idempotency !== undefined, options);
+    const [repeatable, outlastsLeader] = [idempotency !== undefined, command.kind === "clear"];
+    return this.#deps.router.write(partition, envelope, repeatable, options, outlastsLeader);
   }
 
   /** Returns the rejection of a write to a partition that this node leads with a full disk. */

@@ -123,6 +123,15 @@ Deno.test("a later rejection does not override an unknown outcome", async () => 
   assertEquals(!response.ok && [response.code, response.outcome], ["timeout", "unknown"]);
 });
 
+Deno.test("a redirect does not override an unknown outcome", async () => {
+  const { clock, router, state, local } = createRouter("local");
+  const response = router.write(1, ENVELOPE, true, { ...OPTIONS, forward: "redirect" }, true);
+  await local.answer({ ok: false, code: "timeout", outcome: "unknown", detail: "deposed" });
+  state.kind = "remote";
+  await clock.step();
+  assertEquals((await peek(response)).outcome, "unknown");
+});
+
 const TABLE_FULL = {
   ...DONE,
   applied: { ...DONE.applied, result: { kind: "idempotency-table-full" } },

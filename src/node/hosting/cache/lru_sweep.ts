@@ -23,6 +23,14 @@ const AGES_SAMPLE_SIZE = 128;
 const AGE_GROUPS = 16;
 /** Least interval between the passes of the survey. */
 const SURVEY_INTERVAL_MS = 1000;
+/**
+ * Interval for each key that the last pass visited, while the partition's size is steady. It keeps
+ * the survey's CPU time from growing with the cache.
+ */
+const STEADY_INTERVAL_MS_PER_KEY = 10;
+const STEADY_INTERVAL_MS_MAX = 30_000;
+/** Fraction of the entries' memory by which the size of a steady partition may change. */
+const STEADY_SHARE = 1 / 16;
 /** Pause after a pass that found no entry, for each key visited. It bounds the wasted CPU time. */
 const PAUSE_MS_PER_KEY = 0.005;
 
@@ -82,8 +90,13 @@ export class LruSweep {
 
   /** Whether the last pass is so old that `survey` should run. */
   get needsSurvey(): boolean {
-    return this.#lastPass.startIndex !== this.#partition.appliedIndex &&
-      this.#ports.clock.monotonicMs() >= this.#lastPassEndMs + SURVEY_INTERVAL_MS;
+    const { startIndex, visitedKeys, keptBytes } = this.#lastPass;
+    const ageMs = this.#ports.clock.monotonicMs() - this.#lastPassEndMs;
+    if (startIndex === this.#partition.appliedIndex || ageMs < SURVEY_INTERVAL_MS) return false;
+    const { dataBytes, coldBytes } = this.#partition.store;
+    const changeBytes = Math.abs(dataBytes - coldBytes - this.#durableBytes - keptBytes);
+    return changeBytes > STEADY_SHARE * keptBytes ||
+      ageMs >= Math.min(visitedKeys * STEADY_INTERVAL_MS_PER_KEY, STEADY_INTERVAL_MS_MAX);
   }
 
   /** Starts a round that chooses up to `share` of the entries, among those of at least this age. */

@@ -61,6 +61,14 @@ Deno.test("a client may use half of the budget, and a queued response starts whe
   assertEquals(responseBudget.sizeBytes, 801);
 });
 
+Deno.test("a few unread bytes do not block a response that needs the client's entire share", () => {
+  const { responseBudget, begin } = rig();
+  const a = client("a");
+  responseBudget.open(a).hold(4);
+  begin(a, 10 * MAX);
+  assert(responseBudget.begin(a, 1, 1000) instanceof Promise);
+});
+
 Deno.test("a reservation fails on timeout, on disconnect, and when the queue is full", async () => {
   const { scheduler, responseBudget, begin } = rig();
   const a = client("a");

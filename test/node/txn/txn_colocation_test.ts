@@ -98,6 +98,13 @@ Deno.test("a short timeout does not matter with an idempotency key, or while CPU
   assertEquals([pools, usual !== undefined], [[usual, usual], true]);
 });
 
+Deno.test("a coordinator other than the proxy pools only while CPU time is short", () => {
+  const [calm, busy] = [false, true].map((isShortOfCpu) =>
+    createColocation("a", { isShortOfCpu }).colocation.findPool(callIn(1, 3))
+  );
+  assertEquals([calm, busy], [undefined, createColocation("c").colocation.findPool(callIn(1, 3))]);
+});
+
 Deno.test("no pool has a partition that one more failure could take from its other members", () => {
   const states = [
     { down: "d" },

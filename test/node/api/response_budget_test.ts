@@ -66,6 +66,7 @@ Deno.test("a few unread bytes do not block a response that needs the client's en
   const a = client("a");
   responseBudget.open(a).hold(4);
   begin(a, 10 * MAX);
+  begin(client("b"), 10 * MAX);
   assert(responseBudget.begin(a, 1, 1000) instanceof Promise);
 });
 

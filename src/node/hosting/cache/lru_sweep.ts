@@ -67,6 +67,8 @@ export class LruSweep {
   /** Memory of the other data at the end of the last pass. */
   #durableBytes = 0;
   #pausedUntilMs = 0;
+  /** Whether the survey has begun or continued the current pass. */
+  #isSurveying = false;
 
   constructor(
     partition: DataPartition,
@@ -90,6 +92,8 @@ export class LruSweep {
 
   /** Whether the last pass is so old that `survey` should run. */
   get needsSurvey(): boolean {
+    // A pass that pauses for long would count both the entries that expire and their successors.
+    if (this.#isSurveying) return true;
     const { startIndex, visitedKeys, keptBytes } = this.#lastPass;
     const ageMs = this.#ports.clock.monotonicMs() - this.#lastPassEndMs;
     if (startIndex === this.#partition.appliedIndex || ageMs < SURVEY_INTERVAL_MS) return false;
@@ -145,6 +149,7 @@ export class LruSweep {
   survey(keysMax: number): number {
     const nowMs = this.#ports.clock.monotonicMs();
     let count = 0;
+    this.#isSurveying = true;
     for (const record of this.#continuePass()) {
       if (count === keysMax) return count;
       count++;
@@ -242,6 +247,7 @@ export class LruSweep {
     this.#horizonMs = sample[Math.floor(sample.length * PASS_SHARE)]?.lastUseMs ?? -Infinity;
     this.#durableBytes = Math.max(0, dataBytes - coldBytes - pass.keptBytes);
     this.#lastPassEndMs = nowMs;
+    this.#isSurveying = false;
     this.#cursor = "";
     this.#pass = new Pass();
     return pass;

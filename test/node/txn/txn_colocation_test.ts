@@ -26,7 +26,7 @@ function createColocation(nodeId = "a", state = {}) {
   ));
   const colocation = new TxnColocation({
     nodeId,
-    clock: new VirtualClock(),
+    clock: state.clock ?? new VirtualClock(),
     admission: { isShortOfCpu: state.isShortOfCpu === true },
     delegation: { isActive: isReadReplica },
     health: { status: () => ({ ...ALL_HEALTHY, ...state.status }) },
@@ -40,7 +40,10 @@ function createColocation(nodeId = "a", state = {}) {
       map: { level, leaderPlacement, partitions, members: [], replication: 3 },
       index: { replicaSets: [0, 1, 2, 1, 4, 5, 5, 7] },
     },
-    leaders: { leaderOf: (partition) => VOTERS[partition][0], metaLeader: () => "c" },
+    leaders: {
+      leaderOf: (partition) => VOTERS[partition][0],
+      metaLeader: () => state.proxy ?? "c",
+    },
     hosting: { data: (partition) => partition === 4 ? undefined : hosted },
   });
   return { colocation, driver };
@@ -98,11 +101,17 @@ Deno.test("a short timeout does not matter with an idempotency key, or while CPU
   assertEquals([pools, usual !== undefined], [[usual, usual], true]);
 });
 
-Deno.test("a coordinator other than the proxy pools only while CPU time is short", () => {
-  const [calm, busy] = [false, true].map((isShortOfCpu) =>
-    createColocation("a", { isShortOfCpu }).colocation.findPool(callIn(1, 3))
-  );
-  assertEquals([calm, busy], [undefined, createColocation("c").colocation.findPool(callIn(1, 3))]);
+Deno.test("another coordinator pools only for a while after a change of proxy under load", () => {
+  const findPools = (isShortOfCpu) => {
+    const state = { isShortOfCpu, clock: new VirtualClock() };
+    const { colocation } = createColocation("a", state);
+    return [["c", 0], ["b", 1000], ["b", 60_000]].map(([proxy, nowMs]) => {
+      state.proxy = proxy;
+      state.clock.nowMs = nowMs;
+      return colocation.findPool(callIn(1, 3)) !== undefined;
+    });
+  };
+  assertEquals([findPools(true), findPools(false)], [[false, true, false], [false, false, false]]);
 });
 
 Deno.test("no pool has a partition that one more failure could take from its other members", () => {

@@ -179,7 +179,10 @@ export class SimClock implements Clock {
 
   setTimer(delayMs: number, callback: () => void): TimerHandle {
     const { scheduler, nowMs } = this.#incarnation;
-    return scheduler.at(nowMs + Math.max(0, delayMs) / this.#rate, callback, this.#incarnation);
+    const dueMs = nowMs + Math.max(0, delayMs) / this.#rate;
+    // Rounding can swallow the rest of a wait. Code that waits again would then stop the time.
+    const atMs = delayMs > 0 && dueMs === nowMs ? nowMs * (1 + Number.EPSILON) : dueMs;
+    return scheduler.at(atMs, callback, this.#incarnation);
   }
 
   defer(callback: () => void): TimerHandle {

@@ -104,3 +104,13 @@ Deno.test("deferred callbacks run in order, and other events sometimes run first
   assertEquals(ran, Array.from({ length: 1000 }, (_, i) => i));
   assert(between > 50 && between < 500, `${between}`);
 });
+
+Deno.test("a timer with the smallest delay still lets time pass", async () => {
+  const scheduler = new Scheduler();
+  const clock = new SimClock(new Incarnation(scheduler, "n1"));
+  await scheduler.runFor(3000);
+  let rangMs;
+  clock.setTimer(1e-13, () => rangMs = scheduler.nowMs);
+  await scheduler.runFor(1);
+  assertEquals(rangMs > 3000, true);
+});

@@ -3,6 +3,7 @@
 // once it has memory.
 
 import { assert, assertEquals } from "@std/assert";
+import { TIMEOUT_MS } from "../environment.ts";
 import { Interrupted, Round as RedisRound } from "../redis/round.ts";
 import { expectEventually, NodeClient, type Round } from "./round.ts";
 
@@ -68,7 +69,7 @@ async function play(round: Round, redis: RedisRound, setFull: (isFull: boolean) 
   assertEquals([problem.code, problem.outcome], ["memory-full", "none"]);
   for (const [request, reply] of DRAINING) await session.expect([fill(request), reply]);
   assertEquals(await (await queue.tryReceive())?.done(), true);
-  await kv.clear(prefix);
+  await kv.clear(prefix, { timeoutMs: TIMEOUT_MS });
   assertEquals(await kv.count(prefix), 0);
 
   setFull(false);

@@ -211,7 +211,8 @@ const WRITES: readonly Step[] = [
   inTransaction("atomicIncrement", "increment"),
   async (scene) => {
     const selector = scene.drawSelector();
-    await scene.kv.clear(selector, scene.draw("clear"));
+    // By default, it would outwait a full idempotency table, which takes longer than a run.
+    await scene.kv.clear(selector, { timeoutMs: TIMEOUT_MS, ...scene.draw("clear") });
     for (const key of scene.select(selector)) scene.records.delete(key);
   },
 ];

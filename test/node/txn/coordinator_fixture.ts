@@ -32,6 +32,7 @@ export function createCoordinator({ level = NEWEST_LEVEL, colocation, delegation
   const acquire = createStub((_, { accesses }, { timeoutMs }) => {
     return `${accesses.map(({ start }) => start).join(" ")} ${timeoutMs}`;
   });
+  const read = createStub((_, partition) => partition);
   const readAtomically = createStub((keys) => keys);
   const coordinator = new TxnCoordinator({
     clock,
@@ -41,7 +42,7 @@ export function createCoordinator({ level = NEWEST_LEVEL, colocation, delegation
     bootNonce: 1,
     valueSizeBytesMax: 1024,
     random: { float: () => 0.5 },
-    router: { prepare, write },
+    router: { prepare, read, write },
     reserver: { acquire, ...calls.spies("renewReservation", "releaseReservation") },
     refusal: () => {},
     service: {
@@ -53,5 +54,5 @@ export function createCoordinator({ level = NEWEST_LEVEL, colocation, delegation
   });
   const run = (command, { idempotency, ...options } = {}) =>
     coordinator.transact(command, idempotency, { ...OPTIONS, ...options });
-  return { clock, calls, prepare, write, acquire, readAtomically, coordinator, run };
+  return { clock, calls, prepare, read, write, acquire, readAtomically, coordinator, run };
 }

@@ -3,7 +3,13 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level, readEntryLevel } from "../../../src/base/levels.ts";
-import { busy, failure, featureLevelError, NOT_LEADER } from "../../../src/node/api/errors.ts";
+import {
+  busy,
+  CUT_OFF,
+  failure,
+  featureLevelError,
+  NOT_LEADER,
+} from "../../../src/node/api/errors.ts";
 import { type CoordinatorDeps, TxnCoordinator } from "../../../src/node/txn/txn_coordinator.ts";
 import { type RecoveryDeps, TxnRecovery } from "../../../src/node/txn/txn_recovery.ts";
 import {
@@ -743,10 +749,29 @@ Deno.test("an unknown outcome outwaits an election, and survives any other rejec
     }
     assertEquals([await peek(response), prepare.open()], [LOST, []]);
   }
+});
+
+Deno.test("a transaction waits for a missing leader without locks, and then tries again", async () => {
+  const leaderless = failure("no-leader", "none", "no leader");
+  for (const [found, expected] of [[{ ok: true }, ["pending", 2]], [leaderless, [leaderless, 0]]]) {
+    const { run, prepare, read, write } = createCoordinator();
+    const response = run(BOTH);
+    await prepare.answer(PREPARED, leaderless);
+    assertEquals([await peek(response), write.open(), prepare.open()], [
+      "pending",
+      ["abort 1"],
+      [],
+    ]);
+    for (const response of [{ ok: true }, found]) await read.answer(response);
+    assertEquals([await peek(response), prepare.open().length], expected);
+  }
+});
+
+Deno.test("a node that is cut off does not wait for a transaction's leaders", async () => {
   const { run, prepare } = createCoordinator();
-  const response = run(BOTH, WITH_KEY);
-  await prepare.answer(leaderless, leaderless);
-  assertEquals(await peek(response), leaderless);
+  const response = run(BOTH);
+  await prepare.answer(CUT_OFF, CUT_OFF);
+  assertEquals(await peek(response), CUT_OFF);
 });
 
 Deno.test("a pause of the process extends the search for an unknown outcome once", async () => {

@@ -65,6 +65,15 @@ Deno.test("a waiter with its own TTL is lost unless a touch finds its key", asyn
   }
 });
 
+Deno.test("a waiter with its own TTL keeps its place when the cluster gains leases", async () => {
+  using _time = new VirtualTime();
+  const kv = { ...withoutLeases("feature-level"), touch: scripted({ ok: true, found: true }) };
+  const waiter = await enqueue(kv, "q/", "v", {});
+  kv.list = () => [{ key: waiter.key, createRevision: waiter.token }];
+  const ask = scripted(sdkError("no-lease"));
+  assertEquals(await waitUntilHeld(waiter, ask, new Outage("It", {}), NEVER), true);
+});
+
 Deno.test("an entry that may have been created is removed after the error", async () => {
   for (const [outcome, exists] of [["unknown", true], ["unknown", false], ["none", true]]) {
     let mine;

@@ -105,7 +105,7 @@ export class Application implements AsyncDisposable {
     return true;
   }
 
-  /** Returns the promises that the cluster has broken, or else those that `copy` of it has. */
+  /** Returns the guarantees that the cluster violates, or that `copy` violates if it is given. */
   async verify(copy?: Kv): Promise<string[]> {
     const broken: string[] = [];
     for (const part of this.#parts) {

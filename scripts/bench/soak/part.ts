@@ -1,4 +1,4 @@
-// What the parts of the soak run's application have in common.
+// Types and helpers that the parts of the soak run's application share.
 
 import type { Kv } from "../../../src/client/mod.ts";
 import type { Random } from "../../support/seeded_random.ts";
@@ -11,9 +11,9 @@ export interface Part {
   readonly weight: number;
   /** Serves one arrival. Throws if the user would see an error. */
   serve(): Promise<unknown>;
-  /** Returns the broken promises, after the last arrival. */
+  /** Returns the violated guarantees, after the last arrival. */
   verify?(): Promise<string[]>;
-  /** Returns the broken promises in a restored backup, which `kv` reads. */
+  /** Returns the violated guarantees in a restored backup, which `kv` reads. */
   verifyCopy?(kv: Kv): Promise<string[]>;
 }
 
@@ -42,7 +42,7 @@ export function createText(length: number): string {
   return bytes.toHex().slice(0, length);
 }
 
-/** Returns one broken promise that counts and samples `missing`, or none if it is empty. */
+/** Returns a violation with the count and examples of `missing`, or none if it is empty. */
 export function reportMissing(what: string, missing: Iterable<unknown>): string[] {
   const all = [...missing];
   return all.length === 0 ? [] : [`${all.length} ${what}, such as ${all.slice(0, 3).join(", ")}`];

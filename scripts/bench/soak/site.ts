@@ -1,5 +1,5 @@
 // The machines of a soak run: nodes in memory cgroups, optionally on slow disks, behind a balancer.
-// Parts that this computer cannot provide are left out, and listed in `remarks`.
+// Parts that this computer cannot provide are omitted, and listed in `remarks`.
 
 import { isReady, TestCluster, type TestNode } from "../../support/cluster.ts";
 import { split } from "../../support/ports.ts";
@@ -15,7 +15,7 @@ export interface SiteOptions {
   /** The memory of each machine. */
   readonly memoryBytes: number;
   readonly diskBytesPerSecond: number | undefined;
-  /** Flags of all nodes, beside their names and addresses. */
+  /** Flags of all nodes, in addition to their names and addresses. */
   readonly flags: readonly string[];
   /** The checkout whose nodes run, instead of this one. */
   readonly checkout: string | undefined;

@@ -8,7 +8,7 @@ import type { PartitionId } from "../../../base/ids.ts";
 import type { CacheAges } from "../../peer/cache_codec.ts";
 import { PASS_SHARE } from "./lru_sweep.ts";
 
-/** What a node asks of the leaders of its partitions. */
+/** A node's eviction request to the leaders of its partitions. */
 export interface Demand {
   /** Fraction of a partition's cache entries that should be evicted at most. */
   readonly share: number;
@@ -28,7 +28,7 @@ export class EvictionDemand {
   /** Returns the demand that frees the fraction `excessShare` of the partitions' cache entries. */
   compute(partitions: readonly PartitionId[], excessShare: number, nowMs: number): Demand {
     const known = partitions.flatMap((partition) => this.#known.get(partition) ?? []);
-    // The first demand only asks for the ages.
+    // The first demand only requests the ages.
     if (known.length < partitions.length) {
       return { share: excessShare, ageMsMin: Number.MAX_SAFE_INTEGER };
     }

@@ -25,7 +25,7 @@ const AGE_GROUPS = 16;
 const SURVEY_INTERVAL_MS = 1000;
 /**
  * Interval for each key that the last pass visited, while the partition's size is steady. It keeps
- * the survey's CPU time from growing with the cache.
+ * the survey's CPU time from growing with the cache, until the interval reaches its maximum.
  */
 const STEADY_INTERVAL_MS_PER_KEY = 10;
 const STEADY_INTERVAL_MS_MAX = 30_000;

@@ -1,4 +1,4 @@
-// Tests key expiry when one node's wall clock is off by a day. Before, while and after that node
+// Tests key expiry when one node's wall clock is off by a day. Whether or not that node
 // leads, keys must not expire early and must disappear within 200 ms of their deadline (invariants:
 // partition-time, logical-expiry).
 

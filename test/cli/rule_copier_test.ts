@@ -1,6 +1,6 @@
-// Tests which keys `kv follow` lets the target of a migration lack.
+// Tests how `kv follow` copies cache rules, and which keys it lets the target lack.
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { REDIS_TEXT_TYPE, TEXT_TYPE } from "../../src/base/content_type.ts";
 import { CacheRuleTracker } from "../../src/cli/cache_rules.ts";
 import { RuleCopier } from "../../src/cli/follow/rule_copier.ts";
@@ -21,6 +21,32 @@ Deno.test("a target may lack only what the source's rules let it evict too", () 
   assertEquals(["page:1", "order:1"].map((key) => copier.excusesEviction(key)), [true, false]);
   copier.warnOfWiderRules();
   assertMatch(notes.join(), /may evict keys that the old one keeps.*"" allkeys-lru/s);
+});
+
+Deno.test("a rule that the source drops during an interrupted copy leaves the target", async () => {
+  const own = { ...ALL, prefix: "own/" };
+  let [sourceRules, targetRules] = [[{ ...ALL, prefix: "cart/" }], [own]];
+  const setCache = (prefix, policy) => {
+    targetRules = targetRules.filter((rule) => rule.prefix !== prefix);
+    if (policy === null) return Promise.resolve();
+    targetRules.push({ prefix, policy });
+    return Promise.reject(new Error("the response was lost"));
+  };
+  const listView = () => ({ epoch: 1, members: [{ http: "target" }], caches: targetRules });
+  const context = {
+    timeoutMs: 1000,
+    endpoints: ["http://target"],
+    fetch: () => Promise.resolve(Response.json(listView())),
+    kv: () => ({ admin: { setCache } }),
+  };
+  const source = { api: { readCacheRules: () => sourceRules } };
+  let saved = {};
+  const runTool = (state = structuredClone(saved)) =>
+    new RuleCopier(source, { context }, state, () => {}).copy(() => saved = structuredClone(state));
+  await assertRejects(() => runTool(), Error, "the response was lost");
+  sourceRules = [];
+  await runTool();
+  assertEquals(targetRules, [own]);
 });
 
 Deno.test("a node with a stale map does not bring back a removed rule", async () => {

@@ -44,6 +44,8 @@ export interface Checkpoint {
   edited?: string[];
   /** The source's cache rules when they were last copied. Absent if it has never had any. */
   sourceCaches?: readonly CacheRule[];
+  /** Rules of the source that an unfinished copy may have set in the target. */
+  attemptedCaches?: readonly CacheRule[];
   /** The target's cache rules, by which it may lack keys of the source. */
   targetCaches?: readonly CacheRule[];
 }

@@ -142,7 +142,7 @@ export class Replicator {
     const { writer, rules, ensureLock } = this.#deps;
     const step = async () => {
       await ensureLock();
-      await rules.copy();
+      await rules.copy(() => writer.save());
       this.#noteNarrowing();
       await write();
       await this.#audit();

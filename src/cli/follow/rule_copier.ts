@@ -52,14 +52,22 @@ export class RuleCopier {
     this.#rules = readRules(state);
   }
 
-  /** Copies the source's rules if they have changed since the last copy. */
-  async copy(): Promise<void> {
+  /**
+   * Copies the source's rules if they have changed since the last complete copy. `save` must
+   * persist the state, because the source may drop a rule before an interrupted copy is repeated.
+   */
+  async copy(save: () => void): Promise<void> {
     const wanted = await this.#source.api.readCacheRules();
-    const { sourceCaches: copied = [] } = this.#state;
-    if (areSameCacheRules(wanted, copied)) return;
+    const state = this.#state;
+    const { sourceCaches: copied = [], attemptedCaches: attempted } = state;
+    if (attempted === undefined && areSameCacheRules(wanted, copied)) return;
+    const byPrefix = new Map([...copied, ...attempted ?? [], ...wanted].map((r) => [r.prefix, r]));
+    state.attemptedCaches = [...byPrefix.values()];
+    save();
     const { context } = this.#target;
-    const edits = planCacheRuleEdits(await fetchCacheRules(context), wanted, copied);
+    const edits = planCacheRuleEdits(await fetchCacheRules(context), wanted, state.attemptedCaches);
     await applyCacheRuleEdits(context, edits, this.#note);
+    delete state.attemptedCaches;
     this.#record("sourceCaches", wanted);
   }
 

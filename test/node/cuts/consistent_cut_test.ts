@@ -133,6 +133,14 @@ Deno.test("a cut queues at its first partition from level 24 on, and then joins 
   assertEquals([(await peek(cut)).id, calls.take()], ["a-1-1-x2", []]);
 });
 
+Deno.test("the barrier of a node's first cut outlasts rounds as slow as its turn", async () => {
+  const { clock, read } = startCut({});
+  const roundMs = 45;
+  await clock.advance(roundMs);
+  await read.answer(STILL);
+  assertEquals(read.open().map(([, holdMs]) => holdMs > 4 * roundMs), [true, true]);
+});
+
 Deno.test("a cut of no partitions succeeds without a request", async () => {
   assertEquals((await peek(startCut({ partitions: [] }).cut)).partitions, new Map());
 });

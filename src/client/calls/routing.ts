@@ -20,6 +20,8 @@ export const UNKNOWN_PARTITION = 0;
 interface PartitionRoute {
   readonly replicas: readonly PooledNode[];
   leader: PooledNode | undefined;
+  /** Node ID of the last leader that was taken from a map. */
+  listedLeader?: string | undefined;
 }
 
 const NO_ROUTE: PartitionRoute = { replicas: [], leader: undefined };
@@ -84,8 +86,8 @@ export class Routing {
   }
 
   /**
-   * Adopts `document` if its epoch is newer, and returns whether it did. Otherwise only fills in
-   * unknown leaders. Throws `TypeError` if the map belongs to another cluster.
+   * Adopts `document` if its epoch is newer, and returns whether it did. Otherwise only takes
+   * leaders from it. Throws `TypeError` if the map belongs to another cluster.
    */
   adopt(document: ClusterDocument): boolean {
     if (document.members.length === 0 || document.routing.length === 0) return false;
@@ -102,8 +104,15 @@ export class Routing {
       return url === undefined ? undefined : this.#pool.at(url);
     };
     if (document.epoch <= this.#epoch) {
+      const isCurrent = document.epoch === this.#epoch && !document.cutOff;
       for (const { partition, leader } of document.routing) {
-        if (this.leaderOf(partition) === undefined) this.setLeader(partition, nodeOf(leader));
+        const route = this.#routes.get(partition);
+        if (route === undefined || leader === undefined) continue;
+        // A redirect may be newer than a map, but transactions are never redirected.
+        const isNews = isCurrent && leader !== route.listedLeader;
+        if (!isNews && route.leader !== undefined) continue;
+        route.listedLeader = leader;
+        route.leader = nodeOf(leader);
       }
       return false;
     }
@@ -129,6 +138,7 @@ export class Routing {
       routes.set(partition, {
         replicas: replicas.map(nodeOf).filter((node) => node !== undefined),
         leader: nodeOf(leader) ?? this.leaderOf(partition),
+        listedLeader: leader,
       });
     }
     this.#routes = routes;

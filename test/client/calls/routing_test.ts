@@ -39,6 +39,16 @@ Deno.test("a map without a leader keeps the known leader, and an old map only fi
   assertEquals([routing.leaderOf(9), routing.replicasOf(9)], [undefined, []]);
 });
 
+Deno.test("a map of the same epoch moves a leader only if it names a new one", () => {
+  const { pool, routing } = routed();
+  const adopt = (leader, rest = {}) => {
+    routing.adopt(clusterMap({ routing: [{ ...clusterMap().routing[0], leader }], ...rest }));
+    return new URL(routing.leaderOf(1).url).host;
+  };
+  routing.setLeader(1, pool.at("http://c"));
+  assertEquals([adopt("a"), adopt("b", { cutOff: true }), adopt("b")], ["c", "c", "b"]);
+});
+
 Deno.test("a read replica is listed as a member, but is no candidate for other calls", () => {
   const map = clusterMap();
   const { pool, routing } = routed({

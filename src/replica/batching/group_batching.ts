@@ -15,6 +15,8 @@ interface GroupBatchingDeps<Result> {
   readonly proposals: Proposals<Result>;
   readonly reads: Reads;
   readonly times: StageTimings;
+  /** Returns whether this is a leader that lacks the CPU time to apply what it has committed. */
+  readonly isBehind: () => boolean;
 }
 
 export class GroupBatching<Result> {
@@ -23,36 +25,46 @@ export class GroupBatching<Result> {
   readonly #proposals: Proposals<Result>;
   readonly #reads: Reads;
   readonly #times: StageTimings;
+  readonly #isBehind: () => boolean;
   readonly #member: BatchMember;
 
   constructor(
     options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "log" | "join">,
-    { core, proposals, reads, times }: GroupBatchingDeps<Result>,
+    { core, proposals, reads, times, isBehind }: GroupBatchingDeps<Result>,
   ) {
     this.#options = options;
     this.#core = core;
     this.#proposals = proposals;
     this.#reads = reads;
     this.#times = times;
+    this.#isBehind = isBehind;
     this.#member = { join: options.join };
   }
 
   /**
-   * Reports the current proposal counts. Call this whenever they change. Proposals blocked by a
-   * leadership transfer are excluded, so that other groups do not wait for them.
+   * Whether proposals must stay in the queue.
+   *
+   * - A leadership transfer usually takes one round trip, so rejecting them would only cause
+   *   repeated retries. They are rejected or proposed when it ends.
+   * - In the log of a leader that is behind, they would time out with an unknown outcome, and their
+   *   retries would lengthen the backlog without end. In the queue, they expire at no cost.
+   */
+  get #isHeld(): boolean {
+    return this.#core.leadTransferee !== NONE || this.#isBehind();
+  }
+
+  /**
+   * Reports the current proposal counts. Call this whenever they change. Held proposals are
+   * excluded, so that other groups do not wait for them.
    */
   noteProposals(): void {
     const { queued, waiting } = this.#proposals;
-    const isHeld = this.#core.leadTransferee !== NONE;
-    this.#options.proposalRounds.note(this.#member, isHeld ? 0 : queued, waiting);
+    this.#options.proposalRounds.note(this.#member, this.#isHeld ? 0 : queued, waiting);
   }
 
   /** Proposes the queued entries if the node-wide batch is open. */
   propose(nowMs: number): void {
-    if (this.#proposals.queued === 0) return;
-    // Hold proposals during a leadership transfer, which usually takes one round trip. Rejecting
-    // them would only cause repeated retries. They are rejected or proposed when the transfer ends.
-    if (this.#core.leadTransferee !== NONE) return;
+    if (this.#proposals.queued === 0 || this.#isHeld) return;
     this.noteProposals();
     const { proposalRounds, log } = this.#options;
     if (!proposalRounds.opens(this.#member, log)) return;

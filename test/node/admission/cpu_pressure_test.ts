@@ -54,6 +54,21 @@ Deno.test("a voter's report holds for a while, and a read replica's not at all",
   assertEquals([reader.tick(50, 5).isBusy, reader.sent], [true, []]);
 });
 
+Deno.test("a node is slow only if its peers keep up, and for as long as it does not", () => {
+  const { pressure } = setUp();
+  let nowMs = 0;
+  const run = (durationMs, { lateMs, isPeerBehind = false }) => {
+    for (const endMs = nowMs + durationMs; nowMs < endMs;) {
+      pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 5, isPeerBehind ? 4 : 0));
+      pressure.sample(nowMs += 60, lateMs, false, true);
+    }
+    return pressure.isSlow("a");
+  };
+  assertEquals(run(30_000, { lateMs: 50, isPeerBehind: true }), false);
+  assertEquals(run(5000, { lateMs: 50 }), true);
+  assertEquals(run(120_000, { lateMs: 10 }), true);
+});
+
 Deno.test("a node under pressure relieves only a leader that is under much more", () => {
   const results = [[0, 0], [5, 0], [30, 0], [30, 30], [20, 80]].map(([own, leader]) => {
     const { pressure } = setUp();

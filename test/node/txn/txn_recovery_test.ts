@@ -58,6 +58,17 @@ Deno.test("a young prepare is recovered only if its coordinator or a participant
   assertEquals(asked, [false, true, true]);
 });
 
+Deno.test("a leader that is behind with applying its log puts off recoveries", () => {
+  const { addPrepared, replica, tickAt } = createRecovery();
+  addPrepared();
+  replica.isBehindAsLeader = true;
+  assertEquals(tickAt(5000), []);
+  replica.isBehindAsLeader = false;
+  assertEquals(tickAt(5200), [], "the decisions that it has held are not yet applied");
+  replica.isBehindAsLeader = true;
+  assertEquals(tickAt(OLD_MS), ["ask 2", "ask 3"]);
+});
+
 Deno.test("recovery decides from the statuses of the other participants", async () => {
   const rows = [
     [["prepared", "prepared"], undefined, toAll("commit")],

@@ -152,6 +152,16 @@ Deno.test("a write is repeatable only with idempotency, and carries its reservat
   assertEquals(writes[3].command, { kind: "clear", start: "a", end: "" });
 });
 
+Deno.test("a range deletion that meets a full idempotency table keeps its deadline", async () => {
+  const { api, clock, state } = createApi();
+  state.onWrite = () => {
+    clock.monotonicMs = () => OPTIONS.timeoutMs;
+    return { ok: true, applied: { result: { kind: "idempotency-table-full" } } };
+  };
+  const { code, outcome } = await api.clear(2, "a", undefined, undefined, OPTIONS);
+  assertEquals([code, outcome], ["unavailable", "none"]);
+});
+
 Deno.test("a reserved commit with an unknown outcome is resent only with idempotency", async () => {
   for (const [idempotency, count] of [[undefined, 1], [IDEMPOTENCY, 2]]) {
     const { api, state, writes, calls, spy } = createApi();

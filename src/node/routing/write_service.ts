@@ -92,15 +92,22 @@ export class WriteService {
     options: RequestOptions,
   ): Promise<WriteResponse | Failure> {
     const command = { kind: "clear", start, end: end ?? "" } as const;
-    const send = (identity?: Idempotency) => this.#writeTo(partition, command, identity, options);
+    const send = (identity: Idempotency) => this.#writeTo(partition, command, identity, options);
     if (idempotency !== undefined) return await send(idempotency);
-    const session = this.#clearSessions.get(partition) ?? new WriteSession(this.#deps.random);
+    const { clock, random } = this.#deps;
+    const deadlineMs = clock.monotonicMs() + options.timeoutMs;
+    const session = this.#clearSessions.get(partition) ?? new WriteSession(random);
     this.#clearSessions.set(partition, session);
     const response = await session.run(send);
     if (!response.ok) return response;
+    if (response.applied.result.kind !== "idempotency-table-full") {
+      return { ...response, applied: { ...response.applied, replayed: false } };
+    }
     // The client has not asked for a session, so the lack of room for one must not stop it.
-    if (response.applied.result.kind === "idempotency-table-full") return await send();
-    return { ...response, applied: { ...response.applied, replayed: false } };
+    const timeoutMs = deadlineMs - clock.monotonicMs();
+    return timeoutMs > 0
+      ? await this.#writeTo(partition, command, undefined, { ...options, timeoutMs })
+      : failure("unavailable", "none", "the deadline passed before the deletion could start");
   }
 
   async abandon(

@@ -8,9 +8,9 @@ import { failureOf } from "../http/fake_node.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { asyncSpy, record } from "./doubles.ts";
 
-async function flush(service) {
+async function flush(service, isAbandoned = () => false) {
   const outcome = new RequestOutcome();
-  const run = { service, options: {}, outcome, onWrite: () => {} };
+  const run = { service, options: {}, outcome, onWrite: () => {}, isAbandoned };
   const failure = await new Flusher(new SeededRandom(1)).deleteRange(run, 7, { start: "a" });
   return [failure, outcome.isNone];
 }
@@ -56,4 +56,15 @@ Deno.test("a flush waits for its deletion until that ends, or stays at one locke
     };
     assertEquals(await flush(service), [expected, false]);
   }
+});
+
+Deno.test("a flush stops waiting when its client has left", async () => {
+  const responses = [failureOf("timeout", "unknown"), failureOf("no-leader")];
+  let sentCount = 0;
+  const service = {
+    levelOf: () => Level.Leases,
+    scanPage: asyncSpy({ ok: true, records: [record("k")] }),
+    clear: () => Promise.resolve(responses[sentCount++]),
+  };
+  assertEquals(await flush(service, () => true), [responses[0], false]);
 });

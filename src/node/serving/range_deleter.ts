@@ -28,11 +28,18 @@ interface RangeClearingDeps {
   readonly queue: Pick<TxnLockQueue, "waitForLocks">;
 }
 
+/** Time before the deadline at which a locked key is reported. It covers a tick and a round trip. */
+const LOCK_REPORT_MS = 250;
+
+const CONTINUES = unfinished("the deletion continues");
+
 /** A client that waits for a range deletion to complete. */
 interface Waiter {
   readonly applied: Applied;
   readonly id: number;
   readonly deadlineMs: number;
+  /** Time from which a locked key ends the wait, so that a forwarding node still hears of it. */
+  readonly reportMs: number;
   readonly done: Respond<Applied>;
 }
 
@@ -95,7 +102,9 @@ export class RangeDeleter {
 
   /** Waits for a range deletion that this or an earlier attempt started. `done` runs once. */
   await(applied: Applied, id: number, deadlineMs: number, done: Waiter["done"]): void {
-    this.#waiters.push({ applied, id, deadlineMs, done });
+    const leftMs = deadlineMs - this.#deps.clock.monotonicMs();
+    const reportMs = deadlineMs - Math.min(LOCK_REPORT_MS, leftMs / 4);
+    this.#waiters.push({ applied, id, deadlineMs, reportMs, done });
     this.tick();
   }
 
@@ -108,7 +117,7 @@ export class RangeDeleter {
     const waiting = this.#waiters;
     this.#waiters = [];
     for (const waiter of waiting) {
-      const { id, deadlineMs, done } = waiter;
+      const { id, deadlineMs, reportMs, done } = waiter;
       // The keys still existed at the index of the entry that started the deletion.
       const applied = {
         ...waiter.applied,
@@ -120,12 +129,14 @@ export class RangeDeleter {
         const { deletedCount } = clearing;
         done({ ...applied, result: { kind: "cleared", id, deletedCount } });
       } else if (!time.isLeading) done(unfinished("the new leader continues the deletion"));
-      else if (deadlineMs > nowMs) this.#waiters.push(waiter);
+      else if (reportMs > nowMs) this.#waiters.push(waiter);
       else {
         // The key lets a caller that would wait again see that the deletion does not advance.
         const key = store.listPendingDeletions().find(({ deletion }) => deletion.id === id)
           ?.lockedKey;
-        done({ ...unfinished("the deletion continues"), ...key !== undefined && { keys: [key] } });
+        if (key !== undefined) done({ ...CONTINUES, keys: [key] });
+        else if (deadlineMs <= nowMs) done(CONTINUES);
+        else this.#waiters.push(waiter);
       }
     }
   }

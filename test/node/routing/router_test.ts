@@ -111,6 +111,12 @@ Deno.test("a write with an idempotency key is resent after a lost response", asy
   assertEquals(await router.write(1, ENVELOPE, true, OPTIONS), DONE);
 });
 
+Deno.test("the key at which a range deletion stands reaches the caller", async () => {
+  const blocked = { ok: false, code: "timeout", outcome: "unknown", detail: "locked", keys: ["k"] };
+  const { router } = routed(() => REMOTE, [responded(encodeWriteResponse(blocked))]);
+  assertEquals((await router.write(1, ENVELOPE, true, OPTIONS, true)).keys, ["k"]);
+});
+
 Deno.test("a later rejection does not override an unknown outcome", async () => {
   const full = encodeWriteResponse({
     ok: false,

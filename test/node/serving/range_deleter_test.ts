@@ -64,3 +64,11 @@ Deno.test("a client waits until its deletion ends, its deadline passes or the le
     assertEquals(responses, expected ? [expected] : []);
   }
 });
+
+Deno.test("a client hears of a locked key early enough for the response to be forwarded", () => {
+  const { clock, deleter } = createDeleter({ lockedKey: "k", deletion: { id: 3 } });
+  const responses = [];
+  deleter.await({ appliedIndex: 3 }, 3, 5000, ({ keys }) => responses.push(keys));
+  const tickAt = (nowMs) => (clock.nowMs = nowMs, deleter.tick(), [...responses]);
+  assertEquals([tickAt(4000), tickAt(4900)], [[], [["k"]]]);
+});

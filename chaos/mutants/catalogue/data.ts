@@ -166,8 +166,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "a write takes effect at most once",
     seenIn: "Jepsen, jetcd 2024: a client library that retries writes of unknown outcome",
     file: "src/node/routing/router.ts",
-    target: "          if (!operation.repeatable) return response;\n",
-    replacement: "          if (!operation.changes) return response;\n",
+    target: "if (!operation.repeatable || isBlocked) return response;",
+    replacement: "if (!operation.changes || isBlocked) return response;",
   },
   {
     name: "stale-read-older-than-promised",

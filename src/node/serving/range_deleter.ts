@@ -28,18 +28,20 @@ interface RangeClearingDeps {
   readonly queue: Pick<TxnLockQueue, "waitForLocks">;
 }
 
-/** Time before the deadline at which a locked key is reported. It covers a tick and a round trip. */
+/**
+ * Time before the deadline at which a lasting lock is reported, so that a forwarding node still
+ * hears of it.
+ */
 const LOCK_REPORT_MS = 250;
-
-const CONTINUES = unfinished("the deletion continues");
 
 /** A client that waits for a range deletion to complete. */
 interface Waiter {
   readonly applied: Applied;
   readonly id: number;
   readonly deadlineMs: number;
-  /** Time from which a locked key ends the wait, so that a forwarding node still hears of it. */
+  /** Time from which a key that has been locked since the previous check ends the wait. */
   readonly reportMs: number;
+  lockedKey?: Key | undefined;
   readonly done: Respond<Applied>;
 }
 
@@ -109,8 +111,8 @@ export class RangeDeleter {
   }
 
   /**
-   * Responds to the waiters whose deletion has completed, whose deadline has passed or whose leader
-   * has changed.
+   * Responds to the waiters whose deletion has completed, whose deadline has passed, whose leader
+   * has changed, or whose deletion stands at a lock shortly before the deadline.
    */
   #response(nowMs: number): void {
     const { partition, store, time } = this.#deps;
@@ -129,14 +131,17 @@ export class RangeDeleter {
         const { deletedCount } = clearing;
         done({ ...applied, result: { kind: "cleared", id, deletedCount } });
       } else if (!time.isLeading) done(unfinished("the new leader continues the deletion"));
-      else if (reportMs > nowMs) this.#waiters.push(waiter);
       else {
         // The key lets a caller that would wait again see that the deletion does not advance.
         const key = store.listPendingDeletions().find(({ deletion }) => deletion.id === id)
           ?.lockedKey;
-        if (key !== undefined) done({ ...CONTINUES, keys: [key] });
-        else if (deadlineMs <= nowMs) done(CONTINUES);
-        else this.#waiters.push(waiter);
+        const isStuck = key !== undefined && key === waiter.lockedKey;
+        waiter.lockedKey = key;
+        if (nowMs < (isStuck ? reportMs : deadlineMs)) this.#waiters.push(waiter);
+        else {done({
+            ...unfinished("the deletion continues"),
+            ...key !== undefined && { keys: [key] },
+          });}
       }
     }
   }

@@ -54,6 +54,14 @@ Deno.test("a voter's report holds for a while, and a read replica's not at all",
   assertEquals([reader.tick(50, 5).isBusy, reader.sent], [true, []]);
 });
 
+Deno.test("a follower that is behind says so, although it is under no pressure", () => {
+  const { pressure, sent } = setUp();
+  assertEquals(pressure.sample(50, 0, false, true).isBusy, false);
+  pressure.sample(200, 0);
+  const reports = sent.filter(({ to }) => to === "b").map(({ body }) => [...body.slice(1)]);
+  assertEquals(reports, [[0, 4], [0, 0]]);
+});
+
 Deno.test("a node is slow only if its peers keep up, and for as long as it does not", () => {
   const { pressure } = setUp();
   let nowMs = 0;

@@ -119,6 +119,10 @@ export class EvictionWorkload {
     }
   }
 
+  get keyCount(): number {
+    return this.#values.size;
+  }
+
   #begin(work: () => Promise<void>): void {
     this.busy++;
     work().catch((error) => this.#host.onViolation(`${error}`)).finally(() => this.busy--);

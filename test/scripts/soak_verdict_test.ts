@@ -7,12 +7,12 @@ const MINUTE_MS = 60_000;
 const MiB = 1024 * 1024;
 
 /** Builds a steady record with a restart in minute 20. The callbacks override fields by minute. */
-function record({ sample = () => ({}), arrival = () => ({}) }) {
+function record({ sample = () => ({}), arrival = () => ({}), events = [] }) {
   const minutes = Array.from({ length: 45 * 6 + 1 }, (_, i) => i / 6);
   return {
     durationMs: 45 * MINUTE_MS,
     veteran: "n3",
-    events: [{ name: "restart", from: 20 * MINUTE_MS, to: 21 * MINUTE_MS }],
+    events: [...events, { name: "restart", from: 20 * MINUTE_MS, to: 21 * MINUTE_MS }],
     arrivals: minutes.map((minute) => (
       { part: "sessions", dueMs: minute * MINUTE_MS, latencyMs: 5, ...arrival(minute) }
     )),
@@ -38,6 +38,10 @@ const STEADY = {
   },
   "an election falls in an event": { sample: (minute) => minute > 20.5 && { elections: 4 } },
   "memory grows only in the warm-up": { sample: (minute) => minute < 4 && { residentBytes: MiB } },
+  "a restart lengthens the warm-up": {
+    events: [{ name: "rolling restart", from: MINUTE_MS, to: 7 * MINUTE_MS }],
+    sample: (minute) => minute < 7 && { residentBytes: MiB, pid: 6 },
+  },
 };
 
 const UNSTEADY = [

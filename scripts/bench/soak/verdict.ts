@@ -54,14 +54,24 @@ function listElections({ samples, events }: SoakRecord): string[] {
 }
 
 /** Compares the second window of the run, which follows the warm-up, with the last. */
-export function measureDrifts({ durationMs, arrivals, samples, veteran }: SoakRecord): Drift[] {
+export function measureDrifts(record: SoakRecord): Drift[] {
+  const { durationMs, arrivals, events, samples, veteran } = record;
   const windowMs = WINDOW_SHARE * durationMs;
+  // In a short run, the rolling restart can outlast the first window. It is part of the warm-up.
+  const warmMs = Math.max(
+    windowMs,
+    ...events.filter(({ from }) => from < windowMs).map(({ to }) => to),
+  );
   const own = samples.filter(({ node }) => node === veteran);
   const endMs = own.at(-1)?.atMs ?? 0;
   const select = (from: number, lengthMs = windowMs) =>
     own.filter(({ atMs }) => atMs >= from && atMs <= from + lengthMs);
   const compare = (name: string, measure: (window: readonly NodeSample[]) => number) => (
-    { name, first: measure(select(windowMs)), last: measure(select(endMs - windowMs)) }
+    {
+      name,
+      first: measure(select(warmMs, 2 * windowMs - warmMs)),
+      last: measure(select(endMs - windowMs)),
+    }
   );
   const mean = (field: "residentBytes" | "openFiles", window: readonly NodeSample[]) =>
     window.reduce((sum, sample) => sum + sample[field], 0) / window.length;

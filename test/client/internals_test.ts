@@ -93,16 +93,14 @@ const document = (epoch: number, leader?: string, clusterId = "c") => ({
   ],
 });
 
-Deno.test("Routing adopts newer epochs, and otherwise only fills in unknown leaders", () => {
+Deno.test("Routing adopts newer epochs, and otherwise only takes leaders that are news", () => {
   const pool = new NodePool(["seed:1"]);
   const routing = new Routing(pool);
   assertEquals(routing.adopt(document(5, "a")), true);
   assertEquals(routing.leaderOf(1)?.url, "http://h1:1");
   assertEquals(routing.adopt(document(4, "b")), false);
-  assertEquals(routing.adopt(document(5, "b")), false);
   assertEquals(routing.leaderOf(1)?.url, "http://h1:1");
-  routing.setLeader(1, undefined);
-  routing.adopt(document(5, "b"));
+  assertEquals(routing.adopt(document(5, "b")), false);
   assertEquals(routing.leaderOf(1)?.url, "http://h2:1");
   assertEquals(routing.adopt(document(6)), true);
   assertEquals(

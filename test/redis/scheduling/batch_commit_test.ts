@@ -43,6 +43,7 @@ const REJECTED = new ErrorReply("ERR rejected");
 function createCommitter(keyspace: FakeKeyspace, hookOverrides = {}, options = {}) {
   const hooks = {
     mayWait: true,
+    mayClose: false,
     isClosed: () => false,
     onAttempt: spy(),
     onExecuted: spy(),
@@ -81,6 +82,7 @@ Deno.test("a batch commits its writes on the condition of its reads, and then ru
     partition: 7,
     operations: [put({ key: "b" })],
     compares,
+    failFastOnLeader: false,
     failFastOnLock: true,
     reservation: undefined,
     isMerged: true,

@@ -1,5 +1,5 @@
 // Entry point of the thread that generates the load of `load-spike`, so that it cannot delay the
-// recorded clients. Its writes have keys of their own, and are not part of the history.
+// recorded clients. Its writes use separate keys, and are not part of the history.
 //
 // Pontoon gets transactions across partitions, from its SDK with the default deadline and retries.
 // Any other system gets single writes, each sent once.

@@ -104,8 +104,7 @@ export async function applyCacheRuleEdits(
     } catch (error) {
       const isFinal = error instanceof PontoonError && !error.retryable && error.outcome === "none";
       if (!isFinal || target.interrupted.aborted) throw error;
-      // A general rule of the prefix must not go on evicting what the rule for Redis clients
-      // spares.
+      // A general rule of the prefix must not evict keys that the Redis-only rule protects.
       const isSafe = redisOnly &&
         await admin.setCache(prefix, "noeviction", bulkCallOptions(target)).then(
           () => true,

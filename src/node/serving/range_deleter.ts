@@ -137,11 +137,9 @@ export class RangeDeleter {
           ?.lockedKey;
         const isStuck = key !== undefined && key === waiter.lockedKey;
         waiter.lockedKey = key;
+        const locked = key !== undefined && { keys: [key] };
         if (nowMs < (isStuck ? reportMs : deadlineMs)) this.#waiters.push(waiter);
-        else {done({
-            ...unfinished("the deletion continues"),
-            ...key !== undefined && { keys: [key] },
-          });}
+        else done({ ...unfinished("the deletion continues"), ...locked });
       }
     }
   }

@@ -96,7 +96,7 @@ function withdrawRule(random: SeededRandom, plot: Plot): Plot {
   };
 }
 
-/** Loses one of four nodes for good, so that the others must make room for its replicas. */
+/** Destroys one of four nodes, so that the others must make room for its replicas. */
 function loseNode(random: SeededRandom, { options, faults }: Plot): Plot {
   return { options: { ...withVoters(options, 4), lostNode: random.int(4) }, faults };
 }

@@ -118,6 +118,9 @@ export class RangeDeleter {
     const { partition, store, time } = this.#deps;
     const waiting = this.#waiters;
     this.#waiters = [];
+    const lockedKeys = new Map(
+      store.listPendingDeletions().map(({ deletion, lockedKey }) => [deletion.id, lockedKey]),
+    );
     for (const waiter of waiting) {
       const { id, deadlineMs, reportMs, done } = waiter;
       // The keys still existed at the index of the entry that started the deletion.
@@ -133,8 +136,7 @@ export class RangeDeleter {
       } else if (!time.isLeading) done(unfinished("the new leader continues the deletion"));
       else {
         // The key lets a caller that would wait again see that the deletion does not advance.
-        const key = store.listPendingDeletions().find(({ deletion }) => deletion.id === id)
-          ?.lockedKey;
+        const key = lockedKeys.get(id);
         const isStuck = key !== undefined && key === waiter.lockedKey;
         waiter.lockedKey = key;
         const locked = key !== undefined && { keys: [key] };

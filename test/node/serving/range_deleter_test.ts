@@ -72,3 +72,16 @@ Deno.test("a client hears of a locked key early enough for the response to be fo
   const tickAt = (nowMs) => (clock.nowMs = nowMs, deleter.tick(), [...responses]);
   assertEquals([tickAt(4000), tickAt(4900)], [[], [["k"]]]);
 });
+
+Deno.test("each waiting client hears of the lock at which its own deletion stands", () => {
+  const keys = ["a", undefined, "c"];
+  const pending = keys.map((lockedKey, id) => ({ lockedKey, deletion: { id } }));
+  const { clock, deleter } = createDeleter(...pending);
+  const heard = [];
+  for (const id of keys.keys()) {
+    deleter.await({ appliedIndex: 3 }, id, 5000, (response) => heard[id] = response.keys);
+  }
+  clock.nowMs = 5000;
+  deleter.tick();
+  assertEquals(heard, [["a"], undefined, ["c"]]);
+});

@@ -1,7 +1,7 @@
 // Tests how a soak run is judged, on made-up records of 45 minutes.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { judgeSteadiness } from "../../scripts/bench/soak/verdict.ts";
+import { judgeSteadiness, measureDrifts } from "../../scripts/bench/soak/verdict.ts";
 
 const MINUTE_MS = 60_000;
 const MiB = 1024 * 1024;
@@ -21,6 +21,7 @@ function record({ sample = () => ({}), arrival = () => ({}), events = [] }) {
       pid: 7,
       atMs: minute * MINUTE_MS,
       cpuMs: 600 * minute,
+      loadCpuMs: 300 * minute,
       residentBytes: 700 * MiB,
       diskBytes: (900 + 100 * (minute % 4)) * MiB,
       openFiles: 60,
@@ -70,3 +71,10 @@ for (const [reason, changes] of UNSTEADY) {
     assertMatch(failures[0], reason);
   });
 }
+
+Deno.test("a soak run reports the load generator's CPU time, but does not judge it", () => {
+  const slower = record({ sample: (minute) => minute > 30 && { loadCpuMs: 600 * minute } });
+  const { first, last } = measureDrifts(slower).find(({ isControl }) => isControl);
+  assertEquals([first, last].map(Math.round), [50_000, 100_000]);
+  assertEquals(judgeSteadiness(slower), []);
+});

@@ -9,6 +9,8 @@ export interface NodeSample {
   /** The process, whose counters start at zero. */
   readonly pid: number;
   readonly cpuMs: number;
+  /** The CPU time of this process, which generates the load. */
+  readonly loadCpuMs: number;
   readonly residentBytes: number;
   readonly diskBytes: number;
   readonly openFiles: number;
@@ -42,6 +44,7 @@ export async function sampleNode(node: TestNode, atMs: number): Promise<NodeSamp
       atMs,
       pid,
       cpuMs: cpuMs(pid),
+      loadCpuMs: cpuMs(Deno.pid),
       residentBytes: residentBytes(pid),
       diskBytes: measureFolderBytes(node.dataDir),
       openFiles: [...Deno.readDirSync(`/proc/${pid}/fd`)].length,

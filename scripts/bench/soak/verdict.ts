@@ -19,6 +19,8 @@ export interface Drift {
   readonly name: string;
   readonly first: number;
   readonly last: number;
+  /** Whether the figure only shows how the machine's speed has changed, and so is not judged. */
+  readonly isControl?: boolean;
 }
 
 /** The share of the run that each window takes: five minutes of 45. */
@@ -77,13 +79,21 @@ export function measureDrifts(record: SoakRecord): Drift[] {
     window.reduce((sum, sample) => sum + sample[field], 0) / window.length;
   const peakMiB = (window: readonly NodeSample[]) =>
     Math.max(...window.map(({ diskBytes }) => diskBytes)) / MiB;
+  const microsPerArrival = (field: "cpuMs" | "loadCpuMs", window: readonly NodeSample[]) => {
+    const [first, last] = [window.at(0), window.at(-1)];
+    if (first === undefined || first.pid !== last?.pid) return NaN;
+    const served = arrivals.filter(({ dueMs }) => dueMs >= first.atMs && dueMs < last.atMs);
+    return 1000 * (last[field] - first[field]) / served.length;
+  };
   return [
-    compare("CPU time per operation, µs", (window) => {
-      const [first, last] = [window.at(0), window.at(-1)];
-      if (first === undefined || first.pid !== last?.pid) return NaN;
-      const served = arrivals.filter(({ dueMs }) => dueMs >= first.atMs && dueMs < last.atMs);
-      return 1000 * (last.cpuMs - first.cpuMs) / served.length;
-    }),
+    compare("CPU time per operation, µs", (window) => microsPerArrival("cpuMs", window)),
+    {
+      ...compare(
+        "the same in the load generator",
+        (window) => microsPerArrival("loadCpuMs", window),
+      ),
+      isControl: true,
+    },
     compare("memory, MiB", (window) => mean("residentBytes", window) / MiB),
     compare("open files", (window) => mean("openFiles", window)),
     // The log grows between snapshots, so the disk is compared by its peaks.
@@ -97,8 +107,8 @@ export function measureDrifts(record: SoakRecord): Drift[] {
 
 /** Returns what was not steady. A figure that could not be measured counts too. */
 export function judgeSteadiness(record: SoakRecord): string[] {
-  const grown = measureDrifts(record).filter(({ first, last }) =>
-    !(last <= first * (1 + GROWTH_MAX))
+  const grown = measureDrifts(record).filter(({ first, last, isControl }) =>
+    !isControl && !(last <= first * (1 + GROWTH_MAX))
   );
   return [
     ...listErrors(record),

@@ -47,7 +47,7 @@ export function allowFixed({ limit }: RateRule, count: number): RateLimitResult 
 }
 
 /**
- * Returns the verdict of a fixed window whose counter had no room. If the counter is unknown, as
+ * Returns the verdict of a fixed window whose limit was reached. If the counter is unknown, as
  * after a replay that omits it, the limit counts as used up for a whole window.
  */
 export function denyFixed(
@@ -74,7 +74,7 @@ export function judgeSliding(
   const leftMs = windowMs - elapsedMs;
   const room = limit - current - previous * leftMs / windowMs;
   if (cost <= room) return { allowed: true, remaining: Math.floor(room - cost), retryAfterMs: 0 };
-  // The hit fits once the older interval's overlap has shrunk to the room that the newer one
+  // The hit fits once the older interval's overlap has shrunk to the capacity that the newer one
   // leaves.
   let waitMs = leftMs;
   if (current + cost <= limit) waitMs -= windowMs * (limit - current - cost) / previous;

@@ -3,8 +3,8 @@
 //
 // The rolling restart comes first, so that one node runs undisturbed from the first measured window
 // to the last. That node has no long-lived connection after its restart, and inherits them all from
-// the destroyed machines. The last event moves them away, so that it has the same work in both
-// windows.
+// the destroyed machines. The last event moves them away, so that they do not count as growth.
+// The node's share of the requests and leaders can still differ between the windows.
 
 import type { ToleranceView } from "../../../src/base/tolerance_view.ts";
 import { clusterView, type TestNode } from "../../support/cluster.ts";

@@ -6,7 +6,7 @@
 // idle again. At a local replica, the reader sees each change while it is applied, and so needs no
 // history. A reader that fails or cannot keep up with another node wakes all watches.
 //
-// Invariant: no change up to a reader's position matches a sleeper after the sleeper's own position.
+// Invariant: no change up to a reader's position matches an idle watch after its own position.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { isFullBatch } from "../../node/routing/watch_source.ts";

@@ -64,6 +64,29 @@ Deno.test("a failed renewal is retried, and the reason for a loss is reported", 
   assertEquals([alive.signal.reason.message, time.pendingMs], ["It was lost: it expired", []]);
 });
 
+Deno.test("a holder survives a renewal that gets no response", async () => {
+  using time = new VirtualTime();
+  const stuck = Promise.withResolvers();
+  const { alive } = await keep(stuck.promise, ...Array(20).fill(true));
+  await time.advance(3000);
+  stuck.reject(new Error());
+  await time.advance(3000);
+  assertEquals(alive.signal.aborted, false);
+  await alive.leave();
+  assertEquals(time.pendingMs, []);
+});
+
+Deno.test("a waiter whose renewal gets no response survives as the holder", async () => {
+  using time = new VirtualTime();
+  const renew = scripted(new Promise(() => {}), ...Array(20).fill(true));
+  const alive = new KeepAlive("It", { renew, end() {} }, 1200, time.nowMs);
+  await time.advance(500);
+  await alive.hold();
+  await time.advance(3000);
+  assertEquals(alive.signal.aborted, false);
+  await alive.leave();
+});
+
 Deno.test("the signal aborts before the release, whatever becomes of a renewal in flight", async () => {
   using time = new VirtualTime();
   for (const [end, isThere] of [["resolve", false], ["resolve", true], ["reject"]]) {

@@ -59,8 +59,8 @@ export interface GroupFacts {
   readonly promises: Map<ReplicaId, Commitments>;
   /** Terms in which each replica cast a vote for a forwarded read. */
   readonly readVotes: Map<ReplicaId, Set<Term>>;
-  /** Target of the most recently observed leadership transfer. */
-  transferee: ReplicaId;
+  /** Targets of the latest leader's transfers. It may pick another before the first has won. */
+  readonly transferees: Set<ReplicaId>;
 }
 
 export function newGroupFacts(group: PartitionId): GroupFacts {
@@ -80,7 +80,7 @@ export function newGroupFacts(group: PartitionId): GroupFacts {
     held: new Map(),
     promises: new Map(),
     readVotes: new Map(),
-    transferee: 0,
+    transferees: new Set(),
   };
 }
 

@@ -53,7 +53,7 @@ export interface GroupConfiguration {
 
 export interface ReplicaProgress {
   readonly matchIndex: LogIndex;
-  /** Whether the replica responded within the last election timeout. */
+  /** Whether the replica has responded since the last quorum check. */
   readonly recentActive: boolean;
 }
 

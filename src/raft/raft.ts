@@ -66,8 +66,8 @@ export class Raft {
   quiescent = false;
 
   /**
-   * Ticks since the last election timeout on a leader, or since the leader's last message on other
-   * replicas.
+   * Ticks that count toward the next quorum check on a leader, or ticks since the leader's last
+   * message on other replicas.
    */
   electionElapsed = 0;
   heartbeatElapsed = 0;

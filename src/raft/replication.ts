@@ -157,7 +157,7 @@ function handleAcknowledgement(raft: Raft, progress: Progress, message: Message)
   }
 }
 
-/** Tells the up-to-date target of a leadership transfer to campaign immediately. */
+/** Tells the target of a leadership transfer to campaign immediately. */
 export function sendTimeoutNow(raft: Raft, to: ReplicaId): void {
   raft.send(newMessage(MessageType.TimeoutNow, to, raft.id));
 }

@@ -4,7 +4,7 @@
 // between nodes.
 //
 // A heartbeat's commit index would not be enough, because a deposed leader keeps sending heartbeats
-// for up to an election timeout while its successor commits.
+// until its quorum check fails, while its successor commits.
 
 import type { LogIndex } from "../../base/ids.ts";
 import { STALENESS_AWAITED_MAX } from "../../base/limits.ts";

@@ -86,3 +86,33 @@ Deno.test("a node under pressure relieves only a leader that is under much more"
   });
   assertEquals(results, [true, true, false, false, true]);
 });
+
+Deno.test("a node that is behind with its log relieves no leader", () => {
+  const { pressure } = setUp();
+  pressure.onReport("c", Uint8Array.of(PRESSURE_DATAGRAM, 80, 0));
+  const results = [true, false].flatMap((isBehind, i) => {
+    pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 0, isBehind ? 4 : 0));
+    pressure.sample(50 + 50 * i, 0, false, isBehind);
+    return ["a", "b"].map((nodeId) => pressure.canRelieve(nodeId, "c"));
+  });
+  assertEquals(results, [false, false, true, true]);
+});
+
+Deno.test("a saturated peer is struggling while it reports, unless a quorum needs it", () => {
+  const connected = new Set(["b", "c"]);
+  const members = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
+  const pressure = new CpuPressure({
+    nodeId: "a",
+    topology: { map: { members, replication: 3 }, isReadReplica: () => false },
+    transport: { versionOf: (to) => connected.has(to) ? Level.Unattended : undefined },
+  });
+  pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 30, 0));
+  assertEquals(pressure.isStruggling("b"), false);
+  pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 30, 4));
+  assertEquals([pressure.isStruggling("b"), pressure.isStruggling("c")], [true, false]);
+  connected.delete("c");
+  assertEquals(pressure.isStruggling("b"), false);
+  connected.add("c");
+  pressure.sample(5000, 0);
+  assertEquals(pressure.isStruggling("b"), false);
+});

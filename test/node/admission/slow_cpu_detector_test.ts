@@ -50,6 +50,15 @@ Deno.test("a saturated node with moderately busy peers is slow only if that outl
   assertEquals([keep(9000, 0.55, 0.12, 0), keep(9000, 0.55, 0.12, 0)], [false, true]);
 });
 
+Deno.test("a node that alone falls behind is soon slow, unless all its peers are busy", () => {
+  const results = [[0.3, 0], [0.3, 0.3]].map((peers) => {
+    const detector = new SlowCpuDetector();
+    for (let nowMs = 100; nowMs <= 5000; nowMs += 100) detector.update(nowMs, 0.6, peers, true);
+    return detector.isSlow;
+  });
+  assertEquals(results, [true, false]);
+});
+
 Deno.test("a hot partition that a peer has given up is not passed on, but two nodes can be slow", () => {
   const [heir, other] = [setUp(), setUp()];
   heir.keep(3000, 0, 0.9, 0);

@@ -13,7 +13,8 @@ function createHosting(onTransfer: (to: string) => void) {
   const replica = {
     isLeader: true,
     core: { id: 1, status: () => ({ progress, config: { incoming: [1, 2, 3] } }) },
-    transferLeadership: (id: number) => onTransfer(NODES[id - 1]),
+    transferLeadership: (id: number, isHastened) =>
+      onTransfer(NODES[id - 1] + (isHastened ? "!" : "")),
   };
   const hosted = [
     { kind: "damaged" },
@@ -34,9 +35,10 @@ function listTransfers(faults: string, voterCount = 3): string {
     nodeId: "a",
     hosting: createHosting((to) => transfers.push(`${to}@${clock.nowMs}`)).hosting,
     wal: { diskSlow: has("slow", "a") },
+    cpuPressure: { isSlow: (id) => has("cpu", id), canRelieve: (id) => !has("behind", id) },
     liveness: { isFull: (id: string) => has("full", id) },
     leaderDiscovery: {
-      isSlow: (id: string) => has("slow", id),
+      isSlow: (id: string) => has("slow", id) || has("cpu", id),
       isStalled: (id: string) => has("stalled", id),
     },
     linkCosts: {
@@ -70,6 +72,11 @@ Deno.test("leadership goes only to a less impaired voter that can win an electio
     ["slow:a stalled:a stalled:c", ""],
   ];
   for (const [faults, to] of rows) assertEquals(listTransfers(faults).slice(0, 1), to, faults);
+});
+
+Deno.test("a slow CPU hastens a transfer, unless the target is behind or needs this vote", () => {
+  const rows = ["cpu:a", "slow:a", "cpu:a behind:b", "cpu:a stalled:c"];
+  assertEquals(rows.map((faults) => listTransfers(faults).split("@")[0]), ["b!", "b", "b", "b"]);
 });
 
 Deno.test("half of the votes cannot win an election", () => {

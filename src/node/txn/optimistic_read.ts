@@ -7,7 +7,8 @@
 //
 // If validation succeeds everywhere, all values were current at the end of step 1, which is the
 // linearization point. Otherwise the partitions that changed are read again. After
-// `OPTIMISTIC_READ_CHANGES_MAX` failed rounds, the caller falls back to a locking transaction.
+// `OPTIMISTIC_READ_CHANGES_MAX` failed rounds, or once they have taken half of the timeout, the
+// caller falls back to a locking transaction.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -91,6 +92,8 @@ export async function readAndValidate(
       if (!response.unchanged) views[i].seen = undefined;
     }
     if (views.every(({ seen }) => seen !== undefined)) return buildResponse(views, keys.length);
+    // The locking transaction cannot lose to writers, but takes longer than a round.
+    if (rest().timeoutMs < options.timeoutMs / 2) break;
   }
   return undefined;
 }

@@ -97,6 +97,19 @@ Deno.test("the read gives up if keys keep changing", async () => {
   assertEquals(reads.length, 4);
 });
 
+// Simulator seed 950267: three rounds on a slow network left too little of the timeout.
+Deno.test("slow rounds that fail leave time for a locking transaction", async () => {
+  let nowMs = 0;
+  const { drivers, parts, read } = rig(2, ([first]) => {
+    first.put("0a", "again");
+    nowMs += 0.3 * OPTIONS.timeoutMs;
+  });
+  parts.clock.monotonicMs = () => nowMs;
+  drivers[0].put("0a", "once");
+  assertEquals(await read("0a", "1a"), "restless");
+  assert(OPTIONS.timeoutMs - nowMs > 0.3 * OPTIONS.timeoutMs, `gave up after ${nowMs} ms`);
+});
+
 Deno.test("partitions share one size limit, however the large values are distributed", async () => {
   const { drivers, reads, read } = rig(3);
   const sized = (mebibytes: number) => "x".repeat(mebibytes * 1024 * 1024);

@@ -12,7 +12,11 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
-import { OPTIMISTIC_READ_CHANGES_MAX, READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import {
+  OPTIMISTIC_READ_CHANGES_MAX,
+  READ_SIZE_BYTES_MAX,
+  TXN_RESPONSE_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
@@ -83,6 +87,7 @@ export async function readAndValidate(
     const unread = await readPhase(deps, views, rest);
     if (unread !== undefined) return unread;
     if (views.length < 2 || isStale) return buildResponse(views, keys.length);
+    const mayLock = sizeOf(views) <= TXN_RESPONSE_SIZE_BYTES_MAX / 2;
     const responses = await Promise.all(
       views.map((view) => deps.service.validateReadSet(view.partition, seenBy(view), rest())),
     );
@@ -92,8 +97,8 @@ export async function readAndValidate(
       if (!response.unchanged) views[i].seen = undefined;
     }
     if (views.every(({ seen }) => seen !== undefined)) return buildResponse(views, keys.length);
-    // The locking transaction cannot lose to writers, but takes longer than a round.
-    if (rest().timeoutMs < options.timeoutMs / 2) break;
+    // A locking transaction cannot lose to writers, but takes longer and has a lower size limit.
+    if (mayLock && rest().timeoutMs < options.timeoutMs / 2) break;
   }
   return undefined;
 }

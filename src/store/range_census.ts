@@ -1,6 +1,7 @@
 // Counts and samples the records of a key range by their ranks in the ordered index, without
 // reading the records.
 
+import type { OutlivesExpiry } from "./comparisons.ts";
 import type { Records } from "./records/records.ts";
 import type { Key, PartitionTimeMs } from "./types.ts";
 
@@ -26,6 +27,7 @@ export function countByRank(
   timeMs: PartitionTimeMs,
   start: Key,
   end: Key | undefined,
+  outlivesExpiry?: OutlivesExpiry,
 ): RangeCount | undefined {
   if (records.size <= READ_RECORDS_MAX || (records.cold?.size ?? 0) > 0) return undefined;
   const [from, to] = records.findHotRanks(start, end);
@@ -34,7 +36,7 @@ export function countByRank(
   let examined = 0;
   for (const { key } of records.due(timeMs)) {
     if (++examined > READ_RECORDS_MAX) return undefined;
-    if (key >= start && (end === undefined || key < end)) expired++;
+    if (key >= start && (end === undefined || key < end) && !outlivesExpiry?.(key)) expired++;
   }
   const expiringCount = Math.max(0, estimateExpiring(records, from, to) - expired);
   return { count: to - from - expired, expiringCount };

@@ -4,6 +4,7 @@
 // clone. The next page resumes at a key, which stays valid across writes.
 
 import { SCAN_EXAMINED_MAX } from "../base/limits.ts";
+import type { OutlivesExpiry } from "./comparisons.ts";
 import { countByRank, sampleByRank } from "./range_census.ts";
 import type { Records, StoredRecord } from "./records/records.ts";
 import type { Key, PartitionTimeMs, RecordView } from "./types.ts";
@@ -66,6 +67,7 @@ export function readPage(
   timeMs: PartitionTimeMs,
   query: PageQuery,
   locked?: Key,
+  outlivesExpiry?: OutlivesExpiry,
 ): Page {
   const { reverse, want, limit, sizeBytesMax } = query;
   const start = locked !== undefined && reverse ? locked + "\0" : query.start;
@@ -79,7 +81,7 @@ export function readPage(
     return { records: found, count, resume: key };
   }
   if (want === "count" && locked === undefined && limit >= records.size) {
-    const { count, expiringCount } = countByRank(records, timeMs, start, end) ?? {};
+    const { count, expiringCount } = countByRank(records, timeMs, start, end, outlivesExpiry) ?? {};
     if (count !== undefined) {
       return {
         records: found,
@@ -104,7 +106,9 @@ export function readPage(
     examined++;
     last = record;
     const { expiresAtMs } = record;
-    if (expiresAtMs !== undefined && expiresAtMs <= timeMs) continue;
+    if (expiresAtMs !== undefined && expiresAtMs <= timeMs && !outlivesExpiry?.(record.key)) {
+      continue;
+    }
     count++;
     if (want === "count") {
       if (expiresAtMs !== undefined) expiringCount++;

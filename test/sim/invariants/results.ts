@@ -210,10 +210,12 @@ function tapReads(
   // A read with a vote began on another node, so it may precede a later leader's commits.
   const neededIndex = (vote: ReadVote | undefined) =>
     vote === undefined ? facts.committedIndex : facts.commits.get(vote.term) ?? 0;
-  // A stale read does not wait, so it returns the keys of an overdue lease until that lease ends.
+  // A stale read does not wait, so it returns the keys of an overdue lease until that lease ends, and
+  // a locked key until its transaction ends (invariant: locked-keys-do-not-expire).
   const checkStale = (record: Parameters<typeof checkLive>[1]) => {
     const { store } = data;
     if ((record.expiresAtMs ?? Infinity) > store.timeMs) return;
+    if (store.transactions.locks.has(record.key)) return;
     const { leases, records } = store.freeze();
     records.release();
     const isOverdue = leases.of(record.key) !== undefined && store.transactions.locks.size > 0;

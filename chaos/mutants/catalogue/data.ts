@@ -71,10 +71,10 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     seenIn: "etcd before lease checkpoints: a new leader extends leases",
     theme: "short-lives",
     file: "src/store/reads.ts",
-    target: `return record !== undefined && isLiveAt(record, state.timeMs)
-    ? withLeaseExpiry(state, record.view())`,
-    replacement: `return record !== undefined && isLiveAt(record, state.timeMs - 150)
-    ? record.view()`,
+    target: `const record = findVisible(state, key);
+  return record && withLeaseExpiry(state, record.view());`,
+    replacement: `const record = state.records.get(key);
+  return record && isLiveAt(record, state.timeMs - 150) ? record.view() : undefined;`,
   },
   {
     name: "partition-time-lost-in-snapshot",

@@ -1,4 +1,4 @@
-// The cluster recovers when one node gets four times slower under a steady load.
+// The cluster recovers when one node gets four times slower under a steady load, or counts as slow.
 
 import { assertEquals } from "@std/assert";
 import { runOverload } from "../../overload/run.ts";
@@ -34,3 +34,7 @@ const PUT_SEEDS = {
 for (const [name, seed] of Object.entries(PUT_SEEDS)) {
   Deno.test(name, () => playSlowNode(seed, "put"));
 }
+
+Deno.test("a queue of transactions stalls no node when the only busy peer turns slow", async () => {
+  assertEquals((await runOverload(drawSchedule(954786), false)).failure, undefined);
+});

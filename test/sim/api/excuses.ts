@@ -125,6 +125,11 @@ export class Excuses {
     const isCrowded = this.limits.RESPONSES_SIZE_BYTES_MAX !== undefined &&
       message.includes("Too many large responses") && hasFaultyNode;
     if (isCrowded) return "a shrunk response budget on a faulty node";
+    // An abandoned partition that returns may have committed a part that the others have aborted.
+    // Every retry of that transaction then has an unknown outcome (seed 956497).
+    const isHalfApplied = message.includes("an earlier attempt is committed") &&
+      this.#scene.injector.commits.abandoned.size > 0;
+    if (isHalfApplied) return "an abandoned partition";
     return this.#findCause(message, request) ?? findOpenFault(message);
   }
 

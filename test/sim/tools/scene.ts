@@ -70,7 +70,14 @@ export async function occupyTarget(scene: Scene, keepsShared: boolean): Promise<
 
 /** Requires that `action` changes no key of the target. */
 export async function leavingTarget(scene: Scene, action: () => Promise<void>): Promise<void> {
-  const list = () => JSON.stringify([...scene.target.ledger.items()]);
+  // An election can move the deadline of a leased key without a write (invariant: steady-time).
+  const list = () =>
+    JSON.stringify(
+      Array.from(
+        scene.target.ledger.items(),
+        ([key, { value, contentType, revision }]) => [key, value, contentType, revision],
+      ),
+    );
   const before = list();
   await action();
   require(list() === before, "a refused command writes nothing", `${list()} was ${before}`);

@@ -60,6 +60,8 @@ export interface Input {
   readonly now: Interval;
   /** Time up to which all deadlines have passed when the operation begins. */
   readonly expiredUpToMs: number;
+  /** Postponed deadlines that the operation may meet. */
+  readonly holds?: readonly { readonly key: string; readonly expiresAtMs: number }[] | undefined;
 }
 export type ApiOperation = Operation<Input, Reply>;
 
@@ -109,6 +111,17 @@ function withData(state: State, data: Data): State {
       : watch
   );
   return { ...state, data, watches };
+}
+
+/** Widens the deadlines that may have been postponed. That is no write, so it breaks no watch. */
+function applyHolds(state: State, { holds = [] }: Input): State {
+  let { data } = state;
+  for (const { key, expiresAtMs } of holds) {
+    const value = data[key];
+    if (value?.expiry === undefined || value.expiry.maxMs >= expiresAtMs) continue;
+    data = { ...data, [key]: { ...value, expiry: { ...value.expiry, maxMs: expiresAtMs } } };
+  }
+  return data === state.data ? state : { ...state, data };
 }
 
 /** Returns the states in which an operation can find the keys, given their deadlines. */
@@ -233,7 +246,7 @@ export const apiModel: NondeterministicModel<State, ApiOperation> = {
   hash: describeState,
   steps(state, operation) {
     if (!operation.input.after.every((id) => state.done.includes(id))) return [];
-    return applyExpiry(state, operation.input)
+    return applyExpiry(applyHolds(state, operation.input), operation.input)
       .flatMap((one) => enumerateChoices((choose) => execute(one, operation, choose)))
       .filter((next) => next !== undefined);
   },

@@ -289,15 +289,15 @@ Deno.test("only complete Raft frames are duplicated or replayed, and original or
   };
   let number = 0;
   await until("frames were duplicated and replayed", async () => {
-    using connection = await bench.dial(FRAMED);
     try {
+      using connection = await bench.dial(FRAMED);
       await connection.write(frame(FrameType.Hello, number++));
       for (let i = 0; i < 20; i++) {
         await connection.write(frame(i % 2 === 0 ? FrameType.Raft : FrameType.Request, number++));
         await new Promise((resolve) => setTimeout(resolve, 2));
       }
     } catch {
-      // The effect resets the link periodically.
+      // The effect resets the link periodically, even before a dial has completed.
     }
     const { repeatedFrames, lateFrames } = await links.counters([FRAMED]);
     return repeatedFrames > 5 && lateFrames > 5;

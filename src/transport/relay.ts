@@ -36,13 +36,16 @@ export function dialDirectly(
   return environment.network.dial(environment.dialOverride(nodeId, address), DIAL_TIMEOUT_MS);
 }
 
-/** Opens a tunnel to `target`. Rejects if the relay cannot be reached or cannot reach `target`. */
+/**
+ * Opens a tunnel to `target`. Rejects if the relay cannot be reached or cannot reach `target`.
+ * `dial` opens the connection to the relay.
+ */
 export async function dialThrough(
   environment: TransportEnvironment,
   relay: Endpoint,
   target: NodeId,
+  dial: () => Promise<Connection> = () => dialDirectly(environment, relay),
 ): Promise<Connection> {
-  const dial = () => dialDirectly(environment, relay);
   const { connection, reader } = await openCall(environment, dial, relay.nodeId);
   const timer = environment.clock.setTimer(HANDSHAKE_TIMEOUT_MS, () => connection.close());
   try {

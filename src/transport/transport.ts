@@ -385,7 +385,7 @@ export class Transport {
     if (outbound?.bootNonce !== undefined && outbound.bootNonce !== session.bootNonce) {
       outbound.breakLink("the peer has restarted");
     }
-    outbound?.redialNow();
+    outbound?.onPeerLinked(session);
     this.#guard(() => this.#handlers.onLinkUp(nodeId, "inbound"));
     link.run().catch((cause) => this.#environment.process.fatal("peer link failed", cause));
   }

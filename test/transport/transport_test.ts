@@ -95,6 +95,18 @@ Deno.test("a link reconnects after a connection reset and after the peer restart
   assertEquals(failures.length, 1, "a repeated failure must be logged only once");
 });
 
+Deno.test("a handshake with a machine that lost its power does not delay the link to its successor", async () => {
+  // Seed 957185 of the simulator.
+  const bench = new TestBench(2);
+  const [a, b] = await bench.cluster("a", "b");
+  b.incarnation.pause();
+  await bench.scheduler.runFor(1200);
+  b.incarnation.kill({ silently: true });
+  const again = await bench.node("b");
+  bench.introduce([a, again]);
+  await bench.scheduler.runUntil("the link is up", 1500, () => a.transport.isUp("b"));
+});
+
 Deno.test("reconnect delays grow up to the backoff limit", async () => {
   const bench = new TestBench(3);
   const a = await bench.node("a");

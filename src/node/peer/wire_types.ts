@@ -43,6 +43,7 @@ export interface WireFailure {
   isReserved?: boolean;
   isCutOff?: boolean;
   ticket?: number;
+  barrierAgeMs?: number;
   epoch?: number;
 }
 

@@ -42,7 +42,7 @@ export interface TxnParticipantDeps {
   readonly store: Pick<Store, "transactions" | "holds">;
   readonly gate: TxnLockGate;
   readonly queue: TxnLockQueue;
-  readonly barrier: Pick<WriteBarrier, "isActive">;
+  readonly barrier: Pick<WriteBarrier, "isActive" | "ageMs">;
   /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
   refusal(envelope: Uint8Array): Failure | undefined;
   propose(envelope: Uint8Array, deadlineMs: number, done: OnOutcome): void;
@@ -156,7 +156,9 @@ export class TxnParticipant {
   }
 
   #checkAdmission(envelope: Uint8Array): Failure | undefined {
-    return this.#deps.barrier.isActive ? HELD_UP : this.#deps.refusal(envelope);
+    const { barrier } = this.#deps;
+    if (!barrier.isActive) return this.#deps.refusal(envelope);
+    return { ...HELD_UP, barrierAgeMs: Math.round(barrier.ageMs) };
   }
 
   #propose(

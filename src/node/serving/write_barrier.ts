@@ -61,6 +61,11 @@ export class WriteBarrier {
     return this.#holders.size > 0;
   }
 
+  /** The time for which the barrier has been up. It is meaningful only while `isActive`. */
+  get ageMs(): number {
+    return this.#deps.clock.monotonicMs() - this.#startedMs;
+  }
+
   /** The monotonic time of the latest hold, and the duration that its cut asked for. */
   get latest(): { readonly raisedMs: number; readonly durationMs: number } {
     return this.#latest;

@@ -14,6 +14,7 @@ const SEEDS = {
   956859: "a transaction waits for a long write barrier instead of using up its time",
   957185: "a node links to peers whose machines lost power during a handshake",
   957793: "a reservation at a hung node leaves time for a retry",
+  960129: "partition time may lead by the error between correct clocks",
 };
 
 for (const [seed, behaviour] of Object.entries(SEEDS)) {

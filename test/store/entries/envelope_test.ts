@@ -120,7 +120,9 @@ Deno.test("decodeEnvelope() rejects truncated entries and trailing bytes", () =>
     fc.property(anyEnvelope, fc.nat(), (envelope, at) => {
       const bytes = encodeEnvelope(envelope);
       assertThrows(() => decodeEnvelope(bytes.subarray(0, at % bytes.length)), CodecError);
-      assertThrows(() => decodeEnvelope(Uint8Array.of(...bytes.slice(0, 9000), 0)), CodecError);
+      const padded = new Uint8Array(bytes.length + 1);
+      padded.set(bytes);
+      assertThrows(() => decodeEnvelope(padded), CodecError);
     }),
     { seed, numRuns: 100 },
   );

@@ -140,7 +140,12 @@ function inClusterMode(describe: (call: Call) => Promise<Reply>): (call: Call) =
   };
 }
 
-const BASE = { group: "cluster", flags: ["loading", "stale"], since: "3.0.0" } as const;
+const BASE = {
+  group: "cluster",
+  flags: ["loading", "stale"],
+  since: "3.0.0",
+  isProbe: true,
+} as const;
 /**
  * Topology commands lack the `loading` flag, so they wait for the first cluster map. Clients would
  * take an empty reply to describe the entire cluster.

@@ -151,6 +151,8 @@ export interface CommandTable {
    * CommandError}.
    */
   find(request: readonly string[]): ResolvedCommand;
+  /** Returns the row of a request without validating its arguments. */
+  peek(request: readonly string[]): Command | undefined;
   all(): Iterable<Command>;
   /** Looks up a command by lowercase name, such as `config|get` for a subcommand. */
   named(name: string): Command | undefined;

@@ -63,8 +63,24 @@ export interface CommandInfo {
   readonly keys?: KeySpec;
   /** Extracts the keys if fixed positions cannot describe them. */
   readonly keysOf?: (words: readonly string[]) => readonly Key[];
-  /** Whether the values of the declared keys determine further keys, as with SORT ... BY. */
+  /** Whether the command may use keys that it does not name, as scripts and SORT ... BY do. */
   readonly findsKeys?: boolean;
+  /** Whether the command may store data through the commands that it runs. */
+  readonly mayWrite?: boolean;
+  /**
+   * Whether the command hands a job to its client, which must be there to receive it. Job libraries
+   * also take their jobs with scripts.
+   */
+  readonly consumes?: boolean;
+  /** Whether clients and monitors use the command to connect and check a node. It never queues. */
+  readonly isProbe?: boolean;
+  /** Whether the command names a script by the digest in its first argument. */
+  readonly usesLoadedScript?: boolean;
+  /**
+   * Whether the command behaves the same on every node. By default, all commands do except those
+   * that reply locally.
+   */
+  readonly isPortable?: boolean;
 }
 
 /** Returns the keys among a request's arguments. */

@@ -142,6 +142,8 @@ export const CONNECTION_COMMANDS: readonly Command[] = family(BASE, [
     arity: -1,
     flags: ["fast"],
     summary: "Returns PONG, or the given message.",
+    isPortable: true,
+    isProbe: true,
     respond: ({ client, context, words }) => {
       closeIfTurnedAway(context, client);
       if (words.length > 2) throw wrongArguments("ping");
@@ -155,6 +157,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = family(BASE, [
     arity: 2,
     flags: ["fast"],
     summary: "Returns the given message.",
+    isPortable: true,
     respond: ({ words }) => words[1],
   },
   {
@@ -162,6 +165,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = family(BASE, [
     arity: -2,
     flags: [...ALWAYS, "no_auth"],
     summary: "Authenticates the connection with a bearer token.",
+    isProbe: true,
     // Commands before it in a pipeline must finish with the rights that admitted them.
     steps: auth,
   },
@@ -171,6 +175,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = family(BASE, [
     flags: [...ALWAYS, "no_auth"],
     since: "6.0.0",
     summary: "Selects the protocol version, and optionally authenticates and names the connection.",
+    isProbe: true,
     steps: hello,
   },
   {
@@ -179,6 +184,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = family(BASE, [
     flags: [...ALWAYS, "no_auth"],
     immediate: true,
     summary: "Closes the connection.",
+    isProbe: true,
     steps: ({ client }) => quit(client),
   },
   {
@@ -200,6 +206,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = family(BASE, [
     arity: 2,
     flags: ["loading", "stale", "fast"],
     summary: "Selects a database, from 0 to 15.",
+    isProbe: true,
     respond: select,
     after: ({ client, words }) => client.database = parseDatabase(words[1]) ?? client.database,
   },

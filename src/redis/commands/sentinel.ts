@@ -74,6 +74,7 @@ async function checkQuorum({ context }: Call): Promise<Reply> {
 }
 
 const BASE = {
+  isProbe: true,
   group: "sentinel",
   flags: ["noscript", "loading", "stale"],
   since: "2.8.4",

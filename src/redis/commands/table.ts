@@ -78,6 +78,13 @@ function hasArity({ arity }: Command, count: number): boolean {
   return arity < 0 ? count >= -arity : count === arity;
 }
 
+function peek([name, subcommand = ""]: readonly string[]): Command | undefined {
+  const command = AS_WRITTEN.get(name);
+  if (command !== undefined) return command;
+  const lower = name.toLowerCase();
+  return COMMANDS.get(CONTAINERS.has(lower) ? `${lower}|${subcommand.toLowerCase()}` : lower);
+}
+
 /** Looks up and validates the command of a request. Throws `CommandError`. */
 function find(request: readonly string[]): ResolvedCommand {
   let command = AS_WRITTEN.get(request[0]);
@@ -170,11 +177,14 @@ function unknownCommand([name, ...rest]: readonly string[], lower: string): Comm
 
 export const COMMAND_TABLE: CommandTable = {
   find,
+  peek,
   all: () => COMMANDS.values(),
   named: (name) => {
+    const command = COMMANDS.get(name);
+    if (command !== undefined) return command;
     const [container, subcommand = ""] = name.split("|", 2);
     const isHelp = CONTAINERS.has(container) && name === `${container}|help`;
-    return isHelp ? helpFor(container, subcommand) : COMMANDS.get(name);
+    return isHelp ? helpFor(container, subcommand) : undefined;
   },
   isContainer: (name) => CONTAINERS.has(name),
 };

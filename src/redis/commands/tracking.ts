@@ -175,6 +175,7 @@ function trackingInfo({ client }: Call): Reply {
 }
 
 const BASE = {
+  isProbe: true,
   group: "connection",
   flags: ["noscript", "loading", "stale"],
   since: "6.0.0",

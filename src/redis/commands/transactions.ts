@@ -131,6 +131,8 @@ export const TRANSACTION_COMMANDS: readonly Command[] = family(BASE, [
     name: "exec",
     arity: 1,
     summary: "Executes the queued commands as one transaction.",
+    findsKeys: true,
+    mayWrite: true,
     choose: exec,
   },
   {

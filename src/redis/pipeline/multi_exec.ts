@@ -355,8 +355,8 @@ function runSteps(
 
 /** Returns whether a command reads or writes stored data, or may do so as a script. */
 function usesData({ command, words }: QueuedCommand): boolean {
-  const { name, flags } = command;
-  return flags.includes("readonly") || flags.includes("write") || name.startsWith("eval") ||
+  const { name, flags, findsKeys = false } = command;
+  return flags.includes("readonly") || flags.includes("write") || findsKeys ||
     name.endsWith("keysinslot") || extractKeys(command, words).length > 0;
 }
 
@@ -390,8 +390,6 @@ function splitIntoParts(queued: readonly QueuedCommand[]): number[][] {
   return parts;
 }
 
-const USES_LOADED_SCRIPT = /^(?:evalsha|script\|exists)/;
-
 /** Executes a transaction with multi-step commands. The replies are in the order of the queue. */
 async function executeInParts(
   call: Call,
@@ -406,7 +404,7 @@ async function executeInParts(
   };
   // SCRIPT LOAD may be postponed behind a command that needs its script. Loading is idempotent, so
   // it also runs in advance. Its regular run reports any error.
-  const lastUse = queued.findLastIndex(({ command }) => USES_LOADED_SCRIPT.test(command.name));
+  const lastUse = queued.findLastIndex(({ command }) => command.usesLoadedScript);
   for (let at = 0; at < lastUse; at++) {
     if (queued[at].command.name === "script|load") await execute([at]).catch(errorReply);
   }

@@ -212,7 +212,7 @@ function createLoggingHandlers(log: string[]) {
     reads: { steps: run, flags: ["readonly"] },
     keyed: { steps: run, keys: { first: 1, last: 1, step: 1 } },
     countkeysinslot: { steps: run },
-    evalsha: { respond: run },
+    evalsha: { respond: run, findsKeys: true, usesLoadedScript: true },
     "script|load": { steps: run },
   };
 }

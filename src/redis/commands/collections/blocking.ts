@@ -107,6 +107,7 @@ const BASE = {
   flags: ["write", "noscript", "blocking"],
   since: "2.0.0",
   reveals: () => true,
+  consumes: true,
 } as const;
 const SORTED = { group: "sorted-set", since: "5.0.0" } as const;
 const MANY = {

@@ -202,6 +202,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       flags: ["readonly"],
       since: "2.8.0",
       summary: "Iterates over fields and their values.",
+      isPortable: false,
       prepare: fetchItemCursor,
       edit: scanCommand("hash", {
         all: (hash) => hash,

@@ -261,11 +261,13 @@ export const LIST_COMMANDS: readonly Command[] = family(
     {
       name: "lpop",
       summary: "Removes and returns the first elements.",
+      consumes: true,
       ...popping("left"),
     },
     {
       name: "rpop",
       summary: "Removes and returns the last elements.",
+      consumes: true,
       ...popping("right"),
     },
     {
@@ -364,6 +366,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       flags: ["write", "denyoom"],
       since: "6.2.0",
       summary: "Moves an element from one list to another.",
+      consumes: true,
       keys: TWO_KEYS,
       reveals: () => true,
       edit: ({ words: [, from, to, out, into] }) => move(from, to, parseEnd(out), parseEnd(into)),
@@ -374,6 +377,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       flags: ["write", "denyoom"],
       since: "1.2.0",
       summary: "Moves the last element of a list to the head of another.",
+      consumes: true,
       keys: TWO_KEYS,
       reveals: () => true,
       edit: ({ words: [, from, to] }) => move(from, to, "right", "left"),
@@ -384,6 +388,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       flags: ["write", "movablekeys"],
       since: "7.0.0",
       summary: "Pops elements from the first non-empty list.",
+      consumes: true,
       keys: undefined,
       keysOf: (words) => countedKeysIfAny(words, 1),
       reveals: () => true,

@@ -220,6 +220,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -2,
       flags: ["write", "fast"],
       summary: "Removes and returns random members.",
+      consumes: true,
       reveals: () => true,
       edit: pop,
     },
@@ -284,6 +285,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       flags: ["readonly"],
       since: "2.8.0",
       summary: "Iterates over members.",
+      isPortable: false,
       prepare: fetchItemCursor,
       edit: scanCommand("set", {
         all: (set) => set,

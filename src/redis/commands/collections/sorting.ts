@@ -234,6 +234,7 @@ export const SORTING_COMMANDS: readonly Command[] = [
     group: "generic",
     since: "1.0.0",
     summary: "Sorts a list, set or sorted set, and optionally stores the result.",
+    findsKeys: true,
     keysOf,
     reveals: () => true,
     edit: (call) => sort(call, true),

@@ -118,6 +118,7 @@ export const STREAM_READING_COMMANDS: readonly Command[] = [
     arity: -7,
     flags: ["write", "blocking", "movablekeys"],
     summary: "Returns entries for a consumer of a group, optionally blocking.",
+    consumes: true,
     reveals: () => true,
   }),
 ];

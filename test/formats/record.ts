@@ -151,12 +151,19 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
   await cleared.body?.cancel();
 }
 
-/** Writes cache rules, HyperLogLogs, a large value and a queue. `tag` makes the keys unique. */
+/**
+ * Writes cache rules, HyperLogLogs, Redis strings, a large value and queues. `tag` makes the keys
+ * unique.
+ */
 async function fillApplication(node: TestNode, tag: string): Promise<void> {
   const address = parseRedisAddress({ redis: `redis://127.0.0.1:${node.redis.plain}` });
   using redis = await RedisConnection.open(address, AbortSignal.timeout(60_000));
   await redis.run("PFADD", `${tag}-sparse`, "1", "2", "3");
   await redis.run("PFADD", `${tag}-dense`, ...Array.from({ length: 5000 }, (_, i) => `${i}`));
+  // In database 0, the rule covers only the values that Redis clients wrote.
+  await redis.run("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
+  await redis.run("SET", `${tag}-marked`, "by Redis");
+  await redis.run("SETBIT", `${tag}-marked-bytes`, "0", "1");
   await redis.run("SELECT", String(tag.charCodeAt(0) % 16));
   await redis.run("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
   await redis.run("SET", "cached", "by Redis");
@@ -168,6 +175,9 @@ async function fillApplication(node: TestNode, tag: string): Promise<void> {
   const queue = kv.queue(`${tag}-mail`, { visibilityMs: FAR_SECONDS * 1000 });
   for (const value of ["received", "first", "second"]) await queue.send(value);
   await queue.tryReceive();
+  const delayed = kv.queue(`${tag}-delayed`);
+  await delayed.send("due", { delayMs: 1 });
+  await delayed.send("much later", { delayMs: FAR_SECONDS * 1000 });
 }
 
 /** Overwrites a few keys until earlier records have left the watch history and been evicted. */

@@ -5,7 +5,15 @@ import { buildArguments, builtFile } from "../../scripts/support/node_script.ts"
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 /** The commits of all releases, oldest first. */
-export const RELEASES = ["711650c6", "a7bf8a5f", "02ef80b9", "11f1accb", "29d6421d", "2b2d2866"];
+export const RELEASES = [
+  "711650c6",
+  "a7bf8a5f",
+  "02ef80b9",
+  "11f1accb",
+  "29d6421d",
+  "2b2d2866",
+  "e241b58c",
+];
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */
 function git(args: readonly string[], env: Record<string, string> = {}): string | undefined {

@@ -5,6 +5,7 @@ import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { until } from "../../../scripts/support/wait.ts";
+import { Level } from "../../../src/base/levels.ts";
 import { parseRedisAddress, RedisConnection } from "../../../src/cli/import/redis_connection.ts";
 import { connect } from "../../../src/client/mod.ts";
 import { run } from "../../cli/terminal.ts";
@@ -24,6 +25,17 @@ interface Expected {
 
 function expectedOf(version: string): Expected {
   return JSON.parse(Deno.readTextFileSync(new URL(`${version}/expected.jsonl`, ROOT)));
+}
+
+/** Restarts the only node of `cluster` on the data directory of `version`. */
+async function openRecorded(cluster: TestCluster, version: string) {
+  const [node] = cluster.nodes;
+  await cluster.kill(node);
+  await Deno.remove(node.dataDir, { recursive: true }).catch(() => {});
+  unpackFolder(Deno.readFileSync(new URL(`${version}/node.zst`, ROOT)), node.dataDir);
+  cluster.spawn(node);
+  await cluster.ready(60_000);
+  return node;
 }
 
 const versions = [...Deno.readDirSync(ROOT)].map(({ name }) => name).filter((name) =>
@@ -79,17 +91,31 @@ for (const version of versions) {
     }
   });
 
+  if (Number(version.slice(1)) >= Level.Unattended) {
+    Deno.test(`the delayed messages and the Redis marks of ${version} are kept`, async () => {
+      await using cluster = TestCluster.start({ nodes: 1, partitions: 2 });
+      const node = await openRecorded(cluster, version);
+      // Readers do not see a mark, but the content hash of a backup covers it.
+      const made = await run(["backup", `${cluster.dir}/now.kvb`, "-o", "json", "-e", node.http]);
+      assertEquals(JSON.parse(made.out).content, expected.repository);
+      await using kv = await connect([`http://${node.http}`]);
+      for (const tag of ["a", "b"]) {
+        const queue = kv.queue(`${tag}-delayed`);
+        const message = await queue.tryReceive();
+        assertEquals([message.value, await message.done()], ["due", true]);
+        assertEquals(await queue.tryReceive(), undefined);
+        assertEquals(await kv.count({ prefix: `{queue/${tag}-delayed}/s/` }), 1);
+      }
+    });
+  }
+
   if (expected.caches !== undefined) {
     Deno.test(`the cache rules, HyperLogLogs, locks and queues of ${version} work`, async () => {
       await using cluster = TestCluster.start({ nodes: 1, partitions: 2, redis: true });
-      const [node] = cluster.nodes;
-      await cluster.kill(node);
-      await Deno.remove(node.dataDir, { recursive: true }).catch(() => {});
-      unpackFolder(Deno.readFileSync(new URL(`${version}/node.zst`, ROOT)), node.dataDir);
-      cluster.spawn(node);
-      await cluster.ready(60_000);
+      const node = await openRecorded(cluster, version);
       const { caches } = await (await fetch(`http://${node.http}/cluster/status`)).json();
-      assertEquals(caches.map(({ prefix, policy }) => ({ prefix, policy })), expected.caches);
+      const toRule = ({ prefix, policy, redisOnly = false }) => ({ prefix, policy, redisOnly });
+      assertEquals(caches.map(toRule), expected.caches.map(toRule));
       const address = parseRedisAddress({ redis: `redis://127.0.0.1:${node.redis.plain}` });
       using redis = await RedisConnection.open(address, AbortSignal.timeout(60_000));
       await using kv = await connect([`http://${node.http}`]);

@@ -1,0 +1,79 @@
+// The text form of the table of costs, and the comparison of two tables.
+
+export const TABLE_FILE: URL = new URL("table.txt", import.meta.url);
+
+const FIGURES = ["ms", "messages", "kB", "entries", "syncs"] as const;
+const PLACES = ["at the leader", "at a follower", "without a replica"];
+
+/** Cost of one call: its latency, and what all nodes together send, commit and sync for it. */
+export type Cost = Readonly<Record<typeof FIGURES[number], number>>;
+
+export interface Row {
+  readonly section: string;
+  readonly name: string;
+  /** One cost for each of `PLACES`. */
+  readonly costs: readonly Cost[];
+}
+
+/** Share by which a figure may differ from the recorded one. */
+const TOLERANCE = 0.2;
+/** Difference that never counts, because the recorded figures are rounded. */
+const ROUNDING: Cost = { ms: 0.5, messages: 0.5, kB: 0.1, entries: 0.5, syncs: 0.5 };
+
+const HEADER = `\
+What one call costs in the simulator, where each message and each sync takes 1 ms. The latency is
+the client's. Messages and bytes are those between nodes, and "log" counts entries.
+\`deno task build:costs\` rewrites this file.
+`;
+
+function formatLine(name: string, groups: readonly (readonly string[])[]): string {
+  const cells = groups.map((group) => group.map((text) => text.padStart(6)).join("").padEnd(30));
+  return [name.padEnd(30), ...cells].join(" |").trimEnd();
+}
+
+export function formatTable(rows: readonly Row[]): string {
+  const lines = [HEADER, formatLine("", PLACES.map((place) => [`    ${place}`]))];
+  lines.push(formatLine("", PLACES.map(() => ["ms", "msgs", "kB", "log", "syncs"])));
+  for (const [section, members] of Map.groupBy(rows, ({ section }) => section)) {
+    lines.push("", `# ${section}`);
+    for (const { name, costs } of members) {
+      const format = (cost: Cost) =>
+        FIGURES.map((figure) => cost[figure].toFixed(figure === "kB" && cost.kB < 100 ? 1 : 0));
+      lines.push(formatLine(name, costs.map(format)));
+    }
+  }
+  return `${lines.join("\n")}\n`;
+}
+
+export function parseTable(text: string): Row[] {
+  return text.split("\n# ").slice(1).flatMap((block) => {
+    const [section, ...lines] = block.trim().split("\n");
+    return lines.map((line) => {
+      const [name, ...groups] = line.split("|").map((cell) => cell.trim());
+      const costs = groups.map((group) => {
+        const [ms, messages, kB, entries, syncs] = group.split(/ +/).map(Number);
+        return { ms, messages, kB, entries, syncs };
+      });
+      return { section, name, costs };
+    });
+  });
+}
+
+/** Describes each row that only one table has, and each figure that has moved by over a fifth. */
+export function listChanges(recorded: readonly Row[], measured: readonly Row[]): string[] {
+  const index = (rows: readonly Row[]) =>
+    new Map(rows.map(({ section, name, costs }) => [`${section}: ${name}`, costs]));
+  const [before, after] = [index(recorded), index(measured)];
+  return [...new Set([...before.keys(), ...after.keys()])].flatMap((name) => {
+    const [old, now] = [before.get(name), after.get(name)];
+    if (old === undefined || now === undefined) return [`${name}: ${old ? "removed" : "added"}`];
+    return PLACES.flatMap((place, i) =>
+      FIGURES.filter((figure) =>
+        Math.abs(now[i][figure] - old[i][figure]) >
+          Math.max(TOLERANCE * old[i][figure], ROUNDING[figure])
+      ).map((figure) =>
+        `${name}, ${place}: ${figure} from ${old[i][figure]} to ${+now[i][figure].toFixed(1)}`
+      )
+    );
+  });
+}

@@ -1,0 +1,27 @@
+// Tests the text form of the table of costs, and the comparison of two tables.
+
+import { assertEquals } from "@std/assert";
+import { formatTable, listChanges, parseTable } from "./table.ts";
+
+const COST = { ms: 10, messages: 6, kB: 1.5, entries: 0, syncs: 3 };
+const row = (name, last = {}) => (
+  { section: "HTTP", name, costs: [COST, COST, { ...COST, ...last }] }
+);
+
+Deno.test("a table is read back as it was written", () => {
+  const rows = [row("GET"), row("PUT, 64 KiB", { kB: 197 }), { ...row("get"), section: "SDK" }];
+  assertEquals(parseTable(formatTable(rows)), rows);
+});
+
+Deno.test("a cost that moves by over a fifth is a change, in either direction", () => {
+  assertEquals(listChanges([row("GET")], [row("GET", { ms: 11.9, messages: 5 })]), []);
+  assertEquals(listChanges([row("GET")], [row("GET", { ms: 12.1, kB: 1.1, entries: 1 })]), [
+    "HTTP: GET, without a replica: ms from 10 to 12.1",
+    "HTTP: GET, without a replica: kB from 1.5 to 1.1",
+    "HTTP: GET, without a replica: entries from 0 to 1",
+  ]);
+});
+
+Deno.test("a row that only one table has is a change", () => {
+  assertEquals(listChanges([row("GET")], [row("PUT")]), ["HTTP: GET: removed", "HTTP: PUT: added"]);
+});

@@ -32,6 +32,7 @@ import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
 import { RESERVATION_MUTANTS } from "./catalogue/reservations.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
 import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
+import { DISK_SPACE_MUTANTS } from "./catalogue/disk_space.ts";
 import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
 import { EVICTION_MUTANTS } from "./catalogue/eviction.ts";
 import { TXN_BATCH_MUTANTS } from "./catalogue/txn_batches.ts";
@@ -52,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SNAPSHOT_MUTANTS,
   ...CHECKPOINT_MUTANTS,
   ...STORAGE_MUTANTS,
+  ...DISK_SPACE_MUTANTS,
   ...PARTITION_MUTANTS,
   ...DATA_MUTANTS,
   ...COLD_TIER_MUTANTS,

@@ -45,6 +45,11 @@ export class AppendInvariants {
     tip.lastIndex = Math.max(tip.lastIndex, index);
   }
 
+  /** Returns the group's last index, or undefined if the group does not exist. */
+  lastIndex(group: PartitionId): LogIndex | undefined {
+    return this.#tips.get(group)?.lastIndex;
+  }
+
   known(group: PartitionId): void {
     this.#tip(group);
   }

@@ -8,7 +8,11 @@
 // Requests run one at a time, which bounds the buffers and lets all groups share each scan.
 
 import type { LogIndex, PartitionId } from "../base/ids.ts";
-import { WAL_EXTENT_READS_MAX, WAL_INDEX_EXTENTS_MAX } from "../base/limits.ts";
+import {
+  WAL_EXTENT_READS_MAX,
+  WAL_INDEX_EXTENTS_MAX,
+  WAL_READ_WINDOW_BYTES,
+} from "../base/limits.ts";
 import type { Clock, DiskFile, Log } from "../platform/ports.ts";
 import { FRAME_HEADER_BYTES, frameBytes, FrameType, readFrameType, viewOf } from "./format.ts";
 import { visitEntries } from "./replay.ts";
@@ -156,7 +160,7 @@ export class EntryReader {
     let sizeBytes = 0;
     for (let i = findExtent(extents, from), next = from; next < limit; i++) {
       const to = Math.min(limit, extents[i + 1]?.first ?? limit);
-      reads.push(readExtent(file, index.seed, group, extents[i], next, to));
+      reads.push(readEntriesIn(file, index.seed, group, extents[i], next, to));
       next = to;
       sizeBytes += extents[i].end - extents[i].start;
       if (sizeBytes >= sizeBytesMax || reads.length >= WAL_EXTENT_READS_MAX) break;
@@ -180,31 +184,44 @@ function findExtent(extents: readonly Extent[], index: LogIndex): number {
 }
 
 /**
- * Reads the entries `[from, to)`. Checksums are verified again, because the disk may have changed
- * since the scan. Throws if any entry is damaged.
+ * Reads the entries `[from, to)`, which must be in order within the bytes `[start, end)`. Checksums
+ * are verified, because the disk may have changed since the range was indexed. Throws if any entry
+ * is damaged.
  */
-async function readExtent(
+export async function readEntriesIn(
   file: DiskFile,
   seed: number,
   group: PartitionId,
-  { start, end }: Extent,
+  { start, end }: Pick<Extent, "start" | "end">,
   from: LogIndex,
   to: LogIndex,
 ): Promise<Entry[]> {
-  const bytes = new Uint8Array(end - start);
-  const readBytes = await file.read(bytes, start);
-  const view = viewOf(bytes);
   const entries: Entry[] = [];
-  for (let at = 0; at + FRAME_HEADER_BYTES <= readBytes;) {
-    const type = readFrameType(view, at);
-    const next = at + frameBytes(view, at);
-    if (type === 0 || next <= at || next > readBytes) break;
-    if (type === FrameType.Append && view.getUint32(at + 12, true) === group) {
-      if (!isFrameIntact(bytes, view, at, seed)) break;
-      // The copy keeps the entries from retaining other groups' frames.
-      visitEntries(viewOf(bytes.slice(at, next)), 0, from, to, (entry) => entries.push(entry));
+  let buffer = new Uint8Array(0);
+  let neededBytes = FRAME_HEADER_BYTES;
+  for (let offset = start; entries.length < to - from && offset + neededBytes <= end;) {
+    const sizeBytes = Math.min(Math.max(neededBytes, WAL_READ_WINDOW_BYTES), end - offset);
+    if (buffer.length < sizeBytes) buffer = new Uint8Array(sizeBytes);
+    const bytes = buffer.subarray(0, await file.read(buffer.subarray(0, sizeBytes), offset));
+    const view = viewOf(bytes);
+    let at = 0;
+    while (at + FRAME_HEADER_BYTES <= bytes.length) {
+      const type = readFrameType(view, at);
+      const next = at + frameBytes(view, at);
+      if (type === 0 || next <= at || next > bytes.length) break;
+      if (type === FrameType.Append && view.getUint32(at + 12, true) === group) {
+        if (!isFrameIntact(bytes, view, at, seed)) break;
+        // The copy keeps the entries from retaining other groups' frames.
+        visitEntries(viewOf(bytes.slice(at, next)), 0, from, to, (entry) => entries.push(entry));
+      }
+      at = next;
     }
-    at = next;
+    const hasHeader = at + FRAME_HEADER_BYTES <= bytes.length;
+    neededBytes = hasHeader ? frameBytes(view, at) : FRAME_HEADER_BYTES;
+    // A first frame that was read whole, and still not passed, is damaged.
+    if (at === 0 && neededBytes <= sizeBytes) break;
+    neededBytes = Math.max(neededBytes, FRAME_HEADER_BYTES);
+    offset += at;
   }
   if (entries.length !== to - from || entries.some(({ index }, i) => index !== from + i)) {
     throw new Error(`Cannot read ${file.path}: damaged entries between bytes ${start} and ${end}`);

@@ -40,6 +40,14 @@ export class GroupState {
     return (this.snapshot?.index ?? 0) + 1;
   }
 
+  /**
+   * The oldest segment with a live entry, or infinity (invariant: wal-is-bounded). A damaged
+   * replica needs no segment: it never runs again, and every later checkpoint records the damage.
+   */
+  get firstSegment(): number {
+    return this.damage === null ? this.runs[0]?.segment ?? Infinity : Infinity;
+  }
+
   markDamaged(reason: string): void {
     this.damage ??= reason;
   }
@@ -49,6 +57,7 @@ export class GroupState {
       this.markDamaged(`entries ${this.lastIndex + 1}..${first - 1} are missing`);
       this.runs = [];
     } else if (first <= this.lastIndex) this.#truncate(first);
+    if (first <= this.firstIndex) this.bytesSinceSnapshot = 0;
     const open = this.runs.at(-1);
     if (
       open !== undefined && open.open && open.segment === run.segment && open.last === first - 1

@@ -27,7 +27,7 @@ export class LogState {
   readonly groups = new Map<PartitionId, GroupState>();
   readonly tombstones = new Map<PartitionId, ReplicaId>();
   readonly nodeRecords = new Map<number, Uint8Array>();
-  /** Highest index of each group in each segment. It determines when a segment can be deleted. */
+  /** Highest index of each group in each segment, which shows what a lagging follower needs. */
   readonly #highest = new Map<number, Map<PartitionId, LogIndex>>();
   /** Groups listed so far by the current checkpoint. All others are dropped when it ends. */
   #checkpointed: Set<PartitionId> | undefined;
@@ -125,14 +125,20 @@ export class LogState {
     return found;
   }
 
-  /** Returns the groups that still need an entry in `segment`. */
+  /** Returns the groups that need `segment` or an earlier one. */
   pins(segment: number): PartitionId[] {
     const pins: PartitionId[] = [];
-    for (const [group, highest] of this.#highest.get(segment) ?? []) {
-      const record = this.groups.get(group);
-      if (record !== undefined && highest >= record.firstIndex) pins.push(group);
+    for (const { group, firstSegment } of this.groups.values()) {
+      if (firstSegment <= segment) pins.push(group);
     }
     return pins;
+  }
+
+  /** Returns the oldest segment that recovery needs if this state is durable up to `current`. */
+  findFirstNeeded(current: number): number {
+    let first = current;
+    for (const { firstSegment } of this.groups.values()) first = Math.min(first, firstSegment);
+    return first;
   }
 
   /** Returns the group's highest index in `segment`, if this process wrote or recovered it. */
@@ -259,7 +265,7 @@ export class LogState {
     return this.#holeReason;
   }
 
-  /** Releases the segments pinned by a deleted replica's entries. */
+  /** Forgets where a deleted replica's entries are. */
   #forget(group: PartitionId): void {
     for (const highest of this.#highest.values()) highest.delete(group);
   }

@@ -124,6 +124,11 @@ export class LogWriter {
     return this.#offset > this.#dataOffset && this.#offset + needed > this.segment.capacityBytes;
   }
 
+  /** Returns the size of the current segment's file beyond the end of the log. */
+  measureUnusedBytes(): number {
+    return Math.max(0, this.segment.file.sizeSync() - this.#offset);
+  }
+
   /**
    * Switches to `segment` and stages its checkpoint (invariant: segment-checkpoint). All earlier
    * batches must have been flushed.

@@ -19,11 +19,11 @@ import type { Clock, Disk, Log, Random } from "../platform/ports.ts";
 import { BatchBuffer } from "./batch_buffer.ts";
 import { FrameType } from "./format.ts";
 import { LogWriter, type OpenSegment } from "./log_writer.ts";
+import { makeRoom } from "./make_room.ts";
 import { MarkFile } from "./durable_mark.ts";
 import { DurableMarkUpdater } from "./durable_mark_updater.ts";
 import { type PendingBatch, type Scan, scanLog } from "./recovery.ts";
 import { planReplay, Replay } from "./replay.ts";
-import { deleteRetained } from "./retained_segments.ts";
 import { createSegmentSync, type SegmentIdentity } from "./segment_preallocator.ts";
 import type {
   EntryVisitor,
@@ -49,7 +49,7 @@ interface OpenLogOptions {
   readonly log: Log;
   readonly folder?: string;
   readonly segmentSizeBytes?: number;
-  /** Whether an earlier attempt failed because the disk was full. */
+  /** Whether the disk lacks the room for a new segment, or an earlier attempt found it full. */
   readonly isShortOfRoom?: boolean;
 }
 
@@ -73,7 +73,7 @@ export function openLog(options: OpenLogOptions): OpenedLog {
   disk.syncDirectorySync("");
   // Free the space used by an earlier attempt's temporary file.
   disk.remove(`${folder}/${TEMPORARY_NAME}`);
-  if (options.isShortOfRoom) deleteRetained(disk, folder);
+  if (options.isShortOfRoom) makeRoom(disk, folder);
   const scan = scanLog(disk, folder);
   try {
     const opened = rewriteTail(scan, { ...options, folder }, {
@@ -103,7 +103,6 @@ function rewriteTail(
   let markFile = fresh ? MarkFile.open(disk, folder, scan.mark) : undefined;
   const writer = new LogWriter(scan.state, scan.durable, scan.chain, scan.batchNumber);
   const sequence = scan.lastUsed + 1;
-  if (options.isShortOfRoom && scan.damages.length === 0) releaseUnused(disk, scan);
   const capacityBytes = Math.min(
     WAL_START_SEGMENT_BYTES,
     options.segmentSizeBytes ?? WAL_SEGMENT_SIZE_BYTES,
@@ -180,20 +179,6 @@ function copyTail(pending: readonly PendingBatch[]): BatchBuffer {
     }
   }
   return copy;
-}
-
-/** Frees unused preallocated space, which may be the only space available on a full disk. */
-function releaseUnused(disk: Disk, { segments, lastUsed, tail, firstBad }: Scan): void {
-  for (const { sequence, path, reader } of segments) {
-    if (sequence > lastUsed) {
-      reader.close();
-      disk.remove(path);
-    } else if (sequence === tail.at.segment && firstBad?.blank) {
-      const file = disk.open(path);
-      file.truncateSync(tail.at.offset);
-      file.close();
-    }
-  }
 }
 
 /**

@@ -66,6 +66,8 @@ export interface Scan {
   readonly mark: MarkReading;
   /** The log's content up to `durable`. */
   readonly state: LogState;
+  /** Offset at which the content of each used segment ends, by sequence number. */
+  readonly ends: ReadonlyMap<number, number>;
   /** Position up to which the log is proven durable, except for the ranges in `damages`. */
   readonly durable: LogPosition;
   readonly chain: number;
@@ -129,6 +131,7 @@ class Scanner {
   /** Chained checksum at the current position, or undefined at the start and after damage. */
   #chain: number | undefined;
   #end: LogPosition = { segment: 0, offset: 0 };
+  readonly #ends = new Map<number, number>();
   #markMatched = false;
   #firstBad: BadBatch | undefined;
 
@@ -169,6 +172,7 @@ class Scanner {
       lastUsed,
       mark: this.#mark,
       state: this.#state,
+      ends: this.#ends,
       durable: this.#durable,
       chain: this.#durableChain,
       batchNumber: this.#durableNumber,
@@ -228,6 +232,7 @@ class Scanner {
       }
     }
     this.#end = { segment: sequence, offset };
+    this.#ends.set(sequence, offset);
     if (stated && offset < limit) {
       const to = { segment: sequence, offset: limit };
       this.#damage(this.#end, to, `segment ${sequence} breaks off at byte ${offset}`, null);

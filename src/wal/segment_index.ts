@@ -74,7 +74,7 @@ export class SegmentIndex {
    * unreadable, after which the index must not be used.
    */
   async scan(file: DiskFile, end: number): Promise<void> {
-    if (this.previous === undefined) await this.#readHeader(file);
+    if (this.previous === undefined) this.seed = await readSeed(file, this.sequence);
     let neededBytes = FRAME_HEADER_BYTES;
     let buffer = new Uint8Array(0);
     while (this.scannedBytes < end) {
@@ -94,15 +94,6 @@ export class SegmentIndex {
     for (const span of this.groups.values()) span.extents = [];
     this.hasExtents = false;
     this.extentCount = 0;
-  }
-
-  async #readHeader(file: DiskFile): Promise<void> {
-    const bytes = new Uint8Array(64);
-    const reading = decodeSegmentHeader(bytes.subarray(0, await file.read(bytes, 0)));
-    if (reading.kind !== "ok" || reading.header.sequence !== this.sequence) {
-      throw new Error(`Cannot read segment ${this.sequence}: its header is damaged`);
-    }
-    this.seed = reading.header.seed;
   }
 
   /** Indexes the complete frames in `window`. Returns the size that the next window must have. */
@@ -196,6 +187,16 @@ export class SegmentIndex {
   #damaged(found: string): Error {
     return new Error(`Cannot read segment ${this.sequence}: ${found} at byte ${this.scannedBytes}`);
   }
+}
+
+/** Reads the seed of a segment's frame checksums. Throws if its header is damaged. */
+export async function readSeed(file: DiskFile, sequence: number): Promise<number> {
+  const bytes = new Uint8Array(64);
+  const reading = decodeSegmentHeader(bytes.subarray(0, await file.read(bytes, 0)));
+  if (reading.kind !== "ok" || reading.header.sequence !== sequence) {
+    throw new Error(`Cannot read segment ${sequence}: its header is damaged`);
+  }
+  return reading.header.seed;
 }
 
 /** Returns whether the frame at `at`, which must lie within `bytes`, has the right checksum. */

@@ -19,6 +19,8 @@ export class SegmentPurger {
   #segments: SegmentEntry[];
   /** Whether deletion is blocked because replay has not finished. */
   #isHeld = true;
+  /** The oldest segment that the durable state needs. */
+  #firstNeeded: number;
   #removing: Promise<void> | undefined;
 
   constructor(
@@ -35,6 +37,7 @@ export class SegmentPurger {
     this.#state = state;
     this.#retained = retained;
     this.#onFailure = onFailure;
+    this.#firstNeeded = state.findFirstNeeded(segments[segments.length - 1].sequence);
   }
 
   get segments(): readonly SegmentEntry[] {
@@ -71,19 +74,19 @@ export class SegmentPurger {
    * in-memory state is durable.
    */
   collect(current: number): void {
-    if (this.#isHeld || this.#removing !== undefined) return;
-    let count = 0;
-    while (count < this.#segments.length - 1) {
-      const { sequence } = this.#segments[count];
-      if (sequence >= current || this.#state.pins(sequence).length > 0) break;
-      count++;
-    }
-    if (count > 0) this.#start(this.#segments.splice(0, count));
+    this.#firstNeeded = this.#state.findFirstNeeded(current);
+    if (this.#segments[0].sequence < this.#firstNeeded) this.trim();
   }
 
-  /** Deletes excess retained segments in the background. */
-  trimRetained(): void {
-    if (this.#removing === undefined && this.#retained.hasExcess) this.#start([]);
+  /**
+   * Deletes excess retained segments in the background, and the segments that `collect` had to
+   * leave. A log that is idle or waits for space has no further sync to trigger that.
+   */
+  trim(): void {
+    if (this.#removing !== undefined) return;
+    const firstKept = this.#isHeld ? 0 : this.#firstNeeded;
+    const count = this.#segments.findIndex(({ sequence }) => sequence >= firstKept);
+    if (count > 0 || this.#retained.hasExcess) this.#start(this.#segments.splice(0, count));
   }
 
   #start(segments: readonly SegmentEntry[]): void {

@@ -43,13 +43,18 @@ export function earlierCommit(): string | undefined {
   return commitNamed(Deno.env.get("PONTOON_EARLIER") || RELEASES.at(-1)!);
 }
 
-/** Writes the files of `commit` into the existing directory `dir`, and bundles the node. */
-export function checkOutAndBuild(commit: string, dir: string): void {
+/** Writes the files of `commit` into the existing directory `dir`. */
+export function checkOut(commit: string, dir: string): void {
   // A separate index file leaves the clone's index untouched.
   const env = { GIT_INDEX_FILE: `${dir}/.index` };
   const done = git(["read-tree", commit], env) !== undefined &&
     git(["checkout-index", "--all", `--prefix=${dir}/`], env) !== undefined;
   if (!done) throw new Error(`Cannot check out commit ${commit} into ${dir}: git failed`);
+}
+
+/** Works like `checkOut`, and bundles the node. */
+export function checkOutAndBuild(commit: string, dir: string): void {
+  checkOut(commit, dir);
   const args = buildArguments("src/main.ts", builtFile(`${dir}/`, "src/main.ts"));
   const { success, stderr } = new Deno.Command(Deno.execPath(), { args, cwd: dir }).outputSync();
   if (!success) {

@@ -265,7 +265,7 @@ Deno.test("a damaged segment header leaves all groups damaged", async () => {
 });
 
 Deno.test("a missing middle or last segment is corruption, and losing all segments is fatal", async () => {
-  const { disk, ends } = await record("missing", 150);
+  const { disk, ends, frames, model } = await record("missing", 150);
   const sequences = [...ends.keys()];
   assert(sequences.length >= 3, `${sequences}`);
   for (const sequence of sequences.slice(1)) {
@@ -273,7 +273,13 @@ Deno.test("a missing middle or last segment is corruption, and losing all segmen
     damaged.remove(segmentPath(sequence));
     const { opened } = await reopen(damaged);
     assert(opened.recovered.damages.length > 0, `segment ${sequence}`);
-    assertEquals(damagedGroups(opened), [...opened.recovered.groups.keys()].sort());
+    // Only a replica that was created after the missing segment cannot have lost anything.
+    const last = frames.findLast(({ segment }) => segment === sequence)!;
+    const older = [...opened.recovered.groups.keys()].filter((group) =>
+      sequence === sequences.at(-1) || !namedAfter(frames, last, group, FrameType.Created)
+    );
+    assertEquals(damagedGroups(opened), older.sort());
+    assertOthersWhole(opened, model, `segment ${sequence}`);
   }
   const none = disk.clone();
   for (const name of none.list("wal")) if (name !== "mark") none.remove(`wal/${name}`);

@@ -138,6 +138,8 @@ export class LogModel {
     if (dice < 13) return this.#nodeRecord(wal, random);
     if (dice < 19) return this.#configuration(wal, id, group);
     if (dice < 28) return this.#snapshotTaken(wal, id, group, random);
+    // Relogging changes no state, so the model has no record of it.
+    if (dice >= 90) wal.relog(id);
     this.#append(wal, id, group, random, entryBytesMax);
   }
 

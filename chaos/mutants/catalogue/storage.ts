@@ -97,8 +97,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: "no gap between snapshot and log",
     seenIn: "races between snapshots and log purge, etcd and others",
     file: "src/wal/segment_purger.ts",
-    target: "if (sequence >= current || this.#state.pins(sequence).length > 0) break;",
-    replacement: "if (sequence >= current) break;",
+    target: "this.#firstNeeded = this.#state.findFirstNeeded(current);",
+    replacement: "this.#firstNeeded = current;",
   },
   {
     name: "lost-replicas-forgotten-by-a-restart",

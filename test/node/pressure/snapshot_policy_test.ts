@@ -14,6 +14,7 @@ class NodeModel {
   /** Bytes that the WAL has ever taken. */
   position = 0;
   snapshotBytes = 0;
+  reloggedBytes = 0;
   extraSegments = 0;
   /** Partitions in the order in which their snapshots were requested. */
   requested = [];
@@ -36,8 +37,9 @@ class NodeModel {
       replica: {
         logBytes: 0,
         isWritingSnapshot: false,
+        isLeaderless: false,
         get canTakeSnapshot() {
-          return this.logBytes > 0 && !this.isWritingSnapshot;
+          return this.logBytes > 0 && !this.isWritingSnapshot && !this.isLeaderless;
         },
         wantSnapshot: () => {
           assert(!group.replica.isWritingSnapshot, "a request during a snapshot causes another");
@@ -82,6 +84,17 @@ class NodeModel {
     const end = (this.#firstSegment + 1) * SEGMENT;
     if (this.position < end && this.extraSegments === 0) return [];
     return this.groups.filter(({ pin }) => pin < end).map(({ partition }) => partition);
+  }
+
+  relog(partition) {
+    const group = this.groups[partition];
+    const { logBytes } = group.replica;
+    // A batch that does not fit its segment leaves the rest unused.
+    const restBytes = SEGMENT - this.position % SEGMENT;
+    if (logBytes > restBytes) this.position += restBytes;
+    group.pin = this.position;
+    this.position += logBytes;
+    this.reloggedBytes += logBytes;
   }
 
   write(sizeBytes, groups = this.groups) {
@@ -197,4 +210,26 @@ Deno.test("the segments that many restarts have left are released, however small
   node.extraSegments = 100;
   node.tick(80);
   assertEquals(node.requested, [0, 1]);
+});
+
+Deno.test("groups that cannot take snapshots keep the WAL bounded, and are not relogged forever", () => {
+  for (const stuckMiB of [[0.001], [1, 1, 60], Array(8).fill(33)]) {
+    const node = new NodeModel([...stuckMiB.map(() => 1), 4]);
+    stuckMiB.forEach((sizeMiB, i) => {
+      node.groups[i].replica.isLeaderless = true;
+      node.write(sizeMiB * MIB, [node.groups[i]]);
+    });
+    const stuckBytes = node.position;
+    const writtenMiB = 4096;
+    for (let i = 0; i < writtenMiB; i++) {
+      node.write(MIB, node.groups.slice(-1));
+      node.tick();
+      assert(node.sizeBytes <= 4 * stuckBytes + 5 * SEGMENT, `${node.sizeBytes} with ${stuckMiB}`);
+    }
+    node.tick(400);
+    const { reloggedBytes } = node;
+    assert(reloggedBytes <= writtenMiB * MIB, `${reloggedBytes} bytes relogged with ${stuckMiB}`);
+    node.tick(400);
+    assertEquals(node.reloggedBytes, reloggedBytes);
+  }
 });

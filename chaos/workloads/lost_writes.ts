@@ -1,6 +1,6 @@
-// Checks that the final reads account for every acknowledged write, for the workloads that are
-// checked for cycles. A weak isolation level lets a checker order the final reads before any write,
-// so cycles alone miss a store that has lost its data. No level waives durability.
+// Checks that the final reads account for every acknowledged write, under the models that are
+// weaker than linearizability. Such a model lets a checker order the final reads before any write,
+// so it alone misses a store that has lost its data. No model waives durability.
 //
 // A list must contain every acknowledged element. A register holds only one value, and a weak model
 // may order two writes against real time. A write to a register is therefore lost only if the final
@@ -8,7 +8,7 @@
 // the node that acknowledged the write had already returned or acknowledged that value.
 
 import type { Json } from "../../checker/mod.ts";
-import type { RecordedCall, RecordedRun, Violation } from "./types.ts";
+import type { RecordedCall, RecordedRun, Violation, WorkloadRun } from "./types.ts";
 
 /** A micro-operation of a transaction. A read of a list has an array as its value. */
 export type CompletedStep = readonly [f: "r" | "w" | "append", key: string, value: Json];
@@ -58,7 +58,11 @@ export function findLostWrites(
       : []
   );
   return [...Map.groupBy(all, ({ key }) => key)].flatMap(([key, accesses]) => {
-    const finals = accesses.filter(({ call, f }) => f === "r" && call.call >= finalFrom);
+    const reads = accesses.filter(({ call, f }) => f === "r" && call.call >= finalFrom);
+    // The reads are repeated while the nodes converge, and a node's last one counts.
+    const finals = reads.filter(({ call }, i) =>
+      reads.findLastIndex((other) => other.call.node === call.node) === i
+    );
     if (finals.length === 0) return [];
     const precedes = indexOrder(accesses, trustsNodes);
     const lost = accesses.filter((write) =>
@@ -80,4 +84,23 @@ export function findLostWrites(
       count: lost.length,
     }];
   });
+}
+
+/**
+ * Returns the methods of a run that add this check to those of `checks`. The final reads are
+ * repeated for a while if they miss a write, since a weak model lets them lag.
+ */
+export function withLostWriteCheck(
+  checks: Pick<WorkloadRun, "settled"> & Required<Pick<WorkloadRun, "conclude">>,
+  toListSteps: (calls: readonly RecordedCall[]) => Parameters<typeof findLostWrites>[1],
+): Required<Pick<WorkloadRun, "settled" | "conclude">> {
+  const findLost = (run: RecordedRun) => findLostWrites(run, toListSteps(run.calls));
+  return {
+    settled: (run) => checks.settled?.(run) !== false && findLost(run).length === 0,
+    conclude(run) {
+      const conclusion = checks.conclude(run);
+      const lost = run.isComplete ? findLost(run) : [];
+      return { ...conclusion, violations: [...lost, ...conclusion.violations] };
+    },
+  };
 }

@@ -13,7 +13,7 @@ import type { NativeStep } from "../system_module.ts";
 import { findCycleAnomalies } from "./cycle_anomalies.ts";
 import { Rotation } from "./key_rotation.ts";
 import { postRequest, requestCall } from "./kv_calls.ts";
-import { type CompletedStep, findLostWrites } from "./lost_writes.ts";
+import { type CompletedStep, withLostWriteCheck } from "./lost_writes.ts";
 import type {
   Call,
   RecordedRun,
@@ -70,8 +70,18 @@ function start(
         ]),
     );
   };
-  const findLost = (evidence: RecordedRun) =>
-    findLostWrites(evidence, (_call, output) => output as unknown as readonly Step[]);
+  const conclude = ({ calls }: RecordedRun) => ({
+    violations: findCycleAnomalies(
+      calls,
+      (events) => checkTransactions(events, { model, consistency, startsEmpty: true }),
+      {
+        asked: ({ input }) => (input as { readonly value: Json }).value,
+        completed: (_call, output) => output,
+      },
+    ),
+    holds: `no anomaly that ${consistency} forbids`,
+    figures: [],
+  });
   return {
     isStateless: true,
     next() {
@@ -92,22 +102,7 @@ function start(
         (_, group) =>
           transact(Array.from({ length: keys }, (_, i) => ["r", nameKey(group, i), null])),
       ),
-    settled: (evidence) => findLost(evidence).length === 0,
-    conclude: (evidence) => ({
-      violations: [
-        ...evidence.isComplete ? findLost(evidence) : [],
-        ...findCycleAnomalies(
-          evidence.calls,
-          (events) => checkTransactions(events, { model, consistency, startsEmpty: true }),
-          {
-            asked: ({ input }) => (input as { readonly value: Json }).value,
-            completed: (_call, output) => output,
-          },
-        ),
-      ],
-      holds: `no anomaly that ${consistency} forbids`,
-      figures: [],
-    }),
+    ...withLostWriteCheck({ conclude }, () => (_call, output) => output as unknown as Step[]),
   };
 }
 

@@ -7,7 +7,7 @@ import {
   withConsistencyModel,
 } from "../../chaos/workloads/weak_consistency.ts";
 import { findWorkload } from "../../chaos/workloads/mod.ts";
-import type { Call, RecordedCall } from "../../chaos/workloads/types.ts";
+import type { RecordedCall } from "../../chaos/workloads/types.ts";
 import type { SystemNode } from "../../chaos/types.ts";
 
 const NODES = [{ name: "n1" }, { name: "n2" }] as SystemNode[];
@@ -57,33 +57,45 @@ Deno.test("sequential: other clients may read a stale value, but the writer may 
   assertEquals(violations([1, "r0", 1], [2, "r0", "read", 1], [2, "r0", "read", null]).length, 1);
 });
 
+/**
+ * Writes 1 through `writers[0]` and then 2 through `writers[1]`, and reads `finals` on n1 and n2.
+ * Returns whether the run has settled, and its violations.
+ */
+function checkEventual(writers: string[], finals: Json[], ...more: Parameters<typeof calls>) {
+  const run = runOf("eventual");
+  const reads = run.after();
+  assertEquals(reads.map(({ at }) => at), [0, 1]);
+  const history = calls(
+    [1, "r0", 1],
+    [2, "r0", 2],
+    ...more,
+    ...finals.map((value) => [4, "r0", "read", value] as const),
+  );
+  const finalCalls = history.slice(-finals.length);
+  writers.forEach((node, i) => history[i].node = node);
+  finalCalls.forEach((call, i) => {
+    call.node = NODES[i % 2].name;
+    run.saw(reads[i % 2], call.outcome);
+  });
+  const evidence = { calls: history, faults: [], finalFrom: finalCalls[0].call, isComplete: true };
+  return [
+    run.settled(evidence),
+    ...run.conclude(evidence).violations.map(({ anomaly }) => anomaly),
+  ];
+}
+
 Deno.test("eventual: nodes must converge on a value that was written", () => {
-  const check = (first: Json, second: Json, ...more: Parameters<typeof calls>) => {
-    const run = runOf("eventual");
-    const finals = run.after();
-    assertEquals(finals.map(({ at }) => at), [0, 1]);
-    const read = (call: Call, value: Json) =>
-      run.saw(call, {
-        type: "ok",
-        output: value === null ? { status: 404 } : { status: 200, value },
-      });
-    read(finals[0]!, first);
-    read(finals[1]!, second);
-    const { violations } = run.conclude!({
-      calls: calls([1, "r0", 1], [2, "r0", 2], ...more),
-      faults: [],
-      elections: [],
-      isComplete: true,
-    });
-    return [run.settled!(), ...violations.map(({ message }) => message)];
-  };
-  assertEquals(check(1, 1, [3, "r0", "read", 2]), [true]);
-  assertEquals(check(1, 2), [false, "nodes never converged on r0: n1 1, n2 2"]);
-  assertEquals(check(null, null), [true, "r0 had acknowledged writes, but no node has a value"]);
-  assertEquals(check(2, 2, [3, "r0", "read", 7]), [
-    true,
-    "r0 was read as 7, which no client wrote",
-  ]);
+  const writers = ["n1", "n2"];
+  assertEquals(checkEventual(writers, [1, 1], [3, "r0", "read", 2]), [true]);
+  assertEquals(checkEventual(writers, [1, 2]), [false, "divergence"]);
+  assertEquals(checkEventual(writers, [2, 2], [3, "r0", "read", 7]), [true, "value never written"]);
+});
+
+Deno.test("eventual: nodes that converge on a value that precedes a write have lost it", () => {
+  assertEquals(checkEventual(["n1", "n1"], [1, 1]), [false, "lost write"]);
+  assertEquals(checkEventual(["n1", "n2"], [null, null]), [false, "lost write"]);
+  assertEquals(checkEventual(["n1", "n2"], [2, null, null, null]), [false, "lost write"]);
+  assertEquals(checkEventual(["n1", "n1"], [1, 1, 2, 2]), [true]);
 });
 
 Deno.test("a consistency model that the workload cannot check is rejected", () => {

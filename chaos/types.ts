@@ -314,6 +314,8 @@ export interface Pace {
 export interface ActiveFault {
   readonly targets: readonly string[];
   readonly detail: string;
+  /** True if the fault has taken effect only if no target answers a call while it lasts. */
+  readonly stopsTargets?: boolean;
   /** The leader that the fault cuts off. The fault then lasts until another node takes over. */
   readonly deposed?: Deposed;
   readonly clocks?: Fault["clocks"];

@@ -36,7 +36,7 @@ export function isTimeout(error: string): boolean {
   return /timed out|timeout|^504/i.test(error);
 }
 
-function isSuccess({ outcome }: RecordedCall): boolean {
+export function isSuccess({ outcome }: RecordedCall): boolean {
   return outcome?.type === "ok";
 }
 

@@ -30,6 +30,7 @@ function killed(
   return {
     targets: nodeNames(targets),
     detail: choice,
+    stopsTargets: true,
     verify: () => {
       const gone = targets.filter(({ running }) => !running);
       return {
@@ -53,6 +54,7 @@ function paused(
   return {
     targets: nodeNames(targets),
     detail: choice,
+    stopsTargets: true,
     // `pause` has already confirmed with the kernel that each process is stopped.
     verify: () => ({ bit: true, detail: `${targets.length} processes are stopped` }),
     heal: () => {

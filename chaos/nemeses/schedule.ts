@@ -42,6 +42,8 @@ export interface ScheduleOptions {
   readonly beforeStrike?: (nemesis: string) => Promise<void>;
   /** Called when a nemesis has had its turn, before its last fault is healed. */
   readonly onTurnEnd?: (nemesis: string) => void;
+  /** Returns those of `targets` that have answered a call which began at `sinceMs` or later. */
+  readonly listAnswering?: (targets: readonly string[], sinceMs: number) => string[];
   /** Called before a fault is healed, with the time since which it was fully in place. */
   readonly beforeHeal?: (fault: Fault, sinceMs: number) => void;
   /** Returns true when the run has ended. */
@@ -55,6 +57,7 @@ const EXTENSION_MS = 2000;
 /** Number of faults with which a sequential schedule tries a nemesis, until one takes effect. */
 const ATTEMPTS_MAX = 3;
 const VERIFY_INTERVAL_MS = 200;
+const WRAPPER_HINT = "The command must run the server itself, so that signals reach it";
 const LAYERS: readonly Layer[] = ["nodes", "links", "machines"];
 
 class Schedule {
@@ -113,7 +116,7 @@ class Schedule {
 
   /** Injects and heals one fault. Returns whether the nemesis must try again. */
   async #inject(nemesis: Nemesis, arena: NemesisContext, turn: number): Promise<boolean> {
-    const { system, pace, awaitFailover, beforeHeal, onTurnEnd } = this.#options;
+    const { system, pace, awaitFailover, beforeHeal, onTurnEnd, listAnswering } = this.#options;
     await this.#options.beforeStrike?.(nemesis.name);
     const atMs = performance.now();
     const fault = await nemesis.inject(arena);
@@ -145,6 +148,10 @@ class Schedule {
         ),
       ]);
       effect = await awaitEffect(fault, arena.stopped);
+      const answering = fault.stopsTargets && listAnswering?.(targets, sinceMs) || [];
+      if (answering.length > 0) {
+        effect = { bit: false, detail: `${answering.join(", ")} kept answering. ${WRAPPER_HINT}` };
+      }
       const hasMissedLeader = deposed?.isGuess === true && failover?.hasStalled === false;
       repeats = hasMissedLeader && turn < system.nodes.length || !effect.bit && turn < ATTEMPTS_MAX;
       if (failover?.isObserved === false) guessAgain(system, deposed!.node);

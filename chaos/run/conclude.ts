@@ -7,6 +7,7 @@ import { listGoodputFigures } from "../check/goodput.ts";
 import { judgeRun } from "../check/judge.ts";
 import { readNodeLogs, snapshotsSent } from "../check/node_logs.ts";
 import type { RunRecord } from "../check/run_record.ts";
+import { listCalled } from "../check/service_history.ts";
 import { formatCommand } from "../options.ts";
 import type { NodeExit, Statistic, System } from "../types.ts";
 import { findWorkload } from "../workloads/mod.ts";
@@ -96,6 +97,7 @@ export async function conclude(
   const interrupted = log.interrupted();
   const verdict = judgeRun({
     ...{ options, nodes, calls, faults, elections, logs, checked, bypass, interrupted, problem },
+    called: listCalled(options, system?.nodes ?? []),
     kinds: workload.kinds,
     parts: run.parts ?? [],
     exits: (stopped?.exits ?? []).slice(prepared?.probeExits)
@@ -110,7 +112,7 @@ export async function conclude(
     waived: [
       ...run.parts?.map((part) => part.run.waived?.(selectPart(evidence, part))) ??
         [run.waived?.(evidence)],
-      prepared?.doAllServe === false
+      prepared?.doAllServe() === false
         ? { "recovery of nodes that never served": nodes.length - 1 }
         : undefined,
       recovered?.waived,

@@ -5,6 +5,7 @@ import { seededRandom } from "../base/random.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { wasUnderLoad } from "../check/coverage_checks.ts";
 import { untilViolation } from "../check/online_check.ts";
+import { listAnswering, listCalled } from "../check/service_history.ts";
 import { runBackgroundLoad } from "../loads/background_load.ts";
 import { awaitFailover, type Failover } from "../nemeses/failover.ts";
 import { runNemeses } from "../nemeses/mod.ts";
@@ -89,6 +90,7 @@ function injectFaults(
   stopped: () => boolean,
 ): Promise<unknown> {
   const { log, options, system, nemeses, run, clients, readOnly, bypass, patience } = prepared;
+  const { traits } = prepared;
   const isSequential = options.schedule === "sequential";
   const meanMs = options.maelstrom?.faultIntervalMs;
   return runNemeses({
@@ -113,6 +115,10 @@ function injectFaults(
     awaitFailover: (deposed) => holdUntilFailover(prepared, deposed, stopped),
     beforeStrike: (nemesis) => fillWithTransfers(run, nemesis),
     onTurnEnd: (nemesis) => clock.faultEnded(nemesis),
+    // A user's command may be only a client of the real server, as `docker start` is. A built-in
+    // system is started directly, and its gateway may send a stopped node's calls to another node.
+    listAnswering: (targets, sinceMs) =>
+      traits.source === "built-in" ? [] : listAnswering(log.calls, targets, sinceMs - log.originMs),
     beforeHeal: (fault, sinceMs) => {
       const { layer } = nemeses.find(({ name }) => name === fault.kind)!;
       if (layer === "links") bypass.inspect(fault, sinceMs - log.originMs, log.now());
@@ -140,13 +146,13 @@ function choosePauseMs({ log, options, patience }: Prepared): number {
 
 /** Waits until every node has served since `sinceMs`. A fault on a node that is out is wasted. */
 async function awaitAllNodes(
-  { log: { calls }, options: { clients, concurrency }, system, doAllServe }: Prepared,
+  { log: { calls }, options, system, doAllServe }: Prepared,
   sinceMs: number,
   stopped: () => boolean,
 ): Promise<void> {
-  if (!doAllServe || clients === "follow" || concurrency < system.nodes.length) return;
+  if (!doAllServe()) return;
   const haveServed = () => {
-    const waiting = new Set(system.nodes.map(({ name }) => name));
+    const waiting = new Set(listCalled(options, system.nodes));
     for (let i = calls.length - 1; i >= 0 && calls[i]!.atMs >= sinceMs; i--) {
       const { node, outcome } = calls[i]!;
       if (outcome?.type === "ok") waiting.delete(node);

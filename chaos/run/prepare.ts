@@ -4,6 +4,7 @@ import { LeaderObserver } from "../base/leader_observer.ts";
 import { seededRandom } from "../base/random.ts";
 import type { PartialCheck } from "../check/check_thread.ts";
 import { probeService } from "../check/recovery.ts";
+import { haveSeveralWritten } from "../check/service_history.ts";
 import { ColdData, TIERING_FLAGS } from "../loads/cold_data.ts";
 import { ReadReplicaLoad } from "../loads/read_replicas.ts";
 import { DEFAULTS } from "../maelstrom/options.ts";
@@ -51,8 +52,11 @@ export interface Prepared {
   /** Names of the nodes to which the clients send only reads. The nemeses change it. */
   readonly readOnly: Set<string>;
   readonly bypass: BypassWatch;
-  /** Whether every node served before the first fault. In some systems only the leader does. */
-  readonly doAllServe: boolean;
+  /**
+   * Returns false if only the leader serves, as in some systems. The history can refute that, since
+   * followers may have been slow to start.
+   */
+  readonly doAllServe: () => boolean;
   /** Number of node exits that feature detection provoked, which do not count against the run. */
   readonly probeExits: number;
   readonly coldData: ColdData | undefined;
@@ -189,8 +193,9 @@ export async function prepare(
   const { tellsNew, repeats } = features.has("messages")
     ? { tellsNew: true, repeats: false }
     : await probeApi(system, needs, String(seed));
-  const doAllServe = features.has("messages") || traits.servesFromMajority ||
+  const haveAllServed = features.has("messages") || traits.servesFromMajority ||
     await probeWhetherAllServe(log, system);
+  const doAllServe = () => haveAllServed || haveSeveralWritten(log.calls, log.snapshot().faults);
 
   const nodes = () => system.nodes;
   const coldData = options.tiering ? new ColdData(nodes, seededRandom(seed + 4)) : undefined;

@@ -5,6 +5,7 @@ import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { classify } from "../check/anomalies.ts";
 import { checkPartCounts, describeOutages, measureOutages } from "../check/coverage_checks.ts";
 import { describeRefusals, findPortClash, probeService } from "../check/recovery.ts";
+import { findMissingService, listCalled } from "../check/service_history.ts";
 import { countWindowCalls, isTimeout, measureSuccessRate } from "../check/success_rate.ts";
 import { shortInput } from "../report/format_call.ts";
 import { UnservedCallError } from "../workloads/clients.ts";
@@ -53,7 +54,7 @@ export async function recover(prepared: Prepared, { isViolated }: Driven): Promi
     if (violations.length > 0 || log.interrupted()) return endEarly(violations);
     await system.ready(Math.max(READY_TIMEOUT_MS, patience.recoveryMs));
   }
-  if (isViolated || !await awaitSuccessRate(prepared)) {
+  if (isViolated || !await awaitService(prepared)) {
     await collectEvidence(prepared);
     return endEarly([]);
   }
@@ -88,7 +89,7 @@ async function retireDamagedNodes(prepared: Prepared): Promise<number> {
   const refusals = await probeService(damaged, Infinity, PROBE_TIMEOUT_MS, log.interrupted);
   for (const node of damaged) {
     const refuses = refusals.some((refusal) => refusal.node === node.name);
-    if (refuses && (doAllServe || await system.leader() !== node)) await system.retire?.(node);
+    if (refuses && (doAllServe() || await system.leader() !== node)) await system.retire?.(node);
   }
   return refusals.length;
 }
@@ -101,7 +102,7 @@ async function checkEveryNodeServes(
   const { nodes } = system;
   const healedMs = Math.max(log.originMs, ...log.faults.map(({ untilMs }) => untilMs));
   const timeoutMs = Math.max(PROBE_TIMEOUT_MS, healedMs + patience.recoveryMs - performance.now());
-  const enough = doAllServe ? nodes.length : 1;
+  const enough = doAllServe() ? nodes.length : 1;
   const refusals = await probeService(nodes, enough, timeoutMs, log.interrupted);
   if (nodes.length - refusals.length >= enough || log.interrupted()) return [];
   const hasExited = ({ node }: { node: string }) => system.ends.some((end) => end.node === node);
@@ -111,15 +112,28 @@ async function checkEveryNodeServes(
   return describeRefusals(refusals, performance.now() - healedMs);
 }
 
-/** Runs the clients until the success rate has come back. Returns false if it does not in time. */
-async function awaitSuccessRate(prepared: Prepared): Promise<boolean> {
-  const { log, options: { rate }, patience } = prepared;
-  const { faults } = log.snapshot();
-  const hasRecovered = () =>
-    faults.length === 0 || measureSuccessRate(log.calls, faults, rate).hasRecovered;
+/**
+ * Runs the clients until the history shows the service that it showed before the faults. Returns
+ * false if the success rate does not come back in time.
+ */
+async function awaitService(prepared: Prepared): Promise<boolean> {
+  const { log, options, system, patience, workload: { kinds }, run } = prepared;
+  const { rate } = options;
+  const { calls, faults } = log.snapshot();
+  if (faults.length === 0) return true;
+  const hasRecovered = () => measureSuccessRate(calls, faults, rate).hasRecovered;
+  const called = listCalled(options, system.nodes);
+  const isMissing = () => {
+    const missing = findMissingService({ calls, faults, kinds, parts: run.parts ?? [], called });
+    run.favour?.(missing.flatMap(({ workload }) => workload ?? []));
+    return missing.length > 0;
+  };
   const windowsMs = WINDOWS_MIN * 1000 * countWindowCalls(rate) / rate;
   const endMs = log.now() + patience.recoveryMs + Math.max(PROBE_TIMEOUT_MS, windowsMs);
-  await driveWhile(prepared, () => log.now() < endMs && !hasRecovered());
+  const isNeeded = () =>
+    log.now() < endMs && !log.interrupted() && (isMissing() || !hasRecovered());
+  // A call that was in flight when the clients stopped may have failed since.
+  while (isNeeded()) await driveWhile(prepared, isNeeded);
   return hasRecovered();
 }
 
@@ -187,9 +201,9 @@ async function proveUnreadable(prepared: Prepared, cause: unknown): Promise<Viol
   const { log, system: { nodes, features }, patience, clients, doAllServe } = prepared;
   if (!(cause instanceof UnservedCallError) || features.has("messages")) throw cause;
   const { call, failingMs, lastError } = cause;
-  const isAskedOfFollower = call.at !== undefined && !doAllServe;
+  const isAskedOfFollower = call.at !== undefined && !doAllServe();
   if (failingMs < patience.recoveryMs || isTimeout(lastError) || isAskedOfFollower) throw cause;
-  const enough = doAllServe ? nodes.length : 1;
+  const enough = doAllServe() ? nodes.length : 1;
   const refusals = await probeService(nodes, enough, PROBE_TIMEOUT_MS, log.interrupted);
   if (nodes.length - refusals.length < enough) throw cause;
   const isServed = await clients.read([call], FINAL_READS, PROBE_TIMEOUT_MS)
@@ -242,6 +256,6 @@ async function confirmOutdatedReads({ log, run, clients, doAllServe }: Prepared)
   if (reads.length === 0) return;
   await sleepUnlessAborted(CONFIRM.pauseMs, log.interrupted);
   // If only the leader serves, its reads are the final ones.
-  const routed = doAllServe ? reads : reads.map(({ at, ...call }) => ({ ...call, first: at }));
+  const routed = doAllServe() ? reads : reads.map(({ at, ...call }) => ({ ...call, first: at }));
   await clients.read(routed, "the repeated reads succeed", PROBE_TIMEOUT_MS).catch(() => {});
 }

@@ -27,10 +27,43 @@ const exit = (atS, reason) => ({ node: "n1", atMs: 1000 * atS, code: 1, reason }
 /** After the fault from 2 to 3 s, one call in `count` succeeds. */
 const degraded = (count, failure) => (s, i) => s < 2 || i % count === 0 ? OK : failure;
 
+/** Spreads the calls over three nodes and two kinds. Those that `fails` selects fail after 2 s. */
+function spread(fails, failure = REFUSED) {
+  const { calls, ...rest } = history(9);
+  const vary = (call, i) => ({ ...call, node: `n${1 + i % 3}`, kind: i % 7 ? "read" : "write" });
+  const fail = (call) => call.atMs >= 2000 && fails(call) ? { ...call, outcome: failure } : call;
+  const nodes = ["n1", "n2", "n3"];
+  return {
+    ...rest,
+    nodes,
+    called: nodes,
+    kinds: ["read", "write"],
+    calls: calls.map(vary).map(fail),
+  };
+}
+
+/** Only a primary accepts writes: n1 before the fault, and n2 after it. */
+const FAILOVER = spread(({ node, kind }) => kind === "write" && node !== "n2");
+FAILOVER.calls = FAILOVER.calls.map((call) =>
+  call.atMs < 2000 && call.kind === "write" && call.node !== "n1"
+    ? { ...call, outcome: REFUSED }
+    : call
+);
+const RARELY_CALLED = spread(({ node }) => node === "n3");
+RARELY_CALLED.calls = RARELY_CALLED.calls.filter(({ node }, i) => node !== "n3" || i % 10 === 0);
+const SETUP = { ...history(1).calls[0], kind: "open" };
+
 const SOUND = {
   options: { system: "cmd:./store", rate: 100, nemeses: ["kill"], expect: [] },
   ...history(6),
-  ...{ nodes: ["n1"], kinds: ["write"], parts: [], faults: [fault(2, 3)], elections: [] },
+  ...{
+    nodes: ["n1"],
+    called: ["n1"],
+    kinds: ["write"],
+    parts: [],
+    faults: [fault(2, 3)],
+    elections: [],
+  },
   ...{ exits: [], logs: new Map(), violations: [], gates: [], waived: [] },
   ...{ isComplete: true, wasViolatedOnline: false, interrupted: false },
   checked: { violations: [], operations: [], conclusion: { violations: [], holds: "correct" } },
@@ -78,6 +111,27 @@ const TABLE = [
   ["conflicts after the fault", history(9, degraded(2, CONFLICT)), true],
   ["a slow recovery", history(60, (s) => s < 2 || s > 25 ? OK : REFUSED), true],
   ["a primary that alone serves", history(6, (_, i) => i % 3 === 0 ? OK : REFUSED), true],
+  ["three nodes that serve again", spread(() => false), true],
+  [
+    "writes that are all rolled back after the fault",
+    spread(({ kind }) => kind === "write", CONFLICT),
+    "unknown",
+    /kind write succeeded again after the last heal.*deadlock/,
+  ],
+  ["a node that gets few calls and stays down", RARELY_CALLED, "unknown", /n3 served again/],
+  [
+    "one node that only reads after the fault",
+    spread(({ node, kind }) => node === "n3" && kind === "write"),
+    "unknown",
+    /n3 served operations of kind write again/,
+  ],
+  [
+    "a node that has left the cluster",
+    { ...spread(({ node, kind }) => node === "n3" && kind === "write"), called: ["n1", "n2"] },
+    true,
+  ],
+  ["a primary that has moved", FAILOVER, true],
+  ["a setup call that is not repeated", { calls: [SETUP, ...SOUND.calls] }, true],
   ["no call after the last heal", history(3), "unknown", /success rate/],
   [
     "service only before and after the faults",

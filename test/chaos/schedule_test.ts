@@ -137,3 +137,24 @@ Deno.test("a sequential schedule repeats a fault that had no effect, but not for
   });
   assertEquals([kinds[0], kinds[1], kinds.at(-1)], ["missed", "missed", "hit"]);
 });
+
+Deno.test("a fault that stops a node has no effect if the node answers a call meanwhile", async () => {
+  for (const answering of [[], ["n1"]]) {
+    const recorder = new Recorder();
+    const plain = recorder.nemesis("kill", "nodes");
+    const [fault] = await runNemeses({
+      nemeses: [{
+        ...plain,
+        inject: async () => ({ ...await plain.inject(), stopsTargets: true }),
+      }],
+      system: SYSTEM,
+      random: seededRandom(1),
+      stopped: () => recorder.heals > 0,
+      listAnswering: () => answering,
+    });
+    assertEquals([fault.bit, /n1 kept answering/.test(fault.detail)], [
+      !answering[0],
+      !!answering[0],
+    ]);
+  }
+});

@@ -1,0 +1,124 @@
+// Evidence of service from the history alone, for each node and each kind of operation. A pooled
+// share of successes would hide a node that stays down, or a kind of write that never commits again.
+
+import type { RunOptions } from "../options.ts";
+import type { Fault, SystemNode } from "../types.ts";
+import type { RecordedCall, WorkloadPart } from "../workloads/types.ts";
+import { withoutConflicts } from "./availability.ts";
+import type { CoverageCheck } from "./coverage_checks.ts";
+import { isSuccess } from "./success_rate.ts";
+
+type Period = Pick<Fault, "atMs" | "untilMs">;
+
+/** Returns whether the call's own node answered it. A second request goes to another node. */
+function isServedByItsNode(call: RecordedCall): boolean {
+  return isSuccess(call) && call.attempts <= 1;
+}
+
+function listBefore(calls: readonly RecordedCall[], faults: readonly Period[]): RecordedCall[] {
+  const firstMs = Math.min(...faults.map(({ atMs }) => atMs));
+  return calls.filter(({ doneMs = Infinity }) => doneMs < firstMs);
+}
+
+function nameKind({ kind, workload }: RecordedCall): string {
+  return workload === undefined ? kind : `${kind} in ${workload}`;
+}
+
+/**
+ * Returns the calls of each kind that several nodes served before the first fault. A kind that only
+ * one node served may be a primary's, and another node may have become the primary since.
+ */
+function listShared(calls: readonly RecordedCall[], faults: readonly Period[]): RecordedCall[][] {
+  return [...Map.groupBy(listBefore(calls, faults).filter(isServedByItsNode), nameKind).values()]
+    .filter((own) => own.some(({ node }) => node !== own[0]!.node));
+}
+
+/** Returns whether more than one node acknowledged a plain write before the first fault. */
+export function haveSeveralWritten(
+  calls: readonly RecordedCall[],
+  faults: readonly Period[],
+): boolean {
+  return listShared(calls, faults).some(([call]) => ["write", "put"].includes(call!.kind));
+}
+
+/** Returns the names of the members that are certain to get calls: either all, or none. */
+export function listCalled(
+  { clients, concurrency }: Pick<RunOptions, "clients" | "concurrency">,
+  members: readonly Pick<SystemNode, "name">[],
+): string[] {
+  return clients === "follow" || concurrency < members.length
+    ? []
+    : members.map(({ name }) => name);
+}
+
+/** Returns those of `nodes` that have answered a call which began at `sinceMs` or later. */
+export function listAnswering(
+  calls: readonly RecordedCall[],
+  nodes: readonly string[],
+  sinceMs: number,
+): string[] {
+  const served = calls.filter((call) => call.atMs >= sinceMs && isServedByItsNode(call));
+  return nodes.filter((name) => served.some(({ node }) => node === name));
+}
+
+function describeMissing(what: string, calls: readonly RecordedCall[]): CoverageCheck {
+  const errors = calls.flatMap(({ outcome }) =>
+    outcome === undefined || outcome.type === "ok" ? [] : outcome.error
+  );
+  const cause = errors.length === 0 ? "" : `; the last failed with: ${errors.at(-1)}`;
+  return {
+    name: `${what} again after the last heal`,
+    passed: false,
+    detail: `none of ${calls.length} calls did${cause}`,
+    isSymptom: true,
+  };
+}
+
+/** The calls of a run, with what it takes to tell which of them must succeed again. */
+export interface ServiceHistory {
+  readonly calls: readonly RecordedCall[];
+  /** The faults that the clients ran under. */
+  readonly faults: readonly Period[];
+  /** The kinds of a single workload, or else the parts of a combined one. Setup calls have others. */
+  readonly kinds: readonly string[];
+  readonly parts: readonly Pick<WorkloadPart, "name" | "kinds">[];
+  /** The nodes that get calls after the last heal. */
+  readonly called: readonly string[];
+}
+
+/**
+ * Returns a failed check for each service that existed before the first fault, and that the calls
+ * after the last heal do not show:
+ *
+ * - Each kind of operation that succeeded must succeed again.
+ * - Each node that served must serve again.
+ * - A node that fails a kind which it used to serve must also serve that kind again.
+ */
+export function findMissingService(history: ServiceHistory): CoverageCheck[] {
+  const { faults, kinds, parts, called } = history;
+  const calls = history.calls.filter(({ kind, workload }) =>
+    (parts.find(({ name }) => name === workload)?.kinds ?? kinds).includes(kind)
+  );
+  const healedMs = Math.max(...faults.map(({ untilMs }) => untilMs));
+  const later = calls.filter(({ atMs }) => atMs >= healedMs);
+  const succeeded = Map.groupBy(listBefore(calls, faults).filter(isSuccess), nameKind);
+  const laterByKind = Map.groupBy(later, nameKind);
+  const missingKinds = [...succeeded].flatMap(([kind, [first]]) => {
+    const own = laterByKind.get(kind) ?? [];
+    if (own.some(isSuccess)) return [];
+    const missing = describeMissing(`operations of kind ${kind} succeeded`, own);
+    return [{ ...missing, ...first!.workload && { workload: first!.workload } }];
+  });
+  const shared = listShared(calls, faults).flat();
+  const missingNodes = called.flatMap((name) => {
+    const served = new Set(shared.filter(({ node }) => node === name).map(nameKind));
+    const own = later.filter(({ node }) => node === name);
+    if (served.size === 0) return [];
+    if (!own.some(isServedByItsNode)) return [describeMissing(`${name} served`, own)];
+    const completed = withoutConflicts(own).filter(({ outcome }) => outcome !== undefined);
+    return [...Map.groupBy(completed, nameKind)]
+      .filter(([kind, same]) => served.has(kind) && !same.some(isSuccess))
+      .map(([kind, same]) => describeMissing(`${name} served operations of kind ${kind}`, same));
+  });
+  return [...missingKinds, ...missingNodes];
+}

@@ -24,6 +24,7 @@ import { PARTITION_MUTANTS } from "./catalogue/partitions.ts";
 import { READ_REPLICA_MUTANTS } from "./catalogue/read_replicas.ts";
 import { READ_MUTANTS } from "./catalogue/reads.ts";
 import { REDIS_MUTANTS } from "./catalogue/redis.ts";
+import { REDIS_COMMAND_MUTANTS } from "./catalogue/redis_commands.ts";
 import { REDIS_CONTENTION_MUTANTS } from "./catalogue/redis_contention.ts";
 import { REDIS_DATA_MUTANTS } from "./catalogue/redis_data.ts";
 import { REDIS_PROGRESS_MUTANTS } from "./catalogue/redis_progress.ts";
@@ -74,6 +75,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLIENT_MUTANTS,
   ...REDIS_MUTANTS,
   ...REDIS_DATA_MUTANTS,
+  ...REDIS_COMMAND_MUTANTS,
   ...REDIS_CONTENTION_MUTANTS,
   ...REDIS_PROGRESS_MUTANTS,
   ...MAINTENANCE_MUTANTS,

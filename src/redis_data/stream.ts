@@ -30,6 +30,8 @@ export interface Trimming {
   readonly keeps: number | StreamId;
   /** Granularity of trimming in entries; 1 for exact trimming. */
   readonly pieceLength: number;
+  /** Size that limits the granularity further if the entries are large. */
+  readonly pieceSizeBytes?: number;
   /** Maximum number of entries to remove. */
   readonly countMax: number;
 }
@@ -133,10 +135,27 @@ export class Stream {
     return true;
   }
 
+  /** Returns roughly the mean size of the values of an entry, and at least 1. */
+  protected estimateEntryBytes(): number {
+    const entries = this.entries.slice();
+    let sizeBytes = 0;
+    for (const { values } of entries) {
+      spend(values.length * Cost.step);
+      for (const { length } of values) sizeBytes += length + 1;
+    }
+    return sizeBytes / entries.length;
+  }
+
   /** Removes the oldest entries and returns their number. */
-  trim({ keeps, pieceLength, countMax }: Trimming): number {
+  trim(trimming: Trimming): number {
+    const { keeps, pieceSizeBytes, countMax } = trimming;
     const { length } = this.entries;
     const due = typeof keeps === "number" ? length - keeps : countBefore(this.entries, keeps);
+    if (due <= 0) return 0;
+    const fitting = pieceSizeBytes === undefined
+      ? Infinity
+      : Math.floor(pieceSizeBytes / this.estimateEntryBytes());
+    const pieceLength = Math.max(1, Math.min(trimming.pieceLength, fitting));
     let count = 0;
     // Chunks are aligned to the first entry ever added, so the oldest chunk may be partial.
     let next = pieceLength - (this.added - length) % pieceLength;

@@ -95,10 +95,11 @@ export function parseStreamOptions({ words, context }: Call, isAdding: boolean):
   const pieceLength = context.encodings.streamPieceLength;
   const countMax = limit ??
     Math.min(REDIS_STREAM_PIECES_MAX * pieceLength, REDIS_STREAM_TRIMMED_MAX);
+  const pieceSizeBytes = context.encodings.streamPieceSizeBytes;
   return {
     needsStream,
     newId,
     end,
-    trimming: { keeps, pieceLength, countMax: countMax || Infinity },
+    trimming: { keeps, pieceLength, pieceSizeBytes, countMax: countMax || Infinity },
   };
 }

@@ -7,7 +7,10 @@ import { defineEdits } from "./fake_collections.ts";
 
 function parse(options, streamPieceLength = 100) {
   const words = `xadd s ${options} f v`.split(" ");
-  return parseStreamOptions({ words, context: { encodings: { streamPieceLength } } }, true);
+  return parseStreamOptions({
+    words,
+    context: { encodings: { streamPieceLength, streamPieceSizeBytes: 4096 } },
+  }, true);
 }
 
 Deno.test("the options of XADD end with the ID", () => {
@@ -26,7 +29,11 @@ Deno.test("trimming is exact, or with ~ in whole pieces up to a limit", () => {
       ["LIMIT 7 MINID ~ 5-1", "5-1", 100, 7],
       ["MAXLEN ~ 5 LIMIT 0", 5, 100, Infinity],
     ]
-  ) assertEquals(parse(`${options} *`).trimming, { keeps, pieceLength, countMax }, options);
+  ) {
+    const { pieceSizeBytes, ...trimming } = parse(`${options} *`).trimming;
+    assertEquals(trimming, { keeps, pieceLength, countMax }, options);
+    assertEquals(pieceSizeBytes, options.includes("~") ? 4096 : undefined, options);
+  }
   assertEquals(parse("MAXLEN ~ 5 *", Infinity).trimming.countMax, REDIS_STREAM_TRIMMED_MAX);
 });
 

@@ -2,7 +2,7 @@
 // duration and its effect on put latency, then restores it into a cluster of a different shape and
 // verifies the contents.
 //
-//   deno task bench:backup [--keys 1000000] [--seconds 20] [--rate PUTS_PER_SECOND] [--rounds 1]
+//   deno task bench backup [--keys 1000000] [--seconds 20] [--rate PUTS_PER_SECOND] [--rounds 1]
 //     [--file FILE] [--no-restore] [--restore-only]
 //
 // With `--file` the backup is retained, so that a separate run with `--restore-only` can restore

@@ -4,7 +4,7 @@
 // The files are generated directly. A tenth of the changes overwrite the live keys, so that their
 // last writes are spread over the recording. The others create and delete short-lived keys.
 //
-//   deno task bench:backup-history [--changes 2000000,20000000] [--keys 100000]
+//   deno task bench backup-history [--changes 2000000,20000000] [--keys 100000]
 
 import { fileURLToPath } from "node:url";
 import {

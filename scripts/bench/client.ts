@@ -1,7 +1,7 @@
 // Benchmarks the SDK from this process against a real three-node cluster: overhead compared with a
 // bare `fetch` loop, sustained load, transactions, scans and watches.
 //
-//   deno task bench:client [PART…] [--seconds N]
+//   deno task bench client [PART…] [--seconds N]
 
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { clusterView, residentBytes, TestCluster } from "../support/cluster.ts";
@@ -21,7 +21,7 @@ import { fill } from "./support/fill.ts";
 import { partsAndFlags } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const HELP = `Usage: deno task bench:client [PART…] [options]
+const HELP = `Usage: deno task bench client [PART…] [options]
 
   overhead   puts and gets with 64 in flight: the SDK compared with a bare fetch loop
   steady     puts at full rate: memory use and errors (for 10 minutes: --seconds 600)

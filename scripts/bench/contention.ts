@@ -1,7 +1,7 @@
 // Measures contended cross-partition transactions and Redis requests.
 //
-//   deno task bench:contention [MODE:CLIENTS[:NODES]]… [--seconds 1] [--seed 1] [--level N]
-//   deno task bench:contention --real [--against CHECKOUT] [--seconds 3] [--rounds 3]
+//   deno task bench contention [MODE:CLIENTS[:NODES]]… [--seconds 1] [--seed 1] [--level N]
+//   deno task bench contention --real [--against CHECKOUT] [--seconds 3] [--rounds 3]
 //
 // The first form uses the simulator, with virtual time, a mean network delay and disk sync of 1 ms,
 // and no CPU limit. `test/sim/transfer_load.ts` and `redis_load.ts` describe the modes. The second

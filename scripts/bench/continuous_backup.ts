@@ -1,7 +1,7 @@
 // Measures the peak memory of an encrypted `kv backup --continuous` to SeaweedFS, and the age of the
 // last restorable point under writes. Linux only.
 //
-//   deno task bench:continuous-backup [--mib 2048] [--value-kib 256] [--seconds 30]
+//   deno task bench continuous-backup [--mib 2048] [--value-kib 256] [--seconds 30]
 
 import { randomBytes } from "node:crypto";
 import { fileURLToPath } from "node:url";

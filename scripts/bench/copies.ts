@@ -1,7 +1,7 @@
 // Measures the CPU load that client-side caches (`kv.copy()`) put on the nodes. `regions.ts`
 // measures their benefit for distant clients.
 //
-//   deno task bench:copies [--copies 50] [--seconds 10] [--partitions 8]
+//   deno task bench copies [--copies 50] [--seconds 10] [--partitions 8]
 
 import { connect } from "../../src/client/mod.ts";
 import { cpuMs, TestCluster } from "../support/cluster.ts";

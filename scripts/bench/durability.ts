@@ -2,14 +2,14 @@
 // Every acknowledged write must survive, and no rejected write (4xx or 503) may appear. Exits with
 // code 1 on a violation.
 //
-//   deno task bench:durability [ROUNDS]
+//   deno task bench durability [ROUNDS]
 
 import { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { readNumbers } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const [[ROUNDS]] = readNumbers("deno task bench:durability [ROUNDS]", "20");
+const [[ROUNDS]] = readNumbers("deno task bench durability [ROUNDS]", "20");
 const WRITERS = 16;
 const LOAD_MS = 1500;
 

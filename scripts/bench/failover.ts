@@ -4,7 +4,7 @@
 // a second row uses a transaction across all eight partitions, which waits for the slowest of their
 // elections.
 //
-//   deno task bench:failover [ROUNDS [FAULT]]
+//   deno task bench failover [ROUNDS [FAULT]]
 
 import { connect } from "../../src/client/mod.ts";
 import { TestCluster, type TestNode } from "../support/cluster.ts";
@@ -15,7 +15,7 @@ import { startProxiedCluster } from "./support/proxied_cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const [[ROUNDS]] = parseNumbers(Deno.args.slice(0, 1), ["20"]) ??
-  exitWithUsage("Usage: deno task bench:failover [ROUNDS [FAULT]]");
+  exitWithUsage("Usage: deno task bench failover [ROUNDS [FAULT]]");
 /** A part of the names of the faults to measure. */
 const WANTED = Deno.args[1] ?? "";
 const LOAD_CONNECTIONS = 8;

@@ -2,7 +2,7 @@
 // Measures the lag of a busy list and sorted set, and the write pause at cutover. Verifies that the
 // new cluster has every acknowledged write.
 //
-//   deno task bench:follow [--keys 20000] [--seconds 15] [--writers 8] [--members 100000]
+//   deno task bench follow [--keys 20000] [--seconds 15] [--writers 8] [--members 100000]
 //                          [--rate 500] [--nodes 3]
 
 import { fileURLToPath } from "node:url";

@@ -2,7 +2,7 @@
 // have their default settings, except for the concurrency of BullMQ's worker. Each queue keeps a
 // backlog, and BullMQ's queues start with a full event history.
 //
-//   deno task bench:jobs [--only bullmq,tagged,enqueue,sidekiq,rq] [--backlogs N,…] [--nodes N]
+//   deno task bench jobs [--only bullmq,tagged,enqueue,sidekiq,rq] [--backlogs N,…] [--nodes N]
 //     [--leaders spread|gathered] [--concurrency N,…] [--against CHECKOUT]
 //     [--rounds N] [--seconds N] [--warm-up N] [--jobs N]
 //

@@ -2,7 +2,7 @@
 // another version or Redis accepts a size that this version rejects. Fails if the other version
 // accepts such a size.
 //
-//   deno task bench:largest [--against CHECKOUT] [--redis] [--partitions 1] [REGEXP]
+//   deno task bench largest [--against CHECKOUT] [--redis] [--partitions 1] [REGEXP]
 //
 // REGEXP selects inputs. Each input starts at its largest size. If this version rejects it, a
 // bisection finds the smallest rejected size, and the other servers are tried at that size.

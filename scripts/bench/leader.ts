@@ -1,4 +1,4 @@
-// Entry point of `deno task bench:leader`, which `runner/table.ts` defines.
+// Entry point of `deno task bench leader`, which `runner/table.ts` defines.
 
 import { runTask } from "./runner/table.ts";
 

@@ -2,7 +2,7 @@
 // kills nodes while clients increment a counter, and verifies that no increment is lost or
 // duplicated.
 //
-//   deno task bench:locks [--seconds 5] [--rounds 3] [--clients 8] [--kills 4]
+//   deno task bench locks [--seconds 5] [--rounds 3] [--clients 8] [--kills 4]
 
 import { connect } from "../../src/client/mod.ts";
 import { TestCluster } from "../support/cluster.ts";

@@ -2,7 +2,7 @@
 // inserts and overwrites, with and without a snapshot in progress. Counts only the main thread's
 // CPU time, so other processes do not affect the result. Linux only.
 //
-//   deno task bench:pauses [KEYS] [VALUE_BYTES]
+//   deno task bench pauses [KEYS] [VALUE_BYTES]
 
 import { readNumbers } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
@@ -10,7 +10,7 @@ import { encodeSnapshot, Store, type StoreState } from "../../src/store/mod.ts";
 import { type EncodedPut, Records } from "../../src/store/records/records.ts";
 
 const [[KEYS], [VALUE_BYTES]] = readNumbers(
-  "deno task bench:pauses [KEYS] [VALUE_BYTES]",
+  "deno task bench pauses [KEYS] [VALUE_BYTES]",
   "10000000",
   "128",
 );

@@ -1,7 +1,7 @@
 // Measures the latency of requests at a read replica that is far from three voters, while a client
 // at the voters' site keeps writing.
 //
-//   deno task bench:read-replicas [--away-ms 150] [--reads 5000] [--partitions 8]
+//   deno task bench read-replicas [--away-ms 150] [--reads 5000] [--partitions 8]
 
 import { TestCluster } from "../support/cluster.ts";
 import { ProxyLinks } from "../support/link_proxy/proxy_links.ts";

@@ -1,7 +1,7 @@
 // Simulates three regions with one node and one client each. Measures the latency of reads, scans
 // and writes with and without a client-side cache, on links with and without packet loss.
 //
-//   deno task bench:regions [--away-ms 80] [--calls 15] [--partitions 8]
+//   deno task bench regions [--away-ms 80] [--calls 15] [--partitions 8]
 
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { sleep } from "../support/wait.ts";

@@ -2,7 +2,7 @@
 // writes and the longest write outage of any partition. It runs once with stable addresses and once
 // with new addresses, as in a StatefulSet.
 //
-//   deno task bench:replace
+//   deno task bench replace
 
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/wait.ts";

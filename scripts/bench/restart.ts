@@ -2,7 +2,7 @@
 // snapshot plus the longest default log tail and from the log alone. Also reports its idle memory
 // after loading.
 //
-//   deno task bench:restart [KEYS [REST_SECONDS]]
+//   deno task bench restart [KEYS [REST_SECONDS]]
 //
 // REST_SECONDS is the idle time before memory is measured. A node collects its garbage after 300 s.
 
@@ -14,7 +14,7 @@ import { readNumbers } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { SNAPSHOT_LOG_BYTES } from "../../src/base/limits.ts";
 
-const USAGE = "deno task bench:restart [KEYS [REST_SECONDS]]";
+const USAGE = "deno task bench restart [KEYS [REST_SECONDS]]";
 const [[KEYS], [REST_SECONDS]] = readNumbers(USAGE, "1000000", "320");
 const VALUE = "v".repeat(128);
 /** Size of one put in the log. */

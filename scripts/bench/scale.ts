@@ -2,7 +2,7 @@
 // sent to the leader or to any node, the cost of idle groups, and the impact of adding a node under
 // load.
 //
-//   deno task bench:scale [PART…] [options]
+//   deno task bench scale [PART…] [options]
 
 import { sleep, until } from "../support/wait.ts";
 import { cpuMs, residentBytes } from "../support/cluster.ts";
@@ -13,7 +13,7 @@ import { printTable, writeJson } from "./support/report.ts";
 import { startEven, viewOf } from "./support/scale_cluster.ts";
 import { measureGrowths } from "./support/scale_out.ts";
 
-const HELP = `Usage: deno task bench:scale [PART…] [options]
+const HELP = `Usage: deno task bench scale [PART…] [options]
 
   throughput   puts and gets, sent to each key's leader (sdk) and to any node (http)
   idle         CPU and memory of 256 quiesced groups per node

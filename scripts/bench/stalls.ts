@@ -1,7 +1,7 @@
 // Sends every Redis command and every HTTP route its most expensive inputs, and lists the longest
 // event-loop stalls in CPU time. Fails if a node dies, a leader changes, or a stall is too long.
 //
-//   deno task bench:stalls [--nodes 3] [--partitions 1] [--all] [--from N] [--seconds S] [REGEXP]
+//   deno task bench stalls [--nodes 3] [--partitions 1] [--all] [--from N] [--seconds S] [REGEXP]
 //
 // REGEXP selects the inputs for which it matches `NAME: INPUT`. `--seconds` starts no input after
 // that time, and prints the `--from` with which another run continues.

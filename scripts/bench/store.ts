@@ -1,7 +1,7 @@
 // Microbenchmark of a data partition's state machine, without disk or network. Measures apply,
 // replay, memory use, and snapshot encoding and loading, with random keys and 128-byte values.
 //
-//   deno task bench:store [--keys N] [--json]
+//   deno task bench store [--keys N] [--json]
 //
 // The task uses a node's V8 heap settings (see `scripts/support/node_flags.ts`). By default V8 lets
 // the old generation double between collections, which takes 1,300 MB for a million keys under

@@ -138,7 +138,7 @@ async function measureCommands(
   return rows;
 }
 
-const HELP = `Usage: deno task bench:structures [PART…] [options]
+const HELP = `Usage: deno task bench structures [PART…] [options]
 
   zset, hash, list, set, stream   commands on collections of that type
   carrying                        restart from a snapshot, and replication to a new node

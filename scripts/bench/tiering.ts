@@ -15,7 +15,7 @@ import { ETCD_VALUE_BYTES_MAX, EtcdLane } from "./tiering/etcd_lane.ts";
 import { type Cost, measureCost, MeasuredNode } from "./tiering/measured_node.ts";
 import { Workload } from "./tiering/workload.ts";
 
-const USAGE = `usage: deno task bench:tiering [SIZE] [options]
+const USAGE = `usage: deno task bench tiering [SIZE] [options]
 
   SIZE               total size of the values, like 512M or 20G [2G; --fits 128M; --cluster 2.5G]
   --memory-max SIZE  the tiered node's limit [850M, or 4G with --fits]

@@ -53,7 +53,8 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "memory-full": "The memory limit is reached. Delete keys, add capacity or use `--tiering`.",
   "value-damaged": "The named key is unreadable. If `retryable` is false, overwrite or delete it.",
   "stopping": "The node is shutting down. Use another node.",
-  "busy": "A cross-partition transaction or a reservation held the keys until the deadline.",
+  "busy":
+    "The request waited until its deadline for a cross-partition transaction, a reservation, a consistent cut, or memory that was being freed.",
   "unavailable": "The request could not be executed; see `detail`.",
   "timeout": "A write or admin operation has an unknown outcome.",
   "internal": "The node failed; see its log. A write's outcome is unknown.",

@@ -17,9 +17,3 @@ for (const page of GENERATED_PAGES) {
     );
   });
 }
-
-Deno.test("the benchmarks page names only tasks that exist", () => {
-  const { tasks } = JSON.parse(Deno.readTextFileSync(new URL("../../deno.json", import.meta.url)));
-  const named = Deno.readTextFileSync(pageUrl("benchmarks.md")).match(/bench:[a-z-]+/g);
-  assertEquals(named.filter((task) => !(task in tasks)), []);
-});

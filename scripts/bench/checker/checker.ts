@@ -2,7 +2,7 @@
 // and end to end from an NDJSON file. With `--porcupine`, which takes a checkout, it also compares
 // the checker with Porcupine on the histories from Porcupine's tests.
 //
-//   deno task bench:checker [--porcupine DIR] [--quick]
+//   deno task bench checker [--porcupine DIR] [--quick]
 
 import { check, kv, type Operation, register, type Verdict } from "../../../checker/mod.ts";
 import { readHistoryFile } from "../../../checker/cli/files.ts";

@@ -1,5 +1,5 @@
 // Measures how long the checker's HTML report takes to paint a frame of 10,000 operations in
-// headless Chromium. Run it with `deno task bench:page`. The budget at 60 Hz is 16 ms.
+// headless Chromium. Run it with `deno task bench page`. The budget at 60 Hz is 16 ms.
 
 import { chromium } from "playwright-core";
 import { renderPage } from "../../../checker/html/page.ts";

@@ -1,7 +1,7 @@
 // Benchmarks the transaction checker on a history file, in a child process pinned to one core. The
 // limit applies to CPU time, so other load on the machine does not count.
 //
-//   deno task bench:transactions [--count 1000000] [--format edn]
+//   deno task bench transactions [--count 1000000] [--format edn]
 
 import { fileURLToPath } from "node:url";
 import { checkTransactions, type TransactionVerdict } from "../../../checker/mod.ts";

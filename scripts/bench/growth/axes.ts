@@ -46,7 +46,7 @@ export const FIXTURES: Readonly<Record<string, (sizes: Sizes) => Step[]>> = {
   sketch: () => [["PFADD @ [ % ]", 100]],
 };
 
-/** The fixtures that stand in for those of `bench:stalls`, whose values are huge. */
+/** The fixtures that stand in for those of `bench stalls`, whose values are huge. */
 const STAND_INS: Readonly<Record<string, string>> = {
   fathash: "hash",
   fatset: "set",

@@ -1,4 +1,4 @@
-// The inputs of `bench growth`: those of `bench:stalls` with small arguments, so that only the
+// The inputs of `bench growth`: those of `bench stalls` with small arguments, so that only the
 // state of the cluster can make them expensive.
 
 import { type HttpInput, httpInputs } from "../stalls/http_inputs.ts";
@@ -15,7 +15,7 @@ export interface Input {
   readonly http?: HttpInput & { readonly method: string };
 }
 
-/** Small changes of large data, which `bench:stalls` has no reason to try. */
+/** Small changes of large data, which `bench stalls` has no reason to try. */
 const FURTHER_TEMPLATES: readonly string[] = [
   "ltrim @list 1 -1",
   "lindex @list -1",

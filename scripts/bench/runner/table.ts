@@ -122,7 +122,7 @@ const TABLE = {
 
   /** One partition at its leader, against etcd's leader and servers that do less. */
   "leader": () => {
-    const usage = "deno task bench:leader [ROUNDS [SECONDS [CONNECTIONS,…]]]";
+    const usage = "deno task bench leader [ROUNDS [SECONDS [CONNECTIONS,…]]]";
     const [[rounds], [seconds], inFlight] = readNumbers(usage, "5", "4", "1,64,256");
     const systems = [
       pontoon("Pontoon", { ...AT_LEADER, clients: ["http", "sdk"] }),

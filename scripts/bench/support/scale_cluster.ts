@@ -1,4 +1,4 @@
-// Starts three-node clusters with balanced leaders for `bench:scale`.
+// Starts three-node clusters with balanced leaders for `bench scale`.
 
 import type { ClusterView } from "../../../src/node/service.ts";
 import { clusterView, TestCluster, type TestNode } from "../../support/cluster.ts";

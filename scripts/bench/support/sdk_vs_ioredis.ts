@@ -1,5 +1,5 @@
 // Compares the SDK with ioredis on Pontoon's Redis port, from one client process on Node and on
-// Deno, in alternating rounds. This is the `redis` part of `deno task bench:client`.
+// Deno, in alternating rounds. This is the `redis` part of `deno task bench client`.
 
 import type { TestCluster } from "../../support/cluster.ts";
 import { ClientLoader, type ClientResult, RUNTIMES } from "./client_load.ts";

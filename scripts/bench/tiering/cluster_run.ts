@@ -1,4 +1,4 @@
-// `bench:tiering --cluster`: under steady verified writes, two followers join one tiered partition,
+// `bench tiering --cluster`: under steady verified writes, two followers join one tiered partition,
 // every node restarts in turn, and a bit flips in a value file of the leader. Finally all replicas
 // must have the same state hash.
 

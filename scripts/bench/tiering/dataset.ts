@@ -1,4 +1,4 @@
-// The keys and values of `bench:tiering`. A value is a function of its key's number and version, so
+// The keys and values of `bench tiering`. A value is a function of its key's number and version, so
 // every read can be verified with one byte of memory per key.
 
 import { Buffer } from "node:buffer";

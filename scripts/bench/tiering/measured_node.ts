@@ -1,4 +1,4 @@
-// One node process under `bench:tiering`, with its metrics and the kernel's counters for it.
+// One node process under `bench tiering`, with its metrics and the kernel's counters for it.
 
 import {
   cpuMs,

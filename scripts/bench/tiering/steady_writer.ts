@@ -1,4 +1,4 @@
-// Background load of `bench:tiering --cluster`: overwrites random keys at a fixed rate, and reads
+// Background load of `bench tiering --cluster`: overwrites random keys at a fixed rate, and reads
 // some of them back.
 
 import { sleep } from "../../support/wait.ts";

@@ -1,4 +1,4 @@
-// The phases of `bench:tiering`: a load in key order, uniform random reads and uniform random
+// The phases of `bench tiering`: a load in key order, uniform random reads and uniform random
 // overwrites. Each lane owns the keys of one residue, so no two lanes race for a key.
 
 import type { Dataset } from "./dataset.ts";

@@ -1,0 +1,73 @@
+// Checks that every `kv` command line in the manual names a command and options of the CLI, and
+// that every benchmark exists.
+
+import { assert, assertEquals } from "@std/assert";
+import { readdirSync } from "node:fs";
+import { createProgram } from "../../src/cli/program.ts";
+
+const ROOT = new URL("../../", import.meta.url);
+const read = (path) => Deno.readTextFileSync(new URL(path, ROOT));
+const PAGES = readdirSync(new URL("docs", ROOT), { recursive: true })
+  .filter((name) => name.endsWith(".md")).map((name) => `docs/${name}`).concat("README.md");
+const PROGRAM = createProgram({});
+
+/** Returns the code spans and the lines of code blocks of a page. */
+function listCode(text) {
+  const [prose, blocks] = [0, 1].map((parity) =>
+    text.split(/^ *```.*$/m).filter((_, i) => i % 2 === parity).join("\n")
+  );
+  const spans = [...prose.matchAll(/`([^`]+)`/g)].map(([, span]) => span.replaceAll(/\s+/g, " "));
+  return [...spans, ...blocks.replaceAll("\\\n", "").split("\n")];
+}
+
+/** Returns the first word of a `kv` command line that the CLI does not know. */
+function findUnknown(line) {
+  const words = line.replaceAll(/"[^"]*"|'[^']*'/g, "TEXT").split(/ (?:--|\||#|&&|>) /)[0]
+    .trim().split(/ +/);
+  const path = [PROGRAM];
+  for (let i = 0; i < words.length; i++) {
+    const [word, command] = [words[i], path.at(-1)];
+    if (/^--?[a-z]/.test(word) && word !== "--help") {
+      const [name, value] = word.split("=");
+      const option = path.flatMap(({ options }) => options)
+        .find(({ short, long }) => name === short || name === long);
+      if (option === undefined) return word;
+      if (option.required && value === undefined) i++;
+    } else if (/^[a-z]/.test(word) && word !== "help" && command.commands.length > 0) {
+      const child = command.commands.find((one) => [one.name(), ...one.aliases()].includes(word));
+      if (child !== undefined) path.push(child);
+      else if (command.registeredArguments.length === 0) return word;
+    }
+  }
+  return undefined;
+}
+
+Deno.test("an unknown command, subcommand or option is detected", () => {
+  const known = ["endpoint health", "-e host backups prune s3://b --from a", "lock x -- ls -l"];
+  assertEquals(known.map(findUnknown), [undefined, undefined, undefined]);
+  const unknown = ["health", "member evict n1", "get key --fast"];
+  assertEquals(unknown.map(findUnknown), ["health", "evict", "--fast"]);
+});
+
+Deno.test("every kv command in the manual exists, with its options", () => {
+  const lines = PAGES.flatMap((page) =>
+    listCode(read(page)).flatMap((code) => {
+      const line = /(?:^\s*(?:\$ )?|task (?:-q )?|\| )kv (?!=)(.+)/.exec(code)?.[1];
+      return line === undefined ? [] : [{ page, line }];
+    })
+  );
+  assert(lines.length > 100, `found only ${lines.length} commands`);
+  assertEquals(lines.filter(({ line }) => findUnknown(line) !== undefined), []);
+});
+
+Deno.test("every benchmark in the manual exists, and is spelled `bench NAME`", () => {
+  const { tasks } = JSON.parse(read("deno.json"));
+  const scripts = readdirSync(new URL("scripts/bench", ROOT));
+  const exists = (name) =>
+    `bench:${name}` in tasks || scripts.includes(`${name.replaceAll("-", "_")}.ts`);
+  const named = PAGES.flatMap((page) => listCode(read(page)))
+    .map((code) => /(?:^|task )bench([ :])([a-z][a-z-]*)/.exec(code)).filter(Boolean);
+  assert(named.length > 20, `found only ${named.length} benchmarks`);
+  const wrong = named.filter(([, separator, name]) => separator === ":" || !exists(name));
+  assertEquals(wrong.map(([text]) => text), []);
+});

@@ -6,6 +6,7 @@ import { ANY_NODE_MUTANTS } from "./catalogue/any_node.ts";
 import { CALL_MUTANTS } from "./catalogue/calls.ts";
 import { CHECKPOINT_MUTANTS } from "./catalogue/checkpoints.ts";
 import { CLIENT_MUTANTS } from "./catalogue/clients.ts";
+import { CLOCK_MUTANTS } from "./catalogue/clocks.ts";
 import { COLD_TIER_MUTANTS } from "./catalogue/cold_tier.ts";
 import { REPAIR_MUTANTS } from "./catalogue/repair.ts";
 import { COLOCATION_MUTANTS } from "./catalogue/colocation.ts";
@@ -62,6 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TIERING_MUTANTS,
   ...LEVEL_MUTANTS,
   ...LEASE_MUTANTS,
+  ...CLOCK_MUTANTS,
   ...LOCK_MUTANTS,
   ...CALL_MUTANTS,
   ...CLIENT_CACHE_MUTANTS,

@@ -4,7 +4,7 @@
 // The generation of each database (see `key_layout.ts`) is cached. Every read fetches it along with
 // the entries, and every write is conditional on it, so a stale cache entry is always detected.
 
-import type { PartitionId } from "../base/ids.ts";
+import { META_PARTITION, type PartitionId } from "../base/ids.ts";
 import { bytesFromLatin1, utf8Bytes } from "../base/bytes.ts";
 import { KV_CONNECT_ATTEMPTS_MAX, KV_CONNECT_IDS_KNOWN_MAX } from "../base/limits.ts";
 import type {
@@ -26,6 +26,7 @@ import type {
   TxnCompare,
   TxnOperation,
 } from "../store/types.ts";
+import { expireAtWallTime } from "../store/wall_time.ts";
 import {
   CONTENT_TYPES,
   type Database,
@@ -355,7 +356,12 @@ export class Databases {
           ...compares,
           ...unchanged,
         ],
-        then: toOperations(database, mutations, generation),
+        then: toOperations(
+          database,
+          mutations,
+          generation,
+          this.#options.service.levelOf(META_PARTITION),
+        ),
         else: [key, ...unchanged.map((compare) => compare.key)].map((key) => ({
           kind: "get",
           key,
@@ -428,8 +434,8 @@ function toCompares(
   return compares;
 }
 
-function toExpiry({ expiresAtMs }: Mutation): Expiry {
-  return expiresAtMs > 0 ? { kind: "at", timeMs: expiresAtMs } : { kind: "none" };
+function toExpiry({ expiresAtMs }: Mutation, level: number): Expiry {
+  return expiresAtMs > 0 ? expireAtWallTime(expiresAtMs, level) : { kind: "none" };
 }
 
 /**
@@ -440,8 +446,11 @@ function toOperations(
   database: Database,
   mutations: readonly Mutation[],
   generation: number,
+  level: number,
 ): TxnOperation[] {
-  const operations = mutations.map((mutation) => toOperation(database, mutation, generation));
+  const operations = mutations.map((mutation) =>
+    toOperation(database, mutation, generation, level)
+  );
   const lastByPrefix = new Map<Key, number>();
   for (const [i, operation] of operations.entries()) {
     if (operation.kind !== "putStamped") continue;
@@ -452,7 +461,12 @@ function toOperations(
   return operations;
 }
 
-function toOperation(database: Database, mutation: Mutation, generation: number): TxnOperation {
+function toOperation(
+  database: Database,
+  mutation: Mutation,
+  generation: number,
+  level: number,
+): TxnOperation {
   const { type, data, encoding } = mutation;
   const key = database.key(mutation.key);
   requireValid(mutation.key.length > 0, "A key cannot be empty");
@@ -471,7 +485,7 @@ function toOperation(database: Database, mutation: Mutation, generation: number)
         key,
         value: data,
         contentType: toContentType(mutation),
-        expiry: toExpiry(mutation),
+        expiry: toExpiry(mutation, level),
       };
     case MutationType.Delete:
       return { kind: "delete", key };
@@ -482,7 +496,7 @@ function toOperation(database: Database, mutation: Mutation, generation: number)
         suffix: "\0",
         value: data,
         contentType: toContentType(mutation),
-        expiry: toExpiry(mutation),
+        expiry: toExpiry(mutation, level),
       };
     case MutationType.Sum:
     case MutationType.Min:

@@ -1,10 +1,17 @@
 // The replicated lag of partition time behind the wall clock (invariant: clock-lag). A TTL that is
 // set during a lag counts from the lagging time, so the lag can be made up only once all such TTLs
-// have ended.
+// have ended. The same holds for the due time of a delayed message.
 
 import { Level } from "../base/levels.ts";
+import { parseDueTimeMs } from "../base/lock_keys.ts";
+import { hasWallExpiry } from "./commands/operations.ts";
 import { NO_LAG, type PartitionState } from "./state.ts";
-import type { ClockLagCommand, PartitionTimeMs } from "./types.ts";
+import type { ClockLagCommand, Key, PartitionTimeMs } from "./types.ts";
+
+/** Returns whether partition time may be behind the wall clock. */
+export function isLagging({ lag, wall }: PartitionState): boolean {
+  return lag.lagMs > 0 || wall.behindMs > 0;
+}
 
 /** Records the expiry of a record that is written during a lag. 0 means that it has none. */
 export function protectExpiry(state: PartitionState, expiresAtMs: PartitionTimeMs): void {
@@ -12,21 +19,60 @@ export function protectExpiry(state: PartitionState, expiresAtMs: PartitionTimeM
   state.lag = { ...state.lag, protectedUntilMs: expiresAtMs };
 }
 
-/** Returns whether a step of partition time would end no TTL that was set during the lag. */
-export function mayCatchUp({ lag, records, timeMs, transactions }: PartitionState): boolean {
-  if (transactions.preparedCount > 0) return false;
+/** Records an absolute deadline or a due time that is written (invariant: absolute-deadlines). */
+export function noteDeadline(state: PartitionState, deadlineMs: PartitionTimeMs): void {
+  if (deadlineMs <= state.wall.latestDeadlineMs) return;
+  state.wall = { ...state.wall, latestDeadlineMs: deadlineMs };
+}
+
+/** Records the due time of a key that is written, if the key is that of a delayed message. */
+export function noteDueTime(state: PartitionState, key: Key): void {
+  const dueMs = parseDueTimeMs(key);
+  if (dueMs === undefined || state.level < Level.Progress) return;
+  noteDeadline(state, dueMs);
+  if (!isLagging(state) || dueMs <= state.wall.protectedDueMs) return;
+  state.wall = { ...state.wall, protectedDueMs: dueMs };
+}
+
+/** Returns whether a step of partition time would end no TTL or delay that began during the lag. */
+export function mayCatchUp({ lag, wall, records, timeMs, transactions }: PartitionState): boolean {
+  if (transactions.preparedCount > 0 || wall.protectedDueMs > timeMs) return false;
   return lag.protectedUntilMs <= timeMs || records.nextDueMs() === undefined;
 }
 
-/** Records a leader's measurement of the lag, or makes the lag up. */
-export function applyClockLag(state: PartitionState, { lagMs, isExact }: ClockLagCommand): void {
-  if (state.level < Level.Reservations) return;
-  if (lagMs > 0 && !(isExact && mayCatchUp(state))) {
-    state.lag = { ...state.lag, lagMs };
-    return;
+/**
+ * Returns whether the offset from the wall clock may change. A commit must convert its deadlines as
+ * its prepare did (invariant: resolve-at-prepare-time).
+ */
+export function mayChangeWallOffset({ transactions }: PartitionState): boolean {
+  for (const { envelope } of transactions.prepared()) {
+    if (envelope.command.txn.then.some(hasWallExpiry)) return false;
   }
+  return true;
+}
+
+/** Records a leader's measurement of the lag, or makes the lag up. */
+export function applyClockLag(state: PartitionState, command: ClockLagCommand): void {
+  if (state.level < Level.Reservations) return;
+  const { lagMs, isExact, wall } = command;
+  if (wall !== undefined && state.level >= Level.Progress) {
+    const { stepMs, ...offset } = wall;
+    const { aheadMs, behindMs } = mayChangeWallOffset(state) ? offset : state.wall;
+    state.wall = { ...state.wall, ...offset, aheadMs, behindMs };
+    stepTime(state, stepMs);
+  }
+  if (lagMs > 0 && isExact && mayCatchUp(state)) {
+    stepTime(state, lagMs);
+    state.lag = NO_LAG;
+    state.wall = { ...state.wall, behindMs: 0 };
+  } else state.lag = { ...state.lag, lagMs };
+  if (isLagging(state)) return;
   state.lag = NO_LAG;
-  state.timeMs += lagMs;
-  // The step must not shorten leases or sessions (invariant: steady-time).
-  state.stepsMs += lagMs;
+  state.wall = { ...state.wall, protectedDueMs: 0 };
+}
+
+/** Steps partition time forward, without shortening leases or sessions (invariant: steady-time). */
+function stepTime(state: PartitionState, stepMs: number): void {
+  state.timeMs += stepMs;
+  state.stepsMs += stepMs;
 }

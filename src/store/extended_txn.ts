@@ -3,6 +3,7 @@
 
 import { Level } from "../base/levels.ts";
 import { TXN_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
+import { noteDeadline, noteDueTime } from "./clock_lag.ts";
 import { countItems } from "./commands/operations.ts";
 import { Overlay } from "./commands/overlay.ts";
 import { type Comparer, TxnEvaluation, type TxnOutcome } from "./commands/run_txn.ts";
@@ -12,6 +13,7 @@ import { evaluateRangeCompares } from "./range_comparisons.ts";
 import { evaluateCompare } from "./reads.ts";
 import type { EvaluatedTxn, PartitionState, TxnRun } from "./state.ts";
 import type { CommandResult, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
+import { computeWallOffsetMs } from "./wall_time.ts";
 
 /**
  * Evaluates an extended transaction and applies its changes, if there are any. Its relative TTLs
@@ -27,7 +29,13 @@ export function applyExtendedTxn(
   const { result, changes, leases = state.leases } = outcome;
   for (const change of changes) {
     if ("removed" in change) removeKey(state, change, change.removed);
-    else emitChange(state, state.records.setWithEvent(change));
+    else {
+      noteDueTime(state, change.key);
+      if (change.hasWallDeadline) noteDeadline(state, change.expiresAtMs!);
+      // A deadline that was converted without a lag becomes exact when the lag is made up.
+      const survivesStep = change.hasWallDeadline && state.wall.behindMs === 0;
+      emitChange(state, state.records.setWithEvent(change), survivesStep);
+    }
   }
   state.leases = leases;
   return result;
@@ -123,6 +131,7 @@ export function newOverlay(state: PartitionState, command: TxnCommand): Overlay 
     state.stepsMs,
     caller,
     state.level,
+    computeWallOffsetMs(state.wall),
   );
 }
 

@@ -4,7 +4,7 @@
 import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import { isLiveAt } from "./comparisons.ts";
-import { protectExpiry } from "./clock_lag.ts";
+import { isLagging, noteDueTime, protectExpiry } from "./clock_lag.ts";
 import { isPinned } from "./lease_pins.ts";
 import type { RecordAddress } from "./records/record_heap.ts";
 import type { Removal } from "./records/record_page.ts";
@@ -48,6 +48,7 @@ export function writeRecord(
   const revision = state.index;
   const createRevision = live?.createRevision ?? revision;
   const expiresAtMs = computeExpiry(state, ttlMs);
+  noteDueTime(state, key);
   emitChange(
     state,
     state.records.set({ key, value, contentType, revision, createRevision, expiresAtMs }),
@@ -74,14 +75,18 @@ export function removeKey(
 
 /**
  * Publishes the change at the address `address` to the history and the listener, and detaches its
- * key from any lease.
+ * key from any lease. Its expiry holds a lag back, unless it `survivesStep` (invariant: clock-lag).
  */
-export function emitChange(state: PartitionState, address: RecordAddress): void {
+export function emitChange(
+  state: PartitionState,
+  address: RecordAddress,
+  survivesStep = false,
+): void {
   if (state.leases.keyCount > 0) {
     const { heap } = state.records;
     state.leases.detach(heap.pageOf(address).key(heap.offsetOf(address)));
   }
-  if (state.lag.lagMs > 0) protectExpiry(state, state.records.expiryAt(address));
+  if (isLagging(state) && !survivesStep) protectExpiry(state, state.records.expiryAt(address));
   const subIndex = state.subIndex++;
   state.history.append(address, subIndex, state.level);
   state.pastVersions.record(address, subIndex, state.documentSizeBytesMax);

@@ -2,9 +2,11 @@
 // (invariant: partition-time). Peers report their clocks in keepalive pings. The last report of a
 // peer that has gone silent is extrapolated, so it still breaks a tie.
 
+import { crc32 } from "node:zlib";
 import { DRIFT_RATE_MAX } from "../base/clock_error.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Clock } from "../platform/ports.ts";
+import { JumpDetector } from "./jump_detector.ts";
 import { SlewedClock } from "./slewed_clock.ts";
 
 /** Largest difference at which two clocks count as agreeing. */
@@ -28,6 +30,18 @@ export interface ClockSource {
   readonly host?: string;
 }
 
+/** The current time of one of the clocks that count. */
+export interface MemberClock {
+  /** Hash of the clock's name, which is the same on every node. */
+  readonly id: number;
+  readonly timeMs: number;
+}
+
+interface KnownClock extends MemberClock {
+  readonly ageMs: number;
+  readonly delayMsMax: number;
+}
+
 interface ClockReport {
   readonly wallMs: number;
   /** Upper bound on the time that the report spent in transit. */
@@ -36,12 +50,20 @@ interface ClockReport {
   readonly receivedMs: number;
 }
 
+function hashClockName(name: string): number {
+  return crc32(name) || 1;
+}
+
 export class ClusterClock {
   readonly #clock: Clock;
   readonly #slewed: SlewedClock;
   readonly #reports = new Map<NodeId, ClockReport>();
-  /** Name of each peer's clock. Peers that share the local clock are left out. */
-  #clockNames = new Map<NodeId, string>();
+  /** ID of each peer's clock. Peers that share the local clock are left out. */
+  #clockIds = new Map<NodeId, number>();
+  #ownClockId = 0;
+  readonly #jumps = new JumpDetector();
+  /** The local wall clock minus the monotonic clock, when `#jumps` last got a sample. */
+  #localOffsetMs = -Infinity;
   /** Whether the bounds differed at the last report. */
   isTied = false;
 
@@ -57,21 +79,60 @@ export class ClusterClock {
   setSources(ownId: NodeId, sources: readonly ClockSource[]): void {
     const hosts = sources.map(({ nodeId, host }) => host === undefined ? nodeId : `@${host}`);
     const names = new Set(hosts).size >= CLOCKS_MIN ? hosts : sources.map(({ nodeId }) => nodeId);
-    const named = sources.map(({ nodeId }, i) => [nodeId, names[i]] as const);
-    const ownName = named.find(([nodeId]) => nodeId === ownId)?.[1];
-    this.#clockNames = new Map(named.filter(([, name]) => name !== ownName));
+    const named = sources.map(({ nodeId }, i) => [nodeId, hashClockName(names[i])] as const);
+    this.#ownClockId = named.find(([nodeId]) => nodeId === ownId)?.[1] ?? 0;
+    this.#clockIds = new Map(named.filter(([, id]) => id !== this.#ownClockId));
     for (const from of this.#reports.keys()) {
-      if (!this.#clockNames.has(from)) this.#reports.delete(from);
+      if (!this.#clockIds.has(from)) this.#reports.delete(from);
     }
+    this.#localOffsetMs = -Infinity;
   }
 
   /** Records the wall clock that a peer read at most `delayMsMax` ago. */
   record(from: NodeId, wallMs: number, delayMsMax: number): void {
-    if (!this.#clockNames.has(from)) return;
+    if (!this.#clockIds.has(from)) return;
     this.#reports.set(from, { wallMs, delayMsMax, receivedMs: this.elapsedMs() });
-    const { earliestMs, latestMs } = this.read();
+    const bounds = this.read();
+    const { earliestMs, latestMs } = bounds;
     this.isTied = earliestMs !== latestMs;
     this.#slewed.follow(earliestMs, latestMs);
+    this.#detectJump(bounds);
+  }
+
+  /** The state of the clock's jumps. A node without peers notices a jump only by reading this. */
+  get jumps(): Readonly<Omit<JumpDetector, "note">> {
+    const movedMs = this.#clock.wallMs() - this.#clock.monotonicMs() - this.#localOffsetMs;
+    if (Math.abs(movedMs) > CLOCK_SKEW_MS_MAX) this.#detectJump(this.read());
+    return this.#jumps;
+  }
+
+  #detectJump({ earliestMs, latestMs, isUnconfirmed }: TimeBounds): void {
+    const ownMs = this.#clock.wallMs();
+    this.#localOffsetMs = ownMs - this.#clock.monotonicMs();
+    if (isUnconfirmed || earliestMs !== latestMs) return this.#jumps.note(undefined);
+    this.#jumps.note({
+      wallMs: earliestMs,
+      elapsedMs: this.elapsedMs(),
+      delayMsMax: Math.max(...this.#listCurrentClocks().map(({ delayMsMax }) => delayMsMax)),
+      agreesWithLocalClock: Math.abs(ownMs - earliestMs) <= CLOCK_SKEW_MS_MAX,
+    });
+  }
+
+  /** Returns the local wall clock, or the cluster's if that has outvoted the local one. */
+  readWallMs(): number {
+    const { earliestMs, latestMs } = this.read();
+    const ownMs = this.#clock.wallMs();
+    const isOutvoted = Math.max(earliestMs - ownMs, ownMs - latestMs) > CLOCK_SKEW_MS_MAX;
+    return isOutvoted ? earliestMs : ownMs;
+  }
+
+  /** Returns the local clock and those of the peers that report. */
+  listMemberClocks(): readonly MemberClock[] {
+    return this.#listCurrentClocks();
+  }
+
+  #listCurrentClocks(): KnownClock[] {
+    return this.#listClocks().filter(({ ageMs }) => ageMs <= REPORT_FRESH_MS);
   }
 
   /** Returns a monotonic time that passes at the rate of the cluster's clock, without its jumps. */
@@ -95,7 +156,7 @@ export class ClusterClock {
     const earliestMs = clocksMs[(clocksMs.length - 1) >> 1];
     const isTie = clocksMs.length === 2 && clocksMs[1] - earliestMs > CLOCK_SKEW_MS_MAX;
     const latestMs = isTie ? clocksMs[1] : earliestMs;
-    const isUnconfirmed = clocksMs.length === 1 && this.#clockNames.size > 0;
+    const isUnconfirmed = clocksMs.length === 1 && this.#clockIds.size > 0;
     return { earliestMs, latestMs, isUnconfirmed };
   }
 
@@ -116,21 +177,21 @@ export class ClusterClock {
   }
 
   /** Returns each clock's time, starting with the local clock, and then newest reports first. */
-  #listClocks(): { timeMs: number; ageMs: number }[] {
+  #listClocks(): KnownClock[] {
     const ownMs = this.#clock.wallMs();
     const nowMs = this.elapsedMs();
     const reports = [...this.#reports].sort(([, a], [, b]) => b.receivedMs - a.receivedMs);
-    const counted = new Set<string>();
-    const clocks = [{ timeMs: ownMs, ageMs: 0 }];
+    const counted = new Set<number>();
+    const clocks = [{ id: this.#ownClockId, timeMs: ownMs, ageMs: 0, delayMsMax: 0 }];
     for (const [from, { wallMs, delayMsMax, receivedMs }] of reports) {
-      const name = this.#clockNames.get(from)!;
-      if (counted.has(name)) continue;
-      counted.add(name);
+      const id = this.#clockIds.get(from)!;
+      if (counted.has(id)) continue;
+      counted.add(id);
       const ageMs = nowMs - receivedMs;
       // A report that network delay can explain confirms the local clock.
       const lowestMs = Math.floor(wallMs + ageMs);
       const timeMs = Math.min(Math.max(ownMs, lowestMs), lowestMs + Math.ceil(delayMsMax));
-      clocks.push({ timeMs, ageMs });
+      clocks.push({ id, timeMs, ageMs, delayMsMax });
     }
     return clocks;
   }

@@ -53,8 +53,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     seenIn: "a clock correction that is applied to deadlines set before it",
     recipe: "deno test -A test/sim/scenarios/time/wrong_clock_long_test.ts",
     file: "src/node/serving/partition_time.ts",
-    target: "earliestMs - clockLagMs);",
-    replacement: "earliestMs);",
+    target: "reachedMs, earliestMs - lagMs);",
+    replacement: "reachedMs, earliestMs);",
   },
   {
     name: "time-stands-still-without-a-leader",
@@ -62,8 +62,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     seenIn: "etcd: a new leader renews every lease",
     recipe: "deno test -A test/sim/scenarios/time/wrong_clock_long_test.ts",
     file: "src/node/serving/partition_time.ts",
-    target: "earliestMs - clockLagMs);",
-    replacement: "Math.min(timeMs, earliestMs));",
+    target: "reachedMs, earliestMs - lagMs);",
+    replacement: "Math.min(timeMs, reachedMs));",
   },
   {
     name: "key-resurrected-by-slow-leader",

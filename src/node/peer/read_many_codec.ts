@@ -66,6 +66,7 @@ interface Rest {
 /** The first piece of a response. */
 export interface ManyReadPiece extends ReadAt {
   readonly ok: true;
+  readonly wallOffsetMs?: number;
   readonly keyCount: number;
   readonly rangeCounts: readonly number[];
   readonly items: Items;
@@ -292,9 +293,10 @@ export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece |
 
 /** Builds the response from its first piece and all its items. */
 export function assembleResponse(piece: ManyReadPiece, items: Items): ReadManyResponse {
-  const { partition, appliedIndex, timeMs, keyCount, rangeCounts } = piece;
+  const { partition, appliedIndex, timeMs, keyCount, rangeCounts, wallOffsetMs } = piece;
   let at = keyCount;
   const ranges = rangeCounts.map((count) => items.slice(at, at += count) as RecordView[]);
   const records = items.slice(0, keyCount);
-  return { ok: true, partition, appliedIndex, timeMs, records, ranges };
+  const response = { ok: true, partition, appliedIndex, timeMs, records, ranges } as const;
+  return wallOffsetMs === undefined ? response : { ...response, wallOffsetMs };
 }

@@ -197,6 +197,8 @@ export interface WireNextPieceResponse extends WireOk {
 
 /** Response to `ReadMany`. */
 export interface WireFirstPieceResponse extends WireReadPosition, WireNextPieceResponse {
+  /** From level `Progress`, unless it is 0. */
+  wallOffsetMs?: number;
   keyCount: number;
   rangeCounts: number[];
   rest?: { nodeId: string; read: number };

@@ -2,6 +2,7 @@
 // leader and how it is encoded for a remote one.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { Level, readEntryLevel } from "../../base/levels.ts";
 import { failure, unreadable } from "../api/errors.ts";
 import {
   decodeBatchResponse,
@@ -29,6 +30,8 @@ export interface Operation<Result> {
    * undecided returns at once, because the node may be cut off and the client can try another.
    */
   readonly outlastsLeader?: boolean;
+  /** Whether a leader that rejects it for its feature level has only to learn the latest map. */
+  readonly awaitsLevel?: boolean;
   /**
    * Whether it fails fast, because locks elsewhere wait for it: it does not wait for locked keys,
    * and only briefly for a leader.
@@ -70,6 +73,11 @@ export class WriteOperation implements Operation<WriteResponse> {
     readonly repeatable: boolean,
     readonly isPrompt = false,
   ) {}
+
+  /** A node chooses the form of an absolute deadline by its own map, which may be the newer one. */
+  get awaitsLevel(): boolean {
+    return readEntryLevel(this.envelope) >= Level.Progress;
+  }
 
   /** Keeps the time field for later attempts. A local leader would otherwise overwrite it. */
   preserveEnvelope(): void {

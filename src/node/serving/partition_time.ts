@@ -5,21 +5,34 @@
 // knows just two clocks and they disagree, it follows the earlier one, which may be wrong. It then
 // logs how far partition time may lag, and later leaders keep that distance from the wall clock.
 // Otherwise their step would end the TTLs that were set meanwhile (invariant: clock-lag).
+//
+// The leader also logs the offset from the wall clock by which absolute deadlines are converted
+// (`wall_offset.ts`).
 
 import type { Store } from "../../store/mod.ts";
-import type { ClockLagCommand } from "../../store/types.ts";
+import type { ClockLagCommand, WallOffset } from "../../store/types.ts";
 import {
   CLOCK_SKEW_MS_MAX,
   type ClusterClock,
   type TimeBounds,
 } from "../../transport/cluster_clock.ts";
+import {
+  chooseAheadMs,
+  chooseBehindMs,
+  findReachedTimeMs,
+  findSlowestClock,
+  hasRunningDeadline,
+} from "./wall_offset.ts";
 
 interface PartitionTimeDeps {
   readonly clusterClock: Pick<
     ClusterClock,
-    "read" | "elapsedMs" | "measureMs" | "isTied" | "restartCount"
+    "read" | "elapsedMs" | "measureMs" | "isTied" | "restartCount" | "jumps" | "listMemberClocks"
   >;
-  readonly store: Pick<Store, "timeMs" | "clockLagMs" | "mayCatchUp">;
+  readonly store: Pick<
+    Store,
+    "timeMs" | "clockLagMs" | "mayCatchUp" | "wall" | "mayChangeWallOffset"
+  >;
 }
 
 /** A partition time, and the cluster clock's elapsed time at which it was current. */
@@ -36,6 +49,12 @@ interface LeaderClock {
   isInDoubt: boolean;
   /** The cluster clock's `restartCount` when the leader last compared clocks. */
   restartCount: number;
+  /** The `changeCount` of the clock's jumps at that comparison. */
+  changeCount: number;
+  /** Whether the clock was settled then. Only a move from a settled time counts as a jump. */
+  wasSettled: boolean;
+  /** Whether the offset in the state was wrong then. */
+  isOffsetStale: boolean;
 }
 
 export class PartitionTime {
@@ -56,7 +75,14 @@ export class PartitionTime {
 
   /** Starts a term as leader. */
   begin(): void {
-    this.#leader = { origin: undefined, isInDoubt: true, restartCount: 0 };
+    this.#leader = {
+      origin: undefined,
+      isInDoubt: true,
+      restartCount: 0,
+      changeCount: -1,
+      wasSettled: false,
+      isOffsetStale: false,
+    };
   }
 
   /** Ends the current term as leader, if there is one. */
@@ -85,43 +111,123 @@ export class PartitionTime {
 
   /** Returns the latest time that cannot end a TTL early. */
   #chooseOriginMs(): number {
-    const { timeMs, clockLagMs } = this.#deps.store;
-    const { earliestMs, latestMs } = this.#readWallClock();
-    const isCertain = clockLagMs === 0 && earliestMs === latestMs;
-    return Math.max(isCertain ? timeMs : this.#estimateMs(), earliestMs - clockLagMs);
+    const { clusterClock, store: { timeMs, clockLagMs, wall, mayCatchUp } } = this.#deps;
+    const estimateMs = this.#estimateMs();
+    const aheadMs = this.#chooseAheadMs(estimateMs);
+    const { earliestMs, latestMs } = this.#readReference(aheadMs);
+    const lagMs = mayCatchUp ? clockLagMs : this.#knownLagMs;
+    const isCertain = lagMs === 0 && earliestMs === latestMs && !wall?.aheadMs;
+    const reachedMs = wall === undefined || clockLagMs === 0
+      ? -Infinity
+      : findReachedTimeMs(wall, clusterClock.listMemberClocks(), lagMs) + aheadMs;
+    return Math.max(isCertain ? timeMs : estimateMs, reachedMs, earliestMs - lagMs);
   }
 
-  /** Reads the cluster's wall clock, and lets the state's time break a tie between two clocks. */
-  #readWallClock(): TimeBounds {
-    const bounds = this.#deps.clusterClock.read();
-    const { earliestMs, latestMs } = bounds;
-    const { timeMs } = this.#deps.store;
-    const isLatestNearer = timeMs - earliestMs > latestMs - timeMs;
-    return isLatestNearer ? { ...bounds, earliestMs: latestMs } : bounds;
+  /** The distance from the reference that the log accounts for. */
+  get #knownLagMs(): number {
+    const { clockLagMs, wall } = this.#deps.store;
+    return Math.max(clockLagMs, wall?.behindMs ?? 0);
+  }
+
+  #chooseAheadMs(timeMs: number): number {
+    const { clusterClock, store: { wall } } = this.#deps;
+    if (wall === undefined) return 0;
+    const { errorMsMax, isSettled } = clusterClock.jumps;
+    const { earliestMs: wallMs, latestMs } = clusterClock.read();
+    const wallMsMax = isSettled || wallMs !== latestMs ? latestMs : Infinity;
+    const knownLagMs = this.#knownLagMs;
+    return chooseAheadMs(wall, { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax });
   }
 
   /**
-   * Returns the command that corrects the state's lag, if one is needed. Call only once the entries
-   * of earlier terms are applied, and while no such command is in flight.
+   * Reads the cluster's wall clock plus `aheadMs`, and lets the state's time break a tie between
+   * two clocks.
+   */
+  #readReference(aheadMs: number): TimeBounds {
+    const bounds = this.#deps.clusterClock.read();
+    const [earliestMs, latestMs] = [bounds.earliestMs + aheadMs, bounds.latestMs + aheadMs];
+    const { timeMs } = this.#deps.store;
+    const isLatestNearer = timeMs - earliestMs > latestMs - timeMs;
+    return { ...bounds, earliestMs: isLatestNearer ? latestMs : earliestMs, latestMs };
+  }
+
+  /**
+   * Returns the command that corrects the state's lag or its offset from the wall clock, if one is
+   * needed. Call only once the entries of earlier terms are applied, and while no such command is
+   * in flight.
    */
   findLagUpdate(): ClockLagCommand | undefined {
     const leader = this.#leader;
-    const { isTied, restartCount } = this.#deps.clusterClock;
     if (leader === undefined) return undefined;
-    if (!leader.isInDoubt && !isTied && leader.restartCount === restartCount) return undefined;
-    leader.restartCount = restartCount;
-    const { clockLagMs, mayCatchUp } = this.#deps.store;
-    const { earliestMs, latestMs, isUnconfirmed } = this.#readWallClock();
-    const behindMs = latestMs - this.stampMs();
-    const measuredMs = behindMs > CLOCK_SKEW_MS_MAX ? behindMs : 0;
-    // An unconfirmed clock may turn out to be slow. Any lag makes the state protect the new TTLs.
-    const lagMs = isUnconfirmed ? Math.max(clockLagMs, 1) : measuredMs;
+    const { clusterClock, store } = this.#deps;
+    const { wall, clockLagMs } = store;
+    const hasGap = leader.restartCount !== clusterClock.restartCount;
+    const isInDoubt = leader.isInDoubt || clusterClock.isTied || hasGap;
+    const hasChanged = wall !== undefined && leader.changeCount !== clusterClock.jumps.changeCount;
+    if (!isInDoubt && !hasChanged && !leader.isOffsetStale) return undefined;
+    leader.restartCount = clusterClock.restartCount;
+    const timeMs = this.stampMs();
+    const aheadMs = this.#chooseAheadMs(timeMs);
+    const reference = this.#readReference(aheadMs);
+    const isExact = !reference.isUnconfirmed && reference.earliestMs === reference.latestMs;
+    const mayStep = hasChanged && isExact && leader.wasSettled && !hasGap;
+    const stepMs = mayStep ? this.#chooseStepMs(timeMs, reference.latestMs) : 0;
+    const lagMs = isInDoubt ? this.#measureLagMs(timeMs + stepMs, reference) : 0;
     leader.isInDoubt = lagMs > 0 || clockLagMs > 0;
-    if (!leader.isInDoubt) return undefined;
+    const isChanged = leader.isInDoubt &&
+      (lagMs === 0 || clockLagMs === 0 || Math.abs(lagMs - clockLagMs) > CLOCK_SKEW_MS_MAX);
+    const isDue = isChanged || leader.isInDoubt && isExact && store.mayCatchUp;
+    const command = { kind: "clockLag", lagMs, isExact } as const;
+    if (wall === undefined) return isDue ? command : undefined;
+
+    leader.changeCount = clusterClock.jumps.changeCount;
+    leader.wasSettled = clusterClock.jumps.isSettled;
+    const offset = this.#measureOffset(wall, aheadMs, timeMs + stepMs, reference, isChanged);
+    leader.isOffsetStale = aheadMs !== wall.aheadMs || offset.behindMs !== wall.behindMs;
+    // The slowest clock may have been corrected, and must then no longer vouch for the time.
+    const isSlowestStale = lagMs > 0 &&
+      (wall.slowestClockId === 0 || offset.slowestLagMs > wall.slowestLagMs + CLOCK_SKEW_MS_MAX);
+    const isNeeded = isDue || stepMs > 0 || isSlowestStale ||
+      leader.isOffsetStale && store.mayChangeWallOffset;
+    return isNeeded ? { ...command, wall: { ...offset, stepMs } } : undefined;
+  }
+
+  /**
+   * Returns the size of a jump forward that partition time follows. It ignores a jump that no
+   * absolute deadline depends on, because the step would shorten relative TTLs.
+   */
+  #chooseStepMs(timeMs: number, referenceMs: number): number {
+    const { clusterClock, store } = this.#deps;
+    const jumpMs = referenceMs - timeMs - this.#knownLagMs;
+    const isJump = jumpMs > clusterClock.jumps.errorMsMax;
+    return isJump && hasRunningDeadline(store.wall!, timeMs) ? jumpMs : 0;
+  }
+
+  /** Returns an upper bound on the lag of `timeMs`, or 0 if the clocks agree. */
+  #measureLagMs(timeMs: number, { latestMs, isUnconfirmed }: TimeBounds): number {
+    // An unconfirmed clock may turn out to be slow. Any lag makes the state protect the new TTLs.
+    if (isUnconfirmed) return Math.max(this.#deps.store.clockLagMs, 1);
+    return latestMs - timeMs > CLOCK_SKEW_MS_MAX ? latestMs - timeMs : 0;
+  }
+
+  #measureOffset(
+    wall: WallOffset,
+    aheadMs: number,
+    timeMs: number,
+    { earliestMs, latestMs, isUnconfirmed }: TimeBounds,
+    hasNewLag: boolean,
+  ): WallOffset {
+    const { clusterClock } = this.#deps;
     const isExact = !isUnconfirmed && earliestMs === latestMs;
-    const isChanged = lagMs === 0 || clockLagMs === 0 ||
-      Math.abs(lagMs - clockLagMs) > CLOCK_SKEW_MS_MAX;
-    return isChanged || isExact && mayCatchUp ? { kind: "clockLag", lagMs, isExact } : undefined;
+    const leastMs = Math.min(earliestMs - timeMs, isExact ? Infinity : wall.behindMs);
+    const behindMs = chooseBehindMs(wall, leastMs, clusterClock.jumps.errorMsMax);
+    const clocks = clusterClock.listMemberClocks();
+    const isSlowestSilent = wall.slowestClockId !== 0 &&
+      clocks.every(({ id }) => id !== wall.slowestClockId);
+    const { slowestClockId, slowestLagMs } = isSlowestSilent && !hasNewLag
+      ? wall
+      : findSlowestClock(clocks, timeMs - aheadMs);
+    return { aheadMs, behindMs, slowestClockId, slowestLagMs };
   }
 
   /** Returns a function that advances this term's clock by `stepMs`, as of now. */

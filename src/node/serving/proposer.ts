@@ -97,8 +97,8 @@ export class Proposer {
   }
 
   /**
-   * Proposes a `clockLag` entry if the state's lag is wrong. Like a `level` entry, it has no
-   * deadline, so it commits if a later entry does.
+   * Proposes a `clockLag` entry if the state's lag or offset is wrong. Like a `level` entry, it has
+   * no deadline, so it commits if a later entry does.
    */
   updateLag(): void {
     const { term } = this.#replica;
@@ -107,10 +107,14 @@ export class Proposer {
     const command = this.#time.findLagUpdate();
     if (command === undefined) return;
     this.#lagTerm = term;
-    const catchUp = this.#time.prepareStep(command.lagMs);
+    const stepMs = command.wall?.stepMs ?? 0;
+    const step = this.#time.prepareStep(stepMs);
+    const catchUp = this.#time.prepareStep(stepMs + command.lagMs);
     this.#proposeAsIs(encodeEnvelope({ timeMs: 0, command }), Infinity, ({ kind }) => {
       if (this.#lagTerm === term) this.#lagTerm = 0;
-      if (kind === "applied" && this.#store.clockLagMs === 0) catchUp();
+      if (kind !== "applied") return;
+      if (this.#store.clockLagMs === 0) catchUp();
+      else if (stepMs > 0) step();
     });
   }
 

@@ -1,8 +1,9 @@
 // Expiry commands (EXPIRE, TTL, PERSIST and their variants) and the parsing of expiry options.
-// Deadlines are in partition time, which follows the nodes' wall clocks, so a client's Unix time is
-// used unchanged.
+// A client's Unix time stays a wall-clock time until the store converts it (`store/wall_time.ts`).
 
+import { META_PARTITION } from "../../base/ids.ts";
 import type { Expiry, Key, RecordView, TouchOperation } from "../../store/types.ts";
+import { expireAtWallTime, toWallTimeMs } from "../../store/wall_time.ts";
 import { syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import { INT64_MAX, parseInt64 } from "./arguments.ts";
@@ -39,16 +40,11 @@ function parseTimeMs(unit: ExpiryUnit, text: string, command: string, nowMs: num
   return timeMs;
 }
 
-function expiryAt(unit: ExpiryUnit, timeMs: bigint): Expiry {
-  if (unit.endsWith("AT")) {
-    // A negative deadline is clamped to 0, which is also in the past.
-    return {
-      kind: "at",
-      timeMs: timeMs < 0n ? 0 : Number(timeMs > TIME_MS_MAX ? TIME_MS_MAX : timeMs),
-    };
-  }
+function expiryAt(unit: ExpiryUnit, timeMs: bigint, { service }: Call["context"]): Expiry {
   if (timeMs <= 0n) return { kind: "at", timeMs: 0 };
-  return { kind: "after", ttlMs: Number(timeMs > TIME_MS_MAX ? TIME_MS_MAX : timeMs) };
+  const boundedMs = Number(timeMs > TIME_MS_MAX ? TIME_MS_MAX : timeMs);
+  if (unit.endsWith("AT")) return expireAtWallTime(boundedMs, service.levelOf(META_PARTITION));
+  return { kind: "after", ttlMs: boundedMs };
 }
 
 /**
@@ -62,7 +58,7 @@ export function parseWriteExpiry(
 ): Expiry {
   const timeMs = parseTimeMs(unit, text, words[0], context.clock.wallMs());
   if (timeMs <= 0n) throw invalid(words[0]);
-  return expiryAt(unit, timeMs);
+  return expiryAt(unit, timeMs, context);
 }
 
 /**
@@ -122,7 +118,7 @@ function expire(unit: ExpiryUnit): (call: Call) => OperationPlan {
   return ({ words, context }) => {
     const [name, key, time, ...options] = words;
     const conditions = parseConditions(options);
-    const expiry = expiryAt(unit, parseTimeMs(unit, time, name, context.clock.wallMs()));
+    const expiry = expiryAt(unit, parseTimeMs(unit, time, name, context.clock.wallMs()), context);
     return touch({ kind: "touch", key, expiry, ...conditions });
   };
 }
@@ -139,6 +135,19 @@ function remaining(
     return record.expiresAtMs === undefined ? -1 : how(record.expiresAtMs, nowMs);
   };
   return ({ words }) => readMetadata(words[1], result);
+}
+
+/** Works like `remaining`, but passes the deadline to `how` as a Unix time. */
+function deadline(how: (wallMs: number) => number): (call: Call) => OperationPlan {
+  return ({ words, context: { service } }) => ({
+    ...readMetadata(words[1], (record) => {
+      if (record === undefined) return -2;
+      if (record.expiresAtMs === undefined) return -1;
+      const offsetMs = service.wallOffsetMs(service.partitionOf(record.key));
+      return how(toWallTimeMs(record.expiresAtMs, offsetMs));
+    }),
+    reportsWallTime: true,
+  });
 }
 
 function expireCommand(name: string, unit: ExpiryUnit, since: string, summary: string): Command {
@@ -158,7 +167,7 @@ function timeCommand(
   name: string,
   since: string,
   summary: string,
-  how: (expiresAtMs: number, nowMs: number) => number,
+  work: (call: Call) => OperationPlan,
 ): Command {
   return {
     name,
@@ -168,7 +177,7 @@ function timeCommand(
     since,
     summary,
     keys: { first: 1, last: 1, step: 1 },
-    work: remaining(how),
+    work,
   };
 }
 
@@ -185,25 +194,25 @@ export const EXPIRY_COMMANDS: readonly Command[] = [
     "ttl",
     "1.0.0",
     "Returns a key's TTL in seconds.",
-    (atMs, nowMs) => Math.floor((Math.max(0, atMs - nowMs) + 500) / 1000),
+    remaining((atMs, nowMs) => Math.floor((Math.max(0, atMs - nowMs) + 500) / 1000)),
   ),
   timeCommand(
     "pttl",
     "2.6.0",
     "Returns a key's TTL in milliseconds.",
-    (atMs, nowMs) => Math.max(0, Math.round(atMs - nowMs)),
+    remaining((atMs, nowMs) => Math.max(0, Math.round(atMs - nowMs))),
   ),
   timeCommand(
     "expiretime",
     "7.0.0",
     "Returns when a key expires, in Unix seconds.",
-    (atMs) => Math.floor((atMs + 500) / 1000),
+    deadline((wallMs) => Math.floor((wallMs + 500) / 1000)),
   ),
   timeCommand(
     "pexpiretime",
     "7.0.0",
     "Returns when a key expires, in Unix milliseconds.",
-    (atMs) => Math.round(atMs),
+    deadline(Math.round),
   ),
   {
     name: "persist",

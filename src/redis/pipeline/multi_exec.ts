@@ -189,7 +189,7 @@ export function chooseExecHandler(
 }
 
 function isMergeable(step: Step | Promise<Step>): step is EvaluatedCommand | OperationStep {
-  return "reply" in step || "work" in step;
+  return "reply" in step || "work" in step && !step.work.reportsWallTime;
 }
 
 /**

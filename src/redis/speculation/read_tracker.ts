@@ -11,7 +11,9 @@ import type {
   RecordView,
   TxnCompare,
   TxnOperation,
+  TxnOperationResult,
 } from "../../store/types.ts";
+import { toPartitionTimeMs } from "../../store/wall_time.ts";
 
 /**
  * Thrown when a command needs records that were not fetched. The execution must restart with them.
@@ -41,6 +43,8 @@ export interface Source {
    * Returns how far the key's partition is ahead of the execution's time (`partition_times.ts`).
    */
   skewMs?(key: Key): number;
+  /** Returns the time of the key's partition minus wall-clock time. */
+  wallOffsetMs?(key: Key): number;
 }
 
 function shift(timeMs: PartitionTimeMs, byMs: number): PartitionTimeMs {
@@ -172,6 +176,24 @@ export class ReadTracker {
     const dueMs = expiresAtMs - (this.source.skewMs?.(key) ?? 0);
     if (dueMs > this.timeMs) this.nextExpiryMs = Math.min(this.nextExpiryMs, dueMs);
     return dueMs > this.timeMs;
+  }
+
+  /** Returns the operation with its Unix deadline, if it has one, in the execution's time. */
+  resolveWallExpiry(operation: TxnOperation): TxnOperation {
+    if (!("expiry" in operation) || operation.expiry?.kind !== "wall") return operation;
+    const key = "key" in operation ? operation.key : operation.prefix;
+    const offsetMs = (this.source.wallOffsetMs?.(key) ?? 0) - (this.source.skewMs?.(key) ?? 0);
+    const timeMs = toPartitionTimeMs(operation.expiry.timeMs, offsetMs);
+    return { ...operation, expiry: { kind: "at", timeMs } };
+  }
+
+  /** Returns the result with its record's deadline in the time of the record's partition. */
+  restoreDeadline(result: TxnOperationResult): TxnOperationResult {
+    if (result.kind !== "get" || result.omitted) return result;
+    const { record } = result;
+    if (record?.expiresAtMs === undefined) return result;
+    const expiresAtMs = shift(record.expiresAtMs, this.source.skewMs?.(record.key) ?? 0);
+    return { ...result, record: { ...record, expiresAtMs } };
   }
 
   /** Translates the deadlines that the operations set into the times of their partitions. */

@@ -75,10 +75,10 @@ export class WriteSet {
   /** Records of the source and destination keys immediately after a move. */
   readonly #moved = new Map<Key, RecordView | undefined>();
   /**
-   * TTLs that commands have set. They are committed as relative times, because the overlay's
+   * TTLs and Unix times that commands have set. They are committed as given, because the overlay's
    * deadlines come from this node's estimate of partition time.
    */
-  readonly #ttlsMs = new Map<Key, number>();
+  readonly #givenExpiries = new Map<Key, Expiry>();
   /** Keys that the current command has written. */
   readonly #recent: Key[] = [];
   /** Keys that were absent before the execution and present between two of its commands. */
@@ -170,23 +170,23 @@ export class WriteSet {
 
   #noteTtl(operation: TxnOperation & { readonly key: Key }): void {
     const { key } = operation;
-    let ttlMs: number | undefined;
+    let given: Expiry | undefined;
     if (operation.kind === "move") {
-      ttlMs = this.#ttlsMs.get(operation.from);
-      this.#ttlsMs.delete(operation.from);
+      given = this.#givenExpiries.get(operation.from);
+      this.#givenExpiries.delete(operation.from);
     } else if (operation.kind !== "delete") {
       const expiry = "expiry" in operation ? operation.expiry : undefined;
       if (expiry === undefined ? operation.kind !== "put" : expiry.kind === "keep") return;
-      if (expiry?.kind === "after") ttlMs = expiry.ttlMs;
+      if (expiry?.kind === "after" || expiry?.kind === "wall") given = expiry;
     }
-    if (ttlMs === undefined) this.#ttlsMs.delete(key);
-    else this.#ttlsMs.set(key, ttlMs);
+    if (given === undefined) this.#givenExpiries.delete(key);
+    else this.#givenExpiries.set(key, given);
   }
 
   /** Returns the expiry that gives any key the remaining lifetime of this record. */
   expiryOf({ key, expiresAtMs }: RecordView): Expiry {
-    const ttlMs = this.#ttlsMs.get(key);
-    if (ttlMs !== undefined) return { kind: "after", ttlMs };
+    const given = this.#givenExpiries.get(key);
+    if (given !== undefined) return given;
     return expiresAtMs === undefined ? NO_EXPIRY : { kind: "at", timeMs: expiresAtMs };
   }
 

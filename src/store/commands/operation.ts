@@ -56,15 +56,16 @@ export function noKey(): undefined {
   return undefined;
 }
 
-// Expiry layout: u8 0 keep, 1 none, 2 after + f64, 3 at + f64, 4 lease + f64 (level `Leases`).
+// Expiry layout: u8 0 keep, 1 none, 2 after + f64, 3 at + f64, 4 lease + f64 (level `Leases`),
+// 5 wall + f64 (level `Progress`).
 
 export const NEVER: Expiry = { kind: "none" };
 export const KEEP: Expiry = { kind: "keep" };
-const EXPIRY_KINDS: readonly Expiry["kind"][] = ["keep", "none", "after", "at", "lease"];
+const EXPIRY_KINDS: readonly Expiry["kind"][] = ["keep", "none", "after", "at", "lease", "wall"];
 
 export function writeExpiry(writer: BytesWriter, expiry: Expiry): void {
   writer.u8(EXPIRY_KINDS.indexOf(expiry.kind));
-  if (expiry.kind === "at") writer.integer(expiry.timeMs);
+  if (expiry.kind === "at" || expiry.kind === "wall") writer.integer(expiry.timeMs);
   if (expiry.kind === "lease") writer.integer(expiry.lease);
   if (expiry.kind !== "after") return;
   if (expiry.ttlMs === 0) throw new CodecError("Cannot encode a TTL of 0");
@@ -81,6 +82,7 @@ export function readExpiry(reader: BytesReader): Expiry {
     case "after":
       return { kind, ttlMs: reader.integer() };
     case "at":
+    case "wall":
       return { kind, timeMs: reader.integer() };
     case "lease":
       return { kind, lease: reader.integer() };

@@ -26,10 +26,11 @@ import type {
   RenewOperation,
 } from "../types.ts";
 import { COLLECTION_MARKER, isCollectionMarker, type StoredValue } from "../value.ts";
+import { toPartitionTimeMs } from "../wall_time.ts";
 
 /** A buffered write: a new record or a removal. */
 export type Change =
-  | RecordView & EventDetails
+  | RecordView & EventDetails & { readonly hasWallDeadline?: boolean }
   | { readonly removed: "delete" | "expire"; readonly key: Key };
 
 /** Read access to the records under an overlay, including expired records. */
@@ -60,6 +61,7 @@ export class Overlay {
   #leases: Leases;
   #ownsLeases = false;
   readonly #stepsMs: number;
+  readonly #wallOffsetMs: number;
   readonly #caller: LeaseCaller | undefined;
   /** Time by which relative TTLs start late, and the buffered records that have such a TTL. */
   #delayed: { readonly delayMs: number; readonly records: Set<RecordView> } | undefined;
@@ -73,7 +75,9 @@ export class Overlay {
     stepsMs = 0,
     caller?: LeaseCaller,
     level: number = Level.First,
+    wallOffsetMs = 0,
   ) {
+    this.#wallOffsetMs = wallOffsetMs;
     this.level = level;
     this.#caller = caller;
     this.#table = table;
@@ -217,7 +221,8 @@ export class Overlay {
     const stored = this.withFinalExpiry(record);
     const leaseExpiresAtMs = lease === undefined ? undefined : this.#findEventExpiry(lease);
     const isPlain = lists === undefined && leaseExpiresAtMs === undefined;
-    this.changes.push(isPlain ? stored : { ...stored, lists, leaseExpiresAtMs });
+    const change = isPlain ? stored : { ...stored, lists, leaseExpiresAtMs };
+    this.changes.push(expiry.kind === "wall" ? { ...change, hasWallDeadline: true } : change);
     if (lease !== undefined) this.#changedLeases().attach({ key, lease, revision });
     else if (this.#leases.of(key) !== undefined) this.#changedLeases().detach(key);
     return revision;
@@ -304,6 +309,8 @@ export class Overlay {
         return Math.min(this.#timeMs + expiry.ttlMs, Number.MAX_SAFE_INTEGER);
       case "at":
         return expiry.timeMs;
+      case "wall":
+        return toPartitionTimeMs(expiry.timeMs, this.#wallOffsetMs);
       case "lease": {
         const lease = this.#leases.get(expiry.lease || this.revision);
         return lease && lease.endMs + this.#stepsMs;

@@ -37,6 +37,7 @@ import type {
   TxnOperationResult,
   TxnUsage,
 } from "../types.ts";
+import { computeWallOffsetMs } from "../wall_time.ts";
 
 /** One transaction's part in one partition. */
 export interface MemberPart {
@@ -209,7 +210,8 @@ class BatchTrial {
       answerSizeBytesMax: this.#allowance.answerSizeBytes - this.#responseBytes,
     };
     const { timeMs, index, leases, stepsMs, level } = state;
-    const overlay = new Overlay(table, timeMs, index, leases, stepsMs, undefined, level);
+    const offsetMs = computeWallOffsetMs(state.wall);
+    const overlay = new Overlay(table, timeMs, index, leases, stepsMs, undefined, level, offsetMs);
     const outcome = runExtendedTxn({ ...txn, limits }, overlay, newComparer(state, txn.compares));
     this.#workBytes += outcome.usage.workSizeBytes;
     return outcome;

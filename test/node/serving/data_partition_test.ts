@@ -148,6 +148,8 @@ function createPartition({ level = NEWEST_LEVEL, verifier } = {}) {
     elapsedMs: () => clock.nowMs,
     measureMs: (startMs) => clock.nowMs - startMs,
     restartCount: 0,
+    jumps: { changeCount: 0, isSettled: true, errorMsMax: 100 },
+    listMemberClocks: () => [{ id: 1, timeMs: clock.nowMs }],
   };
   const views = new PinnedViews(clock);
   const partition = new DataPartition({

@@ -17,13 +17,14 @@ Deno.test("each kind of expiry has a fixed layout", () => {
     [{ kind: "none" }, [1]],
     [after(7), [2, ...f64(7)]],
     [{ kind: "at", timeMs: 7 }, [3, ...f64(7)]],
+    [{ kind: "wall", timeMs: 7 }, [5, ...f64(7)]],
     [underLease(7), [4, ...f64(7)]],
   ];
   for (const [expiry, layout] of layouts) {
     assertEquals(encoded((writer) => writeExpiry(writer, expiry)), layout);
     assertEquals(readExpiry(readerOf(layout)), expiry);
   }
-  assertThrows(() => readExpiry(readerOf([5])), CodecError, "unknown kind");
+  assertThrows(() => readExpiry(readerOf([6])), CodecError, "unknown kind");
   assertThrows(() => writeExpiry(new BytesWriter(), after(0)), CodecError, "TTL of 0");
 });
 

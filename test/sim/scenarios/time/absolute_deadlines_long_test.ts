@@ -1,0 +1,273 @@
+// Tests absolute deadlines, due times and leases while all clocks are corrected, machines sleep, or
+// partition time lags (invariants: absolute-deadlines, clock-lag, steady-time).
+
+import { assert, assertEquals } from "@std/assert";
+import { formatSortableTime } from "../../../../src/client/coordination/delayed_messages.ts";
+import { SIMULATION_EPOCH_MS } from "../../clock.ts";
+import { withCluster } from "../../idle_cluster.ts";
+import { RedisUser } from "../../redis_user.ts";
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 3_600_000;
+
+class Scene {
+  /** Offset of the clocks that most nodes and the clients have. */
+  offsetMs = 0;
+
+  constructor(readonly cluster) {}
+
+  get wallMs() {
+    return Math.floor(SIMULATION_EPOCH_MS + this.cluster.scheduler.nowMs + this.offsetMs);
+  }
+
+  get live() {
+    return this.cluster.nodes.filter(({ process }) => process !== undefined);
+  }
+
+  get leader() {
+    return this.live.find(({ process }) => process.running?.node.api.leads(1));
+  }
+
+  run(durationMs) {
+    return this.cluster.run(durationMs);
+  }
+
+  async start(nodes) {
+    for (const node of nodes) node.start();
+    const isReady = ({ process }) => process.running?.node.api.ready().ready;
+    await this.cluster.until("a leader", 30_000, () => this.live.every(isReady) && !!this.leader);
+    await this.run(300);
+  }
+
+  async restart(downMs, nodes = this.cluster.nodes) {
+    for (const node of this.live) node.crash();
+    await this.run(downMs);
+    await this.start(nodes);
+  }
+
+  /** Moves all clocks, as a correction does, or the sleep of all machines. */
+  async moveClocks(byMs) {
+    this.offsetMs += byMs;
+    for (const node of this.cluster.nodes) node.jumpWall(node.wallOffsetMs + byMs);
+    await this.run(600);
+  }
+
+  connect(node = this.live[0]) {
+    return RedisUser.connect(this.cluster, node);
+  }
+
+  async call(...words) {
+    return await (await this.connect()).call(...words);
+  }
+
+  /** Asserts that the keys live for `lifeMs` from now, and not much longer. */
+  async assertLife(keys, lifeMs, lateMsMax = 200) {
+    await this.run(lifeMs - 150);
+    assertEquals(await this.call("EXISTS", ...keys), keys.length, "expired early");
+    await this.run(150 + lateMsMax);
+    assertEquals(await this.call("EXISTS", ...keys), 0, "expired late");
+  }
+
+  async readQueueTimeMs() {
+    return (await this.cluster.post(this.live[0], "/queue/time", { name: "q" })).json.timeMs;
+  }
+
+  /** Stores a delayed message as the SDK does, and returns a test of whether it is due. */
+  async delay(delayMs) {
+    const dueMs = await this.readQueueTimeMs() + delayMs;
+    const key = encodeURIComponent(`{queue/q}/s/${formatSortableTime(dueMs)}/id`);
+    const init = { method: "PUT", body: "v" };
+    assertEquals((await this.cluster.fetch(this.live[0], `/key/${key}`, init)).status, 201);
+    return async () => await this.readQueueTimeMs() >= dueMs;
+  }
+
+  async tryLock(ttl) {
+    return (await this.cluster.post(this.live[0], "/lock", { name: "l", ttl })).status === 200;
+  }
+}
+
+function withScene({ offsetsMs = [], ...options }, body) {
+  return withCluster({ nodes: 3, partitions: 1, redis: true, ...options }, async (cluster) => {
+    const scene = new Scene(cluster);
+    offsetsMs.forEach((offsetMs, i) => cluster.nodes[i].jumpWall(offsetMs));
+    await scene.start(cluster.nodes);
+    await scene.call("SET", "first", 1);
+    await cluster.settle();
+    await body(scene);
+  });
+}
+
+for (const byMs of [-HOUR_MS, HOUR_MS]) {
+  Deno.test(`every node converts Unix times both ways after a correction by ${byMs} ms`, () =>
+    withScene({ nodes: 5, partitions: 3 }, async (scene) => {
+      // The deadline makes one partition follow a jump forward, so that the times differ.
+      await scene.call("SET", "{a}old", 1, "PXAT", scene.wallMs + 2 * HOUR_MS);
+      for (const key of ["{b}", "{c}"]) await scene.call("SET", key, 1);
+      await scene.moveClocks(byMs);
+      const atMs = Math.ceil(scene.wallMs / 1000) * 1000 + 3000;
+      const keys = [];
+      for (const node of scene.live) {
+        const user = await scene.connect(node);
+        const [a, b, c, d] = ["{a}", "{b}", "{c}", "{d}"].map((tag) => tag + node.name);
+        keys.push(a, b, c, d);
+        const replies = await user.pipeline([
+          ["SET", a, 1, "PXAT", atMs],
+          ["PEXPIRETIME", a],
+          ["SET", b, 1, "EXAT", atMs / 1000],
+          ["EXPIRETIME", b],
+        ]);
+        assertEquals(replies, ["OK", atMs, "OK", atMs / 1000]);
+        const [, , ttlMs, ...rest] = await user.transaction([
+          ["RPUSH", c, 1],
+          ["PEXPIREAT", c, atMs],
+          ["PTTL", c],
+          ["PEXPIRETIME", c],
+          ["PEXPIRETIME", a],
+          ["PEXPIRETIME", b],
+        ]);
+        assert(Math.abs(ttlMs - (atMs - scene.wallMs)) < 100, `PTTL is ${ttlMs}`);
+        assertEquals(rest, [atMs, atMs, atMs]);
+        const script =
+          "redis.call('SET', KEYS[1], 1) redis.call('GETEX', KEYS[1], 'PXAT', ARGV[1]) " +
+          "return redis.call('PEXPIRETIME', KEYS[1])";
+        assertEquals(await user.call("EVAL", script, 1, d, atMs), atMs);
+      }
+      await scene.assertLife(keys, atMs - scene.wallMs);
+    }));
+}
+
+Deno.test("a correction backwards changes no running TTL or delay, through restarts", () =>
+  withScene({}, async (scene) => {
+    const endMs = scene.cluster.scheduler.nowMs + 20_000;
+    await scene.call("SET", "absolute", 1, "PXAT", scene.wallMs + 20_000);
+    await scene.call("SET", "relative", 1, "PX", 20_000);
+    const isDue = await scene.delay(19_500);
+    await scene.moveClocks(-HOUR_MS);
+    for (const { replica } of scene.cluster.replicas()) replica.wantCheckpoint();
+    await scene.run(500);
+    await scene.restart(8000);
+    assert(!await isDue());
+    await scene.assertLife(["absolute", "relative"], endMs - scene.cluster.scheduler.nowMs);
+    assert(await isDue());
+  }));
+
+Deno.test("clocks that are set back and then return end nothing early", () =>
+  withScene({}, async (scene) => {
+    const atMs = scene.wallMs + 5000;
+    await scene.call("SET", "absolute", 1, "PXAT", atMs);
+    await scene.moveClocks(-HOUR_MS);
+    await scene.moveClocks(HOUR_MS);
+    assertEquals(await scene.call("PEXPIRETIME", "absolute"), atMs);
+    await scene.assertLife(["absolute"], atMs - scene.wallMs);
+  }));
+
+for (const nodes of [1, 3]) {
+  Deno.test(`deadlines and due times pass while ${nodes} machines sleep, but a lease does not`, () =>
+    withScene({ nodes }, async (scene) => {
+      const atMs = scene.wallMs + HOUR_MS + 8000;
+      await scene.call("SET", "passed", 1, "PXAT", scene.wallMs + MINUTE_MS);
+      await scene.call("SET", "ahead", 1, "PXAT", atMs);
+      const isDue = await scene.delay(MINUTE_MS);
+      await scene.cluster.settle();
+      await scene.moveClocks(HOUR_MS / 2);
+      assertEquals([await scene.call("GET", "passed"), await isDue()], [null, true]);
+      assert(await scene.tryLock(60));
+      await scene.moveClocks(HOUR_MS / 2);
+      assert(!await scene.tryLock(60));
+      await scene.assertLife(["ahead"], atMs - scene.wallMs);
+    }));
+}
+
+Deno.test("a jump forward shortens no relative TTL in a partition without absolute deadlines", () =>
+  withScene({}, async (scene) => {
+    await scene.call("SET", "relative", 1, "PX", 3000);
+    await scene.moveClocks(HOUR_MS);
+    await scene.call("SET", "absolute", 1, "PXAT", scene.wallMs + 2400);
+    await scene.assertLife(["relative", "absolute"], 2390);
+  }));
+
+Deno.test("a deadline that was set after a jump forward survives the next leader's step", () =>
+  withScene({}, async (scene) => {
+    await scene.moveClocks(HOUR_MS);
+    const atMs = scene.wallMs + 6000;
+    await scene.call("SET", "absolute", 1, "PXAT", atMs);
+    await scene.restart(1000);
+    await scene.assertLife(["absolute"], atMs - scene.wallMs);
+  }));
+
+Deno.test("TIME follows the majority's clocks on a node whose clock is wrong", () =>
+  withScene({ offsetsMs: [HOUR_MS] }, async (scene) => {
+    const [seconds] = await scene.call("TIME");
+    assert(Math.abs(seconds * 1000 - scene.wallMs) < 1100);
+  }));
+
+/** Restarts the cluster with two nodes, of which the first has the wrong clock. */
+function restartTwo(scene, downMs) {
+  return scene.restart(downMs, scene.cluster.nodes.slice(0, 2));
+}
+
+Deno.test("a message that was delayed during a lag is not due when the third clock returns", () =>
+  withScene({ offsetsMs: [-20_000] }, async (scene) => {
+    await restartTwo(scene, MINUTE_MS);
+    const isDue = await scene.delay(5000);
+    await scene.start([scene.cluster.nodes[2]]);
+    await scene.run(2000);
+    assert(!await isDue());
+    await scene.run(3000);
+    assert(await isDue());
+  }));
+
+Deno.test("a deadline that was set by the slower of two clocks is exact once a third is known", () =>
+  withScene({ offsetsMs: [-20_000] }, async (scene) => {
+    await restartTwo(scene, MINUTE_MS);
+    const atMs = scene.wallMs + 5000;
+    await scene.call("SET", "absolute", 1, "PXAT", atMs);
+    await scene.start([scene.cluster.nodes[2]]);
+    await scene.assertLife(["absolute"], atMs - scene.wallMs);
+  }));
+
+for (const offsetMs of [-5000, 5000]) {
+  Deno.test(`restarts beside a clock that is off by ${offsetMs} ms do not add up a lag`, () =>
+    withScene({ offsetsMs: [offsetMs] }, async (scene) => {
+      const endMs = scene.wallMs + 4 * MINUTE_MS;
+      await scene.call("SET", "relative", 1, "PX", 4 * MINUTE_MS);
+      for (let round = 0; round < 4; round++) {
+        await restartTwo(scene, 40_000);
+        await scene.call("SET", `session${round}`, 1, "EX", 86_400);
+        if (round % 2 === 1) await restartTwo(scene, 15_000);
+        await scene.start([scene.cluster.nodes[2]]);
+      }
+      await scene.call("SET", "absolute", 1, "PXAT", scene.wallMs + 1000);
+      await scene.assertLife(["absolute"], 990);
+      await scene.assertLife(["relative"], endMs - scene.wallMs, Math.max(0, -offsetMs) + 400);
+    }));
+}
+
+Deno.test("a slow clock that turns fast during a lag ends no TTL early", () =>
+  withScene({ offsetsMs: [-5000] }, async (scene) => {
+    await restartTwo(scene, 40_000);
+    const endMs = scene.wallMs + 45_000;
+    await scene.call("SET", "relative", 1, "PX", 45_000);
+    scene.cluster.nodes[0].jumpWall(5000);
+    await restartTwo(scene, 40_000);
+    await scene.assertLife(["relative"], endMs - scene.wallMs, 5400);
+  }));
+
+for (const [ttl, termMs, lateMsMax] of [[40, 18_000, 2 * 5000], [6, 1500, 6000]]) {
+  Deno.test(`an idle lock of ${ttl} s ends although its leader changes every ${termMs} ms`, () =>
+    withScene({}, async (scene) => {
+      const { cluster } = scene;
+      const endMs = scene.wallMs + ttl * 1000;
+      assert(await scene.tryLock(ttl));
+      const isHeld = () => scene.leader.process.running.node.hosting.data(1).data.store.hasLeases;
+      for (let changeMs = scene.wallMs + termMs; isHeld(); await scene.run(50)) {
+        assert(scene.wallMs < endMs + lateMsMax, "the lock is overdue");
+        if (scene.wallMs < changeMs) continue;
+        const to = scene.live.find((node) => node !== scene.leader).name;
+        await cluster.post(scene.leader, "/cluster/transfer", { partition: 1, to });
+        await cluster.until("a leader", 5000, () => scene.leader !== undefined);
+        changeMs += termMs;
+      }
+      assert(scene.wallMs >= endMs, "the lock has ended early");
+    }));
+}

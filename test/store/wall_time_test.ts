@@ -1,0 +1,58 @@
+// Tests how a partition converts Unix deadlines, and when its offset from the wall clock changes.
+
+import { assert, assertEquals } from "@std/assert";
+import { Level, readEntryLevel } from "../../src/base/levels.ts";
+import { encodeEnvelope } from "../../src/store/mod.ts";
+import { expireAtWallTime } from "../../src/store/wall_time.ts";
+import { prepareOf, putOf, txn } from "./builders.ts";
+import { Driver } from "./support.ts";
+
+function offsetCommand(offset) {
+  const wall = {
+    aheadMs: 0,
+    behindMs: 0,
+    slowestClockId: 7,
+    slowestLagMs: 3,
+    stepMs: 0,
+    ...offset,
+  };
+  return { kind: "clockLag", lagMs: 0, isExact: true, wall };
+}
+
+function putUntil(wallMs, level = Level.Progress) {
+  return txn([{ ...putOf("k"), expiry: expireAtWallTime(wallMs, level) }]);
+}
+
+Deno.test("a Unix deadline is converted by the logged offset, which a snapshot keeps", () => {
+  const rows = [
+    [{ aheadMs: 500 }, 1000, 1500],
+    [{ behindMs: 300 }, 1000, 700],
+    [{ behindMs: 3000 }, 1000, undefined],
+    [{ aheadMs: 500 }, Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER],
+  ];
+  for (const [offset, wallMs, expectedMs] of rows) {
+    const driver = new Driver(Level.Progress);
+    driver.apply(offsetCommand(offset));
+    driver.reload();
+    driver.apply(putUntil(wallMs));
+    assertEquals(driver.store.get("k")?.expiresAtMs, expectedMs);
+  }
+});
+
+Deno.test("only the entries that use the offset need level Progress", () => {
+  const levelOf = (command) => readEntryLevel(encodeEnvelope({ timeMs: 0, command }));
+  for (const command of [offsetCommand(), putUntil(1), prepareOf(1, putUntil(1))]) {
+    assertEquals(levelOf(command), Level.Progress);
+  }
+  assert(levelOf(putUntil(1, Level.Unattended)) <= Level.Unattended);
+  assert(levelOf({ kind: "clockLag", lagMs: 1, isExact: true }) <= Level.Unattended);
+});
+
+Deno.test("the offset stays while a Unix deadline is prepared, but not for other parts", () => {
+  for (const [part, offsetMs] of [[putUntil(1000), 0], [txn([putOf("k")]), 500]]) {
+    const driver = new Driver(Level.Progress);
+    driver.apply(prepareOf(1, part));
+    driver.apply(offsetCommand({ aheadMs: 500 }));
+    assertEquals(driver.store.wallOffsetMs, offsetMs);
+  }
+});

@@ -20,12 +20,17 @@ interface Held {
 }
 
 /** Starts a fake node with the given replicas. Each holds one key, the node's name. */
-function survivor(name: string, held: Readonly<Record<number, Held>>, addresses: string[]) {
+function survivor(
+  name: string,
+  held: Readonly<Record<number, Held>>,
+  addresses: string[],
+  edit = (view) => view,
+) {
   const requested: string[] = [];
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, (request) => {
     const { pathname, search } = new URL(request.url);
     const partition = Number(/partitions\/(\d+)\/copy/.exec(pathname)?.[1]);
-    if (held[partition] === undefined) return Response.json(viewOf(name, held, addresses));
+    if (held[partition] === undefined) return Response.json(edit(viewOf(name, held, addresses)));
     requested.push(`${partition}${search.includes("leaderless=true") ? " leaderless" : ""}`);
     const store = new Store();
     const put = { kind: "put", key: name, value: new Uint8Array(1), contentType: "a/b" } as const;
@@ -116,4 +121,28 @@ Deno.test("recover stops at a damaged value, and --skip-damaged restores all oth
   assertMatch(err, /left out with a damaged value: bad\n.*lacks 1 keys/);
   assertEquals([code, [...seen(target).keys()]], [1, ["n1"]]);
   assertMatch((await run(["verify", file])).err, /left out with a damaged value: bad/);
+});
+
+Deno.test("recover leaves out and names the absent members without replicas, and ignores a stranger", async () => {
+  using folder = new Folder();
+  const addresses: string[] = [];
+  const withReplicas = (view) => ({
+    ...view,
+    members: view.members.map((member, i) => ({ ...member, replicas: i % 2 === 0 ? 4 : 0 })),
+  });
+  const first = survivor("n1", { 1: { term: 1, index: 1 } }, addresses, withReplicas);
+  // A node of another cluster has the address of n2.
+  const stranger = survivor("x", { 1: { term: 9, index: 9 } }, addresses, (view) => (
+    { ...view, clusterId: "d".repeat(32) }
+  ));
+  await using _first = first.server;
+  await using _stranger = stranger.server;
+  addresses.push(first.address, stranger.address);
+  const recover = (...flags) =>
+    run(["recover", folder.file("left.kvb"), "--force", "-e", first.address, "--lost", ...flags]);
+  assertMatch((await recover("n3")).err, /n5 is unreachable/);
+  const { code, out, err } = await recover("n3,n5");
+  assertEquals(code, 0, err);
+  assertMatch(out, /partition 1: from n1.*left out: n2, n4,/s);
+  assertEquals(JSON.parse((await recover("n2,n3,n5", "-o", "json")).out).leftOut, ["n4"]);
 });

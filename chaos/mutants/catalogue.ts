@@ -15,6 +15,7 @@ import { CLIENT_CACHE_MUTANTS } from "./catalogue/client_cache.ts";
 import { DATA_MUTANTS } from "./catalogue/data.ts";
 import { ELECTION_MUTANTS } from "./catalogue/election.ts";
 import { GUARANTEE_MUTANTS } from "./catalogue/guarantees.ts";
+import { IDENTITY_MUTANTS } from "./catalogue/identity.ts";
 import { INPUT_MUTANTS } from "./catalogue/inputs.ts";
 import { LEASE_MUTANTS } from "./catalogue/leases.ts";
 import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
@@ -57,6 +58,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
   ...DISK_SPACE_MUTANTS,
   ...PARTITION_MUTANTS,
+  ...IDENTITY_MUTANTS,
   ...DATA_MUTANTS,
   ...COLD_TIER_MUTANTS,
   ...REPAIR_MUTANTS,

@@ -31,6 +31,26 @@ function settledVoters(node: TestNode, count: number): Promise<string[]> {
   });
 }
 
+Deno.test("a wiped founder that has both --initial and --join rejoins its cluster", async () => {
+  await using cluster = TestCluster.start({ nodes: 1 });
+  const [founder] = cluster.nodes;
+  const seed = cluster.join("n2", founder);
+  cluster.join("n3", founder);
+  await cluster.ready();
+  await settledVoters(seed, 3);
+  assertEquals(await put(seed, "owner", "first"), 201);
+  await until("the founder is safe to stop", MOVE_TIMEOUT_MS, async () => {
+    const response = await fetch(`http://${founder.http}/health/stoppable`);
+    await response.body?.cancel();
+    return response.ok;
+  });
+  await cluster.kill(founder);
+  Deno.removeSync(founder.dataDir, { recursive: true });
+  cluster.spawn(founder, ["--initial", `n1=${founder.peer}`, "--join", seed.peer]);
+  await cluster.ready();
+  assertEquals(await get(founder, "owner"), "first");
+});
+
 Deno.test("a wiped node rejoins with a new node ID and regains its replicas", async () => {
   await using cluster = TestCluster.start({ nodes: 3 });
   await cluster.ready();

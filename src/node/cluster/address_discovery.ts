@@ -14,13 +14,15 @@ import {
   sameDetails,
 } from "../../partition/mod.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../transport/mod.ts";
+import type { NodeConfig } from "../config.ts";
 import { sendControlRequest } from "./bootstrap.ts";
 import type { ControlResponse } from "./control_messages.ts";
-import { displaceDeadMembers, type DisplacementDeps } from "./displacement.ts";
+import { type DisplacementDeps, hasReleasedAddress, releaseAddresses } from "./displacement.ts";
 import type { Liveness } from "./liveness.ts";
 import type { NodeMetadataStore } from "./node_metadata.ts";
 
 export interface MembershipDeps extends DisplacementDeps {
+  readonly config: NodeConfig;
   readonly details: MemberDetails;
   readonly metadata: NodeMetadataStore;
   readonly liveness: Liveness;
@@ -87,6 +89,22 @@ export async function findDuplicateProcess(
 }
 
 /**
+ * Announces this node at its start, and again whenever the map shows that it has lost an address,
+ * which can happen while it is cut off.
+ */
+export async function keepAnnouncing(
+  deps: MembershipDeps,
+  seeds: readonly Address[],
+): Promise<void> {
+  await announce(deps, seeds);
+  while (!deps.stopping.aborted) {
+    await sleep(deps.clock, CHECK_INTERVAL_MS_MAX);
+    const member = deps.topology.member(deps.nodeId);
+    if (member !== undefined && hasReleasedAddress(member)) await announce(deps, seeds);
+  }
+}
+
+/**
  * Proposes this node's addresses to the meta group, even if the local map already has them, because
  * that map may be out of date. Repeats the announcement once if the map differs shortly afterwards.
  * It stops there because two processes with one ID would otherwise overwrite each other
@@ -110,8 +128,7 @@ export async function announce(deps: MembershipDeps, seeds: readonly Address[]):
         if (++announcements === 2) return;
         pauseMs = SETTLED_MS;
       } else if (!("outcome" in result)) {
-        pauseMs = REFUSED_INTERVAL_MS;
-        await displaceDeadMembers(deps, { ask: "moved", nodeId, details });
+        if (!await releaseAddresses(deps, nodeId, details)) pauseMs = REFUSED_INTERVAL_MS;
         if (result.detail !== lastRejection) {
           lastRejection = result.detail;
           deps.log.log("warn", "the cluster rejected this node's addresses", {
@@ -157,13 +174,12 @@ export function hearsMetaLeader({ metadata, leaders, transport }: MembershipDeps
 
 /**
  * Handles a member's announcement: dials the new address immediately and proposes it to the meta
- * group. A dead member that has the address is removed, so that a later announcement succeeds.
+ * group. A dead member that has the address loses it, so that a later announcement succeeds.
  */
 export async function takeAnnouncement(
   deps: MembershipDeps,
   nodeId: NodeId,
   details: MemberDetails,
-  passedOn?: true,
 ): Promise<ControlResponse> {
   if (deps.topology.member(nodeId) === undefined) {
     return { ok: false, reason: `node ${nodeId} is not a member` };
@@ -172,8 +188,7 @@ export async function takeAnnouncement(
   const command = { kind: "updateMember", nodeId, details } as const;
   const result = await deps.metaProposals.propose(command, RELAY_TIMEOUT_MS);
   if (result.ok) return { ok: true };
-  const claim = { ask: "moved", nodeId, details, ...passedOn && { passedOn } } as const;
-  if (!("outcome" in result)) await displaceDeadMembers(deps, claim);
+  if (!("outcome" in result)) await releaseAddresses(deps, nodeId, details);
   return { ok: false, reason: result.detail };
 }
 

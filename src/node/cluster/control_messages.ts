@@ -31,6 +31,7 @@ export type ControlRequest =
     readonly ask: "moved";
     readonly nodeId: NodeId;
     readonly details: MemberDetails;
+    /** Set only by 0.5.0, and ignored. */
     readonly passedOn?: true;
   }
   /** Requests the cluster map that the node has applied. */
@@ -50,6 +51,8 @@ export interface ControlResponse {
   readonly ok: boolean;
   readonly reason?: string;
   readonly identity?: Identity;
+  /** The identity of an initial node that may be admitted to a cluster, but must not found one. */
+  readonly joiner?: Identity;
   readonly clusterId?: string;
   /** The cluster map, encoded by `partition/map_codec.ts`. */
   readonly map?: string;

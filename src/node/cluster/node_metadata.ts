@@ -1,14 +1,16 @@
 // The node's durable metadata: its ID, its start count and its cluster. The record is stored in the
 // WAL, so it has the same durability and checksums as the Raft logs. Its property names are the
-// stored format.
+// stored format. A second record holds a cluster map that the node's meta replica does not have.
 
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { utf8Bytes, utf8TextOrUndefined } from "../../base/bytes.ts";
+import { type ClusterMap, decodeMap, encodeMap } from "../../partition/mod.ts";
 import type { Recovered, Wal } from "../../wal/mod.ts";
 
-/** Type tag of this record among the WAL's node records. */
+/** Type tags among the WAL's node records. Earlier releases keep a record of an unknown kind. */
 const NODE_RECORD_KIND = 1;
+const MAP_RECORD_KIND = 2;
 const FORMAT_VERSION = 1;
 /**
  * Amount by which the boot nonce jumps after data loss. It exceeds any plausible backward step of a
@@ -46,6 +48,8 @@ export interface NodeMetadata {
 export class NodeMetadataStore {
   readonly #wal: Pick<Wal, "putNodeRecord" | "flush">;
   #record: NodeMetadata;
+  #storedMap: ClusterMap | undefined;
+  #isStoringMap = false;
 
   private constructor(wal: Pick<Wal, "putNodeRecord" | "flush">, record: NodeMetadata) {
     this.#wal = wal;
@@ -67,12 +71,31 @@ export class NodeMetadataStore {
       boots: (known?.boots ?? 0) + 1,
       bootNonce: Math.max((known?.bootNonce ?? 0) + 1, Math.floor(wallMs) + losses * LOSS_LEAP_MS),
     });
+    const map = nodeRecords.get(MAP_RECORD_KIND);
+    if (map !== undefined && map.length > 0) metadata.#storedMap = decodeMap(map);
     await metadata.save(metadata.#record);
     return metadata;
   }
 
   get record(): NodeMetadata {
     return this.#record;
+  }
+
+  get storedMap(): ClusterMap | undefined {
+    return this.#storedMap;
+  }
+
+  /**
+   * Replaces or deletes the stored map. Does nothing while the previous write is in flight, so that
+   * maps do not pile up behind a stalled disk. The caller repeats the call periodically.
+   */
+  storeMap(map: ClusterMap | undefined): void {
+    if (this.#isStoringMap || map?.epoch === this.#storedMap?.epoch) return;
+    this.#isStoringMap = true;
+    this.#storedMap = map;
+    const bytes = map === undefined ? new Uint8Array() : encodeMap(map);
+    this.#wal.putNodeRecord(MAP_RECORD_KIND, bytes, () => this.#isStoringMap = false);
+    this.#wal.flush();
   }
 
   /** Replaces the record, and resolves once it is durable. */

@@ -425,6 +425,7 @@ export interface WireControlResponse {
     genesis?: string;
     bootNonce?: number;
   };
+  joiner?: WireControlResponse["identity"];
   clusterId?: string;
   map?: string;
   assignedZone?: string;

@@ -3,6 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { adoptGenesis, bootstrap } from "../../../src/node/cluster/bootstrap.ts";
+import { Founding } from "../../../src/node/cluster/founding.ts";
 import { decodeGenesis, encodeGenesis } from "../../../src/partition/mod.ts";
 import { A, CLUSTER_ID, createDetails, createLevelLog, toNodeId } from "../fake_members.ts";
 import { createVirtualTime } from "../job_harness.ts";
@@ -36,8 +37,11 @@ function start(name, respond, record = {}) {
   const stopping = { aborted: false };
   const foreign = [];
   const random = { float: () => 0, bytes: (length) => new Uint8Array(length).fill(0x11) };
+  const initial = [..."abc"].map(createDetails);
+  const config = { name, initial, join: [], partitions: 2, replication: 3 };
   const result = bootstrap({
-    config: { name, initial: [..."abc"].map(createDetails), partitions: 2, replication: 3 },
+    config,
+    founding: new Founding(config),
     platform: { clock, log, random },
     details: createDetails(name),
     metadata,
@@ -89,7 +93,7 @@ Deno.test("a node that finds a cluster without itself is told to join it", async
       respondWith({ clusterId: CLUSTER_ID, genesis }),
     );
     assertEquals([await finish(), metadata.saved], [undefined, []]);
-    assertEquals(foreign, [[reason, ["b:1", "c:1"]]]);
+    assertEquals(foreign, [[reason]]);
   }
 });
 

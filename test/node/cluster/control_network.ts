@@ -24,6 +24,7 @@ export function createMetadata(record) {
   const metadata = {
     record,
     saved: [],
+    storeMap() {},
     save: (next) => Promise.resolve(metadata.saved.push(metadata.record = next)),
   };
   return metadata;

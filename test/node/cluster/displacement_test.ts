@@ -1,8 +1,8 @@
-// Tests which members are removed for a node that needs their name, address or place.
+// Tests what becomes of the members whose name, address or place another node needs.
 
 import { assertEquals } from "@std/assert";
 import { MEMBERS_MAX, READ_REPLICAS_MAX } from "../../../src/base/limits.ts";
-import { displaceDeadMembers } from "../../../src/node/cluster/displacement.ts";
+import { displaceDeadMembers, releaseAddresses } from "../../../src/node/cluster/displacement.ts";
 import {
   A,
   B,
@@ -20,7 +20,10 @@ const createExtras = (count, changes = {}) =>
     { nodeId: `x${i}`, ...createDetails(`x${i}`), state: "active", ...changes }
   ));
 
-/** Returns whom the leader a removes. `dead` starts with the member that died first. */
+/**
+ * Returns whom the leader a removes, and the addresses that it leaves to the members that it
+ * updates. `dead` starts with the member that died first.
+ */
 async function listRemoved(
   { voters = "abcde", extras = [], dead = [], down = [], details = {}, ask = "join" },
 ) {
@@ -33,17 +36,23 @@ async function listRemoved(
     leaders: { metaLeader: () => A },
     downtimes: createDowntimes([...down, ...dead], dead),
     transport: { isConnected: (nodeId) => !dead.includes(nodeId) && !down.includes(nodeId) },
-    metaProposals: { propose: ({ nodeId }) => removed.push(nodeId) },
+    metaProposals: {
+      propose: ({ nodeId, details }) =>
+        removed.push(details === undefined ? nodeId : [details.peer, details.http]),
+    },
   };
   const claim = { ask, nodeId: "new", details: { ...createDetails("new"), ...details } };
-  await displaceDeadMembers(deps, claim);
+  if (ask === "join") await displaceDeadMembers(deps, claim);
+  else await releaseAddresses(deps, claim.nodeId, claim.details);
   return removed;
 }
 
-Deno.test("members are removed for their name and addresses only if all of them are dead", async () => {
+Deno.test("members lose their name or an address only if all of them are dead", async () => {
   const details = { name: "b", http: "c:80" };
-  assertEquals(await listRemoved({ details, dead: [B, C] }), [B, C]);
-  assertEquals(await listRemoved({ details, dead: [B, C], ask: "moved" }), [B, C]);
+  const released = ["c:1", `${C}.invalid:1`];
+  assertEquals(await listRemoved({ details, dead: [B, C] }), [released, B]);
+  assertEquals(await listRemoved({ details, dead: [B, C], ask: "moved" }), [released]);
+  assertEquals(await listRemoved({ details, down: [C], ask: "moved" }), []);
   assertEquals(await listRemoved({ details, dead: [B], down: [C] }), []);
   assertEquals(await listRemoved({ details, dead: [B] }), []);
   assertEquals(await listRemoved({ details: { name: "a", peer: "a:1" } }), []);
@@ -51,7 +60,7 @@ Deno.test("members are removed for their name and addresses only if all of them 
 
 Deno.test("a dead member stays if a partition can only wait for its return", async () => {
   for (const voters of ["b", "abc"]) {
-    assertEquals(await listRemoved({ voters, details: { peer: "b:1" }, dead: [B, C] }), []);
+    assertEquals(await listRemoved({ voters, details: { name: "b" }, dead: [B, C] }), []);
   }
 });
 

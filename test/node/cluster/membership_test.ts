@@ -39,7 +39,9 @@ function createMapResponse(changes) {
 }
 
 /** Creates the membership of node a, which leads the meta group unless `state` says otherwise. */
-function createMembership({ map = createMap(), clusterId = CLUSTER_ID, role, respond } = {}) {
+function createMembership(
+  { map = createMap(), clusterId = CLUSTER_ID, role, respond, initial = [] } = {},
+) {
   const { scheduler, clock } = createVirtualTime();
   const { log, lines } = createLevelLog();
   const network = createControlNetwork(clock, respond ?? (() => {}));
@@ -48,6 +50,7 @@ function createMembership({ map = createMap(), clusterId = CLUSTER_ID, role, res
   const deps = {
     clock,
     log,
+    config: { name: "a", initial, join: ["seed:1"] },
     details: { ...createDetails("a"), ...role && { role } },
     metadata: createMetadata({ nodeId: A, clusterId, bootNonce: 7 }),
     topology: createTopology(map ?? undefined),
@@ -86,6 +89,20 @@ Deno.test("a node outside a cluster has no map and admits nobody", async () => {
   const { ask } = createMembership(NEW);
   assertEquals(await ask({ ask: "map" }), refused("this node does not have the cluster map yet"));
   assertEquals(await ask({ ask: "join" }), refused("the seed node does not belong to a cluster"));
+});
+
+Deno.test("a node that is joining a cluster takes no part in founding another", async () => {
+  const { ask, membership } = createMembership({ ...NEW, initial: [createDetails("a")] });
+  const listFields = async () => Object.keys(await ask({ ask: "identity" }));
+  assertEquals(await listFields(), ["ok", "joiner"]);
+  membership.founding.stage = "founding";
+  assertEquals(await listFields(), ["ok", "identity"]);
+  membership.founding.stage = "joining";
+  assertEquals(await listFields(), ["ok", "joiner"]);
+  for (const node of [{ ask }, createMembership(NEW)]) {
+    const response = await node.ask({ ask: "genesis", genesis: "{}" });
+    assertEquals(response, refused("this node is joining an existing cluster"));
+  }
 });
 
 Deno.test("a node adopts a map only of its own cluster, or of its first", async () => {

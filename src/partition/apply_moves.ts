@@ -23,6 +23,7 @@ import {
   type ReplicaRef,
   REPLICATION_MAX,
 } from "./map.ts";
+import { isUntouched } from "./reconcile.ts";
 import { changed, type MetaOutcome, rejected, UNCHANGED } from "./result.ts";
 
 export function beginMove(map: ClusterMap, epoch: LogIndex, command: BeginMove): MetaOutcome {
@@ -237,12 +238,6 @@ function recordProgress(entry: PartitionEntry, conf: RecordConfiguration): Parti
     : { ...entry, confIndex: conf.confIndex };
   if (move === undefined || move.phase === "promoted" || isUntouched(move, conf)) return noted;
   return { ...noted, move: { ...move, phase: "promoted" } };
-}
-
-/** Returns true if the move has not changed the incoming voters yet. */
-function isUntouched(move: Move, conf: RecordConfiguration): boolean {
-  return !move.adding.some((ref) => conf.voters.includes(ref.replicaId)) &&
-    [...move.removing, ...move.demoting].every((ref) => conf.voters.includes(ref.replicaId));
 }
 
 function completeMove(

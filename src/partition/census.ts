@@ -17,7 +17,7 @@ import {
   listVotingNodes,
   type Member,
 } from "./map.ts";
-import type { ClusterStatus } from "./status.ts";
+import { type ClusterStatus, isAbsent } from "./status.ts";
 
 /** What the members allow for one group. */
 export interface Quota {
@@ -53,9 +53,9 @@ export class Census {
     return state === "leaving" && this.isAbsent(nodeId);
   }
 
-  /** Returns whether the member is unreachable, which includes the dead members. */
+  /** Returns whether the member is down, which includes the dead members. */
   isAbsent(nodeId: NodeId): boolean {
-    return this.#status.down.has(nodeId) || this.#status.dead.has(nodeId);
+    return isAbsent(this.#status, nodeId);
   }
 
   /** Returns the quota of a group whose voters are on the nodes `voters`. */

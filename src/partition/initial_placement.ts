@@ -9,7 +9,12 @@ import type { MemberDetails } from "./map.ts";
 type Candidate = MemberDetails & { readonly nodeId: NodeId };
 
 /** Step costs for a new cluster, in which no move copies data. */
-const NO_DATA: StepRules = { cost: () => "planned", left: () => false, moved: () => {} };
+const NO_DATA: StepRules = {
+  cost: () => "planned",
+  left: () => false,
+  allows: () => true,
+  moved: () => {},
+};
 
 function buildPlacementModel(members: readonly Candidate[]): PlacementModel {
   return new PlacementModel(

@@ -1,14 +1,15 @@
 // Admission control for replica moves. Limits how many planned steps run concurrently, and checks
 // whether an operator's drain or move request is safe. All functions are pure.
 
-import type { NodeId } from "../base/ids.ts";
+import type { NodeId, PartitionId } from "../base/ids.ts";
 import { Capacity } from "./capacity.ts";
 import { Census } from "./census.ts";
 import type { BeginMove } from "./commands.ts";
-import type { ClusterMap, ReplicaRef } from "./map.ts";
+import { type ClusterMap, intendedVoters, type ReplicaRef } from "./map.ts";
 import { applyCommand } from "./meta_machine.ts";
-import { planMoves, type PlannedStep, type StepReason } from "./plan.ts";
-import { type ClusterStatus, isDamaged } from "./status.ts";
+import { bypassesRepair } from "./optional_steps.ts";
+import { listImpossibleMoves, type PlannedStep, type StepReason } from "./plan.ts";
+import { canAgree, type ClusterStatus, isAbsent, isWorking } from "./status.ts";
 
 /**
  * Returns the reason that a member cannot be drained now, or undefined if it can. It may be the
@@ -27,7 +28,7 @@ export function drainBlocker(
   const after = outcome.kind === "map" ? outcome.map : map;
   // A lost host makes moves wait, which must not keep the operator from removing any member.
   const members = after.members.map((member) => ({ ...member, host: undefined }));
-  const { blocked } = planMoves({ ...after, members }, status, capacity);
+  const blocked = listImpossibleMoves({ ...after, members }, status, capacity);
   const first = blocked.find(({ partition }) =>
     map.partitions[partition].replicas.some((ref) => ref.nodeId === nodeId)
   );
@@ -39,7 +40,7 @@ export function drainBlocker(
 /**
  * Returns the reason that an operator's move must not start, or undefined if it may. The command
  * may be invalid, a destination may be down or lack memory, the current or resulting voters may
- * lack a live quorum, or one host may get a majority.
+ * lack a live quorum, another voter may need repair first, or one host may get a majority.
  */
 export function moveBlocker(
   map: ClusterMap,
@@ -51,23 +52,25 @@ export function moveBlocker(
   if (outcome.kind === "refused") return outcome.detail;
   const nameOf = (nodeId: NodeId) =>
     map.members.find((member) => member.nodeId === nodeId)?.name ?? nodeId;
-  const isDown = (nodeId: NodeId) => status.down.has(nodeId) || status.dead.has(nodeId);
-  const unreachable = command.add.find(isDown);
+  const unreachable = command.add.find((nodeId) => isAbsent(status, nodeId));
   if (unreachable !== undefined) return `${nameOf(unreachable)} is unreachable`;
   const entry = map.partitions[command.partition];
   const small = map.members.find(({ nodeId }) =>
     command.add.includes(nodeId) && capacity.neededBytes(entry, nodeId) > capacity.roomBytes(nodeId)
   );
   if (small !== undefined) return capacity.describeLack(entry, small);
-  const isLive = (ref: ReplicaRef) =>
-    !isDown(ref.nodeId) && !isDamaged(status, command.partition, ref.replicaId);
-  if (2 * entry.replicas.filter(isLive).length <= entry.replicas.length) {
+  const isLive = (ref: ReplicaRef) => isWorking(entry, status, ref);
+  if (!canAgree(entry, status, entry.replicas)) {
     return "too few of the partition's replicas are alive to agree on a change";
   }
   const staying = entry.replicas.filter((ref) => !command.remove.includes(ref.replicaId));
   const live = staying.filter(isLive).length + command.add.length;
   if (2 * live <= staying.length + command.add.length) {
     return "too few of the replicas that would remain are alive";
+  }
+  if (bypassesRepair(entry, status, entry.replicas.filter((ref) => !staying.includes(ref)))) {
+    const { nodeId } = staying.find((ref) => !isLive(ref))!;
+    return `the replica on ${nameOf(nodeId)} does not work: move it first, or wait for its repair`;
   }
   const onNodes = (refs: readonly ReplicaRef[], added: readonly NodeId[] = []) =>
     map.members.filter(({ nodeId }) =>
@@ -77,6 +80,20 @@ export function moveBlocker(
   return hostRule.findBlocker(onNodes(entry.replicas), onNodes(staying, command.add));
 }
 
+/**
+ * Returns the partitions whose move can only wait, because a new replica is down, or the voters
+ * before or after the move lack a majority.
+ */
+export function listWaitingMoves(map: ClusterMap, status: ClusterStatus): PartitionId[] {
+  return map.partitions.filter((entry) => {
+    const { move, replicas } = entry;
+    if (move === undefined) return false;
+    return move.adding.some(({ nodeId }) => isAbsent(status, nodeId)) ||
+      [replicas, intendedVoters(entry)].some((voters) => !canAgree(entry, status, voters));
+  }).map(({ partition }) => partition);
+}
+
+const NO_PARTITIONS: ReadonlySet<PartitionId> = new Set();
 const NO_NODES: ReadonlySet<NodeId> = new Set();
 
 /** Concurrency limits for moves. */
@@ -99,18 +116,20 @@ export function isLowPriority({ reason }: PlannedStep): boolean {
 /**
  * Returns the steps that may start within `limits`, in order, given the moves in progress.
  * Cancellations are always admitted. Low-priority steps may not add replicas to `resting` nodes.
+ * The moves of the partitions `waiting` copy nothing, and so count toward no limit.
  */
 export function admitSteps(
   map: ClusterMap,
   steps: readonly PlannedStep[],
   limits: MoveLimits,
   resting: ReadonlySet<NodeId> = NO_NODES,
+  waiting: ReadonlySet<PartitionId> = NO_PARTITIONS,
 ): PlannedStep[] {
   let moves = 0;
   const adding = new Map<NodeId, number>();
   const count = (nodeId: NodeId) => adding.set(nodeId, (adding.get(nodeId) ?? 0) + 1);
-  for (const { move } of map.partitions) {
-    if (move === undefined) continue;
+  for (const { partition, move } of map.partitions) {
+    if (move === undefined || waiting.has(partition)) continue;
     moves++;
     for (const ref of move.adding) count(ref.nodeId);
   }

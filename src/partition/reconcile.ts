@@ -5,9 +5,10 @@
 // a move at any point. A move has these steps:
 //
 // 1. Add the new replicas as learners and wait until they have caught up.
-// 2. Transfer leadership if the leader is being removed.
-// 3. Promote the new replicas and remove the old replicas in one configuration change.
-// 4. Report the final configuration to the meta group.
+// 2. Wait while the group lacks a voter that the move does not replace.
+// 3. Transfer leadership if the leader is being removed.
+// 4. Promote the new replicas and remove the old replicas in one configuration change.
+// 5. Report the final configuration to the meta group.
 //
 // Epoch fencing: every configuration change carries the epoch of the map that requested it, which
 // is persisted as `confEpoch` in the WAL and in snapshots. A leader whose map is older than
@@ -55,6 +56,10 @@ export interface ReplicaProgress {
   readonly matchIndex: LogIndex;
   /** Whether the replica has responded since the last quorum check. */
   readonly recentActive: boolean;
+  /** Whether the leader has no link to the replica's node. */
+  readonly isDisconnected?: boolean;
+  /** Whether the replica's node is short of disk space, which may be the reason for its move. */
+  readonly isDiskLow?: boolean;
 }
 
 /** State of a group as seen by its leader. */
@@ -165,13 +170,14 @@ export function nextStep(
   return null;
 }
 
-/**
- * Returns true if cancellation was requested and is still possible: no new replica is a voter yet,
- * and every departing voter is still a voter.
- */
+/** Returns true if cancellation was requested and is still possible. */
 function isCancellable(move: Move | undefined, conf: GroupConfiguration): boolean {
-  return move !== undefined && move.cancelEpoch !== undefined &&
-    !move.adding.some((ref) => conf.voters.includes(ref.replicaId)) &&
+  return move !== undefined && move.cancelEpoch !== undefined && isUntouched(move, conf);
+}
+
+/** Returns true if no new replica is a voter yet, and every departing voter is still a voter. */
+export function isUntouched(move: Move, conf: Pick<GroupConfiguration, "voters">): boolean {
+  return !move.adding.some((ref) => conf.voters.includes(ref.replicaId)) &&
     [...move.removing, ...move.demoting].every((ref) => conf.voters.includes(ref.replicaId));
 }
 
@@ -226,6 +232,11 @@ function moveStep(
     .filter((replicaId) => conf.voters.includes(replicaId) || conf.learners.includes(replicaId));
   if (promoting.length + leaving.length + removing.length === 0) return record(entry, conf);
 
+  const lacking = isUntouched(move, conf)
+    ? findBypassedVoter(entry, move, leaving, group)
+    : undefined;
+  if (lacking !== undefined) return wait(`replica ${lacking} must first return or be replaced`);
+
   if (leaving.includes(self)) {
     const transferee = bestTransferee(conf.voters.filter((id) => !leaving.includes(id)), group);
     if (transferee !== undefined) return { kind: "transfer", to: transferee };
@@ -250,6 +261,34 @@ function moveStep(
     ],
     epoch,
   });
+}
+
+/**
+ * Returns a staying voter that does not work, if all the `leaving` voters do (invariant:
+ * optional-steps-do-no-harm). The planner cancels such a move, but it learns of a failure later than
+ * the leader, and not at all while the meta group lacks a majority.
+ */
+function findBypassedVoter(
+  entry: PartitionEntry,
+  move: Move,
+  leaving: readonly ReplicaId[],
+  { self, configuration: conf, committedBefore = 0, progress }: GroupStatus,
+): ReplicaId | undefined {
+  // A voter that has stored the move's last entry in this log has taken a write since it began.
+  const moveIndex = Math.max(conf.confIndex, isMeta(entry) ? move.beganEpoch : 0);
+  const hasStored = (replicaId: ReplicaId, index: LogIndex) => {
+    const replica = progress.get(replicaId);
+    return replica !== undefined && !replica.isDisconnected && replica.matchIndex >= index;
+  };
+  // The flag `recentActive` is briefly false after each quorum check, so it may only delay a move.
+  const isRepair = leaving.some((id) =>
+    progress.get(id)?.isDiskLow ||
+    id !== self && !hasStored(id, Math.max(moveIndex, committedBefore))
+  );
+  return isRepair ? undefined : conf.voters.find((id) =>
+    id !== self && !leaving.includes(id) &&
+    !(hasStored(id, moveIndex) && progress.get(id)!.recentActive)
+  );
 }
 
 /** Returns the voters after the move completes, ignoring any cancellation. */

@@ -149,8 +149,9 @@ const dataRows: Row[] = [
   ["caught up, under another leader", "+4 -2", { move: replace }, withLearner, { leader: 3 }],
   ["the leader is being removed", "transfer to 3", { move: replace }, withLearner, {
     leader: 2,
-    silent: [1],
+    lagging: [1],
   }],
+  ["a staying voter is silent", "wait", { move: replace }, withLearner, { leader: 2, silent: [1] }],
   ["joint", "wait", { move: replace }, joint],
   ["joint without auto-leave", "leaveJoint", { move: replace }, { ...joint, autoLeave: false }],
   ["final", "record", { move: replace }, confOf({ voters: [1, 3, 4] })],

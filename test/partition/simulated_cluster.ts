@@ -258,9 +258,10 @@ export class SimulatedCluster {
       commitIndex: 1_000_000,
       committedBefore: undefined,
       progress: new Map(ids.map((id) => [id, {
-        matchIndex: group.lagging.has(id) ? 0 : 1_000_000,
+        matchIndex: group.lagging.has(id) || this.damaged.get(partition)?.has(id) ? 0 : 1_000_000,
         // A damaged replica ignores Raft messages, so it appears inactive.
         recentActive: this.#votes(partition, id),
+        isDisconnected: !this.#alive(partition, id),
       }])),
     };
   }

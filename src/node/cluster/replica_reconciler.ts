@@ -2,18 +2,20 @@
 // the cluster map, one step at a time. Every step is idempotent, so a later leader continues where
 // this one stopped (invariant: map-is-desired-state).
 
-import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import type { LogIndex, PartitionId, ReplicaId } from "../../base/ids.ts";
 import {
   CATCH_UP_LAG_MS_MAX,
   encodeEpoch,
   type GroupStatus,
   type MetaCommand,
   nextStep,
+  type ReplicaProgress,
 } from "../../partition/mod.ts";
 import { type AnyConfChange, ConfChangeTransition, ConfChangeType } from "../../raft/mod.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { MetaProposals } from "../routing/meta_proposals.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import type { Liveness } from "./liveness.ts";
 
 /**
  * Time to wait for a proposed configuration change to be applied before the next step is computed.
@@ -26,6 +28,7 @@ const PROPOSAL_TIMEOUT_MS = 2000;
 
 interface GroupStepsDeps extends NodeDeps {
   readonly metaProposals: MetaProposals;
+  readonly liveness: Pick<Liveness, "isFull">;
 }
 
 interface StepInProgress {
@@ -144,8 +147,19 @@ export class ReplicaReconciler {
       progress: new Map(status.progress.map((progress) => [progress.id, {
         matchIndex: progress.match,
         recentActive: progress.recentActive,
+        ...this.#describeNode(replica.group, progress.id),
       }])),
     };
+  }
+
+  #describeNode(
+    partition: PartitionId,
+    replicaId: ReplicaId,
+  ): Pick<ReplicaProgress, "isDisconnected" | "isDiskLow"> {
+    const { liveness, topology, transport } = this.#deps;
+    const nodeId = topology.nodeOf(partition, replicaId);
+    if (nodeId === undefined) return {};
+    return { isDisconnected: !transport.isUsable(nodeId), isDiskLow: liveness.isFull(nodeId) };
   }
 
   /**

@@ -38,6 +38,8 @@ export interface ToleranceView {
   readonly tolerates: { readonly node: Margin; readonly host?: Margin; readonly zone?: Margin };
   readonly brokenLinks: readonly BrokenLinkView[];
   readonly stalledDisks: readonly string[];
+  /** Members whose disk has no room even for the log, and do not count. Absent if none has. */
+  readonly fullDisks?: readonly string[];
   /** Members that cannot keep up with a partition's log, and do not count. Absent if none is. */
   readonly slowFollowers?: readonly string[];
   /** The members at which requests wait for CPU time or memory, if there are any. */

@@ -10,7 +10,7 @@ import {
   voters,
 } from "./finding.ts";
 import type { DashboardView, MemberRow, PartitionRow } from "./view.ts";
-import { findLostZones } from "./partial_failures.ts";
+import { describeTolerance, findLostZones } from "./partial_failures.ts";
 import { bytes, counted, duration, list, partitionsText } from "./format.ts";
 
 /** Lag at which a replica is reported as catching up. Less is normal under load. */
@@ -247,6 +247,10 @@ export function fullDisks(view: DashboardView): Finding[] {
         counted(leads, "partition")
       } led there are rejected with “disk-full”. No data is lost and reads continue. Leadership is ` +
         "moving to nodes with free space. Free some space; recovery is automatic."
+      : view.tolerance?.fullDisks !== undefined
+      ? `A disk without room for the log counts as failed. ${
+        describeTolerance(view)
+      } Free some space; recovery is automatic.`
       : "Its partitions are led elsewhere, and all requests are served. Free some space; recovery is automatic.",
     members: names,
   }];

@@ -6,7 +6,8 @@ import type { Wal } from "../wal/mod.ts";
 import type { CpuPressure } from "./admission/cpu_pressure.ts";
 import { levelKnownBy, type NodeConfig } from "./config.ts";
 import type { ReportCollector } from "./report/report_collector.ts";
-import { LeaderDiscovery } from "./routing/leader_discovery.ts";
+import { reportDisk } from "./hosting/peer_disks.ts";
+import { LeaderDiscovery, readCondition } from "./routing/leader_discovery.ts";
 import { MetaProposals } from "./routing/meta_proposals.ts";
 import type { NodeDeps } from "./routing/node_deps.ts";
 import type { Router } from "./routing/router.ts";
@@ -23,6 +24,7 @@ import { Membership } from "./cluster/membership.ts";
 import type { MemoryPressureTracker } from "./cluster/memory_pressure.ts";
 import { MoveWatchdog } from "./cluster/move_watchdog.ts";
 import type { NodeMetadataStore } from "./cluster/node_metadata.ts";
+import { Outages } from "./cluster/outages.ts";
 import { Rebalancer } from "./cluster/rebalancer.ts";
 import { ReplicaReconciler } from "./cluster/replica_reconciler.ts";
 
@@ -55,14 +57,26 @@ export interface ClusterServices {
   readonly administration: Administration;
   readonly levels: FeatureLevelManager;
   readonly maintenance: Maintenance;
+  /** Returns whether this process has joined the cluster within `--dead-after`. */
+  readonly isNewMember: () => boolean;
 }
 
 export function createClusterServices(deps: ClusterDeps): ClusterServices {
   const { config } = deps;
   const metaProposals = new MetaProposals(deps);
   const transfers = new LeaderTransfers(deps);
-  const leaderDiscovery = new LeaderDiscovery(deps);
-  const health = new ClusterHealth({ ...deps, leaderDiscovery });
+  const isNewMember = createNewMemberCheck(deps);
+  const outages: Outages = new Outages({
+    ...deps,
+    deadAfterMs: config.deadAfterMs,
+    poll: (nodeId) => leaderDiscovery.poll(nodeId),
+    describeSelf: () => ({ ...readCondition(reportDisk(deps.wal)), isNew: isNewMember() }),
+  });
+  const leaderDiscovery = new LeaderDiscovery({
+    ...deps,
+    onCondition: (nodeId, condition) => outages.onCondition(nodeId, condition),
+  });
+  const health = new ClusterHealth({ ...deps, leaderDiscovery, outages });
   const watchdog = new MoveWatchdog({ ...deps, deadAfterMs: config.deadAfterMs });
   const membership = new Membership({ ...deps, metaProposals });
   return {
@@ -83,5 +97,12 @@ export function createClusterServices(deps: ClusterDeps): ClusterServices {
       metaProposals,
     }),
     maintenance: new Maintenance({ ...deps, health }),
+    isNewMember,
   };
+}
+
+/** Creates `isNewMember`. The founders are never new, because no machine is more proven. */
+function createNewMemberCheck({ clock, config, metadata }: ClusterDeps): () => boolean {
+  const untilMs = metadata.record.wasWhole ? -Infinity : clock.monotonicMs() + config.deadAfterMs;
+  return () => metadata.record.genesis === undefined && clock.monotonicMs() < untilMs;
 }

@@ -68,7 +68,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
     breaks: "stopping nodes that the check allows leaves every group writable",
     recipe: "deno test -A test/node/report/tolerance_test.ts",
     file: "src/node/report/tolerance.ts",
-    target: "!reports.get(ref.nodeId)!.diskStalled &&",
+    target: "!findReportedFault(reports, ref.nodeId) &&",
     replacement: "",
   },
   {

@@ -212,6 +212,9 @@ export const StatusSchema = z.object({
     z.object({ between: z.array(z.string()), isRelayed: z.boolean(), forMs: z.number() }),
   ),
   stalledDisks: z.array(z.string()),
+  fullDisks: z.array(z.string()).optional().describe(
+    "Members whose disk has no room even for the log.",
+  ),
   slowFollowers: z.array(z.string()).optional().describe(
     "Members that cannot keep up with a partition's log.",
   ),

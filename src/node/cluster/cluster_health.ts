@@ -1,6 +1,6 @@
 // Collects which members are unreachable, dead or constrained, and which replicas are damaged. Each
 // node builds its own view from its connections, gossip and damage reports. The meta group's leader
-// uses its view to plan repairs.
+// also knows which members can take a write, and uses its view to plan repairs.
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import { ALL_HEALTHY, type ClusterStatus, hasLostQuorum, lostVoters } from "../../partition/mod.ts";
@@ -9,6 +9,7 @@ import type { MemoryPressureTracker } from "./memory_pressure.ts";
 import type { Downtimes } from "./downtimes.ts";
 import type { LinkCosts } from "./link_costs.ts";
 import type { Liveness } from "./liveness.ts";
+import type { Outages } from "./outages.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between checks for partitions that have lost their quorum to damage. */
@@ -29,6 +30,7 @@ interface ClusterHealthDeps extends NodeDeps {
   readonly linkCosts: LinkCosts;
   readonly memoryUpdates: MemoryPressureTracker;
   readonly downtimes: Downtimes;
+  readonly outages: Outages;
 }
 
 export class ClusterHealth {
@@ -55,9 +57,15 @@ export class ClusterHealth {
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
     this.#deps.downtimes.update();
+    this.#deps.outages.update();
     if (nowMs < this.#nextLostMs) return;
     this.#nextLostMs = nowMs + LOST_INTERVAL_MS;
     this.#logLostQuorums(nowMs);
+  }
+
+  /** Whether `status` is complete enough to plan with. It is not just after an election. */
+  get isInformed(): boolean {
+    return this.#deps.outages.isInformed;
   }
 
   status(): ClusterStatus {
@@ -67,10 +75,13 @@ export class ClusterHealth {
     if (!hosting.isLoaded) return ALL_HEALTHY;
     downtimes.update();
     const members = topology.map.members.map(({ nodeId }) => nodeId);
+    const { down, dead, failing, unproven } = this.#deps.outages.judge();
     return {
       ...ALL_HEALTHY,
-      down: new Set(downtimes.listDown()),
-      dead: new Set(downtimes.listDead()),
+      down: new Set([...downtimes.listDown(), ...down]),
+      dead: new Set([...downtimes.listDead(), ...dead]),
+      failing: new Set(failing),
+      unproven: new Set(unproven),
       full: new Set(members.filter((nodeId) => liveness.isFull(nodeId))),
       slow: new Set(members.filter((nodeId) => leaderDiscovery.isSlow(nodeId))),
       linkCosts: this.#deps.linkCosts.lasting(),

@@ -4,8 +4,9 @@
 //
 // A move progresses when more of a snapshot has been sent than ever before, or when the lag is
 // lower than ever before. A transfer that keeps restarting, or a replica that is slower than the
-// writes, therefore counts as stalled. Writing and loading a snapshot show no progress, so the
-// timeout doubles with each move to a node that stalls, until one succeeds.
+// writes, therefore counts as stalled. The time in which the leader writes the snapshot does not
+// count. Loading it shows no progress, so the timeout doubles with each move to a node that stalls,
+// until one succeeds.
 //
 // A move that hangs for another reason, such as a lost quorum, is only reported.
 
@@ -25,6 +26,7 @@ export interface ProgressReport {
   readonly replicas: readonly {
     readonly partition: PartitionId;
     readonly behind?: Readonly<Record<NodeId, number>>;
+    readonly isPreparingSnapshot?: true;
   }[];
   readonly sends: readonly {
     readonly partition: PartitionId;
@@ -82,6 +84,11 @@ export class MoveWatchdog {
   listStalledNodes(): Set<NodeId> {
     const nowMs = this.#deps.clock.monotonicMs();
     return new Set(this.#stalls.keys().filter((id) => nowMs < this.#stalls.get(id)!.untilMs));
+  }
+
+  /** Returns the partitions whose move has long waited for its group. */
+  listHangingMoves(): PartitionId[] {
+    return [...this.#moves.keys().filter((partition) => this.#moves.get(partition)!.isHanging)];
   }
 
   /** Returns the moves that an operator should know of. */
@@ -148,13 +155,18 @@ export class MoveWatchdog {
     const { clock, topology } = this.#deps;
     const nowMs = clock.monotonicMs();
     for (const [partition, watched] of this.#moves) {
-      const { lagging, lag, sentBytes, isLeaderSending } = measure(reports, partition, watched);
+      const progress = measure(reports, partition, watched);
+      const { lagging, lag, sentBytes, isLeaderSending } = progress;
       const mayCancel = !watched.isStalled &&
         isCancellable(topology.map.partitions[partition].move);
       if (!mayCancel || lagging.length === 0) {
         this.#reportIfHanging(partition, watched, nowMs);
         watched.sinceMs = Math.max(watched.sinceMs, nowMs - CHECK_INTERVAL_MS);
         continue;
+      }
+      // The timeout is suspended, not restarted, so that ever new snapshots do not evade it.
+      if (progress.isPreparingSnapshot) {
+        watched.sinceMs = Math.min(nowMs, watched.sinceMs + nowMs - watched.waitingSinceMs);
       }
       watched.waitingSinceMs = nowMs;
       watched.isHanging = false;
@@ -226,6 +238,7 @@ interface Progress {
   readonly sentBytes: number;
   /** Whether the leader's node is sending a snapshot to any other node. */
   readonly isLeaderSending: boolean;
+  readonly isPreparingSnapshot: boolean;
 }
 
 function measure(
@@ -233,10 +246,10 @@ function measure(
   partition: PartitionId,
   { targets }: WatchedMove,
 ): Progress {
-  const findLags = (report: ProgressReport | undefined) =>
-    report?.replicas.find((replica) => replica.partition === partition)?.behind;
-  const leader = reports.find(findLags);
-  const [lags, sends] = [findLags(leader) ?? {}, leader?.sends ?? []];
+  const findReplica = (report: ProgressReport | undefined) =>
+    report?.replicas.find((replica) => replica.partition === partition);
+  const leader = reports.find((report) => findReplica(report)?.behind);
+  const [lags, sends] = [findReplica(leader)?.behind ?? {}, leader?.sends ?? []];
   const lagging = targets.filter((nodeId) => lags[nodeId] > 0);
   const own = sends.filter((send) => send.partition === partition && lagging.includes(send.to));
   return {
@@ -244,6 +257,7 @@ function measure(
     lag: lagging.reduce((sum, nodeId) => sum + lags[nodeId], 0),
     sentBytes: own.length === 0 ? -1 : own.reduce((sum, { sentBytes }) => sum + sentBytes, 0),
     isLeaderSending: sends.some(({ to }) => !lagging.includes(to)),
+    isPreparingSnapshot: findReplica(leader)?.isPreparingSnapshot === true,
   };
 }
 

@@ -10,19 +10,36 @@ const SLOWER_SHARE = 2 / 3;
 export interface DiskReport {
   readonly slowDisk?: true;
   readonly stalledDisk?: true;
+  /** Whether the disk has no room even for the log. Older versions omit it. */
+  readonly fullDisk?: true;
   /** Rate at which the disk was saturated recently, if it was. Older versions omit it. */
   readonly saturatedBytesPerSecond?: number;
 }
 
-export type OwnDisk = Pick<Wal, "diskSlow" | "diskStalled" | "saturatedBytesPerSecond">;
+export type OwnDisk = Pick<
+  Wal,
+  "diskSlow" | "diskStalled" | "diskFull" | "saturatedBytesPerSecond"
+>;
+
+/** The reason why a disk cannot take a write. */
+export type DiskFault = "stalled" | "full";
+
+/** Returns why a disk cannot take a write, if it cannot (invariant: only-working-voters-count). */
+export function findDiskFault(
+  isStalled: boolean | undefined,
+  isFull: boolean | undefined,
+): DiskFault | undefined {
+  return isStalled ? "stalled" : isFull ? "full" : undefined;
+}
 
 /** Returns the report that this node gives of its disk. */
 export function reportDisk(
-  { diskSlow, diskStalled, saturatedBytesPerSecond }: OwnDisk,
+  { diskSlow, diskStalled, diskFull, saturatedBytesPerSecond }: OwnDisk,
 ): DiskReport {
   return {
     ...(diskSlow || diskStalled ? { slowDisk: true } : {}),
     ...(diskStalled ? { stalledDisk: true } : {}),
+    ...(diskFull ? { fullDisk: true } : {}),
     ...(saturatedBytesPerSecond === undefined ? {} : { saturatedBytesPerSecond }),
   };
 }

@@ -277,6 +277,8 @@ export interface WireLeadsResponse {
   leads: number[];
   slowDisk?: true;
   stalledDisk?: true;
+  fullDisk?: true;
+  isNew?: true;
   saturatedBytesPerSecond?: number;
   /** Only version 0.3 sends and reads it. */
   traffic?: { requests: number; transactions: number };
@@ -296,6 +298,7 @@ interface WireReplicaReport {
   unapplied: number;
   behind?: Record<string, number>;
   slowFollowers?: string[];
+  isPreparingSnapshot?: true;
   keys?: number;
   dataBytes?: number;
   load?: { reads: number; writes: number; readBytes: number; writtenBytes: number };
@@ -365,6 +368,7 @@ export interface WireReportResponse {
   diskLow: boolean;
   diskSlow?: boolean;
   diskStalled?: boolean;
+  diskFull?: boolean;
   brokenLinks?: {
     nodeId: string;
     outbound: "direct" | "relayed" | "down";

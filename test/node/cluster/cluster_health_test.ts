@@ -36,6 +36,7 @@ function createHealth() {
     },
     leaderDiscovery: { isSlow: (id: string) => id === "b" },
     memoryUpdates: { isFull: (id: string) => id === "c" },
+    outages: { update() {}, judge: () => ({ down: [], dead: [], failing: [], unproven: [] }) },
     linkCosts: { lasting: () => new Map() },
   };
   const health = new ClusterHealth({ ...deps, downtimes: new Downtimes(deps) } as never);

@@ -33,7 +33,6 @@ function createRebalancer(map) {
     capacity: new Capacity(),
     metaLeader: A,
     leaders: new Map(map.partitions.slice(1).map(({ partition }) => [partition, A])),
-    disconnected: [],
     hasBacklog: false,
     result: undefined,
   };
@@ -46,14 +45,19 @@ function createRebalancer(map) {
     nodeId: A,
     topology,
     hosting: createHosting([meta]),
-    transport: { isConnected: (nodeId) => nodeId !== A && !state.disconnected.includes(nodeId) },
     cpuPressure: { canRelieve: () => !state.hasBacklog },
     leaders: { metaLeader: () => state.metaLeader, known: () => state.leaders },
     health: {
+      isInformed: true,
       status: () => state.status,
       forgetReplaced: () => note("forget"),
     },
-    watchdog: { reset() {}, check: () => [], listStalledNodes: () => new Set() },
+    watchdog: {
+      reset() {},
+      check: () => [],
+      listStalledNodes: () => new Set(),
+      listHangingMoves: () => [],
+    },
     transfers: { transfer: () => note("transfer") },
     metaProposals: {
       propose(command) {
@@ -105,13 +109,6 @@ Deno.test("a repair that no member has memory for is blocked and logged once", a
   assertEquals(rebalancer.plan.blocked.map(({ partition }) => partition), [1, 2]);
   const logged = listLogged("move.blocked").map(([level, { partition }]) => [level, partition]);
   assertEquals(logged, [["warn", 1], ["warn", 2]]);
-});
-
-Deno.test("a disconnected member that gossip has not confirmed as down still gets a repair", async () => {
-  const { state, proposed, tickUntil } = createRebalancer(createMap(["abc", "ab"]));
-  state.disconnected = [C];
-  await tickUntil(500);
-  assertEquals(proposed.map(({ add }) => add), [[C]]);
 });
 
 Deno.test("a leaving member is removed once it has no vote and no data, a read replica at once", async () => {

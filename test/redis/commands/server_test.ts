@@ -96,7 +96,8 @@ Deno.test("WAIT counts no follower before the node has a map", () => {
 });
 
 Deno.test("TIME and LASTSAVE report the wall clock, and BGSAVE succeeds at once", () => {
-  const context = { clock: { wallMs: () => 12_345.5 } };
+  const wallMs = () => 12_345.5;
+  const context = { clock: { wallMs }, service: { readWallMs: wallMs } };
   const answers = ["TIME", "LASTSAVE", "BGSAVE", "BGSAVE Schedule"]
     .map((request) => show(handle("respond", request, { context })));
   assertEquals(answers, [

@@ -248,6 +248,11 @@ export class Transport {
     return this.#outbound.get(nodeId)?.isUp ?? false;
   }
 
+  /** Like `isUp`, but false as soon as a ping is overdue, long before the link times out. */
+  isResponsive(nodeId: NodeId): boolean {
+    return this.#outbound.get(nodeId)?.isResponsive ?? false;
+  }
+
   /** Returns true if the inbound link from the peer is up. */
   isInboundUp(nodeId: NodeId): boolean {
     return this.#inbound.has(nodeId);

@@ -48,6 +48,19 @@ export class LeaderCache {
     return leader === 0 ? undefined : this.#deps.topology.nodeOf(partition, leader);
   }
 
+  /**
+   * Returns whether this node knows no leader of a data partition, or has lost contact with that
+   * leader or with a majority of the voters. A leader steps down only some time after such a loss.
+   */
+  seemsLeaderless(partition: PartitionId): boolean {
+    const { nodeId: own, topology, transport } = this.#deps;
+    const isHeard = (nodeId: NodeId) => nodeId === own || transport.isResponsive(nodeId);
+    const leader = this.leaderOf(partition);
+    if (leader === undefined || !isHeard(leader)) return true;
+    const { replicas } = topology.map.partitions[partition];
+    return 2 * replicas.filter(({ nodeId }) => isHeard(nodeId)).length <= replicas.length;
+  }
+
   /** Returns the local replica's vote that its leader is current, for a read that has begun. */
   castReadVote(partition: PartitionId): ReadVote | undefined {
     return this.#deps.hosting.data(partition)?.replica.castReadVote();

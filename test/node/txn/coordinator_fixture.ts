@@ -17,8 +17,13 @@ export function falseIn(partition) {
   return appliedAs({ kind: "txn", succeeded: false, revision: 7, results: [] }, partition);
 }
 
-/** Creates node a's coordinator. A key's first digit is its partition. */
-export function createCoordinator({ level = NEWEST_LEVEL, colocation, delegation } = {}) {
+/**
+ * Creates node a's coordinator. A key's first digit is its partition. Without `holdsReads`, every
+ * leader answers a read at once.
+ */
+export function createCoordinator(
+  { level = NEWEST_LEVEL, colocation, delegation, holdsReads } = {},
+) {
   const clock = new VirtualClock();
   const calls = new CallLog();
   const prepare = createStub((partition, bytes) => {
@@ -42,7 +47,7 @@ export function createCoordinator({ level = NEWEST_LEVEL, colocation, delegation
     bootNonce: 1,
     valueSizeBytesMax: 1024,
     random: { float: () => 0.5 },
-    router: { prepare, read, write },
+    router: { prepare, read: holdsReads ? read : () => Promise.resolve({ ok: true }), write },
     reserver: { acquire, ...calls.spies("renewReservation", "releaseReservation") },
     refusal: () => {},
     service: {

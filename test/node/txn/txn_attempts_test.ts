@@ -35,7 +35,7 @@ function createAttempts(refusal = () => {}) {
   const attempts = new TxnAttempts({
     clock,
     random: { float: () => 0.5 },
-    router: { write, prepare },
+    router: { write, prepare, read: () => Promise.resolve({ ok: true }) },
     reserver: { acquire, ...calls.spies("renewReservation", "releaseReservation") },
     refusal,
   });

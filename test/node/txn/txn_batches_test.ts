@@ -62,7 +62,7 @@ class Rig {
       dataPartitions: () => [0, 1, 2],
       levelOf: () => NEWEST_LEVEL,
     },
-    router: { prepare: this.send, write: this.send, read: () => Promise.resolve({ ok: false }) },
+    router: { prepare: this.send, write: this.send, read: () => Promise.resolve({ ok: true }) },
     refusal: () => undefined,
   });
 

@@ -75,7 +75,7 @@ class Rig {
         levelOf: () => level,
         readAtomically: () => Promise.reject(new Error("unexpected read")),
       },
-      router: { prepare: send, write: send },
+      router: { prepare: send, write: send, read: () => Promise.resolve({ ok: true }) },
       refusal: () => undefined,
     });
     const all = () =>
@@ -754,7 +754,7 @@ Deno.test("an unknown outcome outwaits an election, and survives any other rejec
 Deno.test("a transaction waits for a missing leader without locks, and then tries again", async () => {
   const leaderless = failure("no-leader", "none", "no leader");
   for (const [found, expected] of [[{ ok: true }, ["pending", 2]], [leaderless, [leaderless, 0]]]) {
-    const { run, prepare, read, write } = createCoordinator();
+    const { run, prepare, read, write } = createCoordinator({ holdsReads: true });
     const response = run(BOTH);
     await prepare.answer(PREPARED, leaderless);
     assertEquals([await peek(response), write.open(), prepare.open()], [
@@ -765,6 +765,19 @@ Deno.test("a transaction waits for a missing leader without locks, and then trie
     for (const response of [{ ok: true }, found]) await read.answer(response);
     assertEquals([await peek(response), prepare.open().length], expected);
   }
+});
+
+Deno.test("after a partition has missed a vote, nothing is prepared until its leader responds", async () => {
+  const { run, prepare, read } = createCoordinator({ holdsReads: true });
+  run(BOTH);
+  await prepare.answer(PREPARED, LOST);
+  const rejected = run(BOTH, { failFastOnLeader: true });
+  await read.answer(failure("timeout", "none", "no quorum"));
+  const { code, outcome } = await peek(rejected);
+  assertEquals([code, outcome, prepare.open()], ["no-leader", "none", []]);
+  run(BOTH);
+  await read.answer({ ok: true });
+  assertEquals(prepare.open().length, 2);
 });
 
 Deno.test("a node that is cut off does not wait for a transaction's leaders", async () => {

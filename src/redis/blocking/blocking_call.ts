@@ -6,6 +6,7 @@ import type { BlockingCall, Call } from "../commands/command.ts";
 import { WRONG_TYPE } from "../errors.ts";
 import { EncodedReply, ErrorReply, NULL_ARRAY, type Reply } from "../../redis_data/resp/reply.ts";
 import { type ForwardableCommand, routeKeys } from "../pipeline/command_speculation.ts";
+import { listPartitions, runInOrder } from "../pipeline/connection_order.ts";
 import { fromCollectionAccess } from "../speculation/speculative_command.ts";
 import { REDIS_BLOCKING_KEYS_MAX } from "../../base/limits.ts";
 
@@ -74,12 +75,14 @@ async function attempt(
   for (const keys of byPartition(call, blockingCall.keys)) {
     const edit = blockingCall.edit(keys);
     const forwardable: ForwardableCommand = { call, noteWords: (words) => call.words = words };
-    const result = await context.speculate(client, routeKeys(call, edit.keys)!, {
-      ...fromCollectionAccess(edit),
-      forwardable,
-      // The leader would try all keys of the command, not only this run.
-      offload: { isAllowed: () => keys.length === blockingCall.keys.length && !client.isLeaving },
-    });
+    const speculate = () =>
+      context.speculate(client, routeKeys(call, edit.keys)!, {
+        ...fromCollectionAccess(edit),
+        forwardable,
+        // The leader would try all keys of the command, not only this run.
+        offload: { isAllowed: () => keys.length === blockingCall.keys.length && !client.isLeaving },
+      });
+    const result = await runInOrder(call, listPartitions(call, edit.keys), speculate);
     if (!result.ok) return context.failureToReply(client, result, keys[0]);
     const { reply } = result;
     const isNothing = reply instanceof EncodedReply && reply.isNothing;

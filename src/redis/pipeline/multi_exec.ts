@@ -41,6 +41,7 @@ import {
   toSpeculativeCommand,
   withRoutingKey,
 } from "./command_speculation.ts";
+import { guardUndeclaredKeys, listPartitions, runInOrder } from "./connection_order.ts";
 import { CROSS_SLOT } from "../errors.ts";
 import { getMetadata, isMetadataRead, isRead } from "../keyspace/keyspace_results.ts";
 import { NULL_ARRAY, type Reply, type RespVersion } from "../../redis_data/resp/reply.ts";
@@ -452,9 +453,18 @@ async function executeAtomically(
   const speculation = await buildExec(call, queued, steps, watched);
   if (isLarge) await slices.rest();
   const work = watched.size === 0 ? mergeOperations(steps) : undefined;
-  const result = work !== undefined && isWriteOnly(work)
-    ? await commitWriteOnly(call, routeKeys(call, speculation.keys)!, work)
-    : await executeSpeculation(call, { ...speculation, ...isPart && { forwardable: undefined } });
+  const result = await runInOrder(
+    call,
+    listPartitions(call, speculation.keys),
+    () =>
+      work !== undefined && isWriteOnly(work)
+        ? commitWriteOnly(call, routeKeys(call, speculation.keys)!, work)
+        : executeSpeculation(call, {
+          ...speculation,
+          ...isPart && { forwardable: undefined },
+          execute: (txn) => (guardUndeclaredKeys(call, txn), speculation.execute(txn)),
+        }),
+  );
   return result.ok
     ? result.reply
     : call.context.failureToReply(call.client, result, speculation.keys[0]);

@@ -1,0 +1,41 @@
+// Keeps a pipelined command from taking effect after its predecessor has failed (invariant:
+// connection-order). Every path on which a command reaches keys passes through here. The connection
+// forgets the failures once its client can know of them (`connection.ts`).
+
+import type { PartitionId } from "../../base/ids.ts";
+import type { Failure } from "../../node/service.ts";
+import type { Key } from "../../store/types.ts";
+import type { Call } from "../commands/command.ts";
+import { failureReply } from "../errors.ts";
+import { isCausedByRequest } from "../keyspace/keyspace_results.ts";
+import { SpeculationError } from "../speculation/speculation_error.ts";
+import type { SpeculativeTxn } from "../speculation/speculative_txn.ts";
+
+type Caller = Pick<Call, "client" | "context">;
+
+export function listPartitions({ context }: Caller, keys: readonly Key[]): PartitionId[] {
+  return [...new Set(keys.map((key) => context.service.partitionOf(key)))];
+}
+
+/** Runs a command unless one of its partitions has failed an earlier command of the pipeline. */
+export async function runInOrder<Result extends { readonly ok: true }>(
+  { client: { failures } }: Caller,
+  partitions: readonly PartitionId[],
+  run: () => Promise<Result | Failure>,
+): Promise<Result | Failure> {
+  const failed = partitions.find((one) => failures.has(one));
+  const result = failed === undefined ? await run() : failures.get(failed)!;
+  if (result.ok || isCausedByRequest(result)) return result;
+  // Later commands are never started, so their outcome is `none` even if this one's is unknown.
+  for (const one of partitions) failures.set(one, { ...result, outcome: "none" });
+  return result;
+}
+
+/** Aborts an execution that discovers a key in a partition which has failed. */
+export function guardUndeclaredKeys({ client, context }: Caller, txn: SpeculativeTxn): void {
+  if (client.failures.size === 0) return;
+  txn.observe((key) => {
+    const failure = client.failures.get(context.service.partitionOf(key));
+    if (failure !== undefined) throw new SpeculationError(failureReply(failure));
+  });
+}

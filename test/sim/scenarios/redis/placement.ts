@@ -1,0 +1,52 @@
+// Runs a Redis scenario on a simulated cluster, and finds nodes by what they hold of a key.
+
+import { TestClient } from "../../../redis/client.ts";
+import { Incarnation } from "../../clock.ts";
+import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
+
+export const range = (count) => Array.from({ length: count }, (_, i) => i);
+
+export function withRedisCluster(options, program) {
+  return withSdkCluster({ redis: true, ...options }, async (context) => {
+    const { nodes, network, scheduler } = context.cluster;
+    const clients = network.forNode(new Incarnation(scheduler, "redis"));
+    const findApi = ({ process }) => process?.running?.node.api;
+    const partitionOf = (key) => nodes.map(findApi).find(Boolean).partitionOf(key);
+    const locate = (key) => {
+      const partition = partitionOf(key);
+      const running = nodes.filter(findApi);
+      const leader = running.find((node) => findApi(node).leads(partition));
+      const stores = (node) => findApi(node).applied(partition) !== undefined;
+      const followers = running.filter((node) => node !== leader && stores(node));
+      return { leader, followers, outsiders: running.filter((node) => !stores(node)) };
+    };
+    await program({
+      ...context,
+      partitionOf,
+      locate,
+      findKey: (stem, accepts) => range(500).map((i) => stem + i).find(accepts),
+      dial: async ({ name }) => new TestClient(await clients.dial(`${name}:90`, 1000)),
+      countPeerBytes: () =>
+        nodes.flatMap((from) => nodes.map((to) => network.link(from.name, to.name)))
+          .reduce((sum, link) => sum + link.forwardBytes + link.backwardBytes, 0),
+      /** Crashes a node, and waits until it has restarted with the changed settings. */
+      restart: async (node, changes = {}) => {
+        node.crash();
+        node.reconfigure(changes);
+        node.start();
+        await sleep(3000);
+      },
+    });
+  });
+}
+
+/** Sends `command key …` with the arguments of `count` members, a thousand at a time. */
+export async function fill(client, command, key, count, toWords) {
+  for (let at = 0; at < count; at += 1000) {
+    const words = range(Math.min(1000, count - at)).flatMap((i) => toWords(at + i));
+    await client.call(command, key, ...words);
+  }
+}
+
+/** Resolves with the reply, or with the first word of the error. */
+export const settle = (reply) => reply.catch(({ message }) => message.split(" ")[0]);

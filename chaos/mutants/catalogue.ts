@@ -33,6 +33,7 @@ import { REDIS_PROGRESS_MUTANTS } from "./catalogue/redis_progress.ts";
 import { REGRESSION_MUTANTS } from "./catalogue/regressions.ts";
 import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
 import { RESERVATION_MUTANTS } from "./catalogue/reservations.ts";
+import { SAME_RESULT_MUTANTS } from "./catalogue/same_result.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
 import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
 import { DISK_SPACE_MUTANTS } from "./catalogue/disk_space.ts";
@@ -89,5 +90,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...INPUT_MUTANTS,
   ...REGRESSION_MUTANTS,
   ...ANY_NODE_MUTANTS,
+  ...SAME_RESULT_MUTANTS,
   ...ADMISSION_MUTANTS,
 ];

@@ -3,9 +3,11 @@
 
 import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
+import type { Touched } from "./commands/operation.ts";
 import { isLiveAt } from "./comparisons.ts";
 import { isLagging, noteDueTime, protectExpiry } from "./clock_lag.ts";
 import { isPinned } from "./lease_pins.ts";
+import { isAhead, isLocked } from "./range_deletions.ts";
 import type { RecordAddress } from "./records/record_heap.ts";
 import type { Removal } from "./records/record_page.ts";
 import type { StoredRecord } from "./records/records.ts";
@@ -22,6 +24,32 @@ export function getLiveOrReap(state: PartitionState, key: Key): StoredRecord | u
   if (record === undefined || isLiveAt(record, state.timeMs)) return record;
   removeKey(state, record, "expire");
   return undefined;
+}
+
+/**
+ * Removes the keys among `accesses` that a range deletion has doomed, so that a command finds them
+ * absent (invariant: deleted-data-stays-deleted).
+ */
+export function removeDoomed(state: PartitionState, accesses: readonly Touched[]): void {
+  const { clearings, level, records, transactions: { locks } } = state;
+  if (level < Level.Progress) return;
+  const removedCounts = new Map<Revision, number>();
+  for (const { start: key, isRange } of accesses) {
+    const record = isRange ? undefined : records.get(key);
+    if (record === undefined || !isLiveAt(record, state.timeMs)) continue;
+    const id = clearings.unfinished.find((one) => record.revision < one.id && isAhead(one, key))
+      ?.id;
+    // A lock on a range or from a lower level can cover a doomed key, which a step then removes.
+    if (id === undefined || isLocked(locks, key, level)) continue;
+    removeKey(state, { key }, "delete");
+    removedCounts.set(id, (removedCounts.get(id) ?? 0) + 1);
+  }
+  for (const [id, count] of removedCounts) {
+    const deletion = clearings.get(id)!;
+    clearings.update({ ...deletion, deletedCount: deletion.deletedCount + count });
+    // The transaction may have been evaluated on the removed records.
+    state.evaluatedAhead = undefined;
+  }
 }
 
 /** Writes a key whose live record is `live`, and returns the result of the put. */

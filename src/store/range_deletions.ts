@@ -1,11 +1,21 @@
 // Incremental range deletion: the replicated progress of running and recently finished deletions.
 //
-// A deletion advances in bounded steps, so any leader can continue it. It is not atomic. It removes
-// only keys that were written before its first entry (invariant: incremental-range-deletion).
+// A deletion advances in bounded steps, so any leader can continue it. It removes only the keys
+// that were written before its first entry, which are *doomed*. Readers can see a doomed key until
+// a step reaches it (invariant: incremental-range-deletion).
+//
+// From feature level `Progress`, no write can carry a doomed key's content past the deletion
+// (invariant: deleted-data-stays-deleted):
+//
+// - A command first removes the doomed keys that it names, as it does with expired keys.
+// - A deletion starts only while its range has no lock, so no prepared transaction has read them.
+// - Deletions that belong together start *held*, and are resumed once all have started. A held
+//   deletion admits no transaction that could bring data in from another range or partition.
 
 import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../base/limits.ts";
+import type { Touched } from "./commands/operation.ts";
 import { isLiveAt } from "./comparisons.ts";
 import type { LockTable } from "./txn/lock_table.ts";
 import type { Records } from "./records/records.ts";
@@ -22,19 +32,27 @@ export interface RangeDeletion {
   /** Exclusive end of the range, or `""` for no bound. */
   readonly end: Key;
   readonly deletedCount: number;
+  /** Present until `clearResume`. A held deletion takes no step, so `next` is its range's start. */
+  readonly isHeld?: true | undefined;
   /** Steady time at which this record is dropped. It is set when the deletion finishes. */
   readonly forgottenMs?: SteadyTimeMs;
 }
 
 export class RangeDeletions {
   /** Deletions in ascending order of ID. */
-  #all: readonly RangeDeletion[];
+  #all: readonly RangeDeletion[] = [];
+  #unfinished: readonly RangeDeletion[] = [];
 
   constructor(all: readonly RangeDeletion[] = []) {
-    this.#all = all;
+    this.#set(all);
   }
 
-  /** Returns a copy in constant time. The array is never modified in place, so it can be shared. */
+  #set(all: readonly RangeDeletion[]): void {
+    this.#all = all;
+    this.#unfinished = all.filter(({ forgottenMs }) => forgottenMs === undefined);
+  }
+
+  /** Returns a copy. The array is never modified in place, so it can be shared. */
   clone(): RangeDeletions {
     return new RangeDeletions(this.#all);
   }
@@ -47,11 +65,14 @@ export class RangeDeletions {
     return this.#all.find((deletion) => deletion.id === id);
   }
 
+  /** Unfinished deletions, oldest first. */
+  get unfinished(): readonly RangeDeletion[] {
+    return this.#unfinished;
+  }
+
   /** Oldest unfinished deletion. */
   get current(): RangeDeletion | undefined {
-    return this.#all.length === 0
-      ? undefined
-      : this.#all.find(({ forgottenMs }) => forgottenMs === undefined);
+    return this.#unfinished[0];
   }
 
   /** Adds a deletion with the highest ID so far. Returns false if too many are unfinished. */
@@ -61,13 +82,13 @@ export class RangeDeletions {
       if (done < 0) return false;
       this.#all = this.#all.toSpliced(done, 1);
     }
-    this.#all = [...this.#all, clearing];
+    this.#set([...this.#all, clearing]);
     return true;
   }
 
   /** Replaces the deletion that has the same ID. */
   update(clearing: RangeDeletion): void {
-    this.#all = this.#all.map((deletion) => deletion.id === clearing.id ? clearing : deletion);
+    this.#set(this.#all.map((deletion) => deletion.id === clearing.id ? clearing : deletion));
   }
 
   /** Marks a deletion as finished, and starts its retention period. */
@@ -84,6 +105,28 @@ export class RangeDeletions {
   }
 }
 
+/** Returns whether the key lies in the part of its range that a deletion has not passed yet. */
+export function isAhead({ next, end }: RangeDeletion, key: Key): boolean {
+  return key >= next && (end === "" || key < end);
+}
+
+/**
+ * Returns the keys that a transaction must not write yet, because they lie in the range of a held
+ * deletion, and the transaction also uses another range or, if it `isPart`, another partition.
+ */
+export function findHeldKeys(
+  deletions: RangeDeletions,
+  accesses: readonly Touched[],
+  isPart: boolean,
+): Key[] {
+  return deletions.unfinished.flatMap((deletion) => {
+    if (!deletion.isHeld) return [];
+    const inside = accesses.filter(({ start }) => isAhead(deletion, start));
+    const isConfined = !isPart && inside.length === accesses.length;
+    return isConfined ? [] : inside.flatMap(({ start, writes }) => writes ? start : []);
+  });
+}
+
 /** An unfinished deletion, and the locked key at which its next step would stop at once. */
 export interface PendingDeletion {
   readonly deletion: RangeDeletion;
@@ -91,7 +134,7 @@ export interface PendingDeletion {
 }
 
 /** Returns whether a deletion must stop at the key. A range may be locked without its keys. */
-function isLocked(locks: LockTable, key: Key, level: number): boolean {
+export function isLocked(locks: LockTable, key: Key, level: number): boolean {
   return locks.has(key) ||
     level >= Level.Unattended &&
       locks.isBlockedByRange({ start: key, isRange: false, writes: true });
@@ -107,7 +150,7 @@ export function listPendingDeletions(
   locks: LockTable,
   level: number,
 ): PendingDeletion[] {
-  const unfinished = deletions.all().filter(({ forgottenMs }) => forgottenMs === undefined);
+  const unfinished = deletions.unfinished.filter(({ isHeld }) => !isHeld);
   return unfinished.slice(0, level < Level.Reservations ? 1 : Infinity).map((deletion) => {
     const { next, end } = deletion;
     const [first] = locks.size === 0 ? [] : records.range(next, end === "" ? undefined : end);

@@ -92,3 +92,6 @@ export function countedItems(level: number): Item[] {
 
 export const CHANGE_KINDS = ["put", "delete", "expire", "current", "evict"] as const;
 export const PURGE_KINDS: readonly Purge["kind"][] = ["key", "session"];
+
+/** The expiry field of a held range deletion. The expiry of a finished deletion is much later. */
+export const HELD_DELETION = 1;

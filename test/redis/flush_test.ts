@@ -11,7 +11,7 @@ import { asyncSpy, record } from "./doubles.ts";
 async function flush(service, isAbandoned = () => false) {
   const outcome = new RequestOutcome();
   const run = { service, options: {}, outcome, onWrite: () => {}, isAbandoned };
-  const failure = await new Flusher(new SeededRandom(1)).deleteRange(run, 7, { start: "a" });
+  const failure = await new Flusher(new SeededRandom(1)).run(run, [{ partition: 7, start: "a" }]);
   return [failure, outcome.isNone];
 }
 

@@ -128,3 +128,63 @@ Deno.test("a step stops at a locked range, unless an older release may apply it"
   assertEquals(plan(Level.Unattended), { doomed: ["a"], next: "k" });
   assertEquals(plan(Level.OneCluster), { doomed: ["a", "k"], next: undefined });
 });
+
+const CLEAR_ALL = { kind: "clear", start: "", end: "" };
+const toTxn = (...then) => ({ kind: "txn", compares: [], then, else: [], limits: txnLimits() });
+const toPrepare = (number, ...then) => ({
+  kind: "prepare",
+  attempt: { node: "n", boot: 1, number },
+  participants: [1, 2],
+  txn: toTxn(...then),
+});
+const touch = (key) => ({ kind: "touch", key, expiry: { kind: "none" } });
+
+function finishDeletions(driver) {
+  while (driver.store.isClearing) driver.apply({ kind: "clearStep", limit: 3 });
+  return [...scanStore(driver.store)].map(({ key }) => key);
+}
+
+Deno.test("from level 27, a write finds a doomed key absent, and the deletion counts the key", () => {
+  const writes = [
+    [{ kind: "touch", key: "k", ttlMs: 9000 }],
+    [toTxn(touch("k"))],
+    [toTxn({ kind: "move", from: "k", key: "a" })],
+    [toPrepare(1, touch("k")), { kind: "settle", attempt: toPrepare(1).attempt, commits: true }],
+  ];
+  for (const level of [Level.Unattended, Level.Progress]) {
+    for (const commands of writes) {
+      const driver = new Driver(level);
+      driver.put("k", "old");
+      const { id } = driver.apply(CLEAR_ALL).result;
+      for (const command of commands) driver.apply(command);
+      const counts = [finishDeletions(driver).length, driver.store.clearing(id).deletedCount];
+      assertEquals(counts, level === Level.Progress ? [0, 1] : [1, 0], commands[0].kind);
+    }
+  }
+});
+
+Deno.test("from level 27, a deletion starts only while its range has no lock", () => {
+  const driver = new Driver(Level.Progress);
+  const prepare = toPrepare(1, { kind: "get", key: "k" });
+  driver.apply(prepare);
+  assertEquals(driver.apply(CLEAR_ALL).result, { kind: "busy", keys: ["k"] });
+  assertEquals(driver.apply({ ...CLEAR_ALL, end: "k" }).result.kind, "clearing");
+  driver.apply({ kind: "settle", attempt: prepare.attempt, commits: true });
+  assertEquals(driver.apply(CLEAR_ALL).result.kind, "clearing");
+});
+
+Deno.test("a held deletion survives a snapshot, and admits no data from outside its range", () => {
+  const driver = new Driver(Level.Progress);
+  for (const key of ["a", "b", "z"]) driver.put(key, "old");
+  const { id } = driver.apply({ ...CLEAR_ALL, end: "m", isHeld: true }).result;
+  driver.reload();
+  driver.apply({ kind: "clearStep", limit: 9 });
+  assertEquals(driver.store.size, 3);
+  const moveIn = toTxn({ kind: "move", from: "z", key: "c" });
+  const kinds = [moveIn, toPrepare(1, touch("a")), toTxn(touch("a"), touch("c")), toTxn(touch("z"))]
+    .map((command) => driver.apply(command).result.kind);
+  assertEquals(kinds, ["busy", "busy", "txn", "txn"]);
+  assertEquals(driver.apply({ kind: "clearResume", id }).result, { kind: "clearing", id });
+  driver.apply(moveIn);
+  assertEquals(finishDeletions(driver), ["c"]);
+});

@@ -2,7 +2,13 @@
 // can hold it. The deletion is not atomic, and a partition that has started continues if the client
 // disconnects.
 
+import type { PartitionId } from "../../base/ids.ts";
 import { failure } from "../../node/api/errors.ts";
+import {
+  deleteTogether,
+  mayStartTogether,
+  type SendDeletion,
+} from "../../node/api/joint_deletion.ts";
 import { RequestOutcome } from "../../node/api/request_outcome.ts";
 import type { Failure, WriteResponse } from "../../node/service.ts";
 import { isScopeAll, parseIdempotency } from "../idempotency.ts";
@@ -26,7 +32,7 @@ const WANTS_APPLIED = /;\s*applied=true\b/;
 /** Handles `DELETE /keys`. Rejects with `RequestError`. */
 export async function handleDeleteRange(
   request: Request,
-  { service, digest, requestTimeoutMs }: RouteDeps,
+  { service, clock, digest, requestTimeoutMs }: RouteDeps,
 ): Promise<Response> {
   const parameters = parseQuery(splitUrl(request.url).query, RANGE_PARAMETERS);
   if (parameters.size === 0) {
@@ -54,15 +60,38 @@ export async function handleDeleteRange(
   // Without `;scope=all`, a session's `ack` holds for one partition, and it is unknown for which.
   const ignoresAck = given?.kind === "session" && partitions.length > 1 && !isScopeAll(headers);
   const idempotency = ignoresAck ? { ...given, acknowledgedThrough: 0 } : given;
-  const options = { forward: "forward", timeoutMs } as const;
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
   const isEmpty = range.end !== undefined && range.end <= range.start;
-  const responses = isEmpty
+  const targets = isEmpty
     ? []
-    : await Promise.all(partitions.map((partition) =>
-      service.clear(partition, range.start, range.end, idempotency, options)
-    ));
+    : partitions.map((partition) => ({ partition, start: range.start, end: range.end }));
+  const isJoint = mayStartTogether(service, targets) &&
+    await areAvailable(service, partitions, timeoutMs / 2);
+  const send: SendDeletion = ({ partition, start, end }, phase) =>
+    service.clear(partition, start, end, idempotency, {
+      forward: "forward",
+      timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()),
+      ...phase,
+    });
+  const responses = isJoint
+    ? (await deleteTogether(targets, send, clock)).responses
+    : await Promise.all(targets.map((target) => send(target, {})));
   return renderFailure(responses) ??
     renderCleared(responses as WriteResponse[], WANTS_APPLIED.test(headers.accept ?? ""));
+}
+
+/** Returns whether the leaders of all partitions respond to a read in time. */
+async function areAvailable(
+  service: RouteDeps["service"],
+  partitions: readonly PartitionId[],
+  timeoutMs: number,
+): Promise<boolean> {
+  const reads = await Promise.all(
+    partitions.map((partition) =>
+      service.readMany(partition, { keys: [], ranges: [] }, { forward: "forward", timeoutMs })
+    ),
+  );
+  return reads.every(({ ok }) => ok);
 }
 
 /** Renders the error for the whole request. Returns undefined if every partition was cleared. */

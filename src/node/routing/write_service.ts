@@ -17,7 +17,13 @@ import {
   txnLimits,
 } from "../../store/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { Change, Failure, RequestOptions, WriteResponse } from "../api/api_types.ts";
+import type {
+  Change,
+  ClearOptions,
+  Failure,
+  RequestOptions,
+  WriteResponse,
+} from "../api/api_types.ts";
 import type { Compressor } from "../compression.ts";
 import { failure, featureLevelError, unknownPartition } from "../api/errors.ts";
 import { DISK_FULL } from "../pressure/disk_admission.ts";
@@ -89,9 +95,15 @@ export class WriteService {
     start: Key,
     end: Key | undefined,
     idempotency: Idempotency | undefined,
-    options: RequestOptions,
+    options: ClearOptions,
   ): Promise<WriteResponse | Failure> {
-    const command = { kind: "clear", start, end: end ?? "" } as const;
+    if (options.resumes !== undefined) {
+      const resume = { kind: "clearResume", id: options.resumes } as const;
+      const envelope = encodeEnvelope({ timeMs: 0, command: resume });
+      return await this.#deps.router.write(partition, envelope, true, options, true);
+    }
+    const held = options.holds && { isHeld: true } as const;
+    const command = { kind: "clear", start, end: end ?? "", ...held } as const;
     const send = (identity: Idempotency) => this.#writeTo(partition, command, identity, options);
     if (idempotency !== undefined) return await send(idempotency);
     const { clock, random } = this.#deps;

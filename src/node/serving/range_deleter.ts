@@ -4,9 +4,12 @@
 //
 // A step stops at a locked key. Transactions that share a lock might never leave the key free,
 // so the deletion then waits in the lock queue like a write (invariant: plain-requests-first).
+//
+// A held deletion is resumed by its sender. The leader does so if the sender has not in time.
 
 import { assert } from "../../base/assert.ts";
-import { CLEAR_BATCH_KEYS } from "../../base/limits.ts";
+import type { Revision } from "../../base/ids.ts";
+import { CLEAR_BATCH_KEYS, CLEAR_HOLD_MS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Applied, Key, Store } from "../../store/mod.ts";
 import { busy, failure } from "../api/errors.ts";
@@ -51,6 +54,8 @@ export class RangeDeleter {
   /** The keys for which a step waits in the lock queue. */
   readonly #awaitedKeys = new Set<Key>();
   #waiters: Waiter[] = [];
+  /** For each held deletion, the time at which this leader resumes it. */
+  #resumeAtMs = new Map<Revision, number>();
 
   constructor(deps: RangeClearingDeps) {
     this.#deps = deps;
@@ -64,9 +69,22 @@ export class RangeDeleter {
     const { clock, pacer, store, time } = this.#deps;
     if (this.#waiters.length > 0) this.#response(clock.monotonicMs());
     if (this.#stepsInFlight > 0 || !store.isClearing || !time.isLeading || pacer.isPaused) return;
+    this.#resumeOverdue();
     const pending = store.listPendingDeletions();
     for (const { lockedKey } of pending) if (lockedKey !== undefined) this.#awaitLock(lockedKey);
     if (pending.some(({ lockedKey }) => lockedKey === undefined)) this.#step();
+  }
+
+  #resumeOverdue(): void {
+    const { clock, proposer, store } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    const before = this.#resumeAtMs;
+    this.#resumeAtMs = new Map();
+    for (const id of store.listHeldDeletions()) {
+      const atMs = before.get(id) ?? nowMs + CLEAR_HOLD_MS_MAX;
+      if (nowMs < atMs) this.#resumeAtMs.set(id, atMs);
+      else proposer.proposeOwn({ kind: "clearResume", id }, () => {});
+    }
   }
 
   #step(): void {

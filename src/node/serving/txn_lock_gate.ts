@@ -12,6 +12,7 @@ import { Level } from "../../base/levels.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { type Applied, type Command, type Key, type Store, touchedBy } from "../../store/mod.ts";
 import type { Claims } from "../../store/txn/claims.ts";
+import { listLockedAccesses } from "../../store/txn/conflicts.ts";
 import { writesInto } from "../../store/txn/lock_table.ts";
 import { listLockedRanges } from "../../store/txn/participant_state.ts";
 import type { PrepareCommand } from "../../store/types.ts";
@@ -89,8 +90,8 @@ export class TxnLockGate {
       if (coming.has(command.key) || ranges.some((range) => writesInto(write, range))) {
         yield command.key;
       }
-    } else if (command.kind === "txn") {
-      for (const access of touchedBy(command)) {
+    } else {
+      for (const access of listLockedAccesses(command, this.#store.level)) {
         const { start, end, isRange } = access;
         if (ranges.some((range) => writesInto(access, range))) yield start;
         if (!isRange && coming.has(start)) yield start;

@@ -33,7 +33,7 @@ import {
   type StoreMachine,
   touchedBy,
 } from "../../store/mod.ts";
-import { listAccesses } from "../../store/txn/conflicts.ts";
+import { listAccesses, listLockedAccesses } from "../../store/txn/conflicts.ts";
 import type { BatchResponse, Failure, Respond, WriteResponse } from "../api/api_types.ts";
 import { busy, featureLevelError, NOT_LEADER, proposalFailure } from "../api/errors.ts";
 import { BatchProposal } from "./batch_proposal.ts";
@@ -95,6 +95,12 @@ function listEnvelopes({ kind, bytes }: Write): Uint8Array[] {
 
 function decodeCommands(write: Write): Command[] {
   return listEnvelopes(write).map((envelope) => decodeEnvelope(envelope).command);
+}
+
+/** Returns whether the sender of a range deletion awaits only its start. */
+function startsHeld(envelope: Uint8Array): boolean {
+  const { command } = decodeEnvelope(envelope);
+  return command.kind === "clear" && command.isHeld === true;
 }
 
 function mayWait({ kind, bytes }: Write): boolean {
@@ -208,11 +214,11 @@ export class WritePipeline {
   /** Admits the write again once its keys are free, or rejects it if that is late. */
   #waitForLocks(write: Write, locked: Failure): void {
     if (!mayWait(write)) return write.done(locked);
-    const { gate, queue } = this.#deps;
+    const { gate, queue, store } = this.#deps;
     const waiting = copy(write);
     const commands = decodeCommands(waiting);
     queue.waitForLocks(locked, {
-      accesses: commands.flatMap(listAccesses),
+      accesses: commands.flatMap((command) => listLockedAccesses(command, store.level)),
       sizeBytes: write.bytes.length,
       deadlineMs: write.deadlineMs,
       attempt: () => gate.checkLocks(commands) ?? void this.#admit(waiting),
@@ -252,7 +258,7 @@ export class WritePipeline {
     const { queue, commitResults, rangeDeleter } = this.#deps;
     if (kind === "resolution") queue.wakeSoon();
     const { result } = outcome.result;
-    if (result.kind === "clearing") {
+    if (result.kind === "clearing" && !startsHeld(bytes)) {
       return rangeDeleter.await(outcome.result, result.id, deadlineMs, (response) => {
         done("ok" in response ? response : this.#toResponse(response));
       });

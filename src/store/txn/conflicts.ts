@@ -5,6 +5,7 @@
 // with an exclusive lock, and with a shared lock on a key that has expired. An overdue lease blocks
 // reads and prepares of all its keys (`lease_pins.ts`).
 
+import { Level } from "../../base/levels.ts";
 import type { Touched } from "../commands/operation.ts";
 import { touchedBy } from "../commands/operations.ts";
 import { isLiveAt } from "../comparisons.ts";
@@ -18,6 +19,15 @@ import type { LockTable } from "./lock_table.ts";
 export function listAccesses(command: Command): Touched[] {
   if ("key" in command) return [{ start: command.key, isRange: false, writes: true }];
   return command.kind === "txn" ? touchedBy(command) : [];
+}
+
+/**
+ * Like `listAccesses`, for the locks that a write must wait for. They include those in the range of
+ * a deletion (invariant: deleted-data-stays-deleted).
+ */
+export function listLockedAccesses(command: Command, level: number): Touched[] {
+  if (command.kind !== "clear" || level < Level.Progress) return listAccesses(command);
+  return [{ start: command.start, end: command.end || undefined, isRange: true, writes: true }];
 }
 
 /** Returns whether a prepared transaction may write one of the keys. */
@@ -47,6 +57,8 @@ export function findConflicts(state: PartitionState, command: Command): Key[] {
       return findLockedKeys(state, [{ start: command.key, isRange: false, writes: true }]);
     case "txn":
       return [...findLockedKeys(state, touchedBy(command)), ...findLeaseConflicts(state, command)];
+    case "clear":
+      return findLockedKeys(state, listLockedAccesses(command, state.level));
     case "prepare":
       return findLockedKeys(state, touchedBy(command.txn), true);
     default:

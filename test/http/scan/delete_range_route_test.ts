@@ -15,9 +15,13 @@ const cleared = (deletedCount, more) => createWritten({ kind: "cleared", deleted
 
 /** Deletes a range. `responses` has the response of each of the two partitions. */
 async function clear(query, responses = [cleared(1), cleared(2)], headers = {}) {
-  const deps = createDeps({ clear: (partition) => ({ ...responses[partition - 1], partition }) });
+  const deps = createDeps({
+    readMany: () => ({ ok: true }),
+    clear: (partition) => ({ ...responses[partition - 1], partition }),
+  });
   const request = createRequest("DELETE", `/keys?${query}`, headers);
-  return { ...await summarize(handleDeleteRange(request, deps)), calls: deps.service.calls };
+  const summary = await summarize(handleDeleteRange(request, deps));
+  return { ...summary, calls: deps.service.calls.filter(([name]) => name === "clear") };
 }
 
 Deno.test("a range is cleared in each partition that can hold it, unless it is empty", () =>

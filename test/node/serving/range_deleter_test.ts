@@ -14,6 +14,7 @@ function createDeleter(...pending) {
   const store = {
     isClearing: pending.length > 0,
     listPendingDeletions: () => pending,
+    listHeldDeletions: () => [],
     clearing: () => state.deletion,
   };
   const deleter = new RangeDeleter({

@@ -23,7 +23,7 @@ export function createKeyspace(keys, { stepMs = 0, database = 0, principal } = {
     optionsFor: () => ({}),
     partitionsFor: () => node.partitions,
   };
-  const call = { client: { principal }, context, database };
+  const call = { client: { principal, failures: new Map() }, context, database };
   return { node, context, call, send: (request) => handle("steps", request, call) };
 }
 

@@ -2,6 +2,7 @@
 // headers, bounded staleness, streamed scans, large bodies and malformed requests. Each form is
 // recorded as the transaction that it equals.
 
+import { Level } from "../../../src/base/levels.ts";
 import { zstdDecompressSync } from "node:zlib";
 import { assert, assertEquals } from "@std/assert";
 import { latin1FromBytes } from "../../../src/base/bytes.ts";
@@ -196,7 +197,11 @@ const clear: Variant = async (user, group) => {
   const range = new URLSearchParams({ prefix, end: `${keys.at(-1)}~` });
   await user.call(
     group,
-    keys.map((key) => ({ kind: "clear", key })),
+    keys.map((key) => ({
+      kind: "clear",
+      key,
+      isLenient: user.env.featureLevel() < Level.Progress,
+    })),
     { method: "DELETE", path: `/keys?${range}` },
     (status) => status === 200 ? keys.map(() => ({ reply: "OK" })) : undefined,
   );

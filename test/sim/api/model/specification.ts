@@ -45,8 +45,14 @@ export type Request =
       readonly createRevision?: number;
     };
   }
-  /** One key's part of a range deletion, which may spare a key that is written concurrently. */
-  | { readonly kind: "clear"; readonly key: string; maySpare?: boolean };
+  /** One key's part of a range deletion. */
+  | {
+    readonly kind: "clear";
+    readonly key: string;
+    /** Whether it began below the feature level from which no concurrent write saves the key. */
+    readonly isLenient?: boolean;
+    maySpare?: boolean;
+  };
 
 export interface Input {
   readonly request: Request;

@@ -3,6 +3,7 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const scenario = killedBy("test/sim/scenarios/time/absolute_deadlines_long_test.ts");
+const holdTest = killedBy("test/sim/scenarios/time/expiry_holds_test.ts");
 const storeTest = killedBy("test/store/wall_time_test.ts");
 
 export const CLOCK_MUTANTS: readonly Mutant[] = [
@@ -125,5 +126,29 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     file: "src/store/clock_lag.ts",
     target: "mayChangeWallOffset(state) ? offset : state.wall;",
     replacement: "offset;",
+  },
+  {
+    name: "unreserved-key-postponed",
+    breaks: "only a reserved key outlives its deadline",
+    recipe: holdTest("postpones"),
+    file: "src/node/serving/expiry_holds.ts",
+    target: "dueMs <= nowMs || !overlapsAny(",
+    replacement: "dueMs <= nowMs && !overlapsAny(",
+  },
+  {
+    name: "deadline-postponed-without-bound",
+    breaks: "a reserved key outlives its deadline by at most 30 s",
+    recipe: holdTest("postpones"),
+    file: "src/node/serving/expiry_holds.ts",
+    target: "const heldUntilMs = nowMs + EXPIRY_HOLD_MS;",
+    replacement: "const heldUntilMs = nowMs + 100 * EXPIRY_HOLD_MS;",
+  },
+  {
+    name: "election-shortens-leases",
+    breaks: "no lease ends early",
+    theme: "api-model",
+    file: "src/store/mutations.ts",
+    target: "state.stepsMs += timeMs - state.timeMs;",
+    replacement: "state.stepsMs += timeMs - state.timeMs - 1000;",
   },
 ];

@@ -17,7 +17,7 @@ const LATE_MS_MAX = 500;
 
 /** Returns whether something may end `earlyMs` before its deadline. */
 function isOnTime(env: Environment, earlyMs: number): boolean {
-  return earlyMs <= EARLY_MS_MAX || env.hasClockFaults || env.waives("nothing ends early");
+  return earlyMs <= EARLY_MS_MAX || env.hasClockFaults;
 }
 
 /** Holders exclude each other, and guarded writes arrive in the order of their fencing tokens. */

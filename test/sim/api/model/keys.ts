@@ -28,7 +28,10 @@ export function rename(db: Database, from: string, to: string): string {
   return "OK";
 }
 
-const EPOCH: Interval = { minMs: 0, maxMs: 0 };
+/** Returns the partition time of the Unix epoch, which is unknown if partition time may lag. */
+function findEpoch({ now }: Database): Interval {
+  return now.minMs === -Infinity ? now : { minMs: 0, maxMs: 0 };
+}
 
 /** Returns the replies allowed for the time from `origin` to the key's deadline. */
 function timeToDeadline(db: Database, key: string, origin: Interval, unitMs: number): Expected {
@@ -85,8 +88,8 @@ export const KEY_COMMANDS = [
   command("PERSIST k", (db, key) => expire(db, key, undefined, "XX")),
   command("PTTL k", (db, key) => timeToDeadline(db, key, db.now, 1)),
   command("TTL k", (db, key) => timeToDeadline(db, key, db.now, 1000)),
-  command("PEXPIRETIME k", (db, key) => timeToDeadline(db, key, EPOCH, 1)),
-  command("EXPIRETIME k", (db, key) => timeToDeadline(db, key, EPOCH, 1000)),
+  command("PEXPIRETIME k", (db, key) => timeToDeadline(db, key, findEpoch(db), 1)),
+  command("EXPIRETIME k", (db, key) => timeToDeadline(db, key, findEpoch(db), 1000)),
   command("MEMORY USAGE k", (db, key) => db.has(key) ? isCount : null),
   command("OBJECT REFCOUNT k", (db, key) => db.has(key) ? isCount : null),
   command("OBJECT IDLETIME k", (db, key) => db.has(key) ? isCount : null),

@@ -16,6 +16,7 @@ import { DATA_MUTANTS } from "./catalogue/data.ts";
 import { ELECTION_MUTANTS } from "./catalogue/election.ts";
 import { GUARANTEE_MUTANTS } from "./catalogue/guarantees.ts";
 import { IDENTITY_MUTANTS } from "./catalogue/identity.ts";
+import { HARMFUL_REPAIR_MUTANTS } from "./catalogue/harmful_repairs.ts";
 import { INPUT_MUTANTS } from "./catalogue/inputs.ts";
 import { LEASE_MUTANTS } from "./catalogue/leases.ts";
 import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
@@ -85,6 +86,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REDIS_PROGRESS_MUTANTS,
   ...MAINTENANCE_MUTANTS,
   ...PARTIAL_FAILURE_MUTANTS,
+  ...HARMFUL_REPAIR_MUTANTS,
   ...TOOL_MUTANTS,
   ...GUARANTEE_MUTANTS,
   ...INPUT_MUTANTS,

@@ -1,11 +1,13 @@
 // Replaces the machines of a three-node cluster under load, with no operator's command. As in an
-// autoscaling group, the oldest machine is destroyed and a successor joins under a new name. The run
-// fails if an acknowledged write is lost, or if the cluster does not tolerate a failure in the end.
+// autoscaling group, the oldest machine is destroyed and a successor joins under a new name. Some
+// successors are destroyed too, before `--dead-after`. The run fails if a partition or an
+// acknowledged write is lost, or if the cluster does not tolerate a failure in the end.
 //
 //   deno task bench autoscale [--replacements 10]
 //   deno task bench autoscale --replacements 2 --upgrade-from CHECKOUT
 //
 // With `--upgrade-from`, the replacements happen on that version, and the nodes are then upgraded.
+// No successor is destroyed then, because older versions do not survive that.
 
 import { parseArgs } from "node:util";
 import type { ToleranceView } from "../../src/base/tolerance_view.ts";
@@ -19,6 +21,8 @@ const WRITERS = 4;
 const WRITE_PAUSE_MS = 20;
 /** `--dead-after`, within which a successor can start even on a busy machine. */
 const DEAD_AFTER_MS = 15_000;
+/** Time for which a doomed successor is a member, in which balancing could start three moves. */
+const DOOMED_LIFE_MS = 5000;
 const TIMEOUT_MS = 120_000;
 
 const { values: options } = parseArgs({
@@ -70,23 +74,44 @@ async function waitForTolerance(cluster: TestCluster): Promise<void> {
   await until("the cluster tolerates a failure", TIMEOUT_MS, isTolerant);
 }
 
+async function destroy(cluster: TestCluster, node: TestNode): Promise<void> {
+  await cluster.kill(node);
+  Deno.removeSync(node.dataDir, { recursive: true });
+}
+
+async function launch(cluster: TestCluster, seed: TestNode): Promise<TestNode> {
+  const node = cluster.join(`n${cluster.nodes.length + 1}`, seed);
+  await cluster.ready();
+  return node;
+}
+
+/** What happens between the loss of a machine and the start of its lasting successor. */
+type Interlude = "nothing" | "doomed-successor" | "dead-after";
+
 /**
  * Replaces the oldest machine, and waits until its data replicas have been rebuilt. Returns whether
- * the successor joined before that machine could be declared dead.
+ * the successor joined, or the doomed successor was destroyed, before that machine could be declared
+ * dead.
  */
-async function replaceOldest(cluster: TestCluster, isLate: boolean): Promise<boolean> {
+async function replaceOldest(cluster: TestCluster, interlude: Interlude): Promise<boolean> {
   const [lost, seed] = listRunning(cluster);
-  await cluster.kill(lost);
+  await destroy(cluster, lost);
   const lostMs = performance.now();
-  Deno.removeSync(lost.dataDir, { recursive: true });
-  if (isLate) await sleep(1.2 * DEAD_AFTER_MS);
-  cluster.join(`n${cluster.nodes.length + 1}`, seed);
-  await cluster.ready();
+  if (interlude === "dead-after") await sleep(1.2 * DEAD_AFTER_MS);
+  const first = await launch(cluster, seed);
+  const isDoomed = interlude === "doomed-successor";
+  if (isDoomed) await sleep(DOOMED_LIFE_MS).then(() => destroy(cluster, first));
   const wasEarly = performance.now() - lostMs < DEAD_AFTER_MS;
+  if (isDoomed) {
+    const isWhole = async () => await fetchTolerated(cluster) >= 0;
+    await until(`no partition is lost with ${first.name}`, DEAD_AFTER_MS, isWhole);
+    await launch(cluster, seed);
+  }
   await until(`the replicas of ${lost.name} are rebuilt`, TIMEOUT_MS, async () => {
     const view = await clusterView(seed.http);
+    const running = listRunning(cluster).map(({ name }) => name);
     return view?.moves.length === 0 &&
-      view.members.find(({ name }) => name === lost.name)?.replicas === 0;
+      view.members.every(({ name, replicas }) => replicas === 0 || running.includes(name));
   });
   return wasEarly;
 }
@@ -114,13 +139,20 @@ async function measure(replacements: number, checkout: string | undefined) {
   await cluster.ready();
   await using kv = await connect(cluster.nodes.map(({ http }) => http));
   const load = new Load(kv);
-  let earlyCount = 0;
+  const interludes: Interlude[] = [
+    checkout === undefined ? "doomed-successor" : "nothing",
+    "nothing",
+    "dead-after",
+  ];
+  let [earlyCount, doomedCount] = [0, 0];
   let toleratedBefore: number | undefined;
   try {
     for (let i = 0; i < replacements; i++) {
       await waitForTolerance(cluster);
-      // Every third successor starts after its predecessor has been declared dead.
-      if (await replaceOldest(cluster, i % 3 === 2)) earlyCount++;
+      const interlude = interludes[i % interludes.length];
+      if (!await replaceOldest(cluster, interlude)) continue;
+      earlyCount++;
+      if (interlude === "doomed-successor") doomedCount++;
     }
     if (checkout !== undefined) {
       await sleep(2 * DEAD_AFTER_MS);
@@ -142,6 +174,7 @@ async function measure(replacements: number, checkout: string | undefined) {
     writes: load.acknowledged.length,
     "failed writes": load.failed,
     "writes lost": missing.size,
+    "successors destroyed in time": doomedCount,
   };
 }
 

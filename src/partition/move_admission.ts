@@ -69,8 +69,10 @@ export function moveBlocker(
     return "too few of the replicas that would remain are alive";
   }
   if (bypassesRepair(entry, status, entry.replicas.filter((ref) => !staying.includes(ref)))) {
-    const { nodeId } = staying.find((ref) => !isLive(ref))!;
-    return `the replica on ${nameOf(nodeId)} does not work: move it first, or wait for its repair`;
+    const names = staying.filter((ref) => !isLive(ref)).map(({ nodeId }) => nameOf(nodeId));
+    return `the replica on ${
+      names.join(" and ")
+    } does not work: move it first, or wait for its repair`;
   }
   const onNodes = (refs: readonly ReplicaRef[], added: readonly NodeId[] = []) =>
     map.members.filter(({ nodeId }) =>

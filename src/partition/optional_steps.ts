@@ -7,7 +7,7 @@
 //    of all new machines together.
 
 import type { Member, PartitionEntry, ReplicaRef } from "./map.ts";
-import { type ClusterStatus, isAbsent, isWorking } from "./status.ts";
+import { type ClusterStatus, isAbsent, isWorking, lostVoters } from "./status.ts";
 
 /** Number of voters below which a group tolerates no failure, and so may grow onto any machine. */
 const TOLERANT_VOTERS_MIN = 3;
@@ -50,6 +50,8 @@ export function bypassesRepair(
   status: ClusterStatus,
   leaving: readonly ReplicaRef[],
 ): boolean {
-  const isLacking = (ref: ReplicaRef) => !isWorking(entry, status, ref);
+  const lost = lostVoters(entry, status);
+  const isLacking = (ref: ReplicaRef) =>
+    !isWorking(entry, status, ref) || lost.includes(ref.replicaId);
   return entry.replicas.some(isLacking) && !leaving.some(isLacking);
 }

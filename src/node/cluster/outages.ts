@@ -16,6 +16,11 @@ import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Time of unbroken work that ends an outage, unless `--dead-after` is shorter. */
 const RECOVERY_MS = 10_000;
+/**
+ * Time without work after which a new member has failed, if `--dead-after` is longer. Its groups
+ * tolerated a failure before their replicas moved to it, and should soon do so again.
+ */
+const NEW_MEMBER_DOWN_MS_MAX = 10_000;
 /** Longest interval between two updates that counts. The rest was a pause of this process. */
 const STEP_MS_MAX = 1000;
 /** Interval between polls of a connected member that is not known to work. */
@@ -103,8 +108,9 @@ class MemberHistory {
 
   hasFailed(deadAfterMs: number): boolean {
     const { outage } = this;
-    return this.isDown && outage?.hasResponded === true &&
-      Math.max(outage.downMs, outage.startMs) >= deadAfterMs;
+    if (!this.isDown || outage === undefined) return false;
+    if (this.isNew && outage.downMs >= NEW_MEMBER_DOWN_MS_MAX) return true;
+    return outage.hasResponded && Math.max(outage.downMs, outage.startMs) >= deadAfterMs;
   }
 }
 
@@ -169,21 +175,24 @@ export class Outages {
     poll(nodeId);
   }
 
-  /** Logs once per outage that a member has failed although it responds. */
+  /** Logs once per outage that a member has failed, unless it is merely dead. */
   #logFailure(name: string, member: MemberHistory): void {
     const { outage, state } = member;
     const { deadAfterMs, log } = this.#deps;
     if (outage === undefined || outage.isLogged || !member.hasFailed(deadAfterMs)) return;
-    const hasDiskFault = state === "full" || state === "stalled";
-    // Any other member was dead, and is starting now.
-    if (!hasDiskFault && !outage.hasRelapsed && outage.startMs < deadAfterMs) return;
+    const reason = state === "full" || state === "stalled"
+      ? `its disk is ${state}`
+      : outage.hasRelapsed
+      ? "it keeps failing soon after it returns"
+      : outage.startMs >= deadAfterMs
+      ? "it does not finish starting"
+      : member.isNew && "it has stopped soon after joining";
+    if (!reason) return;
     outage.isLogged = true;
-    log.log("warn", "a member responds but takes no writes: replacing its replicas", {
+    log.log("warn", "a member takes no writes: its replicas go to other nodes, if any has room", {
       event: "member.failed",
       member: name,
-      reason: hasDiskFault
-        ? `its disk is ${state}`
-        : "it does not finish starting, or keeps restarting",
+      reason,
       remedy: "check the member's log, its memory and its disk",
     });
   }

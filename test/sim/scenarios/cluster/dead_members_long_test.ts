@@ -8,21 +8,13 @@ import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
 import "../../../../src/http/metrics.ts";
 import { requireHealing } from "../../healing.ts";
 import { ignoringProcessExit, withCluster, withIdleCluster } from "../../idle_cluster.ts";
+import { fetchJson, launch, listRunning } from "./machines.ts";
 
 const DEAD_AFTER_MS = 2000;
 const OPTIONS = { nodes: 3, partitions: 2, deadAfterMs: DEAD_AFTER_MS };
 
-const listRunning = ({ nodes }) => nodes.filter(({ process }) => process !== undefined);
 const listNames = (cluster) =>
   cluster.view(listRunning(cluster)[0]).members.map(({ name }) => name).sort();
-
-/** Starts a new machine, which joins through the running ones. */
-function launch(cluster, machine, changes = {}) {
-  const join = listRunning(cluster).map(({ config }) => config.peer);
-  const node = cluster.join(machine);
-  node.reconfigure({ join, ...changes });
-  return node;
-}
 
 /** Waits until the running nodes are ready, and tolerate as many failures as they can. */
 async function heal(cluster) {
@@ -37,10 +29,6 @@ async function replace(cluster, lost, machine, changes = {}) {
   const node = launch(cluster, machine, changes);
   await heal(cluster);
   return node;
-}
-
-async function fetchJson(cluster, node, path) {
-  return await cluster.scheduler.settle((await cluster.fetch(node, path)).json());
 }
 
 Deno.test("a wiped node rejoins before it could be declared dead, beside a dead member", async () => {

@@ -1,0 +1,115 @@
+// Tests the planner's rule for optional steps (invariant: optional-steps-do-no-harm).
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import fc from "fast-check";
+import {
+  ALL_HEALTHY,
+  drainBlocker,
+  intendedVoters,
+  moveBlocker,
+  planMoves,
+} from "../../src/partition/mod.ts";
+import { createCluster, memberDetails, mustApply, nodeId, testSeed } from "./support.ts";
+
+const join = (map, ...numbers) =>
+  numbers.reduce(
+    (map, n) => mustApply(map, { kind: "addMember", nodeId: nodeId(n), details: memberDetails(n) }),
+    map,
+  );
+const drain = (map, n) => mustApply(map, { kind: "drainMember", nodeId: nodeId(n) });
+const toSet = (numbers) => new Set(numbers.map(nodeId));
+
+const createStatus = ({ down = [], dead = [], unproven = [], failing = [] }) => ({
+  ...ALL_HEALTHY,
+  down: toSet([...down, ...dead]),
+  dead: toSet(dead),
+  failing: toSet(failing),
+  unproven: toSet(unproven),
+});
+
+const listReasons = (
+  map,
+  status,
+) => [...new Set(planMoves(map, status).steps.map((s) => s.reason))];
+
+Deno.test("a group that lacks a voter is neither balanced, grown nor drained", () => {
+  const map = drain(join(createCluster(3, 4), 4, 5, 6), 2);
+  const status = createStatus({ down: [1] });
+  const { steps, blocked } = planMoves(map, status);
+  assertEquals(steps, []);
+  assertMatch(blocked[0].reason, /replica of n2 waits: the voter on n1 must first return/);
+  assertEquals(drainBlocker(join(createCluster(3, 4), 4), nodeId(2), status), undefined);
+});
+
+Deno.test("a repair changes nothing but the dead voter", () => {
+  const map = drain(join(createCluster(3, 4), 4, 5, 6), 2);
+  const { steps } = planMoves(map, createStatus({ dead: [1] }));
+  const changes = steps.map((
+    { reason, command },
+  ) => [reason, command.add.length, command.remove.length]);
+  assertEquals(changes, Array(5).fill(["repair", 1, 1]));
+});
+
+Deno.test("a drain does not wait for new members to be proven", () => {
+  const map = drain(drain(join(createCluster(3, 4), 4, 5), 1), 2);
+  const { steps, blocked } = planMoves(map, createStatus({ unproven: [4, 5] }));
+  assertEquals([steps.map(({ command }) => command.remove.length), blocked], [
+    Array(5).fill(2),
+    [],
+  ]);
+});
+
+Deno.test("a single node grows onto new members at once", () => {
+  const map = join(createCluster(1, 2), 2, 3);
+  assertEquals(listReasons(map, createStatus({ unproven: [2, 3] })), ["grow"]);
+});
+
+Deno.test("an optional move is cancelled, and an operator's is rejected, beside a missing voter", () => {
+  const map = join(createCluster(3, 4), 4);
+  const [{ command }] = planMoves(map, ALL_HEALTHY).steps;
+  const moving = mustApply(map, command);
+  for (const { nodeId, replicaId } of map.partitions[command.partition].replicas) {
+    const status = createStatus({ down: [parseInt(nodeId, 16)] });
+    const stays = !command.remove.includes(replicaId);
+    assertEquals(listReasons(moving, status).includes("stalled"), stays);
+    assertEquals(/move it first/.test(moveBlocker(map, command, status)), stays);
+  }
+});
+
+Deno.test("voters that still store a few entries take part in their own replacement", () => {
+  const map = join(createCluster(3, 1), 4, 5);
+  assertEquals(listReasons(map, createStatus({ dead: [1, 2] })), []);
+  assertEquals(listReasons(map, createStatus({ dead: [1, 2], failing: [2] })), ["repair"]);
+});
+
+Deno.test("no plan costs a majority that the proven, working members had", () => {
+  const sizes = fc.tuple(fc.integer({ min: 3, max: 6 }), fc.integer({ min: 1, max: 4 }));
+  const factors = fc.tuple(fc.constantFrom(3, 5), fc.constantFrom(3, 5, 7));
+  const lost = fc.subarray([1, 2], { maxLength: 2 });
+  const property = fc.property(
+    sizes,
+    factors,
+    lost,
+    fc.boolean(),
+    (sizes, factors, lost, isDead) => {
+      const [count, addedCount] = sizes;
+      const unproven = Array.from({ length: addedCount }, (_, i) => count + 1 + i);
+      const map = {
+        ...join(createCluster(count, 6, factors[0]), ...unproven),
+        replication: factors[1],
+      };
+      const status = createStatus({ [isDead ? "dead" : "down"]: lost, unproven });
+      const survives = (voters) =>
+        2 * voters.filter((ref) => !toSet([...lost, ...unproven]).has(ref.nodeId)).length >
+          voters.length;
+      for (const { command } of planMoves(map, status).steps) {
+        const after = mustApply(map, command).partitions[command.partition];
+        assert(
+          !survives(after.replicas) || survives(intendedVoters(after)),
+          JSON.stringify(command),
+        );
+      }
+    },
+  );
+  fc.assert(property, { seed: testSeed(), numRuns: 200 });
+});

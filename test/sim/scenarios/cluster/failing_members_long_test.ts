@@ -1,0 +1,168 @@
+// Tests that every group that can be repaired is repaired, and that the reports count only voters
+// that can take a write (invariant: only-working-voters-count).
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { ReplicaManager } from "../../../../src/node/hosting/replica_manager.ts";
+import { SnapshotTransfers } from "../../../../src/node/hosting/snapshot_transfers.ts";
+import { SnapshotStore } from "../../../../src/snapshot/mod.ts";
+import { withIdleCluster } from "../../idle_cluster.ts";
+import { fetchJson, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
+
+const DEAD_AFTER_MS = 10_000;
+const OPTIONS = { nodes: 4, partitions: 2, deadAfterMs: DEAD_AFTER_MS };
+
+const countVoters = (cluster, { name }) =>
+  listVoters(cluster).filter((names) => names.includes(name)).length;
+
+/** Returns a voter of partition 1 that does not lead the meta group, and another node. */
+function pickVictim(cluster) {
+  const victim = cluster.nodes.find(({ name, process }) =>
+    listVoters(cluster)[1].includes(name) && !process.running.node.hosting.meta().replica.isLeader
+  );
+  return [victim, cluster.nodes.find((node) => node !== victim)];
+}
+
+/** Makes every call of an asynchronous method wait for `delayMs` first. */
+function delayMethod(cluster, type, name, delayMs) {
+  return replaceMethod(type, name, (original) =>
+    async function (...args) {
+      await new Promise((resolve) => cluster.scheduler.schedule(delayMs, resolve));
+      return original.apply(this, args);
+    });
+}
+
+/** Waits until the node has no voter, and checks that the cluster tolerates a failure again. */
+async function requireReplacement(cluster, victim, observer) {
+  await cluster.until(
+    "it is replaced",
+    2 * DEAD_AFTER_MS,
+    () => countVoters(cluster, victim) === 0,
+  );
+  await cluster.run(2000);
+  assertEquals((await fetchJson(cluster, observer, "/cluster/status")).tolerates.node.failures, 1);
+}
+
+Deno.test("a node that works briefly in a crash loop is replaced, and gets nothing back", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const [victim] = pickVictim(cluster);
+    const counts = [];
+    for (let cycle = 0; cycle < 12; cycle++) {
+      victim.crash();
+      await cluster.run(1500);
+      victim.start();
+      await cluster.run(1500);
+      counts.push(countVoters(cluster, victim));
+    }
+    assertEquals(counts.slice(-3), [0, 0, 0]);
+    const hasShare = () => countVoters(cluster, victim) > 0;
+    await cluster.until("it gets replicas again", 2 * DEAD_AFTER_MS, hasShare);
+  });
+});
+
+Deno.test("a node that never finishes starting is replaced, and the log says why", async () => {
+  const reasons = [];
+  const onLog = (_node, _message, { event, reason }) =>
+    event === "member.failed" && reasons.push(reason);
+  await withIdleCluster({ ...OPTIONS, onLog }, async (cluster) => {
+    const [victim, observer] = pickVictim(cluster);
+    // The node has opened its meta replica by then, and so answers gossip.
+    using _ = replaceMethod(ReplicaManager, "start", (start) =>
+      function (...args) {
+        this.tiering.whileReplaying = () => new Promise(() => {});
+        return start.apply(this, args);
+      });
+    victim.crash();
+    victim.start();
+    await requireReplacement(cluster, victim, observer);
+    assertMatch(reasons.join("\n"), /^it does not finish starting.*$/);
+  });
+});
+
+Deno.test("a member that returns in time keeps its replicas, although its start ends too late", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const [victim] = pickVictim(cluster);
+    const before = listVoters(cluster);
+    using _ = delayMethod(cluster, ReplicaManager, "start", 0.7 * DEAD_AFTER_MS);
+    victim.crash();
+    await cluster.run(0.7 * DEAD_AFTER_MS);
+    victim.start();
+    for (let ms = 0; ms < 2 * DEAD_AFTER_MS; ms += 100) {
+      await cluster.run(100);
+      assertEquals(listVoters(cluster), before);
+    }
+  });
+});
+
+const DISK_FAULTS = {
+  hangs: (node) => node.slowSyncs(3_600_000, 3_600_000),
+  "stays full": (node) => node.limitSpace(0),
+};
+
+for (const [fault, inject] of Object.entries(DISK_FAULTS)) {
+  Deno.test(`a node whose disk ${fault} is replaced`, async () => {
+    await withIdleCluster(OPTIONS, async (cluster) => {
+      const [victim, observer] = pickVictim(cluster);
+      inject(victim);
+      await listUnwritable(cluster, observer);
+      await requireReplacement(cluster, victim, observer);
+      assertEquals(await listUnwritable(cluster, observer), []);
+    });
+  });
+}
+
+Deno.test("no node is stoppable beside a voter that has run out of space", async () => {
+  await withIdleCluster({ ...OPTIONS, nodes: 3 }, async (cluster) => {
+    const [full, observer] = pickVictim(cluster);
+    const describe = async () => {
+      const { tolerates, fullDisks } = await fetchJson(cluster, observer, "/cluster/status");
+      const { stoppable } = await fetchJson(cluster, observer, "/health/stoppable");
+      return [tolerates.node.failures, fullDisks, stoppable];
+    };
+    full.limitSpace(0);
+    await cluster.run(2 * DEAD_AFTER_MS);
+    assertEquals(await describe(), [0, [full.name], false]);
+    assertEquals(countVoters(cluster, full), 3, "without a spare, it keeps its voters");
+    full.freeSpace();
+    await cluster.run(5000);
+    assertEquals(await describe(), [1, undefined, true]);
+  });
+});
+
+Deno.test("moves that have lost their majority keep no other partition from its repair", async () => {
+  await withIdleCluster({ nodes: 5, partitions: 24, deadAfterMs: 3000 }, async (cluster) => {
+    const [first, ...others] = cluster.nodes;
+    const listMoves = () => cluster.view(others[0]).moves.filter(({ partition }) => partition > 0);
+    let second;
+    {
+      using _ = replaceMethod(SnapshotTransfers, "onDatagram", () => () => {});
+      first.crash();
+      await cluster.until("repairs start", 10_000, () => listMoves().length >= 4);
+      await cluster.run(1000);
+      // The second machine to fail is needed by two moves to one node, which fill its slots.
+      const voters = listVoters(cluster);
+      second = others.find(({ name }) => {
+        const targets = listMoves().filter(({ partition }) => voters[partition].includes(name))
+          .map(({ adding }) => adding[0]);
+        return new Set(targets).size < targets.length;
+      });
+      second.crash();
+    }
+    const countLiving = (names) =>
+      names.filter((n) => n !== first.name && n !== second.name).length;
+    const isRepaired = () => listVoters(cluster).every((names) => countLiving(names) !== 2);
+    await cluster.until("all groups with a majority are repaired", 60_000, isRepaired);
+    assert(listVoters(cluster).some((names) => countLiving(names) === 1));
+  });
+});
+
+Deno.test("a repair is not cancelled while its leader writes the snapshot", async () => {
+  const events = new Set();
+  const onLog = (_node, _message, { event }) => events.add(event);
+  await withIdleCluster({ ...OPTIONS, partitions: 1, onLog }, async (cluster) => {
+    const [victim] = pickVictim(cluster);
+    using _ = delayMethod(cluster, SnapshotStore, "write", 50_000);
+    victim.crash();
+    await cluster.until("it is replaced", 120_000, () => countVoters(cluster, victim) === 0);
+    assertEquals(events.has("move.stalled"), false);
+  });
+});

@@ -1,0 +1,101 @@
+// Tests that no optional move makes a group depend on new machines (invariant:
+// optional-steps-do-no-harm). In each scenario, doing nothing would keep every majority.
+
+import { assert, assertEquals } from "@std/assert";
+import { MetaProposals } from "../../../../src/node/routing/meta_proposals.ts";
+import { withIdleCluster } from "../../idle_cluster.ts";
+import { launch, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
+
+const DEAD_AFTER_MS = 20_000;
+const OPTIONS = { nodes: 3, partitions: 4, deadAfterMs: DEAD_AFTER_MS };
+
+const launchAll = (cluster, ...names) => names.map((name) => launch(cluster, name));
+
+/** Returns the most voters that the machines whose names start with "s" have in one group. */
+const countNewVoters = (cluster) =>
+  Math.max(
+    ...listVoters(cluster).slice(1).map((names) => names.filter((n) => n[0] === "s").length),
+  );
+
+Deno.test("a degraded cluster survives the loss of its successors", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const [lost, survivor] = cluster.nodes;
+    lost.crash();
+    await cluster.run(2000);
+    const successors = launchAll(cluster, "s1", "s2");
+    await cluster.run(DEAD_AFTER_MS / 2);
+    for (const node of successors) node.crash();
+    await cluster.run(2000);
+    assertEquals(await listUnwritable(cluster, survivor), []);
+    launch(cluster, "s3");
+    const isRepaired = () => listVoters(cluster).every((names) => names.join() === "n1,n2,s3");
+    await cluster.until("all groups are repaired", DEAD_AFTER_MS, isRepaired);
+  });
+});
+
+Deno.test("several new nodes get replicas at once, and may all fail together", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const added = launchAll(cluster, "s1", "s2", "s3", "s4");
+    await cluster.run(DEAD_AFTER_MS / 2);
+    assert(added.every(({ name }) => cluster.replicaCounts(cluster.nodes[0])[name] > 0));
+    for (const node of added) node.crash();
+    await cluster.run(3000);
+    assertEquals(await listUnwritable(cluster, cluster.nodes[0]), []);
+  });
+});
+
+Deno.test("the replicas of a new node that dies are rebuilt long before it is declared dead", async () => {
+  await withIdleCluster({ ...OPTIONS, deadAfterMs: 300_000 }, async (cluster) => {
+    const [first, survivor] = cluster.nodes;
+    const added = launch(cluster, "s1");
+    await cluster.until("it has its share", 20_000, () => cluster.replicaCounts(first).s1 === 3);
+    added.crash();
+    await cluster.run(30_000);
+    first.crash();
+    await cluster.run(2000);
+    assertEquals(await listUnwritable(cluster, survivor), []);
+  });
+});
+
+Deno.test("new nodes get their full share once they have worked without a restart", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const added = launchAll(cluster, "s1", "s2", "s3");
+    await cluster.run(DEAD_AFTER_MS / 2);
+    for (const node of added) node.crash();
+    await cluster.run(500);
+    for (const node of added) node.start();
+    await cluster.run(0.9 * DEAD_AFTER_MS);
+    assertEquals(countNewVoters(cluster), 1);
+    const isBalanced = () =>
+      Object.values(cluster.replicaCounts(cluster.nodes[0])).every((count) => count === 2);
+    await cluster.until("the replicas are balanced", DEAD_AFTER_MS, isBalanced);
+  });
+});
+
+Deno.test("a running move stops when its group loses a voter, even without the meta group", async () => {
+  await withIdleCluster({ ...OPTIONS, partitions: 2 }, async (cluster) => {
+    const added = launch(cluster, "s1");
+    const [observer] = cluster.nodes;
+    const findMove = () =>
+      observer.process.running.node.topology.map.partitions.find((p) => p.move);
+    await cluster.until("the new node runs", 5000, () => added.process?.running !== undefined);
+    const { snapshotTransfers } = added.process.running.node.hosting;
+    snapshotTransfers.onDatagram = () => {};
+    await cluster.until("a move starts", 10_000, () => findMove() !== undefined);
+    await cluster.run(500);
+    const { partition, move } = findMove();
+    const isStaying = ({ process }) => process.running.node.nodeId !== move.removing[0].nodeId;
+    const [lost, survivor] = cluster.nodes.filter(isStaying);
+    // No cancellation takes effect, as if the meta group had no majority.
+    using _ = replaceMethod(MetaProposals, "propose", () => () => new Promise(() => {}));
+    lost.crash();
+    delete snapshotTransfers.onDatagram;
+    const hasCaughtUp = () =>
+      cluster.replicas([added]).some((one) => one.partition === partition && one.replica.admitted);
+    await cluster.until("the new replica has caught up", 60_000, hasCaughtUp);
+    await cluster.run(3000);
+    added.crash();
+    await cluster.run(2000);
+    assertEquals(await listUnwritable(cluster, survivor), []);
+  });
+});

@@ -69,6 +69,8 @@ export interface SnapshotFile {
 /** Content of a snapshot file that is to be written. */
 export interface SnapshotContent {
   readonly kind: SnapshotKind;
+  /** Estimated size of the file. */
+  readonly expectedBytes?: number;
   chunks(): Iterator<Uint8Array>;
   /** Returns true once the file is no longer wanted, which fails the write. */
   isAbandoned(): boolean;

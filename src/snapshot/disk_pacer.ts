@@ -7,7 +7,8 @@
 //    measured apart, with a tiny step, because smaller steps cannot shorten it.
 // 3. After a step, the disk is left to the WAL for as long as the transfer took.
 // 4. While the log grows faster than that allows for, steps grow with it and no pause follows.
-//    Otherwise a busy WAL would starve the snapshots that truncate it.
+//    Otherwise a busy WAL would starve the snapshots that truncate it. The same holds while the
+//    WAL is running out of room.
 
 import { SNAPSHOT_SYNC_BYTES_MIN, SNAPSHOT_SYNC_EVERY_BYTES } from "../base/limits.ts";
 import { sleep } from "../base/sleep.ts";
@@ -17,6 +18,8 @@ import type { Clock, DiskFile } from "../platform/ports.ts";
 const TRANSFER_MS = 4;
 /** Transfer time of a step as a multiple of the latency, which every step pays. */
 const TRANSFER_PER_LATENCY = 2;
+/** Multiple of that time for a step that the WAL waits for, so that less goes to latency. */
+const AWAITED_STEP_FACTOR = 4;
 /** Size of a step that measures the latency. */
 const PROBE_BYTES = 4096;
 /** Number of steps from one probe to the next. */
@@ -37,6 +40,8 @@ export interface SharedDiskLoad {
 }
 
 export class DiskPacer {
+  /** Returns whether the WAL is running out of room until the snapshots are complete. */
+  isAwaited: () => boolean = () => false;
   readonly #clock: Clock;
   readonly #load: SharedDiskLoad | undefined;
   /** Size of a step that takes the intended time. */
@@ -91,12 +96,14 @@ export class DiskPacer {
     } else if (this.#probesMs.length > 0) {
       const latencyMs = Math.min(durationMs, ...this.#probesMs);
       const transferMs = durationMs - latencyMs;
-      const intendedMs = Math.max(TRANSFER_MS, TRANSFER_PER_LATENCY * latencyMs);
+      const isAwaited = this.isAwaited();
+      const intendedMs = Math.max(TRANSFER_MS, TRANSFER_PER_LATENCY * latencyMs) *
+        (isAwaited ? AWAITED_STEP_FACTOR : 1);
       this.#fittingBytes = Math.max(
         SNAPSHOT_SYNC_BYTES_MIN,
         sizeBytes * Math.min(2, intendedMs / transferMs),
       );
-      if (this.#owedBytes === 0) pauseMs = Math.min(transferMs, IDLE_MS);
+      if (this.#owedBytes === 0 && !isAwaited) pauseMs = Math.min(transferMs, IDLE_MS);
     }
     this.#lastStepMs = nowMs + pauseMs;
     this.#load?.record(sizeBytes, durationMs + pauseMs, nowMs + pauseMs);

@@ -100,7 +100,7 @@ export class SegmentPreallocator {
   readonly #identity: SegmentIdentity;
   readonly #clock: Clock;
   /** Disk space to leave free, mainly for snapshots, which are needed to reclaim log space. */
-  readonly #spareBytes: number;
+  readonly #spareBytes: () => number;
   readonly #host: PreparerHost;
   #ready: OpenSegment | undefined;
   #working = false;
@@ -111,7 +111,7 @@ export class SegmentPreallocator {
   constructor(
     identity: SegmentIdentity,
     clock: Clock,
-    spareBytes: number,
+    spareBytes: () => number,
     host: PreparerHost,
   ) {
     this.#identity = identity;
@@ -179,7 +179,7 @@ export class SegmentPreallocator {
     level: number,
   ): Promise<OpenSegment | undefined> {
     const { disk, folder } = this.#identity;
-    const roomy = disk.freeBytes() >= capacityBytes + this.#spareBytes;
+    const roomy = disk.freeBytes() >= capacityBytes + this.#spareBytes();
     if (!roomy && !this.#hurried) return undefined;
     const path = `${folder}/${segmentName(sequence)}`;
     const { page, seed } = newHeader(this.#identity, sequence, level);

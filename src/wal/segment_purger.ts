@@ -56,10 +56,11 @@ export class SegmentPurger {
     return this.#segments.length < 2 ? [] : this.#state.pins(this.#segments[0].sequence);
   }
 
-  rolled(full: OpenSegment, next: OpenSegment): void {
+  /** Records a rollover. A large batch can end beyond its segment's capacity, at `endOffset`. */
+  rolled(full: OpenSegment, endOffset: number, next: OpenSegment): void {
     this.#segments[this.#segments.length - 1] = {
       sequence: full.sequence,
-      sizeBytes: full.capacityBytes,
+      sizeBytes: Math.max(full.capacityBytes, endOffset),
     };
     this.#segments.push({ sequence: next.sequence, sizeBytes: 0 });
   }

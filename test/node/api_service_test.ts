@@ -193,7 +193,7 @@ Deno.test("a full disk rejects only the writes to partitions that this node lead
   const { api, deps, state } = createApi();
   const rows = [[true, "local", DISK_FULL], [true, "remote", WRITTEN], [false, "local", WRITTEN]];
   for (const [diskFull, route, expected] of rows) {
-    deps.wal.diskFull = diskFull;
+    deps.wal.isExhausted = diskFull;
     state.route = route;
     assertEquals(await api.write(DELETE, undefined, OPTIONS), expected);
     assertEquals(await api.writeBatch([{ command: DELETE }], OPTIONS), [expected]);

@@ -146,7 +146,7 @@ Deno.test("only a read replica pauses for a full disk", async () => {
   ]];
   for (const [role, reason] of rows) {
     const { node, wal } = await createNode("a", { config: { role } });
-    override(wal, "diskFull", true);
+    override(wal, "isExhausted", true);
     assertEquals(node.api.ready().reason, reason);
   }
 });

@@ -63,9 +63,10 @@ Deno.test("low disk space rejects only growth, and a full disk rejects every wri
   for (const [state, command, expected] of rows) {
     const store = { copiesColdValue: () => state.includes("copies") };
     const deps = {
-      wal: { diskFull: state === "diskFull", diskLow: state.includes("diskLow") },
+      wal: { isExhausted: state === "diskFull", diskLow: state.includes("diskLow") },
       hosting: { data: () => ({ data: { store } }) },
       pressure: { hasFollowerAtReserve: () => state === "follower" },
+      shortage: { needsShortVoter: () => false },
     };
     const envelope = encodeEnvelope({ timeMs: 0, command });
     assertEquals(checkDiskAdmission(deps as never, 1, envelope)?.detail.split(":")[0], expected);

@@ -3,8 +3,13 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const BOUNDED = "the WAL is bounded by the live data";
+const RECOVERS = "a full follower keeps the room to recover";
+const OVERWRITES = "overwrites succeed on the minimum disk";
 const DURABLE = "acknowledged writes survive power loss";
 
+const byShortDisk = killedBy("test/sim/scenarios/storage/short_disk_long_test.ts");
+const byPacer = killedBy("test/node/pressure/log_pacer_test.ts");
+const bySnapshotting = killedBy("test/replica/snapshotting_test.ts");
 const byRelease = killedBy("test/wal/release_test.ts");
 const byPolicy = killedBy("test/node/pressure/snapshot_policy_test.ts");
 
@@ -76,5 +81,80 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     file: "src/wal/relogger.ts",
     target: "    if (this.#copy?.group === group) this.#copy = undefined;",
     replacement: "    if (this.#copy?.group === -1 - group) this.#copy = undefined;",
+  },
+  {
+    name: "unused-snapshot-file-pins-the-wal",
+    breaks: BOUNDED,
+    recipe: bySnapshotting("unused"),
+    file: "src/replica/snapshotting.ts",
+    target: " && index >= (this.#options.snapshots.latest?.point.index ?? 0);",
+    replacement: ";",
+  },
+  {
+    name: "short-follower-fills-its-disk",
+    breaks: RECOVERS,
+    seenIn: "Pontoon: a follower appended until no byte was free, and never saw the deletes",
+    recipe: byShortDisk("returns"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "    hosting.pause(paused);\n",
+    replacement: "",
+  },
+  {
+    name: "paused-follower-never-sees-deletes",
+    breaks: RECOVERS,
+    recipe: byShortDisk("newer"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "leaderBytes < SHRUNK_SHARE * ownBytes &&",
+    replacement: "leaderBytes < -SHRUNK_SHARE * ownBytes &&",
+  },
+  {
+    name: "leader-repeats-an-outsized-snapshot",
+    breaks: RECOVERS,
+    recipe: byShortDisk("newer"),
+    file: "src/replica/catch_up.ts",
+    target: "    if (isOutsized) return false;",
+    replacement: "    if (isOutsized && index < 0) return false;",
+  },
+  {
+    name: "catch-up-takes-the-last-room",
+    breaks: RECOVERS,
+    recipe: byShortDisk("behind"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "wal.spareBytes < DISK_RECOVERY_BYTES_MIN ?",
+    replacement: "wal.spareBytes < -DISK_RECOVERY_BYTES_MIN ?",
+  },
+  {
+    name: "leader-fills-a-needed-follower",
+    breaks: RECOVERS,
+    recipe: byShortDisk("growth"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "    if (this.#short.size === 0) return false;",
+    replacement: "    if (this.#short.size >= 0) return false;",
+  },
+  {
+    name: "hopeless-snapshot-takes-the-last-room",
+    breaks: RECOVERS,
+    recipe: bySnapshotting("fit"),
+    file: "src/replica/snapshotting.ts",
+    target: "    if (!this.#isRequested && disk?.fits(disk.snapshotBytes()) === false) return;",
+    replacement: "    disk?.fits(disk.snapshotBytes());",
+  },
+  {
+    name: "snapshot-in-progress-counts-as-used",
+    breaks: OVERWRITES,
+    seenIn: "Pontoon: each snapshot of a large partition made the disk seem full",
+    recipe: byShortDisk("borrows"),
+    file: "src/snapshot/space.ts",
+    target: "sum += Math.min(writtenBytes, replacedBytes);",
+    replacement: "sum += Math.min(writtenBytes, replacedBytes, 0);",
+  },
+  {
+    name: "wal-takes-the-room-of-a-snapshot",
+    breaks: OVERWRITES,
+    seenIn: "Pontoon: overwrites left a disk on which no snapshot fitted",
+    recipe: byPacer("minimum"),
+    file: "src/node/pressure/log_pacer.ts",
+    target: "    if (neededBytes === 0) return 0;",
+    replacement: "    if (neededBytes >= 0) return 0;",
   },
 ];

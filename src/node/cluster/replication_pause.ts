@@ -1,5 +1,5 @@
-// Backpressure on a read replica. A full voter makes its leaders reject writes, which a read
-// replica must never do (invariant: read-replicas-never-count). It stops following its data
+// Backpressure on a read replica. A voter with full memory makes its leaders reject writes, which a
+// read replica must never do (invariant: read-replicas-never-count). It stops following its data
 // partitions instead, and catches up from the log or a snapshot once it has room.
 //
 // A paused replica would never see the deletions that make room. One partition at a time therefore
@@ -11,15 +11,18 @@ import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between comparisons with the leaders' sizes. */
-const COMPARE_INTERVAL_MS = 250;
+export const COMPARE_INTERVAL_MS = 250;
+
+/** Source of the leaders' data sizes, which are current only while something follows them. */
+export interface LeaderSizes {
+  follow(onChange: () => void): () => void;
+  listLeaderSizes(): ReadonlyMap<PartitionId, number>;
+}
 
 interface ReplicationPauseDeps extends NodeDeps {
-  readonly wal: Pick<Wal, "diskFull" | "diskStalled">;
+  readonly wal: Pick<Wal, "isExhausted" | "diskStalled">;
   readonly memory: Pick<MemoryGuard, "isFull">;
-  readonly reportCollector: {
-    follow(onChange: () => void): () => void;
-    listLeaderSizes(): ReadonlyMap<PartitionId, number>;
-  };
+  readonly reportCollector: LeaderSizes;
 }
 
 export class ReplicationPause {
@@ -36,7 +39,7 @@ export class ReplicationPause {
   get cause(): string | undefined {
     const { hosting, memory, wal } = this.#deps;
     if (memory.isFull) return "the memory is full";
-    if (wal.diskFull || hosting.tiering.reserve.isReached) return "the disk is full";
+    if (wal.isExhausted || hosting.tiering.reserve.isReached) return "the disk is full";
     return wal.diskStalled ? "the disk is stalled" : undefined;
   }
 
@@ -54,7 +57,7 @@ export class ReplicationPause {
       });
     } else if (nowMs < this.#nextCompareMs) return;
     this.#nextCompareMs = nowMs + COMPARE_INTERVAL_MS;
-    const shrinking = this.#findShrinking();
+    const shrinking = findShrinking(this.#deps);
     hosting.pause(topology.index.dataPartitions.filter((partition) => partition !== shrinking));
   }
 
@@ -67,18 +70,21 @@ export class ReplicationPause {
       event: "replication.resumed",
     });
   }
+}
 
-  /** Returns the partition that would free the most by catching up, if any would free something. */
-  #findShrinking(): PartitionId | undefined {
-    const { hosting, reportCollector } = this.#deps;
-    let best: PartitionId | undefined;
-    let bestGainBytes = 0;
-    for (const [partition, dataBytes] of reportCollector.listLeaderSizes()) {
-      const gainBytes = (hosting.data(partition)?.data.store.dataBytes ?? 0) - dataBytes;
-      if (gainBytes <= bestGainBytes) continue;
-      best = partition;
-      bestGainBytes = gainBytes;
-    }
-    return best;
+/** Returns the partition that would free the most by catching up, among those that `qualifies`. */
+export function findShrinking(
+  { hosting, reportCollector }: Pick<ReplicationPauseDeps, "hosting" | "reportCollector">,
+  qualifies: (leaderBytes: number, ownBytes: number) => boolean = () => true,
+): PartitionId | undefined {
+  let best: PartitionId | undefined;
+  let bestGainBytes = 0;
+  for (const [partition, dataBytes] of reportCollector.listLeaderSizes()) {
+    const ownBytes = hosting.data(partition)?.data.store.dataBytes ?? 0;
+    const gainBytes = ownBytes - dataBytes;
+    if (gainBytes <= bestGainBytes || !qualifies(dataBytes, ownBytes)) continue;
+    best = partition;
+    bestGainBytes = gainBytes;
   }
+  return best;
 }

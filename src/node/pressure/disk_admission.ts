@@ -1,6 +1,6 @@
 // Admission control for disk space. While space is low, the leader rejects only writes that grow
 // the data, because deletes are the way to make room. The last space is kept for the log's own
-// records.
+// records. A follower's disk matters only if the group needs that follower.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { decodeEnvelope, mayGrow } from "../../store/mod.ts";
@@ -27,16 +27,19 @@ interface DiskAdmissionDeps {
   readonly wal: Wal;
   readonly hosting: ReplicaManager;
   readonly pressure: { hasFollowerAtReserve(partition: PartitionId): boolean };
+  readonly shortage: { needsShortVoter(partition: PartitionId): boolean };
 }
 
 /** Returns why an encoded command cannot be proposed to the partition, or undefined if it can. */
 export function checkDiskAdmission(
-  { wal, hosting, pressure }: DiskAdmissionDeps,
+  { wal, hosting, pressure, shortage }: DiskAdmissionDeps,
   partition: PartitionId,
   envelope: Uint8Array,
 ): Failure | undefined {
-  if (wal.diskFull) return DISK_FULL;
-  if (!wal.diskLow && !pressure.hasFollowerAtReserve(partition)) return undefined;
+  if (wal.isExhausted) return DISK_FULL;
+  const isLow = wal.diskLow || pressure.hasFollowerAtReserve(partition) ||
+    shortage.needsShortVoter(partition);
+  if (!isLow) return undefined;
   const { command } = decodeEnvelope(envelope);
   const grows = mayGrow(command) || hosting.data(partition)?.data.store.copiesColdValue(command);
   if (!grows) return undefined;

@@ -204,7 +204,7 @@ export class WriteService {
 
   /** Returns the rejection of a write to a partition that this node leads with a full disk. */
   checkDiskSpace(partition: PartitionId): Failure | undefined {
-    if (!this.#deps.wal.diskFull || this.#deps.leaders.route(partition).kind !== "local") return;
+    if (!this.#deps.wal.isExhausted || this.#deps.leaders.route(partition).kind !== "local") return;
     return DISK_FULL;
   }
 

@@ -17,6 +17,8 @@ interface GroupBatchingDeps<Result> {
   readonly times: StageTimings;
   /** Returns whether this is a leader that lacks the CPU time to apply what it has committed. */
   readonly isBehind: () => boolean;
+  /** Returns whether the log must leave the disk's space to a snapshot for now. */
+  readonly lacksRoom?: () => boolean;
 }
 
 export class GroupBatching<Result> {
@@ -26,11 +28,12 @@ export class GroupBatching<Result> {
   readonly #reads: Reads;
   readonly #times: StageTimings;
   readonly #isBehind: () => boolean;
+  readonly #lacksRoom: () => boolean;
   readonly #member: BatchMember;
 
   constructor(
     options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "log" | "join">,
-    { core, proposals, reads, times, isBehind }: GroupBatchingDeps<Result>,
+    { core, proposals, reads, times, isBehind, lacksRoom = () => false }: GroupBatchingDeps<Result>,
   ) {
     this.#options = options;
     this.#core = core;
@@ -38,6 +41,7 @@ export class GroupBatching<Result> {
     this.#reads = reads;
     this.#times = times;
     this.#isBehind = isBehind;
+    this.#lacksRoom = lacksRoom;
     this.#member = { join: options.join };
   }
 
@@ -48,9 +52,10 @@ export class GroupBatching<Result> {
    *   repeated retries. They are rejected or proposed when it ends.
    * - In the log of a leader that is behind, they would time out with an unknown outcome, and their
    *   retries would lengthen the backlog without end. In the queue, they expire at no cost.
+   * - A log that lacks room gains some as the snapshot advances. The next tick tries again.
    */
   get #isHeld(): boolean {
-    return this.#core.leadTransferee !== NONE || this.#isBehind();
+    return this.#core.leadTransferee !== NONE || this.#isBehind() || this.#lacksRoom();
   }
 
   /**

@@ -24,10 +24,15 @@ function createMessage(term = 2) {
   return Object.assign(newMessage(MessageType.Snapshot, 1, 2), { term: 2, snapshot });
 }
 
-function createHosted({ kind = "data", latest, voters = [] } = {}) {
+function createHosted({ kind = "data", latest, voters = [], logBytes = 10 } = {}) {
   const { to: replicaId } = createMessage();
   const confState = { voters: voters.map(() => replicaId) };
-  return { kind, replicaId, snapshots: { latest }, replica: { configuration: { confState } } };
+  return {
+    kind,
+    replicaId,
+    snapshots: { latest },
+    replica: { configuration: { confState }, logBytes },
+  };
 }
 
 /** Creates a node with 1,000 free bytes, all of which a new replica must leave free. */
@@ -77,6 +82,8 @@ Deno.test("an offer needs a running replica, and the reserve if it adds a partit
     [createHosted({ kind: "meta" }), false, "accept"],
     [createHosted({ latest: {} }), false, "accept"],
     [createHosted({ voters: ["own"] }), false, "accept"],
+    // A snapshot that frees no space must leave the room to recover.
+    [createHosted({ voters: ["own"], logBytes: 9 }), false, "no-space"],
   ];
   for (const [hosted, isPaused, expected] of rows) {
     const { sent, offer } = createNode(hosted, isPaused);

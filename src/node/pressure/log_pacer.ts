@@ -1,0 +1,89 @@
+// Backpressure that keeps the WAL from taking the disk space of the snapshots in progress
+// (invariant: snapshots-keep-their-room). Only a snapshot can shorten the WAL, so a disk on which
+// none fits would stay full for good.
+//
+// When a snapshot begins, the WAL gets an allowance: half of the room that the snapshots leave it.
+// It needs the other half for the next snapshot, during which these entries are still live. The
+// allowance is released as the snapshot advances, so writes slow down instead of stopping. It has
+// no effect unless a partition is large compared with the free space.
+
+import { DISK_RECOVERY_BYTES_MIN } from "../../base/limits.ts";
+import type { Disk } from "../../platform/ports.ts";
+import type { SnapshotSpace } from "../../snapshot/mod.ts";
+import type { Wal } from "../../wal/mod.ts";
+
+/** Fraction of the allowance that is released at once. */
+const BURST_SHARE = 1 / 8;
+/** Least allowance, as a fraction of the space that stays free. Deletes need it on a full disk. */
+const ALLOWANCE_SHARE_MIN = 1 / 8;
+/** A follower's allowance relative to a leader's. Delaying a proposal is cheaper than a resend. */
+const FOLLOWER_FACTOR = 3 / 2;
+/** Fraction of the released allowance from which the snapshots are written without pauses. */
+const HURRY_SHARE = 1 / 2;
+
+interface LogPacerDeps {
+  readonly disk: Pick<Disk, "freeBytes">;
+  readonly wal: Pick<Wal, "load" | "sizeBytes" | "retainedBytes" | "measurePreallocatedBytes">;
+  readonly space: Pick<SnapshotSpace, "beginCount" | "neededBytes">;
+}
+
+/** What the WAL may write until the snapshots in progress are complete. */
+interface Allowance {
+  readonly beginCount: number;
+  /** Bytes that the WAL had written, and that the snapshots needed, when the last of them began. */
+  readonly logBytes: number;
+  readonly neededBytes: number;
+  readonly leaderBytes: number;
+  readonly followerBytes: number;
+}
+
+export class LogPacer {
+  readonly #deps: LogPacerDeps;
+  #allowance: Allowance | undefined;
+
+  constructor(deps: LogPacerDeps) {
+    this.#deps = deps;
+  }
+
+  /** Whether leaders must keep their proposals queued. */
+  get holdsProposals(): boolean {
+    return this.#measureUsedShare("leaderBytes") > 1;
+  }
+
+  /** Whether followers must drop appends. */
+  get dropsAppends(): boolean {
+    return this.#measureUsedShare("followerBytes") > 1;
+  }
+
+  /** Whether writes may soon wait for the snapshots. */
+  get needsSnapshots(): boolean {
+    return this.#measureUsedShare("leaderBytes") > HURRY_SHARE;
+  }
+
+  /** Returns the fraction of the released allowance that the WAL has written. */
+  #measureUsedShare(role: "leaderBytes" | "followerBytes"): number {
+    const { space: { beginCount, neededBytes }, wal } = this.#deps;
+    if (neededBytes === 0) return 0;
+    if (this.#allowance?.beginCount !== beginCount) this.#allowance = this.#allow();
+    const allowance = this.#allowance;
+    const releasedShare = 1 - (1 - BURST_SHARE) * neededBytes / allowance.neededBytes;
+    return (wal.load.logBytes - allowance.logBytes) / (releasedShare * allowance[role]);
+  }
+
+  #allow(): Allowance {
+    const { disk, space: { beginCount, neededBytes }, wal } = this.#deps;
+    // Retained segments are deleted as the disk fills.
+    const usableBytes = disk.freeBytes() + wal.retainedBytes + wal.measurePreallocatedBytes();
+    const leftBytes = usableBytes - neededBytes - DISK_RECOVERY_BYTES_MIN;
+    const halfBytes = (wal.sizeBytes + leftBytes) / 2;
+    const limit = (bytes: number) =>
+      Math.max(ALLOWANCE_SHARE_MIN * DISK_RECOVERY_BYTES_MIN, Math.min(leftBytes, bytes));
+    return {
+      beginCount,
+      logBytes: wal.load.logBytes,
+      neededBytes,
+      leaderBytes: limit(halfBytes),
+      followerBytes: limit(FOLLOWER_FACTOR * halfBytes),
+    };
+  }
+}

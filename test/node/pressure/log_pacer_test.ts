@@ -1,0 +1,52 @@
+// Tests the log pacer against a model of a disk with one partition, whose snapshots follow each
+// other while clients write as fast as they are allowed to.
+
+import { assert, assertEquals } from "@std/assert";
+import { LogPacer } from "../../../src/node/pressure/log_pacer.ts";
+import { fitsDisk, SnapshotSpace } from "../../../src/snapshot/space.ts";
+
+const MIB = 1024 * 1024;
+
+/** Returns the least free space, and the most steps of a snapshot for which writes waited. */
+function overwrite(dataMiB, diskMiB, signal: "holdsProposals" | "dropsAppends") {
+  const dataBytes = dataMiB * MIB;
+  const load = { logBytes: 0 };
+  const wal = { load, sizeBytes: 64 * MIB, retainedBytes: 0, measurePreallocatedBytes: () => 0 };
+  let write = { writtenBytes: 0 };
+  const disk = { freeBytes: () => diskMiB * MIB - dataBytes - write.writtenBytes - wal.sizeBytes };
+  const space = new SnapshotSpace(disk, { monotonicMs: () => 0 } as never);
+  const pacer = new LogPacer({ disk, wal: wal as never, space });
+  const seen = { leastMiB: Infinity, longestWait: 0 };
+  for (let round = 0; round < 6; round++) {
+    assert(
+      fitsDisk(dataBytes, disk.freeBytes()),
+      `no room for snapshot ${round} of ${dataMiB} MiB`,
+    );
+    const coveredBytes = wal.sizeBytes;
+    write = space.begin(1, dataBytes, dataBytes);
+    for (let wait = 0; write.writtenBytes < dataBytes; write.writtenBytes += MIB) {
+      wait = pacer[signal] ? wait + 1 : 0;
+      if (wait === 0) [load.logBytes, wal.sizeBytes] = [load.logBytes + MIB, wal.sizeBytes + MIB];
+      seen.longestWait = Math.max(seen.longestWait, wait);
+      seen.leastMiB = Math.min(seen.leastMiB, disk.freeBytes() / MIB);
+    }
+    space.end(1);
+    write = { writtenBytes: 0 };
+    wal.sizeBytes -= coveredBytes;
+  }
+  return seen;
+}
+
+Deno.test("a large partition on the minimum disk always has room for its snapshots", () => {
+  for (const dataMiB of [600, 1200, 8000]) {
+    for (const signal of ["holdsProposals", "dropsAppends"] as const) {
+      const { leastMiB, longestWait } = overwrite(dataMiB, 2 * dataMiB + 500, signal);
+      assert(leastMiB >= 60, `${leastMiB} MiB free with ${dataMiB} MiB of data`);
+      assert(longestWait <= dataMiB / 50, `writes waited for ${longestWait} of ${dataMiB} MiB`);
+    }
+  }
+});
+
+Deno.test("writes never wait for a snapshot on a disk with room", () => {
+  assertEquals(overwrite(1200, 6000, "holdsProposals").longestWait, 0);
+});

@@ -1,0 +1,157 @@
+// Tests that a disk that is short of space harms no other node and recovers by itself, and that
+// neither a snapshot nor a partition without a leader makes a disk short.
+
+import { assert, assertEquals } from "@std/assert";
+import { withIdleCluster } from "../../idle_cluster.ts";
+
+const MiB = 1024 * 1024;
+/** Time in which all members learn of a change in free space. */
+const GOSSIP_MS = 8000;
+
+/** Writes values of 1 MiB through `node`, and returns the distinct outcomes. */
+async function write(cluster, node, count, key: (i: number) => string) {
+  const outcomes = new Set();
+  for (let i = 0; i < count; i++) {
+    const init = { method: "PUT", body: new Uint8Array(MiB) };
+    const response = await cluster.fetch(node, `/key/${key(i)}`, init);
+    outcomes.add(response.ok ? "ok" : (await response.json()).code);
+    await cluster.run(20);
+  }
+  return [...outcomes];
+}
+
+async function deleteAll(cluster, node) {
+  assertEquals((await cluster.fetch(node, "/keys?prefix=data/", { method: "DELETE" })).status, 200);
+}
+
+async function isStoppable(cluster, node) {
+  return (await (await cluster.fetch(node, "/health/stoppable")).json()).stoppable;
+}
+
+const freeMiB = (node) => node.disk.freeBytes() / MiB;
+
+Deno.test("a follower with a short disk keeps its room, and returns after a deletion", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [n0, n1, n2] = cluster.nodes;
+    await write(cluster, n0, 66, (i) => `data/${i}`);
+    // The first shortage ends at once, because a snapshot releases the WAL.
+    for (let i = 0; i < 2; i++) {
+      n2.limitSpace(126 * MiB);
+      await cluster.run(GOSSIP_MS);
+    }
+    const before = freeMiB(n2);
+    assertEquals(await write(cluster, n2, 4, (i) => `data/more${i}`), ["ok"]);
+    assert(freeMiB(n2) > before - 1, `${freeMiB(n2)} of ${before} MiB`);
+    assertEquals((await cluster.fetch(n2, "/key/data/more3")).status, 200);
+    assertEquals(await isStoppable(cluster, n0), false);
+
+    await deleteAll(cluster, n0);
+    await cluster.until("n2 has room", 60_000, () => freeMiB(n2) > 160);
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await isStoppable(cluster, n0), true);
+    n0.crash();
+    await cluster.run(5000);
+    assertEquals(await write(cluster, n1, 1, () => "probe"), ["ok"]);
+  });
+});
+
+Deno.test("a follower without room for its leader's old snapshot gets a newer one", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1, logWindowBytes: 4096 }, async (cluster) => {
+    const [n0, , n2] = cluster.nodes;
+    await write(cluster, n0, 20, (i) => `data/${i}`);
+    await cluster.run(2000);
+    n2.limitSpace(30 * MiB);
+    await cluster.run(GOSSIP_MS);
+    await write(cluster, n0, 16, (i) => `data/more${i}`);
+    for (const { replica } of cluster.replicas(cluster.nodes.slice(0, 2))) replica.wantSnapshot();
+    await cluster.run(GOSSIP_MS);
+    await deleteAll(cluster, n0);
+    const { machine } = cluster.replicas([n2]).find(({ kind }) => kind === "data")!.replica;
+    const store = (machine as unknown as { store: { dataBytes: number } }).store;
+    await cluster.until("n2 has the deletion", 30_000, () => store.dataBytes < 4 * MiB);
+  });
+});
+
+Deno.test("a group that needs a short follower rejects growth, and commits deletes", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [n0, n1, n2] = cluster.nodes;
+    await write(cluster, n0, 1, () => "data/0");
+    for (const node of [n1, n2]) node.limitSpace(40 * MiB);
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await write(cluster, n0, 2, (i) => `data/${i}`), ["disk-full"]);
+    await deleteAll(cluster, n0);
+    n1.freeSpace();
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await write(cluster, n0, 2, (i) => `data/${i}`), ["ok"]);
+  });
+});
+
+Deno.test("a follower that is behind does not spend its last room on catching up", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [n0, n1, n2] = cluster.nodes;
+    n2.limitSpace(40 * MiB);
+    await cluster.run(GOSSIP_MS);
+    await write(cluster, n0, 12, (i) => `data/${i}`);
+    n0.crash();
+    await cluster.run(GOSSIP_MS);
+    assert(freeMiB(n2) > 39, `${freeMiB(n2)} MiB`);
+    n2.freeSpace();
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await write(cluster, n1, 1, () => "probe"), ["ok"]);
+  });
+});
+
+Deno.test("the space that a snapshot borrows makes no write fail", async () => {
+  const volume = { bytesPerSecond: 10 * MiB };
+  await withIdleCluster({ nodes: 1, partitions: 1, volume }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const { replica } = cluster.replicas().find(({ kind }) => kind === "data")!;
+    await write(cluster, node, 24, (i) => `data/${i}`);
+    await cluster.run(10_000);
+    replica.wantSnapshot();
+    await cluster.run(10_000);
+    node.limitSpace(260 * MiB);
+    const put = async () => (await cluster.fetch(node, "/key/a", { method: "PUT", body: "v" })).ok;
+    assert(await put());
+    replica.wantSnapshot();
+    let leastMiB = Infinity;
+    for (let i = 0; i < 50; i++) {
+      assert(await put(), `a write failed with ${freeMiB(node)} MiB free`);
+      await cluster.run(200);
+      leastMiB = Math.min(leastMiB, freeMiB(node));
+    }
+    assert(leastMiB < 245, `${leastMiB} MiB`);
+  });
+});
+
+Deno.test("a partition without a leader does not keep the WAL of the others", async () => {
+  await withIdleCluster({ nodes: 5, partitions: 12 }, async (cluster) => {
+    const { nodes } = cluster;
+    const { topology } = nodes[0].process!.running!.node;
+    const keyIn = (partition) =>
+      Array.from({ length: 999 }, (_, i) => `k${i}`)
+        .find((key) => topology.partitionOf(key) === partition)!;
+    const hostsOf = (partition) =>
+      nodes.filter((node) => cluster.replicas([node]).some((one) => one.partition === partition));
+    const partitions = topology.index.dataPartitions;
+    for (const partition of partitions) {
+      await cluster.fetch(nodes[0], `/key/${keyIn(partition)}`, { method: "PUT", body: "v" });
+    }
+    const keepsOneReplica = (hosts) => (other) =>
+      hostsOf(other).filter((node) => hosts.includes(node)).length === 1;
+    const busy = partitions.find((one) => partitions.some(keepsOneReplica(hostsOf(one))))!;
+    const [hosts, key] = [hostsOf(busy), keyIn(busy)];
+    for (const node of nodes) node.crash();
+    for (const node of hosts) node.start();
+    await cluster.run(10_000);
+    const hasUnapplied = ({ replica }) => replica.appliedIndex < replica.core.lastIndex;
+    assert(cluster.replicas(hosts).some(hasUnapplied));
+
+    assertEquals(await write(cluster, hosts[0], 90, () => key), ["ok"]);
+    await cluster.run(10_000);
+    for (const { disk, name } of hosts) {
+      const count = disk.list("wal").filter((file) => file.endsWith(".wal")).length;
+      assert(count < 70, `${name} has ${count} segments`);
+    }
+  });
+});

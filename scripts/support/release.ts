@@ -22,7 +22,7 @@ function formatHelp({ name, version, branch }: Release): string {
 Builds the package ${name}, commits it to the dedicated branch "${branch}", tags the commit
 ${branch}-${version}, and writes out/${name}.tgz. After you push the branch and tag, install it with:
 
-  npm install git+https://HOST/REPOSITORY.git#${branch}
+  npm install --allow-git=root git+https://HOST/REPOSITORY.git#${branch}
   npm install ./${name}.tgz
 
 On hosts other than GitHub, GitLab and Bitbucket, npm clones the repository's entire history several times.

@@ -1,6 +1,7 @@
 // Example: a web server for Node 20 or later, whose instances share sessions and a rate limit.
 //
-//   npm install git+https://…/pontoon.git && node sessions.mjs 8080 http://127.0.0.1:7001
+//   npm install --allow-git=root git+https://…/pontoon.git
+//   node sessions.mjs 8080 http://127.0.0.1:7001
 //   curl -i http://127.0.0.1:8080/login?user=ada   (then send the returned cookie)
 
 import { randomUUID } from "node:crypto";

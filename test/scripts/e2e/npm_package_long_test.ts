@@ -108,14 +108,14 @@ async function testPackage(origin) {
   try {
     let source = `git+${pathToFileURL(ROOT).href.replace(/\/$/, "")}`;
     if (origin === "tarball") {
-      const output = await run(parent, "npm", "pack", "--silent", source);
+      const output = await run(parent, "npm", "pack", "--allow-git=all", "--silent", source);
       source = `${parent}/${output.trim().split("\n").at(-1)}`;
     }
     const folder = `${parent}/program`;
     Deno.mkdirSync(folder);
     Deno.writeTextFileSync(`${folder}/package.json`, '{"type":"module"}');
     Deno.writeTextFileSync(`${folder}/program.js`, PROGRAM);
-    await run(folder, "npm", "install", "--no-audit", "--no-fund", source);
+    await run(folder, "npm", "install", "--allow-git=root", "--no-audit", "--no-fund", source);
     const help = await run(folder, "npx", "--no-install", "pontoon", "kv", "--help");
     assertStringIncludes(help, "Command-line client for Pontoon");
 

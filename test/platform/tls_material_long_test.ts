@@ -1,6 +1,7 @@
 // Tests TLS certificate validation and the rotation of certificates on running listeners.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { connect } from "node:net";
 import {
   DenoHttpServer,
   oneAtATime,
@@ -179,4 +180,33 @@ Deno.test({
     assertEquals(sent, 401, "the response must follow the end of the request body");
     await server.shutdown(100);
   },
+});
+
+Deno.test({
+  name: "a peer without a certificate is refused and logged, and a mere hang-up is not logged",
+  ignore: lacks("openssl"),
+  async fn() {
+    const material = await selfSigned();
+    const reasons = [];
+    const log = { log: (_level, _message, { reason }) => reasons.push(reason) };
+    let accepted = 0;
+    const links = await new TlsNetwork(new HandSource(material), log)
+      .listen("127.0.0.1:0", () => accepted++);
+    const address = { hostname: "127.0.0.1", port: Number(links.address.split(":")[1]) };
+    const silent = await Deno.connect(address);
+    await silent.closeWrite();
+    await silent.read(new Uint8Array(1)).catch(() => {});
+    silent.close();
+    await new Promise((resolve) => {
+      const socket = connect(address.port, address.hostname, () => socket.resetAndDestroy());
+      socket.on("close", resolve);
+    });
+    using anonymous = await Deno.connectTls({ ...address, caCerts: [material.cert] });
+    await anonymous.handshake();
+    await reached(() => Promise.resolve(assert(accepted > 0 || /certif/.test(reasons.join()))));
+    links.close();
+    assertEquals([accepted, reasons.length], [0, 1], reasons.join("; "));
+  },
+  sanitizeOps: false,
+  sanitizeResources: false,
 });

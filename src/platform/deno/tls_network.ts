@@ -156,7 +156,9 @@ export class TlsNetwork implements Network {
     server.on("connection", (socket) => {
       if (this.#limit?.admits() === false) socket.destroy();
     });
-    server.on("tlsClientError", (error: Error, socket: TLSSocket) => {
+    server.on("tlsClientError", (error: Error & { code?: string }, socket: TLSSocket) => {
+      // Health checks and port scans hang up before the handshake, and show no certificate.
+      if (error.code === "ECONNRESET" || error.code === "EPIPE") return;
       const level = this.#audience === "peers" ? "warn" : "debug";
       this.#log.log(level, `${this.#who} connection refused`, {
         event: "tls.connection_rejected",

@@ -21,15 +21,31 @@ retry() {
   sleep "$POLL_S"
 }
 
+# Prints the path of the API server's address, if `kubectl --raw` drops it, as it does before 1.34.
+find_server_path() {
+  minor=$(kubectl "$@" version --client -o json | sed -n 's/.*"minor": *"\([0-9][0-9]*\).*/\1/p')
+  [ "${minor:-0}" -lt 34 ] || return 0
+  # Inside a pod there may be no kubeconfig, and then the address has no path.
+  server=$(kubectl "$@" config view --minify -o 'jsonpath={.clusters[0].cluster.server}' 2>/dev/null) || :
+  previous=
+  for word; do
+    case $previous in -s | --server) server=$word ;; esac
+    case $word in -s=* | --server=*) server=${word#*=} ;; esac
+    previous=$word
+  done
+  echo "${server#*://}" | sed 's|^[^/]*||; s|/*$||'
+}
+
 # Unlike a deletion, an eviction obeys the disruption budget, which a drain of a machine shares.
 evict() {
   name=$1
   shift
   printf '{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"%s"}}' "$name" |
-    kubectl "$@" create --raw "/api/v1/namespaces/$namespace/pods/$name/eviction" -f - >/dev/null
+    kubectl "$@" create --raw "$pods_path/$name/eviction" -f - >/dev/null
 }
 
 namespace=$(kubectl "$@" get statefulset pontoon -o "jsonpath={.metadata.namespace}")
+pods_path=$(find_server_path "$@")/api/v1/namespaces/$namespace/pods
 replaced=
 while :; do
   state=$(kubectl "$@" get statefulset pontoon -o "jsonpath=$STATE")

@@ -8,12 +8,15 @@ const SCRIPT = fileURLToPath(new URL("../../../scripts/deploy/rollout.sh", impor
 /**
  * A pod's file holds its revision, whether it has started, and whether it is ready. A pod can be
  * spared if two others are ready. A deleted pod returns in the state of the file `next`. The file
- * `ending` lists the terminating pods, and the file `budget` allows evictions.
+ * `ending` lists the terminating pods, and the file `budget` allows evictions. The file `path`
+ * holds the path of the server's address, which `--raw` keeps only from the version 1.34.
  */
 const KUBECTL = `#!/bin/sh
 [ "$1 $2" = "-n shop" ] || exit 9
 shift 2
 case "$1 $2" in
+"version --client") printf '{\\n  "major": "1",\\n  "minor": "%s"\\n}\\n' "$(cat minor)" ;;
+"config view") printf "https://gateway:6443%s/" "$(cat path)" ;;
 "get statefulset") case "$5" in *namespace*) printf shop ;; *) printf "2 2 new" ;; esac ;;
 "get pod") cut -d" " -f1,3 "$3" ;;
 "get pods") case "$6" in
@@ -21,7 +24,8 @@ case "$1 $2" in
   *) grep "^old" pontoon-* | sed "s/:old \\([a-z]*\\) .*/:\\1/" ;;
   esac ;;
 "create --raw") pod=$(sed 's/.*"name":"\\(.*\\)".*/\\1/') && [ -s budget ] &&
-  [ "$3" = "/api/v1/namespaces/shop/pods/$pod/eviction" ] &&
+  kept=$([ "$(tr -d + <minor)" -lt 34 ] || cat path) &&
+  [ "$kept$3" = "$(cat path)/api/v1/namespaces/shop/pods/$pod/eviction" ] &&
   echo "$pod" >>deleted && cp next "$pod" ;;
 "exec -i") read -r token && [ "$token" = secret ] &&
   [ "$(grep "true$" pontoon-* | grep -vc "^$3")" -ge 2 ] ;;
@@ -36,7 +40,8 @@ async function roll(pods, next = "new true true", patienceSeconds = 0, files = {
     Deno.writeTextFileSync(`${cwd}/kubectl`, KUBECTL, { mode: 0o755 });
     pods.forEach((state, i) => Deno.writeTextFileSync(`${cwd}/pontoon-${i}`, `${state}\n`));
     Deno.writeTextFileSync(`${cwd}/next`, `${next}\n`);
-    for (const [name, text] of Object.entries({ deleted: "", ending: "", budget: "1", ...files })) {
+    const defaults = { deleted: "", ending: "", budget: "1", minor: "33", path: "" };
+    for (const [name, text] of Object.entries({ ...defaults, ...files })) {
       Deno.writeTextFileSync(`${cwd}/${name}`, text);
     }
     const times = { PATIENCE_S: `${patienceSeconds}`, PAUSE_S: "0", POLL_S: "0" };
@@ -55,6 +60,13 @@ const WELL = "old true true";
 
 test("a rollout replaces every outdated pod", async () => {
   assertEquals((await roll([WELL, "new true true", WELL])).result, [0, "0,2"]);
+});
+
+test("a rollout evicts behind a server address with a path, with an old or a new kubectl", async () => {
+  for (const minor of ["33", "30+", "34"]) {
+    const files = { minor, path: "/k8s/clusters/c-1" };
+    assertEquals((await roll([WELL, WELL, WELL], undefined, 0, files)).result, [0, "0,1,2"]);
+  }
 });
 
 test("a rollout stops no pod while another is down", async () => {

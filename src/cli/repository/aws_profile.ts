@@ -1,16 +1,16 @@
 // Reads the settings of an AWS profile from the shared config and credentials files.
 
 import type { Io } from "../io.ts";
-import { statFile } from "../transfer/replacement.ts";
 
 function readFile(path: string | undefined): string {
-  // A backup service may run with keys in its environment, and no permission to read its home.
-  if (!path || Deno.permissions.querySync({ name: "read", path }).state !== "granted") return "";
+  // A backup service may run with keys in its environment, and a home that it cannot read or that
+  // is no folder, such as /dev/null.
   try {
-    return statFile(path) ? Deno.readTextFileSync(path) : "";
-  } catch (error) {
-    if (error instanceof Deno.errors.PermissionDenied) return "";
-    throw error;
+    const isAllowed = path &&
+      Deno.permissions.querySync({ name: "read", path }).state === "granted";
+    return isAllowed ? Deno.readTextFileSync(path) : "";
+  } catch {
+    return "";
   }
 }
 

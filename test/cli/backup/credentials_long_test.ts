@@ -165,3 +165,15 @@ Deno.test("requests are signed for the profile's region, unless a variable names
   }
   assertEquals(regions, ["eu-west-1", "sa-east-1", "us-east-1", "r"]);
 });
+
+Deno.test("keys in the environment suffice if the profile's files cannot be read", async () => {
+  using folder = new Folder();
+  await using s3 = serveS3();
+  Deno.mkdirSync(folder.file("mounted/.aws/credentials"), { recursive: true });
+  Deno.writeTextFileSync(folder.file("plain"), "");
+  Deno.symlinkSync(folder.file("loop"), folder.file("loop"));
+  for (const home of ["mounted", "plain", "loop"]) {
+    using store = open({ ...s3.env, AWS_REGION: "", HOME: folder.file(home) });
+    assertEquals((await store.list("")).names, []);
+  }
+});

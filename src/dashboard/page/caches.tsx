@@ -24,7 +24,7 @@ function describeState(member: MemberRow): NodeState {
 }
 
 const COLUMNS: readonly Column<MemberRow>[] = [
-  { name: "Entries", text: (member) => orDash(member.cacheBytes, bytes) },
+  { name: "Size", text: (member) => orDash(member.cacheBytes, bytes) },
   { name: "Room", text: (member) => orDash(member.cacheRoomBytes, bytes) },
   { name: "Fill", text: (one) => orDash(measureFill(one), (fill) => `${Math.round(100 * fill)}%`) },
   { name: "Evicted", text: (member) => orDash(member.evictedKeys, short) },

@@ -18,6 +18,7 @@ import { GUARANTEE_MUTANTS } from "./catalogue/guarantees.ts";
 import { IDENTITY_MUTANTS } from "./catalogue/identity.ts";
 import { HARMFUL_REPAIR_MUTANTS } from "./catalogue/harmful_repairs.ts";
 import { INPUT_MUTANTS } from "./catalogue/inputs.ts";
+import { INSTALLATION_MUTANTS } from "./catalogue/installation.ts";
 import { LEASE_MUTANTS } from "./catalogue/leases.ts";
 import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
 import { LOCK_MUTANTS } from "./catalogue/locks.ts";
@@ -90,6 +91,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TOOL_MUTANTS,
   ...GUARANTEE_MUTANTS,
   ...INPUT_MUTANTS,
+  ...INSTALLATION_MUTANTS,
   ...REGRESSION_MUTANTS,
   ...ANY_NODE_MUTANTS,
   ...SAME_RESULT_MUTANTS,

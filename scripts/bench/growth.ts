@@ -1,6 +1,7 @@
 // Finds requests whose cost grows with state that they do not touch. Every Redis command and HTTP
 // route runs on clusters of 1, 10 and 100 times the size along each axis. The benchmark fails if
-// the CPU time or the logged bytes grow faster than `growth/complexity.ts` allows.
+// the CPU time or the logged bytes grow faster than `growth/complexity.ts` allows, or if only a
+// larger cluster rejects the request.
 //
 //   deno task bench growth [keys|members|consumers|listeners|partitions …] [--only REGEXP]
 //     [--nodes 1] [--all]

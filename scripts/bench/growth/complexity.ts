@@ -6,6 +6,8 @@ import type { Axis } from "./axes.ts";
 export interface Cost {
   readonly cpuUs: number;
   readonly loggedBytes: number;
+  /** The first error among the responses. */
+  readonly error?: string;
 }
 
 /** The inputs whose cost may be linear in the size along an axis. All others must stay flat. */
@@ -59,9 +61,14 @@ export function findExcess(
   [small, medium, large]: readonly Cost[],
   isLinear: boolean,
 ): string | undefined {
+  // A rejection costs little, so its cost proves nothing.
+  if (
+    small.error === undefined && medium.error !== undefined ||
+    medium.error === undefined && large.error !== undefined
+  ) return "rejected at a larger size";
   // The fixed part of a linear cost hides its growth at the smallest size. A flat cost can be
   // highest there, because a small collection is rewritten whole.
-  const allow = (name: keyof Cost) =>
+  const allow = (name: "cpuUs" | "loggedBytes") =>
     SLACK * (isLinear ? 10 * medium[name] : Math.min(small[name], medium[name]));
   if (large.loggedBytes > Math.max(allow("loggedBytes"), SLACK * LOGGED_BYTES_MIN)) {
     return "logged bytes";

@@ -12,6 +12,8 @@ export interface NodeSample {
   /** The CPU time of this process, which generates the load. */
   readonly loadCpuMs: number;
   readonly residentBytes: number;
+  /** The size of the data in the node's replicas, or NaN if it did not respond. */
+  readonly dataBytes: number;
   readonly diskBytes: number;
   readonly openFiles: number;
   /** The elections that the process has won, or NaN if it did not respond. */
@@ -52,6 +54,7 @@ export async function sampleNode(node: TestNode, atMs: number): Promise<NodeSamp
     const metrics = await tryFetchMetrics(node);
     return {
       ...resources,
+      dataBytes: metrics.partition_data_bytes ?? NaN,
       elections: metrics.elections_won_total ?? NaN,
       executed: metrics.executed_requests_total ?? NaN,
     };

@@ -14,7 +14,10 @@ export interface SoakRecord {
   readonly veteran: string;
 }
 
-/** A figure of the veteran in the first window after the warm-up, and in the last window. */
+/**
+ * A figure in the first window after the warm-up, and in the last window. It is the veteran's,
+ * unless its name says otherwise.
+ */
 export interface Drift {
   readonly name: string;
   readonly first: number;
@@ -66,17 +69,21 @@ export function measureDrifts(record: SoakRecord): Drift[] {
   );
   const own = samples.filter(({ node }) => node === veteran);
   const endMs = own.at(-1)?.atMs ?? 0;
-  const select = (from: number, lengthMs = windowMs) =>
-    own.filter(({ atMs }) => atMs >= from && atMs <= from + lengthMs);
-  const compare = (name: string, measure: (window: readonly NodeSample[]) => number) => (
-    {
-      name,
-      first: measure(select(warmMs, 2 * windowMs - warmMs)),
-      last: measure(select(endMs - windowMs)),
-    }
-  );
-  const mean = (field: "residentBytes" | "openFiles", window: readonly NodeSample[]) =>
-    window.reduce((sum, sample) => sum + sample[field], 0) / window.length;
+  const select = (from: number, lengthMs = windowMs, among: readonly NodeSample[] = own) =>
+    among.filter(({ atMs }) => atMs >= from && atMs <= from + lengthMs);
+  const compare = (
+    name: string,
+    measure: (window: readonly NodeSample[]) => number,
+    among?: readonly NodeSample[],
+  ) => ({
+    name,
+    first: measure(select(warmMs, 2 * windowMs - warmMs, among)),
+    last: measure(select(endMs - windowMs, windowMs, among)),
+  });
+  const mean = (window: readonly NodeSample[], read: (sample: NodeSample) => number) => {
+    const values = window.map(read).filter((value) => !Number.isNaN(value));
+    return values.reduce((sum, value) => sum + value, 0) / values.length;
+  };
   const peakMiB = (window: readonly NodeSample[]) =>
     Math.max(...window.map(({ diskBytes }) => diskBytes)) / MiB;
   const microsPerArrival = (field: "cpuMs" | "loadCpuMs", window: readonly NodeSample[]) => {
@@ -85,8 +92,14 @@ export function measureDrifts(record: SoakRecord): Drift[] {
     const served = arrivals.filter(({ dueMs }) => dueMs >= first.atMs && dueMs < last.atMs);
     return 1000 * (last[field] - first[field]) / served.length;
   };
+  const sumMicrosPerArrival = (window: readonly NodeSample[]) => {
+    const nodes = [...Map.groupBy(window, ({ node }) => node).values()];
+    const sum = nodes.reduce((sum, own) => sum + microsPerArrival("cpuMs", own), 0);
+    return nodes.length === 0 ? NaN : sum;
+  };
   return [
-    compare("CPU time per operation, µs", (window) => microsPerArrival("cpuMs", window)),
+    // One node's time says little, because its share of the leaders and connections changes.
+    compare("CPU time per operation on all nodes, µs", sumMicrosPerArrival, samples),
     {
       ...compare(
         "the same in the load generator",
@@ -94,8 +107,13 @@ export function measureDrifts(record: SoakRecord): Drift[] {
       ),
       isControl: true,
     },
-    compare("memory, MiB", (window) => mean("residentBytes", window) / MiB),
-    compare("open files", (window) => mean("openFiles", window)),
+    compare("memory, MiB", (window) => mean(window, ({ residentBytes }) => residentBytes / MiB)),
+    // A full cache gives up memory as a leak takes it, so the resident size alone can stay flat.
+    compare(
+      "memory beyond the stored data, MiB",
+      (window) => mean(window, ({ residentBytes, dataBytes }) => (residentBytes - dataBytes) / MiB),
+    ),
+    compare("open files", (window) => mean(window, ({ openFiles }) => openFiles)),
     // The log grows between snapshots, so the disk is compared by its peaks.
     {
       name: "peak disk use (first: the first two thirds), MiB",
@@ -114,7 +132,7 @@ export function judgeSteadiness(record: SoakRecord): string[] {
     ...listErrors(record),
     ...listElections(record),
     ...grown.map(({ name, first, last }) =>
-      `${name} went from ${first.toFixed(0)} to ${last.toFixed(0)} on ${record.veteran}`
+      `${name} went from ${first.toFixed(0)} to ${last.toFixed(0)}`
     ),
   ];
 }

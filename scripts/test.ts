@@ -11,7 +11,7 @@ import { childrenMs } from "./test/cpu_time.ts";
 import { describeFile, summarize } from "./test/report.ts";
 import { type FileResult, runTestFile, runTogether } from "./test/run_file.ts";
 import { mergeRetries, RETRIED_FILES_MAX, selectRetries } from "./test/retry_flaky.ts";
-import { chooseSeed, SEED_VARIABLE } from "./test/seed.ts";
+import { chooseRunSeed, SEED_VARIABLE } from "./test/seed.ts";
 import {
   findTestFiles,
   isSelected,
@@ -28,6 +28,7 @@ which needs nothing but Node. With filters it runs every file whose path contain
   --long        run only the files that the short suite leaves out (deno task test:long)
   --all         run both suites
   --gate        run only the fast tests of deno task ok
+  --new-seed    draw a new seed for the random tests, instead of the fixed one
   --jobs N      number of CPU-bound files that run concurrently   [2]
   --list        print the files that would run
   --help
@@ -35,7 +36,7 @@ which needs nothing but Node. With filters it runs every file whose path contain
 Up to ${RETRIED_FILES_MAX} failed files that start real processes are retried once, and listed with both logs.
 Any other failure is final.
 PONTOON_TEST_REQUIRE=1 turns a test that is skipped for lack of a program into a failure.
-PONTOON_TEST_SEED=N fixes the seed of every random test; without it each run draws one and prints it.
+PONTOON_TEST_SEED=N sets the seed of every random test, also with --new-seed. Each run prints its seed.
 Exit codes: 0 all passed, 1 a test failed, 64 usage. Logs are saved in out/test.`;
 
 const EXIT_USAGE = 64;
@@ -76,6 +77,7 @@ function readOptions(args: string[]): Options | undefined {
       gate: { type: "boolean", default: false },
       long: { type: "boolean", default: false },
       all: { type: "boolean", default: false },
+      "new-seed": { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       jobs: { type: "string", default: "2" },
       help: { type: "boolean", short: "h", default: false },
@@ -89,7 +91,8 @@ function readOptions(args: string[]): Options | undefined {
   const chosen = (["gate", "long", "all"] as const).filter((name) => values[name]);
   if (chosen.length > 1) throw new Error(`Cannot combine --${chosen.join(" and --")}`);
   const selection = chosen.at(0) ?? (positionals.length > 0 ? "all" : "short");
-  return { selection, list: values.list, jobs, filters: positionals, seed: chooseSeed() };
+  const seed = chooseRunSeed(values["new-seed"], Deno.env.get(SEED_VARIABLE));
+  return { selection, list: values.list, jobs, filters: positionals, seed };
 }
 
 function selectFiles(root: URL, options: Options): TestFile[] {

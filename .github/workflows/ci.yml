@@ -9,6 +9,10 @@ on:
 permissions:
   contents: read
 
+# A fixed seed makes the result depend only on the change. scheduled.yml draws new ones.
+env:
+  PONTOON_TEST_SEED: 1
+
 jobs:
   check:
     runs-on: ubuntu-latest

@@ -28,7 +28,7 @@ function main(args: string[]): number {
   const folder = options.get("--data") ?? defaultDataFolder();
   if (!hasData(folder)) {
     const required = options.has("--data") || Deno.env.get("PONTOON_TEST_REQUIRE") === "1";
-    console.log(`skipped: needs ../shared/conformance (looked in ${folder})`);
+    console.log(`skipped: no scripts in ${folder}; deno task conformance fetches and runs them`);
     return required ? 1 : 0;
   }
   let passed = 0;

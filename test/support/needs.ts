@@ -81,6 +81,6 @@ export function lacks(need: Need): boolean {
 export function lacksData(path: string | URL): boolean {
   if (existsSync(path)) return false;
   if (Deno.env.get("PONTOON_SHARED")) throw new Error(`Cannot find the conformance data: ${path}`);
-  console.log("skipped: the conformance data is absent (see docs/internals/testing.md)");
+  console.log("skipped: the conformance data is absent (deno task conformance fetches it)");
   return true;
 }

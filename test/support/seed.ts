@@ -1,5 +1,5 @@
-// Seeds for randomized tests. Each run draws a new seed, so that it explores new cases. CI sets
-// PONTOON_TEST_SEED, so that its result depends only on the change.
+// Seeds for randomized tests. The test runner sets PONTOON_TEST_SEED. A file that is run without it
+// draws a new seed.
 
 import { chooseSeed, SEED_VARIABLE } from "../../scripts/test/seed.ts";
 

@@ -1,0 +1,41 @@
+# The checks whose result does not depend on a change alone: new seeds, and data from the network.
+name: Scheduled
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: tests
+            run: npx -y deno@2.9.6 task test --new-seed
+          - name: simulator
+            run: |
+              first=$((RANDOM * 32768 + RANDOM + 1))
+              npx -y deno@2.9.6 task sim --minutes 20 --seeds "$first..$((first + 9999))"
+          - name: conformance
+            run: npx -y deno@2.9.6 task conformance
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: ${{ matrix.run }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.name }}-logs
+          path: |
+            out/test/*.log
+            out/sim

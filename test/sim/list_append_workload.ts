@@ -89,7 +89,7 @@ export class ListAppendWorkload {
   async #list(): Promise<void> {
     const random = this.#host.random.stream("listers");
     const steps = KEYS.map((key) => ["r", key, null] as const);
-    const call = { method: "GET", path: "/keys?prefix=spread&moment=new" };
+    const call = { method: "GET", path: "/keys?prefix=spread&moment=new", headers: {} };
     const { scheduler } = this.#host;
     let tookMs = 0;
     while (!this.#isStopped) {

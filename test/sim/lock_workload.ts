@@ -8,7 +8,7 @@ import { EARLY_EXPIRY_MS_MAX } from "../../src/base/clock_error.ts";
 import { waiterPrefix } from "../../src/base/lock_keys.ts";
 import type { Scheduler } from "./clock.ts";
 import { countWrongClocks, type Fault } from "./faults.ts";
-import { HttpClient } from "./http_client.ts";
+import { HttpClient, type Load } from "./http_client.ts";
 import { type Claim, findConflict } from "./locks/claims.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimOptions } from "./schedule.ts";
@@ -37,6 +37,7 @@ export interface LockWorkloadHost {
   readonly trace: Trace;
   readonly nodes: readonly SimNode[];
   readonly options: SimOptions;
+  readonly load?: Load;
   onViolation(message: string): void;
 }
 

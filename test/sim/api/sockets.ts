@@ -151,7 +151,9 @@ export class Sockets {
     if (head === undefined || process.handler === undefined) return;
     const [first, ...fields] = head.split("\r\n");
     const [method, path] = first.split(" ");
-    const headers = new Headers(fields.map((field) => field.split(/: (.*)/, 2)));
+    const headers = new Headers(
+      fields.map((field) => field.split(/: (.*)/, 2) as [string, string]),
+    );
     headers.delete("host");
     const gone = new AbortController();
     const body = new ReadableStream<Uint8Array>({

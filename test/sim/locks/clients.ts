@@ -2,7 +2,7 @@
 
 import { assert } from "@std/assert";
 import { EARLY_EXPIRY_MS_MAX } from "../../../src/base/clock_error.ts";
-import { connect } from "../../../src/client/mod.ts";
+import { connect, type Kv } from "../../../src/client/mod.ts";
 import type { SeededRandom } from "../random.ts";
 import { sleep } from "../sdk_cluster.ts";
 import type { Claim } from "./claims.ts";
@@ -43,7 +43,8 @@ export class LockClients {
     const { random, nodeNames, options } = this.#stage = stage;
     const stamping: typeof fetch = async (url, init) => {
       const response = await stage.fetch(url, init);
-      const headers = [...response.headers, ["sent-ms", `${performance.now() - TRANSIT_MS_MAX}`]];
+      const headers = new Headers(response.headers);
+      headers.set("sent-ms", `${performance.now() - TRANSIT_MS_MAX}`);
       return new Response(response.body, { status: response.status, headers });
     };
     const gateway = this.#gateway = new Gateway(stamping, () => random.pick(nodeNames));
@@ -83,7 +84,7 @@ export class LockClients {
         ? await this.#takeKey(who)
         : kind === "http"
         ? await this.#holdByHttp(who, vanishes)
-        : await this.#holdBySdk(kv, who, vanishes ? (is) => hasVanished = is : undefined);
+        : await this.#holdBySdk(kv as Kv, who, vanishes ? (is) => hasVanished = is : undefined);
       isOver = isLast && (hasHeld || kind === "ttl");
     }
     if (kv) await kv.close();
@@ -108,7 +109,7 @@ export class LockClients {
     return 4 * options.ttlMs;
   }
 
-  async #holdBySdk(kv, who: string, setVanished?: (is: boolean) => void): Promise<boolean> {
+  async #holdBySdk(kv: Kv, who: string, setVanished?: (is: boolean) => void): Promise<boolean> {
     const { options: { kind, ttlMs }, isCalm, note } = this.#stage;
     const askedMs = performance.now();
     const lock =
@@ -156,7 +157,8 @@ export class LockClients {
     const { options: { kind, ttlMs }, isCalm, random } = this.#stage;
     const post = (path: string, fields: object) =>
       this.#request("POST", `/${kind}${path}`, { name: NAME, ...fields });
-    const findEndMs = ({ sentMs, ttlMs }) => sentMs + ttlMs - EARLY_EXPIRY_MS_MAX;
+    const findEndMs = ({ sentMs, ttlMs }: { sentMs: number; ttlMs: number }) =>
+      sentMs + ttlMs - EARLY_EXPIRY_MS_MAX;
     const askedMs = performance.now();
     const wait = this.isHealed ? 30 : random.pick([0, 0.25, 5]);
     const granted = await post("", { ttl: ttlMs / 1000, wait });

@@ -58,7 +58,9 @@ export class Gateway {
       };
       const exchange: Exchange = {
         path: url.pathname,
-        body: typeof init.body === "string" ? init.body : new TextDecoder().decode(init.body),
+        body: typeof init.body === "string"
+          ? init.body
+          : new TextDecoder().decode(init.body as Uint8Array | undefined),
         cut(how, closeAfterMs) {
           if (!end()) return;
           detach(closeAfterMs);

@@ -7,8 +7,12 @@ const TAG_SIZE_BYTES = 16;
 const toBuffer = (...parts: Uint8Array[]) =>
   new Uint8Array(parts.flatMap((one) => [...one])).buffer;
 
+type Bytes = Uint8Array<ArrayBuffer>;
+type Parameters = Readonly<Record<"salt" | "info" | "iv" | "additionalData", Bytes>>;
+type Operation = (parameters: Parameters, first: Bytes, second: Bytes) => ArrayBuffer | Bytes;
+
 /** A key is its raw bytes. */
-const OPERATIONS = {
+const OPERATIONS: Readonly<Record<string, Operation>> = {
   importKey: (_format, bytes) => new Uint8Array(bytes),
   digest: (_name, bytes) => toBuffer(createHash("sha256").update(bytes).digest()),
   sign: (_name, key, bytes) => toBuffer(createHmac("sha256", key).update(bytes).digest()),

@@ -118,7 +118,7 @@ const raiseLevel: Change = async (round) => {
 
 const placeLeaders: Change = async (round, { featureLevel }) => {
   const placement = round.env.random.pick(["auto", "gathered", "spread"] as const);
-  if (featureLevel.level < Level.Reservations) return;
+  if (featureLevel!.level < Level.Reservations) return;
   await round.kv.admin.setLeaderPlacement(placement);
   await expectView(
     round,

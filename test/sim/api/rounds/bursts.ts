@@ -27,7 +27,7 @@ async function checkConflictingTransactions(round: Round): Promise<void> {
         ...keys.map((key) => ({ op: "get", key })),
       ],
     }));
-  const { value: order = "" } = await round.kv.get<string>(keys[0]);
+  const order = (await round.kv.get<string>(keys[0])).value ?? "";
   assertEquals([...order].sort(), responses.map((_, i) => `${i}`));
   for (const [i, { results }] of responses.entries()) {
     const seen = results.slice(keys.length).map(({ record }: Json) => record.value);

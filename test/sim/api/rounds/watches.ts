@@ -127,7 +127,9 @@ async function checkCache(
   } as const;
   const entries = await Array.fromAsync(kv.list({ prefix }, bounded));
   assertEquals(
-    entries.map(({ key, revision, value }) => [key, "put", revision, value]),
+    entries.map((
+      { key, revision, value },
+    ): Change | undefined => [key as string, "put", revision, value]),
     reverse ? present.toReversed() : present,
   );
   if (keep === "read") return;

@@ -5,7 +5,7 @@
 import { runSchedule } from "../sim/run.ts";
 import { drawSchedule, type SimSchedule } from "../sim/schedule.ts";
 import { reseed, shrink } from "../sim/shrink.ts";
-import { isApiTheme, isThemeName } from "../sim/themes.ts";
+import { isThemeName } from "../sim/themes.ts";
 import type { Kill } from "./types.ts";
 
 /** The work to run: first the schedules, then the seeds of `theme`, then the other seeds. */
@@ -38,10 +38,7 @@ function* inOrder(input: Attempt): Generator<SimSchedule> {
   for (let i = 0; i < replays; i++) yield* schedules.map((schedule) => reseed(schedule, i));
   const all = Array.from({ length: seeds }, (_, i) => i + 1);
   if (theme !== undefined && isThemeName(theme)) {
-    // A mutant of the API gets the theme with every seed, not only with those that draw it.
-    const own = isApiTheme(theme) ? [] : all.filter((seed) => drawSchedule(seed).theme === theme);
-    for (const seed of own) yield drawSchedule(seed);
-    for (const seed of own.length === 0 ? all : []) yield drawSchedule(seed, { theme });
+    for (const seed of all) yield drawSchedule(seed, { theme });
   }
   for (const seed of all) {
     const schedule = drawSchedule(seed);

@@ -241,7 +241,13 @@ export class Clients {
       ? wrapInBatch(plan, this.#batches)
       : undefined;
     const { headers } = inBatch?.call ?? plan;
-    const sent = { ...inBatch?.call ?? plan, headers: { ...headers, ...keyed } };
+    // A batch has further operations, on other keys.
+    const keys = inBatch
+      ? undefined
+      : plan.history === "txn"
+      ? TXN_KEYS
+      : [String((plan.input as KvInput).key)];
+    const sent = { ...inBatch?.call ?? plan, headers: { ...headers, ...keyed }, keys };
     const { callsChance = 0 } = this.#host.options;
     let mayTravel = inBatch === undefined && callsChance > 0 &&
       (plan.isRead || keyed?.["pontoon-session"] !== undefined);
@@ -252,7 +258,10 @@ export class Clients {
       const travelling = mayTravel && this.#together.chance(callsChance)
         ? wrapInCallBatch(sent, this.#together)
         : undefined;
-      const sending = await this.#http.send(node, travelling?.call ?? sent);
+      const sending = await this.#http.send(
+        node,
+        travelling ? { ...travelling.call, keys: undefined } : sent,
+      );
       const result = (travelling ?? inBatch)?.attemptOf(sending) ?? sending;
       const reported = result.kind === "decided"
         ? `${result.response.status} ${result.response.body.slice(0, 80)}`

@@ -115,6 +115,13 @@ export class SimDisk implements Disk {
     return files;
   }
 
+  /** Returns the size of the data in each file, by path. Preallocated space does not count. */
+  measureFiles(): Map<string, number> {
+    const sizes = new Map<string, number>();
+    this.#root.walk("", (path, file) => sizes.set(path, file.writtenBytes));
+    return sizes;
+  }
+
   /** Returns a view of the disk that fails once the current incarnation has crashed. */
   mount(): Disk {
     return new Mount(this, this.#incarnation);

@@ -38,6 +38,11 @@ export class SimFile {
     return Math.ceil(this.sizeBytes / PAGE_BYTES) * PAGE_BYTES;
   }
 
+  /** Size of the pages that hold data, without those that were only preallocated. */
+  get writtenBytes(): number {
+    return this.#pages.size * PAGE_BYTES;
+  }
+
   /** Returns the additional space needed by a write that ends at `end`. */
   growthBytes(end: number): number {
     return Math.max(0, Math.ceil(end / PAGE_BYTES) * PAGE_BYTES - this.allocatedBytes);

@@ -1,6 +1,7 @@
 // Defines the simulator's faults as JSON values and generates their random parameters.
 // `injector.ts` applies them. Only faults that Pontoon guarantees to survive belong here.
 
+import type { MachineFault } from "./faults/machines.ts";
 import type { SeededRandom } from "./random.ts";
 import type { TieringFault } from "./tiering/faults.ts";
 
@@ -9,7 +10,11 @@ export type Target = number | { readonly leaderOf: number };
 
 /** A scheduled fault. Node indexes start at 0. A fault with a duration heals automatically. */
 export type Fault =
-  & { readonly atMs: number }
+  & {
+    readonly atMs: number;
+    /** Whether the theme `general` delays the fault until a replica is being moved. */
+    readonly awaitsMove?: boolean;
+  }
   & (
     | { readonly kind: "crash"; readonly node: Target; readonly downMs: number }
     | {
@@ -160,6 +165,7 @@ export type Fault =
     /** Abandons a partition, after which its keys need not be consistent with the others. */
     | { readonly kind: "abandon"; readonly partition: number }
     | TieringFault
+    | MachineFault
   );
 
 export type FaultKind = Fault["kind"];

@@ -6,29 +6,13 @@ import { META_VOTERS_MAX } from "../../src/base/limits.ts";
 import { type ClusterMap, intendedVoters, type Member } from "../../src/partition/mod.ts";
 import type { Scheduler } from "./clock.ts";
 import { describeNode, findMapMismatch } from "./cluster_state.ts";
-import type { FaultKind } from "./faults.ts";
 import { Violation } from "./invariants.ts";
-import type { SimSchedule } from "./schedule.ts";
 import type { SimNode } from "./sim_node.ts";
 import { countWaiver } from "./tally.ts";
 
-const MEMBERSHIP_KINDS: readonly FaultKind[] = [
-  "wipe",
-  "replace",
-  "rot",
-  "misdirect",
-  "join",
-  "remove",
-  "drain",
-  "move",
-];
 /** Time for noticing a loss and repairing it, in addition to `--dead-after`. */
 const REPAIR_MS_MAX = 40_000;
 const CHECK_INTERVAL_MS = 100;
-
-export function hasMembershipFault({ options, faults }: SimSchedule): boolean {
-  return options.lostNode >= 0 || faults.some(({ kind }) => MEMBERSHIP_KINDS.includes(kind));
-}
 
 /** Returns the newest map of any running node. */
 export function findNewestMap(nodes: readonly SimNode[]): ClusterMap {
@@ -76,25 +60,34 @@ function lacksThirdHost(map: ClusterMap, living: readonly Member[]): boolean {
     listDomainSizes([...living, ...voters], "host").length >= 3;
 }
 
-function listLivingVoters(map: ClusterMap, nodes: readonly SimNode[]): Member[] {
-  const living = listLivingIds(nodes);
+function listLivingVoters(map: ClusterMap, livingIds: ReadonlySet<string>): Member[] {
   return map.members.filter(({ nodeId, state, role }) =>
-    living.has(nodeId) && state === "active" && role === undefined
+    livingIds.has(nodeId) && state === "active" && role === undefined
+  );
+}
+
+/** Returns the number of failures that the members `livingIds` allow a group to tolerate. */
+export function countAllowedFailures(
+  map: ClusterMap,
+  livingIds: ReadonlySet<string>,
+  partition: number,
+): number {
+  const living = listLivingVoters(map, livingIds);
+  if (lacksThirdHost(map, living)) return 0;
+  if (partition !== 0) return countTolerated(living, "host", map.replication);
+  return Math.min(
+    countTolerated(living, "host", META_VOTERS_MAX),
+    countTolerated(living, "zone", META_VOTERS_MAX),
   );
 }
 
 /** Describes a group that tolerates fewer failures than the living nodes allow, if there is one. */
 export function findUnhealed(nodes: readonly SimNode[]): string | undefined {
   const map = findNewestMap(nodes);
-  const living = listLivingVoters(map, nodes);
-  const forData = countTolerated(living, "host", map.replication);
-  const forMeta = Math.min(
-    countTolerated(living, "host", META_VOTERS_MAX),
-    countTolerated(living, "zone", META_VOTERS_MAX),
-  );
-  const isWaiting = lacksThirdHost(map, living);
+  const livingIds = listLivingIds(nodes);
+  const living = listLivingVoters(map, livingIds);
   for (const [partition, margin] of listMargins(nodes).entries()) {
-    const expected = isWaiting ? 0 : partition === 0 ? forMeta : forData;
+    const expected = countAllowedFailures(map, livingIds, partition);
     if (margin >= expected) continue;
     const nameOf = (id: string) => map.members.find(({ nodeId }) => nodeId === id)!.name;
     const voters = map.partitions[partition].replicas.map(({ nodeId }) => nameOf(nodeId));
@@ -120,5 +113,7 @@ export async function requireHealing(
     await scheduler.runFor(CHECK_INTERVAL_MS);
   }
   const map = findNewestMap(nodes);
-  if (lacksThirdHost(map, listLivingVoters(map, nodes))) countWaiver("healing (no third host)");
+  if (lacksThirdHost(map, listLivingVoters(map, listLivingIds(nodes)))) {
+    countWaiver("healing (no third host)");
+  }
 }

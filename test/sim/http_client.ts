@@ -35,6 +35,8 @@ export interface HttpCall {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | undefined;
+  /** Keys of all partitions that the call needs, which narrows its excuses. */
+  readonly keys?: readonly string[] | undefined;
 }
 
 /** The state that all clients of a run's load share. */
@@ -106,7 +108,8 @@ export class HttpClient {
         const error = !isHurried && describeFailure(attempt);
         const elapsedMs = scheduler.nowMs - sentMs;
         if (error) {
-          this.#load?.onError(`${error} (${call.method} ${call.path})`, { node, elapsedMs });
+          const { method, path, keys } = call;
+          this.#load?.onError(`${error} (${method} ${path})`, { node, elapsedMs, keys });
         }
         resolve(attempt);
       };

@@ -5,6 +5,7 @@ import type { MemberChange } from "../../src/node/service.ts";
 import type { Scheduler } from "./clock.ts";
 import { CommitFaults } from "./contention/commit_faults.ts";
 import type { Fault, FaultKind, Target } from "./faults.ts";
+import { MachineFaults } from "./faults/machines.ts";
 import type { SimNetwork } from "./network.ts";
 import type { Recorder } from "./recorder.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -35,12 +36,14 @@ export class Injector {
   /** Nodes whose removal was requested. */
   readonly leaving = new Set<SimNode>();
   readonly commits: CommitFaults;
+  readonly #machines: MachineFaults;
   /** The last fault that struck without leaving a state that `Outages` could sample. */
   lastInstantFault: Fault | undefined;
 
   constructor(scene: InjectorDeps) {
     this.#scene = scene;
     this.commits = new CommitFaults(scene.scheduler, scene.nodes);
+    this.#machines = new MachineFaults(scene.network, scene.nodes);
   }
 
   /** Injects `fault` now, unless the cluster has already been healed. */
@@ -58,7 +61,10 @@ export class Injector {
     this.#do(fault);
   }
 
-  /** Heals all faults and restarts all nodes except `lost`, which is stopped permanently. */
+  /**
+   * Heals all faults except the permanent ones of `faults/machines.ts`. Restarts the nodes that are
+   * left, except `lost`, which is stopped permanently.
+   */
   heal(lost: SimNode | undefined): void {
     const { scheduler, network, nodes, trace } = this.#scene;
     this.#healed = true;
@@ -66,6 +72,7 @@ export class Injector {
     this.#scene.recorder?.mark("fault", undefined, "all faults healed");
     network.healAll();
     this.commits.disarm();
+    this.#machines.heal();
     if (lost !== undefined) {
       lost.crash();
       lost.retired = true;
@@ -88,7 +95,8 @@ export class Injector {
     });
   }
 
-  #node(target: Target): SimNode {
+  /** Returns the node that `target` means now. */
+  resolve(target: Target): SimNode {
     const { nodes } = this.#scene;
     if (typeof target === "number") return nodes[target];
     const leads = ({ process }: SimNode) => {
@@ -125,16 +133,16 @@ export class Injector {
       case "clock-rate":
         return this.#scene.nodes[fault.node].setRate(fault.rate);
       case "slow-sync":
-        return this.#node(fault.node).slowSyncs(fault.delayMs, fault.durationMs);
+        return this.resolve(fault.node).slowSyncs(fault.delayMs, fault.durationMs);
       case "sync-failure":
-        return this.#node(fault.node).failNextSync(fault.power, fault.unused);
+        return this.resolve(fault.node).failNextSync(fault.power, fault.unused);
       case "disk-full": {
-        const node = this.#node(fault.node);
+        const node = this.resolve(fault.node);
         node.limitSpace(fault.freeBytes);
         return this.#undo(fault.durationMs, () => node.freeSpace());
       }
       case "snapshot":
-        for (const hosted of this.#node(fault.node).process?.running?.node.hosting?.all() ?? []) {
+        for (const hosted of this.resolve(fault.node).process?.running?.node.hosting?.all() ?? []) {
           if (hosted.kind !== "damaged") hosted.replica.wantSnapshot();
         }
         return;
@@ -162,11 +170,17 @@ export class Injector {
         return this.#undo(fault.durationMs, () => this.commits.lost.delete(fault.partition));
       case "abandon":
         return this.commits.abandon(fault.partition);
+      case "destroy":
+      case "crash-loop":
+      case "break-disk":
+      case "readdress":
+      case "reinstall":
+        return this.#machines.strike(this.resolve(fault.node), fault);
       case "slow-reads":
       case "change-budget":
       case "checkpoint":
       case "damage-values":
-        return injectTieringFault(this.#scene.scheduler, this.#node(fault.node), fault);
+        return injectTieringFault(this.#scene.scheduler, this.resolve(fault.node), fault);
     }
   }
 
@@ -175,7 +189,7 @@ export class Injector {
     switch (fault.kind) {
       case "crash":
       case "power-cut": {
-        const node = this.#node(fault.node);
+        const node = this.resolve(fault.node);
         if (fault.kind === "crash") node.crash();
         else node.powerCut(fault.silent);
         return this.#after(fault.downMs, () => node.start());
@@ -189,11 +203,11 @@ export class Injector {
         return this.#after(fault.downMs, () => down.forEach((node) => node.start()));
       }
       case "stop": {
-        const node = this.#node(fault.node);
+        const node = this.resolve(fault.node);
         return node.stop(() => this.#after(fault.downMs, () => node.start()));
       }
       case "pause": {
-        const paused = this.#node(fault.node).process?.incarnation;
+        const paused = this.resolve(fault.node).process?.incarnation;
         paused?.pause();
         return this.#after(fault.durationMs, () => paused?.resume());
       }
@@ -242,7 +256,7 @@ export class Injector {
           return apart > 1 && apart < all.length - 1;
         });
       case "isolate": {
-        const { name } = this.#node(fault.node);
+        const { name } = this.resolve(fault.node);
         const others = all.filter((other) => other !== name);
         for (const other of others) {
           if (fault.lost !== "received") network.dropPackets(name, other);
@@ -278,7 +292,7 @@ export class Injector {
       case "reset":
         return network.reset(all[fault.from], all[fault.to]);
       case "late-frames": {
-        const { name } = this.#node(fault.from);
+        const { name } = this.resolve(fault.from);
         const others = all.filter((other) => other !== name);
         for (const other of others) network.repeatFrames(name, other, fault.chance);
         return this.#undo(fault.durationMs, () => {

@@ -21,8 +21,13 @@ import { runSchedule } from "./run.ts";
 import { RunProcess } from "./run_process.ts";
 import { ShapeError, type SimSchedule } from "./schedule.ts";
 import { formatTally } from "./tally.ts";
-import { isThemeName } from "./themes.ts";
+import { ALL_THEMES, isThemeName, measureShare } from "./themes.ts";
 import { withCurrentNames } from "./released_names.ts";
+
+const THEME_SHARES = [...ALL_THEMES, undefined]
+  .map((name) =>
+    `  ${(name ?? "(none)").padEnd(24)}${(100 * measureShare(name)).toFixed(1).padStart(5)} %`
+  );
 
 const HELP = `Usage: deno task sim [options]
 
@@ -36,8 +41,8 @@ Runs the deterministic simulator on a range of seeds and reports the seeds that 
                     [number of CPU cores, limited by available memory]
   --nodes N         Use N nodes for every seed
   --partitions N    Use N partitions for every seed
-  --theme NAME      Use this fault theme for every seed (see test/sim/themes.ts); with --nodes,
-                    --partitions or --rate, the theme must be able to draw those values
+  --theme NAME      Use this theme for every seed; with --nodes, --partitions or --rate, the theme
+                    must be able to draw those values
   --limit NAME[=N]  Shrink these comma-separated limits in every seed, by default to the smallest
                     value in test/sim/limits/ranges.ts; meant for the whole-API themes
   --rate N          Run N operations per simulated second, with no readers or lock clients
@@ -47,6 +52,10 @@ Runs the deterministic simulator on a range of seeds and reports the seeds that 
   --stop-after N    Stop the campaign after N failing seeds [1]
   --mutant NAME     Run on a copy of the tree with this injected bug (deno task mutants --list)
   --help            Show this help
+
+Themes, and their shares of the seeds by default:
+
+${THEME_SHARES.join("\n")}
 
 An interrupted campaign finishes its running seeds and can be continued with --resume.
 
@@ -115,7 +124,7 @@ function parseFixedFlags({ nodes, partitions, rate, theme, limit }: Flags): Camp
     throw new UsageError(`Invalid --limit ${limit}: ${errorMessage(cause)}`);
   }
   if (theme !== undefined && !isThemeName(theme)) {
-    throw new UsageError(`Invalid --theme ${theme}: expected a theme name from test/sim/themes.ts`);
+    throw new UsageError(`Invalid --theme ${theme}: expected one of the themes below`);
   }
   return {
     ...(theme === undefined ? {} : { theme }),

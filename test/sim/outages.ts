@@ -1,14 +1,17 @@
 // Tracks which requests the injected faults can affect. It samples the simulated machines and links,
-// so it does not depend on how a fault was scheduled, nor on what the nodes believe. There are three
+// so it does not depend on how a fault was scheduled, nor on what the nodes believe. There are four
 // rules:
 //
-// 1. A fault that begins may hit a leader, so it affects every request until failover completes.
+// 1. A fault that begins affects the partitions that its nodes lead, until failover completes. A
+//    node without a replica may ask any replica, so its clients depend on the followers too.
 // 2. A node that is down, slow or cut off affects its own clients, until it has recovered.
-// 3. If the other nodes lack a majority of some group, every request is affected.
+// 3. A group is affected while the other nodes lack a majority of it.
+// 4. Any node may coordinate a request that needs several partitions, so every failover affects it.
 
-import type { PartitionId } from "../../src/base/ids.ts";
+import { META_PARTITION, type PartitionId } from "../../src/base/ids.ts";
+import type { Topology } from "../../src/node/topology.ts";
 import { BACKOFF_MS_MAX, DIAL_TIMEOUT_MS } from "../../src/transport/parameters.ts";
-import { findLeaderless, replicasOf } from "./cluster_state.ts";
+import { replicasOf, type RunningReplica } from "./cluster_state.ts";
 import type { Injector } from "./injector.ts";
 import type { DirectedLink, SimNetwork } from "./network.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -43,12 +46,42 @@ const isVoter = ({ config }: SimNode) => config.role !== "read-replica";
 const joins = ({ from, to }: DirectedLink, a: SimNode, b: SimNode) =>
   from === a.name && to === b.name || from === b.name && to === a.name;
 
+/** A fault from which the cluster may not have recovered yet. */
+interface Failover {
+  /** The faulty nodes, or undefined if the fault can affect any. */
+  readonly nodes: readonly SimNode[] | undefined;
+  readonly untilMs: number;
+}
+
+/** What the samples have shown of one group. */
+class Group {
+  /** Time until which all requests for the group are affected. */
+  untilMs = -Infinity;
+  /** Time until which the requests through a node without a replica are affected. */
+  remoteUntilMs = -Infinity;
+  /** Total time for which the group has been affected. */
+  affectedMs = 0;
+  /** Whether the sound nodes had a majority at the last sample. */
+  hasMajority = false;
+  /** Last time that they had none. */
+  struckMs = -Infinity;
+  /** The nodes that had a replica at the last sample, and those whose replica led. */
+  hosts: readonly SimNode[] = [];
+  leaders: readonly SimNode[] = [];
+}
+
 export class Outages {
   readonly #scene: OutageScene;
-  /** Time until which every request is affected. */
-  #allUntilMs = -Infinity;
-  /** Last time that a fault affected every request. */
+  readonly #groups: Group[] = [];
+  /** The topology of any node, which maps keys to partitions. */
+  #topology: Topology | undefined;
+  /** The failovers in progress, by fault. */
+  readonly #failovers = new Map<unknown, Failover>();
+  /** Time at which the last failover ends. */
+  #failoverUntilMs = -Infinity;
+  /** Last time that a fault began. */
   #struckMs = -Infinity;
+  #sampledMs = 0;
   /** Time until which the clients of a node are affected, by its name. */
   readonly #untilMs = new Map<string, number>();
   /** Time since which a working node has had no working link, by its name. */
@@ -64,9 +97,39 @@ export class Outages {
     this.#scene = scene;
   }
 
-  /** Returns the time until which requests to `node`, or requests that may use any node, are affected. */
-  untilMs(node?: string): number {
-    return Math.max(this.#allUntilMs, this.#untilMs.get(node!) ?? -Infinity);
+  /**
+   * Returns the time until which a request for `keys` through `node` is affected. Without a node,
+   * the client chooses among the nodes. Without keys, the request may need any group.
+   */
+  untilMs(node?: string, keys?: readonly string[]): number {
+    const topology = this.#topology;
+    const groups = keys && topology
+      ? [...new Set(keys.map((key) => this.#groups[topology.partitionOf(key)]))]
+      : this.#groups;
+    return Math.max(
+      this.#untilMs.get(node!) ?? -Infinity,
+      groups.length === 1 && node !== undefined ? -Infinity : this.#failoverUntilMs,
+      ...groups.map((group) => findEndMs(group, node)),
+    );
+  }
+
+  /** Returns the total time for which the partition of `key` has been affected. */
+  measureAffectedMs(key: string): number {
+    return this.#groups[this.#topology!.partitionOf(key)].affectedMs;
+  }
+
+  /** Counts the pairs of a sound node and a partition with a majority, and the affected ones. */
+  countAffected(): { healthy: number; affected: number } {
+    const nowMs = this.#sampledMs;
+    const counts = { healthy: 0, affected: 0 };
+    for (const node of this.#scene.nodes.filter((node) => this.isSound(node, nowMs))) {
+      for (const group of this.#groups.slice(META_PARTITION + 1)) {
+        if (!group.hasMajority) continue;
+        counts.healthy++;
+        if (findEndMs(group, node.name) >= nowMs) counts.affected++;
+      }
+    }
+    return counts;
   }
 
   /** Returns whether `node` must have known at `atMs` that it reaches none of its peers. */
@@ -84,17 +147,21 @@ export class Outages {
     const { network, nodes, injector } = this.#scene;
     const { nowMs } = network.scheduler;
     const ongoing = new Set<unknown>();
-    const affectAll = (forMs: number) => {
-      this.#allUntilMs = Math.max(this.#allUntilMs, nowMs + forMs);
+    const failOver = (fault: unknown, forMs: number, faulty?: readonly SimNode[]) => {
+      this.#failovers.set(fault, { nodes: faulty, untilMs: nowMs + forMs });
+      this.#failoverUntilMs = Math.max(this.#failoverUntilMs, nowMs + forMs);
       this.#struckMs = nowMs;
     };
+    for (const [fault, { untilMs }] of this.#failovers) {
+      if (untilMs < nowMs) this.#failovers.delete(fault);
+    }
     const affectFor = ({ name }: SimNode, forMs: number) =>
       this.#untilMs.set(name, Math.max(nowMs + forMs, this.#untilMs.get(name) ?? 0));
     const affect = (node: SimNode) =>
       affectFor(node, this.knowsCutOff(node.name, nowMs) ? RECONNECT_MS : RECOVERY_MS);
-    const begin = (fault: unknown, failoverMs: number) => {
+    const begin = (fault: unknown, failoverMs: number, faulty?: readonly SimNode[]) => {
       ongoing.add(fault);
-      if (!this.#ongoing.has(fault)) affectAll(failoverMs);
+      if (!this.#ongoing.has(fault)) failOver(fault, failoverMs, faulty);
     };
     const working: SimNode[] = [];
     for (const node of nodes) {
@@ -102,30 +169,35 @@ export class Outages {
       if (fault === undefined) working.push(node);
       else affect(node);
       if (fault === undefined || fault === "starting" || !isVoter(node)) continue;
-      begin(`${node.name} ${fault}`, fault === "disk" ? HANDOVER_MS : FAILOVER_MS);
+      begin(`${node.name} ${fault}`, fault === "disk" ? HANDOVER_MS : FAILOVER_MS, [node]);
     }
     for (const node of nodes.filter(isVoter)) {
       // A restart may fall between two samples.
       if (node.process !== undefined && node.process.number > 1) {
         const wasDown = this.#ongoing.has(`${node.name} down`);
-        wasDown ? ongoing.add(node.process) : begin(node.process, FAILOVER_MS);
+        wasDown ? ongoing.add(node.process) : begin(node.process, FAILOVER_MS, [node]);
       }
       // Leaders stay on a node whose value files are slow, and damage shows only when it is read.
       if (node.valueReadDelayMs > 0 || node.undamagedFiles.size > 0 && !node.isHealed) {
-        affectAll(FAILOVER_MS);
+        failOver(node, FAILOVER_MS);
       }
     }
     const links = network.listFaultyLinks(TOLERATED_DELAY_MS);
+    const voters = working.filter(isVoter);
+    const core = findCore(voters, links);
     for (const link of links) {
       const ends = nodes.filter(({ name }) => name === link.from || name === link.to);
       if (ends.length < 2) continue;
       if (!ends.every(isVoter)) ends.filter((node) => !isVoter(node)).forEach(affect);
       // Traffic avoids a broken link, but not a slow one. Old versions have no relays.
-      else if (!link.isBroken || ends.some(({ config }) => config.protocol)) affectAll(FAILOVER_MS);
-      else begin(link, FAILOVER_MS);
+      else if (ends.some(({ config }) => config.protocol)) failOver(link, FAILOVER_MS);
+      else if (!link.isBroken) failOver(link, FAILOVER_MS, ends);
+      else {
+        // The core loses nothing but the node that such a link separates from it.
+        const outside = ends.filter((node) => !core.includes(node));
+        begin(link, FAILOVER_MS, outside.length > 0 ? outside : ends);
+      }
     }
-    const voters = working.filter(isVoter);
-    const core = findCore(voters, links);
     const broken = links.filter(({ isBroken }) => isBroken);
     for (const node of this.#separated.filter((node) => core.includes(node))) {
       const needsRelay = core.some((peer) => broken.some((link) => joins(link, node, peer)));
@@ -139,13 +211,54 @@ export class Outages {
       if (isIsolated) this.#isolatedFromMs.getOrInsert(node.name, nowMs);
       else this.#isolatedFromMs.delete(node.name);
     }
-    if (injector.commits.isActive) affectAll(FAILOVER_MS);
+    if (injector.commits.isActive) failOver(injector.commits, FAILOVER_MS);
     if (injector.lastInstantFault) begin(injector.lastInstantFault, FAILOVER_MS);
-    if (!haveMajorities(core.filter((node) => this.isSound(node, nowMs)))) affectAll(0);
-    if (nowMs < this.#struckMs + ELECTIONS_MS_MAX && findLeaderless(core) !== undefined) {
-      this.#allUntilMs = Math.max(this.#allUntilMs, nowMs);
-    }
+    const usesRelays = core.some((a) =>
+      core.some((b) => a !== b && broken.some((link) => joins(link, a, b)))
+    );
+    this.#sampleGroups(core, usesRelays);
     this.#ongoing = ongoing;
+    this.#sampledMs = nowMs;
+  }
+
+  /** Applies rules 1 and 3. With relays, the traffic of any group may pass a faulty node. */
+  #sampleGroups(core: readonly SimNode[], usesRelays: boolean): void {
+    const { network: { scheduler: { nowMs } }, nodes } = this.#scene;
+    this.#topology ??= nodes.map(({ process }) => process?.running?.node.topology)
+      .find((topology) => topology?.isKnown);
+    const placed = nodes.flatMap((node) => replicasOf([node]).map((hosted) => ({ node, hosted })));
+    const byGroup = Map.groupBy(placed, ({ hosted }): PartitionId => hosted.partition);
+    const sound = core.filter((node) => this.isSound(node, nowMs));
+    for (const { partition } of this.#topology?.map.partitions ?? []) {
+      const group = this.#groups[partition] ??= new Group();
+      const all = byGroup.get(partition) ?? [];
+      const leading = all.filter(({ hosted }) => hosted.replica.isLeader);
+      const [hosts, leaders] = [all, leading].map((some) => some.map(({ node }) => node));
+      // A leader that hands over waits for its successor, which may be the faulty node.
+      const isLed = leading.some(({ node, hosted }) =>
+        core.includes(node) && hosted.replica.core.leadTransferee === 0
+      );
+      for (const { nodes: faulty, untilMs } of this.#failovers.values()) {
+        const strikes = (now: readonly SimNode[], before: readonly SimNode[]) =>
+          !faulty || usesRelays ||
+          faulty.some((node) => now.includes(node) || before.includes(node));
+        if (!isLed || strikes(leaders, group.leaders)) {
+          group.untilMs = Math.max(group.untilMs, untilMs);
+        }
+        if (strikes(hosts, group.hosts)) {
+          group.remoteUntilMs = Math.max(group.remoteUntilMs, untilMs);
+        }
+      }
+      group.hasMajority = isMajority(
+        all.filter(({ node }) => sound.includes(node)).map(({ hosted }) => hosted),
+      );
+      if (!group.hasMajority) group.struckMs = nowMs;
+      const isElecting = !isLed &&
+        nowMs < Math.max(this.#struckMs, group.struckMs) + ELECTIONS_MS_MAX;
+      if (!group.hasMajority || isElecting) group.untilMs = Math.max(group.untilMs, nowMs);
+      if (group.untilMs >= nowMs) group.affectedMs += nowMs - this.#sampledMs;
+      [group.hosts, group.leaders] = [hosts, leaders];
+    }
   }
 
   #findFault(node: SimNode): "down" | "paused" | "leaving" | "disk" | "starting" | undefined {
@@ -154,7 +267,7 @@ export class Outages {
     if (process === undefined || process.stopping) return "down";
     if (process.incarnation.isPaused) return "paused";
     if (this.#scene.injector.leaving.has(node)) return "leaving";
-    if (node.hasDiskFault) return "disk";
+    if (node.hasDiskFault || node.isLowOnSpace) return "disk";
     // The liveness checks bound the time that a start takes.
     if (this.#readyProcess.get(node) === process.number) return undefined;
     if (!process.running?.node.api.ready().ready) return "starting";
@@ -165,13 +278,25 @@ export class Outages {
   /** Forgets the faults so far, because the cluster has recovered from them. */
   clear(): void {
     this.sample();
-    this.#allUntilMs = this.#struckMs = -Infinity;
+    this.#failoverUntilMs = this.#struckMs = -Infinity;
+    this.#failovers.clear();
+    for (const group of this.#groups) {
+      group.untilMs = group.remoteUntilMs = group.struckMs = -Infinity;
+    }
     this.#untilMs.clear();
   }
 }
 
+/** Returns the time until which the requests for `group` through the node `name` are affected. */
+function findEndMs({ untilMs, remoteUntilMs, hosts }: Group, name: string | undefined): number {
+  return hosts.some((host) => host.name === name) ? untilMs : Math.max(untilMs, remoteUntilMs);
+}
+
 /** Returns the largest connected set of nodes if all its pairs are within two hops, or else none. */
-function findCore(nodes: readonly SimNode[], faulty: readonly DirectedLink[]): readonly SimNode[] {
+export function findCore(
+  nodes: readonly SimNode[],
+  faulty: readonly DirectedLink[],
+): readonly SimNode[] {
   if (faulty.length === 0) return nodes;
   const widen = (set: readonly SimNode[]) =>
     nodes.filter((a) => set.some((b) => !faulty.some((link) => joins(link, a, b))));
@@ -180,18 +305,13 @@ function findCore(nodes: readonly SimNode[], faulty: readonly DirectedLink[]): r
   return core.every((node) => near[nodes.indexOf(node)].length === core.length) ? core : [];
 }
 
-/** Returns whether `nodes` hold a majority of the voters of every group. */
-function haveMajorities(nodes: readonly SimNode[]): boolean {
-  const groups = Map.groupBy(replicasOf(nodes), ({ partition }): PartitionId => partition);
-  const count = nodes[0]?.process?.running?.node.topology.map.partitions.length;
-  return groups.size === count && groups.values().every((replicas) => {
-    const ids = replicas.map(({ replicaId }) => replicaId);
-    const isMajority = (voters: readonly number[]) =>
-      2 * voters.filter((id) => ids.includes(id)).length > voters.length;
-    const newest = replicas.reduce((a, b) =>
-      b.replica.appliedIndex > a.replica.appliedIndex ? b : a
-    );
-    const { voters, votersOutgoing } = newest.replica.configuration.confState;
-    return isMajority(voters) && (votersOutgoing.length === 0 || isMajority(votersOutgoing));
-  });
+/** Returns whether `replicas` are a majority of their group's voters. */
+function isMajority(replicas: readonly RunningReplica[]): boolean {
+  if (replicas.length === 0) return false;
+  const ids = replicas.map(({ replicaId }) => replicaId);
+  const covers = (voters: readonly number[]) =>
+    2 * voters.filter((id) => ids.includes(id)).length > voters.length;
+  const newest = replicas.reduce((a, b) => b.replica.appliedIndex > a.replica.appliedIndex ? b : a);
+  const { voters, votersOutgoing } = newest.replica.configuration.confState;
+  return covers(voters) && (votersOutgoing.length === 0 || covers(votersOutgoing));
 }

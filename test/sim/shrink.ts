@@ -1,10 +1,13 @@
 // Shrinks a failing schedule with delta debugging. It removes faults, operations, nodes, partitions
 // and time while the same invariant still fails. Each candidate is tested with a full run.
 
+import { isDeepStrictEqual } from "node:util";
 import { type Fault, restrictToNodes } from "./faults.ts";
 import { affectsReadReplica } from "./read_replicas.ts";
 import { runSchedule } from "./run.ts";
 import type { SimOptions, SimSchedule, WorkloadMix } from "./schedule.ts";
+import { FOREVER_MS } from "./sim_node.ts";
+import type { GeneralOptions } from "./themes/general/theme.ts";
 
 /**
  * Number of seeds tried per candidate. A smaller schedule draws different delays, so a relevant
@@ -63,8 +66,11 @@ class Shrinker {
       before = JSON.stringify(this.best);
       await this.#cutTime();
       await this.#dropFaults();
-      await this.#dropNodes();
-      await this.#simplify();
+      if (this.best.options.general) await this.#simplifyGeneral();
+      else {
+        await this.#dropNodes();
+        await this.#simplify();
+      }
       await this.#shortenFaults();
     }
   }
@@ -157,6 +163,22 @@ class Shrinker {
     }
   }
 
+  /** Drops the workloads of the theme `general`, and the differences between its machines. */
+  async #simplifyGeneral(): Promise<void> {
+    const change = (changes: Partial<GeneralOptions>) =>
+      this.#with({ general: { ...this.best.options.general!, ...changes } });
+    const { general, partitions, splitChance, tiering } = this.best.options;
+    for (const name of general!.workloads) {
+      const workloads = this.best.options.general!.workloads.filter((other) => other !== name);
+      if (workloads.length > 0) await change({ workloads });
+    }
+    const machines = general!.machines.map(() => ({ hasRedis: true, volume: {} }));
+    if (!isDeepStrictEqual(machines, general!.machines)) await change({ machines });
+    if (tiering) await this.#with({ tiering: undefined });
+    if (partitions > 1) await this.#with({ partitions: partitions >> 1 });
+    if (splitChance > 0) await this.#with({ splitChance: 0 });
+  }
+
   async #dropReaders(): Promise<void> {
     for (const kind of ["scanners", "staleReaders", "watchers"] as const) {
       const { readers } = this.best.options;
@@ -178,7 +200,7 @@ class Shrinker {
     for (let i = 0; i < this.best.faults.length && !this.#exhausted; i++) {
       for (let again = true; again && !this.#exhausted;) {
         const fault = this.best.faults[i];
-        const shorter = halveDuration(fault);
+        const shorter = halveDuration(fault, this.best.options.safetyMs);
         if (shorter === undefined) break;
         again = await this.#try({ ...this.best, faults: this.best.faults.with(i, shorter) });
       }
@@ -188,11 +210,15 @@ class Shrinker {
 
 const SHORT_MS = 20;
 
-function halveDuration(fault: Fault): Fault | undefined {
+function halveDuration(fault: Fault, safetyMs: number): Fault | undefined {
   if ("durationMs" in fault && fault.durationMs > SHORT_MS) {
-    return { ...fault, durationMs: fault.durationMs >> 1 };
+    // A permanent fault first becomes one that ends with the safety phase.
+    return {
+      ...fault,
+      durationMs: fault.durationMs < FOREVER_MS ? fault.durationMs >> 1 : safetyMs,
+    };
   }
-  if ("downMs" in fault && fault.downMs > SHORT_MS) {
+  if ("downMs" in fault && fault.downMs !== undefined && fault.downMs > SHORT_MS) {
     return { ...fault, downMs: fault.downMs >> 1 };
   }
   return undefined;

@@ -2,6 +2,7 @@
 // node running on it. This file starts, stops and crashes the process. The node's behaviour comes
 // entirely from `src/node`.
 
+import { LEADER_DISK_FREE_BYTES_MIN } from "../../src/base/limits.ts";
 import type { NodeConfig } from "../../src/node/config.ts";
 import { type RunningNode, runNode } from "../../src/run.ts";
 import type { DiskErrorCode, HttpHandler, Log, Platform } from "../../src/platform/ports.ts";
@@ -25,6 +26,9 @@ import type { Trace } from "./trace.ts";
 export class ProcessEnded extends Error {
   override name = "ProcessEnded";
 }
+
+/** A duration that outlasts every run. JSON has no infinity. */
+export const FOREVER_MS = 2 ** 31;
 
 /** The limits of a machine's disk. */
 export interface Volume {
@@ -98,6 +102,10 @@ export class SimNode {
   residentBytes: number | undefined;
   /** Whether `healFaults` has been called, after which a delayed fault must not strike. */
   isHealed = false;
+  /** Whether the process never finishes loading its data, because its reads do not return. */
+  hangsWhileLoading = false;
+  /** The fault of the disk that only a new disk ends. */
+  #diskDefect: "full" | "hung" | undefined;
 
   constructor(host: SimHost, config: NodeConfig) {
     this.#host = host;
@@ -125,7 +133,10 @@ export class SimNode {
       bytesPerSecond: this.#host.volume?.bytesPerSecond,
       quotaBytes: this.#diskSizeBytes,
       syncDelayMs: () => this.#syncDelayMs(),
-      readDelayMs: (path) => path.startsWith("values/") ? this.#readDelayMs() : 0,
+      readDelayMs: (path) => {
+        if (this.hangsWhileLoading) return FOREVER_MS;
+        return path.startsWith("values/") ? this.#readDelayMs() : 0;
+      },
     };
   }
 
@@ -167,6 +178,7 @@ export class SimNode {
   }
 
   #syncDelayMs(): number {
+    if (this.#diskDefect === "hung") return FOREVER_MS;
     const exponential = -Math.log(1 - this.#diskRandom.float()) * this.#host.syncDelayMsMean;
     const slow = this.#host.scheduler.nowMs < this.#slowUntilMs ? this.#slowMs : 0;
     return 0.05 + exponential + slow;
@@ -322,6 +334,7 @@ export class SimNode {
 
   #replaceDisk(): void {
     this.#disk = this.#newDisk();
+    this.#diskDefect = undefined;
     this.#misdirected = undefined;
     this.#host.network.replaced(this.name);
   }
@@ -395,10 +408,22 @@ export class SimNode {
 
   // ---------------------------------------------------------------------------------------- faults
 
-  /** Whether the disk is slow or has little space. */
+  /** Whether a fault has made the disk slow, or has taken some of its space. */
   get hasDiskFault(): boolean {
-    return this.#host.scheduler.nowMs < this.#slowUntilMs ||
+    return this.#host.scheduler.nowMs < this.#slowUntilMs || this.#diskDefect !== undefined ||
       this.#disk.quotaBytes < this.#diskSizeBytes;
+  }
+
+  /** Whether the disk has too little free space for a leader, whatever has filled it. */
+  get isLowOnSpace(): boolean {
+    const disk = this.#disk;
+    return disk.quotaBytes < NO_QUOTA_BYTES && disk.freeBytes() < LEADER_DISK_FREE_BYTES_MIN;
+  }
+
+  /** Makes the disk full, or its syncs hang, until it is replaced. */
+  breakDisk(how: "full" | "hung"): void {
+    if (how === "full") this.limitSpace(0);
+    this.#diskDefect ??= how;
   }
 
   slowSyncs(delayMs: number, durationMs: number): void {
@@ -417,11 +442,12 @@ export class SimNode {
 
   /** Limits the disk to `freeBytes` beyond its current usage. */
   limitSpace(freeBytes: number): void {
-    this.#disk.quotaBytes = this.#disk.usedBytes() + freeBytes;
+    if (this.#diskDefect !== undefined) return;
+    this.#disk.quotaBytes = Math.min(this.#diskSizeBytes, this.#disk.usedBytes() + freeBytes);
   }
 
   freeSpace(): void {
-    this.#disk.quotaBytes = this.#diskSizeBytes;
+    if (this.#diskDefect !== "full") this.#disk.quotaBytes = this.#diskSizeBytes;
   }
 
   jumpWall(offsetMs: number): void {
@@ -434,7 +460,7 @@ export class SimNode {
     this.#process?.clock.setRate(rate);
   }
 
-  /** Cancels pending and ongoing faults, except a wall clock offset. */
+  /** Cancels pending and ongoing faults, except a wall clock offset and a broken disk. */
   healFaults(): void {
     this.isHealed = true;
     this.valueReadDelayMs = 0;

@@ -21,7 +21,7 @@ export function countWaiver(check: string): void {
   addTally(current, { [`check waived: ${check}`]: 1 });
 }
 
-/** Counts time under load, in which the clients of a `share` of the nodes had an excuse. */
+/** Counts time under load, in which a `share` of the healthy partitions and nodes had an excuse. */
 export function countLoad(durationMs: number, share: number): void {
   addTally(current, { [LOAD_MS]: durationMs, [EXCUSED_MS]: share * durationMs });
 }
@@ -50,5 +50,6 @@ export function formatTally(tally: Tally): string[] {
   });
   if (loadMs === undefined) return lines;
   const share = percent(excusedMs, loadMs);
-  return [...lines, `errors had an excuse for ${share} of the load time in disturbed seeds`];
+  const last = `errors had an excuse for ${share} of the load time of healthy partitions`;
+  return [...lines, `${last} in disturbed seeds`];
 }

@@ -15,6 +15,8 @@ export interface NamedNode {
 export interface FailedRequest {
   /** The only node that the client used. A client that chooses among the nodes has none. */
   readonly node?: NamedNode | undefined;
+  /** Keys of all partitions that the request may need. By default, it may need any group. */
+  readonly keys?: readonly string[] | undefined;
   /** Time since the request was sent. By default, only a request that timed out was sent earlier. */
   readonly elapsedMs?: number | undefined;
   /** Age of the cursor that the request used. An idle watch keeps its cursor for long. */

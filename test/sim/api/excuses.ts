@@ -1,6 +1,7 @@
 // Decides whether an error has a reason. A transient error is excused only if its request overlapped
-// a disturbance that can cause that kind of error, or a fault that can affect its node
-// (`../outages.ts`). In a run without disturbances and shrunk limits, every request must succeed.
+// a disturbance that can cause that kind of error, or a fault that can affect its node or its
+// partitions (`../outages.ts`). In a run without disturbances and shrunk limits, every request must
+// succeed.
 
 import type { LimitOverrides } from "../limits/ranges.ts";
 import { FAILOVER_MS, Outages, type OutageScene } from "../outages.ts";
@@ -87,9 +88,9 @@ export class Excuses {
     this.#sampledMs = nowMs;
     this.outages.sample();
     if (!this.isUnderLoad) return;
-    const nodes = this.#scene.nodes.filter(({ hasStarted, retired }) => hasStarted && !retired);
-    const excused = nodes.filter((node) => this.#findCause("deadline", { node, elapsedMs: 0 }));
-    countLoad(elapsedMs, excused.length / nodes.length);
+    const { healthy, affected } = this.outages.countAffected();
+    const isDisturbed = this.#findDisturbance("deadline", nowMs, 0) !== undefined;
+    if (healthy > 0) countLoad(elapsedMs, isDisturbed ? 1 : affected / healthy);
   }
 
   /** Records a disturbance that begins now. By default, it lasts until `end` or `clear`. */
@@ -137,8 +138,8 @@ export class Excuses {
   check(message: string, request: FailedRequest = {}): string | undefined {
     const reason = this.explain(message, request);
     if (reason !== undefined) return void countExcuse(reason);
-    const { node, elapsedMs } = request;
-    const lateMs = this.#nowMs - this.outages.untilMs(node?.name);
+    const { node, keys, elapsedMs } = request;
+    const lateMs = this.#nowMs - this.outages.untilMs(node?.name, keys);
     const facts = [
       `at ${Math.round(this.#nowMs)} ms`,
       node && `node ${node.name}`,
@@ -159,14 +160,18 @@ export class Excuses {
   }
 
   #findCause(message: string, request: FailedRequest): string | undefined {
-    const { node, elapsedMs, cursorAgeMs = 0 } = request;
+    const { node, keys, elapsedMs, cursorAgeMs = 0 } = request;
     const sentMs = this.#nowMs - (elapsedMs ?? (hasTimedOut(message) ? TIMEOUT_MS_MAX : 0));
     // A node that is cut off must report that immediately.
     const hasWaited = WAITED.test(message) ||
       elapsedMs! > REJECTION_MS_MAX && !/^connection|cut off/.test(message);
     const isTooSlow = hasWaited && this.outages.knowsCutOff(node?.name, sentMs);
-    const isAffected = sentMs <= this.outages.untilMs(node?.name) && !isTooSlow;
+    const isAffected = sentMs <= this.outages.untilMs(node?.name, keys) && !isTooSlow;
     if (isAffected && TRANSIENT.test(message)) return "a fault";
+    return this.#findDisturbance(message, sentMs, cursorAgeMs);
+  }
+
+  #findDisturbance(message: string, sentMs: number, cursorAgeMs: number): string | undefined {
     for (const [cause, untilMs] of this.#untilMs) {
       const isCursorLost = DROP_HISTORY.includes(cause) && message.startsWith("history-gone");
       const fromMs = Math.min(sentMs, this.#nowMs - (isCursorLost ? cursorAgeMs : 0));

@@ -1,6 +1,7 @@
 // The machines of a cluster that an autoscaling group runs, and a client that keeps writing to them.
 // A machine's name in the simulation is unique, whereas its member's name and address may be reused.
 
+import { ClusterChecks } from "../checks/cluster_checks.ts";
 import { Scheduler } from "../clock.ts";
 import { Invariants, Violation } from "../invariants.ts";
 import { SimNetwork } from "../network.ts";
@@ -35,6 +36,7 @@ export class Fleet {
   /** The machines that have exited because their members were removed. */
   readonly removed = new Set<SimNode>();
   readonly invariants = new Invariants(this.running);
+  readonly checks: ClusterChecks;
   /** The keys whose writes were acknowledged. Each has itself as its value. */
   readonly written: string[] = [];
   readonly #options: SimSchedule["options"];
@@ -63,9 +65,16 @@ export class Fleet {
         } else this.fail("no node ends itself", `${node.name}: ${reason}`);
       },
     };
+    const cluster = {
+      network: this.#host.network,
+      nodes: this.running,
+      invariants: this.invariants,
+    };
+    this.checks = new ClusterChecks(cluster, random, options);
     scheduler.afterEvent = () => {
       this.trace.mark(scheduler.nowMs, scheduler.eventCount);
       this.invariants.check();
+      this.checks.observe();
     };
   }
 

@@ -65,6 +65,7 @@ class Play {
     }
     await this.#heal(() => this.#findHeldBackLevel());
     await this.#fleet.checkWrites();
+    await this.#fleet.checks.conclude();
   }
 
   #take(step: Step): Promise<void> | void {

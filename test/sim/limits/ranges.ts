@@ -301,7 +301,14 @@ export const SMALL_VALUES = {
 export type ShrinkableLimit = keyof typeof SMALL_VALUES;
 
 /** Limits without a range, which only a theme sets. */
-export const THEME_LIMITS = ["REDIS_LONG_MS_MAX", "REDIS_LONG_REQUESTS_PER_TOKEN_MAX"] as const;
+export const THEME_LIMITS = [
+  "DISK_FREE_BYTES_MIN",
+  "DISK_RECOVERY_BYTES_MIN",
+  "FOLLOWER_DISK_FREE_BYTES_MIN",
+  "LEADER_DISK_FREE_BYTES_MIN",
+  "REDIS_LONG_MS_MAX",
+  "REDIS_LONG_REQUESTS_PER_TOKEN_MAX",
+] as const;
 
 /** Values that replace the production limits in one run. */
 export type LimitOverrides = {
@@ -318,6 +325,24 @@ export const RETENTION_LIMITS: LimitOverrides = {
 export const GROWTH_LIMITS: LimitOverrides = {
   MAP_CHANGES_PER_ENTRY_MAX: 1,
   SNAPSHOTS_RECEIVING_MAX: 1,
+};
+
+/** The limits of the WAL and the disk at 1/256 of their size, so that a run can fill both. */
+export const SCALED_DISK_LIMITS: LimitOverrides = {
+  WAL_SEGMENT_SIZE_BYTES: 262_144,
+  LOG_SIZE_BYTES_MAX: 524_288,
+  DISK_FREE_BYTES_MIN: 1_048_576,
+  LEADER_DISK_FREE_BYTES_MIN: 1_310_720,
+  FOLLOWER_DISK_FREE_BYTES_MIN: 524_288,
+  DISK_RECOVERY_BYTES_MIN: 262_144,
+  // A snapshot contains the history.
+  HISTORY_BYTES_MAX: 2048,
+};
+
+/** The retention budget at that scale. A leader throttles a load that exceeds it in a moment. */
+export const SCALED_RETENTION_LIMITS: LimitOverrides = {
+  WAL_RETAINED_BYTES_MIN: 262_144,
+  WAL_RETAINED_BYTES_MAX: 262_144,
 };
 
 /**
@@ -364,6 +389,20 @@ function withRelated(limits: LimitOverrides): LimitOverrides {
 export function drawLimits(random: SeededRandom): LimitOverrides {
   const share = random.pick([0.1, 0.3, 0.6]);
   return drawSubset(random, (name) => name in TOOL_VALUES || name in EVICTION_VALUES ? 0 : share);
+}
+
+/**
+ * Draws the limits of the theme `general`. They change how data is laid out and divided into steps,
+ * and neither reject nor noticeably delay a request, so they excuse no error.
+ */
+export function drawGeneralLimits(random: SeededRandom): LimitOverrides {
+  const share = random.pick([0, 0.3, 0.7]);
+  const names = new RegExp(
+    "^(CATCH_UP|CLEAR_BATCH|COLLECTION|EXPIRE_BATCH|HASH_SEGMENT|INDEX|LOG_WINDOW|MAP_CHANGES|" +
+      "META_VOTERS|REDIS_(DOCUMENT|EXCERPT|ITEMS_CHANGED|READ_SIZE)|RETIRED|TREE_NODE|" +
+      "SNAPSHOTS?_(RECEIVING|TRANSFERS|WRITES)|WAL_(EXTENT|INDEX|REPLAY|START))_",
+  );
+  return drawSubset(random, (name) => names.test(name) ? share : 0);
 }
 
 /** Draws the limits of the theme `eviction`. Its small memory needs small pages and little waste. */

@@ -11,6 +11,7 @@ import { SimNetwork } from "../network.ts";
 import { SeededRandom } from "../random.ts";
 import type { RunResult } from "../run.ts";
 import type { SimSchedule } from "../schedule.ts";
+import type { SimNode } from "../sim_node.ts";
 import { Cluster } from "../tools/cluster.ts";
 import { Trace } from "../trace.ts";
 import { findConflict } from "./claims.ts";
@@ -28,7 +29,8 @@ export async function runLocks(schedule: SimSchedule, record: boolean): Promise<
   const fail = (invariant: string, message: string) => {
     invariants.pending ??= new Violation(invariant, message);
   };
-  const onEnd = ({ name }, reason: string) => fail("no node ends itself", `${name}: ${reason}`);
+  const onEnd = ({ name }: SimNode, reason: string) =>
+    fail("no node ends itself", `${name}: ${reason}`);
   const { syncDelayMsMean, snapshotLogBytes } = options;
   const cluster = new Cluster({ scheduler, trace, network, random, syncDelayMsMean, onEnd }, {
     ...options,
@@ -41,6 +43,7 @@ export async function runLocks(schedule: SimSchedule, record: boolean): Promise<
   scheduler.afterEvent = () => {
     trace.mark(scheduler.nowMs, scheduler.eventCount);
     invariants.check();
+    cluster.checks.observe();
   };
   const process = new Incarnation(scheduler, "clients");
   const later: Schedule = (delayMs, callback) => process.schedule(delayMs, callback);
@@ -76,6 +79,7 @@ export async function runLocks(schedule: SimSchedule, record: boolean): Promise<
     const conflict = findConflict(clients.claims) ?? findConflict(clients.ttlClaims);
     if (conflict !== undefined) throw new Violation("a lock has one holder", conflict);
     if (running.size > 0) throw new Violation("liveness", `${[...running]} never got the lock`);
+    await cluster.checks.conclude();
   }
 
   const globals = simulatedGlobals(scheduler, later, random.stream("globals"));

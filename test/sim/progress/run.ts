@@ -31,6 +31,7 @@ export async function runProgress(schedule: SimSchedule, record: boolean): Promi
     trace.mark(scheduler.nowMs, scheduler.eventCount);
     invariants.check();
     stage.excuses.observe();
+    stage.cluster.checks.observe();
   };
   using _ = meterCpu(scheduler);
   using leftovers = new Leftovers(scheduler, stage.cluster.nodes);
@@ -43,6 +44,7 @@ export async function runProgress(schedule: SimSchedule, record: boolean): Promi
       if (leadersAt !== undefined) await gatherLeaders(scheduler, stage.cluster.nodes, leadersAt);
       stage.excuses.clear();
       await scheduler.settle(play(stage, leftovers), RUN_MS_MAX);
+      await stage.cluster.checks.conclude();
     },
   }, stage.globals);
   return {

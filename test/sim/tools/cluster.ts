@@ -4,6 +4,7 @@ import type { NodeConfig } from "../../../src/node/config.ts";
 import type { Topology } from "../../../src/node/topology.ts";
 import { loseOutcomes } from "../api/lost_outcomes.ts";
 import { SIMULATION_EPOCH_MS } from "../clock.ts";
+import { ClusterChecks } from "../checks/cluster_checks.ts";
 import { findLeaderless } from "../cluster_state.ts";
 import { Injector } from "../injector.ts";
 import { Invariants } from "../invariants.ts";
@@ -30,6 +31,7 @@ export class Cluster {
   readonly partitions: readonly number[];
   readonly injector: Injector;
   readonly invariants: Invariants;
+  readonly checks: ClusterChecks;
   readonly ledger: Ledger;
   #topology: Topology | undefined;
 
@@ -63,7 +65,10 @@ export class Cluster {
     this.partitions = Array.from({ length: partitions }, (_, i) => i + 1);
     this.injector = new Injector({ ...host, nodes, recorder: undefined });
     this.ledger = new Ledger(() => SIMULATION_EPOCH_MS + host.scheduler.nowMs);
-    this.invariants = new Invariants(nodes);
+    const invariants = this.invariants = new Invariants(nodes);
+    // No member is declared dead within a run, so nothing is left to wait for.
+    const options = { partitions, deadAfterMs: 0 };
+    this.checks = new ClusterChecks({ ...host, nodes, invariants }, host.random, options);
     this.invariants.onReplica = (replica) => {
       this.ledger.tap(replica);
       if (losesOutcome !== undefined) loseOutcomes(replica, losesOutcome);

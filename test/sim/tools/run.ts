@@ -112,8 +112,10 @@ class ToolsRun {
     scheduler.afterEvent = () => {
       this.trace.mark(scheduler.nowMs, scheduler.eventCount);
       if (this.#failure !== undefined) throw this.#failure;
-      this.source.invariants.check();
-      this.target.invariants.check();
+      for (const { invariants, checks } of [this.source, this.target]) {
+        invariants.check();
+        checks.observe();
+      }
     };
   }
 
@@ -173,9 +175,9 @@ class ToolsRun {
       this.#operate(operator).then(() => isDone = true, (error) => this.#failure ??= error);
     });
     await this.scheduler.runUntil("the migration ends", RUN_MS_MAX, () => isDone);
-    if (this.#schedule.options.tiering === undefined) return;
     this.#nemesis.heal();
-    await waitForCleanup(this.scheduler, this.#nodes);
+    if (this.#schedule.options.tiering) await waitForCleanup(this.scheduler, this.#nodes);
+    for (const { checks } of [this.source, this.target]) await checks.conclude();
   }
 
   async #boot(cluster: Cluster): Promise<void> {

@@ -36,5 +36,8 @@ for (const [name, seed] of Object.entries(PUT_SEEDS)) {
 }
 
 Deno.test("a queue of transactions stalls no node when the only busy peer turns slow", async () => {
-  assertEquals((await runOverload(drawSchedule(954786), false)).failure, undefined);
+  assertEquals(
+    (await runOverload(drawSchedule(954786, { theme: "overload" }), false)).failure,
+    undefined,
+  );
 });

@@ -1,0 +1,80 @@
+// Bounds: after a quiet period, a node's WAL, files and memory accounts are bounded by its live data,
+// however much has been written before.
+
+import {
+  HEAP_WASTE_BYTES_MIN,
+  LOG_SIZE_BYTES_MAX,
+  WAL_RETAINED_BYTES_MAX,
+  WAL_SEGMENT_SIZE_BYTES,
+} from "../../../src/base/limits.ts";
+import { findReservations, listStores, lockedKeys, replicasOf } from "../cluster_state.ts";
+import type { SimNode } from "../sim_node.ts";
+
+/** Segments beyond the WAL's limit: the one that is being written, and the one that crosses it. */
+const SPARE_SEGMENTS = 2;
+/** Complete snapshots that a replica may keep: the newest, and one that is being replaced or sent. */
+const SNAPSHOTS_MAX = 2;
+/** Memory of an empty store's pages and tables. */
+const STORE_OVERHEAD_BYTES = 1024 * 1024;
+
+function sum(numbers: Iterable<number>): number {
+  return [...numbers].reduce((total, number) => total + number, 0);
+}
+
+/** Returns the size that the WAL of `node` may have. */
+export function measureWalBound(node: SimNode): number {
+  const dataBytes = sum(listStores([node]).map(({ snapshotBytes }) => snapshotBytes));
+  return Math.max(LOG_SIZE_BYTES_MAX, dataBytes) + SPARE_SEGMENTS * WAL_SEGMENT_SIZE_BYTES;
+}
+
+/**
+ * Describes what an idle node holds beyond its bounds. Unless the cluster `isWhole`, requests and
+ * locks may wait for a group without a majority.
+ */
+export function findExcess(node: SimNode, isWhole: boolean): string | undefined {
+  const excess = findInFiles(node) ?? findInMemory(node) ?? findReservations([node]) ??
+    (isWhole ? lockedKeys([node]) ?? findPending(node) : undefined);
+  return excess && `${node.name}: ${excess}`;
+}
+
+function findInFiles(node: SimNode): string | undefined {
+  const files = [...node.disk.measureFiles()];
+  for (
+    const [suffix, boundBytes] of [
+      [".wal", measureWalBound(node)],
+      [".retained", WAL_RETAINED_BYTES_MAX + WAL_SEGMENT_SIZE_BYTES],
+    ] as const
+  ) {
+    const found = files.filter(([path]) => path.endsWith(suffix));
+    if (sum(found.map(([, size]) => size)) <= boundBytes) continue;
+    return `the segments ${found.map((file) => file.join("="))} exceed ${boundBytes} bytes`;
+  }
+  const { hosting } = node.process!.running!.node;
+  const snapshots = Map.groupBy(
+    files.map(([path]) => path).filter((path) => path.endsWith(".snap")),
+    (path) => Number.parseInt(path.slice(path.lastIndexOf("/") + 1)),
+  );
+  for (const [partition, paths] of snapshots) {
+    const countMax = hosting.get(partition) === undefined ? 0 : SNAPSHOTS_MAX;
+    if (hosting.isLoaded && paths.length > countMax) return `keeps the snapshots ${paths}`;
+  }
+  return undefined;
+}
+
+/** The garbage that a node frees when it needs the memory does not count. */
+function findInMemory(node: SimNode): string | undefined {
+  for (const { sizeBytes, reclaimableBytes, dataBytes } of listStores([node])) {
+    const heldBytes = sizeBytes - reclaimableBytes;
+    if (heldBytes <= 2 * dataBytes + HEAP_WASTE_BYTES_MIN + STORE_OVERHEAD_BYTES) continue;
+    return `a store holds ${heldBytes} bytes of memory for ${dataBytes} bytes of data`;
+  }
+  return undefined;
+}
+
+function findPending(node: SimNode): string | undefined {
+  for (const { partition, replica: { pendingProposals, pendingReads } } of replicasOf([node])) {
+    if (pendingProposals + pendingReads === 0) continue;
+    return `partition ${partition} has ${pendingProposals} proposals and ${pendingReads} reads`;
+  }
+  return undefined;
+}

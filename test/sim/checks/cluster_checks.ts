@@ -1,0 +1,193 @@
+// The five checks that a cluster must pass whatever its workloads and faults were:
+//
+// - Progress: a partition with a healthy majority serves requests through every healthy member.
+//   While faults come and go, `../api/excuses.ts` applies the same rule to each error.
+// - Repair: groups end with as many voters as the living nodes allow (`repair.ts`).
+// - No harm: no move costs a group the majority that it would have kept (`harm.ts`).
+// - Bounds: an idle node holds no more than its live data needs (`bounds.ts`).
+// - Truth: no node reports more tolerance than there is (`truth.ts`).
+//
+// A run calls `observe` after each event, and `conclude` once its faults have healed or have become
+// permanent. The checks assume nothing about how many machines are left.
+
+import { META_PARTITION, type PartitionId } from "../../../src/base/ids.ts";
+import type { Scheduler } from "../clock.ts";
+import { describeNode } from "../cluster_state.ts";
+import { Violation } from "../invariants/violation.ts";
+import type { SeededRandom } from "../random.ts";
+import type { SimOptions } from "../schedule.ts";
+import type { SimNode } from "../sim_node.ts";
+import { countWaiver } from "../tally.ts";
+import { findExcess, measureWalBound } from "./bounds.ts";
+import { type CheckedCluster, GroundTruth, isHealthy, STUCK_MS } from "./ground_truth.ts";
+import { HarmCheck } from "./harm.ts";
+import { describeFailure, Prober } from "./prober.ts";
+import { findUnrepaired, isMember, listUsable } from "./repair.ts";
+import { TruthCheck } from "./truth.ts";
+
+const SAMPLE_MS = 100;
+/** Time for noticing a loss and repairing it, in addition to `--dead-after`. */
+const REPAIR_MS_MAX = 60_000;
+/** Time in which an idle node gives back what it does not need. */
+const CLEANUP_MS_MAX = 30_000;
+/** Time after which a request of a check has hung. */
+const STEP_MS_MAX = 600_000;
+const OVERWRITE_BYTES = 32 * 1024;
+/** Largest WAL bound that a run can afford to exceed with overwrites. */
+const OVERWRITTEN_BOUND_BYTES_MAX = 4 * 1024 * 1024;
+/** Size of the overwrites as a multiple of the bound. */
+const OVERWRITE_FACTOR = 1.25;
+
+type Options = Pick<SimOptions, "partitions" | "deadAfterMs">;
+
+export class ClusterChecks {
+  readonly truth: GroundTruth;
+  readonly prober: Prober;
+  /** Whether an operator has moved or removed voters, which the cluster is not to blame for. */
+  hasOperator = false;
+  readonly #scheduler: Scheduler;
+  readonly #random: SeededRandom;
+  readonly #deadAfterMs: number;
+  readonly #harm: HarmCheck;
+  readonly #reports: TruthCheck;
+  #sampledMs = 0;
+
+  constructor(cluster: CheckedCluster, random: SeededRandom, { partitions, deadAfterMs }: Options) {
+    this.#scheduler = cluster.network.scheduler;
+    this.#random = random.stream("checks");
+    this.#deadAfterMs = deadAfterMs;
+    this.truth = new GroundTruth(cluster, partitions);
+    this.prober = new Prober(this.#scheduler, this.#random, cluster.nodes);
+    this.#harm = new HarmCheck(this.truth);
+    this.#reports = new TruthCheck(this.truth, this.prober);
+  }
+
+  /** Samples the cluster, and throws if a move has done harm. */
+  observe(): void {
+    if (this.#scheduler.nowMs - this.#sampledMs < SAMPLE_MS) return;
+    this.#sampledMs = this.#scheduler.nowMs;
+    this.#reports.sample();
+    if (!this.hasOperator) this.#require("no harm", this.#harm.find());
+  }
+
+  /** Asks `node` for the cluster's tolerance, and throws if it reports too much. */
+  async checkReport(node: SimNode): Promise<void> {
+    this.#require("truth", await this.#reports.findOverstatement(node));
+  }
+
+  /** Returns the data partitions that must serve requests, and the nodes through which they must. */
+  listServing(): { partitions: PartitionId[]; nodes: SimNode[] } {
+    const usable = listUsable(this.truth);
+    const partitions = this.truth.groups.slice(META_PARTITION + 1)
+      .filter((partition) => this.truth.hasMajority(partition, (node) => usable.includes(node)));
+    return { partitions, nodes: usable.filter(isMember) };
+  }
+
+  /** Advances time until all checks have passed, and throws the first violation. */
+  async conclude(): Promise<void> {
+    const repair = () =>
+      this.#await("repair", this.#deadAfterMs + REPAIR_MS_MAX, () => findUnrepaired(this.truth));
+    await repair();
+    // The overwrites come first, because a write to an idle partition may release its segments.
+    await this.#settle(this.#overwrite());
+    await this.#await("bounds", CLEANUP_MS_MAX, () => this.#findExcess());
+    await this.#settle(this.#checkProgress());
+    // Each partition has a new entry now, which shows the voters that can store nothing.
+    await this.#awaitStuckVoters();
+    await this.#settle(this.#checkReports());
+    await repair();
+  }
+
+  /** Overwrites one key until a WAL that kept those entries would exceed its bound. */
+  async #overwrite(): Promise<void> {
+    const { partitions, nodes } = this.listServing();
+    if (partitions.length === 0 || nodes.length === 0) return;
+    const boundBytes = Math.max(...nodes.map(measureWalBound));
+    if (boundBytes > OVERWRITTEN_BOUND_BYTES_MAX) return;
+    const [partition, node] = [this.#random.pick(partitions), this.#random.pick(nodes)];
+    for (let bytes = 0; bytes < OVERWRITE_FACTOR * boundBytes; bytes += OVERWRITE_BYTES) {
+      const failure = await this.prober.write(node, partition, "o".repeat(OVERWRITE_BYTES));
+      if (!this.#isServed(partition, node, failure)) return;
+    }
+  }
+
+  #findExcess(): string | undefined {
+    const { truth } = this;
+    const usable = listUsable(truth);
+    const isWhole = truth.groups.every((id) =>
+      truth.hasMajority(id, (one) => usable.includes(one))
+    );
+    return usable.map((node) => findExcess(node, isWhole)).find((excess) => excess !== undefined);
+  }
+
+  async #checkProgress(): Promise<void> {
+    const { partitions, nodes } = this.listServing();
+    const lostCount = this.truth.groups.length - 1 - partitions.length;
+    if (lostCount > 0) countWaiver("progress of a partition (its majority is lost for good)");
+    await Promise.all(nodes.map(async (node) => {
+      for (const partition of partitions) {
+        const path = `/key/${this.prober.findTag(partition)}probe`;
+        const failure = await this.prober.write(node, partition, node.name) ??
+          describeFailure(await this.prober.insist(node, { method: "GET", path }));
+        this.#isServed(partition, node, failure);
+      }
+    }));
+  }
+
+  /** Returns whether a request has succeeded, and throws if it had to. */
+  #isServed(partition: PartitionId, node: SimNode, failure: string | undefined): boolean {
+    if (failure === undefined) return true;
+    // The group may since have applied a change that it had begun with a lost machine.
+    const { partitions, nodes } = this.listServing();
+    if (!partitions.includes(partition) || !nodes.includes(node)) return false;
+    throw this.#violation(
+      "progress",
+      `${this.truth.describe(partition)}, at ${node.name}: ${failure}`,
+    );
+  }
+
+  /** Waits until each voter has either stored its group's entries, or is known to be stuck. */
+  async #awaitStuckVoters(): Promise<void> {
+    const { truth } = this;
+    const isUndecided = () =>
+      truth.groups.flatMap((partition) => truth.listVoterSets(partition).flat())
+        .some(({ node, replica }) =>
+          replica && !isHealthy(node) && truth.measureStuckMs(replica) > 0
+        );
+    await this.#scheduler.runFor(2 * SAMPLE_MS);
+    for (let waitedMs = 0; waitedMs < 1.5 * STUCK_MS && isUndecided(); waitedMs += SAMPLE_MS) {
+      await this.#scheduler.runFor(SAMPLE_MS);
+    }
+  }
+
+  async #checkReports(): Promise<void> {
+    await Promise.all(
+      this.listServing().nodes.map(async (node) => {
+        await this.checkReport(node);
+        this.#require("truth", await this.#reports.findUnsafeStop(node));
+      }),
+    );
+  }
+
+  #settle(work: Promise<void>): Promise<void> {
+    return this.#scheduler.settle(work, STEP_MS_MAX);
+  }
+
+  /** Advances time until `find` has no complaint, and throws its complaint after `limitMs`. */
+  async #await(check: string, limitMs: number, find: () => string | undefined): Promise<void> {
+    const endMs = this.#scheduler.nowMs + limitMs;
+    for (let problem = find(); problem !== undefined; problem = find()) {
+      if (this.#scheduler.nowMs >= endMs) throw this.#violation(check, problem);
+      await this.#scheduler.runFor(SAMPLE_MS);
+    }
+  }
+
+  #require(check: string, problem: string | undefined): void {
+    if (problem !== undefined) throw this.#violation(check, problem);
+  }
+
+  #violation(check: string, problem: string): Violation {
+    const started = this.truth.cluster.nodes.filter(({ hasStarted }) => hasStarted);
+    return new Violation(check, [problem, ...started.map(describeNode)].join("; "));
+  }
+}

@@ -1,0 +1,62 @@
+// No harm: a group has a majority if a majority of the voters that it had when it was last whole
+// have never failed since. Doing nothing would have kept that majority, so a move must keep it too.
+
+import type { PartitionId } from "../../../src/base/ids.ts";
+import { FAILOVER_MS, findCore } from "../outages.ts";
+import type { SimNode, SimProcess } from "../sim_node.ts";
+import { type GroundTruth, isHealthy, measureMargin, type Voter } from "./ground_truth.ts";
+
+/** A voter of a group that was whole. */
+interface Original {
+  readonly node: SimNode;
+  /** The process that has run without a fault since then, or undefined after a fault. */
+  process: SimProcess | undefined;
+}
+
+interface Baseline {
+  /** Last time that all voters worked. */
+  readonly wholeMs: number;
+  readonly sets: readonly (readonly Original[])[];
+}
+
+export class HarmCheck {
+  readonly #truth: GroundTruth;
+  readonly #baselines = new Map<PartitionId, Baseline>();
+
+  constructor(truth: GroundTruth) {
+    this.#truth = truth;
+  }
+
+  /** Samples the groups, and describes one whose majority a move has cost. */
+  find(): string | undefined {
+    const truth = this.#truth;
+    const { network, nodes } = truth.cluster;
+    const running = nodes.filter((node) => isHealthy(node) && !node.isLowOnSpace);
+    const working = findCore(running, network.listFaultyLinks(Infinity));
+    const works = ({ node, replica }: Voter) => replica !== undefined && working.includes(node);
+    for (const partition of truth.groups) {
+      const sets = truth.listVoterSets(partition);
+      const last = this.#baselines.get(partition);
+      const wholeMs = sets.flat().every(works) ? truth.nowMs : last?.wholeMs ?? -Infinity;
+      // A change that takes effect before anybody can know of the failure is not harm.
+      if (truth.nowMs - wholeMs <= FAILOVER_MS) {
+        const toOriginal = (voter: Voter): Original => (
+          { node: voter.node, process: works(voter) ? voter.node.process : undefined }
+        );
+        this.#baselines.set(partition, { wholeMs, sets: sets.map((set) => set.map(toOriginal)) });
+        continue;
+      }
+      if (last === undefined) continue;
+      for (const original of last.sets.flat()) {
+        const { node, process } = original;
+        if (node.process !== process || !working.includes(node)) original.process = undefined;
+      }
+      const isSpared = ({ process }: Original) => process !== undefined;
+      if (measureMargin(sets, works) >= 0 || measureMargin(last.sets, isSpared) < 0) continue;
+      const spared = last.sets[0].filter(isSpared).map(({ node }) => node.name);
+      return `${truth.describe(partition)} has no majority, although ${spared} have not failed ` +
+        `since it was whole at ${Math.round(last.wholeMs)} ms`;
+    }
+    return undefined;
+  }
+}

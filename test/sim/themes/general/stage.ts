@@ -1,0 +1,176 @@
+// The machines, the checks and the clients' environment of a run of the theme `general`.
+
+import type { PartitionId } from "../../../../src/base/ids.ts";
+import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
+import { WAL_SEGMENT_SIZE_BYTES } from "../../../../src/base/limits.ts";
+import type { NodeConfig } from "../../../../src/node/config.ts";
+import { type Environment, type FailedRequest, TIMEOUT_MS } from "../../api/environment.ts";
+import { Excuses } from "../../api/excuses.ts";
+import { abbreviate } from "../../api/model/specification.ts";
+import { type Schedule, simulatedFetch, simulatedGlobals } from "../../api/runtime.ts";
+import { CLIENT_HOST } from "../../api/workload.ts";
+import { ClusterChecks } from "../../checks/cluster_checks.ts";
+import { Incarnation, Scheduler } from "../../clock.ts";
+import type { Fault } from "../../faults.ts";
+import { HttpClient } from "../../http_client.ts";
+import { Injector } from "../../injector.ts";
+import { Invariants, Violation } from "../../invariants.ts";
+import { SimNetwork } from "../../network.ts";
+import type { Outages } from "../../outages.ts";
+import { SeededRandom } from "../../random.ts";
+import { Recorder } from "../../recorder.ts";
+import type { SimOptions, SimSchedule } from "../../schedule.ts";
+import { SimNode } from "../../sim_node.ts";
+import { tieringConfig } from "../../tiering/options.ts";
+import { Trace } from "../../trace.ts";
+import type { BurstHost } from "../../workloads/burst.ts";
+
+/** Time after which a supervisor restarts a process that has exited. */
+const RESTART_MS = 100;
+
+export class Stage implements BurstHost {
+  readonly scheduler = new Scheduler();
+  readonly random: SeededRandom;
+  readonly trace: Trace;
+  readonly recorder: Recorder | undefined;
+  readonly nodes: SimNode[] = [];
+  readonly invariants = new Invariants(this.nodes);
+  readonly injector: Injector;
+  readonly excuses: Excuses;
+  readonly outages: Outages;
+  readonly checks: ClusterChecks;
+  readonly env: Environment<SimNode>;
+  readonly http: HttpClient;
+  readonly partitions: readonly PartitionId[];
+  readonly clockSkewMs: number;
+  /** Replacements for the globals that the clients use. */
+  readonly globals: Readonly<Record<string, unknown>>;
+
+  constructor({ seed, options, faults }: SimSchedule, record: boolean) {
+    const { scheduler, nodes, invariants } = this;
+    const random = this.random = new SeededRandom(seed);
+    const trace = this.trace = new Trace(record);
+    const recorder = this.recorder = record ? new Recorder(scheduler) : undefined;
+    const { networkDelayMsMean: delayMsMean, splitChance, syncDelayMsMean } = options;
+    const network = new SimNetwork(scheduler, random, { delayMsMean, splitChance });
+    if (recorder !== undefined) {
+      // The recorder decodes only the peer protocol.
+      network.onSend = (link, forward, bytes) =>
+        link.from === CLIENT_HOST ? undefined : recorder.sent(link, forward, bytes);
+    }
+    const host = { scheduler, network, random, trace, recorder, syncDelayMsMean };
+    const readDelayMsMean = options.tiering?.readDelayMsMean;
+    const onEnd = this.#onEnd.bind(this);
+    for (let i = 0; i < options.nodes + (options.readReplicas ?? 0); i++) {
+      const { volume } = options.general!.machines[i];
+      nodes.push(new SimNode({ ...host, volume, readDelayMsMean, onEnd }, configure(options, i)));
+    }
+    for (const node of nodes) node.jumpWall(options.general!.bootOffsetMs);
+    const injector = this.injector = new Injector({ ...host, nodes });
+    const excuses = this.excuses = new Excuses({ network, nodes, injector }, options.limits);
+    this.outages = excuses.outages;
+    const checks = this.checks = new ClusterChecks({ network, nodes, invariants }, random, options);
+    this.partitions = checks.truth.groups.slice(1);
+    this.clockSkewMs = measureSkewMs(faults, options.safetyMs);
+    const onError = (message: string, request?: FailedRequest) => {
+      const violation = excuses.check(message, request);
+      if (violation !== undefined) this.fail("an error needs a reason", violation);
+    };
+    const load = { shortDeadlineChance: 0, pace: (pauseMs: number) => pauseMs, onError };
+    this.http = new HttpClient(scheduler, random.stream("http"), 0, load);
+    const process = new Incarnation(scheduler, CLIENT_HOST);
+    const later: Schedule = (delayMs, callback) => process.schedule(delayMs, callback);
+    const fetch = simulatedFetch(later, random.stream("fetch"), nodes, () => 0);
+    this.globals = simulatedGlobals(scheduler, later, random.stream("globals"));
+    this.env = {
+      random: random.stream("clients"),
+      nodes,
+      locate: ({ name }) => {
+        const { config } = nodes.find((node) => node.name === name)!;
+        return { url: `http://${config.http}`, redis: `${name}:90` };
+      },
+      network: network.forNode(process),
+      fetch,
+      sdkOptions: { fetch, fetchMayResend: false, timeoutMs: TIMEOUT_MS, attemptTimeoutMs: 600 },
+      hasClockFaults: false,
+      hasDrift: faults.some(({ kind }) => kind === "clock-rate"),
+      mayExpireLate: this.clockSkewMs > 0,
+      keepsCommandsWhole: true,
+      interruptChance: () => 0,
+      featureLevel: () => NEWEST_LEVEL,
+      sleep: (delayMs) => new Promise((resolve) => later(delayMs, resolve)),
+      note: (who, what) => trace.note(scheduler.nowMs, who, abbreviate(what)),
+      onError,
+      waives: (check, request) => excuses.waives(check, request),
+    };
+    scheduler.afterEvent = () => {
+      trace.mark(scheduler.nowMs, scheduler.eventCount);
+      recorder?.recordLeaders(nodes);
+      invariants.check();
+      if (excuses.isUnderLoad) excuses.observe();
+      checks.observe();
+    };
+  }
+
+  get clockOffsetMs(): number {
+    return this.nodes.map(({ wallOffsetMs }) => wallOffsetMs).sort((a, b) =>
+      a - b
+    )[this.nodes.length >> 1];
+  }
+
+  pickNode = (): SimNode | undefined => {
+    const running = this.nodes.filter(({ process }) => process?.handler !== undefined);
+    return running.length === 0 ? undefined : this.env.random.pick(running);
+  };
+
+  fail(invariant: string, message: string): void {
+    this.invariants.pending ??= new Violation(invariant, message);
+  }
+
+  #onEnd(node: SimNode, reason: string, expected: boolean): void {
+    if (expected) this.scheduler.schedule(RESTART_MS, () => node.start());
+    else this.fail("no node ends itself", `${node.name}: ${reason}`);
+  }
+}
+
+function configure(options: SimOptions, index: number): NodeConfig {
+  const { nodes, spares, general, logWindowBytes } = options;
+  const { zone, hasRedis } = general!.machines[index];
+  const all = Array.from({ length: nodes }, (_, i) => ({ name: `n${i}`, peer: `n${i}:1` }));
+  const [name, isFounder] = [`n${index}`, index < nodes - spares];
+  const seeds = all.filter((other) => other.name !== name).map(({ peer }) => peer);
+  return {
+    name,
+    peer: `${name}:1`,
+    http: `${name}:80`,
+    ...hasRedis &&
+      { redis: { plain: `${name}:90`, strict: `${name}:91`, advertise: `${name}:91` } },
+    initial: isFounder ? all.slice(0, nodes - spares) : [],
+    join: isFounder && !general!.sharesFlags ? [] : seeds,
+    partitions: options.partitions,
+    replication: options.replication ?? 3,
+    weight: 1,
+    ...zone && { zone },
+    ...index >= nodes && { role: "read-replica" },
+    secret: new Uint8Array(32).fill(7),
+    valueSizeBytesMax: 1024 * 1024,
+    dialOverrides: new Map(),
+    logSizes: {
+      segmentSizeBytes: WAL_SEGMENT_SIZE_BYTES,
+      batchSizeBytesMax: WAL_SEGMENT_SIZE_BYTES / 2,
+    },
+    snapshotLogBytes: options.snapshotLogBytes,
+    ...logWindowBytes && { logWindowBytes },
+    deadAfterMs: options.deadAfterMs,
+    raiseLevelAfterMs: 0,
+    requestTimeoutMs: 2000,
+    ...tieringConfig(options.tiering, index),
+  };
+}
+
+/** Returns the largest difference between two wall clocks that `faults` can cause. */
+function measureSkewMs(faults: readonly Fault[], durationMs: number): number {
+  const offsets = faults.map((fault) => fault.kind === "wall-jump" ? Math.abs(fault.offsetMs) : 0);
+  const drifts = faults.map((fault) => fault.kind === "clock-rate" ? Math.abs(fault.rate - 1) : 0);
+  return Math.max(0, ...offsets) + Math.max(0, ...drifts) * durationMs;
+}

@@ -1,0 +1,96 @@
+// The theme `general`: swarm testing without a plot. A seed draws its topology, its workloads, its
+// limits and disks, and its faults (`events.ts`), each from a random stream of its own.
+
+import {
+  drawGeneralLimits,
+  drawTieringLimits,
+  SCALED_DISK_LIMITS,
+  SCALED_RETENTION_LIMITS,
+} from "../../limits/ranges.ts";
+import type { SeededRandom } from "../../random.ts";
+import type { SimOptions } from "../../schedule.ts";
+import type { Volume } from "../../sim_node.ts";
+import type { Plot } from "../../themes.ts";
+import { type WorkloadName, WORKLOADS } from "../../workloads/table.ts";
+import { drawEvents } from "./events.ts";
+
+/** The properties in which machines differ. */
+export interface Machine {
+  readonly zone?: string;
+  readonly hasRedis: boolean;
+  readonly volume: Volume;
+}
+
+export interface GeneralOptions {
+  /** The founders, the machines that may be launched later, and the read replicas. */
+  readonly machines: readonly Machine[];
+  /** Whether the founders have `--join` in addition to `--initial`. */
+  readonly sharesFlags: boolean;
+  /** The error with which all wall clocks start. A fault may correct it. */
+  readonly bootOffsetMs: number;
+  readonly workloads: readonly WorkloadName[];
+  /** Mean time between the bursts that no fault triggers. */
+  readonly burstIntervalMs: number;
+}
+
+const SPARES = 3;
+const MiB = 1024 * 1024;
+
+export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
+  const shape = random.stream("topology");
+  const founders = shape.pick([1, 2, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 6, 7]);
+  const readReplicas = shape.chance(0.15) ? 1 : 0;
+  const zones = shape.pick([0, 0, 0, 2, 3]);
+  const redisShare = shape.pick([1, 1, 0.5]);
+  const isTiered = shape.chance(0.12);
+  const disks = random.stream("disks");
+  const bytesPerSecond = disks.pick([25e6, 125e6, 1e9]);
+  // A tiered node reserves more space than a small disk has.
+  const smallShare = isTiered ? 0 : disks.pick([0, 0, 0.3]);
+  const machines = Array.from({ length: founders + SPARES + readReplicas }, (_, i): Machine => ({
+    ...zones > 0 && { zone: `z${i % zones}` },
+    hasRedis: shape.chance(redisShare),
+    volume: {
+      bytesPerSecond,
+      ...disks.chance(smallShare) && { sizeBytes: disks.pick([2.5, 3, 4]) * MiB },
+    },
+  }));
+  const load = random.stream("workloads");
+  const names = Object.keys(WORKLOADS) as WorkloadName[];
+  const share = load.pick([0.2, 0.5]);
+  const general: GeneralOptions = {
+    machines,
+    sharesFlags: shape.chance(0.5) || founders === 1,
+    bootOffsetMs: shape.chance(0.12) ? shape.pick([-3_600_000, 3_600_000]) : 0,
+    workloads: [...new Set([load.pick(names), ...names.filter(() => load.chance(share))])],
+    burstIntervalMs: load.pick([700, 2000, 6000]),
+  };
+  const limits = random.stream("limits");
+  const { beginsOld: _, logWindowBytes, ...rest } = drawn;
+  const options: SimOptions = {
+    ...rest,
+    nodes: founders + SPARES,
+    spares: SPARES,
+    readReplicas,
+    partitions: shape.pick([1, 2, 3, 4, 6, 8]),
+    replication: shape.pick([1, 3, 3, 3, 3, 3, 3, 5, 5]),
+    deadAfterMs: shape.pick([2000, 4000, 8000]),
+    networkDelayMsMean: shape.pick([0.2, 1, 3]),
+    splitChance: shape.pick([0, 0, 0.05]),
+    syncDelayMsMean: disks.pick([0.1, 1, 5, 15]),
+    snapshotLogBytes: limits.pick([16, 256, 256]) * 1024,
+    ...logWindowBytes && { logWindowBytes },
+    tokens: false,
+    lostNode: -1,
+    limits: {
+      ...isTiered && drawTieringLimits(limits),
+      ...drawGeneralLimits(limits),
+      ...SCALED_DISK_LIMITS,
+      ...!general.workloads.includes("bulk") && SCALED_RETENTION_LIMITS,
+    },
+    ...isTiered && { tiering: { budgetsBytes: [1, 12_000, null], readDelayMsMean: 0.2 } },
+    general,
+  };
+  const { faults, durationMs } = drawEvents(random.stream("faults"), options);
+  return { options: { ...options, safetyMs: durationMs }, faults };
+}

@@ -1,0 +1,161 @@
+// Keys with relative and absolute deadlines, locks that are never renewed, and delayed messages. No
+// deadline may have passed just before its time, and each must have passed soon after it. Only reads
+// follow the write, so the partition may stay idle meanwhile, through any faults.
+
+import { coordinationPrefix } from "../../../src/base/lock_keys.ts";
+import { formatSortableTime } from "../../../src/client/coordination/delayed_messages.ts";
+import type { SimNode } from "../sim_node.ts";
+import { countWaiver } from "../tally.ts";
+import {
+  type Aim,
+  type BurstHost,
+  type BurstWorkload,
+  RedisConnection,
+  requireThat,
+} from "./burst.ts";
+
+const TTL_SECONDS = [2, 5, 15];
+/** The documented error of a deadline, beside a clock that is wrong or drifts. */
+const EARLY_MS_MAX = 100;
+/** Time by which a deadline may be late in addition to the difference between the clocks. */
+const LATE_MS_MAX = 1500;
+/** Time before a deadline at which it is read. */
+const LEAD_MS = 300;
+/** Longest wait for a late deadline. A wrong clock may delay it by more than a run lasts. */
+const WAIT_MS_MAX = 12_000;
+/** Time in which the nodes notice that their clocks have been corrected. */
+const NOTICE_MS = 1000;
+/** The documented time by which a change of leader may extend a lease. */
+const LEASE_EXTENSION_MS_MAX = 5000;
+const JSON_BODY = { "content-type": "application/json" };
+
+const KINDS = ["relative", "absolute", "lock", "queue"] as const;
+
+/** A deadline that has been set. */
+interface Deadline {
+  readonly kind: typeof KINDS[number];
+  /** Name of the lock or queue. */
+  readonly name: string;
+  /** The key, or the prefix of the keys of the lock or queue. */
+  readonly key: string;
+  /** Time of the queue's clock at which its message is due. */
+  dueMs?: number;
+}
+
+export class DeadlineWorkload implements BurstWorkload {
+  readonly #host: BurstHost;
+  readonly #bootOffsetMs: number;
+  #count = 0;
+
+  constructor(host: BurstHost) {
+    this.#host = host;
+    this.#bootOffsetMs = host.clockOffsetMs;
+  }
+
+  async burst({ node, partition }: Aim): Promise<void> {
+    const { checks, clockOffsetMs, clockSkewMs, env: { random, sleep }, outages } = this.#host;
+    const deadline = this.#name(random.pick(KINDS), partition);
+    const { kind, key } = deadline;
+    const ttlMs = 1000 * random.pick(TTL_SECONDS);
+    await sleep(NOTICE_MS);
+    const [earliestMs, affectedMs] = [Date.now() + ttlMs, outages.measureAffectedMs(key)];
+    const { leaders } = checks.truth.cluster.invariants.factsOf(partition);
+    const termCount = leaders.size;
+    if (!await this.#create(node, deadline, ttlMs)) return;
+    const latestMs = Date.now() + ttlMs;
+    const check = (how: "early" | "late", isWrong: boolean) => {
+      if (this.#host.clockOffsetMs !== clockOffsetMs) {
+        return countWaiver("a deadline (all clocks jumped)");
+      }
+      // The partition follows such a jump only at its next election.
+      const isShortened = how === "early" && kind === "relative" &&
+        clockOffsetMs > this.#bootOffsetMs;
+      if (isShortened && isWrong) return countWaiver("a relative TTL (all clocks jumped forward)");
+      const describe = () =>
+        `${key} at ${Math.round(Date.now() - earliestMs)} ms after its deadline`;
+      requireThat(`no deadline is ${how}`, !isWrong, describe);
+    };
+
+    await sleep(Math.max(0, earliestMs - LEAD_MS - Date.now()));
+    check(
+      "early",
+      await this.#hasPassed(deadline) === true && Date.now() < earliestMs - EARLY_MS_MAX,
+    );
+
+    // Time without a leader does not count for a lease.
+    const measureExtensionMs = () =>
+      outages.measureAffectedMs(key) - affectedMs +
+      (leaders.size - termCount) * LEASE_EXTENSION_MS_MAX;
+    const findLimitMs = () =>
+      latestMs + LATE_MS_MAX + clockSkewMs +
+      (kind === "lock" ? measureExtensionMs() : 0);
+    while (Date.now() < findLimitMs()) {
+      if (findLimitMs() > latestMs + WAIT_MS_MAX) return;
+      await sleep(findLimitMs() - Date.now() + 1);
+    }
+    const sentMs = Date.now();
+    check("late", await this.#hasPassed(deadline) === false && sentMs >= findLimitMs());
+  }
+
+  #name(kind: Deadline["kind"], partition: number): Deadline {
+    for (;;) {
+      const name = `d${this.#count++}`;
+      const key = coordinationPrefix(kind, name) + (kind === "queue" ? "s/" : "key");
+      if (this.#host.checks.prober.findPartition(key) === partition) return { kind, name, key };
+    }
+  }
+
+  async #create(node: SimNode, deadline: Deadline, ttlMs: number): Promise<boolean> {
+    const { clockOffsetMs, env } = this.#host;
+    const { kind, name, key } = deadline;
+    if (kind === "lock") {
+      return (await this.#send(node, key, "POST", "/lock", { name, ttl: ttlMs / 1000 }))?.status ===
+        200;
+    }
+    if (kind === "queue") {
+      // The SDK stores a delayed message in this way.
+      const timeMs = await this.#readQueueTime(node, deadline);
+      if (timeMs === undefined) return false;
+      deadline.dueMs = timeMs + ttlMs;
+      const path = `/key/${encodeURIComponent(`${key}${formatSortableTime(deadline.dueMs)}/id`)}`;
+      return await this.#send(node, key, "PUT", path, {}) !== undefined;
+    }
+    const expiry = kind === "relative"
+      ? ["PX", ttlMs]
+      : ["PXAT", Date.now() + clockOffsetMs + ttlMs];
+    using connection = await RedisConnection.open(env, node);
+    return (await connection?.send(["SET", key, "v", ...expiry], [key]))?.reply === "OK";
+  }
+
+  /** Returns whether the cluster treats the deadline as passed, or undefined if a request fails. */
+  async #hasPassed(deadline: Deadline): Promise<boolean | undefined> {
+    const { kind, name, key, dueMs } = deadline;
+    const node = this.#host.pickNode();
+    if (node === undefined) return undefined;
+    if (kind === "queue") {
+      const timeMs = await this.#readQueueTime(node, deadline);
+      return timeMs === undefined ? undefined : timeMs >= dueMs!;
+    }
+    const response = kind === "lock"
+      ? await this.#send(node, key, "POST", "/lock/holder", { name })
+      : await this.#send(node, key, "GET", `/key/${encodeURIComponent(key)}`);
+    return response && response.status === 404;
+  }
+
+  async #readQueueTime(node: SimNode, { name, key }: Deadline): Promise<number | undefined> {
+    const response = await this.#send(node, key, "POST", "/queue/time", { name });
+    return response && JSON.parse(response.body).timeMs;
+  }
+
+  async #send(node: SimNode, key: string, method: string, path: string, document?: object) {
+    const body = document && JSON.stringify(document);
+    const attempt = await this.#host.http.send(node, {
+      method,
+      path,
+      headers: JSON_BODY,
+      body,
+      keys: [key],
+    });
+    return attempt.kind === "decided" ? attempt.response : undefined;
+  }
+}

@@ -1,0 +1,81 @@
+// Commands across partitions, followed by requests for each of their keys. A command may fail, but
+// it may keep a key locked only if a partition loses its majority during the commit. A partition
+// that was already known to be down is no excuse for the keys of the others.
+
+import type { PartitionId } from "../../../src/base/ids.ts";
+import { measureMargin } from "../checks/ground_truth.ts";
+import {
+  type Aim,
+  type BurstHost,
+  type BurstWorkload,
+  type Command,
+  RedisConnection,
+  requireThat,
+} from "./burst.ts";
+
+/** Time in which a node learns that a process has exited, because its connections are closed. */
+const NOTICE_MS = 300;
+/** Time in which a coordinator finishes a commit after its reply, or another node takes over. */
+const RESOLVE_MS = 4000;
+const STYLES = ["DEL", "UNLINK", "MULTI", "MULTI"] as const;
+
+export class SpanningWorkload implements BurstWorkload {
+  readonly #host: BurstHost;
+  #count = 0;
+
+  constructor(host: BurstHost) {
+    this.#host = host;
+  }
+
+  async burst({ node, partition }: Aim): Promise<void> {
+    const { checks: { prober }, env, partitions } = this.#host;
+    const { random, sleep } = env;
+    const name = `spanning${this.#count++}`;
+    const chosen = new Set([partition, random.pick(partitions), random.pick(partitions)]);
+    const keys = [...chosen].map((one) => prober.findTag(one) + name);
+    const wasDown = this.#listKnownDown();
+    await sleep(NOTICE_MS);
+    using connection = await RedisConnection.open(env, node);
+    if (connection === undefined) return;
+    const style = random.pick(STYLES);
+    const commands: Command[] = style === "MULTI"
+      ? [["MULTI"], ...keys.map((key) => ["INCR", key]), ["EXEC"]]
+      : [[style, ...keys]];
+    const results = await Promise.all(
+      commands.map((command) => connection.send(command, undefined)),
+    );
+    const { failure } = results.at(-1)!;
+    if (failure !== undefined) await sleep(RESOLVE_MS);
+    const values = new Set<unknown>();
+    for (const key of keys) {
+      const isDown = this.#listKnownDown();
+      const inDoubt = partitions.filter((one) => !wasDown.includes(one) || !isDown.includes(one));
+      const read = await connection.send(["GET", key], [
+        key,
+        ...inDoubt.map((one) => prober.findTag(one)),
+      ]);
+      if (read.failure === undefined) values.add(read.reply);
+    }
+    // An unknown outcome may still be applied between two of the reads.
+    if (failure === "unknown") return;
+    values.delete(style === "MULTI" && failure === undefined ? "1" : null);
+    requireThat(
+      "outcomes are true",
+      values.size === 0,
+      () => `${style} of ${keys} left ${[...values]}`,
+    );
+  }
+
+  /** Returns the partitions whose majority has exited in a way that its peers have seen. */
+  #listKnownDown(): PartitionId[] {
+    const { checks: { truth }, partitions } = this.#host;
+    const { network } = truth.cluster;
+    if (network.listFaultyLinks(0).length > 0) return [];
+    return partitions.filter((partition) =>
+      measureMargin(
+        truth.listVoterSets(partition),
+        ({ node }) => node.process !== undefined || network.isOff(node.name),
+      ) < 0
+    );
+  }
+}

@@ -4,6 +4,7 @@
 import type { Address } from "../platform/ports.ts";
 import { monitorCutOff } from "./cut_off.ts";
 import { recoverScripts } from "./lua/script_recovery.ts";
+import { executeForwarded } from "./scheduling/forwarding.ts";
 import { RedisServer, type RedisServerOptions } from "./server.ts";
 
 export interface ListenAddresses {
@@ -59,4 +60,19 @@ export async function startRedisServer(
     return server.stop(graceMs);
   };
   return { address, announced, stop };
+}
+
+/**
+ * Executes the commands that other nodes forward to a node without a Redis port. The server is
+ * created for the first of them, so that a cluster without Redis clients does not pay for it.
+ */
+export function serveForwardedCommands(
+  options: RedisServerOptions,
+): Pick<RunningRedisServer, "stop"> {
+  let server: RedisServer | undefined;
+  options.forwarder.listen((request) => {
+    server ??= new RedisServer(options);
+    return executeForwarded(server.context, request);
+  });
+  return { stop: async (graceMs) => await server?.stop(graceMs) };
 }

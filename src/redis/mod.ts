@@ -2,4 +2,9 @@
 
 export type { Access } from "./access.ts";
 export { RedisServer, type RedisServerOptions } from "./server.ts";
-export { type ListenAddresses, type RunningRedisServer, startRedisServer } from "./listen.ts";
+export {
+  type ListenAddresses,
+  type RunningRedisServer,
+  serveForwardedCommands,
+  startRedisServer,
+} from "./listen.ts";

@@ -6,6 +6,7 @@ import { killedBy, type Mutant } from "../types.ts";
 const inStore = killedBy("test/store/range_deletions_test.ts");
 const inFlush = killedBy("test/sim/scenarios/redis/flush_writers_long_test.ts");
 const inOutage = killedBy("test/sim/scenarios/redis/failed_partition_long_test.ts");
+const withoutReplica = killedBy("test/sim/scenarios/redis/without_replica_long_test.ts");
 
 export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
   {
@@ -79,5 +80,53 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     file: "src/redis/blocking/blocking_call.ts",
     target: "listPartitions(call, edit.keys)",
     replacement: "listPartitions(call, [])",
+  },
+  {
+    name: "script-takes-a-round-trip-per-field",
+    breaks: "a request that keeps missing items stops reading excerpts",
+    recipe: withoutReplica("300"),
+    file: "src/redis/collections/remote_collection.ts",
+    target: "if (!isLacking) this.#lackingCount++;",
+    replacement: "if (!isLacking) this.#lackingCount = 1;",
+  },
+  {
+    name: "failover-loses-popped-members",
+    breaks: "dry-runs-have-no-effect",
+    recipe: withoutReplica("crashes"),
+    file: "src/redis/scheduling/dry_run.ts",
+    target: "levelOf(partition) < Level.Progress",
+    replacement: "levelOf(partition) >= Level.First",
+  },
+  {
+    name: "dry-run-publishes-its-messages",
+    breaks: "dry-runs-have-no-effect",
+    recipe: withoutReplica("crashes"),
+    file: "src/redis/commands/pubsub.ts",
+    target: "else dryRun.messages.push(",
+    replacement: "else publish(call), dryRun.messages.push(",
+  },
+  {
+    name: "collections-need-the-leaders-redis-port",
+    breaks: "every node executes forwarded commands",
+    recipe: withoutReplica("port"),
+    file: "src/run.ts",
+    target: "serveForwardedCommands(redisOptions);",
+    replacement: "config.redis && serveForwardedCommands(redisOptions);",
+  },
+  {
+    name: "trim-copies-the-sorted-set-many-times",
+    breaks: "only a node that stores a sorted set collects its garbage",
+    recipe: withoutReplica("port"),
+    file: "src/redis/speculation/sorted_set_gc.ts",
+    target: "if (!this.#isStored(key)) {",
+    replacement: "if (!this.#isStored(key) && isTidy) {",
+  },
+  {
+    name: "random-members-favour-the-ends",
+    breaks: "choices-are-drawn-once",
+    recipe: withoutReplica("evenly"),
+    file: "src/redis/commands/random_choice.ts",
+    target: "return call.seed ??= parent",
+    replacement: "return call.seed = parent",
   },
 ];

@@ -50,6 +50,13 @@ export interface Call {
   readonly words: readonly string[];
   /** Database of the command. In a transaction or script, it may differ from the client's. */
   readonly database: number;
+  /** The script or EXEC that runs the command, and the command's number in it. */
+  readonly parent?: Call;
+  readonly position?: number;
+  /** For EXEC, the number of its commands that have been given a position. */
+  childCount?: number;
+  /** The source of its random choices, once it has made one (`random_choice.ts`). */
+  seed?: number | undefined;
 }
 
 /**

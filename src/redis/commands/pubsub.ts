@@ -74,7 +74,11 @@ function publishing(
       checkPublisher(client, words[1]);
       return context.channels.listeners(isShard, words[1]);
     },
-    after: (call) => void publish(call),
+    after: (call) => {
+      const { client: { dryRun }, words } = call;
+      if (dryRun === undefined) void publish(call);
+      else dryRun.messages.push([isShard, words[1], words[2]]);
+    },
     alone: (call) => {
       checkPublisher(call.client, call.words[1]);
       rejectIfCutOff(call.context, call.client);

@@ -123,9 +123,11 @@ function replyInTransaction(command: Extract<Command, { respond: unknown }>, cal
   return reply;
 }
 
-/** Returns the call of a queued command, which shares only the client with the call of EXEC. */
-function toCall({ client, context }: Call, { words, database }: QueuedCommand): Call {
-  return { client, context, words, database };
+/** Returns the call of a queued command, which has its own arguments and database. */
+function toCall(parent: Call, { words, database }: QueuedCommand): Call {
+  const { client, context } = parent;
+  const position = parent.childCount = (parent.childCount ?? 0) + 1;
+  return { client, context, words, database, parent, position };
 }
 
 function planStep(call: Call, queued: QueuedCommand): Step | Promise<Step> {

@@ -41,6 +41,11 @@ export class ReadPlan {
     return collection;
   }
 
+  /** Returns the key of a collection for which the request should run at a replica. */
+  findExhausted(): Key | undefined {
+    return this.collections.entries().find(([, { isExhausted }]) => isExhausted)?.[0];
+  }
+
   /**
    * Fetches the cold values among the keys that a batch has missed. The first is certainly needed.
    */

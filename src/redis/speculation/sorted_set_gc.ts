@@ -1,6 +1,8 @@
 // Incremental garbage collection for large sorted sets. Removing very many members in one command
 // leaves orphaned index entries (invariant: sorted-set-indexes), which are deleted here in bounded
 // steps. If the node stops first, the next command that changes the set restarts the collection.
+//
+// Only a node that stores the set collects it, because a step needs more items than an excerpt has.
 
 import { REDIS_ITEMS_CHANGED_MAX } from "../../base/limits.ts";
 import type { Key } from "../../store/types.ts";
@@ -13,11 +15,20 @@ import {
 
 export class SortedSetGc {
   readonly #execute: (speculation: SpeculativeCommand) => Promise<SpeculationResult>;
+  readonly #isStored: (key: Key) => boolean;
+  readonly #delegate: (key: Key) => Promise<unknown>;
   /** Keys whose collection is in progress. */
   readonly #keys = new Set<Key>();
 
-  constructor(carryOut: (speculation: SpeculativeCommand) => Promise<SpeculationResult>) {
-    this.#execute = carryOut;
+  /** `delegate` asks another node to collect a set for which `isStored` is false. */
+  constructor(
+    execute: (speculation: SpeculativeCommand) => Promise<SpeculationResult>,
+    isStored: (key: Key) => boolean,
+    delegate: (key: Key) => Promise<unknown>,
+  ) {
+    this.#execute = execute;
+    this.#isStored = isStored;
+    this.#delegate = delegate;
   }
 
   async begin(key: Key): Promise<void> {
@@ -25,6 +36,10 @@ export class SortedSetGc {
     this.#keys.add(key);
     let after: string | undefined;
     for (let isTidy = false; !isTidy;) {
+      if (!this.#isStored(key)) {
+        await this.#delegate(key);
+        break;
+      }
       let last: string | undefined;
       const result = await this.#execute(fromCollectionAccess({
         keys: [key],

@@ -3,7 +3,7 @@
 
 import type { Failure, NodeService } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
-import type { Client, ConnectionHandle } from "../client.ts";
+import type { Client, ConnectionHandle, PlannedCommit } from "../client.ts";
 import type { CollectionAccess, OperationPlan } from "../commands/plans.ts";
 import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
 import { listKeys } from "../keyspace/keyspace_results.ts";
@@ -56,6 +56,12 @@ export interface SpeculativeCommand {
   readonly caller?: Caller;
   /** The connection that waits for the reply. */
   readonly line?: Pick<ConnectionHandle, "isAbandoned">;
+  /** Present in a dry run. It receives the command's transaction, which is then not committed. */
+  readonly takeCommit?: (commit: PlannedCommit) => void;
+  /** Whether it only reads, and may be tried on an outdated excerpt to find the items it needs. */
+  readonly mayRehearse?: boolean;
+  /** Whether it only reads its declared keys, which have already failed a validation. */
+  readonly readsAtomically?: boolean | undefined;
   /** Whether it is known to need more than one time slice. */
   readonly isLong?: boolean;
   /** The reply that it gets instead of running as a long request. */

@@ -189,7 +189,7 @@ Deno.test("a long command may be declined, and may be forwarded unless it has be
       expected,
     );
   }
-  assertEquals(send.calls, [[8, FORWARDABLE.forwardable]]);
+  assertEquals(send.calls.map((call) => call.slice(0, 2)), [[8, FORWARDABLE.forwardable]]);
 });
 
 Deno.test("a command that needs another partition or a remote collection runs there if it can", async () => {

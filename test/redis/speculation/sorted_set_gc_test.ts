@@ -23,7 +23,7 @@ function createCollector(first: number, last: number, respond = () => ({ ok: tru
     command.execute(txn);
     return respond();
   });
-  return { gc: new SortedSetGc(execute), set, collections, execute };
+  return { gc: new SortedSetGc(execute, () => true), set, collections, execute };
 }
 
 Deno.test("orphans are removed in bounded steps that resume behind the live members, once per key", async () => {

@@ -1,6 +1,7 @@
 // Handler builders and argument parsers that the collection commands share: reads, writes, scans
 // and random sampling.
 
+import { replayDraws } from "../random_choice.ts";
 import {
   REDIS_ITEMS_READ_MAX,
   REDIS_SAMPLE_MAX,
@@ -295,11 +296,12 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
 export function* sample<T>(
   from: Indexed<T> | Iterable<T>,
   count: number,
-  { context: { random } }: Call,
+  call: Call,
 ): Steps<T[]> {
   const members = toIndexed(from);
   const { size } = members;
   if (size === 0) return [];
+  const draw = replayDraws(call);
   if ("builder" in members) checkCount(Math.min(size, Math.abs(count)));
   const at = (index: number) => {
     spend("builder" in members ? Cost.search : Cost.element);
@@ -313,7 +315,7 @@ export function* sample<T>(
     const all = -count >= size ? yield* readAll(members) : undefined;
     const drawn: T[] = [];
     while (drawn.length < -count) {
-      const index = random.int(size);
+      const index = draw(size);
       drawn.push(all === undefined ? at(index) : all[index]);
       spend(Cost.element);
       if (isPauseDue()) yield;
@@ -324,7 +326,7 @@ export function* sample<T>(
   // Partial Fisher-Yates shuffle, with the swapped positions kept in a sparse map.
   const moved = new Map<number, number>();
   return yield* mapInSteps(new Array(count).keys(), (i) => {
-    const other = i + random.int(size - i);
+    const other = i + draw(size - i);
     const index = moved.get(other) ?? other;
     moved.set(other, moved.get(i) ?? i);
     return at(index);

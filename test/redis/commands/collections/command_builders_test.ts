@@ -9,9 +9,6 @@ import { finish } from "../../../../src/redis_data/steps.ts";
 import { measureWork } from "../work.ts";
 import { countTo, defineEdits, defineWork, FakeCollections } from "./fake_collections.ts";
 
-/** Returns a call whose random draws are the given numbers. */
-const drawing = (...draws) => ({ context: { random: { int: () => draws.shift() } } });
-
 /** Returns a stand-in for a large collection whose members are their indexes. */
 const largeOf = (size) => ({
   builder: {},
@@ -57,14 +54,20 @@ Deno.test(defineEdits("a random read returns one member, a list, or pairs", [
 ]));
 
 Deno.test("a sample without repetition draws from the members that remain", () => {
-  assertEquals(finish(sample([..."abcde"].values(), 4, drawing(4, 3, 2, 1))), [..."eabc"]);
-  assertEquals(finish(sample(new Set("abc"), 3, drawing())), [..."abc"]);
-  assertEquals(finish(sample(new Set("abc"), 0, drawing())), []);
-  assertEquals(finish(sample(new Set(), -2, drawing())), []);
+  const draw = (seed) => finish(sample([..."abcd"].values(), 3, { seed })).join("");
+  const drawn = Array.from({ length: 2400 }, (_, seed) => draw(seed));
+  const counts = [...Map.groupBy(drawn, (members) => members).values()].map(({ length }) => length);
+  // Each of the 24 arrangements is expected 100 times, with a deviation of 10.
+  assertEquals([counts.length, counts.filter((count) => Math.abs(count - 100) > 40)], [24, []]);
+  assertEquals(drawn.filter((members) => new Set(members).size < 3), []);
+  assertEquals(draw(7), drawn[7]);
+  assertEquals(finish(sample(new Set("abc"), 3, { seed: 1 })), [..."abc"]);
+  assertEquals(finish(sample(new Set("abc"), 0, { seed: 1 })), []);
+  assertEquals(finish(sample(new Set(), -2, { seed: 1 })), []);
 });
 
 Deno.test("a sample is limited in its length, and in the members that it reads", () => {
-  const call = { context: { random: { int: () => 0 } } };
+  const call = { seed: 1 };
   const start = (members, count) => () =>
     measureWork(() => sample(members, count, call).next(), { isLate: true });
   start(new Set("a"), -REDIS_SAMPLE_MAX)();

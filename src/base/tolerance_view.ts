@@ -38,7 +38,7 @@ export interface ToleranceView {
   readonly tolerates: { readonly node: Margin; readonly host?: Margin; readonly zone?: Margin };
   readonly brokenLinks: readonly BrokenLinkView[];
   readonly stalledDisks: readonly string[];
-  /** Members whose disk has no room even for the log, and do not count. Absent if none has. */
+  /** Members that lack the disk space for a write, and do not count. Absent if none does. */
   readonly fullDisks?: readonly string[];
   /** Members that cannot keep up with a partition's log, and do not count. Absent if none is. */
   readonly slowFollowers?: readonly string[];

@@ -3,7 +3,8 @@
 //
 // An active member counts while it is reachable, and wherever it holds a voter. Elsewhere, an
 // unreachable member makes no group grow. Until it is declared dead, it keeps groups from
-// shrinking, so that a restart costs no replica.
+// shrinking, so that a restart costs no replica. A member that cannot take a write counts as
+// unreachable.
 //
 // A dead member therefore counts only for a voter that the planner could neither replace nor drop.
 // A meta leader that has not yet declared it dead wants no further voters, and so starts no move.

@@ -213,7 +213,7 @@ export const StatusSchema = z.object({
   ),
   stalledDisks: z.array(z.string()),
   fullDisks: z.array(z.string()).optional().describe(
-    "Members whose disk has no room even for the log.",
+    "Members that lack the disk space for a write.",
   ),
   slowFollowers: z.array(z.string()).optional().describe(
     "Members that cannot keep up with a partition's log.",

@@ -10,7 +10,7 @@ const SLOWER_SHARE = 2 / 3;
 export interface DiskReport {
   readonly slowDisk?: true;
   readonly stalledDisk?: true;
-  /** Whether the disk has no room even for the log. Older versions omit it. */
+  /** Whether the node lacks the disk space for a write. Older versions omit it. */
   readonly fullDisk?: true;
   /** Rate at which the disk was saturated recently, if it was. Older versions omit it. */
   readonly saturatedBytesPerSecond?: number;

@@ -146,7 +146,7 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
   {
     name: "election-shortens-leases",
     breaks: "no lease ends early",
-    theme: "api-model",
+    recipe: killedBy("test/sim/scenarios/time/lease_deadline_test.ts")("disturbance"),
     file: "src/store/mutations.ts",
     target: "state.stepsMs += timeMs - state.timeMs;",
     replacement: "state.stepsMs += timeMs - state.timeMs - 1000;",

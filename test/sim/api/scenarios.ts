@@ -54,7 +54,7 @@ function mutex(env: Environment, kind: "lock" | "election"): Scenario {
 }
 
 /** A lease that nobody keeps alive ends one TTL after its grant or its renewal. */
-async function checkLeaseDeadline(env: Environment, kv: Kv, key: string): Promise<void> {
+export async function checkLeaseDeadline(env: Environment, kv: Kv, key: string): Promise<void> {
   let startMs = Date.now();
   const { results: [granted] } = await kv.txn({
     then: [

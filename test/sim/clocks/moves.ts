@@ -20,7 +20,10 @@ const SIZES_MS = [700, 5000, 3_600_000];
 
 /** Draws one to three moves within `durationMs`. Some of them undo the correction before. */
 export function drawClockMoves(random: SeededRandom, durationMs: number): ClockMove[] {
-  const timesMs = Array.from({ length: 1 + random.int(3) }, () => random.int(0.8 * durationMs));
+  const timesMs = Array.from(
+    { length: 1 + random.int(3) },
+    () => random.int(Math.ceil(0.8 * durationMs)),
+  );
   const moves: ClockMove[] = [];
   for (const atMs of timesMs.sort((a, b) => a - b)) {
     const [last, sizeMs] = [moves.at(-1), random.pick(SIZES_MS)];

@@ -69,10 +69,11 @@ class Play {
   }
 
   async execute(): Promise<void> {
-    const { checks, excuses, injector, random, scheduler } = this.#stage;
+    const { checks, clocks, excuses, injector, random, scheduler } = this.#stage;
     const { faults, options } = this.#schedule;
     await this.#boot();
     excuses.isUnderLoad = true;
+    clocks?.start();
     this.#spawn(() => this.#trickle(random.stream("trickle")));
     // Each event has a stream of its own, so that its bursts stay if the shrinker drops another.
     for (const [atMs, event] of Map.groupBy(faults, ({ atMs }) => atMs)) {
@@ -81,6 +82,7 @@ class Play {
     }
     await scheduler.runFor(options.safetyMs);
     this.#isHealed = true;
+    clocks?.stop();
     injector.heal(undefined);
     await this.#drain();
     excuses.isUnderLoad = false;
@@ -104,8 +106,9 @@ class Play {
   }
 
   async #drain(): Promise<void> {
-    const { invariants, scheduler } = this.#stage;
-    await scheduler.runUntil("the requests have finished", DRAIN_MS_MAX, () => this.#busy === 0);
+    const { clocks, invariants, scheduler } = this.#stage;
+    const isIdle = () => this.#busy === 0 && !clocks?.busy;
+    await scheduler.runUntil("the requests have finished", DRAIN_MS_MAX, isIdle);
     invariants.check();
   }
 

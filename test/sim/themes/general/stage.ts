@@ -11,6 +11,7 @@ import { type Schedule, simulatedFetch, simulatedGlobals } from "../../api/runti
 import { CLIENT_HOST } from "../../api/workload.ts";
 import { ClusterChecks } from "../../checks/cluster_checks.ts";
 import { Incarnation, Scheduler } from "../../clock.ts";
+import { ClockWorkload } from "../../clocks/workload.ts";
 import type { Fault } from "../../faults.ts";
 import { HttpClient } from "../../http_client.ts";
 import { Injector } from "../../injector.ts";
@@ -39,6 +40,7 @@ export class Stage implements BurstHost {
   readonly excuses: Excuses;
   readonly outages: Outages;
   readonly checks: ClusterChecks;
+  readonly clocks: ClockWorkload | undefined;
   readonly env: Environment<SimNode>;
   readonly http: HttpClient;
   readonly partitions: readonly PartitionId[];
@@ -70,6 +72,14 @@ export class Stage implements BurstHost {
     const excuses = this.excuses = new Excuses({ network, nodes, injector }, options.limits);
     this.outages = excuses.outages;
     const checks = this.checks = new ClusterChecks({ network, nodes, invariants }, random, options);
+    const clockHost = {
+      ...host,
+      nodes,
+      invariants,
+      clientHost: CLIENT_HOST,
+      fail: this.fail.bind(this),
+    };
+    this.clocks = options.clocks && new ClockWorkload(clockHost, options.clocks, faults);
     this.partitions = checks.truth.groups.slice(1);
     this.clockSkewMs = measureSkewMs(faults, options.safetyMs);
     const onError = (message: string, request?: FailedRequest) => {

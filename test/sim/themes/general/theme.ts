@@ -1,6 +1,7 @@
 // The theme `general`: swarm testing without a plot. A seed draws its topology, its workloads, its
 // limits and disks, and its faults (`events.ts`), each from a random stream of its own.
 
+import { drawClockMoves } from "../../clocks/moves.ts";
 import {
   drawGeneralLimits,
   drawTieringLimits,
@@ -33,6 +34,8 @@ export interface GeneralOptions {
   readonly burstIntervalMs: number;
 }
 
+/** The workloads whose TTLs assume that most clocks stay right. */
+const TTL_WORKLOADS: readonly WorkloadName[] = ["deadlines", "flushes", "shared-keys"];
 const SPARES = 3;
 const MiB = 1024 * 1024;
 
@@ -92,5 +95,10 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
     general,
   };
   const { faults, durationMs } = drawEvents(random.stream("faults"), options);
-  return { options: { ...options, safetyMs: durationMs }, faults };
+  const mayMoveClocks = !general.workloads.some((name) => TTL_WORKLOADS.includes(name)) &&
+    faults.every(({ kind }) => kind !== "wall-jump" && kind !== "clock-rate");
+  const moving = random.stream("clock moves");
+  const clocks = mayMoveClocks && moving.chance(0.6) &&
+    { clocks: { moves: drawClockMoves(moving, durationMs) } };
+  return { options: { ...options, ...clocks, safetyMs: durationMs }, faults };
 }

@@ -43,6 +43,7 @@ import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
 import { EVICTION_MUTANTS } from "./catalogue/eviction.ts";
 import { TXN_BATCH_MUTANTS } from "./catalogue/txn_batches.ts";
 import { MAINTENANCE_MUTANTS } from "./catalogue/maintenance.ts";
+import { MEMORY_MUTANTS } from "./catalogue/memory.ts";
 import { PARTIAL_FAILURE_MUTANTS } from "./catalogue/partial_failures.ts";
 import { TRANSACT_MUTANTS } from "./catalogue/transact.ts";
 import { TIERING_MUTANTS } from "./catalogue/tiering.ts";
@@ -76,6 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CROSS_PARTITION_MUTANTS,
   ...TXN_BATCH_MUTANTS,
   ...EVICTION_MUTANTS,
+  ...MEMORY_MUTANTS,
   ...RESERVATION_MUTANTS,
   ...COLOCATION_MUTANTS,
   ...TRANSACT_MUTANTS,

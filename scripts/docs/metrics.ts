@@ -16,6 +16,7 @@ function withOnes(fields: Record<PropertyKey, unknown> = {}): object {
 function createPlaceholderNode(): NodeService {
   const partitions = [withOnes({ replicas: [withOnes()] })];
   const tiering = withOnes({ values: withOnes({ readDuration: new DurationHistogram() }) });
+  const memoryUse = withOnes({ accounts: { views: 1 } });
   return {
     clusterId: "placeholder",
     meters: {
@@ -24,7 +25,8 @@ function createPlaceholderNode(): NodeService {
     },
     cluster: () => withOnes({ partitions, members: [], moves: [], routing: [] }),
     tolerance: () => ({ tolerates: { node: withOnes() }, brokenLinks: [], stalledDisks: [] }),
-    stats: () => withOnes({ partitions, memory: withOnes(), tiering, links: [withOnes()] }),
+    stats: () =>
+      withOnes({ partitions, memory: withOnes(), memoryUse, tiering, links: [withOnes()] }),
   } as unknown as NodeService;
 }
 

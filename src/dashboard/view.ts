@@ -1,6 +1,7 @@
 // Types of the cluster view that a node streams to its dashboard, and the function that applies a
 // delta. The server (`http/dashboard`) and the page (`dashboard/page`) share them.
 
+import type { MemoryUse } from "../base/memory_accounts.ts";
 import type { CacheRule } from "../base/cache_rules.ts";
 import type { LoadCounts } from "../base/load_view.ts";
 import type { TieringView } from "../base/tiering_view.ts";
@@ -63,6 +64,8 @@ export interface MemberRow {
   readonly memoryFill?: number;
   /** Whether it rejects writes that store values because its memory is full. */
   readonly memoryFull?: boolean;
+  /** Where its memory goes. Nodes of older versions do not say. */
+  readonly memoryUse?: MemoryUse;
   /** Number of cache entries that the node's replicas have evicted. */
   readonly evictedKeys?: number;
   /** Memory of its cache entries, and the memory that they may fill before they are evicted. */

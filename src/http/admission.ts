@@ -13,8 +13,6 @@ import { RequestError } from "./problem.ts";
 import type { BodyAdmission } from "./request_body.ts";
 import type { Route } from "./route.ts";
 
-/** Size at which a body of unknown length is counted while it arrives. */
-const UNKNOWN_SIZE_BYTES = 4 * 1024 * 1024;
 /** Size of a body that is read even if the gate is crowded. Its connection needs more than that. */
 const SMALL_SIZE_BYTES_MAX = 4096;
 /** Size up to which a transaction is parsed to find out whether it is urgent. */
@@ -98,12 +96,11 @@ export class SlowAdmission implements BodyAdmission {
     return sizeBytes > (this.#gate.isCrowded ? SMALL_SIZE_BYTES_MAX : BODY_WHOLE_SIZE_BYTES_MAX);
   }
 
-  recordProgress(receivedBytes: number): void {
-    this.#ticket.recordProgress(receivedBytes);
+  recordProgress(receivedBytes: number, sizeBytes: number): Promise<void> | undefined {
+    return this.#ticket.recordProgress(receivedBytes, sizeBytes);
   }
 
-  awaitMemory(sizeBytes: number | undefined, limitBytes: number): Promise<void> {
-    const uploadBytes = sizeBytes ?? Math.min(limitBytes, UNKNOWN_SIZE_BYTES);
+  awaitMemory(uploadBytes: number): Promise<void> {
     return this.#wait({ cost: 0, isWrite: mayStore(this.#route), uploadBytes });
   }
 
@@ -113,7 +110,7 @@ export class SlowAdmission implements BodyAdmission {
     ticket.receive(sizeBytes);
     // The calls of a batch pass the gate one by one.
     const cost = this.#baseCost === 0 ? 0 : estimateCost(this.#baseCost, sizeBytes);
-    if (cost === 0) return Promise.resolve(ticket.enter(cost));
+    if (cost === 0 && !ticket.isUpload) return Promise.resolve(ticket.enter(cost));
     const urgency = this.#route.path === "/txn" && sizeBytes <= URGENT_SIZE_BYTES_MAX
       ? findUrgency(new TextDecoder().decode(body))
       : undefined;

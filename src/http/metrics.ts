@@ -200,6 +200,24 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     stats.memory.isFull,
   );
   gauge(
+    "memory_data_bytes",
+    "Memory of the stores, without the old values of their watch histories.",
+    stats.memoryUse.dataBytes,
+  );
+  gauge(
+    "memory_overhead_bytes",
+    "Memory that the process lastingly needs beside its data and its accounts.",
+    stats.memoryUse.overheadBytes,
+  );
+  families.add(
+    "gauge",
+    "memory_account_bytes",
+    "Memory that an account of the ledger holds or has reserved beside the data.",
+    (name) =>
+      Object.entries(stats.memoryUse.accounts)
+        .map(([account, sizeBytes]) => sample(name, sizeBytes, { account })),
+  );
+  gauge(
     "heap_bytes",
     "JavaScript heap in use, including garbage that has not been collected yet.",
     stats.heapBytes,

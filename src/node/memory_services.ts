@@ -8,6 +8,7 @@ import type { NodeDeps } from "./routing/node_deps.ts";
 import { HistoryTrimming } from "./pressure/history_trimming.ts";
 import { IdleMemoryReclaimer } from "./pressure/idle_memory_reclaimer.ts";
 import { MemoryGuard } from "./pressure/memory_guard.ts";
+import type { MemoryLedger } from "./memory_ledger.ts";
 
 export interface MemoryServices {
   readonly memory: MemoryGuard;
@@ -22,18 +23,20 @@ export function createMemoryServices(
   deps: NodeDeps,
   config: NodeConfig,
   { process, random }: Platform,
+  ledger: MemoryLedger,
 ): MemoryServices {
   const { clock, hosting, log } = deps;
   const memory: MemoryGuard = new MemoryGuard({
     clock,
     log,
     process,
-    maxBytes: config.memoryMaxBytes,
+    ledger,
     hosting,
     tiering: config.tiering && hosting.tiering,
     hasFullFollower: (partition) => memoryUpdates.hasFullFollower(partition),
     caches: {
       isOn: () => cacheEviction.isOn(),
+      measureBytes: () => cacheEviction.measureCacheBytes(),
       hasWaitingFollower: (partition) => memoryUpdates.hasWaitingFollower(partition),
     },
     makeRoom: () => historyTrimming.run(),

@@ -3,6 +3,7 @@
 import { DurationHistogram } from "../base/histogram.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { LoadCounts } from "../base/load_view.ts";
+import type { MemoryUse } from "../base/memory_accounts.ts";
 import type { PeerStatus } from "../transport/mod.ts";
 import type { ValueStats } from "../values/mod.ts";
 import type { TieringView } from "./api/api_types.ts";
@@ -135,6 +136,7 @@ export interface NodeStats {
   /** Resident memory, or undefined if the runtime does not report it. */
   readonly memoryBytes: number | undefined;
   readonly memory: MemoryState;
+  readonly memoryUse: MemoryUse;
   readonly tiering: TieringStats;
   readonly heapBytes: number | undefined;
   readonly cpuSeconds: number | undefined;

@@ -16,6 +16,7 @@ import { PARTITION_COPIES_MAX, RESPONSE_YIELDS_MS } from "../../src/base/limits.
 import { encodeBase64Url } from "../../src/http/base64url.ts";
 import { BackupRoutes } from "../../src/http/backup/backup_routes.ts";
 import { stateHash, type StoreState, WHOLE_REVISION } from "../../src/store/mod.ts";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
 import { Api, assertProblem, rawRequest } from "./harness.ts";
 
@@ -181,7 +182,7 @@ Deno.test("a copy is released soon after it is read, or when it retains too much
   await api.scheduler.runFor(11_000);
   assertEquals(frozen.map(isReleased), [true]);
 
-  const routes = new BackupRoutes(api.routeParts(), 100_000);
+  const routes = new BackupRoutes({ ...api.routeParts(), ledger: new MemoryLedger(100_000) });
   const small = await routes.copy(rawRequest("GET", `${BASE}/copy`), api.node, {
     name: "",
     hasGone: false,

@@ -6,6 +6,7 @@ import { MemoryGuard } from "../../src/node/pressure/memory_guard.ts";
 import { Activation } from "../../src/node/hosting/tiering/activation.ts";
 import { deriveBudgetBytes } from "../../src/node/hosting/tiering/memory_budget.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 
 const MiB = 1024 * 1024;
 
@@ -61,7 +62,7 @@ Deno.test("memory-full names --tiering unless it is in effect", () => {
       clock,
       log,
       process: { memoryBytes: () => 2000 },
-      maxBytes: 1000,
+      ledger: new MemoryLedger(1000),
       hosting: { stores: () => [], tiering: { activation } },
       hasFullFollower: () => false,
       makeRoom: () => {},

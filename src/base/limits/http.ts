@@ -118,12 +118,23 @@ export const OLD_BACKUP_ATTEMPTS_MAX = 4096;
  */
 export const ADMISSION_WAITING_BYTES_MAX = 64 * MiB;
 /**
- * Total size of the large requests that a node reads and executes at once. Further ones wait
- * unread. A request is large above `BODY_WHOLE_SIZE_BYTES_MAX`.
+ * Total size of the large requests of one size class that a node executes at once. Further ones
+ * wait. A request is large above `BODY_WHOLE_SIZE_BYTES_MAX`.
  */
 export const UPLOADS_SIZE_BYTES_MAX = 64 * MiB;
 /** The same as a share of the node's memory limit, if that is less. */
 export const UPLOADS_MEMORY_SHARE = 1 / 32;
+/**
+ * Multiple of that size that the requests of one size class may announce while they arrive, wait
+ * and execute. Further ones wait unread.
+ */
+export const UPLOADS_HELD_BUDGETS = 3;
+/** Size of the largest request in the class of small uploads. */
+export const UPLOAD_SMALL_SIZE_BYTES_MAX = 320 * KiB;
+/** Size of the largest request in the class of medium uploads. Larger ones form a third class. */
+export const UPLOAD_MEDIUM_SIZE_BYTES_MAX = 2304 * KiB;
+/** Time without a byte after which an upload counts only with what has arrived of it. */
+export const UPLOAD_STALLED_MS = 1_000;
 /** Length of buffered results, in characters, above which they are flushed immediately. */
 export const CALLS_RESPONSE_LENGTH_MAX = 256 * 1024;
 /**

@@ -7,6 +7,7 @@ import { useState } from "hono/jsx/dom";
 import type { DashboardView, MemberRow } from "../view.ts";
 import { bytes, counted, duration, short } from "../format.ts";
 import { isUnreachable } from "../finding.ts";
+import { MemoryFacts } from "./memory_facts.tsx";
 import { type Column, type NodeState, NodeTable, orDash } from "./node_table.tsx";
 import { Fact } from "./partition_map.tsx";
 import { Dialog, Section } from "./ui.tsx";
@@ -172,6 +173,7 @@ function MemberCard(props: { view: DashboardView; member: MemberRow; onClose: ()
               <Fact name="Requests in flight" value={orDash(member.requestsInFlight, String)} />
               <Fact name="Node ID" value={member.nodeId} />
             </dl>
+            {member.memoryUse === undefined ? null : <MemoryFacts use={member.memoryUse} />}
             {member.isSelf ? null : (
               <p class="dim">
                 <a href={`${location.protocol}//${member.http}/`}>

@@ -138,6 +138,7 @@ function memberRow(
     memoryBytes: report?.memoryBytes,
     memoryFill: report?.memoryFill,
     memoryFull: report?.memoryFull,
+    memoryUse: report?.memoryUse,
     evictedKeys: report?.evictedKeys,
     cacheBytes: report?.cacheBytes,
     cacheRoomBytes: report?.cacheRoomBytes,

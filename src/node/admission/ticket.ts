@@ -1,7 +1,7 @@
 // One request's claim on the CPU window and the upload budget of its node's gate.
 
 import type { Cohort, CpuWindow } from "./cpu_window.ts";
-import type { Upload, UploadBudget } from "./upload_budget.ts";
+import type { Upload, UploadBudget, UploadShare } from "./upload_budget.ts";
 
 export interface Resources {
   readonly window: CpuWindow;
@@ -36,9 +36,22 @@ export class Ticket {
     this.#upload = this.#resources.uploads.enter(sizeBytes);
   }
 
-  /** Records how much of a large request has been read so far. */
-  recordProgress(receivedBytes: number): void {
-    if (this.#upload?.progress !== undefined) this.#upload.progress.receivedBytes = receivedBytes;
+  /** The share in which a large request that has arrived waits to be executed, if it does. */
+  get pendingShare(): UploadShare | undefined {
+    return this.#upload?.stage === "arrived" ? this.#upload.share : undefined;
+  }
+
+  /**
+   * Records how much has been read of a large request, whose size is at least `sizeBytes`. Returns
+   * a promise if no more may be read yet.
+   */
+  recordProgress(receivedBytes: number, sizeBytes: number): Promise<void> | undefined {
+    return this.#upload && this.#resources.uploads.advance(this.#upload, receivedBytes, sizeBytes);
+  }
+
+  /** Counts a large request that has arrived as executing, whether or not there is room. */
+  startUpload(): void {
+    if (this.#upload !== undefined) this.#resources.uploads.start(this.#upload);
   }
 
   /** Records that the whole request has been read. */
@@ -49,7 +62,7 @@ export class Ticket {
   /** Takes a place in the window, whether or not there is room. */
   enter(cost: number): void {
     this.#cohort = this.#resources.window.enter(this.#cost = cost);
-    if (this.#upload !== undefined) this.#resources.uploads.start(this.#upload);
+    this.startUpload();
   }
 
   /** Ends the claim of a request that has its response. */

@@ -346,6 +346,18 @@ export interface WireReportResponse {
   memoryBytes?: number;
   memoryFill?: number;
   memoryFull?: boolean;
+  memoryUse?: {
+    dataBytes: number;
+    overheadBytes: number;
+    accounts: {
+      views: number;
+      backups: number;
+      responses: number;
+      uploads: number;
+      log: number;
+      histories: number;
+    };
+  };
   evictedKeys?: number;
   cacheBytes?: number;
   cacheRoomBytes?: number;

@@ -1,4 +1,5 @@
-// Estimates a node's overhead: the memory that the process lastingly needs beside its stores.
+// Estimates a node's overhead: the memory that the process lastingly needs beside its stores and
+// the accounts of its ledger.
 //
 // Record pages are freed explicitly and counted by the stores. What else the process uses is
 // overhead, garbage, or buffers in flight. Only the overhead lasts, so:
@@ -6,26 +7,47 @@
 // - The estimate falls at once to any lower measurement.
 // - It rises only after a garbage collection, to the lowest measurement of the last seconds.
 //
-// Garbage may take the process somewhat above its limit, into the headroom that deployments leave.
+// Empty heap space, the allocator's free memory and the pages of the executable are not in use.
+// They and garbage may take the process above its limit, into the headroom that deployments leave.
 // A collection is forced only there, or when the estimate looks outdated while memory is short.
 
 import {
   MEMORY_RESIDENT_RATIO_MAX,
   MEMORY_SHORT_SHARE,
   MEMORY_UNUSED_BYTES_MIN,
+  MEMORY_WORKING_BYTES,
 } from "../../base/limits.ts";
 import type { Clock, Process } from "../../platform/ports.ts";
 
 /** Fraction of the limit from which garbage is collected. */
 const COLLECT_SHARE = 1.1;
 /** Fraction of the limit from which the process uses too much, whatever for. */
-const EXCESS_SHARE = 1.15;
+export const EXCESS_SHARE = 1.15;
+/** Fraction of the limit that the resident size may reach briefly. It is the advised container. */
+const PEAK_SHARE = 4 / 3;
+/**
+ * Fraction of the limit that the heap may grow by between two collections of young objects. V8
+ * keeps twice that growth resident, which would otherwise be 64 MiB under any limit.
+ */
+const YOUNG_SHARE = 1 / 64;
+/** Growth from which those collections would save too little, and are left to V8. */
+const YOUNG_BYTES_MAX = 16 * 1024 * 1024;
+/** Fraction of the limit from which empty heap space is worth a thorough collection. */
+const BLOATED_SHARE = 1 / 8;
+/** Fraction of the limit from which the allocator's free memory is returned, if that is less. */
+const UNUSED_SHARE = 1 / 10;
+/** Fraction of the executable's resident pages that the system can reclaim without slowing it. */
+const COLD_CODE_SHARE = 0.75;
+/** Headroom that a request can count on, as a fraction of the limit. */
+const WORKING_SHARE = 1 / 5;
 /** Fraction of the limit that a collection must be able to free, or to add to the estimate. */
 const GAIN_SHARE = 1 / 32;
 /** Length of one of the two periods whose lowest measurement the estimate rises to. */
 const PERIOD_MS = 1500;
 /** Minimum interval between collections of garbage. Each pauses the node for milliseconds. */
 const COLLECT_INTERVAL_MS = 50;
+/** That interval if the process has not grown since the last collection. */
+const COLLECT_AGAIN_INTERVAL_MS = 250;
 /**
  * Bounds of the interval between thorough collections on a full node. The interval doubles after
  * each, and returns to the minimum when keys are deleted.
@@ -45,7 +67,11 @@ export class ProcessMemory {
   readonly #clock: Clock;
   readonly #process: Process;
   readonly #maxBytes: number;
+  /** Memory that is kept free for the largest request, and so counts as used. */
+  readonly #reservedBytes: number;
   #overheadBytes = Infinity;
+  /** The estimate when writes last paused, or any lower one since. */
+  #confirmedBytes = Infinity;
   /** Lowest measurements of the current and the previous period. */
   #lowestBytes = Infinity;
   #earlierLowestBytes = Infinity;
@@ -56,8 +82,16 @@ export class ProcessMemory {
   #residentBytes = 0;
   /** Free memory that the allocator retains. */
   #unusedBytes = 0;
+  #emptyHeapBytes = 0;
   #dataBytes = 0;
+  /** Largest size of the stores since the allocator last returned its free memory. */
+  #peakDataBytes = 0;
+  #accountedBytes = 0;
+  /** Smallest size of the heap since young objects were last collected. */
+  #leanHeapBytes = Infinity;
   #collectedMs = -Infinity;
+  /** Memory in use beside the stores after the last collection. */
+  #survivedBytes = 0;
   #shrunkMs = -Infinity;
   #shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
   #trimmedMs = -Infinity;
@@ -66,10 +100,19 @@ export class ProcessMemory {
     this.#clock = clock;
     this.#process = process;
     this.#maxBytes = maxBytes;
+    const lackedBytes = Math.max(0, MEMORY_WORKING_BYTES - WORKING_SHARE * maxBytes);
+    this.#reservedBytes = this.canCollect ? lackedBytes : 0;
   }
 
   get overheadBytes(): number {
     return this.#overheadBytes === Infinity ? 0 : this.#overheadBytes;
+  }
+
+  /** The part of the overhead that has outlasted a pause of the writes. */
+  get confirmedOverheadBytes(): number {
+    return this.canCollect
+      ? Math.min(this.#confirmedBytes, this.overheadBytes)
+      : this.overheadBytes;
   }
 
   /** Whether a measurement may include garbage that `collect` can free. */
@@ -77,25 +120,64 @@ export class ProcessMemory {
     return this.#process.releaseMemory !== undefined;
   }
 
-  /** Measures the process, whose stores take `dataBytes`, and frees memory if that is due. */
-  measure(dataBytes: number, isFull: boolean): void {
+  /**
+   * Measures the process, whose stores take `dataBytes` and frees memory if that is due. The
+   * ledger holds up to `accountedBytes`, and work in progress makes copies of `copiesBytes`.
+   */
+  measure(dataBytes: number, accountedBytes: number, copiesBytes: number, isFull: boolean): void {
     // A follower detects deletions only by the drop in data size.
-    if (!isFull || dataBytes < this.#dataBytes) this.expectGarbage();
+    if (!isFull && this.excessBytes < 0 || dataBytes < this.#dataBytes) this.expectGarbage();
     this.#dataBytes = dataBytes;
+    this.#peakDataBytes = Math.max(this.#peakDataBytes, dataBytes);
+    this.#accountedBytes = accountedBytes + copiesBytes;
+    this.collectYoungIfDue();
     this.#sample();
     const nowMs = this.#clock.monotonicMs();
-    const maxBytes = this.#maxBytes;
-    if (isFull && nowMs - this.#shrunkMs >= this.#shrinkIntervalMs) {
-      // Only a full node is worth the longer pause, and the loss of its optimized code.
+    // Only a thorough collection returns empty heap space. It pauses the node for longer, and
+    // discards its optimized code.
+    const isBloated = this.excessBytes >= 0 &&
+      this.#emptyHeapBytes >= BLOATED_SHARE * this.#maxBytes;
+    if ((isFull || isBloated) && nowMs - this.#shrunkMs >= this.#shrinkIntervalMs) {
       this.#shrunkMs = nowMs;
       this.#shrinkIntervalMs = Math.min(2 * this.#shrinkIntervalMs, SHRINK_INTERVAL_MS_MAX);
-      this.collect("thorough");
-    } else if (this.#isCollectionDue(nowMs)) this.collect("quick");
-    this.excessBytes = Math.max(
-      this.#usedBytes - EXCESS_SHARE * maxBytes,
-      this.#residentBytes - MEMORY_RESIDENT_RATIO_MAX * maxBytes,
+      this.#collect("thorough");
+    } else if (this.#isCollectionDue(nowMs)) this.#collect("quick");
+    // A trim takes memory for a moment, so it must not coincide with large copies.
+    const isCopying = copiesBytes >= GAIN_SHARE * this.#maxBytes;
+    if (isCopying || this.#pressingBytes < MEMORY_SHORT_SHARE * this.#maxBytes) return;
+    this.#trim(
+      this.excessBytes >= 0 ? TRIM_INTERVAL_MS_EXCESS : TRIM_INTERVAL_MS,
+      Math.min(MEMORY_UNUSED_BYTES_MIN, UNUSED_SHARE * this.#maxBytes),
     );
-    if (this.#usedBytes >= MEMORY_SHORT_SHARE * maxBytes) this.#trim(nowMs);
+  }
+
+  /**
+   * Frees memory if `sizeBytes` more would take the process far above its limit. Returns whether
+   * they fit in its headroom now. The allocator returns its free memory only a little later.
+   */
+  makeRoomFor(sizeBytes: number): boolean {
+    if (sizeBytes < GAIN_SHARE * this.#maxBytes || !this.canCollect) return true;
+    this.#sample();
+    const besideBytes = this.#usedBytes - this.#dataBytes;
+    const isTight = this.#usedBytes + sizeBytes >= COLLECT_SHARE * this.#maxBytes;
+    if (isTight && besideBytes >= this.#knownBytes && this.#mayCollectAgain(0)) {
+      this.#collect("quick");
+    }
+    if (this.#residentBytes + sizeBytes <= PEAK_SHARE * this.#maxBytes) return true;
+    this.#trim(TRIM_INTERVAL_MS_EXCESS, GAIN_SHARE * this.#maxBytes);
+    return false;
+  }
+
+  /** Keeps V8's young generation in proportion to a small limit. It is cheap to call often. */
+  collectYoungIfDue(): void {
+    const process = this.#process;
+    const growthBytesMax = YOUNG_SHARE * this.#maxBytes;
+    if (growthBytesMax >= YOUNG_BYTES_MAX || process.heapBytes === undefined) return;
+    const heapBytes = process.heapBytes();
+    this.#leanHeapBytes = Math.min(this.#leanHeapBytes, heapBytes);
+    if (heapBytes - this.#leanHeapBytes < growthBytesMax) return;
+    process.releaseYoungMemory?.();
+    this.#leanHeapBytes = process.heapBytes();
   }
 
   /** Reports a deletion, after which a full node soon collects garbage again. */
@@ -103,26 +185,53 @@ export class ProcessMemory {
     this.#shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
   }
 
+  /** Measures the overhead anew, after writes have paused. */
+  confirm(): void {
+    this.#collect("quick");
+    this.#confirmedBytes = this.#overheadBytes;
+  }
+
   /** Collects garbage, and updates the estimate in either direction. */
-  collect(effort: "quick" | "thorough"): void {
+  #collect(effort: "quick" | "thorough"): void {
     this.#process.releaseMemory?.(effort);
     this.#collectedMs = this.#clock.monotonicMs();
     this.#sample();
-    if (this.canCollect) this.#overheadBytes = this.#recentBytes;
+    this.#survivedBytes = this.#usedBytes - this.#dataBytes;
+    this.#overheadBytes = Math.max(this.#overheadBytes, this.#recentBytes);
   }
 
   get #recentBytes(): number {
     return Math.min(this.#lowestBytes, this.#earlierLowestBytes);
   }
 
+  /** Memory beside the stores up to which a collection has nothing to gain. */
+  get #knownBytes(): number {
+    return this.#overheadBytes + GAIN_SHARE * this.#maxBytes;
+  }
+
+  /** The memory in use, or the resident memory in the same terms if that is more. */
+  get #pressingBytes(): number {
+    return Math.max(this.#usedBytes, this.#residentBytes / MEMORY_RESIDENT_RATIO_MAX);
+  }
+
   #isCollectionDue(nowMs: number): boolean {
     const maxBytes = this.#maxBytes;
-    if (this.#usedBytes < MEMORY_SHORT_SHARE * maxBytes) return false;
+    if (this.#pressingBytes < MEMORY_SHORT_SHARE * maxBytes) return false;
     const sinceMs = nowMs - this.#collectedMs;
-    const knownBytes = this.#overheadBytes + GAIN_SHARE * maxBytes;
+    const knownBytes = this.#knownBytes;
     if (this.#recentBytes >= knownBytes && sinceMs >= PERIOD_MS) return true;
-    return this.#usedBytes >= COLLECT_SHARE * maxBytes && sinceMs >= COLLECT_INTERVAL_MS &&
-      this.#usedBytes - this.#dataBytes >= knownBytes;
+    const isHigh = this.#usedBytes >= COLLECT_SHARE * maxBytes || this.excessBytes >= 0;
+    const besideBytes = this.#usedBytes - this.#dataBytes;
+    if (!isHigh || besideBytes - this.#accountedBytes < knownBytes) return false;
+    return this.#mayCollectAgain(COLLECT_INTERVAL_MS);
+  }
+
+  /** What has survived the last collection is probably still in use, unless more has joined it. */
+  #mayCollectAgain(intervalMs: number): boolean {
+    const grownBytes = this.#usedBytes - this.#dataBytes - this.#survivedBytes;
+    const hasGrown = grownBytes >= GAIN_SHARE * this.#maxBytes;
+    const sinceMs = this.#clock.monotonicMs() - this.#collectedMs;
+    return sinceMs >= (hasGrown ? intervalMs : COLLECT_AGAIN_INTERVAL_MS);
   }
 
   /**
@@ -130,36 +239,57 @@ export class ProcessMemory {
    * memory, so by resident size alone a full node would stay full after keys are deleted.
    */
   #sample(): void {
-    const residentBytes = this.#residentBytes = this.#process.memoryBytes?.() ?? 0;
-    const allocatedBytes = this.#process.allocatedBytes?.() ?? residentBytes;
+    const process = this.#process;
+    const residentBytes = process.memoryBytes?.() ?? 0;
+    const allocatedBytes = process.allocatedBytes?.() ?? residentBytes;
+    this.#emptyHeapBytes = process.emptyHeapBytes?.() ?? 0;
     this.#runtimeBytes = Math.min(this.#runtimeBytes, Math.max(0, residentBytes - allocatedBytes));
-    const inUseBytes = Math.min(residentBytes, allocatedBytes + this.#runtimeBytes);
-    this.#unusedBytes = residentBytes - inUseBytes;
-    this.#usedBytes = Math.max(
-      this.#dataBytes,
-      inUseBytes,
-      residentBytes / MEMORY_RESIDENT_RATIO_MAX,
+    const heldBytes = Math.min(residentBytes, allocatedBytes + this.#runtimeBytes);
+    const codeBytes = Math.min(this.#runtimeBytes, process.executableBytes ?? 0);
+    this.#unusedBytes = residentBytes - heldBytes;
+    this.#usedBytes = this.#reservedBytes +
+      Math.max(this.#dataBytes, heldBytes - codeBytes - this.#emptyHeapBytes);
+    this.#residentBytes = residentBytes - COLD_CODE_SHARE * codeBytes;
+    this.excessBytes = Math.max(
+      this.#usedBytes - EXCESS_SHARE * this.#maxBytes,
+      this.#residentBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes,
     );
-    const besideBytes = this.#usedBytes - this.#dataBytes;
+    // The stores will reuse the pages that they have freed. If those counted, each eviction would
+    // raise the overhead and so cause the next.
+    this.#record(Math.max(
+      this.#usedBytes - this.#dataBytes,
+      this.#residentBytes / MEMORY_RESIDENT_RATIO_MAX - this.#peakDataBytes,
+    ));
+  }
+
+  /**
+   * Records a measurement of the memory beside the stores. The accounts include reservations, so
+   * they keep the estimate from rising but never lower it.
+   */
+  #record(besideBytes: number): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#periodEndMs) {
       this.#earlierLowestBytes = this.#lowestBytes;
       this.#lowestBytes = Infinity;
       this.#periodEndMs = nowMs + PERIOD_MS;
     }
-    this.#lowestBytes = Math.min(this.#lowestBytes, besideBytes);
+    const unaccountedBytes = besideBytes - this.#accountedBytes;
+    this.#lowestBytes = Math.min(this.#lowestBytes, unaccountedBytes);
+    this.#overheadBytes = Math.min(this.#overheadBytes, besideBytes);
+    this.#confirmedBytes = Math.min(this.#confirmedBytes, besideBytes);
     // Without collections, nothing tells garbage from overhead.
-    if (besideBytes < this.#overheadBytes || !this.canCollect) this.#overheadBytes = besideBytes;
+    if (!this.canCollect) this.#overheadBytes = Math.max(this.#overheadBytes, unaccountedBytes);
   }
 
   /**
    * Returns the allocator's free memory to the system. After large values are deleted, it can be as
    * large as the data.
    */
-  #trim(nowMs: number): void {
-    const intervalMs = this.excessBytes >= 0 ? TRIM_INTERVAL_MS_EXCESS : TRIM_INTERVAL_MS;
-    if (nowMs - this.#trimmedMs < intervalMs || this.#unusedBytes < MEMORY_UNUSED_BYTES_MIN) return;
+  #trim(intervalMs: number, unusedBytesMin: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#trimmedMs < intervalMs || this.#unusedBytes < unusedBytesMin) return;
     this.#trimmedMs = nowMs;
+    this.#peakDataBytes = this.#dataBytes;
     this.#process.trimMemory?.();
   }
 }

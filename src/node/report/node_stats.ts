@@ -34,6 +34,7 @@ export function sampleStats(deps: StatsDeps): NodeStats {
       .filter(({ kind }) => kind === "damaged").length,
     memoryBytes: platform.process.memoryBytes?.(),
     memory: memory.state,
+    memoryUse: memory.describeUse(),
     tiering: sampleTiering(hosting),
     heapBytes: platform.process.heapBytes?.(),
     cpuSeconds: platform.process.cpuSeconds?.(),

@@ -7,6 +7,7 @@ import type { Replica } from "../../replica/replica.ts";
 import type { Applied, Key, Store } from "../../store/mod.ts";
 import type { Failure, Respond } from "../api/api_types.ts";
 import { NOT_LEADER, readFailure } from "../api/errors.ts";
+import type { ReadPacer } from "./read_pacer.ts";
 import { readValues, type ValueReader } from "./value_reads.ts";
 import type { TxnLockQueue } from "./txn_lock_queue.ts";
 
@@ -28,8 +29,15 @@ export class LinearizableReader {
   readonly #replica: Replica<Applied>;
   readonly #queue: TxnLockQueue;
   readonly #values: ValueReader;
+  readonly #pacer: ReadPacer | undefined;
 
-  constructor(partition: ReadablePartition, queue: TxnLockQueue, values: ValueReader) {
+  constructor(
+    partition: ReadablePartition,
+    queue: TxnLockQueue,
+    values: ValueReader,
+    pacer?: ReadPacer,
+  ) {
+    this.#pacer = pacer;
     this.#partition = partition;
     this.#replica = partition.replica;
     this.#queue = queue;
@@ -41,7 +49,7 @@ export class LinearizableReader {
    * becomes safe. `vote` is the vote of the replica that forwarded the read.
    *
    * A read that meets a lock waits for it, and meanwhile reserves the keys in `waitsFor`, unless
-   * that is false. It also waits for cold values. Any later applied state can serve the read, so it
+   * that is false. It also waits for cold values, and behind many large reads. Any later applied state can serve the read, so it
    * needs no second ReadIndex.
    */
   serve<Result extends { readonly ok: true }>(
@@ -53,6 +61,12 @@ export class LinearizableReader {
   ): void {
     const onOutcome = (outcome: ReadOutcome) => {
       if (outcome !== "ready") return done(readFailure(outcome));
+      if (this.#pacer?.isExhausted) {
+        const confirmedIndex = this.#partition.appliedIndex;
+        return this.#pacer.postpone(() =>
+          this.#hasApplied(confirmedIndex) ? onOutcome(outcome) : done(NOT_LEADER)
+        );
+      }
       if (!this.#partition.store.hasColdValues) {
         const first = response();
         if (!waitsFor || !isLockConflict(first)) return done(first);

@@ -1,6 +1,6 @@
 // Pinned views: the copy-on-write clones of partitions that snapshot scans read page by page
 // (invariant: pinned-views). This module bounds their number, lifetime and memory. A view retains
-// the records that were replaced after it was taken.
+// the records that were replaced after it was taken, and the memory ledger may revoke it.
 //
 // A snapshot is pinned until its scan releases it. A released snapshot no longer counts against any
 // limit, but stays readable until it has to be evicted, because a client may retry the last page,
@@ -14,12 +14,12 @@ import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
   PINNED_FILE_BYTES_MAX,
   PINNED_VIEWS_MAX,
-  PINNED_VIEWS_RETAINED_BYTES_MAX,
   SNAPSHOTS_PER_TOKEN_MAX,
 } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { Store, type StoreState } from "../../store/mod.ts";
 import { ALL_HOLDERS, parseCutHolders, parseCutOwner } from "../api/cut_name.ts";
+import { type Claim, MemoryLedger, type ReaderState } from "../memory_ledger.ts";
 
 export interface PinnedView {
   readonly store: Store;
@@ -55,16 +55,23 @@ const UNREAD_MS_MAX = 10_000;
 const IDLE_MS_MAX = 300_000;
 /** How long the snapshot of transactions is safe from eviction after a read. */
 const HELD_IDLE_MS_MAX = 5_000;
+/** Time after its last read from which a released snapshot is probably not needed again. */
+const FINISHED_IDLE_MS = 5_000;
+/** Time after its last read from which the scan of a pinned snapshot counts as stalled. */
+const STALLED_IDLE_MS = 30_000;
 const MEMORY_CHECK_INTERVAL_MS = 1_000;
 
 export class PinnedViews {
   readonly #clock: Pick<Clock, "setTimer">;
   readonly #snapshots = new Map<string, Snapshot>();
+  readonly #retainedBytesMax: number;
   #reads = 0;
   #isWatched = false;
 
-  constructor(clock: Pick<Clock, "setTimer">) {
+  constructor(clock: Pick<Clock, "setTimer">, ledger = new MemoryLedger()) {
     this.#clock = clock;
+    this.#retainedBytesMax = ledger.getBoundBytes("views");
+    ledger.register("views", { listClaims: () => this.#listClaims() });
   }
 
   /** The names of the snapshots that have not been released. */
@@ -182,11 +189,21 @@ export class PinnedViews {
           snapshot.isPinned = false;
         }
       }
-      this.#bound("outlivedBytes", PINNED_VIEWS_RETAINED_BYTES_MAX);
+      this.#bound("outlivedBytes", this.#retainedBytesMax);
       this.#bound("contendedFileBytes", PINNED_FILE_BYTES_MAX);
       this.#isWatched = false;
       if (this.#snapshots.size > 0) this.#watchMemory();
     });
+  }
+
+  *#listClaims(): Generator<Claim> {
+    for (const snapshot of this.#snapshots.values()) {
+      const reader = classifyReader(snapshot);
+      for (const [partition, { state }] of snapshot.views) {
+        const revoke = () => this.drop(snapshot.name, partition);
+        yield { sizeBytes: state.records.outlivedBytes, reader, partition, revoke };
+      }
+    }
   }
 
   /** Drops views until the rest fit a limit: released views first, then the largest. */
@@ -203,6 +220,13 @@ export class PinnedViews {
       totalBytes -= sizeBytes;
     }
   }
+}
+
+/** Returns how far a snapshot's reader is. A scan may still read the collections on its last page. */
+function classifyReader({ holders, idleMs, isPinned }: Snapshot): ReaderState {
+  if (isPinned) return idleMs > STALLED_IDLE_MS ? "stalled" : "active";
+  if (holders === undefined && idleMs > FINISHED_IDLE_MS) return "finished";
+  return idleMs > MEMORY_CHECK_INTERVAL_MS ? "stalled" : "active";
 }
 
 /** Returns the released snapshot that was read least recently. */

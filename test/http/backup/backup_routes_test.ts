@@ -11,6 +11,7 @@ import {
 } from "../../../src/base/limits.ts";
 import { BackupRoutes } from "../../../src/http/backup/backup_routes.ts";
 import { Store, WHOLE_REVISION } from "../../../src/store/mod.ts";
+import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import {
   assertRows,
   createClient,
@@ -64,7 +65,7 @@ function setUp(sizes = [], members = {}) {
     onStopping: (listener) => (stopListeners.add(listener), () => stopListeners.delete(listener)),
     ...members,
   });
-  const routes = new BackupRoutes(deps, 100);
+  const routes = new BackupRoutes({ ...deps, ledger: new MemoryLedger(100) });
   const get = (target, headers) => createRequest("GET", `/cluster/partitions/${target}`, headers);
   const copy = (query = "", headers = {}, partition = 1) =>
     routes.copy(get(`${partition}/copy?${query}`, headers), deps.service, createClient());

@@ -5,6 +5,7 @@ import { ADMISSION_WAITING_BYTES_MAX } from "../../../src/base/limits.ts";
 import { Cost } from "../../../src/node/admission/cost.ts";
 import { AdmissionGate } from "../../../src/node/admission/gate.ts";
 import { NodeMetrics } from "../../../src/node/metrics.ts";
+import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 const MiB = 1024 * 1024;
@@ -13,7 +14,8 @@ const BUSY = { lagMs: 40, isBusy: true, roundTripMs: 0 };
 
 function setUp() {
   const clock = new VirtualClock();
-  const gate = new AdmissionGate({ clock, meters: new NodeMetrics(), memoryMaxBytes: 512 * MiB });
+  const ledger = new MemoryLedger(512 * MiB);
+  const gate = new AdmissionGate({ clock, meters: new NodeMetrics(), ledger });
   /** Sends a request, whose `state` is "waits", "runs" or the code of its rejection. */
   const send = (fields = {}) => {
     const request = {
@@ -41,7 +43,7 @@ function setUp() {
     }
     await clock.advance();
   };
-  return { clock, gate, send, sendMany, tick, finish };
+  return { clock, gate, ledger, send, sendMany, tick, finish };
 }
 
 const running = (requests) => requests.filter(({ state }) => state === "runs");
@@ -113,31 +115,101 @@ Deno.test("nothing starts while the node's tick is overdue", async () => {
   assertEquals(request.state, "runs");
 });
 
-Deno.test("large bodies wait for each other, but not for a slow uploader", async () => {
-  const { send, sendMany, tick, finish } = setUp();
-  const uploads = sendMany(8, { cost: 0, uploadBytes: 8 * MiB });
-  assertEquals([running(uploads).length, send().state], [2, "runs"]);
-  for (const { ticket } of running(uploads)) ticket.receive(8 * MiB);
-  await tick(IDLE, 10);
-  assertEquals(running(uploads).length, 2);
-  await finish(uploads);
-  assertEquals(running(uploads).length, 2);
-  // Neither of these two ever sends its body.
-  await tick(IDLE, 6);
-  assertEquals(running(uploads).length, 4);
-});
+const LARGE = { cost: 0, uploadBytes: 8 * MiB };
 
-Deno.test("slow uploads that flow are bounded too, and those that stall count as they are", async () => {
-  const { sendMany, tick } = setUp();
-  const uploads = sendMany(64, { cost: 0, uploadBytes: 8 * MiB });
-  for (let step = 1; step <= 60; step++) {
-    for (const { ticket } of running(uploads)) ticket.recordProgress(step * 20_000);
+Deno.test("bodies that trickle count by their announced size, and all get their turn", async () => {
+  const { ledger, sendMany, tick, finish } = setUp();
+  const uploads = sendMany(64, LARGE);
+  for (let step = 1; step <= 200; step++) {
+    for (const { ticket } of running(uploads)) ticket.recordProgress(step, 8 * MiB);
     await tick(IDLE);
   }
-  const count = running(uploads).length;
-  assert(count > 2 && count <= 10, `${count} uploads are arriving`);
-  await tick(IDLE, 20);
-  assert(running(uploads).length > count);
+  assert(ledger.read().uploads <= ledger.maxBytes / 8);
+  assertEquals(ledger.read().uploads, running(uploads).length * 8 * MiB);
+  while (running(uploads).length > 0) await finish(uploads);
+  assert(uploads.every(({ state }) => state === "done"));
+  assertEquals(ledger.read().uploads, 0);
+});
+
+Deno.test("smaller bodies pass larger ones that wait", () => {
+  const { send, sendMany } = setUp();
+  for (const uploadBytes of [8 * MiB, 2 * MiB, 80_000]) {
+    assertEquals(send({ cost: 0, uploadBytes }).state, "runs");
+    assertEquals(sendMany(1000, { cost: 0, uploadBytes }).at(-1).state, "waits");
+  }
+  assertEquals(send().state, "runs");
+});
+
+Deno.test("bodies that arrive together are executed a few at a time", async () => {
+  const { send, sendMany, tick, finish } = setUp();
+  const requests = running(sendMany(64, LARGE)).map(({ ticket }) => {
+    ticket.receive(8 * MiB);
+    return send({ ticket, isWrite: false });
+  });
+  const count = running(requests).length;
+  assert(count > 0 && count < requests.length / 2, `${count} of ${requests.length} run`);
+  await finish(requests);
+  assertEquals(running(requests).length, count);
+  await tick(IDLE, 50);
+  assert(running(requests).length > count, "requests that hang hold nobody back");
+});
+
+Deno.test("a body whose copies do not fit waits for room, but not for ever", async () => {
+  const { ledger, send, tick, finish } = setUp();
+  for (const isFreed of [true, false]) {
+    let fits = false;
+    ledger.onAnnounced = () => fits;
+    const { ticket } = send(LARGE);
+    ticket.receive(8 * MiB);
+    const request = send({ ticket, isWrite: false });
+    await tick(IDLE, 4);
+    assertEquals(request.state, "waits");
+    fits = isFreed;
+    await tick(IDLE, isFreed ? 1 : 40);
+    assertEquals(request.state, "runs");
+    await finish([request]);
+  }
+});
+
+Deno.test("stalled bodies make way, and go on within the bound", async () => {
+  const { clock, ledger, send, sendMany, tick, finish } = setUp();
+  const stalled = sendMany(16, LARGE);
+  await tick(IDLE, 80);
+  const prompt = send(LARGE);
+  assertEquals([running(stalled).length, prompt.state], [16, "runs"]);
+  await finish([prompt]);
+  for (const upload of stalled) {
+    upload.state = "waits";
+    Promise.resolve(upload.ticket.recordProgress(1, 8 * MiB)).then(() => upload.state = "runs");
+  }
+  await clock.advance();
+  assert(running(stalled).length < 16 && ledger.read().uploads <= ledger.maxBytes / 8);
+  while (running(stalled).length > 0) await finish(stalled);
+  assert(stalled.every(({ state }) => state === "done"));
+});
+
+Deno.test("requests that outgrow their announcement stay bounded, and all finish", async () => {
+  const { ledger, sendMany, tick } = setUp();
+  let [peakBytes, finished] = [0, 0];
+  for (const { ticket } of sendMany(64, { cost: 0, uploadBytes: 100_000 })) {
+    void (async () => {
+      for (let sizeBytes = MiB; sizeBytes <= 16 * MiB; sizeBytes += MiB) {
+        await ticket.recordProgress(sizeBytes - MiB, sizeBytes);
+        peakBytes = Math.max(peakBytes, ledger.read().uploads);
+      }
+      ticket.finish();
+      finished++;
+    })();
+  }
+  for (let i = 0; i < 100 && finished < 64; i++) await tick(IDLE);
+  assertEquals(finished, 64);
+  assert(peakBytes < ledger.maxBytes / 4, `${peakBytes / MiB} MiB`);
+});
+
+Deno.test("a node without free memory reads one large body at a time", () => {
+  const { ledger, sendMany } = setUp();
+  ledger.setRoom(-MiB);
+  assertEquals(running(sendMany(8, LARGE)).length, 1);
 });
 
 Deno.test("renewals always pass, but few requests that claim a reservation do", async () => {

@@ -4,6 +4,7 @@ import { assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { ReplicaManager } from "../../../src/node/hosting/replica_manager.ts";
 import { EMPTY_HARD_STATE, MessageType, NONE } from "../../../src/raft/mod.ts";
+import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import { SimDisk } from "../../sim/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { CallLog, createLog, flush, repeat } from "../doubles.ts";
@@ -52,6 +53,7 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
   const scheduler = new CallLog().spies("add", "wake", "remove", "schedule");
   const disk = new SimDisk().mount();
   const manager = new ReplicaManager({
+    ledger: new MemoryLedger(),
     platform: { clock: new VirtualClock(), random: new SeededRandom(1), log, disk },
     store: { latest() {}, find() {}, removeOtherCheckpoints() {}, ...calls.spies("removeGroup") },
     config: { valueSizeBytesMax: 77, tiering: { budgetBytes: 1e9 } },

@@ -2,8 +2,10 @@
 // and with buffers in flight.
 
 import { assert, assertEquals } from "@std/assert";
+import { MEMORY_RESUME_SHARE } from "../../../src/base/limits.ts";
 import { MemoryGuard } from "../../../src/node/pressure/memory_guard.ts";
 import { encodeEnvelope } from "../../../src/store/mod.ts";
+import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { createLog } from "../doubles.ts";
 
@@ -31,13 +33,31 @@ class NodeModel {
   peak = 0;
   collections = { quick: 0, thorough: 0 };
   clock = new VirtualClock();
+  ledger = new MemoryLedger(LIMIT_MIB * MIB);
+  /** Memory that is resident but not in use. */
+  unused = { executable: 0, emptyHeap: 0, freed: 0 };
+  /** What readers retain, each with its `size` and the state of its `reader`. */
+  claims = new Set();
+  trims = 0;
 
-  constructor() {
+  constructor(fields = {}) {
+    Object.assign(this, fields);
+    const { unused } = this;
+    const allocatedBytes = () => (this.used + unused.emptyHeap) * MIB;
+    this.ledger.register("views", {
+      listClaims: () =>
+        [...this.claims].map((claim) => {
+          return { ...claim, sizeBytes: claim.size * MIB, revoke: () => this.claims.delete(claim) };
+        }),
+    });
     const measure = () => ({ sizeBytes: this.live + this.waste, dataBytes: this.live });
     const store = () => ({
       sizeBytes: measure().sizeBytes * MIB,
       dataBytes: measure().dataBytes * MIB,
-      reclaimableBytes: this.waste * MIB,
+      measureGarbage: () => ({
+        reclaimableBytes: this.isWastePinned ? 0 : this.waste * MIB,
+        trimmableBytes: this.isWastePinned ? this.waste * MIB : 0,
+      }),
       coldBytes: 0,
       fill: 0,
       get() {},
@@ -49,21 +69,41 @@ class NodeModel {
     this.guard = new MemoryGuard({
       clock: this.clock,
       log: createLog().log,
-      maxBytes: LIMIT_MIB * MIB,
+      ledger: this.ledger,
       process: {
-        memoryBytes: () => this.used * MIB,
+        memoryBytes: () => allocatedBytes() + (unused.executable + unused.freed) * MIB,
+        allocatedBytes,
+        emptyHeapBytes: () => unused.emptyHeap * MIB,
+        executableBytes: unused.executable * MIB,
         releaseMemory: (effort) => (this.collections[effort]++, this.garbage = 0),
       },
       hosting: { stores: () => [[1, store()]] },
       hasFullFollower: () => false,
-      makeRoom() {},
-      caches: { isOn: () => this.hasCaches, hasWaitingFollower: () => false },
+      makeRoom: () => this.trims++,
+      caches: {
+        isOn: () => this.hasCaches,
+        measureBytes: () => this.live * MIB,
+        hasWaitingFollower: () => false,
+      },
     });
     this.guard.measure();
   }
 
   get used() {
-    return this.overhead + this.live + this.waste + this.garbage + this.inFlight;
+    const retained = [...this.claims].reduce((sum, { size }) => sum + size, 0);
+    return this.overhead + this.live + this.waste + this.garbage + this.inFlight + retained;
+  }
+
+  /** Runs a cache that evicts what the guard demands. Returns its smallest size. */
+  runCache(durationMs, write = () => {}) {
+    let least = this.live;
+    for (let ms = 0; ms < durationMs; ms += TICK_MS) {
+      this.run(TICK_MS, () => (this.live += 4, write()));
+      this.live *= 1 - this.guard.cacheBudget.excessShare;
+      this.guard.measure();
+      least = Math.min(least, this.live);
+    }
+    return least;
   }
 
   /**
@@ -142,16 +182,100 @@ Deno.test("a node that starts above its limit accepts deletions, and collects ev
   assert(quick + thorough < 10, JSON.stringify(node.collections));
 });
 
-Deno.test("a cache evicts if its writes wait for garbage that compaction cannot free", () => {
-  const demands = [false, true].map((isWastePinned) => {
-    const node = Object.assign(new NodeModel(), { hasCaches: true, live: 600, waste: 500 });
-    node.isWastePinned = isWastePinned;
-    let shareMax = 0;
-    for (let i = 0; i < 20; i++) {
-      node.run(TICK_MS);
-      shareMax = Math.max(shareMax, node.guard.cacheBudget.excessShare);
-    }
-    return shareMax > 0;
+Deno.test("a cache whose writes wait for its history empties that, and evicts nothing", () => {
+  const node = new NodeModel({ hasCaches: true, live: 600, isWastePinned: true });
+  node.waste = 350;
+  node.run(1000);
+  assert(node.guard.memoryFill < MEMORY_RESUME_SHARE);
+  node.waste = 500;
+  node.run(1000);
+  assert(node.guard.memoryFill >= MEMORY_RESUME_SHARE);
+  assertEquals(node.guard.cacheBudget.excessShare, 0);
+});
+
+Deno.test("empty heap space and the pages of the executable take no room from the data", () => {
+  const node = new NodeModel({ unused: { executable: 40, emptyHeap: 60, freed: 0 } });
+  node.live = 880;
+  assertEquals([node.run(10_000), node.guard.dataBytesMax], [["ok"], 900 * MIB]);
+});
+
+Deno.test("a busy cache keeps four fifths of the room, also beside a burst that passes", () => {
+  const node = new NodeModel({ hasCaches: true, live: 800 });
+  assert(node.runCache(5000, () => node.inFlight = 30) > 0.8 * 900);
+  // These buffers follow the room that eviction makes, for as long as writes are admitted.
+  const least = node.runCache(60_000, () => node.inFlight = Math.max(0, 895 - node.live));
+  assert(least > 0.6 * 900, `the cache fell to ${least} MiB`);
+  node.inFlight = 0;
+  node.runCache(5000);
+  assert(node.live > 0.85 * 900, `the cache grew back to ${node.live} MiB`);
+});
+
+Deno.test("a cache makes room for an overhead that lasts", () => {
+  const node = new NodeModel({ hasCaches: true, live: 800 });
+  node.overhead = 700;
+  node.runCache(10_000);
+  assert(node.live > 200 && node.used < LIMIT_MIB, `${node.live} MiB`);
+  assertEquals(node.run(100), ["ok"]);
+});
+
+Deno.test("pages that eviction has freed, and the allocator keeps, cause no further eviction", () => {
+  const node = new NodeModel({ hasCaches: true, live: 800 });
+  for (let i = 0; i < 600; i++) {
+    node.unused.freed = 1140 - node.live;
+    node.runCache(TICK_MS);
+  }
+  assert(node.live > 0.6 * 900, `${node.live} MiB`);
+});
+
+Deno.test("readers lose their snapshots in order, and before any write is rejected", () => {
+  const node = new NodeModel({ live: 500 });
+  const claims = ["active", "stalled", "finished"].map((reader) => ({ reader, size: 0 }));
+  for (const claim of claims) node.claims.add(claim);
+  const [active] = claims;
+  const survivors = [90, 150, 350, 440, 460].map((size) => {
+    for (const claim of claims) claim.size = claim === active ? size : 90;
+    assertEquals(node.run(5000), ["ok"]);
+    return node.claims.size;
   });
-  assertEquals(demands, [false, true]);
+  assertEquals(survivors, [3, 2, 1, 1, 0]);
+  assertEquals([node.guard.dataBytesMax, node.trims], [900 * MIB, 0]);
+});
+
+Deno.test("histories are trimmed for a reader only if that saves it", () => {
+  const trims = [[200, 150], [200, 300], [10, 470]].map(([waste, size]) => {
+    const node = new NodeModel({ live: 500, isWastePinned: true });
+    node.waste = waste;
+    node.claims.add({ reader: "active", size });
+    node.run(1000);
+    return [node.trims > 0, node.claims.size];
+  });
+  assertEquals(trims, [[false, 1], [true, 1], [false, 0]]);
+});
+
+Deno.test("a node above its limit can still be exported", () => {
+  const node = new NodeModel({ live: 1000 });
+  node.claims.add({ reader: "active", size: 20 });
+  node.run(5000);
+  assertEquals([node.guard.isFull, node.claims.size], [true, 1]);
+});
+
+Deno.test("an excess that the accounts explain delays writes, but never makes a node full", () => {
+  const node = new NodeModel({ live: 850 });
+  node.ledger.register("responses", { measureBytes: () => 250 * MIB });
+  node.overhead += 250;
+  node.guard.measure();
+  assertEquals(node.run(20_000), ["busy"]);
+});
+
+Deno.test("young garbage is collected early under a small limit only", () => {
+  const peaks = [200, 2000].map((limit) => {
+    let [heap, peak] = [30, 0];
+    const process = { heapBytes: () => heap * MIB, releaseYoungMemory: () => heap = 30 };
+    const hosting = { stores: () => [] };
+    const ledger = new MemoryLedger(limit * MIB);
+    const guard = new MemoryGuard({ clock: new VirtualClock(), process, hosting, ledger });
+    for (let i = 0; i < 30; i++, guard.tick()) peak = Math.max(peak, ++heap - 30);
+    return peak;
+  });
+  assert(peaks[0] < 10 && peaks[1] === 30, `${peaks}`);
 });

@@ -15,6 +15,7 @@ import {
   MEMORY_UNUSED_BYTES_MIN,
   PARTITION_FILL_MAX,
 } from "../../../src/base/limits.ts";
+import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import { CallLog, createLog, repeat, txn } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
@@ -22,6 +23,7 @@ const PUT = encodeEnvelope({
   timeMs: 0,
   command: { kind: "put", key: "k", value: new Uint8Array(1), contentType: "a/b" },
 });
+const NO_GARBAGE = { reclaimableBytes: 0, trimmableBytes: 0 };
 const DELETE = encodeEnvelope({ timeMs: 0, command: { kind: "delete", key: "k" } });
 
 /**
@@ -44,7 +46,7 @@ function guardOf(maxBytes = 700, tiering?) {
     dataBytes: 0,
     coldBytes: 0,
     fill: 0,
-    reclaimableBytes: 0,
+    measureGarbage: () => NO_GARBAGE,
     limitWaste() {},
     tidied: 0,
     compact: () => void store.tidied++,
@@ -60,7 +62,7 @@ function guardOf(maxBytes = 700, tiering?) {
     clock: clock as never,
     log: { log: (_: string, message: string) => void lines.push(message) } as never,
     process,
-    maxBytes,
+    ledger: new MemoryLedger(maxBytes),
     tiering,
     hosting: { stores: () => [[3, store]] },
     hasFullFollower: () => followers.isFull,
@@ -192,13 +194,19 @@ function createGuard(overrides = {}) {
   const [clock, calls] = [new VirtualClock(), new CallLog()];
   const { log, lines } = createLog();
   const state = { usedBytes: 0, unusedBytes: 0, hasFullFollower: false };
-  const sizes = { sizeBytes: 0, dataBytes: 0, coldBytes: 0, reclaimableBytes: 0, fill: 0 };
+  const sizes = {
+    sizeBytes: 0,
+    dataBytes: 0,
+    coldBytes: 0,
+    fill: 0,
+    measureGarbage: () => NO_GARBAGE,
+  };
   const store = { ...sizes, limitWaste() {}, ...calls.spies("compact") };
   const stores = [[3, Object.assign(store, { copiesColdValue: () => true })]];
   const guard = new MemoryGuard({
     clock,
     log,
-    maxBytes: LIMIT_BYTES,
+    ledger: new MemoryLedger(LIMIT_BYTES),
     process: {
       memoryBytes: () => state.usedBytes + state.unusedBytes,
       allocatedBytes: () => state.usedBytes,
@@ -250,7 +258,7 @@ Deno.test("a process that cannot be measured counts its data, and may have no li
   store.sizeBytes = LIMIT_BYTES / 2;
   guard.measure();
   assertEquals([guard.memoryFill, guard.dataBytesMax], [0.5, LIMIT_BYTES]);
-  assertEquals(createGuard({ maxBytes: undefined }).guard.state.maxBytes, undefined);
+  assertEquals(createGuard({ ledger: new MemoryLedger() }).guard.state.maxBytes, undefined);
   const process = { memoryBytes: () => 1000 };
   assertEquals(createGuard({ process }).guard.dataBytesMax, LIMIT_BYTES - 1000);
 });
@@ -272,7 +280,7 @@ Deno.test("a node logs once that its memory is full, and once that it is availab
 
 Deno.test("a limit that exactly fits the replicas is logged only when their number grows", () => {
   const maxBytes = MEMORY_MAX_BYTES_MIN + MEMORY_REPLICA_BYTES_MIN;
-  const { lines, store, stores, guard } = createGuard({ maxBytes });
+  const { lines, store, stores, guard } = createGuard({ ledger: new MemoryLedger(maxBytes) });
   for (const partition of [4, 5]) {
     stores.push([partition, store]);
     repeat(2, () => guard.measure());

@@ -18,6 +18,8 @@ const SHORTAGE_MS_MAX = 1000;
 const NEWS_MS = 2000;
 /** Fraction of the smallest limit that the data must still fill after the last eviction. */
 const KEPT_SHARE_MIN = 0.5;
+/** Fraction of its limit that the data of an idle voter may fill. */
+const KEPT_SHARE_MAX = 0.9;
 
 export interface EvictionHost extends ClientHost {
   readonly excuses: Excuses;
@@ -90,8 +92,24 @@ export class EvictionModel {
     const share = Math.max(...shares);
     // A node also gets room when its values move to disk, or its replicas to another node.
     const mayBeEmptier = this.#evicted.size === 0 || this.#isTiered || this.#limits.length > 3;
-    if (share <= SHORT_SHARE && (share >= KEPT_SHARE_MIN || mayBeEmptier)) return;
-    this.#host.fail("a cache fits its memory", `the data fills ${share} of the fullest node`);
+    if (share > KEPT_SHARE_MAX || share < KEPT_SHARE_MIN && !mayBeEmptier) {
+      this.#host.fail("a cache fits its memory", `the data fills ${share} of the fullest node`);
+    }
+    // Wherever the values have moved since, the cluster still has what the last eviction left.
+    const keptShare = this.#measureClusterBytes() / Math.min(...this.#limits);
+    if (this.#evicted.size === 0 || keptShare >= KEPT_SHARE_MIN) return;
+    this.#host.fail("a cache keeps what fits", `all data is ${keptShare} of the smallest limit`);
+  }
+
+  /** Returns the size of the hot and the cold data, counting one replica of each partition. */
+  #measureClusterBytes(): number {
+    const sizesBytes = new Map<number, number>();
+    for (const { process } of this.#host.nodes) {
+      for (const [partition, { dataBytes }] of process?.running?.node.hosting.stores() ?? []) {
+        sizesBytes.set(partition, Math.max(dataBytes, sizesBytes.get(partition) ?? 0));
+      }
+    }
+    return sizesBytes.values().reduce((sum, sizeBytes) => sum + sizeBytes, 0);
   }
 
   get #isTiered(): boolean {

@@ -1,0 +1,173 @@
+// Mutants of the memory ledger, the memory guard and the budget of uploads.
+
+import { killedBy, type Mutant } from "../types.ts";
+
+const GUARD = "src/node/pressure/memory_guard.ts";
+const PROCESS = "src/node/pressure/process_memory.ts";
+const UPLOADS = "src/node/admission/upload_budget.ts";
+const byModel = killedBy("test/node/pressure/memory_excess_test.ts");
+const byGate = killedBy("test/node/admission/gate_test.ts");
+const byScenario = killedBy("test/sim/scenarios/storage/memory_ledger_long_test.ts");
+
+export const MEMORY_MUTANTS: readonly Mutant[] = [
+  {
+    name: "finished-scan-keeps-its-memory",
+    breaks: "a finished scan gives its memory back before histories are trimmed",
+    file: "src/node/serving/pinned_views.ts",
+    target: 'idleMs > FINISHED_IDLE_MS) return "finished";',
+    replacement: 'idleMs > FINISHED_IDLE_MS) return "active";',
+    recipe: byScenario("export"),
+  },
+  {
+    name: "dump-outside-the-ledger",
+    breaks: "a dump retains no more than the free memory",
+    file: "src/http/backup/backup_routes.ts",
+    target: "{ listClaims: () => this.#listClaims() }",
+    replacement: "{ listClaims: () => this.#listClaims().take(0) }",
+    recipe: byScenario("outgrows"),
+  },
+  {
+    name: "log-window-ignores-the-limit",
+    breaks: "the log window is sized from the memory limit",
+    file: "src/node/memory_ledger.ts",
+    target: "LOG_WINDOW_BYTES_MAX, LOG_WINDOW_MEMORY_SHARE]",
+    replacement: "LOG_WINDOW_BYTES_MAX, 64 * LOG_WINDOW_MEMORY_SHARE]",
+    recipe: byScenario("window"),
+  },
+  {
+    name: "accounts-count-as-overhead",
+    breaks: "what readers retain causes no eviction and no rejection",
+    file: PROCESS,
+    target: "besideBytes - this.#accountedBytes;",
+    replacement: "besideBytes - 0 * this.#accountedBytes;",
+    recipe: byModel("readers"),
+  },
+  {
+    name: "accounted-excess-fills-a-node",
+    breaks: "only live data makes a node full",
+    file: "src/node/pressure/memory_state.ts",
+    target: 'excess === "unexplained" ? previous',
+    replacement: 'excess !== "none" ? previous',
+    recipe: byModel("explain"),
+  },
+  {
+    name: "export-fails-for-watch-histories",
+    breaks: "an export that fits beside trimmed histories finishes",
+    file: GUARD,
+    target: "MEMORY_RETAINED_SHARE + stores.trimmableBytes / maxBytes",
+    replacement: "MEMORY_RETAINED_SHARE",
+    recipe: byModel("saves"),
+  },
+  {
+    name: "open-pages-count-as-reclaimable",
+    breaks: "only garbage that compaction can free is reclaimable",
+    file: "src/store/records/record_heap.ts",
+    target: "      if (this.#isOpen(number)) continue;\n      const wasteBytes",
+    replacement: "      const wasteBytes",
+    recipe: killedBy("test/store/records/garbage_test.ts")("reclaimable"),
+  },
+  {
+    name: "unused-memory-counts-as-overhead",
+    breaks: "a small container holds data",
+    file: PROCESS,
+    target: "heldBytes - codeBytes - this.#emptyHeapBytes",
+    replacement: "heldBytes",
+    recipe: byModel("executable"),
+  },
+  {
+    name: "young-generation-ignores-the-limit",
+    breaks: "V8's young generation fits a small container",
+    file: PROCESS,
+    target: "    process.releaseYoungMemory?.();\n",
+    replacement: "",
+    recipe: byModel("young"),
+  },
+  {
+    name: "burst-empties-a-cache",
+    breaks: "passing overhead takes at most a part of a cache",
+    file: "src/node/hosting/cache/cache_budget.ts",
+    target: "const UNCONFIRMED_SHARE_MAX = 1 / 4;",
+    replacement: "const UNCONFIRMED_SHARE_MAX = 1;",
+    recipe: byModel("burst"),
+  },
+  {
+    name: "freed-pages-cause-eviction",
+    breaks: "an eviction does not raise the overhead",
+    file: PROCESS,
+    target: "MEMORY_RESIDENT_RATIO_MAX - this.#peakDataBytes",
+    replacement: "MEMORY_RESIDENT_RATIO_MAX - Math.min(this.#dataBytes, this.#peakDataBytes)",
+    recipe: byModel("allocator"),
+  },
+  {
+    name: "large-cluster-empties-its-cache",
+    theme: "eviction",
+    breaks: "a cache keeps what fits, however many nodes hold it",
+    file: "src/node/cluster/cache_eviction.ts",
+    target: "cache.sweep.beginRound(share, ageMsMin);",
+    replacement: "cache.sweep.beginRound(topology.map.members.length > 3 ? 1 : share, 0);",
+  },
+  {
+    name: "upload-counts-as-received",
+    breaks: "an upload counts with its announced size",
+    file: UPLOADS,
+    target: "if (sizeBytes <= upload.countedBytes || this.#tryGrow(upload, sizeBytes)) return",
+    replacement: "this.#count(upload, receivedBytes);\n    if (sizeBytes > 0) return",
+    recipe: byGate("trickle"),
+  },
+  {
+    name: "small-uploads-wait-for-large-ones",
+    breaks: "small bodies have their own share",
+    file: UPLOADS,
+    target: "const [small, medium, large] = this.shares;",
+    replacement: "const [small, medium, large] = this.shares.map(() => this.shares[0]);",
+    recipe: byGate("smaller"),
+  },
+  {
+    name: "arrived-uploads-all-run",
+    breaks: "the copies of uploads that arrive together are bounded",
+    file: UPLOADS,
+    target: "if (share.runningBytes > 0 &&",
+    replacement: "if (share.runningBytes < 0 &&",
+    recipe: byGate("together"),
+  },
+  {
+    name: "upload-runs-without-room",
+    breaks: "the node frees memory before it makes the copies of a large request",
+    file: UPLOADS,
+    target: "const CRAMPED_MS_MAX = 1000;",
+    replacement: "const CRAMPED_MS_MAX = 0;",
+    recipe: byGate("copies"),
+  },
+  {
+    name: "upload-grows-without-room",
+    breaks: "a request that outgrows its announcement is bounded",
+    file: UPLOADS,
+    target: "if (!hasRoom) return false;",
+    replacement: "if (!hasRoom && sizeBytes < 0) return false;",
+    recipe: byGate("outgrow"),
+  },
+  {
+    name: "stalled-redis-upload-stays",
+    breaks: "a stalled upload has a deadline",
+    file: "src/redis/connection.ts",
+    target: "REDIS_READ_SIZE_BYTES_MAX || this.#admission?.isUploading",
+    replacement: "REDIS_READ_SIZE_BYTES_MAX",
+    recipe: byScenario("trickles"),
+  },
+  {
+    name: "large-redis-replies-never-wait",
+    breaks: "the unsent replies fit the memory limit",
+    file: "src/redis/reply_budget.ts",
+    target: "while (this.#waiting.length > 0 && this.#hasRoom) {",
+    replacement: "while (this.#waiting.length > 0) {",
+    recipe: byScenario("pause"),
+  },
+  {
+    name: "large-reads-copy-at-once",
+    breaks: "reads that one ReadIndex releases copy a bounded amount",
+    file: "src/node/serving/read_pacer.ts",
+    target: "return this.#readBytes >= READ_BYTES_PER_TURN_MAX;",
+    replacement: "return this.#readBytes < -READ_BYTES_PER_TURN_MAX;",
+    recipe: killedBy("test/node/serving/read_pacer_test.ts")("turns"),
+  },
+];

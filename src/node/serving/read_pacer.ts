@@ -1,0 +1,48 @@
+// Spreads the reads of large values over turns of the event loop. One ReadIndex releases many reads
+// at once, and each copies its value before any frontend can see the size and apply backpressure.
+
+import { READ_BYTES_PER_TURN_MAX } from "../../base/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { MemoryLedger } from "../memory_ledger.ts";
+
+/** Size below which a value is not counted, so that small reads cost nothing. */
+const COUNTED_BYTES_MIN = 256 * 1024;
+
+export class ReadPacer {
+  readonly #clock: Pick<Clock, "defer">;
+  readonly #ledger: MemoryLedger;
+  /** Size of the large values that have been read in this turn. */
+  #readBytes = 0;
+  #waiting: (() => void)[] = [];
+
+  constructor(clock: Pick<Clock, "defer">, ledger: MemoryLedger) {
+    this.#clock = clock;
+    this.#ledger = ledger;
+  }
+
+  /** Whether further reads must wait for the next turn. */
+  get isExhausted(): boolean {
+    return this.#readBytes >= READ_BYTES_PER_TURN_MAX;
+  }
+
+  /** Counts a value that has been read. */
+  count(sizeBytes: number): void {
+    if (sizeBytes < COUNTED_BYTES_MIN) return;
+    if (this.#readBytes === 0) this.#clock.defer(() => this.#beginTurn());
+    this.#readBytes += sizeBytes;
+  }
+
+  /** Runs a read in a later turn. Call it only while the pacer is exhausted. */
+  postpone(read: () => void): void {
+    this.#waiting.push(read);
+  }
+
+  #beginTurn(): void {
+    // Those reads have left garbage, and the next ones will be as large.
+    this.#ledger.announce(this.#readBytes);
+    this.#readBytes = 0;
+    let started = 0;
+    while (started < this.#waiting.length && !this.isExhausted) this.#waiting[started++]();
+    this.#waiting = this.#waiting.slice(started);
+  }
+}

@@ -1,0 +1,184 @@
+// The loads that need most memory, one after the other on one cluster. It is full of durable data
+// at first. It then becomes a cache, which stays at its limit and still accepts every write.
+
+import type { TestCluster } from "../../support/cluster.ts";
+import { sleep } from "../../support/wait.ts";
+import { runKv } from "../support/kv_command.ts";
+import { type Containers, KiB, MiB } from "./containers.ts";
+import { download, type Transfer, upload } from "./transfers.ts";
+import { Writer } from "./writer.ts";
+
+const CLIENTS = 64;
+/** A slow client needs four seconds for a value. */
+const SLOW_BYTES_PER_SECOND = 2 * MiB;
+/** Time after which the clients give up. */
+const TRANSFERS_MS_MAX = 60_000;
+/** Numbers of fast and of slow transfers after whose end the other clients disconnect. */
+const FAST_TRANSFERS = 24;
+const SLOW_TRANSFERS = 3;
+const SAMPLE_INTERVAL_MS = 20;
+
+export interface SceneResult {
+  readonly scene: string;
+  /** Highest sample of any node's anonymous memory. */
+  readonly peakBytes: number;
+  readonly outcome: string;
+  readonly failure: string | undefined;
+}
+
+interface Stage {
+  readonly cluster: TestCluster;
+  readonly writer: Writer;
+  readonly containerBytes: number;
+}
+
+/** A load. It returns what it achieved, and throws if that is too little. */
+type Scene = (stage: Stage) => Promise<string>;
+
+/** Lets all clients start a transfer, half of them over HTTP. Returns how many succeed. */
+async function transferAll(
+  { cluster }: Stage,
+  transfer: (transfer: Transfer) => Promise<boolean>,
+  bytesPerSecond: number,
+  keys: number,
+): Promise<number> {
+  const enough = new AbortController();
+  const signal = AbortSignal.any([enough.signal, AbortSignal.timeout(TRANSFERS_MS_MAX)]);
+  let left = bytesPerSecond === Infinity ? FAST_TRANSFERS : SLOW_TRANSFERS;
+  const results = await Promise.all(Array.from({ length: CLIENTS }, async (_, i) => {
+    const protocol = i % 2 === 0 ? "http" : "redis";
+    const key = `large${i % keys}`;
+    const isDone = await transfer({
+      node: cluster.nodes[0],
+      protocol,
+      key,
+      bytesPerSecond,
+      signal,
+    });
+    if (--left === 0) enough.abort();
+    return isDone;
+  }));
+  return results.filter(Boolean).length;
+}
+
+function describeTransfers(count: number): string {
+  if (count === 0) throw new Error("no transfer succeeded");
+  return `${count} succeeded`;
+}
+
+function uploadAll(bytesPerSecond: number): Scene {
+  return async (stage) => describeTransfers(await transferAll(stage, upload, bytesPerSecond, 3));
+}
+
+function downloadAll(bytesPerSecond: number): Scene {
+  return async (stage) => {
+    const signal = AbortSignal.timeout(TRANSFERS_MS_MAX);
+    const node = stage.cluster.nodes[0];
+    await upload({ node, protocol: "redis", key: "large0", bytesPerSecond: Infinity, signal });
+    return describeTransfers(await transferAll(stage, download, bytesPerSecond, 1));
+  };
+}
+
+/** Resolves with the error of each tool that fails. */
+async function exportAndBackUp({ cluster: { dir, nodes } }: Stage): Promise<string[]> {
+  const folder = Deno.makeTempDirSync({ dir });
+  const endpoint = ["-e", nodes[0].http];
+  const results = await Promise.allSettled([
+    runKv("export", `${folder}/keys.ndjson`, ...endpoint),
+    runKv("backup", `${folder}/backup.kvb`, ...endpoint),
+  ]);
+  Deno.removeSync(folder, { recursive: true });
+  return results.flatMap((result) => result.status === "rejected" ? [result.reason.message] : []);
+}
+
+async function restart({ cluster }: Stage): Promise<string> {
+  await Promise.all(cluster.nodes.map((node) => cluster.kill(node)));
+  for (const node of cluster.nodes) cluster.spawn(node);
+  await cluster.ready();
+  return "ready";
+}
+
+const DURABLE_SCENES: Readonly<Record<string, Scene>> = {
+  "full: fast uploads": async (stage) =>
+    `${await transferAll(stage, upload, Infinity, 3)} accepted`,
+  "full: export and backup": async (stage) => {
+    const [error] = await exportAndBackUp(stage);
+    if (error !== undefined) throw new Error(error);
+    return "both finished";
+  },
+  "full: restart": restart,
+};
+
+const CACHE_SCENES: Readonly<Record<string, Scene>> = {
+  "cache: fast uploads": uploadAll(Infinity),
+  "cache: slow uploads": uploadAll(SLOW_BYTES_PER_SECOND),
+  "cache: fast downloads": downloadAll(Infinity),
+  "cache: slow downloads": downloadAll(SLOW_BYTES_PER_SECOND),
+  // The cache turns over faster than the tools read it, so they may lose their snapshots.
+  "cache: export and backup under writes": async (stage) => {
+    const [errors] = await Promise.all([
+      exportAndBackUp(stage),
+      stage.writer.write(stage.containerBytes),
+    ]);
+    return `${2 - errors.length} of 2 finished`;
+  },
+  "cache: catch-up": async ({ cluster, writer, containerBytes }) => {
+    if (cluster.nodes.length < 3) return "needs three nodes";
+    const absent = cluster.nodes.at(-1)!;
+    await cluster.kill(absent);
+    await sleep(2000);
+    const writtenBytes = await writer.write(containerBytes / 2);
+    cluster.spawn(absent);
+    await cluster.ready();
+    return `caught up with ${Math.round(writtenBytes / MiB)} MiB`;
+  },
+  "cache: restart": restart,
+};
+
+/** Plays a scene while it samples the nodes' memory. It fails if a node ends. */
+async function play(containers: Containers, stage: Stage, scene: string, run: Scene) {
+  const { nodes } = stage.cluster;
+  let peakBytes = 0;
+  const sampler = setInterval(() => {
+    const sizesBytes = nodes.map(({ name }) => containers.measureAnonymousBytes(name));
+    peakBytes = Math.max(peakBytes, ...sizesBytes);
+  }, SAMPLE_INTERVAL_MS);
+  let failure: string | undefined;
+  const outcome = await run(stage).catch((error) => failure = error.message as string);
+  await sleep(500);
+  clearInterval(sampler);
+  const dead = nodes.find(({ process }) => process?.exit !== undefined);
+  if (dead !== undefined) failure = `${dead.name} was killed`;
+  return { scene, peakBytes, outcome, failure, isOver: dead !== undefined };
+}
+
+/** Plays the scenes whose names contain `word`, until a node ends. */
+export async function* runSurvival(
+  containers: Containers,
+  nodes: number,
+  word: string,
+): AsyncGenerator<SceneResult> {
+  await using cluster = containers.startCluster(nodes);
+  await cluster.ready();
+  using writer = new Writer(cluster.nodes[0].redis.plain, 64 * KiB);
+  const stage = { cluster, writer, containerBytes: containers.sizeBytes };
+  const describe = (sizeBytes: number) => `${Math.round(sizeBytes / MiB)} MiB of values`;
+  const select = (scenes: Readonly<Record<string, Scene>>) =>
+    Object.entries(scenes).filter(([name]) => name.includes(word));
+  const scenes: [string, Scene][] = [
+    ["fill", async () => describe(await writer.write(Infinity))],
+    ...select(DURABLE_SCENES),
+    ["become a cache", async () => {
+      await writer.declareCache();
+      await sleep(1000);
+      await writer.write(containers.sizeBytes / 8);
+      return describe(await writer.measureStoredBytes());
+    }],
+    ...select(CACHE_SCENES),
+  ];
+  for (const [name, run] of scenes) {
+    const result = await play(containers, stage, name, run);
+    yield result;
+    if (result.isOver) return;
+  }
+}

@@ -1,0 +1,96 @@
+// Clients that send or fetch one value of the largest size over a raw socket, at a set pace.
+
+import { randomBytes } from "node:crypto";
+import type { TestNode } from "../../support/cluster.ts";
+import { sleep } from "../../support/wait.ts";
+import { KiB, MiB } from "./containers.ts";
+
+const VALUE = randomBytes(8 * MiB);
+const PIECE_BYTES = 64 * KiB;
+
+export interface Transfer {
+  readonly node: TestNode;
+  readonly protocol: "http" | "redis";
+  readonly key: string;
+  readonly bytesPerSecond: number;
+  /** Signal at which the client disconnects. */
+  readonly signal: AbortSignal;
+}
+
+/** Runs `talk` on a new connection. Returns false if the connection fails or is aborted. */
+async function connect(
+  { node, protocol, signal }: Transfer,
+  talk: (connection: Deno.Conn) => Promise<boolean>,
+): Promise<boolean> {
+  const port = protocol === "http" ? Number(node.http.split(":")[1]) : node.redis.plain;
+  const connection = await Deno.connect({ hostname: "127.0.0.1", port }).catch(() => undefined);
+  if (connection === undefined) return false;
+  const close = () => connection[Symbol.dispose]();
+  signal.addEventListener("abort", close);
+  try {
+    return !signal.aborted && await talk(connection);
+  } catch {
+    return false;
+  } finally {
+    signal.removeEventListener("abort", close);
+    close();
+  }
+}
+
+async function send(connection: Deno.Conn, data: Uint8Array | string): Promise<void> {
+  const bytes = typeof data === "string" ? new TextEncoder().encode(data) : data;
+  for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
+}
+
+/** Returns a function that waits for as long as a line needs to carry some more bytes. */
+function createPacer(bytesPerSecond: number): (sizeBytes: number) => Promise<void> {
+  return async (sizeBytes) => {
+    if (bytesPerSecond < Infinity) await sleep(1000 * sizeBytes / bytesPerSecond);
+  };
+}
+
+/** Stores the value, and returns whether that succeeded. */
+export function upload(transfer: Transfer): Promise<boolean> {
+  const { node, protocol, key, bytesPerSecond } = transfer;
+  return connect(transfer, async (connection) => {
+    await send(
+      connection,
+      protocol === "http"
+        ? `PUT /key/${key} HTTP/1.1\r\nhost: ${node.http}\r\ncontent-length: ${VALUE.length}\r\n\r\n`
+        : `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${VALUE.length}\r\n`,
+    );
+    const pace = createPacer(bytesPerSecond);
+    for (let at = 0; at < VALUE.length; at += PIECE_BYTES) {
+      await send(connection, VALUE.subarray(at, at + PIECE_BYTES));
+      await pace(PIECE_BYTES);
+    }
+    if (protocol === "redis") await send(connection, "\r\n");
+    const reply = new Uint8Array(16);
+    await connection.read(reply);
+    return /^(\+OK|HTTP\/1.1 20)/.test(new TextDecoder().decode(reply));
+  });
+}
+
+/** Fetches the value, and returns whether all of it arrived. */
+export function download(transfer: Transfer): Promise<boolean> {
+  const { node, protocol, key, bytesPerSecond } = transfer;
+  return connect(transfer, async (connection) => {
+    await send(
+      connection,
+      protocol === "http"
+        ? `GET /key/${key} HTTP/1.1\r\nhost: ${node.http}\r\n\r\n`
+        : `*2\r\n$3\r\nGET\r\n$${key.length}\r\n${key}\r\n`,
+    );
+    const pace = createPacer(bytesPerSecond);
+    const piece = new Uint8Array(PIECE_BYTES);
+    for (let receivedBytes = 0; receivedBytes < VALUE.length;) {
+      const count = await connection.read(piece);
+      if (count === null) return false;
+      const head = receivedBytes === 0 && new TextDecoder().decode(piece.subarray(0, 12));
+      if (head && !/^(\$\d|HTTP\/1.1 200)/.test(head)) return false;
+      receivedBytes += count;
+      await pace(count);
+    }
+    return true;
+  });
+}

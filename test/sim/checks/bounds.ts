@@ -63,8 +63,10 @@ function findInFiles(node: SimNode): string | undefined {
 
 /** The garbage that a node frees when it needs the memory does not count. */
 function findInMemory(node: SimNode): string | undefined {
-  for (const { sizeBytes, reclaimableBytes, dataBytes } of listStores([node])) {
-    const heldBytes = sizeBytes - reclaimableBytes;
+  for (const store of listStores([node])) {
+    const { sizeBytes, dataBytes } = store;
+    const { reclaimableBytes, trimmableBytes } = store.measureGarbage();
+    const heldBytes = sizeBytes - reclaimableBytes - trimmableBytes;
     if (heldBytes <= 2 * dataBytes + HEAP_WASTE_BYTES_MIN + STORE_OVERHEAD_BYTES) continue;
     return `a store holds ${heldBytes} bytes of memory for ${dataBytes} bytes of data`;
   }

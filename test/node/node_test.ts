@@ -59,6 +59,8 @@ async function createNode(name, { world = createWorld(), config = {}, process = 
     eventLog,
     config: {
       ...details,
+      initial: [],
+      join: [],
       secret: new Uint8Array(32),
       valueSizeBytesMax: MIB,
       dialOverrides: new Map(),
@@ -73,6 +75,7 @@ async function createNode(name, { world = createWorld(), config = {}, process = 
     metadata,
     details,
     mayHaveLostGroups: false,
+    logPacer: { holdsProposals: false, dropsAppends: false },
   });
   await scheduler.settle(node.listen());
   /** Starts the node in a new cluster, whose other members never start. */

@@ -40,3 +40,27 @@ Deno.test("a learner is promoted only after it has caught up on a short log of l
     });
   });
 });
+
+Deno.test("a restart deletes the orphaned snapshots of a replica that has moved away", () =>
+  withIdleCluster({ nodes: 4, partitions: 1 }, async (cluster) => {
+    const findReplica = (node) => cluster.replicas([node]).find(({ partition }) => partition === 1);
+    const source = cluster.nodes.find(findReplica);
+    const target = cluster.nodes.find((node) => !findReplica(node));
+    const listSnapshots = () => [...source.files()].filter(([path]) => /^snapshots\/1-/.test(path));
+    await cluster.fetch(source, "/key/a", { method: "PUT", body: "v" });
+    findReplica(source).replica.wantSnapshot();
+    await cluster.run(1000);
+    const snapshots = listSnapshots();
+    assert(snapshots.length > 0);
+    await cluster.post(source, "/cluster/partitions/1/move", {
+      from: source.name,
+      to: target.name,
+    });
+    await cluster.until("the files are gone", 10_000, () => listSnapshots().length === 0);
+    // A power cut can undo their removal, because the folder is not synced.
+    source.crash();
+    source.addFiles(snapshots);
+    source.start();
+    await cluster.run(500);
+    assertEquals(listSnapshots(), []);
+  }));

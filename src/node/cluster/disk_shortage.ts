@@ -41,6 +41,10 @@ export class DiskShortage {
     this.#deps = deps;
   }
 
+  get shortMembers(): ReadonlySet<NodeId> {
+    return this.#short;
+  }
+
   /** Returns whether the partition cannot commit without a voter that is short of space. */
   needsShortVoter(partition: PartitionId): boolean {
     if (this.#short.size === 0) return false;

@@ -83,9 +83,9 @@ export class MemoryPressureTracker {
     return this.#hasFollower(partition, MemoryPressure.Full);
   }
 
-  /** Returns whether another replica of the partition is on a node at its disk reserve. */
-  hasFollowerAtReserve(partition: PartitionId): boolean {
-    return this.#hasFollower(partition, AT_DISK_RESERVE);
+  /** Returns whether another replica of the partition is at its disk reserve, and not in `except`. */
+  hasFollowerAtReserve(partition: PartitionId, except: ReadonlySet<NodeId>): boolean {
+    return this.#hasFollower(partition, AT_DISK_RESERVE, except);
   }
 
   /** Returns whether another replica of the partition is on a node that is freeing memory. */
@@ -103,12 +103,13 @@ export class MemoryPressureTracker {
     return this.#hasFollower(partition, MemoryPressure.Full | MemoryPressure.Short);
   }
 
-  #hasFollower(partition: PartitionId, flags: number): boolean {
+  #hasFollower(partition: PartitionId, flags: number, except?: ReadonlySet<NodeId>): boolean {
     if (this.#reported.size === 0) return false;
     const { nodeId, topology: { map } } = this.#deps;
     return map.partitions[partition]?.replicas
       .some((replica) =>
-        replica.nodeId !== nodeId && (this.#needOf(replica.nodeId) & flags) !== 0
+        replica.nodeId !== nodeId && !except?.has(replica.nodeId) &&
+        (this.#needOf(replica.nodeId) & flags) !== 0
       ) ??
       false;
   }

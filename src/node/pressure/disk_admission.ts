@@ -2,7 +2,7 @@
 // the data, because deletes are the way to make room. The last space is kept for the log's own
 // records. A follower's disk matters only if the group needs that follower.
 
-import type { PartitionId } from "../../base/ids.ts";
+import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { decodeEnvelope, mayGrow } from "../../store/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 import type { Failure } from "../api/api_types.ts";
@@ -26,8 +26,13 @@ const FOLLOWER_LOW = failure(
 interface DiskAdmissionDeps {
   readonly wal: Wal;
   readonly hosting: ReplicaManager;
-  readonly pressure: { hasFollowerAtReserve(partition: PartitionId): boolean };
-  readonly shortage: { needsShortVoter(partition: PartitionId): boolean };
+  readonly pressure: {
+    hasFollowerAtReserve(partition: PartitionId, except: ReadonlySet<NodeId>): boolean;
+  };
+  readonly shortage: {
+    readonly shortMembers: ReadonlySet<NodeId>;
+    needsShortVoter(partition: PartitionId): boolean;
+  };
 }
 
 /** Returns why an encoded command cannot be proposed to the partition, or undefined if it can. */
@@ -37,7 +42,8 @@ export function checkDiskAdmission(
   envelope: Uint8Array,
 ): Failure | undefined {
   if (wal.isExhausted) return DISK_FULL;
-  const isLow = wal.diskLow || pressure.hasFollowerAtReserve(partition) ||
+  // A follower at its reserve keeps what it applies in memory, until it is short and stops following.
+  const isLow = wal.diskLow || pressure.hasFollowerAtReserve(partition, shortage.shortMembers) ||
     shortage.needsShortVoter(partition);
   if (!isLow) return undefined;
   const { command } = decodeEnvelope(envelope);

@@ -1,8 +1,9 @@
 // Tests the schedules that a campaign draws, and the replay command of a failing seed.
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals, assertThrows } from "@std/assert";
 import { drawWithFlags, replayLine } from "./campaign.ts";
 import { ShapeError } from "./schedule.ts";
+import { ALL_THEMES, measureShare } from "./themes.ts";
 
 Deno.test("replayLine() includes the flags that fixed options of the campaign", () => {
   assertEquals(replayLine(7, {}), "deno task sim --seed 7");
@@ -26,4 +27,20 @@ Deno.test("at least a fifth of all seeds have no fault and no shrunk limit", () 
       faults.length === 0 && limits === undefined && api?.lossChance === 0
     );
   assert(calm.length >= 100, `${calm.length} of 500 seeds are calm`);
+});
+
+Deno.test("the default mix draws each theme in its share, and most often the general one", () => {
+  const themes = Array.from({ length: 500 }, (_, i) => drawWithFlags(i + 1, {}).theme);
+  for (const name of [...ALL_THEMES, undefined]) {
+    const share = themes.filter((theme) => theme === name).length / themes.length;
+    assertAlmostEquals(share, measureShare(name), 0.06, name);
+    assert(measureShare(name) <= measureShare("general"), name);
+  }
+});
+
+Deno.test("a seed of the default mix has the same schedule if its theme is named", () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const drawn = drawWithFlags(seed, {});
+    if (drawn.theme) assertEquals(drawWithFlags(seed, { theme: drawn.theme }), drawn);
+  }
 });

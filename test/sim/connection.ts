@@ -1,5 +1,5 @@
-// Simulated TCP connection with delays, fragmentation, backpressure, FIN and RST. Bytes are never
-// lost or reordered while the connection is open.
+// Simulated TCP connection with delays, fragmentation, merged writes, backpressure, FIN and RST.
+// Bytes are never lost or reordered while the connection is open.
 
 import { assert } from "../../src/base/assert.ts";
 import { assertAttached } from "../../src/base/bytes.ts";
@@ -42,6 +42,7 @@ export interface Wire {
   readonly random: SeededRandom;
   readonly options: {
     readonly splitChance: number;
+    readonly mergesWrites?: boolean | undefined;
     readonly bufferBytes: number;
     readonly slowWriteChance: number;
   };
@@ -312,20 +313,25 @@ export class SimConnection implements Connection {
     }
   }
 
+  /** Copies unread bytes to `into`. A read may end within a write, and may span several. */
   #take(into: Uint8Array): number {
     const { random, options } = this.#wire;
-    const { bytes, start, end } = this.#unread[0];
-    const from = start + this.#unreadOffset;
-    let count = Math.min(into.length, end - from);
-    if (count > 1 && random.chance(options.splitChance)) count = 1 + random.int(count - 1);
-    copyRange(bytes, from, from + count, into, 0);
-    this.#unreadOffset += count;
-    if (from + count === end) {
+    let total = 0;
+    for (let isCut = false; !isCut && total < into.length && this.#unread.length > 0;) {
+      const { bytes, start, end } = this.#unread[0];
+      const from = start + this.#unreadOffset;
+      let count = Math.min(into.length - total, end - from);
+      if (count > 1 && random.chance(options.splitChance)) count = 1 + random.int(count - 1);
+      copyRange(bytes, from, from + count, into, total);
+      total += count;
+      this.#unreadOffset += count;
+      isCut = from + count < end || !options.mergesWrites;
+      if (from + count < end) continue;
       this.#unread.shift();
       this.#unreadOffset = 0;
     }
-    this.#pendingBytes -= count;
+    this.#pendingBytes -= total;
     if (this.#pendingBytes <= options.bufferBytes) this.#wakeWriter();
-    return count;
+    return total;
   }
 }

@@ -24,6 +24,8 @@ export interface SimNetworkOptions {
    * data.
    */
   readonly splitChance: number;
+  /** Whether a read returns all writes that have arrived, as a real socket does, or only one. */
+  readonly mergesWrites?: boolean | undefined;
   /** Bytes that a connection buffers before its writer blocks. */
   readonly bufferBytes: number;
   /** Probability that a write completes in a later event although the buffer has space. */

@@ -7,9 +7,9 @@ import { Incarnation, Scheduler } from "./clock.ts";
 import { SimNetwork } from "./network.ts";
 import { SeededRandom } from "./random.ts";
 
-async function setUp(seed = 1) {
+async function setUp(seed = 1, options: object = { splitChance: 0.5 }) {
   const scheduler = new Scheduler();
-  const network = new SimNetwork(scheduler, new SeededRandom(seed), { splitChance: 0.5 });
+  const network = new SimNetwork(scheduler, new SeededRandom(seed), options);
   const a = new Incarnation(scheduler, "a");
   const b = new Incarnation(scheduler, "b");
   const accepted = Promise.withResolvers<Connection>();
@@ -40,6 +40,17 @@ Deno.test("SimNetwork delivers a fragmented stream intact and in order", async (
     })();
     assertEquals(await scheduler.settle(reading), sent, `seed ${seed}`);
   }
+});
+
+Deno.test("SimNetwork merges the writes that have arrived, up to the size of the buffer", async () => {
+  const { scheduler, near, far } = await setUp(1, { splitChance: 0, mergesWrites: true });
+  for (const bytes of [[1, 2], [3], [4, 5, 6]]) {
+    await scheduler.settle(near.write(Uint8Array.from(bytes)));
+  }
+  await scheduler.runFor(100);
+  const into = new Uint8Array(4);
+  const read = async () => [...into.subarray(0, await scheduler.settle(far.read(into)))];
+  assertEquals([await read(), await read()], [[1, 2, 3, 4], [5, 6]]);
 });
 
 Deno.test("SimNetwork ends a stream after its last byte", async () => {

@@ -169,7 +169,9 @@ export class Outages {
       if (fault === undefined) working.push(node);
       else affect(node);
       if (fault === undefined || fault === "starting" || !isVoter(node)) continue;
-      begin(`${node.name} ${fault}`, fault === "disk" ? HANDOVER_MS : FAILOVER_MS, [node]);
+      // A tiered follower without space stops its leaders, until they know that it is dispensable.
+      const faulty = fault === "disk" && node.config.tiering ? undefined : [node];
+      begin(`${node.name} ${fault}`, fault === "disk" ? HANDOVER_MS : FAILOVER_MS, faulty);
     }
     for (const node of nodes.filter(isVoter)) {
       // A restart may fall between two samples.

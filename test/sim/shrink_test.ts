@@ -55,6 +55,29 @@ Deno.test("shrink() keeps only the faults and options that the failure needs", a
   );
 });
 
+Deno.test("shrink() drops the workloads of the general theme, and ends a permanent fault", async () => {
+  const drawn = drawSchedule(5, { theme: "general" });
+  const general = { ...drawn.options.general, workloads: ["ledger", "flushes", "pipelines"] };
+  const loop = { atMs: 0, kind: "crash-loop", node: 0, lifeMs: 9, downMs: 9, durationMs: 2 ** 31 };
+  const schedule = {
+    ...drawn,
+    options: { ...drawn.options, general },
+    faults: [loop, ...drawn.faults],
+  };
+  const run = ({ faults, options }) =>
+    Promise.resolve(
+      faults[0]?.lifeMs === 9 && options.general.workloads.includes("flushes") ? "it" : "",
+    );
+  const { faults, options } = await shrink(schedule, "it", {
+    runsMax: 400,
+    stopped: () => false,
+    run,
+  });
+  assertEquals([faults.length, faults[0].durationMs <= 20, options.general.workloads], [1, true, [
+    "flushes",
+  ]]);
+});
+
 Deno.test("shrink() stops after runsMax runs and returns the best schedule so far", async () => {
   const schedule = drawSchedule(5);
   let runs = 0;

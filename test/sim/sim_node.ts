@@ -84,8 +84,8 @@ export class SimNode {
   rate = 1;
   /** Whether the disk was corrupted, so that replicas may legitimately report data loss. */
   mayBeDamaged = false;
-  /** Last time that the node logged a suspicion of another member. */
-  lastSuspicionMs = -Infinity;
+  /** The IDs of the members of which the node has logged a suspicion. */
+  readonly suspected = new Set<unknown>();
   /** Whether the node has left the cluster or stays down for the rest of the run. */
   retired = false;
   /** Callback for each time that the node starts to listen for HTTP requests. */
@@ -286,7 +286,7 @@ export class SimNode {
     return {
       log: (level, message, more) => {
         const all = { ...fields, ...more };
-        if (message === "member is suspect") this.lastSuspicionMs = scheduler.nowMs;
+        if (message === "member is suspect") this.suspected.add(all.nodeId);
         this.#host.onLog?.(this.name, message, all);
         trace.note(scheduler.nowMs, this.name, `${level}: ${message} ${JSON.stringify(all)}`);
       },

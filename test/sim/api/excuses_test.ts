@@ -9,8 +9,8 @@ import { Excuses } from "./excuses.ts";
 
 const OVERLOADED = "overloaded (503): try again";
 
-function withExcuses(body, limits = {}) {
-  return withIdleCluster({ nodes: 3, partitions: 1 }, async ({ scheduler, network, nodes }) => {
+function withExcuses(body, limits = {}, partitions = 1) {
+  return withIdleCluster({ nodes: 3, partitions }, async ({ scheduler, network, nodes }) => {
     const injector = new Injector({ scheduler, network, nodes, trace: new Trace(false) });
     const excuses = new Excuses({ network, nodes, injector }, limits);
     excuses.clear();
@@ -21,7 +21,7 @@ function withExcuses(body, limits = {}) {
       return [...nodes, undefined].filter((node) => excuses.explain(OVERLOADED, { node }))
         .map((node) => node?.name ?? "any").join();
     };
-    await body({ excuses, injector, listExcused });
+    await body({ excuses, injector, listExcused, nodes });
   });
 }
 
@@ -39,6 +39,24 @@ Deno.test("after the failover, a fault excuses only the clients that reach no ma
     injector.heal(undefined);
     assertEquals(await listExcused(4 * FAILOVER_MS), "");
   }));
+
+Deno.test("a crash excuses only the partitions that the node led, and requests for several", () =>
+  withExcuses(
+    async ({ excuses, injector, listExcused, nodes }) => {
+      const { api } = nodes[0].process.running.node;
+      const keys = [..."abcdefghijklmnop"];
+      const led = keys.filter((key) => api.leads(api.partitionOf(key)));
+      const isExcused = (keys) =>
+        excuses.explain(OVERLOADED, { node: nodes[1], keys }) !== undefined;
+      injector.inject({ atMs: 0, kind: "crash", node: 0, downMs: 60_000 });
+      await listExcused(100);
+      assertEquals([led.length > 0, led.length < keys.length], [true, true]);
+      assertEquals(keys.filter((key) => isExcused([key])), led);
+      assertEquals(isExcused(keys.filter((key) => !led.includes(key))), true);
+    },
+    {},
+    8,
+  ));
 
 Deno.test("a disturbance excuses only the errors that it can cause, until it has ended", () =>
   withExcuses(async ({ excuses, listExcused }) => {

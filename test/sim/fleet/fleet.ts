@@ -51,10 +51,10 @@ export class Fleet {
     this.#options = options;
     this.random = random.stream("fleet");
     this.trace = new Trace(record);
-    const { networkDelayMsMean: delayMsMean, splitChance, syncDelayMsMean } = options;
+    const { networkDelayMsMean: delayMsMean, splitChance, mergesWrites, syncDelayMsMean } = options;
     this.#host = {
       scheduler,
-      network: new SimNetwork(scheduler, random, { delayMsMean, splitChance }),
+      network: new SimNetwork(scheduler, random, { delayMsMean, splitChance, mergesWrites }),
       random,
       trace: this.trace,
       syncDelayMsMean,

@@ -25,7 +25,10 @@ export async function runLocks(schedule: SimSchedule, record: boolean): Promise<
   const { seed, options, faults } = schedule;
   const locks = options.locks!;
   const [scheduler, trace, random] = [new Scheduler(), new Trace(record), new SeededRandom(seed)];
-  const network = new SimNetwork(scheduler, random, { delayMsMean: options.networkDelayMsMean });
+  const network = new SimNetwork(scheduler, random, {
+    delayMsMean: options.networkDelayMsMean,
+    mergesWrites: options.mergesWrites,
+  });
   const fail = (invariant: string, message: string) => {
     invariants.pending ??= new Violation(invariant, message);
   };

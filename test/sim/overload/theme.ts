@@ -19,6 +19,8 @@ export interface OverloadOptions {
   readonly timeoutMs: number;
   /** The node that slows down or restarts. */
   readonly victim: number;
+  /** Whether the slow node must hand over. By default, service may also recover without that. */
+  readonly requiresHandover?: boolean;
 }
 
 export function overloadTheme(random: SeededRandom, drawn: SimOptions): Plot {

@@ -66,6 +66,7 @@ export class Stage {
       delayMsMin: 0.8 * options.networkDelayMsMean,
       delayMsMean: 0.2 * options.networkDelayMsMean,
       splitChance: 0,
+      mergesWrites: options.mergesWrites,
     });
     const onEnd = ({ name }: SimNode, why: string) => this.fail("no node ends itself", name + why);
     const { syncDelayMsMean, tokens, snapshotLogBytes } = options;

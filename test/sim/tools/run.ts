@@ -100,6 +100,7 @@ class ToolsRun {
     const network = this.#network = new SimNetwork(scheduler, random, {
       delayMsMean: options.networkDelayMsMean,
       splitChance: options.splitChance,
+      mergesWrites: options.mergesWrites,
     });
     const nodes = this.#nodes;
     this.#machine = new Machine({ scheduler, network, nodes, random: random.stream("machine") });

@@ -14,7 +14,7 @@ import {
   requireThat,
 } from "./burst.ts";
 
-const TTL_SECONDS = [2, 5, 15];
+const TTL_SECONDS = [2, 5, 20];
 /** The documented error of a deadline, beside a clock that is wrong or drifts. */
 const EARLY_MS_MAX = 100;
 /** Time by which a deadline may be late in addition to the difference between the clocks. */
@@ -53,7 +53,8 @@ export class DeadlineWorkload implements BurstWorkload {
   }
 
   async burst({ node, partition }: Aim): Promise<void> {
-    const { checks, clockOffsetMs, clockSkewMs, env: { random, sleep }, outages } = this.#host;
+    const { checks, clockOffsetMs, clockSkewMs, env: { random, sleep, waives }, outages } =
+      this.#host;
     const deadline = this.#name(random.pick(KINDS), partition);
     const { kind, key } = deadline;
     const ttlMs = 1000 * random.pick(TTL_SECONDS);
@@ -93,8 +94,22 @@ export class DeadlineWorkload implements BurstWorkload {
       if (findLimitMs() > latestMs + WAIT_MS_MAX) return;
       await sleep(findLimitMs() - Date.now() + 1);
     }
+    const isLate = async () => {
+      const sentMs = Date.now();
+      return await this.#hasPassed(deadline) === false && sentMs >= findLimitMs();
+    };
     const sentMs = Date.now();
-    check("late", await this.#hasPassed(deadline) === false && sentMs >= findLimitMs());
+    if (!await isLate()) return;
+    // A new leader serves the reads that have waited for it before it logs the time.
+    const request = { keys: [key], elapsedMs: Date.now() - sentMs };
+    if (!waives("the first read after a failover sees a deadline pass", request)) {
+      return check("late", true);
+    }
+    await sleep(LATE_MS_MAX);
+    check(
+      "late",
+      await isLate() && !waives("a deadline passes between two failovers", { keys: [key] }),
+    );
   }
 
   #name(kind: Deadline["kind"], partition: number): Deadline {
@@ -156,6 +171,9 @@ export class DeadlineWorkload implements BurstWorkload {
       body,
       keys: [key],
     });
-    return attempt.kind === "decided" ? attempt.response : undefined;
+    if (attempt.kind !== "decided") return undefined;
+    const { status, body: text } = attempt.response;
+    this.#host.env.note(`to ${node.name}`, `${method} ${path} of ${key} -> ${status} ${text}`);
+    return attempt.response;
   }
 }

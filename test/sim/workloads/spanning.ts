@@ -31,9 +31,10 @@ export class SpanningWorkload implements BurstWorkload {
     const { checks: { prober }, env, partitions } = this.#host;
     const { random, sleep } = env;
     const name = `spanning${this.#count++}`;
-    const chosen = new Set([partition, random.pick(partitions), random.pick(partitions)]);
-    const keys = [...chosen].map((one) => prober.findTag(one) + name);
     const wasDown = this.#listKnownDown();
+    const others = partitions.filter((one) => random.chance(wasDown.includes(one) ? 0.7 : 0.25));
+    const chosen = new Set([partition, random.pick(partitions), ...others]);
+    const keys = [...chosen].map((one) => prober.findTag(one) + name);
     await sleep(NOTICE_MS);
     using connection = await RedisConnection.open(env, node);
     if (connection === undefined) return;

@@ -4,9 +4,9 @@ import { assertEquals } from "@std/assert";
 import { runOverload } from "../../overload/run.ts";
 import { drawSchedule } from "../../schedule.ts";
 
-async function playSlowNode(seed, kind) {
+async function playSlowNode(seed, kind, requiresHandover = false) {
   const drawn = drawSchedule(seed, { theme: "overload" });
-  const overload = { ...drawn.options.overload, scene: "slow-node", kind };
+  const overload = { ...drawn.options.overload, scene: "slow-node", kind, requiresHandover };
   const schedule = { ...drawn, options: { ...drawn.options, overload } };
   assertEquals((await runOverload(schedule, false)).failure, undefined);
 }
@@ -32,7 +32,7 @@ const PUT_SEEDS = {
 };
 
 for (const [name, seed] of Object.entries(PUT_SEEDS)) {
-  Deno.test(name, () => playSlowNode(seed, "put"));
+  Deno.test(name, () => playSlowNode(seed, "put", /gives up|hands over/.test(name)));
 }
 
 Deno.test("a queue of transactions stalls no node when the only busy peer turns slow", async () => {

@@ -20,16 +20,26 @@ const CLUSTER_KINDS = [
 ] as const;
 const KINDS = [...MACHINE_KINDS, ...CLUSTER_KINDS];
 type Kind = typeof KINDS[number];
+/** The kinds that change which machines exist, and that no other theme lets overlap. */
+const LASTING_KINDS: readonly Kind[] = [
+  ...["destroy", "destroy", "destroy", "crash", "crash-loop", "break-disk", "isolate"] as const,
+  ...["blackout", "blackout", "readdress", "readdress", "reinstall", "join"] as const,
+];
 /** The fates of a machine when the power fails everywhere. */
 const BLACKOUT_KINDS: readonly Kind[] = ["power-cut", "destroy", "readdress", "reinstall"];
+/** The ways in which a new machine fails. */
+const EARLY_KINDS: readonly Kind[] = ["destroy", "crash", "crash-loop", "break-disk", "isolate"];
 /** The faults after which an autoscaling group starts another machine. */
 const LOSING_KINDS: readonly Fault["kind"][] = ["destroy", "crash-loop", "break-disk"];
 /** Time that a founder with a new disk needs to ask whether its cluster exists. */
-const INQUIRY_MS = 3000;
+const INQUIRY_MS = 300;
+/** Time in which the machines that start with the founders join. */
+const GROWTH_MS = 3000;
 
 export function drawEvents(random: SeededRandom, options: SimOptions) {
   const events = new Events(random, options);
-  for (let left = 2 + random.int(6); left > 0; left--) events.add();
+  for (let left = 3 + random.int(8); left > 0; left--) events.add();
+  events.addEarlyFailures();
   return events.finish();
 }
 
@@ -55,14 +65,16 @@ class Events {
     // Only a majority of correct clocks outvotes a wrong one.
     const outvotes = Math.min(this.#launchedCount, replication) >= 3 && !general!.bootOffsetMs;
     const all = KINDS.filter((kind) => outvotes || kind !== "wall-jump" && kind !== "clock-rate");
-    this.#kinds = Array.from({ length: random.pick([2, 3, 5, 12]) }, () => random.pick(all));
+    const drawKinds = (kinds: readonly Kind[], lengths: readonly number[]) =>
+      Array.from({ length: random.pick(lengths) }, () => random.pick(kinds));
+    this.#kinds = [...drawKinds(LASTING_KINDS, [1, 2, 2, 3]), ...drawKinds(all, [0, 1, 2, 8])];
     this.#successorChance = random.pick([0, 0.5, 1, 1]);
     this.#skewed = random.int(this.#launchedCount);
     for (let i = 0; i < readReplicas; i++) this.#startsMs.set(nodes + i, 0);
     for (let i = 0; i < this.#launchedCount; i++) this.#startsMs.set(i, 0);
     // A small cluster has often grown since its first start.
-    for (let i = this.#launchedCount; i < 3 && random.chance(0.7); i++) this.#launch(0);
-    if (this.#faults.length > 0) this.#nowMs = INQUIRY_MS;
+    for (let i = this.#launchedCount; i < 3 && random.chance(0.85); i++) this.#launch(0);
+    if (this.#faults.length > 0) this.#nowMs = GROWTH_MS;
     // The machines share a time server, so their clocks are corrected together.
     const correctedMs = general!.bootOffsetMs === 0 ? undefined : this.#drawMs();
     for (let node = 0; correctedMs !== undefined && node < nodes + readReplicas; node++) {
@@ -71,9 +83,9 @@ class Events {
   }
 
   /** Draws a time on one of the scales at which the product reacts. */
-  #drawMs(): number {
+  #drawMs(deadAftersMax = 1.5): number {
     const { deadAfterMs } = this.#options;
-    const bounds = [0, 300, 1500, deadAfterMs, 1.6 * deadAfterMs];
+    const bounds = [0, 300, 1500, deadAfterMs, deadAftersMax * deadAfterMs];
     const scale = this.#random.int(bounds.length - 1);
     return Math.round(this.#random.between(bounds[scale], bounds[scale + 1]));
   }
@@ -85,7 +97,7 @@ class Events {
     const running = [...this.#startsMs].filter(([, ms]) => ms <= atMs).map(([node]) => node);
     const kind = random.pick(this.#kinds);
     if (kind === "join" || running.length === 0) return this.#launch(atMs);
-    const awaitsMove = random.chance(0.25);
+    const awaitsMove = random.chance(0.3);
     const fates = kind === "blackout"
       ? running.map((node) => [node, this.#drawBlackoutFate()] as const)
       : this.#drawVictims(running, kind).map((node) => [node, kind] as const);
@@ -97,6 +109,18 @@ class Events {
         this.#launch(atMs + this.#drawMs());
       }
     }
+  }
+
+  /** Lets some new machines fail soon after their start, whatever else happens meanwhile. */
+  addEarlyFailures(): void {
+    const [random, endMs] = [this.#random, this.#nowMs];
+    const chance = random.pick([0, 0.5, 0.8]);
+    for (const fault of [...this.#faults]) {
+      if (fault.kind !== "join" || fault.atMs === 0 || !random.chance(chance)) continue;
+      this.#nowMs = fault.atMs + Math.round(random.between(0.05, 0.8) * this.#options.deadAfterMs);
+      this.#faults.push(this.#draw(random.pick(EARLY_KINDS), fault.node, []));
+    }
+    this.#nowMs = endMs;
   }
 
   #drawBlackoutFate(): Kind {
@@ -112,7 +136,7 @@ class Events {
     const isNew = newest >= nodes - spares && newest < nodes;
     const first = isNew && random.chance(0.5) ? newest : random.pick(running);
     if (!(MACHINE_KINDS as readonly Kind[]).includes(kind)) return [first];
-    if (random.chance(0.7) || running.length < 3) {
+    if (random.chance(0.6) || running.length < 3) {
       const isLeader = random.chance(0.3) && kind !== "rot" && kind !== "drain";
       return [isLeader ? { leaderOf: random.int(partitions + 1) } : first];
     }
@@ -129,7 +153,7 @@ class Events {
   }
 
   #draw(kind: Kind, node: Target, running: readonly number[]): Fault {
-    const [random, atMs, durationMs] = [this.#random, this.#nowMs, 20 + this.#drawMs()];
+    const [random, atMs, durationMs] = [this.#random, this.#nowMs, 20 + this.#drawMs(3)];
     const { nodes, partitions } = this.#options;
     const downMs = durationMs;
     switch (kind) {
@@ -184,9 +208,12 @@ class Events {
     const faults = this.#faults.map((fault): Fault => {
       if (fault.kind !== "reinstall") return fault;
       // If another fault interrupts its inquiry, a founder cannot know that its cluster exists.
+      const findLatestMs = ({ atMs, awaitsMove }: Fault) =>
+        atMs + (awaitsMove ? this.#options.deadAfterMs : 0) + INQUIRY_MS;
       const isUndisturbed = this.#faults.every((other) =>
-        other === fault || other.kind === "join" || !other.awaitsMove && !fault.awaitsMove &&
-          (other.atMs <= fault.atMs || other.atMs > fault.atMs + fault.downMs + INQUIRY_MS)
+        other === fault || other.kind === "join" ||
+        findLatestMs(other) < fault.atMs + fault.downMs ||
+        other.atMs > findLatestMs(fault) + fault.downMs
       );
       return { ...fault, keepsFlags: isUndisturbed };
     });

@@ -6,6 +6,7 @@
 
 import { META_PARTITION } from "../../../../src/base/ids.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
+import { MemberCheck } from "../../checks/members.ts";
 import { replicasOf } from "../../cluster_state.ts";
 import type { Fault } from "../../faults.ts";
 import { executeGuarded } from "../../guard.ts";
@@ -24,6 +25,7 @@ const DRAIN_MS_MAX = 90_000;
 /** Longest time by which a fault follows the bursts that it is meant to interrupt. */
 const INTERRUPT_MS_MAX = 60;
 const MOVE_POLL_MS = 20;
+const MEMBER_POLL_MS = 100;
 /** Maximum number of bursts before a fault, and after it. */
 const BURSTS_MAX = 3;
 
@@ -72,6 +74,7 @@ class Play {
     const { checks, clocks, excuses, injector, random, scheduler } = this.#stage;
     const { faults, options } = this.#schedule;
     await this.#boot();
+    this.#watchMembers(new MemberCheck(this.#stage.nodes));
     excuses.isUnderLoad = true;
     clocks?.start();
     this.#spawn(() => this.#trickle(random.stream("trickle")));
@@ -118,6 +121,13 @@ class Play {
       if (error instanceof Violation) this.fail(error.invariant, error.detail);
       else this.fail("answers make sense", `${error?.stack ?? error}`);
     }).finally(() => this.#busy--);
+  }
+
+  /** Checks the members for as long as the run lasts. */
+  #watchMembers(members: MemberCheck): void {
+    const expelled = members.findExpelled();
+    if (expelled !== undefined) this.fail("no member is expelled", expelled);
+    this.#stage.scheduler.schedule(MEMBER_POLL_MS, () => this.#watchMembers(members));
   }
 
   /** Starts bursts at random times, and asks for the cluster's tolerance. */

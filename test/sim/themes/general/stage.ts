@@ -53,8 +53,8 @@ export class Stage implements BurstHost {
     const random = this.random = new SeededRandom(seed);
     const trace = this.trace = new Trace(record);
     const recorder = this.recorder = record ? new Recorder(scheduler) : undefined;
-    const { networkDelayMsMean: delayMsMean, splitChance, syncDelayMsMean } = options;
-    const network = new SimNetwork(scheduler, random, { delayMsMean, splitChance });
+    const { networkDelayMsMean: delayMsMean, splitChance, mergesWrites, syncDelayMsMean } = options;
+    const network = new SimNetwork(scheduler, random, { delayMsMean, splitChance, mergesWrites });
     if (recorder !== undefined) {
       // The recorder decodes only the peer protocol.
       network.onSend = (link, forward, bytes) =>

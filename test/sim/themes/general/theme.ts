@@ -41,7 +41,7 @@ const MiB = 1024 * 1024;
 
 export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
   const shape = random.stream("topology");
-  const founders = shape.pick([1, 2, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 6, 7]);
+  const founders = shape.pick([1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 6, 7]);
   const readReplicas = shape.chance(0.15) ? 1 : 0;
   const zones = shape.pick([0, 0, 0, 2, 3]);
   const redisShare = shape.pick([1, 1, 0.5]);
@@ -75,8 +75,8 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
     nodes: founders + SPARES,
     spares: SPARES,
     readReplicas,
-    partitions: shape.pick([1, 2, 3, 4, 6, 8]),
-    replication: shape.pick([1, 3, 3, 3, 3, 3, 3, 5, 5]),
+    partitions: shape.pick([1, 2, 4, 6, 8, 12]),
+    replication: shape.pick([1, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5]),
     deadAfterMs: shape.pick([2000, 4000, 8000]),
     networkDelayMsMean: shape.pick([0.2, 1, 3]),
     splitChance: shape.pick([0, 0, 0.05]),

@@ -26,6 +26,8 @@ The failing schedule must then pass on unmutated code, and is stored in test/mut
                     [number of cores, limited by memory]
   --fresh           ignore the stored kills, and also try the mutants with a dedicated test
   --stored          try only the stored kills, to find those that have decayed
+  --random          try only seeds of the default mix and store nothing, to find the mutants that
+                    only their stored kill or their theme still kills
   --schedule FILE   try this schedule instead of the stored kill, to keep a bug that a seed found
   --no-shrink       store the failing schedule as it is, which other seeds kill with more often
   --list            list the mutants, the properties they break and their origin
@@ -46,6 +48,7 @@ interface Options {
   readonly minutes: number;
   readonly jobs: number;
   readonly fresh: boolean;
+  readonly random: boolean;
   readonly schedule: SimSchedule | undefined;
   readonly shrinks: boolean;
 }
@@ -59,6 +62,7 @@ function readOptions(): Options | undefined {
       minutes: { type: "string", default: "3" },
       jobs: { type: "string", default: `${defaultJobs()}` },
       fresh: { type: "boolean", default: false },
+      random: { type: "boolean", default: false },
       stored: { type: "boolean", default: false },
       schedule: { type: "string" },
       "no-shrink": { type: "boolean", default: false },
@@ -70,7 +74,9 @@ function readOptions(): Options | undefined {
     console.log(HELP);
     return undefined;
   }
-  const mutants = values.only?.map(findMutant) ?? MUTANTS;
+  const kills = readKills();
+  const mutants = values.only?.map(findMutant) ??
+    MUTANTS.filter(({ name }) => !values.random || name in kills);
   if (values.list) {
     for (const { name, breaks, seenIn } of mutants) {
       console.log(`${name.padEnd(NAME_WIDTH)}  ${breaks}${seenIn ? ` (${seenIn})` : ""}`);
@@ -87,14 +93,16 @@ function readOptions(): Options | undefined {
     seeds: values.stored ? 0 : Math.ceil(positive("seeds", values.seeds)),
     minutes: positive("minutes", values.minutes),
     jobs: Math.ceil(positive("jobs", values.jobs)),
-    fresh: values.fresh,
+    fresh: values.fresh || values.random,
+    random: values.random,
     schedule: values.schedule && JSON.parse(Deno.readTextFileSync(values.schedule)),
-    shrinks: !values["no-shrink"],
+    shrinks: !values["no-shrink"] && !values.random,
   };
 }
 
 interface Verdict {
   readonly kind: "killed" | "survived" | "alarm" | "skipped";
+  readonly name: string;
   /** The mutant's line in the report. */
   readonly line: string;
 }
@@ -104,10 +112,14 @@ async function tryMutant(
   mutant: Mutant,
   tree: MutatedCheckout,
   unmutated: RunProcess,
-  { seeds, minutes, fresh, schedule, shrinks }: Options,
+  { seeds, minutes, fresh, random, schedule, shrinks }: Options,
 ): Promise<Verdict> {
   const verdict = (kind: Verdict["kind"], word: string, rest: string): Verdict => {
-    return { kind, line: `${word.padEnd(8)}  ${mutant.name.padEnd(NAME_WIDTH)}  ${rest}` };
+    return {
+      kind,
+      name: mutant.name,
+      line: `${word.padEnd(8)}  ${mutant.name.padEnd(NAME_WIDTH)}  ${rest}`,
+    };
   };
   if (hasOwnTest(mutant) && !fresh && readKills()[mutant.name] === undefined) {
     return verdict("skipped", "NEEDS", `a dedicated test: ${mutant.recipe}`);
@@ -116,7 +128,7 @@ async function tryMutant(
   const known = fresh || schedule ? undefined : readKills()[mutant.name];
   const schedules = [schedule ?? known?.schedule].filter((first) => first !== undefined);
   const shrinkRuns = shrinks ? SHRINK_RUNS_MAX : 0;
-  const { theme } = mutant;
+  const theme = random ? undefined : mutant.theme;
   const attempt = { schedules, seeds, theme, minutes, shrinkRuns };
   const outcome = await runAttempt(tree.folder, attempt, interrupt.signal);
   switch (outcome.kind) {
@@ -130,7 +142,7 @@ async function tryMutant(
       // A kill by the stored schedule does not measure difficulty, so keep the old seed count.
       const isKnown = known !== undefined && kill.seeds === 1;
       const stored = isKnown ? { ...kill, seeds: known.seeds, seed: known.seed } : kill;
-      storeKill(mutant.name, stored);
+      if (!random) storeKill(mutant.name, stored);
       const size = `${kill.events} events, ${kill.simulatedMs} ms`;
       const words = `${kill.by}; ${stored.seeds} seeds; seed ${stored.seed}; ${size}`;
       return verdict("killed", "killed", words);
@@ -148,6 +160,7 @@ async function main(): Promise<boolean> {
   const options = readOptions();
   if (options === undefined) return true;
   const counts = { killed: 0, survived: 0, alarm: 0, skipped: 0 };
+  const survivors: string[] = [];
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     Deno.addSignalListener(signal, () => interrupt.abort());
   }
@@ -163,6 +176,7 @@ async function main(): Promise<boolean> {
     for (let verdict = await pool.next(); verdict !== undefined; verdict = await pool.next()) {
       console.log(verdict.line);
       counts[verdict.kind]++;
+      if (verdict.kind === "survived") survivors.push(verdict.name);
     }
   } finally {
     for (const tree of trees) tree.remove();
@@ -171,6 +185,7 @@ async function main(): Promise<boolean> {
   const { killed, survived, alarm } = counts;
   const tried = killed + survived + alarm;
   console.log(`${killed} of ${tried} killed; ${alarm} false alarms`);
+  if (survivors.length > 0) console.log(`not killed: ${survivors.join(", ")}`);
   return killed === tried;
 }
 

@@ -10,11 +10,11 @@ import { selectTurn } from "./rotation.ts";
 const ROOT = new URL("../../", import.meta.url);
 const TIMEOUT_MS = 300_000;
 /**
- * Output of a test that failed on an assertion, an out-of-range read or a rejected request, and not
- * because it could not run.
+ * Output of a test that failed on an assertion, an out-of-range read, a rejected request or a
+ * simulated deadline, and not because it could not run.
  */
 const KILL =
-  / FAILED \([^]*(?:AssertionError|Property failed|RangeError|PontoonError|ServerError|OverBudget)/;
+  / FAILED \([^]*(?:AssertionError|Property failed|RangeError|PontoonError|ServerError|OverBudget|not within)/;
 const OWN = MUTANTS.filter(hasOwnTest);
 const TURN_SIZE = 20;
 

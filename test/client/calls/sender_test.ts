@@ -53,6 +53,13 @@ Deno.test("the node's timeout ends before the client's, also on the last attempt
   }
 });
 
+Deno.test("an attempt that waits for a reservation leaves time for a retry", () => {
+  const { send, deadlines } = setUp({ attemptTimeoutMs: 500 });
+  send({ waitMs: 5000, leavesRetry: true }, { deadlineMs: 4000 });
+  const [{ atMs }] = deadlines.pending;
+  assert(atMs > 500 && atMs <= 4000 - 500, `the attempt ends after ${atMs} ms`);
+});
+
 Deno.test("a separate request has only the headers that apply to it", () => {
   const { send, requests, session } = setUp();
   send();

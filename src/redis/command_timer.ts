@@ -66,8 +66,9 @@ export class CommandTimer {
       this.#started = [];
       this.#repliedCount = 0;
     }
-    if (name === undefined) return;
     const { clock, stats, slowLog } = this.#deps;
+    if (reply instanceof ErrorReply) stats.countError(reply.text);
+    if (name === undefined) return;
     const counts = stats.forCommand(name);
     if (state === "rejected") return void counts.rejectedCalls++;
     counts.calls++;

@@ -5,8 +5,10 @@
 // the command may have been applied, or may still be.
 
 import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
+import { META_PARTITION } from "../base/ids.ts";
 import { REDIS_REQUEST_SIZE_BYTES_MAX } from "../base/limits.ts";
-import type { Failure } from "../node/service.ts";
+import { featureLevelError } from "../node/api/errors.ts";
+import type { Failure, NodeService } from "../node/service.ts";
 import type { OperationError } from "../store/types.ts";
 import { CommandError } from "../redis_data/command_error.ts";
 import { ErrorReply } from "../redis_data/resp/reply.ts";
@@ -36,6 +38,16 @@ export function requestTooLong(valueSizeBytesMax: number): CommandError {
     `ERR the request is too long: the limit is ${REDIS_REQUEST_SIZE_BYTES_MAX} bytes, ` +
       `and ${valueSizeBytesMax} bytes for a value (--value-size-max)`,
   );
+}
+
+/** Throws `CommandError` if a command needs a feature level that the cluster does not have. */
+export function checkLevel(
+  needed: number | undefined,
+  service: Pick<NodeService, "levelOf">,
+): void {
+  if (needed === undefined) return;
+  const level = service.levelOf(META_PARTITION);
+  if (level < needed) throw new CommandError(failureReply(featureLevelError(needed, level)).text);
 }
 
 export function syntaxError(): CommandError {

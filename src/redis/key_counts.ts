@@ -9,6 +9,7 @@ import { pageAfter, type PageQuery } from "../store/mod.ts";
 import {
   DATABASES,
   type KeyRange,
+  LIBRARIES_RANGE,
   PREFIXED_DATABASES_RANGE,
   rangesOfDatabase,
 } from "../redis_data/databases.ts";
@@ -26,7 +27,7 @@ export class KeyCounts {
   readonly #service: Pick<NodeService, "cluster" | "dataPartitions" | "scanPage" | "stats">;
   readonly #clock: Clock;
   readonly #options: RequestOptions;
-  /** Counts of databases 1 to 15, for each partition that has such keys. */
+  /** Counts of databases 1 to 15 and then of libraries, for each partition that has such keys. */
   #others = new Map<PartitionId, readonly KeyCount[]>();
   #countedMs = -Infinity;
   #counting: Promise<void> | undefined;
@@ -52,7 +53,9 @@ export class KeyCounts {
       counts[0].expiring += expiringKeys;
       for (const count of this.#others.get(partition) ?? []) add(0, count, -1);
     }
-    for (const others of this.#others.values()) others.forEach((count, i) => add(i + 1, count));
+    for (const others of this.#others.values()) {
+      others.slice(0, DATABASES - 1).forEach((count, i) => add(i + 1, count));
+    }
     counts[0].expiring = Math.max(0, Math.min(counts[0].expiring, counts[0].keys));
     return counts;
   }
@@ -80,6 +83,7 @@ export class KeyCounts {
         const [range] = rangesOfDatabase(database);
         counts.push(await this.#countIn(partition, range, Infinity));
       }
+      counts.push(await this.#countIn(partition, LIBRARIES_RANGE, Infinity));
       others.set(partition, counts);
     }
     this.#others = others;

@@ -3,8 +3,16 @@
 /** Minimum interval over which rates are averaged. */
 const RATE_OVER_MS = 1000;
 
+/** The codes that are counted apart from ERR. A script's own code might be another token's data. */
+const ERROR_CODES =
+  ("BUSYGROUP BUSYKEY CLUSTERDOWN CROSSSLOT EXECABORT MISCONF MOVED NOAUTH NOGROUP " +
+    "NOPERM NOPROTO NOSCRIPT NOTBUSY OOM TRYAGAIN UNBLOCKED UNKNOWN WRONGPASS WRONGTYPE").split(
+      " ",
+    );
+
 const NOTHING = {
   connections: 0,
+  rejectedConnections: 0,
   commands: 0,
   readBytes: 0,
   writtenBytes: 0,
@@ -26,6 +34,8 @@ interface CommandCounts {
 export class RedisStats {
   /** Statistics of the commands that have been received, by name. */
   readonly commands = new Map<string, CommandCounts>();
+  /** Numbers of error replies, by their code. */
+  readonly errors = new Map<string, number>();
   /** Numbers of expired and evicted keys at the last reset. */
   removedBefore = { expired: 0, evicted: 0 };
   /** Highest memory usage that INFO has observed. */
@@ -51,6 +61,11 @@ export class RedisStats {
     return counts;
   }
 
+  countError(text: string): void {
+    const code = ERROR_CODES.find((known) => text.startsWith(`${known} `)) ?? "ERR";
+    this.errors.set(code, (this.errors.get(code) ?? 0) + 1);
+  }
+
   /**
    * Returns the rates since the last sample, or the previous rates if that sample is too recent.
    */
@@ -69,6 +84,7 @@ export class RedisStats {
   /** Resets the counters. */
   reset(nowMs: number, removed: RedisStats["removedBefore"]): void {
     this.commands.clear();
+    this.errors.clear();
     this.removedBefore = removed;
     this.#counts = { ...NOTHING };
     this.#before = { atMs: nowMs, counts: NOTHING };

@@ -28,6 +28,8 @@ const WITHOUT_DATA = `
   command; command count; command info get; command docs get; command getkeys get x; command list;
   cluster slots; cluster shards; cluster nodes; cluster info; cluster myid; cluster keyslot x;
   readonly; readwrite; asking; multi; exec; discard; unwatch; function list; function flush;
+  function load x; function restore x; function delete x; function dump; function stats;
+  function kill; fcall f 0; fcall_ro f 0; module list; acl whoami; memory stats;
   script load return; script exists x; script flush; script kill; script debug no; unsubscribe;
   punsubscribe; sunsubscribe; sentinel get-master-addr-by-name x; sentinel masters;
   sentinel master x; sentinel sentinels x; sentinel replicas x; sentinel slaves x;
@@ -56,6 +58,14 @@ const WITH_KEYS = `
   rename v/str own/x; renamenx v/str own/x; copy v/str own/x; copy v/str own/x db 3;
   memory usage v/str; object encoding v/str; object refcount v/str; object idletime v/str;
   object freq v/str; bitfield v/str set u8 0 1; bitfield_ro v/str get u8 0;
+  set v/str x ifne y get; delex v/str; delex v/str ifne x; msetex 2 own/x x v/str x; dump v/str;
+  dump v/hash; restore v/str 0 $PAYLOAD replace; hgetdel v/hash fields 1 f; hscan v/hash 0 novalues;
+  zrank v/zset m withscore;
+
+  geoadd v/zset 1 1 x; geopos v/zset m; geohash v/zset m; geodist v/zset m m;
+  geosearch v/zset frommember m byradius 9 km; geosearchstore own/x v/zset frommember m bybox 9 9 km;
+  georadius v/zset -180 -85 99 km; georadius own/x 0 0 1 m store v/zset; georadius_ro v/zset -180 -85 99 km;
+  georadiusbymember v/zset m 9 km storedist own/x; georadiusbymember_ro v/zset m 9 km;
 
   hset v/hash f x; hmset v/hash f x; hsetnx v/hash g x; hget v/hash f; hmget v/hash f;
   hgetall v/hash; hkeys v/hash; hvals v/hash; hlen v/hash; hexists v/hash f; hstrlen v/hash f;

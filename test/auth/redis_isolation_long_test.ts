@@ -6,6 +6,7 @@ import { hashSlot } from "../../src/base/slot.ts";
 import "../../src/redis/mod.ts";
 import type { CommandTable } from "../../src/redis/commands/command.ts";
 import { COMMAND_TABLE } from "../../src/redis/commands/table.ts";
+import { PayloadWriter } from "../../src/redis/dump_payload.ts";
 import { replies } from "../redis/client.ts";
 import { GuardedNode, RW } from "./harness.ts";
 import { CASES, SCRIPT, SEED } from "./redis_cases.ts";
@@ -16,6 +17,15 @@ const TOKENS = {
   writer: { roles: ["write"] },
   admin: { roles: ["admin"] },
 };
+/** A payload of DUMP, escaped for an inline request. */
+const PAYLOAD = (() => {
+  const writer = new PayloadWriter("value");
+  writer.add({ contentType: "application/octet-stream", value: "x" });
+  return writer.finish().replace(
+    /[^]/g,
+    (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`,
+  );
+})();
 const ALL_CASES = Object.values(CASES).flat();
 
 /** The ways in which a client can execute a command. */
@@ -52,6 +62,7 @@ async function openWorld({ isEmpty = false } = {}) {
     const client = await node.client(token);
     const sha = request.includes("$SHA") ? await client.call("script", "load", SCRIPT) : "";
     const args = request.replace("$VICTIM", id).replace("$SHA", String(sha))
+      .replace("$PAYLOAD", PAYLOAD)
       .replace("$SLOT", String(hashSlot("{str}"))).split(" ");
     // Subscription commands send pushes instead of replies, so a marker ends the replies.
     const requests = [...CONTEXTS[context](args), ...request === "multi" ? [["discard"]] : [], [

@@ -50,6 +50,7 @@ import { SimDisk } from "../sim/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { SnapshotRig } from "../snapshot/rig.ts";
 import { Ended, WalRig } from "../wal/rig.ts";
+import { dumpSurface } from "./dump_surface.ts";
 import { httpSurface } from "./http_surface.ts";
 import { FrameType, type Recording } from "./recording.ts";
 import type { Surface } from "./surface.ts";
@@ -137,6 +138,7 @@ export function surfacesOf(recording: Recording): Surface[] {
     httpSurface(),
     redisRequests(),
     redisReplies(),
+    dumpSurface(),
   ];
 }
 

@@ -31,6 +31,8 @@ export const FIXTURES: Readonly<Record<string, (sizes: Sizes) => Step[]>> = {
   hash: collection("hash"),
   set: collection("set"),
   zset: collection("zset"),
+  places: collection("places"),
+  library: () => [[STALL_FIXTURES.library.load, 1]],
   list: collection("list"),
   stream: ({ members, consumers }) => [
     [STALL_FIXTURES.ids.load, members],

@@ -17,7 +17,8 @@ type Allowances = Readonly<Record<Axis, readonly RegExp[]>>;
 const INHERENT: Allowances = {
   keys: [/^(?:keys|flushall|flushdb) /, /^(?:GET|DELETE) \/keys\?/, /\/hash$|\/copy$/],
   members: [
-    /^(?:hgetall|hkeys|hvals|smembers|copy|del|flushall|flushdb) |SMEMBERS @set/,
+    /^(?:hgetall|hkeys|hvals|smembers|copy|dump|del|flushall|flushdb) |SMEMBERS @set|\$copier/,
+    /^geosearch .*WITHDIST/,
     /^(?:lindex|lset|linsert|lrem|lpos|sort|sort_ro) @(?:list|set)|^ltrim @list 1 1/,
     /^[sz](?:union|diff)\w* .*@z?set|^[sz]inter\w* .*@z?set @z?set/,
     /^z\w*rangebylex |^x(?:add|trim) @stream MAXLEN|^xgroup destroy/,
@@ -25,6 +26,7 @@ const INHERENT: Allowances = {
   ],
   consumers: [
     /^xinfo (?:consumers|groups|stream .*FULL)|^xgroup destroy|^xpending @stream \w+$/,
+    /^dump @stream|\$copier 2 @stream/,
     /^GET \/key\/%40stream|gets of a structure|^GET \/keys\?limit/,
   ],
   listeners: [/^client (?:list|kill)|^pubsub (?:shard)?channels/],

@@ -40,7 +40,7 @@ const MERELY_LARGE = /\$huge|^eval\S* \$|^PSUBSCRIBE|nesting|1 MiB|large reads/;
 function shrinkTemplate(template: string): string {
   const requests = [...new Set(template.split(" ; "))].join(" ; ");
   return requests.replace(/(?<=@)\w+/g, findStandIn).replace(" 8000000 ", " 8 ")
-    .replace("$digits", "1").replace("$source", "return").replace(/\$\w+/g, "m1");
+    .replace("$digits", "1").replace("$source", "return").replace(/\$(?!library|copier)\w+/g, "m1");
 }
 
 function shrinkRequest(method: string, input: HttpInput): Input {

@@ -44,6 +44,11 @@ const TEXTS: Readonly<Record<string, string>> = {
   scans: "for _,k in ipairs(redis.call('keys','k1*')) do redis.call('exists',k) end",
   giant: "local s,t=('x'):rep(1e6),{} for i=1,2000 do t[i]=s end return t",
   source: "local a=1 " + "a=a+1 ".repeat(MiB),
+  library: "#!lua name=l\nfor i=1,200 do redis.register_function('f'..i,function() end) end " +
+    "redis.register_function{function_name='size',flags={'no-writes'}," +
+    "callback=function(keys) return redis.call('zcard',keys[1]) end}",
+  endless: "#!lua name=e\nwhile true do end",
+  copier: "return redis.call('restore',KEYS[2],0,redis.call('dump',KEYS[1]),'replace')",
 };
 
 /** Data that inputs refer to. It is loaded on first use, and again after a command has shrunk it. */
@@ -75,6 +80,8 @@ export const FIXTURES: Readonly<Record<string, Fixture>> = {
   hash: members("HSET @ [ m% v% ]"),
   set: members("SADD @ [ m% ]"),
   zset: members("ZADD @ [ %.5 m% ]", 100_000, 5000),
+  places: members("GEOADD @ [ 1.% 2.% m% ]", 100_000, 5000),
+  library: single("FUNCTION LOAD REPLACE $library ; ZADD @ 1 m"),
   list: members("RPUSH @ [ % ]"),
   ones: members("RPUSH @ [ 0 1 ]", 500_000),
   fat: members("RPUSH @ [ $half ]", 140, 4),
@@ -109,6 +116,7 @@ const CONSTANT = (
   "discard,unwatch,function list,function flush,script flush,script kill,script debug no," +
   "sentinel get-master-addr-by-name x,sentinel masters,sentinel master x,sentinel sentinels x," +
   "sentinel replicas x,sentinel slaves x,sentinel ckquorum x,sentinel myid," +
+  "function dump,function stats,function kill,function delete x,module list,acl whoami,memory stats," +
   "pubsub numpat,evalsha x 0,evalsha_ro x 0"
 ).split(",");
 
@@ -147,6 +155,24 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   "setex psetex": ["x 100000 $noise"],
   "mget": ["[ k% ]", "[ @zeros ]", "[ @noise ]"],
   "mset msetnx": ["[ n% v ]", "[ b% $half ]"],
+  "msetex": ["# [ n% v ] EX 1000"],
+  "delex": ["@noise IFEQ $large"],
+  "dump": ["@noise", "@zset", "@stream"],
+  "restore": ["out 0 $large REPLACE"],
+  "hgetdel": ["@hash FIELDS # [ m% ]"],
+  "geoadd": ["out [ 1.% 2.% m% ]", "@places [ 1.% 2.% m% ]"],
+  "geopos geohash": ["@places [ m% ]"],
+  "geodist": ["@places m1 m2"],
+  "geosearch": [
+    "@places FROMLONLAT 1.5 2.5 BYRADIUS 900 km COUNT # WITHCOORD WITHDIST",
+    "@places FROMLONLAT 1.5 2.5 BYBOX 900 900 km COUNT # ANY",
+  ],
+  "geosearchstore": ["out @places FROMLONLAT 1.5 2.5 BYRADIUS 900 km COUNT # ANY"],
+  "georadius georadius_ro": ["@places 1.5 2.5 900 km COUNT # ANY"],
+  "georadiusbymember georadiusbymember_ro": ["@places m1 0 m"],
+  "fcall fcall_ro": ["size 1 @library"],
+  "function|load": ["REPLACE $library", "$endless"],
+  "function|restore": ["$large"],
   "getrange substr": ["@zeros 0 -1"],
   "append": ["@number $large"],
   "setrange": ["@zeros 1 $large"],
@@ -274,6 +300,7 @@ const PIPELINES: Readonly<Record<string, readonly string[]>> = {
     "SADD out % ; TYPE out",
     "COMMAND",
   ].map((request) => `MULTI ; ( ${request} ) ; EXEC`),
+  restore: ["EVAL $copier 2 @zset out", "EVAL $copier 2 @stream out", "EVAL $copier 2 @noise out"],
   publish: ["PSUBSCRIBE [ *%a$a4k* ] ; HELLO 3 ; PUBLISH $a4k x"],
 };
 

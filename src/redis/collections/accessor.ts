@@ -8,7 +8,7 @@ import {
   storedLength,
   type StoredValue,
 } from "../../store/mod.ts";
-import type { Key, RecordView } from "../../store/types.ts";
+import type { Key, RecordView, TxnOperation } from "../../store/types.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { NO_LOCAL_REPLICA, WRONG_TYPE } from "../errors.ts";
 import {
@@ -63,8 +63,10 @@ export interface CollectionAccessor {
   changed(key: Key): void;
   /** Gives an existing key a new revision, although its value is unchanged. */
   touch(key: Key): void;
-  /** Replaces the key's value and clears its TTL. */
-  replace<K extends Kind>(key: Key, kind: K, collection: CollectionKinds[K]): void;
+  /** Replaces the key's value. Its TTL is cleared, unless `expiry` keeps it. */
+  replace<K extends Kind>(key: Key, kind: K, collection: CollectionKinds[K], expiry?: "keep"): void;
+  /** Executes store operations. */
+  operate(operations: readonly TxnOperation[]): unknown;
 }
 
 export function valueTypeOf(record: RecordView | undefined): ValueType | undefined {

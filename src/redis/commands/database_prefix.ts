@@ -51,21 +51,22 @@ function checkNames(command: Command, words: readonly string[]): void {
   );
 }
 
+function moveOperation(original: TxnOperation, there: (key: Key) => Key): TxnOperation {
+  if (!("key" in original)) return original;
+  const key = there(original.key);
+  return original.kind === "move"
+    ? { ...original, key, from: there(original.from) }
+    : { ...original, key };
+}
+
 function withKeyPrefix(command: Command, database: number): Command {
   const prefix = prefixOfDatabase(database);
   const there = (key: Key): Key => prefix + key;
   const back = (key: Key): Key => key.slice(prefix.length);
 
-  const operation = (original: TxnOperation): TxnOperation => {
-    if (!("key" in original)) return original;
-    const key = there(original.key);
-    return original.kind === "move"
-      ? { ...original, key, from: there(original.from) }
-      : { ...original, key };
-  };
   const work = (plan: OperationPlan): OperationPlan => ({
     ...plan,
-    operations: plan.operations.map(operation),
+    operations: plan.operations.map((operation) => moveOperation(operation, there)),
   });
   const edit = ({ keys, isBulk, run }: CollectionAccess): CollectionAccess => ({
     isBulk,
@@ -128,6 +129,8 @@ function prefixAccessor(
     openString: (key) => collections.openString(there(key)),
     changed: (key) => collections.changed(there(key)),
     touch: (key) => collections.touch(there(key)),
-    replace: (key, kind, collection) => collections.replace(there(key), kind, collection),
+    replace: (key, ...rest) => collections.replace(there(key), ...rest),
+    operate: (operations) =>
+      collections.operate(operations.map((one) => moveOperation(one, there))),
   };
 }

@@ -24,7 +24,7 @@ const CATEGORY_NAMES: Partial<Record<Command["group"], string | null>> = {
  */
 const CATEGORIES: ReadonlyMap<string, readonly string[]> = new Map(
   Object.entries({
-    "admin dangerous slow": "config|get",
+    "admin dangerous slow": "config|get module|list",
     "admin dangerous fast": "lastsave role",
     "admin dangerous connection slow": "client|no-evict",
     "connection fast": "asking readonly readwrite",
@@ -36,12 +36,11 @@ const CATEGORIES: ReadonlyMap<string, readonly string[]> = new Map(
     "read keyspace fast": "dbsize",
     "read keyspace dangerous slow": "keys",
     "read set sortedset list dangerous slow": "sort_ro",
-    "scripting slow": "eval_ro evalsha_ro function|help script|help",
+    "scripting slow": "eval_ro evalsha_ro fcall_ro function|help script|help",
     "slow": "cluster|countkeysinslot cluster|getkeysinslot",
     "stream slow": "xgroup|help xinfo|help",
     "transaction slow": "exec",
-    "write keyspace dangerous slow": "flushall flushdb",
-    "write scripting slow": "function|flush",
+    "write keyspace dangerous slow": "flushall flushdb restore",
     "write set sortedset list dangerous slow": "sort",
     "write sortedset blocking fast": "bzpopmax bzpopmin",
   }).flatMap(([categories, names]) =>

@@ -85,6 +85,7 @@ export function asPlainReads(edit: CollectionAccess, cache: DecodedCache): Opera
         changed: unchangeable,
         touch: unchangeable,
         replace: unchangeable,
+        operate: unchangeable,
       };
       return finish(run(collections, timeMs));
     },

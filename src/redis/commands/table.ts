@@ -11,7 +11,9 @@ import { extractKeys } from "./command_info.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { LCS_COMMANDS } from "./lcs.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
+import { DUMP_COMMANDS } from "./dump.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
+import { FUNCTION_COMMANDS } from "./functions.ts";
 import { HYPERLOGLOG_COMMANDS } from "./hyperloglog.ts";
 import { INTROSPECTION_COMMANDS } from "./introspection.ts";
 import { KEY_COMMANDS } from "./keys.ts";
@@ -52,11 +54,13 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...NUMBER_COMMANDS,
     ...EXPIRY_COMMANDS,
     ...KEY_COMMANDS,
+    ...DUMP_COMMANDS,
     ...COLLECTION_COMMANDS,
     ...OBJECT_COMMANDS,
     ...KEYSPACE_COMMANDS,
     ...TRANSACTION_COMMANDS,
     ...SCRIPTING_COMMANDS,
+    ...FUNCTION_COMMANDS,
     ...PUBSUB_COMMANDS,
   ].map((command) => [command.name, command]),
 );

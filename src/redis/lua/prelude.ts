@@ -2,6 +2,7 @@
 // global variables. It runs once per Lua state, before any script.
 
 import { REDIS_VERSION } from "../version.ts";
+import { LIBRARY_PRELUDE } from "./library_prelude.ts";
 
 const VERSION_NUMBER = REDIS_VERSION.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
 
@@ -100,12 +101,17 @@ for name, value in pairs(names) do
   if type(value) == "table" then names[name] = protect(value) end
 end
 
+local function forbid_missing(content)
+  return setmetatable(content, {__index = function(_, name)
+    error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+  end})
+end
+${LIBRARY_PRELUDE}
 local globals = _G
 names._G = globals
-setmetatable(names, {__index = function(_, name)
-  error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
-end})
+forbid_missing(names)
 for name in pairs(globals) do globals[name] = nil end
 setmetatable(globals, {__index = names, __newindex = readonly, __metatable = false})
 protected[globals] = true
+return run_function, list_functions
 `;

@@ -13,7 +13,7 @@ Deno.test("INFO returns the requested sections in a fixed order", async () => {
   await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   const all =
-    "Server Clients Memory Persistence Stats Replication CPU Commandstats Cluster Keyspace";
+    "Server Clients Memory Persistence Stats Replication CPU Modules Commandstats Errorstats Cluster Keyspace";
   const defaults = all.replace(" Commandstats", "");
   for (
     const [request, expected] of [

@@ -18,6 +18,11 @@ import { SDK_POOLS } from "./rounds/sdk_arguments.ts";
 /** Commands that have no row in the model, because `redis_user.ts` or a round sends them. */
 const SENT_BY_THE_CLIENT = ["keys", "scan", "eval_ro", "evalsha_ro", "pfadd", "pfcount", "pfmerge"];
 
+/** Returns whether the rounds of `redis/newer_rounds.ts` or the geospatial transcripts send it. */
+function isNewer({ name, level }) {
+  return level !== undefined || name.startsWith("function|");
+}
+
 /** Returns the TypeScript files at or below `paths`, which are relative to this folder. */
 function readTexts(...paths: string[]): string[] {
   return paths.flatMap((path) => {
@@ -43,9 +48,10 @@ Deno.test("the simulator sends every Redis command that reads or writes data", (
       sent.add(parseRequest(i % 10 === 0 ? redis.blockingCommand() : redis.command()).name);
     }
   }
-  const missing = [...COMMAND_TABLE.all()].filter(({ name, flags }) =>
-    (flags.includes("write") || flags.includes("readonly")) && !sent.has(name)
-  );
+  // `redis/coverage_long_test.ts` checks that the rounds send the newer commands.
+  const missing = [...COMMAND_TABLE.all()].filter((one) => !isNewer(one)).filter((
+    { name, flags },
+  ) => (flags.includes("write") || flags.includes("readonly")) && !sent.has(name));
   assertEquals(missing.map(({ name }) => name), []);
 });
 

@@ -2,7 +2,14 @@
 
 import { NOT_FLOAT, wrongArguments } from "../../errors.ts";
 import { MapReply, OK, PairsReply } from "../../../redis_data/resp/reply.ts";
-import { INT64_MAX, INT64_MIN, integerReply, parseInt64, tryParseInt64 } from "../arguments.ts";
+import {
+  INT64_MAX,
+  INT64_MIN,
+  integerReply,
+  parseInt64,
+  parseIntegerAtLeast,
+  tryParseInt64,
+} from "../arguments.ts";
 import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
@@ -18,7 +25,13 @@ import {
   scanCommand,
   writeCommand,
 } from "./command_builders.ts";
-import { afterSteps, forEachInSteps, type MaybeSteps } from "../../../redis_data/steps.ts";
+import {
+  afterSteps,
+  forEachInSteps,
+  mapInSteps,
+  type MaybeSteps,
+} from "../../../redis_data/steps.ts";
+import { Level } from "../../../base/levels.ts";
 import { REDIS_STEP_MEMBERS } from "../../../base/limits.ts";
 import { Cost, spend } from "../../../redis_data/budget.ts";
 import { readRange } from "../../../redis_data/large_collections.ts";
@@ -74,17 +87,71 @@ function incrementFloat(call: Call): CollectionAccess {
   })(call);
 }
 
+function takeFields(call: Call): CollectionAccess {
+  const [, , keyword, count, ...fields] = call.words;
+  if (keyword.toUpperCase() !== "FIELDS") {
+    throw new CommandError("ERR Mandatory argument FIELDS is missing or not at the right position");
+  }
+  if (
+    parseIntegerAtLeast(count, 1, "Number of fields must be a positive integer") !== fields.length
+  ) {
+    throw new CommandError("ERR The `numfields` parameter must match the number of arguments");
+  }
+  return writeCommand("hash", function* (hash) {
+    const values = yield* mapInSteps(fields, (field) => {
+      const value = hash.get(field) ?? null;
+      if (value !== null) hash.delete(field);
+      return value;
+    }, Cost.insertedMember);
+    return { reply: values, did: values.some((value) => value !== null) };
+  })(call);
+}
+
+function scanning(show: (pair: readonly [string, string]) => readonly [string, ...string[]]) {
+  return scanCommand("hash", {
+    all: (hash) => hash,
+    page: (hash, from, to, mayStop) => hash.slice(from, to, mayStop),
+    show,
+  });
+}
+
+/** Returns the arguments of HSCAN without NOVALUES, the only option that has no value. */
+function withoutNoValues(words: readonly string[]): readonly string[] {
+  const rest = words.slice(0, 3);
+  for (let at = 3; at < words.length; at++) {
+    if (words[at].toUpperCase() !== "NOVALUES") rest.push(...words.slice(at, ++at + 1));
+  }
+  return rest;
+}
+
 const randomField = sampleCommand("hash", (hash) => hash, ([field]) => field, {
   option: "WITHVALUES",
   reply: (pairs: readonly (readonly [string, string])[]) => new PairsReply(pairs),
 });
 
+const BASE = { group: "hash", keys: ONE_KEY, since: "2.0.0" } as const;
 const WRITES = ["write", "denyoom", "fast"] as const;
 const READS = ["readonly", "fast"] as const;
 const SETS = { arity: -4, flags: WRITES, summary: "Sets fields of a hash.", edit: settingFields };
 
+const SCAN = {
+  ...BASE,
+  name: "hscan",
+  arity: -3,
+  flags: ["readonly"],
+  since: "2.8.0",
+  summary: "Iterates over fields and their values.",
+  isPortable: false,
+  prepare: fetchItemCursor,
+} as const;
+const SCAN_FIELDS: Command = {
+  ...SCAN,
+  level: Level.Progress,
+  edit: (call) => scanning(([field]) => [field])({ ...call, words: withoutNoValues(call.words) }),
+};
+
 export const HASH_COMMANDS: readonly Command[] = family(
-  { group: "hash", keys: ONE_KEY, since: "2.0.0" },
+  BASE,
   [
     { ...SETS, name: "hset" },
     { ...SETS, name: "hmset" },
@@ -172,6 +239,17 @@ export const HASH_COMMANDS: readonly Command[] = family(
       edit: removeCommand("hash"),
     },
     {
+      name: "hgetdel",
+      arity: -5,
+      flags: ["write", "fast"],
+      since: "8.0.0",
+      level: Level.Progress,
+      summary: "Deletes fields and returns their values.",
+      consumes: true,
+      reveals: () => true,
+      edit: takeFields,
+    },
+    {
       name: "hincrby",
       arity: 4,
       flags: WRITES,
@@ -197,18 +275,9 @@ export const HASH_COMMANDS: readonly Command[] = family(
       edit: randomField,
     },
     {
-      name: "hscan",
-      arity: -3,
-      flags: ["readonly"],
-      since: "2.8.0",
-      summary: "Iterates over fields and their values.",
-      isPortable: false,
-      prepare: fetchItemCursor,
-      edit: scanCommand("hash", {
-        all: (hash) => hash,
-        page: (hash, from, to, mayStop) => hash.slice(from, to, mayStop),
-        show: (pair: readonly [string, string]) => pair,
-      }),
+      ...SCAN,
+      variant: (words) => withoutNoValues(words).length < words.length ? SCAN_FIELDS : undefined,
+      edit: scanning((pair) => pair),
     },
   ],
 );

@@ -3,6 +3,7 @@
 
 import type { Command } from "../command.ts";
 import { BLOCKING_COMMANDS } from "./blocking.ts";
+import { GEO_COMMANDS } from "./geo.ts";
 import { HASH_COMMANDS } from "./hashes.ts";
 import { LIST_COMMANDS } from "./lists.ts";
 import { SET_COMMANDS } from "./sets.ts";
@@ -24,6 +25,7 @@ export const COLLECTION_COMMANDS: readonly Command[] = [
   ...SORTED_SET_COMMANDS,
   ...SORTED_SET_RANGE_COMMANDS,
   ...SORTED_SET_COMBINATION_COMMANDS,
+  ...GEO_COMMANDS,
   ...SORTING_COMMANDS,
   ...STREAM_COMMANDS,
   ...STREAM_READING_COMMANDS,

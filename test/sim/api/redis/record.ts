@@ -13,6 +13,7 @@ const COUNTS: Record<Topic, number> = {
   scripts: 50,
   collections: 48,
   connection: 24,
+  geo: 12,
 };
 
 await using server = startRealServer();

@@ -17,6 +17,12 @@ import {
   checkPendingEntries,
   checkSpreadCollections,
 } from "./limit_rounds.ts";
+import {
+  checkConditionalWrites,
+  checkDump,
+  checkFunctions,
+  requireNewerCommands,
+} from "./newer_rounds.ts";
 import { checkNotifications, checkPubSub, checkTracking } from "./push_rounds.ts";
 import { Interrupted, Round } from "./round.ts";
 import { checkAccess, checkClients, checkServer, checkTopology } from "./server_rounds.ts";
@@ -46,6 +52,10 @@ const CHECKS = {
   "spread-collections": checkSpreadCollections,
   databases: checkDatabases,
   hyperloglogs: checkHyperLogLogs,
+  geo: (round: Round) => (requireNewerCommands(round), checkTranscript(round, "geo")),
+  "conditional-writes": checkConditionalWrites,
+  dump: checkDump,
+  functions: checkFunctions,
 } as const;
 export type RedisRoundName = keyof typeof CHECKS;
 export const REDIS_ROUNDS = Object.keys(CHECKS) as readonly RedisRoundName[];

@@ -27,11 +27,14 @@ export async function checkServer(round: Round): Promise<void> {
     ["SLOWLOG LEN", /^\d+$/],
     ["SLOWLOG GET 1", /^(\d+,\d{10},\d{5,},[^]+)?$/],
     ["LATENCY LATEST", []],
+    ["MODULE LIST", []],
+    ["MEMORY STATS", /^peak\.allocated,\d+,.*,keys\.count,\d+,/],
+    ["ACL WHOAMI", /^(root|default)$/],
     ["TIME", /^\d{10},\d{1,6}$/],
     ["LASTSAVE", /^\d{10}$/],
     ["ROLE", ["master", 0, []]],
     ["WAIT 1 0", /^[012]$/],
-    ...["SAVE", "READONLY", "READWRITE", "ASKING", "FUNCTION FLUSH", "SCRIPT DEBUG NO"]
+    ...["SAVE", "READONLY", "READWRITE", "ASKING", "SCRIPT DEBUG NO"]
       .map((request) => [request, "OK"] as const),
     ["BGSAVE", /^Background/],
     ["BGREWRITEAOF", /^Background/],

@@ -27,7 +27,7 @@ export interface Exchange extends Request {
   readonly reply: string;
 }
 
-export type Topic = "commands" | "scripts" | "collections" | "connection";
+export type Topic = "commands" | "scripts" | "collections" | "connection" | "geo";
 
 export interface Transcript {
   readonly topic: Topic;

@@ -172,11 +172,54 @@ function generateConnection(random: SeededRandom): Request[] {
     .flatMap((line) => line.split(";").map((template) => fill(template, random, 2)));
 }
 
+/**
+ * Geospatial requests. `P` is a position, `&` a member, `R` a length and `U` a unit. Distances are
+ * stored only under `texts`, which no request reads, because their last digits depend on the C library.
+ */
+const GEO = split(`
+  geoadd K |nx|xx|ch P & P &   geoadd K nx xx P &   geoadd K P & 1   geoadd K 181|x|0 86|0 &   geopos K & &
+  geohash K & &   geodist K & & |U|x   zrange K 0 3 withscores   zrem K &   geopos K
+  geosearch K frommember & byradius R U asc|desc |withdist |withcoord |withhash
+  geosearch K fromlonlat P bybox R R U count 1|7|0 |desc |withdist   ~geosearch K fromlonlat P byradius R U
+  geosearch K fromlonlat P byradius R|-1|x U count 999 any asc   geosearch K fromlonlat P frommember & bybox 1 1 m
+  geosearch K byradius 1 m asc asc asc   geosearch K fromlonlat P asc asc any   geosearch K frommember none bybox 1 1 m
+  geosearchstore k1 K fromlonlat P bybox R R U |withdist   geosearchstore texts K frommember & byradius R U storedist
+  georadius|georadius_ro K P R U asc |withcoord|any|store   georadius K P R U count 5 store k1
+  georadiusbymember|georadiusbymember_ro K & R U desc |withdist   georadiusbymember K & R U storedist texts
+`);
+
+/** Fills an inline or a large index around a place, which may be near a pole or the date line. */
+function generateGeo(random: SeededRandom): Request[] {
+  const [longitude, latitude] = random.pick([[13, 52], [179.5, -17], [-60, 83], [0, 0]]);
+  const padding = random.pick(["", PADDING + PADDING]);
+  const shift = (degrees: number) => degrees + 4 * random.float() - 2;
+  const position = () =>
+    [(shift(longitude) + 540) % 360 - 180, shift(latitude)].map((x) => x.toFixed(5));
+  const placeholders: Record<string, () => string[]> = {
+    K: () => [`${KEY_MARK}k${random.pick([0, 0, 0, 1])}`],
+    P: position,
+    "&": () => [random.int(170) + padding],
+    R: () => [`${random.pick([20, 150, 40_000])}`],
+    U: () => [random.pick(["km", "km", "MI", "m", "ft"])],
+    k1: () => [`${KEY_MARK}k1`],
+    texts: () => [`${KEY_MARK}texts`],
+  };
+  const members = Array.from({ length: 160 }, (_, i) => [...position(), i + padding]);
+  const requests = Array.from({ length: LENGTH }, (): Request => {
+    const template = random.pick(GEO);
+    const words = template.replace("~", "").split(" ").map((part) => random.pick(part.split("|")))
+      .flatMap((word) => word === "" ? [] : placeholders[word]?.() ?? word);
+    return template.startsWith("~") ? { words, isUnordered: true } : { words };
+  });
+  return [{ words: ["geoadd", `${KEY_MARK}k0`, ...members.flat()] }, ...requests];
+}
+
 export const GENERATORS: Readonly<Record<Topic, (random: SeededRandom) => Request[]>> = {
   commands: generateCommands,
   scripts: generateScripts,
   collections: generateCollections,
   connection: generateConnection,
+  geo: generateGeo,
 };
 
 /** Last request of every transcript, so that later checks have few keys to scan. */

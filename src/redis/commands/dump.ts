@@ -1,0 +1,123 @@
+// DUMP and RESTORE, with which tools copy a key of any type. The payload (`dump_payload.ts`) holds a
+// string as one part, and a collection as its partial documents.
+
+import { BYTES_TYPE } from "../../base/content_type.ts";
+import { Level } from "../../base/levels.ts";
+import { isPauseDue } from "../../redis_data/budget.ts";
+import { CONTENT_TYPES, type InlineCollection, type Kind, kindOf } from "../../redis_data/codec.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
+import { joinDocuments, splitIntoDocuments } from "../../redis_data/partial_documents.ts";
+import { OK } from "../../redis_data/resp/reply.ts";
+import { mapInSteps, type Steps } from "../../redis_data/steps.ts";
+import type { Expiry } from "../../store/types.ts";
+import { PayloadWriter, readParts } from "../dump_payload.ts";
+import { syntaxError, valueTooLong } from "../errors.ts";
+import { toStoreValue } from "../values.ts";
+import { parseInteger } from "./arguments.ts";
+import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "./command.ts";
+import { parseWriteExpiry } from "./expiry.ts";
+
+function dump({ words: [, key] }: Call): CollectionAccess {
+  return {
+    keys: [key],
+    isBulk: true,
+    *run(collections) {
+      const type = collections.heldBy(key);
+      if (type === undefined) return null;
+      const payload = new PayloadWriter("value");
+      if (type === "string") {
+        payload.add({ contentType: BYTES_TYPE, value: collections.text(key)! });
+      } else {
+        for (const value of splitIntoDocuments(collections.find(key, type)!)) {
+          payload.add({ contentType: CONTENT_TYPES[type], value });
+          if (isPauseDue()) yield;
+        }
+      }
+      return payload.finish();
+    },
+  };
+}
+
+/** Decodes the payload of DUMP. Throws `CommandError`. */
+export function* decodeDump(
+  payload: string,
+): Steps<string | { readonly kind: Kind; readonly collection: InlineCollection }> {
+  const parts = yield* mapInSteps(readParts(payload, "value"), (part) => part);
+  const type = parts.at(0)?.contentType ?? "";
+  if (type === BYTES_TYPE && parts.length === 1) return parts[0].value;
+  const kind = kindOf(type);
+  if (kind !== undefined && parts.every(({ contentType }) => contentType === type)) {
+    const collection = yield* joinDocuments(kind, parts.map(({ value }) => value));
+    if (collection !== undefined) return { kind, collection };
+  }
+  throw new CommandError("ERR Bad data format");
+}
+
+/** Parses the options of RESTORE. IDLETIME and FREQ have no effect. Throws `CommandError`. */
+function parseOptions(options: readonly string[]): { replaces: boolean; isAbsolute: boolean } {
+  const parsed = { replaces: false, isAbsolute: false };
+  let hint: string | undefined;
+  for (let at = 0; at < options.length; at++) {
+    const option = options[at].toUpperCase();
+    if (option === "REPLACE") parsed.replaces = true;
+    else if (option === "ABSTTL") parsed.isAbsolute = true;
+    else if (option === "IDLETIME" || option === "FREQ") {
+      if (++at === options.length || option !== (hint ??= option)) throw syntaxError();
+      const value = parseInteger(options[at]);
+      if (value >= 0 && (option === "IDLETIME" || value <= 255)) continue;
+      const bound = option === "FREQ" ? " and <= 255" : "";
+      throw new CommandError(`ERR Invalid ${option} value, must be >= 0${bound}`);
+    } else throw syntaxError();
+  }
+  return parsed;
+}
+
+function parseExpiry(call: Call, text: string, isAbsolute: boolean): Expiry {
+  const ttlMs = parseInteger(text);
+  if (ttlMs < 0) throw new CommandError("ERR Invalid TTL value, must be >= 0");
+  return ttlMs === 0 ? { kind: "none" } : parseWriteExpiry(isAbsolute ? "PXAT" : "PX", text, call);
+}
+
+function restore(call: Call): CollectionAccess {
+  const [, key, ttl, payload, ...options] = call.words;
+  const { replaces, isAbsolute } = parseOptions(options);
+  const expiry = parseExpiry(call, ttl, isAbsolute);
+  return {
+    keys: [key],
+    *run(collections) {
+      if (!replaces && collections.heldBy(key) !== undefined) {
+        throw new CommandError("BUSYKEY Target key name already exists.");
+      }
+      const decoded = yield* decodeDump(payload);
+      const text = typeof decoded === "string" ? decoded : "";
+      const { valueSizeBytesMax } = call.context.service;
+      if (text.length > valueSizeBytesMax) return valueTooLong(valueSizeBytesMax);
+      // A collection takes the place of an empty string, unless its deadline has removed that.
+      collections.operate([{ kind: "put", key, ...toStoreValue(call, text), expiry }]);
+      if (typeof decoded !== "string" && collections.heldBy(key) !== undefined) {
+        collections.replace(key, decoded.kind, decoded.collection, "keep");
+      }
+      return OK;
+    },
+  };
+}
+
+export const DUMP_COMMANDS: readonly Command[] = family(
+  { group: "generic", keys: ONE_KEY, since: "2.6.0", level: Level.Progress },
+  [
+    {
+      name: "dump",
+      arity: 2,
+      flags: ["readonly"],
+      summary: "Returns the value of a key as a payload for RESTORE.",
+      edit: dump,
+    },
+    {
+      name: "restore",
+      arity: -4,
+      flags: ["write", "denyoom"],
+      summary: "Creates a key from a payload of DUMP.",
+      edit: restore,
+    },
+  ],
+);

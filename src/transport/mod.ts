@@ -1,6 +1,6 @@
 // Entry point of the TCP peer transport. Contains only re-exports.
 
-export type { Responder, TransportEnvironment } from "./environment.ts";
+export type { Caller, Responder, TransportEnvironment } from "./environment.ts";
 export { HandshakeError } from "./handshake.ts";
 export type { BrokenLink } from "./link_state.ts";
 export {

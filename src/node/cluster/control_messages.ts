@@ -51,8 +51,6 @@ export interface ControlResponse {
   readonly ok: boolean;
   readonly reason?: string;
   readonly identity?: Identity;
-  /** The identity of an initial node that may be admitted to a cluster, but must not found one. */
-  readonly joiner?: Identity;
   readonly clusterId?: string;
   /** The cluster map, encoded by `partition/map_codec.ts`. */
   readonly map?: string;

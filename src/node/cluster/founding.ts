@@ -1,6 +1,6 @@
 // Decides whether a node that belongs to no cluster may take part in founding one (invariant:
-// no-second-cluster). `bootstrap.ts` advances the stage, and the handlers of control requests obey
-// it, because another initial node may lack the address that leads to the existing cluster.
+// no-second-cluster). Bootstrap and joining advance the stage. The handlers of control requests
+// obey it, because another initial node may lack the address that leads to the existing cluster.
 
 import type { Address } from "../../platform/ports.ts";
 import type { NodeConfig } from "../config.ts";
@@ -22,23 +22,34 @@ export function listSeeds(config: Addresses): Address[] {
   return [...listCofounders(config), ...listOtherSeeds(config)];
 }
 
+/** Number of times that each seed of a node without `--initial` must deny having a cluster. */
+const DENIALS_PER_SEED = 7;
+
 export class Founding {
   /**
    * - `searching`: an address outside `--initial` may still lead to a cluster.
-   * - `founding`: no address has led to a cluster.
-   * - `joining`: the node has found a cluster, or is no initial node. This stage is final.
+   * - `founding`: no address has led to a cluster. Only now does the node state its identity to the
+   *   initial node that creates the genesis record.
+   * - `joining`: an initial node has found a cluster. This stage is final.
    */
   stage: "searching" | "founding" | "joining";
-  readonly #isInitial: boolean;
+  readonly #config: Addresses;
+  /** Number of consecutive join requests that reached a node without a cluster. */
+  #denials = 0;
 
   constructor(config: Addresses) {
-    this.#isInitial = config.initial.length > 0;
-    if (!this.#isInitial) this.stage = "joining";
-    else this.stage = listOtherSeeds(config).length > 0 ? "searching" : "founding";
+    this.#config = config;
+    this.stage = listOtherSeeds(config).length > 0 ? "searching" : "founding";
   }
 
-  /** Whether the node keeps its identity from the initial node that creates the genesis record. */
-  get withholdsIdentity(): boolean {
-    return this.#isInitial && this.stage !== "founding";
+  /**
+   * Records the result of a join request. Another node's `--initial` may list a node that has only
+   * `--join`. That node takes part in founding only while all its seeds respond, without a cluster.
+   */
+  noteJoinResult(isSeedWithoutCluster: boolean): void {
+    if (this.stage === "joining") return;
+    this.#denials = isSeedWithoutCluster ? this.#denials + 1 : 0;
+    const isSearched = this.#denials >= DENIALS_PER_SEED * this.#config.join.length;
+    this.stage = isSearched ? "founding" : "searching";
   }
 }

@@ -441,7 +441,6 @@ export interface WireControlResponse {
     genesis?: string;
     bootNonce?: number;
   };
-  joiner?: WireControlResponse["identity"];
   clusterId?: string;
   map?: string;
   assignedZone?: string;

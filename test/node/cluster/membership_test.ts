@@ -68,7 +68,8 @@ function createMembership(
     },
   };
   const membership = new Membership(deps);
-  const ask = async (request) => decodeControl(await membership.onControl(encodeControl(request)));
+  const ask = async (request, caller = { clusterId: "" }) =>
+    decodeControl(await membership.onControl(encodeControl(request), caller));
   return { membership, ask, state, proposed, scheduler, lines, ...network, ...deps };
 }
 
@@ -93,16 +94,14 @@ Deno.test("a node outside a cluster has no map and admits nobody", async () => {
 
 Deno.test("a node that is joining a cluster takes no part in founding another", async () => {
   const { ask, membership } = createMembership({ ...NEW, initial: [createDetails("a")] });
-  const listFields = async () => Object.keys(await ask({ ask: "identity" }));
-  assertEquals(await listFields(), ["ok", "joiner"]);
-  membership.founding.stage = "founding";
-  assertEquals(await listFields(), ["ok", "identity"]);
-  membership.founding.stage = "joining";
-  assertEquals(await listFields(), ["ok", "joiner"]);
-  for (const node of [{ ask }, createMembership(NEW)]) {
-    const response = await node.ask({ ask: "genesis", genesis: "{}" });
-    assertEquals(response, refused("this node is joining an existing cluster"));
+  for (const stage of ["searching", "founding", "joining"]) {
+    membership.founding.stage = stage;
+    assertEquals((await ask({ ask: "identity" })).ok, stage === "founding");
+    // A member may add the node at any stage.
+    assertEquals((await ask({ ask: "identity" }, { clusterId: CLUSTER_ID })).identity.nodeId, A);
   }
+  const response = await ask({ ask: "genesis", genesis: "{}" });
+  assertEquals(response, refused("this node is joining an existing cluster"));
 });
 
 Deno.test("a node adopts a map only of its own cluster, or of its first", async () => {

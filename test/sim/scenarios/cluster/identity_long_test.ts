@@ -79,24 +79,59 @@ Deno.test("a wiped founder waits while a seed rejects its handshake", async () =
   });
 });
 
-for (const newest of [NEWEST_LEVEL, NEWEST_LEVEL - 1]) {
-  Deno.test(`founders that are wiped together join if one has a seed, at level ${newest}`, async () => {
-    await withIdleCluster({ ...OPTIONS, protocol: { oldest: 1, newest } }, async (cluster) => {
-      const founders = [...cluster.nodes];
-      for (const [i, founder] of founders.entries()) {
-        founder.wipe();
-        await launch(cluster, `m${i}`);
-      }
-      // The node that would create the genesis record knows only the other founders.
-      founders[2].reconfigure({ join: ["m0:1"] });
-      cluster.network.refuse("n2", "m0");
-      for (const founder of founders) founder.start();
-      await cluster.run(1000);
-      cluster.network.healAll();
-      await assertOneCluster(cluster, cluster.nodes[3]);
-    });
+Deno.test("a wiped founder joins through a load balancer, although other calls hang", async () => {
+  await withGrownCluster((cluster, founder) => {
+    const { network } = cluster;
+    const forNode = network.forNode.bind(network);
+    // The balancer passes most calls to the founder itself, or to a machine that is off.
+    const backends = ["gone:1", "n0:1", "gone:1", "n0:1", "n0:1", "m0:1"];
+    let calls = 0;
+    network.forNode = (incarnation) => {
+      const port = forNode(incarnation);
+      const resolve = (address) =>
+        address === "lb:1" ? backends[calls++ % backends.length] : address;
+      return { ...port, dial: (address, timeoutMs) => port.dial(resolve(address), timeoutMs) };
+    };
+    network.blackhole("n0", "gone:1");
+    founder.reconfigure({ join: ["lb:1", "gone:1"] });
+    founder.start();
+  });
+});
+
+/** Replaces all founders and restarts them empty. Only n2 gets a seed, which is out of reach. */
+function wipeFounders(options, changes, outageMs) {
+  return withIdleCluster(options, async (cluster) => {
+    const founders = [...cluster.nodes];
+    for (const [i, founder] of founders.entries()) {
+      founder.wipe();
+      await launch(cluster, `m${i}`);
+    }
+    founders[2].reconfigure(changes);
+    cluster.network.refuse("n2", "m0");
+    for (const founder of founders) founder.start();
+    await cluster.run(outageMs);
+    cluster.network.healAll();
+    await assertOneCluster(cluster, cluster.nodes[3]);
   });
 }
+
+for (const newest of [NEWEST_LEVEL, NEWEST_LEVEL - 1]) {
+  Deno.test(`founders that are wiped together join if one has a seed, at level ${newest}`, async () => {
+    await wipeFounders({ ...OPTIONS, protocol: { oldest: 1, newest } }, { join: ["m0:1"] }, 1000);
+  });
+}
+
+Deno.test("wiped founders wait for a listed node that has only seeds, while one is unreachable", async () => {
+  await wipeFounders(OPTIONS, { initial: [], join: ["n0:1", "m0:1"] }, 20_000);
+});
+
+Deno.test("a first start succeeds if just the lowest node has the list of initial nodes", async () => {
+  await withCluster(OPTIONS, async (cluster) => {
+    for (const node of cluster.nodes.slice(1)) node.reconfigure({ initial: [], join: ["n0:1"] });
+    cluster.start();
+    await assertOneCluster(cluster, cluster.nodes[0]);
+  });
+});
 
 Deno.test("a first start succeeds with seeds that are silent or wait to join", async () => {
   await withCluster(OPTIONS, async (cluster) => {

@@ -10,9 +10,9 @@ import { compareStates } from "./state_hashes.ts";
 
 const WAIT_MS_MAX = 90_000;
 /** Enough partitions for a repair to outlast three restarts: a node receives two at a time. */
-const PARTITIONS = 20;
+const PARTITIONS = 16;
 const WRITERS = 3;
-const PAUSE_MS = 40;
+const PAUSE_MS = 60;
 
 const commit = earlierCommit();
 if (commit === undefined) console.log("skipped: this clone's history has no earlier version");

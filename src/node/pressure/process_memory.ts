@@ -23,8 +23,8 @@ import type { Clock, Process } from "../../platform/ports.ts";
 const COLLECT_SHARE = 1.1;
 /** Fraction of the limit from which the process uses too much, whatever for. */
 export const EXCESS_SHARE = 1.15;
-/** Fraction of the limit that the resident size may reach briefly. It is the advised container. */
-const PEAK_SHARE = 4 / 3;
+/** Fraction of the limit that the resident size may reach briefly, just within the headroom. */
+const PEAK_SHARE = 1.3;
 /**
  * Fraction of the limit that the heap may grow by between two collections of young objects. V8
  * keeps twice that growth resident, which would otherwise be 64 MiB under any limit.
@@ -159,11 +159,12 @@ export class ProcessMemory {
     if (sizeBytes < GAIN_SHARE * this.#maxBytes || !this.canCollect) return true;
     this.#sample();
     const besideBytes = this.#usedBytes - this.#dataBytes;
-    const isTight = this.#usedBytes + sizeBytes >= COLLECT_SHARE * this.#maxBytes;
+    const fits = () => this.#residentBytes + sizeBytes <= PEAK_SHARE * this.#maxBytes;
+    const isTight = !fits() || this.#usedBytes + sizeBytes >= COLLECT_SHARE * this.#maxBytes;
     if (isTight && besideBytes >= this.#knownBytes && this.#mayCollectAgain(0)) {
       this.#collect("quick");
     }
-    if (this.#residentBytes + sizeBytes <= PEAK_SHARE * this.#maxBytes) return true;
+    if (fits()) return true;
     this.#trim(TRIM_INTERVAL_MS_EXCESS, GAIN_SHARE * this.#maxBytes);
     return false;
   }
@@ -249,7 +250,9 @@ export class ProcessMemory {
     this.#unusedBytes = residentBytes - heldBytes;
     this.#usedBytes = this.#reservedBytes +
       Math.max(this.#dataBytes, heldBytes - codeBytes - this.#emptyHeapBytes);
-    this.#residentBytes = residentBytes - COLD_CODE_SHARE * codeBytes;
+    // Only a small headroom has to count on the system to reclaim the executable's pages.
+    const lackedBytes = MEMORY_RESIDENT_RATIO_MAX * this.#reservedBytes;
+    this.#residentBytes = residentBytes - Math.min(COLD_CODE_SHARE * codeBytes, lackedBytes);
     this.excessBytes = Math.max(
       this.#usedBytes - EXCESS_SHARE * this.#maxBytes,
       this.#residentBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes,

@@ -38,6 +38,8 @@ const BLOATED_SHARE = 1 / 8;
 const UNUSED_SHARE = 1 / 10;
 /** Fraction of the executable's resident pages that the system can reclaim without slowing it. */
 const COLD_CODE_SHARE = 0.75;
+/** Size of those pages that a node counts on, as a multiple of the headroom that it lacks. */
+const COLD_CODE_RATIO = 1.5;
 /** Headroom that a request can count on, as a fraction of the limit. */
 const WORKING_SHARE = 1 / 5;
 /** Fraction of the limit that a collection must be able to free, or to add to the estimate. */
@@ -251,7 +253,7 @@ export class ProcessMemory {
     this.#usedBytes = this.#reservedBytes +
       Math.max(this.#dataBytes, heldBytes - codeBytes - this.#emptyHeapBytes);
     // Only a small headroom has to count on the system to reclaim the executable's pages.
-    const lackedBytes = MEMORY_RESIDENT_RATIO_MAX * this.#reservedBytes;
+    const lackedBytes = COLD_CODE_RATIO * this.#reservedBytes;
     this.#residentBytes = residentBytes - Math.min(COLD_CODE_SHARE * codeBytes, lackedBytes);
     this.excessBytes = Math.max(
       this.#usedBytes - EXCESS_SHARE * this.#maxBytes,

@@ -25,6 +25,7 @@ import type { MemoryPressureTracker } from "./cluster/memory_pressure.ts";
 import { MoveWatchdog } from "./cluster/move_watchdog.ts";
 import type { NodeMetadataStore } from "./cluster/node_metadata.ts";
 import { Outages } from "./cluster/outages.ts";
+import { Probation } from "./cluster/probation.ts";
 import { Rebalancer } from "./cluster/rebalancer.ts";
 import { ReplicaReconciler } from "./cluster/replica_reconciler.ts";
 
@@ -57,24 +58,28 @@ export interface ClusterServices {
   readonly administration: Administration;
   readonly levels: FeatureLevelManager;
   readonly maintenance: Maintenance;
-  /** Returns whether this process has joined the cluster within `--dead-after`. */
-  readonly isNewMember: () => boolean;
+  readonly probation: Probation;
 }
 
 export function createClusterServices(deps: ClusterDeps): ClusterServices {
   const { config } = deps;
   const metaProposals = new MetaProposals(deps);
   const transfers = new LeaderTransfers(deps);
-  const isNewMember = createNewMemberCheck(deps);
+  const probation = new Probation({ ...deps, deadAfterMs: config.deadAfterMs });
   const outages: Outages = new Outages({
     ...deps,
     deadAfterMs: config.deadAfterMs,
     poll: (nodeId) => leaderDiscovery.poll(nodeId),
-    describeSelf: () => ({ ...readCondition(reportDisk(deps.wal)), isNew: isNewMember() }),
+    probation,
+    describeSelf: () => readCondition(reportDisk(deps.wal)),
   });
   const leaderDiscovery = new LeaderDiscovery({
     ...deps,
-    onCondition: (nodeId, condition) => outages.onCondition(nodeId, condition),
+    awaitsReplicas: () => probation.isNew(deps.nodeId) && !deps.metadata.record.wasWhole,
+    onCondition: (nodeId, condition) => {
+      probation.onCondition(nodeId, condition);
+      outages.onCondition(nodeId, condition);
+    },
   });
   const health = new ClusterHealth({ ...deps, leaderDiscovery, outages });
   const watchdog = new MoveWatchdog({ ...deps, deadAfterMs: config.deadAfterMs });
@@ -97,12 +102,6 @@ export function createClusterServices(deps: ClusterDeps): ClusterServices {
       metaProposals,
     }),
     maintenance: new Maintenance({ ...deps, health }),
-    isNewMember,
+    probation,
   };
-}
-
-/** Creates `isNewMember`. The founders are never new, because no machine is more proven. */
-function createNewMemberCheck({ clock, config, metadata }: ClusterDeps): () => boolean {
-  const untilMs = metadata.record.wasWhole ? -Infinity : clock.monotonicMs() + config.deadAfterMs;
-  return () => metadata.record.genesis === undefined && clock.monotonicMs() < untilMs;
 }

@@ -42,6 +42,8 @@ export interface NodeMetadata {
    * releases preserve this field when they rewrite the record.
    */
   readonly wasWhole?: boolean;
+  /** Whether the node has joined, and is not yet proven. Earlier releases preserve this field. */
+  readonly isNew?: boolean;
 }
 
 /** Reads and updates the node record in the WAL. */

@@ -13,14 +13,10 @@ import type { NodeId } from "../../base/ids.ts";
 import { listCoreMembers } from "../../partition/mod.ts";
 import type { Condition } from "../routing/leader_discovery.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import type { Probation } from "./probation.ts";
 
 /** Time of unbroken work that ends an outage, unless `--dead-after` is shorter. */
 const RECOVERY_MS = 10_000;
-/**
- * Time without work after which a new member has failed, if `--dead-after` is longer. Its groups
- * tolerated a failure before their replicas moved to it, and should soon do so again.
- */
-const NEW_MEMBER_DOWN_MS_MAX = 10_000;
 /** Longest interval between two updates that counts. The rest was a pause of this process. */
 const STEP_MS_MAX = 1000;
 /** Interval between polls of a connected member that is not known to work. */
@@ -34,6 +30,7 @@ export type Verdicts = Record<"down" | "dead" | "failing" | "unproven", NodeId[]
 interface OutagesDeps
   extends Pick<NodeDeps, "clock" | "hosting" | "log" | "nodeId" | "topology" | "transport"> {
   readonly deadAfterMs: number;
+  readonly probation: Pick<Probation, "isNew">;
   /** Asks another member for its condition, which arrives through `onCondition`. */
   readonly poll: (nodeId: NodeId) => void;
   readonly describeSelf: () => Condition;
@@ -44,8 +41,10 @@ interface Outage {
   downMs: number;
   /** Duration of the start in progress. It is added to `downMs` if the start fails. */
   startMs: number;
-  /** Whether the member has responded during the outage. If not, `downtimes.ts` judges it. */
+  /** Whether the member has responded during the outage. */
   hasResponded: boolean;
+  /** Whether a link has come up during the outage. */
+  hasReconnected: boolean;
   /** Whether the member has begun to start or to work during the outage. */
   hasReturned: boolean;
   /** Whether the member has failed again after that. */
@@ -57,6 +56,7 @@ const NEW_OUTAGE: Readonly<Outage> = {
   downMs: 0,
   startMs: 0,
   hasResponded: false,
+  hasReconnected: false,
   hasReturned: false,
   hasRelapsed: false,
   isLogged: false,
@@ -66,15 +66,23 @@ const NEW_OUTAGE: Readonly<Outage> = {
 class MemberHistory {
   /** The last response. It is `unknown` from the moment of a connection to the first response. */
   state: Condition["state"] | "unknown" | "unreachable" = "unknown";
+  #isConnected = true;
   outage: Outage | undefined;
-  isNew = false;
   /** Whether the member has worked since this node became the leader. */
   hasEverWorked = false;
-  /** Whether the member has stopped working after that. */
-  hasBeenDown = false;
   /** Time for which the member has worked without a break. */
   workedMs = 0;
   nextPollMs = 0;
+
+  /** Records whether any link is up. A process can connect, and die before it responds. */
+  noteLink(isConnected: boolean): void {
+    const { outage } = this;
+    if (outage !== undefined) {
+      outage.hasReconnected ||= isConnected && !this.#isConnected;
+      outage.hasRelapsed ||= outage.hasReconnected && !isConnected;
+    }
+    this.#isConnected = isConnected;
+  }
 
   /** Accounts for `stepMs` in the present state. */
   advance(stepMs: number, recoveryMs: number): void {
@@ -85,7 +93,6 @@ class MemberHistory {
       this.hasEverWorked = true;
     } else {
       this.workedMs = 0;
-      this.hasBeenDown = this.hasEverWorked;
       this.outage ??= { ...NEW_OUTAGE };
     }
     const { outage } = this;
@@ -109,8 +116,9 @@ class MemberHistory {
   hasFailed(deadAfterMs: number): boolean {
     const { outage } = this;
     if (!this.isDown || outage === undefined) return false;
-    if (this.isNew && outage.downMs >= NEW_MEMBER_DOWN_MS_MAX) return true;
-    return outage.hasResponded && Math.max(outage.downMs, outage.startMs) >= deadAfterMs;
+    // `downtimes.ts` judges a member that has stayed away.
+    if (!outage.hasResponded && !outage.hasRelapsed) return false;
+    return Math.max(outage.downMs, outage.startMs) >= deadAfterMs;
   }
 }
 
@@ -132,14 +140,9 @@ export class Outages {
   }
 
   /** Records a member's response to a poll. */
-  onCondition(nodeId: NodeId, { state, isNew }: Condition): void {
+  onCondition(nodeId: NodeId, { state }: Condition): void {
     const member = this.#members.get(nodeId);
-    if (member === undefined) return;
-    // A new member that restarts no longer says that it is new, but must start over.
-    const isProven = member.workedMs >= this.#deps.deadAfterMs ||
-      state === "working" && !member.hasBeenDown;
-    member.isNew = isNew || member.isNew && !isProven;
-    member.state = state;
+    if (member !== undefined) member.state = state;
   }
 
   /** Accounts for the time since the last call. Call on every tick. */
@@ -168,6 +171,7 @@ export class Outages {
   #observe(nodeId: NodeId, member: MemberHistory, nowMs: number): void {
     const { describeSelf, nodeId: own, poll, transport } = this.#deps;
     if (nodeId === own) return this.onCondition(own, describeSelf());
+    member.noteLink(transport.isConnected(nodeId));
     if (!transport.isUsable(nodeId)) return void (member.state = "unreachable");
     if (member.state === "unreachable") member.state = "unknown";
     if (member.state === "working" || nowMs < member.nextPollMs) return;
@@ -184,9 +188,7 @@ export class Outages {
       ? `its disk is ${state}`
       : outage.hasRelapsed
       ? "it keeps failing soon after it returns"
-      : outage.startMs >= deadAfterMs
-      ? "it does not finish starting"
-      : member.isNew && "it has stopped soon after joining";
+      : outage.startMs >= deadAfterMs && "it does not finish starting";
     if (!reason) return;
     outage.isLogged = true;
     log.log("warn", "a member takes no writes: its replicas go to other nodes, if any has room", {
@@ -200,13 +202,15 @@ export class Outages {
   /** Returns the verdicts, which are empty unless this node leads the meta group. */
   judge(): Verdicts {
     const list = (
-      isMeant: (member: MemberHistory) => boolean,
-    ) => [...this.#members.keys().filter((nodeId) => isMeant(this.#members.get(nodeId)!))];
+      isMeant: (member: MemberHistory, nodeId: NodeId) => boolean,
+    ) => [...this.#members.keys().filter((nodeId) => isMeant(this.#members.get(nodeId)!, nodeId))];
     return {
       down: list(({ isDown }) => isDown),
       dead: list((member) => member.hasFailed(this.#deps.deadAfterMs)),
       failing: list(({ isDown, state }) => isDown && (state === "working" || state === "full")),
-      unproven: list(({ isNew, hasEverWorked }) => isNew || !hasEverWorked),
+      unproven: list((member, nodeId) =>
+        !member.hasEverWorked || this.#deps.probation.isNew(nodeId)
+      ),
     };
   }
 }

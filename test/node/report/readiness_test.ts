@@ -30,7 +30,7 @@ function createTracker(hosted, map = createMap(), record = {}) {
   const clock = new VirtualClock();
   const state = { leaderIndex: 10, isUsable: true };
   const [probed, saved] = [[], []];
-  const hosting = createHosting(hosted);
+  const hosting = Object.assign(createHosting(hosted), { peerDisks: new Map() });
   const topology = createTopology(map);
   const metadata = {
     record: { nodeId: A, clusterId: CLUSTER_ID, ...record },
@@ -43,6 +43,7 @@ function createTracker(hosted, map = createMap(), record = {}) {
   const tracker = new CatchUpTracker({
     cutOff: { isCutOff: false },
     downtimes: createDowntimes(),
+    probation: { isNew: () => false },
     clock,
     metadata,
     topology,

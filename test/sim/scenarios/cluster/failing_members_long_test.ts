@@ -4,6 +4,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { ReplicaManager } from "../../../../src/node/hosting/replica_manager.ts";
 import { SnapshotTransfers } from "../../../../src/node/hosting/snapshot_transfers.ts";
+import { LeaderDiscovery } from "../../../../src/node/routing/leader_discovery.ts";
 import { SnapshotStore } from "../../../../src/snapshot/mod.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
 import { fetchJson, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
@@ -56,6 +57,25 @@ Deno.test("a node that works briefly in a crash loop is replaced, and gets nothi
     assertEquals(counts.slice(-3), [0, 0, 0]);
     const hasShare = () => countVoters(cluster, victim) > 0;
     await cluster.until("it gets replicas again", 2 * DEAD_AFTER_MS, hasShare);
+  });
+});
+
+Deno.test("a node that always crashes before it has answered the leader is replaced", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const [victim] = pickVictim(cluster);
+    const { nodeId } = victim.process.running.node;
+    using _ = replaceMethod(LeaderDiscovery, "poll", (poll) =>
+      function (other) {
+        if (other !== nodeId) poll.call(this, other);
+      });
+    victim.crash();
+    for (let cycle = 0; cycle < 7; cycle++) {
+      await cluster.run(2000);
+      victim.start();
+      await cluster.run(200);
+      victim.crash();
+    }
+    assertEquals(countVoters(cluster, victim), 0);
   });
 });
 

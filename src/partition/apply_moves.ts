@@ -133,8 +133,16 @@ function beginDataMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMov
   return {
     ...entry,
     nextReplicaId: entry.nextReplicaId + adding.length,
-    move: { beganEpoch: epoch, adding, removing, demoting: [], phase: "learning" },
+    move: createMove(epoch, command, { adding, removing, demoting: [] }),
   };
+}
+
+function createMove(
+  beganEpoch: LogIndex,
+  { isOptional }: BeginMove,
+  replicas: Pick<Move, "adding" | "removing" | "demoting">,
+): Move {
+  return { beganEpoch, ...replicas, phase: "learning", ...isOptional && { isOptional } };
 }
 
 /**
@@ -177,7 +185,7 @@ function beginLearnerMove(
     nextReplicaId,
   };
   if (adding.length + removing.length + demoting.length === 0) return next;
-  return { ...next, move: { beganEpoch: epoch, adding, removing, demoting, phase: "learning" } };
+  return { ...next, move: createMove(epoch, command, { adding, removing, demoting }) };
 }
 
 export function cancelMove(map: ClusterMap, epoch: LogIndex, command: CancelMove): MetaOutcome {

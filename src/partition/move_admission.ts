@@ -7,9 +7,8 @@ import { Census } from "./census.ts";
 import type { BeginMove } from "./commands.ts";
 import { type ClusterMap, intendedVoters, type ReplicaRef } from "./map.ts";
 import { applyCommand } from "./meta_machine.ts";
-import { bypassesRepair } from "./optional_steps.ts";
 import { listImpossibleMoves, type PlannedStep, type StepReason } from "./plan.ts";
-import { canAgree, type ClusterStatus, isAbsent, isWorking } from "./status.ts";
+import { canAgree, canStoreChange, type ClusterStatus, isAbsent } from "./status.ts";
 
 /**
  * Returns the reason that a member cannot be drained now, or undefined if it can. It may be the
@@ -40,7 +39,7 @@ export function drainBlocker(
 /**
  * Returns the reason that an operator's move must not start, or undefined if it may. The command
  * may be invalid, a destination may be down or lack memory, the current or resulting voters may
- * lack a live quorum, another voter may need repair first, or one host may get a majority.
+ * lack a live quorum, or one host may get a majority.
  */
 export function moveBlocker(
   map: ClusterMap,
@@ -59,7 +58,7 @@ export function moveBlocker(
     command.add.includes(nodeId) && capacity.neededBytes(entry, nodeId) > capacity.roomBytes(nodeId)
   );
   if (small !== undefined) return capacity.describeLack(entry, small);
-  const isLive = (ref: ReplicaRef) => isWorking(entry, status, ref);
+  const isLive = (ref: ReplicaRef) => canStoreChange(entry, status, ref);
   if (!canAgree(entry, status, entry.replicas)) {
     return "too few of the partition's replicas are alive to agree on a change";
   }
@@ -68,12 +67,7 @@ export function moveBlocker(
   if (2 * live <= staying.length + command.add.length) {
     return "too few of the replicas that would remain are alive";
   }
-  if (bypassesRepair(entry, status, entry.replicas.filter((ref) => !staying.includes(ref)))) {
-    const names = staying.filter((ref) => !isLive(ref)).map(({ nodeId }) => nameOf(nodeId));
-    return `the replica on ${
-      names.join(" and ")
-    } does not work: move it first, or wait for its repair`;
-  }
+
   const onNodes = (refs: readonly ReplicaRef[], added: readonly NodeId[] = []) =>
     map.members.filter(({ nodeId }) =>
       added.includes(nodeId) || refs.some((ref) => ref.nodeId === nodeId)

@@ -4,12 +4,12 @@
 // 1. A group that lacks a voter is repaired first. Until then it neither gives up a working voter
 //    nor grows.
 // 2. A group whose proven voters are a majority keeps such a majority, so that it survives the loss
-//    of all new machines together.
+//    of all new machines together. A group of one or two voters survives no loss, and is exempt.
 
-import type { Member, PartitionEntry, ReplicaRef } from "./map.ts";
-import { type ClusterStatus, isAbsent, isWorking, lostVoters } from "./status.ts";
+import { intendedVoters, type Member, type PartitionEntry } from "./map.ts";
+import { type ClusterStatus, isAbsent, isWorking } from "./status.ts";
 
-/** Number of voters below which a group tolerates no failure, and so may grow onto any machine. */
+/** Number of voters below which a group tolerates no failure, and so may use any machine. */
 const TOLERANT_VOTERS_MIN = 3;
 
 /**
@@ -33,7 +33,7 @@ export function findHarm(
     const onlyDrops = after.every((member) => before.includes(member) && !isLacking(member));
     if (!onlyDrops) return `the voter on ${lacking.name} must first return or be replaced`;
   }
-  if (grows && before.length < TOLERANT_VOTERS_MIN) return undefined;
+  if (before.length < TOLERANT_VOTERS_MIN) return undefined;
   // A member that is being drained is about to go, so no machine is less proven.
   const isProven = (member: Member) =>
     member.state === "active" && !isLacking(member) && !status.unproven.has(member.nodeId);
@@ -41,17 +41,10 @@ export function findHarm(
   return isSafe(before) && !isSafe(after) ? "its majority would depend on new members" : undefined;
 }
 
-/**
- * Returns whether a move that takes away the voters `leaving` keeps a voter that does not work, and
- * takes away none such. The move then repairs nothing, and must not go on.
- */
-export function bypassesRepair(
-  entry: PartitionEntry,
-  status: ClusterStatus,
-  leaving: readonly ReplicaRef[],
-): boolean {
-  const lost = lostVoters(entry, status);
-  const isLacking = (ref: ReplicaRef) =>
-    !isWorking(entry, status, ref) || lost.includes(ref.replicaId);
-  return entry.replicas.some(isLacking) && !leaving.some(isLacking);
+/** Returns whether the partition's move is optional, and a voter that it keeps does not work. */
+export function bypassesRepair(entry: PartitionEntry, status: ClusterStatus): boolean {
+  return entry.move?.isOptional === true &&
+    intendedVoters(entry).some((ref) =>
+      entry.replicas.includes(ref) && !isWorking(entry, status, ref)
+    );
 }

@@ -5,7 +5,7 @@
 // a move at any point. A move has these steps:
 //
 // 1. Add the new replicas as learners and wait until they have caught up.
-// 2. Wait while the group lacks a voter that the move does not replace.
+// 2. If the move is optional, wait while a staying voter does not work.
 // 3. Transfer leadership if the leader is being removed.
 // 4. Promote the new replicas and remove the old replicas in one configuration change.
 // 5. Report the final configuration to the meta group.
@@ -58,8 +58,6 @@ export interface ReplicaProgress {
   readonly recentActive: boolean;
   /** Whether the leader has no link to the replica's node. */
   readonly isDisconnected?: boolean;
-  /** Whether the replica's node is short of disk space, which may be the reason for its move. */
-  readonly isDiskLow?: boolean;
 }
 
 /** State of a group as seen by its leader. */
@@ -232,7 +230,7 @@ function moveStep(
     .filter((replicaId) => conf.voters.includes(replicaId) || conf.learners.includes(replicaId));
   if (promoting.length + leaving.length + removing.length === 0) return record(entry, conf);
 
-  const lacking = isUntouched(move, conf)
+  const lacking = move.isOptional && isUntouched(move, conf)
     ? findBypassedVoter(entry, move, leaving, group)
     : undefined;
   if (lacking !== undefined) return wait(`replica ${lacking} must first return or be replaced`);
@@ -264,31 +262,23 @@ function moveStep(
 }
 
 /**
- * Returns a staying voter that does not work, if all the `leaving` voters do (invariant:
- * optional-steps-do-no-harm). The planner cancels such a move, but it learns of a failure later than
- * the leader, and not at all while the meta group lacks a majority.
+ * Returns a staying voter that does not work (invariant: optional-steps-do-no-harm). The planner
+ * then cancels an optional move, but it learns of a failure later than the leader, and not at all
+ * while the meta group lacks a majority.
  */
 function findBypassedVoter(
   entry: PartitionEntry,
   move: Move,
   leaving: readonly ReplicaId[],
-  { self, configuration: conf, committedBefore = 0, progress }: GroupStatus,
+  { self, configuration: conf, progress }: GroupStatus,
 ): ReplicaId | undefined {
   // A voter that has stored the move's last entry in this log has taken a write since it began.
   const moveIndex = Math.max(conf.confIndex, isMeta(entry) ? move.beganEpoch : 0);
-  const hasStored = (replicaId: ReplicaId, index: LogIndex) => {
-    const replica = progress.get(replicaId);
-    return replica !== undefined && !replica.isDisconnected && replica.matchIndex >= index;
-  };
-  // The flag `recentActive` is briefly false after each quorum check, so it may only delay a move.
-  const isRepair = leaving.some((id) =>
-    progress.get(id)?.isDiskLow ||
-    id !== self && !hasStored(id, Math.max(moveIndex, committedBefore))
-  );
-  return isRepair ? undefined : conf.voters.find((id) =>
-    id !== self && !leaving.includes(id) &&
-    !(hasStored(id, moveIndex) && progress.get(id)!.recentActive)
-  );
+  return conf.voters.find((id) => {
+    if (id === self || leaving.includes(id)) return false;
+    const voter = progress.get(id);
+    return !voter?.recentActive || voter.isDisconnected || voter.matchIndex < moveIndex;
+  });
 }
 
 /** Returns the voters after the move completes, ignoring any cancellation. */

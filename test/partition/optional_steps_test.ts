@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import fc from "fast-check";
+import { Level } from "../../src/base/levels.ts";
 import {
   ALL_HEALTHY,
   drainBlocker,
@@ -9,6 +10,7 @@ import {
   moveBlocker,
   planMoves,
 } from "../../src/partition/mod.ts";
+import { requiredLevel } from "../../src/partition/commands.ts";
 import { createCluster, memberDetails, mustApply, nodeId, testSeed } from "./support.ts";
 
 const join = (map, ...numbers) =>
@@ -64,16 +66,36 @@ Deno.test("a single node grows onto new members at once", () => {
   assertEquals(listReasons(map, createStatus({ unproven: [2, 3] })), ["grow"]);
 });
 
-Deno.test("an optional move is cancelled, and an operator's is rejected, beside a missing voter", () => {
-  const map = join(createCluster(3, 4), 4);
+Deno.test("an optional move is cancelled beside a missing voter, but an operator's is not", () => {
+  const map = { ...join(createCluster(3, 4), 4), level: Level.Progress };
   const [{ command }] = planMoves(map, ALL_HEALTHY).steps;
-  const moving = mustApply(map, command);
+  const { isOptional: _, ...requested } = command;
   for (const { nodeId, replicaId } of map.partitions[command.partition].replicas) {
     const status = createStatus({ down: [parseInt(nodeId, 16)] });
-    const stays = !command.remove.includes(replicaId);
-    assertEquals(listReasons(moving, status).includes("stalled"), stays);
-    assertEquals(/move it first/.test(moveBlocker(map, command, status)), stays);
+    const isCancelled = (move) => listReasons(mustApply(map, move), status).includes("stalled");
+    assertEquals(isCancelled(command), !command.remove.includes(replicaId));
+    assertEquals([moveBlocker(map, requested, status), isCancelled(requested)], [undefined, false]);
   }
+});
+
+Deno.test("moves need no new format before the feature level is raised", () => {
+  const map = { ...join(createCluster(3, 4), 4), level: Level.Unattended };
+  const levels = planMoves(map, ALL_HEALTHY).steps.map(({ command }) => requiredLevel(command));
+  assertEquals(levels, Array(3).fill(Level.First));
+});
+
+Deno.test("a new member gets its share of groups with one or two voters at once", () => {
+  for (const replication of [1, 2]) {
+    const map = join(createCluster(3, 8, replication), 4);
+    assertEquals(planMoves(map, createStatus({ unproven: [4] })).steps.length, 2 * replication);
+  }
+});
+
+Deno.test("an operator may move a replica between full disks and a new node", () => {
+  const map = join(createCluster(3, 4), 4);
+  const [{ command }] = planMoves(map, ALL_HEALTHY).steps;
+  const status = createStatus({ down: [1, 2, 3], failing: [1, 2, 3] });
+  assertEquals(moveBlocker(map, command, status), undefined);
 });
 
 Deno.test("voters that still store a few entries take part in their own replacement", () => {

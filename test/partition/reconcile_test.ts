@@ -151,7 +151,17 @@ const dataRows: Row[] = [
     leader: 2,
     lagging: [1],
   }],
-  ["a staying voter is silent", "wait", { move: replace }, withLearner, { leader: 2, silent: [1] }],
+  ["a staying voter is silent", "transfer to 3", { move: replace }, withLearner, {
+    leader: 2,
+    silent: [1],
+  }],
+  [
+    "a staying voter of an optional move is silent",
+    "wait",
+    { move: { ...replace, isOptional: true } },
+    withLearner,
+    { leader: 2, silent: [1] },
+  ],
   ["joint", "wait", { move: replace }, joint],
   ["joint without auto-leave", "leaveJoint", { move: replace }, { ...joint, autoLeave: false }],
   ["final", "record", { move: replace }, confOf({ voters: [1, 3, 4] })],

@@ -9,13 +9,11 @@ import {
   type GroupStatus,
   type MetaCommand,
   nextStep,
-  type ReplicaProgress,
 } from "../../partition/mod.ts";
 import { type AnyConfChange, ConfChangeTransition, ConfChangeType } from "../../raft/mod.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { MetaProposals } from "../routing/meta_proposals.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
-import type { Liveness } from "./liveness.ts";
 
 /**
  * Time to wait for a proposed configuration change to be applied before the next step is computed.
@@ -28,7 +26,6 @@ const PROPOSAL_TIMEOUT_MS = 2000;
 
 interface GroupStepsDeps extends NodeDeps {
   readonly metaProposals: MetaProposals;
-  readonly liveness: Pick<Liveness, "isFull">;
 }
 
 interface StepInProgress {
@@ -147,19 +144,14 @@ export class ReplicaReconciler {
       progress: new Map(status.progress.map((progress) => [progress.id, {
         matchIndex: progress.match,
         recentActive: progress.recentActive,
-        ...this.#describeNode(replica.group, progress.id),
+        isDisconnected: this.#isDisconnected(replica.group, progress.id),
       }])),
     };
   }
 
-  #describeNode(
-    partition: PartitionId,
-    replicaId: ReplicaId,
-  ): Pick<ReplicaProgress, "isDisconnected" | "isDiskLow"> {
-    const { liveness, topology, transport } = this.#deps;
-    const nodeId = topology.nodeOf(partition, replicaId);
-    if (nodeId === undefined) return {};
-    return { isDisconnected: !transport.isUsable(nodeId), isDiskLow: liveness.isFull(nodeId) };
+  #isDisconnected(partition: PartitionId, replicaId: ReplicaId): boolean {
+    const nodeId = this.#deps.topology.nodeOf(partition, replicaId);
+    return nodeId !== undefined && !this.#deps.transport.isUsable(nodeId);
   }
 
   /**

@@ -50,7 +50,6 @@ function createReconciler(move, configuration = createConfiguration([1, 2, 3])) 
     log,
     topology,
     transport: { isUsable: () => true },
-    liveness: { isFull: () => false },
     hosting: createHosting([createDamaged(0), createHosted(9, { isLeader: true }), leader]),
     metaProposals: {
       propose: (command) => new Promise((done) => recorded.push({ command, done })),

@@ -44,16 +44,41 @@ Deno.test("several new nodes get replicas at once, and may all fail together", a
   });
 });
 
-Deno.test("the replicas of a new node that dies are rebuilt long before it is declared dead", async () => {
+Deno.test("a new node that returns within --dead-after keeps its replicas", async () => {
   await withIdleCluster({ ...OPTIONS, deadAfterMs: 300_000 }, async (cluster) => {
-    const [first, survivor] = cluster.nodes;
+    const [first] = cluster.nodes;
     const added = launch(cluster, "s1");
     await cluster.until("it has its share", 20_000, () => cluster.replicaCounts(first).s1 === 3);
+    await cluster.run(1000);
+    const before = listVoters(cluster);
     added.crash();
     await cluster.run(30_000);
-    first.crash();
-    await cluster.run(2000);
-    assertEquals(await listUnwritable(cluster, survivor), []);
+    assertEquals(listVoters(cluster), before);
+  });
+});
+
+Deno.test("new nodes become ready while their groups wait to grow onto them", async () => {
+  await withIdleCluster({ ...OPTIONS, partitions: 1, deadAfterMs: 300_000 }, async (cluster) => {
+    const response = await cluster.post(cluster.nodes[0], "/cluster/replicas", { copies: 7 });
+    assertEquals(response.status, 200);
+    const added = launchAll(cluster, "s1", "s2", "s3", "s4");
+    const isReady = ({ process }) => process?.running?.node.api.ready().ready;
+    await cluster.until("all are ready", 20_000, () => added.every(isReady));
+    await cluster.run(3000);
+    assertEquals(countNewVoters(cluster), 2);
+  });
+});
+
+Deno.test("an operator moves a working replica of a group that lacks a voter", async () => {
+  await withIdleCluster({ ...OPTIONS, partitions: 1, deadAfterMs: 300_000 }, async (cluster) => {
+    const [lost, survivor] = cluster.nodes;
+    lost.crash();
+    await cluster.run(3000);
+    launch(cluster, "s1");
+    await cluster.run(3000);
+    const move = { from: "n2", to: "s1" };
+    assertEquals((await cluster.post(survivor, "/cluster/partitions/1/move", move)).status, 200);
+    await cluster.until("it has moved", 10_000, () => listVoters(cluster)[1].join() === "n0,n1,s1");
   });
 });
 
@@ -61,9 +86,10 @@ Deno.test("new nodes get their full share once they have worked without a restar
   await withIdleCluster(OPTIONS, async (cluster) => {
     const added = launchAll(cluster, "s1", "s2", "s3");
     await cluster.run(DEAD_AFTER_MS / 2);
-    for (const node of added) node.crash();
+    // The meta group's leader restarts too, and so forgets what it knew.
+    for (const node of cluster.nodes) node.crash();
     await cluster.run(500);
-    for (const node of added) node.start();
+    for (const node of cluster.nodes) node.start();
     await cluster.run(0.9 * DEAD_AFTER_MS);
     assertEquals(countNewVoters(cluster), 1);
     const isBalanced = () =>

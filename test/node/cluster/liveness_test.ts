@@ -32,10 +32,16 @@ function createLiveness(labels) {
     createHosted(1, { suspectPeer() {} }),
     createDamaged(2),
   ];
-  const wal = { sizeBytes: 10, retainedBytes: 5, extraReserveBytes: 100, diskLow: false };
+  const wal = {
+    sizeBytes: 10,
+    retainedBytes: 5,
+    extraReserveBytes: 100,
+    diskLow: false,
+    measureSpareBytes: () => 900,
+  };
   const meters = { requestsBegun: 0 };
   const liveness = new Liveness({
-    platform: { clock, log, random: { int: () => 0 }, disk: { freeBytes: () => 900 } },
+    platform: { clock, log, random: { int: () => 0 } },
     record: { nodeId: A, boots: 1 },
     topology: createTopology(map),
     hosting: createHosting(hosted),

@@ -84,7 +84,7 @@ Deno.test("an operator moves a working replica of a group that lacks a voter", a
 
 Deno.test("new nodes get their full share once they have worked without a restart", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
-    const added = launchAll(cluster, "s1", "s2", "s3");
+    launchAll(cluster, "s1", "s2", "s3");
     await cluster.run(DEAD_AFTER_MS / 2);
     // The meta group's leader restarts too, and so forgets what it knew.
     for (const node of cluster.nodes) node.crash();

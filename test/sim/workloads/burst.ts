@@ -67,14 +67,12 @@ export class RedisConnection implements Disposable {
   readonly #client: TestClient;
   /** Time since which the connection may have been broken. */
   #repliedMs: number;
-  #isClosed = false;
 
   private constructor(env: Environment<SimNode>, node: SimNode, client: TestClient, atMs: number) {
     this.#env = env;
     this.#node = node;
     this.#client = client;
     this.#repliedMs = atMs;
-    client.closed.then(() => this.#isClosed = true);
   }
 
   /** Returns undefined if the node has no Redis port, or cannot be reached. */
@@ -93,9 +91,8 @@ export class RedisConnection implements Disposable {
   async send(command: Command, keys: readonly string[] | undefined): Promise<Result> {
     const [env, node, sentMs] = [this.#env, this.#node, performance.now()];
     const timer = setTimeout(() => this[Symbol.dispose](), REDIS_TIMEOUT_MS);
-    const [reply] = this.#isClosed
-      ? [new Error("connection closed")]
-      : await this.#client.pipeline([command]);
+    const lost = this.#client.closed.then(() => [new Error("connection closed")]);
+    const [reply] = await Promise.race([this.#client.pipeline([command]), lost]);
     clearTimeout(timer);
     const [failure, repliedMs] = [classifyFailure(reply), performance.now()];
     env.note(
@@ -113,7 +110,6 @@ export class RedisConnection implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#isClosed = true;
     this.#client.close();
   }
 }

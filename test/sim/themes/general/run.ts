@@ -145,7 +145,8 @@ class Play {
   /** Injects the faults of one event, in the middle of some bursts. */
   async #strike(faults: readonly Fault[], random: SeededRandom): Promise<void> {
     const { env: { sleep }, injector, nodes, scheduler } = this.#stage;
-    const endMs = scheduler.nowMs + (faults[0].awaitsMove ? this.#schedule.options.deadAfterMs : 0);
+    const endMs = scheduler.nowMs +
+      (faults[0].awaitsMove ? this.#schedule.options.general!.moveWaitMs : 0);
     const isMoving = ({ process }: SimNode) =>
       process?.running?.node.topology.map.partitions.some(({ move }) => move !== undefined);
     while (scheduler.nowMs < endMs && !this.#isHealed && !nodes.some(isMoving)) {

@@ -32,11 +32,14 @@ export interface GeneralOptions {
   readonly workloads: readonly WorkloadName[];
   /** Mean time between the bursts that no fault triggers. */
   readonly burstIntervalMs: number;
+  /** Longest time for which a fault waits for a move. */
+  readonly moveWaitMs: number;
 }
 
 /** The workloads whose TTLs assume that most clocks stay right. */
 const TTL_WORKLOADS: readonly WorkloadName[] = ["deadlines", "flushes", "shared-keys"];
 const SPARES = 3;
+const LONG_DEAD_AFTER_MS = 30_000;
 const MiB = 1024 * 1024;
 
 export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
@@ -61,7 +64,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
   const load = random.stream("workloads");
   const names = Object.keys(WORKLOADS) as WorkloadName[];
   const share = load.pick([0.2, 0.5]);
-  const general: GeneralOptions = {
+  const general = {
     machines,
     sharesFlags: shape.chance(0.5) || founders === 1,
     bootOffsetMs: shape.chance(0.12) ? shape.pick([-3_600_000, 3_600_000]) : 0,
@@ -70,7 +73,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
   };
   const limits = random.stream("limits");
   const { beginsOld: _, logWindowBytes, ...rest } = drawn;
-  const options: SimOptions = {
+  const shared: SimOptions = {
     ...rest,
     nodes: founders + SPARES,
     spares: SPARES,
@@ -92,9 +95,12 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
       ...!general.workloads.includes("bulk") && SCALED_RETENTION_LIMITS,
     },
     ...isTiered && { tiering: { budgetsBytes: [1, 12_000, null], readDelayMsMean: 0.2 } },
-    general,
   };
-  const { faults, durationMs } = drawEvents(random.stream("faults"), options);
+  const paced = { ...shared, general: { ...general, moveWaitMs: shared.deadAfterMs } };
+  const { faults, durationMs } = drawEvents(random.stream("faults"), paced);
+  // As with the default setting, a whole series of failures may pass before a member is declared dead.
+  const isPatient = random.stream("patience").chance(0.35);
+  const options = { ...paced, ...isPatient && { deadAfterMs: LONG_DEAD_AFTER_MS } };
   const mayMoveClocks = !general.workloads.some((name) => TTL_WORKLOADS.includes(name)) &&
     faults.every(({ kind }) => kind !== "wall-jump" && kind !== "clock-rate");
   const moving = random.stream("clock moves");

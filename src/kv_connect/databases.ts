@@ -356,12 +356,7 @@ export class Databases {
           ...compares,
           ...unchanged,
         ],
-        then: toOperations(
-          database,
-          mutations,
-          generation,
-          this.#options.service.levelOf(META_PARTITION),
-        ),
+        then: toOperations(database, mutations, generation, this.#options.service),
         else: [key, ...unchanged.map((compare) => compare.key)].map((key) => ({
           kind: "get",
           key,
@@ -434,8 +429,11 @@ function toCompares(
   return compares;
 }
 
-function toExpiry({ expiresAtMs }: Mutation, level: number): Expiry {
-  return expiresAtMs > 0 ? expireAtWallTime(expiresAtMs, level) : { kind: "none" };
+type LevelSource = Pick<NodeService, "levelOf">;
+
+function toExpiry({ expiresAtMs }: Mutation, levels: LevelSource): Expiry {
+  if (expiresAtMs <= 0) return { kind: "none" };
+  return expireAtWallTime(expiresAtMs, levels.levelOf(META_PARTITION));
 }
 
 /**
@@ -446,10 +444,10 @@ function toOperations(
   database: Database,
   mutations: readonly Mutation[],
   generation: number,
-  level: number,
+  levels: LevelSource,
 ): TxnOperation[] {
   const operations = mutations.map((mutation) =>
-    toOperation(database, mutation, generation, level)
+    toOperation(database, mutation, generation, levels)
   );
   const lastByPrefix = new Map<Key, number>();
   for (const [i, operation] of operations.entries()) {
@@ -465,7 +463,7 @@ function toOperation(
   database: Database,
   mutation: Mutation,
   generation: number,
-  level: number,
+  levels: LevelSource,
 ): TxnOperation {
   const { type, data, encoding } = mutation;
   const key = database.key(mutation.key);
@@ -485,7 +483,7 @@ function toOperation(
         key,
         value: data,
         contentType: toContentType(mutation),
-        expiry: toExpiry(mutation, level),
+        expiry: toExpiry(mutation, levels),
       };
     case MutationType.Delete:
       return { kind: "delete", key };
@@ -496,7 +494,7 @@ function toOperation(
         suffix: "\0",
         value: data,
         contentType: toContentType(mutation),
-        expiry: toExpiry(mutation, level),
+        expiry: toExpiry(mutation, levels),
       };
     case MutationType.Sum:
     case MutationType.Min:

@@ -2,10 +2,11 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level, readEntryLevel } from "../../src/base/levels.ts";
+import { formatSortableTime } from "../../src/client/coordination/delayed_messages.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
 import { expireAtWallTime } from "../../src/store/wall_time.ts";
-import { prepareOf, putOf, txn } from "./builders.ts";
-import { Driver } from "./support.ts";
+import { batchOf, entryOf, prepareOf, putOf, txn } from "./builders.ts";
+import { Driver, put } from "./support.ts";
 
 function offsetCommand(offset) {
   const wall = {
@@ -54,5 +55,18 @@ Deno.test("the offset stays while a Unix deadline is prepared, but not for other
     driver.apply(prepareOf(1, part));
     driver.apply(offsetCommand({ aheadMs: 500 }));
     assertEquals(driver.store.wallOffsetMs, offsetMs);
+  }
+});
+
+Deno.test("a due time holds a lag back, whether or not its write is batched", () => {
+  const message = put(`{queue/q}/s/${formatSortableTime(5000)}/id`, "v");
+  for (const isBatched of [false, true]) {
+    const driver = new Driver(Level.Progress);
+    driver.apply({ kind: "clockLag", lagMs: 9000, isExact: false });
+    const batch = batchOf(entryOf(message), entryOf(put("other", "v")));
+    if (isBatched) driver.store.applyBatched(++driver.index, batch, false, driver.term);
+    else driver.apply(message);
+    driver.apply({ kind: "clockLag", lagMs: 9000, isExact: true });
+    assertEquals(driver.store.timeMs, 0);
   }
 });

@@ -86,6 +86,14 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     replacement: " || wall.protectedDueMs < 0",
   },
   {
+    name: "batched-put-hides-a-due-time",
+    breaks: "a delayed message is not delivered early",
+    recipe: storeTest("batched"),
+    file: "src/store/apply.ts",
+    target: "if (mayHaveDueTime(bytes, keyAt + 2))",
+    replacement: "if (mayHaveDueTime(bytes, keyAt))",
+  },
+  {
     name: "slow-clock-adds-lag-at-each-restart",
     breaks: "a key is late by at most the error of the wrong clock",
     seenIn: "Pontoon 0.5.0: the lag was subtracted from the clock that had caused it",

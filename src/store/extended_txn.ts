@@ -3,7 +3,7 @@
 
 import { Level } from "../base/levels.ts";
 import { TXN_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
-import { noteDeadline, noteDueTime } from "./clock_lag.ts";
+import { forgetEndedTtls, noteDeadline, noteDueTime, noteTtl } from "./clock_lag.ts";
 import { countItems } from "./commands/operations.ts";
 import { Overlay } from "./commands/overlay.ts";
 import { type Comparer, TxnEvaluation, type TxnOutcome } from "./commands/run_txn.ts";
@@ -31,7 +31,10 @@ export function applyExtendedTxn(
     if ("removed" in change) removeKey(state, change, change.removed);
     else {
       noteDueTime(state, change.key);
-      if (change.hasWallDeadline) noteDeadline(state, change.expiresAtMs!);
+      if (change.hasWallDeadline) {
+        forgetEndedTtls(state);
+        noteDeadline(state, change.expiresAtMs!);
+      } else if (!change.keepsExpiry) noteTtl(state, change.expiresAtMs ?? 0);
       // A deadline that was converted without a lag becomes exact when the lag is made up.
       const survivesStep = change.hasWallDeadline && state.wall.behindMs === 0;
       emitChange(state, state.records.setWithEvent(change), survivesStep);

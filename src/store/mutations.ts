@@ -5,7 +5,7 @@ import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import type { Touched } from "./commands/operation.ts";
 import { isLiveAt } from "./comparisons.ts";
-import { isLagging, noteDueTime, protectExpiry } from "./clock_lag.ts";
+import { isLagging, noteDueTime, noteTtl, protectExpiry } from "./clock_lag.ts";
 import { isPinned } from "./lease_pins.ts";
 import { isAhead, isLocked } from "./range_deletions.ts";
 import type { RecordAddress } from "./records/record_heap.ts";
@@ -75,7 +75,7 @@ export function writeRecord(
 ): void {
   const revision = state.index;
   const createRevision = live?.createRevision ?? revision;
-  const expiresAtMs = computeExpiry(state, ttlMs);
+  const expiresAtMs = startTtl(state, ttlMs);
   noteDueTime(state, key);
   emitChange(
     state,
@@ -83,13 +83,15 @@ export function writeRecord(
   );
 }
 
-/** Returns the expiry for a TTL, clamped to a safe integer so that snapshots can encode it. */
-export function computeExpiry(
+/** Records a TTL and returns its expiry, clamped to a safe integer for snapshots. */
+export function startTtl(
   state: PartitionState,
   ttlMs: number | undefined,
 ): PartitionTimeMs | undefined {
   if (ttlMs === undefined) return undefined;
-  return Math.min(state.timeMs + ttlMs, Number.MAX_SAFE_INTEGER);
+  const expiresAtMs = Math.min(state.timeMs + ttlMs, Number.MAX_SAFE_INTEGER);
+  noteTtl(state, expiresAtMs);
+  return expiresAtMs;
 }
 
 /** Removes an existing key and publishes the event. */

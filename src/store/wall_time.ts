@@ -11,6 +11,10 @@ export interface WallState extends WallOffset {
   readonly latestDeadlineMs: PartitionTimeMs;
   /** Latest due time of a message that was written during the current lag. */
   readonly protectedDueMs: PartitionTimeMs;
+  /** Latest expiry that a relative TTL may have. */
+  readonly latestTtlMs: PartitionTimeMs;
+  /** Queue time minus partition time: the jumps that only the due times of messages have followed. */
+  readonly queueAheadMs: number;
 }
 
 export const INITIAL_WALL_STATE: WallState = {
@@ -20,6 +24,8 @@ export const INITIAL_WALL_STATE: WallState = {
   slowestLagMs: 0,
   latestDeadlineMs: 0,
   protectedDueMs: 0,
+  latestTtlMs: 0,
+  queueAheadMs: 0,
 };
 
 /** Returns partition time minus wall-clock time. */

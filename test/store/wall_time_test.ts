@@ -5,7 +5,7 @@ import { Level, readEntryLevel } from "../../src/base/levels.ts";
 import { formatSortableTime } from "../../src/client/coordination/delayed_messages.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
 import { expireAtWallTime } from "../../src/store/wall_time.ts";
-import { batchOf, entryOf, prepareOf, putOf, txn } from "./builders.ts";
+import { after, batchOf, entryOf, incrementOf, prepareOf, putOf, txn } from "./builders.ts";
 import { Driver, put } from "./support.ts";
 
 function offsetCommand(offset) {
@@ -68,5 +68,29 @@ Deno.test("a due time holds a lag back, whether or not its write is batched", ()
     else driver.apply(message);
     driver.apply({ kind: "clockLag", lagMs: 9000, isExact: true });
     assertEquals(driver.store.timeMs, 0);
+  }
+});
+
+Deno.test("partition time follows a jump only if that shortens no relative TTL", () => {
+  const relative = put("r", "v", { ttlMs: 100 });
+  const extended = txn([putOf("r", "v", { expiry: after(100) })]);
+  const raise = { kind: "level", level: Level.Progress };
+  const counter = txn([putOf("n", "1", { expiry: expireAtWallTime(9000, Level.Progress) })]);
+  const increment = txn([incrementOf("n", { expiry: { kind: "keep" } })]);
+  const rows = [
+    [[raise], 500],
+    [[raise, counter, increment], 500],
+    [[relative, raise, { kind: "delete", key: "r" }], 500],
+    [[relative, raise], 0],
+    [[raise, relative], 0],
+    [[raise, extended], 0],
+    [[raise, prepareOf(1, extended)], 0],
+  ];
+  for (const [commands, timeMs] of rows) {
+    const driver = new Driver(Level.Unattended);
+    for (const command of [...commands, putUntil(9000)]) driver.apply(command);
+    driver.reload();
+    driver.apply(offsetCommand({ stepMs: 500 }));
+    assertEquals([driver.store.timeMs, driver.store.wallOffsetMs], [timeMs, timeMs - 500]);
   }
 });

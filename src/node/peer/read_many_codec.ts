@@ -67,6 +67,7 @@ interface Rest {
 export interface ManyReadPiece extends ReadAt {
   readonly ok: true;
   readonly wallOffsetMs?: number;
+  readonly queueAheadMs?: number;
   readonly keyCount: number;
   readonly rangeCounts: readonly number[];
   readonly items: Items;
@@ -293,10 +294,12 @@ export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece |
 
 /** Builds the response from its first piece and all its items. */
 export function assembleResponse(piece: ManyReadPiece, items: Items): ReadManyResponse {
-  const { partition, appliedIndex, timeMs, keyCount, rangeCounts, wallOffsetMs } = piece;
+  const { partition, appliedIndex, timeMs, keyCount, rangeCounts, wallOffsetMs, queueAheadMs } =
+    piece;
   let at = keyCount;
   const ranges = rangeCounts.map((count) => items.slice(at, at += count) as RecordView[]);
   const records = items.slice(0, keyCount);
-  const response = { ok: true, partition, appliedIndex, timeMs, records, ranges } as const;
-  return wallOffsetMs === undefined ? response : { ...response, wallOffsetMs };
+  let response: ReadManyResponse = { ok: true, partition, appliedIndex, timeMs, records, ranges };
+  if (wallOffsetMs !== undefined) response = { ...response, wallOffsetMs };
+  return queueAheadMs === undefined ? response : { ...response, queueAheadMs };
 }

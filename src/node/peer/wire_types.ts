@@ -199,6 +199,8 @@ export interface WireNextPieceResponse extends WireOk {
 export interface WireFirstPieceResponse extends WireReadPosition, WireNextPieceResponse {
   /** From level `Progress`, unless it is 0. */
   wallOffsetMs?: number;
+  /** From level `Progress`, unless it is 0. */
+  queueAheadMs?: number;
   keyCount: number;
   rangeCounts: number[];
   rest?: { nodeId: string; read: number };

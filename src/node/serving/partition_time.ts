@@ -31,7 +31,7 @@ interface PartitionTimeDeps {
   >;
   readonly store: Pick<
     Store,
-    "timeMs" | "clockLagMs" | "mayCatchUp" | "wall" | "mayChangeWallOffset"
+    "timeMs" | "clockLagMs" | "mayCatchUp" | "wall" | "mayChangeWallOffset" | "hasRunningTtl"
   >;
 }
 
@@ -115,7 +115,8 @@ export class PartitionTime {
     const estimateMs = this.#estimateMs();
     const aheadMs = this.#chooseAheadMs(estimateMs);
     const { earliestMs, latestMs } = this.#readReference(aheadMs);
-    const lagMs = mayCatchUp ? clockLagMs : this.#knownLagMs;
+    // Queue time must not follow a jump twice, so only a `clockLag` entry may make that jump up.
+    const lagMs = mayCatchUp && !wall?.queueAheadMs ? clockLagMs : this.#knownLagMs;
     const isCertain = lagMs === 0 && earliestMs === latestMs && !wall?.aheadMs;
     const reachedMs = wall === undefined || clockLagMs === 0
       ? -Infinity
@@ -162,7 +163,7 @@ export class PartitionTime {
     const { clusterClock, store } = this.#deps;
     const { wall, clockLagMs } = store;
     const hasGap = leader.restartCount !== clusterClock.restartCount;
-    const isInDoubt = leader.isInDoubt || clusterClock.isTied || hasGap;
+    const isInDoubt = leader.isInDoubt || clusterClock.isTied || hasGap || this.#mayFollowLate;
     const hasChanged = wall !== undefined && leader.changeCount !== clusterClock.jumps.changeCount;
     if (!isInDoubt && !hasChanged && !leader.isOffsetStale) return undefined;
     leader.restartCount = clusterClock.restartCount;
@@ -183,7 +184,9 @@ export class PartitionTime {
     leader.changeCount = clusterClock.jumps.changeCount;
     leader.wasSettled = clusterClock.jumps.isSettled;
     const offset = this.#measureOffset(wall, aheadMs, timeMs + stepMs, reference, isChanged);
-    leader.isOffsetStale = aheadMs !== wall.aheadMs || offset.behindMs !== wall.behindMs;
+    // A step may be rejected, which leaves the offset wrong.
+    leader.isOffsetStale = aheadMs !== wall.aheadMs || offset.behindMs !== wall.behindMs ||
+      stepMs > 0;
     // The slowest clock may have been corrected, and must then no longer vouch for the time.
     const isSlowestStale = lagMs > 0 &&
       (wall.slowestClockId === 0 || offset.slowestLagMs > wall.slowestLagMs + CLOCK_SKEW_MS_MAX);
@@ -192,9 +195,17 @@ export class PartitionTime {
     return isNeeded ? { ...command, wall: { ...offset, stepMs } } : undefined;
   }
 
+  /** Whether the relative TTLs that kept partition time from following a jump have ended. */
+  get #mayFollowLate(): boolean {
+    const { store } = this.#deps;
+    const { wall } = store;
+    if (wall === undefined || wall.queueAheadMs === 0 || wall.behindMs === 0) return false;
+    return store.mayCatchUp && !store.hasRunningTtl;
+  }
+
   /**
-   * Returns the size of a jump forward that partition time follows. It ignores a jump that no
-   * absolute deadline depends on, because the step would shorten relative TTLs.
+   * Returns the size of a jump forward that an absolute deadline or a due time depends on. The store
+   * steps partition time by it, unless that would shorten a relative TTL.
    */
   #chooseStepMs(timeMs: number, referenceMs: number): number {
     const { clusterClock, store } = this.#deps;

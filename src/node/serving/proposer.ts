@@ -113,8 +113,8 @@ export class Proposer {
     this.#proposeAsIs(encodeEnvelope({ timeMs: 0, command }), Infinity, ({ kind }) => {
       if (this.#lagTerm === term) this.#lagTerm = 0;
       if (kind !== "applied") return;
-      if (this.#store.clockLagMs === 0) catchUp();
-      else if (stepMs > 0) step();
+      if (command.lagMs > 0 && this.#store.clockLagMs === 0) catchUp();
+      else if (stepMs > 0 && this.#store.hasFollowedJump) step();
     });
   }
 

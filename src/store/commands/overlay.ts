@@ -28,9 +28,15 @@ import type {
 import { COLLECTION_MARKER, isCollectionMarker, type StoredValue } from "../value.ts";
 import { toPartitionTimeMs } from "../wall_time.ts";
 
+/** Origin of a written record's expiry. Any other expiry counts as a new relative TTL. */
+interface ExpiryOrigin {
+  readonly hasWallDeadline?: boolean;
+  readonly keepsExpiry?: boolean;
+}
+
 /** A buffered write: a new record or a removal. */
 export type Change =
-  | RecordView & EventDetails & { readonly hasWallDeadline?: boolean }
+  | RecordView & EventDetails & ExpiryOrigin
   | { readonly removed: "delete" | "expire"; readonly key: Key };
 
 /** Read access to the records under an overlay, including expired records. */
@@ -222,7 +228,9 @@ export class Overlay {
     const leaseExpiresAtMs = lease === undefined ? undefined : this.#findEventExpiry(lease);
     const isPlain = lists === undefined && leaseExpiresAtMs === undefined;
     const change = isPlain ? stored : { ...stored, lists, leaseExpiresAtMs };
-    this.changes.push(expiry.kind === "wall" ? { ...change, hasWallDeadline: true } : change);
+    if (expiry.kind === "wall") this.changes.push({ ...change, hasWallDeadline: true });
+    else if (expiry.kind !== "keep" || expiresAtMs === undefined) this.changes.push(change);
+    else this.changes.push({ ...change, keepsExpiry: true });
     if (lease !== undefined) this.#changedLeases().attach({ key, lease, revision });
     else if (this.#leases.of(key) !== undefined) this.#changedLeases().detach(key);
     return revision;

@@ -1,7 +1,8 @@
 // Tests absolute deadlines, due times and leases while all clocks are corrected, machines sleep, or
 // partition time lags (invariants: absolute-deadlines, clock-lag, steady-time).
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
+import { Level } from "../../../../src/base/levels.ts";
 import { formatSortableTime } from "../../../../src/client/coordination/delayed_messages.ts";
 import { SIMULATION_EPOCH_MS } from "../../clock.ts";
 import { withCluster } from "../../idle_cluster.ts";
@@ -68,8 +69,8 @@ class Scene {
     assertEquals(await this.call("EXISTS", ...keys), 0, "expired late");
   }
 
-  async readQueueTimeMs() {
-    return (await this.cluster.post(this.live[0], "/queue/time", { name: "q" })).json.timeMs;
+  async readQueueTimeMs(node = this.live[0]) {
+    return (await this.cluster.post(node, "/queue/time", { name: "q" })).json.timeMs;
   }
 
   /** Stores a delayed message as the SDK does, and returns a test of whether it is due. */
@@ -186,6 +187,45 @@ Deno.test("a jump forward shortens no relative TTL in a partition without absolu
     await scene.assertLife(["relative", "absolute"], 2390);
   }));
 
+for (const nodes of [1, 5]) {
+  Deno.test(`a jump forward on ${nodes} nodes keeps relative TTLs that are mixed with deadlines`, () =>
+    withScene({ nodes }, async (scene) => {
+      const readQueueOffsetsMs = async () => {
+        const offsetsMs = [];
+        for (const node of scene.live) {
+          offsetsMs.push(await scene.readQueueTimeMs(node) - scene.wallMs);
+        }
+        return offsetsMs;
+      };
+      const atMs = scene.wallMs + HOUR_MS + 6000;
+      await scene.call("SET", "passed", 1, "PXAT", scene.wallMs + MINUTE_MS);
+      await scene.call("SET", "ahead", 1, "PXAT", atMs);
+      await scene.call("SET", "lock", 1, "NX", "PX", 3000);
+      await scene.moveClocks(HOUR_MS);
+      for (const offsetMs of await readQueueOffsetsMs()) assertAlmostEquals(offsetMs, 0, 100);
+      await scene.assertLife(["lock"], atMs - 3000 - scene.wallMs);
+      assertEquals(await scene.call("GET", "passed"), null);
+      for (const offsetMs of await readQueueOffsetsMs()) assertAlmostEquals(offsetMs, 0, 100);
+      await scene.assertLife(["ahead"], atMs - scene.wallMs);
+    }));
+}
+
+for (const ttlMs of [0, HOUR_MS]) {
+  Deno.test(`a restart after a jump keeps a delay, with a new TTL of ${ttlMs} ms in a mixed partition`, () =>
+    withScene({}, async (scene) => {
+      await scene.call("SET", "old", 1, "EX", 60);
+      const isDue = await scene.delay(HOUR_MS + 8000);
+      const dueMs = scene.wallMs + HOUR_MS + 8000;
+      await scene.moveClocks(HOUR_MS);
+      if (ttlMs > 0) await scene.call("SET", "new", 1, "PX", ttlMs);
+      await scene.restart(1000);
+      await scene.run(dueMs - 150 - scene.wallMs);
+      assert(!await isDue());
+      await scene.run(300);
+      assert(await isDue());
+    }));
+}
+
 Deno.test("a deadline that was set after a jump forward survives the next leader's step", () =>
   withScene({}, async (scene) => {
     await scene.moveClocks(HOUR_MS);
@@ -194,6 +234,30 @@ Deno.test("a deadline that was set after a jump forward survives the next leader
     await scene.restart(1000);
     await scene.assertLife(["absolute"], atMs - scene.wallMs);
   }));
+
+Deno.test("Unix deadlines are accepted and kept while the level is raised", () => {
+  const protocol = { oldest: 1, newest: Level.Unattended };
+  return withScene(
+    { nodes: 5, partitions: 3, protocol, raiseLevelAfterMs: 3000 },
+    async (scene) => {
+      for (const node of scene.live) node.reconfigure({ protocol: undefined });
+      await scene.restart(100);
+      const atMs = scene.wallMs + 6000;
+      const users = [];
+      for (const node of scene.live) users.push(await scene.connect(node));
+      const isRaised = ({ process }) => process.running.node.api.levelOf(1) >= Level.Progress;
+      assert(!scene.live.some(isRaised));
+      const keys = [];
+      for (let roundsLeft = 5; roundsLeft > 0; roundsLeft -= Number(scene.live.some(isRaised))) {
+        for (const user of users) {
+          keys.push(`k${keys.length}`);
+          assertEquals(await user.call("SET", keys.at(-1), 1, "PXAT", atMs), "OK");
+        }
+      }
+      await scene.assertLife(keys, atMs - scene.wallMs);
+    },
+  );
+});
 
 Deno.test("TIME follows the majority's clocks on a node whose clock is wrong", () =>
   withScene({ offsetsMs: [HOUR_MS] }, async (scene) => {

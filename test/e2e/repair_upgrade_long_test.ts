@@ -58,18 +58,22 @@ class Writes {
 }
 
 /** Counts the groups, including the meta group, in which the node is a voter by its own view. */
-async function countVotes({ http }: TestNode): Promise<number | undefined> {
+async function countVotes({ http }: TestNode): Promise<number> {
   const view = await clusterView(http);
   return view?.partitions.filter(({ replicas }) =>
     replicas.some(({ nodeId, role }) => nodeId === view.nodeId && role === "voter")
-  ).length;
+  ).length ?? 0;
+}
+
+async function hasDataReplica(node: TestNode): Promise<boolean> {
+  return await countVotes(node) > 1;
 }
 
 async function restart(cluster: TestCluster, node: TestNode, seeds: string[]): Promise<void> {
   cluster.signal(node, "SIGTERM");
   assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
   cluster.spawn(node, seeds);
-  await until(`${node.name} has its replicas`, WAIT_MS_MAX, () => countVotes(node));
+  await until(`${node.name} has its replicas`, WAIT_MS_MAX, () => hasDataReplica(node));
 }
 
 Deno.test({
@@ -105,12 +109,12 @@ Deno.test({
           Deno.removeSync(lost.dataDir, { recursive: true });
           cluster.nodes.push(successor);
           cluster.spawn(successor, join);
-          await until("the repair has begun", WAIT_MS_MAX, () => countVotes(successor));
+          await until("the repair has begun", WAIT_MS_MAX, () => hasDataReplica(successor));
           for (const node of nodes) {
             const votes = await countVotes(successor);
             console.log(`${node.name} restarts while ${successor.name} votes in ${votes} groups`);
             // A loaded machine can delay the later restarts beyond the end of the repair.
-            if (node === successor) assert(votes !== PARTITIONS + 1, "the repair is unfinished");
+            if (node === successor) assert(votes <= PARTITIONS, "the repair is unfinished");
             node.checkout = checkout;
             await restart(cluster, node, node === successor ? join : []);
             await writes.waitForMore();

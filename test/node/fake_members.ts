@@ -134,6 +134,8 @@ export function createHosting(hosted = []) {
   const values = { files: 0 };
   return {
     isLoaded: true,
+    isPaused: () => false,
+    awaitsRoom: () => false,
     all: () => hosted.values(),
     get: (partition) => hosted.find((one) => one.partition === partition),
     data: (partition) => find("data", partition),

@@ -5,9 +5,11 @@ import { killedBy, type Mutant } from "../types.ts";
 const BOUNDED = "the WAL is bounded by the live data";
 const RECOVERS = "a full follower keeps the room to recover";
 const OVERWRITES = "overwrites succeed on the minimum disk";
+const ONE_DISK = "one full disk is no worse than one dead node";
 const DURABLE = "acknowledged writes survive power loss";
 
 const byShortDisk = killedBy("test/sim/scenarios/storage/short_disk_long_test.ts");
+const byTiering = killedBy("test/sim/scenarios/storage/tiering_limits_long_test.ts");
 const byPacer = killedBy("test/node/pressure/log_pacer_test.ts");
 const bySnapshotting = killedBy("test/replica/snapshotting_test.ts");
 const byRelease = killedBy("test/wal/release_test.ts");
@@ -130,6 +132,54 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     file: "src/node/cluster/disk_shortage.ts",
     target: "    if (this.#short.size === 0) return false;",
     replacement: "    if (this.#short.size >= 0) return false;",
+  },
+  {
+    name: "short-node-never-becomes-ready",
+    breaks: ONE_DISK,
+    recipe: byShortDisk("restarts"),
+    file: "src/node/report/readiness.ts",
+    target: "hosting.awaitsRoom(partition)",
+    replacement: "hosting.awaitsRoom(-partition)",
+  },
+  {
+    name: "short-follower-relies-on-a-hung-voter",
+    breaks: "a partition with a working majority is available",
+    recipe: byShortDisk("hung"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "!leaderDiscovery.isStalled(nodeId) &&",
+    replacement: "!leaderDiscovery.isStalled(`-${nodeId}`) &&",
+  },
+  {
+    name: "short-followers-rely-on-each-other",
+    breaks: "a partition with a working majority is available",
+    recipe: byShortDisk("moment"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "member !== nodeId || this.#short.has(member) ?",
+    replacement: "this.#short.has(member) ?",
+  },
+  {
+    name: "move-fills-a-short-follower",
+    breaks: RECOVERS,
+    recipe: byShortDisk("moved"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "    return this.#hasMajority(entry);",
+    replacement: "    return entry.move === undefined && this.#hasMajority(entry);",
+  },
+  {
+    name: "one-reserve-rejects-all-growth",
+    breaks: ONE_DISK,
+    recipe: byTiering("small"),
+    file: "src/node/cluster/memory_pressure.ts",
+    target: "if (topology.map.level < Level.Progress) return false;",
+    replacement: "if (topology.map.level <= Level.Progress) return false;",
+  },
+  {
+    name: "tiered-follower-misses-small-deletions",
+    breaks: RECOVERS,
+    recipe: byTiering("small"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "wal.extraReserveBytes > 0 &&",
+    replacement: "wal.extraReserveBytes < 0 &&",
   },
   {
     name: "hopeless-snapshot-takes-the-last-room",

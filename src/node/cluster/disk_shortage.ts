@@ -7,25 +7,42 @@
 //   writes that grow the data, so that the deletes can be committed.
 // - A follower that is behind catches up only down to `DISK_RECOVERY_BYTES_MIN`. The exception is
 //   one partition at a time that has shrunk enough to free space.
+//
+// A tiered node is also short at its disk reserve, because it cannot evict what it would apply.
 
-import type { NodeId, PartitionId } from "../../base/ids.ts";
+import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import {
   DISK_RECOVERY_BYTES_MIN,
   DISK_ROOM_MARGIN,
   FOLLOWER_DISK_FREE_BYTES_MIN,
 } from "../../base/limits.ts";
-import { intendedVoters, type ReplicaRef } from "../../partition/mod.ts";
+import {
+  ALL_HEALTHY,
+  type ClusterStatus,
+  intendedVoters,
+  lostVoters,
+  type PartitionEntry,
+  type ReplicaRef,
+} from "../../partition/mod.ts";
 import { fitsDisk } from "../../snapshot/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 import { SHRUNK_SHARE } from "../pressure/snapshot_policy.ts";
+import type { ReportCollector } from "../report/report_collector.ts";
+import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import type { Liveness } from "./liveness.ts";
+import type { MemoryPressureTracker } from "./memory_pressure.ts";
 import { COMPARE_INTERVAL_MS, findShrinking, type LeaderSizes } from "./replication_pause.ts";
 
+/** Interval at which the members' disks are polled while one of them is short of space. */
+const POLL_INTERVAL_MS = 2000;
+
 interface DiskShortageDeps extends NodeDeps {
-  readonly wal: Pick<Wal, "spareBytes" | "freeBytes" | "noteDeclined">;
+  readonly wal: Pick<Wal, "spareBytes" | "freeBytes" | "extraReserveBytes" | "noteDeclined">;
   readonly liveness: Pick<Liveness, "findDiskFreeBytes">;
-  readonly reportCollector: LeaderSizes;
+  readonly leaderDiscovery: Pick<LeaderDiscovery, "poll" | "isStalled">;
+  readonly memoryUpdates: Pick<MemoryPressureTracker, "pausesAtReserve">;
+  readonly reportCollector: LeaderSizes & Pick<ReportCollector, "reports">;
 }
 
 export class DiskShortage {
@@ -35,7 +52,10 @@ export class DiskShortage {
   /** Callback that ends the polling of reports, which lasts as long as this node's shortage. */
   #stopPolling: (() => void) | undefined;
   #shrinking: PartitionId | undefined;
+  /** The damaged replicas, which only a node that is short of space learns of. */
+  #status: ClusterStatus = ALL_HEALTHY;
   #nextCompareMs = 0;
+  #nextPollMs = 0;
 
   constructor(deps: DiskShortageDeps) {
     this.#deps = deps;
@@ -48,8 +68,11 @@ export class DiskShortage {
   /** Returns whether the partition cannot commit without a voter that is short of space. */
   needsShortVoter(partition: PartitionId): boolean {
     if (this.#short.size === 0) return false;
-    const replicas = this.#deps.topology.map.partitions[partition]?.replicas ?? [];
-    return replicas.some(({ nodeId }) => this.#short.has(nodeId)) && !this.#hasMajority(replicas);
+    const entry = this.#deps.topology.map.partitions[partition];
+    if (entry === undefined) return false;
+    const isShort = ({ nodeId }: ReplicaRef) => this.#short.has(nodeId);
+    return (entry.replicas.some(isShort) || intendedVoters(entry).some(isShort)) &&
+      !this.#hasMajority(entry);
   }
 
   /** Pauses or resumes the data partitions. Call on every tick. */
@@ -57,6 +80,7 @@ export class DiskShortage {
     const { clock, hosting, log, nodeId, reportCollector, topology, wal } = this.#deps;
     const members = topology.map.members.map((member) => member.nodeId);
     this.#short = new Set(members.filter((member) => this.#isShort(member)));
+    if (this.#short.size > 0) this.#pollDisks();
     if (!this.#short.has(nodeId)) return this.#resume();
     if (this.#stopPolling === undefined) {
       this.#stopPolling = reportCollector.follow(() => {});
@@ -68,11 +92,8 @@ export class DiskShortage {
     const nowMs = clock.monotonicMs();
     if (nowMs >= this.#nextCompareMs) {
       this.#nextCompareMs = nowMs + COMPARE_INTERVAL_MS;
-      this.#shrinking = findShrinking(
-        this.#deps,
-        (leaderBytes, ownBytes) =>
-          leaderBytes < SHRUNK_SHARE * ownBytes && fitsDisk(leaderBytes, wal.freeBytes),
-      );
+      this.#shrinking = this.#findShrinking();
+      this.#status = { ...ALL_HEALTHY, damaged: this.#listDamaged() };
     }
     const others = topology.index.dataPartitions.filter((one) => one !== this.#shrinking);
     const paused = others.filter((partition) => this.#isDispensable(partition));
@@ -86,15 +107,61 @@ export class DiskShortage {
     const { hosting, log } = this.#deps;
     this.#stopPolling();
     this.#stopPolling = this.#shrinking = undefined;
+    this.#status = ALL_HEALTHY;
     hosting.pause([]);
     hosting.pauseCatchUp([]);
     log.log("info", "following all partitions again", { event: "replication.resumed" });
   }
 
+  /** Keeps the knowledge of stalled disks current, which a healthy cluster does not poll for. */
+  #pollDisks(): void {
+    const { clock, leaderDiscovery, nodeId, topology, transport } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#nextPollMs) return;
+    this.#nextPollMs = nowMs + POLL_INTERVAL_MS;
+    const shared = topology.map.partitions
+      .map((entry) => [...entry.replicas, ...entry.move?.adding ?? []].map((ref) => ref.nodeId))
+      .filter((hosts) => hosts.includes(nodeId) && hosts.some((host) => this.#short.has(host)));
+    for (const other of new Set(shared.flat())) {
+      if (other !== nodeId && transport.isUp(other)) leaderDiscovery.poll(other);
+    }
+  }
+
+  /** Returns the partition to follow although space is short, because that will free some. */
+  #findShrinking(): PartitionId | undefined {
+    const { wal } = this.#deps;
+    const fitting = findShrinking(
+      this.#deps,
+      (leaderBytes, ownBytes) =>
+        leaderBytes < SHRUNK_SHARE * ownBytes && fitsDisk(leaderBytes, wal.freeBytes),
+    );
+    // Compaction frees space after any deletion, and a tiered partition may be far larger than the
+    // free space. Catching up from the log must leave the space that compaction needs.
+    const canCompact = wal.extraReserveBytes > 0 &&
+      wal.spareBytes - wal.extraReserveBytes >= DISK_RECOVERY_BYTES_MIN;
+    return fitting ?? (canCompact ? findShrinking(this.#deps) : undefined);
+  }
+
+  #listDamaged(): Map<PartitionId, Set<ReplicaId>> {
+    const damaged = new Map<PartitionId, Set<ReplicaId>>();
+    for (const { report } of this.#deps.reportCollector.reports().values()) {
+      for (const { partition, replicaId, trouble } of report.replicas) {
+        if (!trouble?.startsWith("corrupt")) continue;
+        damaged.set(partition, new Set(damaged.get(partition)).add(replicaId));
+      }
+    }
+    return damaged;
+  }
+
+  /**
+   * Returns whether a member is short of space, or may be. Gossip can miss the moment at which a
+   * shortage began, so another member counts as short up to the space at which it would resume.
+   */
   #isShort(member: NodeId): boolean {
-    const { liveness, nodeId, wal } = this.#deps;
+    const { liveness, memoryUpdates, nodeId, wal } = this.#deps;
+    if (memoryUpdates.pausesAtReserve(member)) return true;
     const freeBytes = member === nodeId ? wal.spareBytes : liveness.findDiskFreeBytes(member);
-    const margin = this.#short.has(member) ? DISK_ROOM_MARGIN : 1;
+    const margin = member !== nodeId || this.#short.has(member) ? DISK_ROOM_MARGIN : 1;
     return freeBytes !== undefined && freeBytes < margin * FOLLOWER_DISK_FREE_BYTES_MIN;
   }
 
@@ -103,19 +170,20 @@ export class DiskShortage {
     const { hosting, topology } = this.#deps;
     if (hosting.data(partition)?.replica.isLeader !== false) return false;
     const entry = topology.map.partitions[partition];
-    // A voter that is being replaced may be damaged.
-    const doubtful = entry.move?.removing ?? [];
-    return [entry.replicas, intendedVoters(entry)]
-      .every((voters) => this.#hasMajority(voters, doubtful));
+    // The replacement of a damaged replica takes the space that the old files have freed.
+    const isHere = ({ nodeId }: ReplicaRef) => nodeId === this.#deps.nodeId;
+    if (entry.move?.adding.some(isHere) && entry.move.removing.some(isHere)) return false;
+    return this.#hasMajority(entry);
   }
 
-  /** Returns whether a majority of `voters` is connected, has room and is not `doubtful`. */
-  #hasMajority(voters: readonly ReplicaRef[], doubtful: readonly ReplicaRef[] = []): boolean {
-    const { nodeId: own, transport } = this.#deps;
-    const able = voters.filter(({ nodeId, replicaId }) =>
+  /** Returns whether the voters with room can commit by themselves, before and after any move. */
+  #hasMajority(entry: PartitionEntry): boolean {
+    const { leaderDiscovery, nodeId: own, transport } = this.#deps;
+    const lost = lostVoters(entry, this.#status);
+    const isAble = ({ nodeId, replicaId }: ReplicaRef) =>
       !this.#short.has(nodeId) && (nodeId === own || transport.isUsable(nodeId)) &&
-      !doubtful.some((other) => other.replicaId === replicaId)
-    );
-    return 2 * able.length > voters.length;
+      !leaderDiscovery.isStalled(nodeId) && !lost.includes(replicaId);
+    return [entry.replicas, intendedVoters(entry)]
+      .every((voters) => 2 * voters.filter(isAble).length > voters.length);
   }
 }

@@ -88,6 +88,14 @@ export class MemoryPressureTracker {
     return this.#hasFollower(partition, AT_DISK_RESERVE, except);
   }
 
+  /** Returns whether a member is at its disk reserve, and acts on that (`disk_shortage.ts`). */
+  pausesAtReserve(nodeId: NodeId): boolean {
+    const { hosting, nodeId: own, topology } = this.#deps;
+    if (topology.map.level < Level.Progress) return false;
+    if (nodeId === own) return hosting.tiering.reserve.isReached;
+    return (this.#needOf(nodeId) & AT_DISK_RESERVE) !== 0;
+  }
+
   /** Returns whether another replica of the partition is on a node that is freeing memory. */
   hasWaitingFollower(partition: PartitionId): boolean {
     return this.#hasFollower(partition, AWAITS_EVICTION);
@@ -135,18 +143,22 @@ export class MemoryPressureTracker {
     // The first release does not support this request.
     if (level === Level.First) return;
     const body = encodeMemoryRequest(need);
-    for (const to of this.#listeners()) {
+    for (const to of this.#listeners(isAtReserve)) {
       if (to !== nodeId) transport.request(to, body, TELL_INTERVAL_MS);
     }
   }
 
-  #listeners(): Set<NodeId> {
+  #listeners(isAtReserve: boolean): Set<NodeId> {
     const { hosting, leaders, topology } = this.#deps;
     const meta = topology.map.partitions[META_PARTITION]?.replicas ?? [];
     const listeners = new Set(meta.map(({ nodeId }) => nodeId));
     for (const [partition] of hosting.stores()) {
       const leader = leaders.leaderOf(partition);
       if (leader !== undefined) listeners.add(leader);
+      // Another follower at its reserve must know that the group cannot do without it.
+      const entry = isAtReserve ? topology.map.partitions[partition] : undefined;
+      if (entry === undefined) continue;
+      for (const ref of [...entry.replicas, ...entry.move?.adding ?? []]) listeners.add(ref.nodeId);
     }
     return listeners;
   }

@@ -101,6 +101,111 @@ Deno.test("a follower that is behind does not spend its last room on catching up
   });
 });
 
+const isReady = (node) => node.process?.running?.node.api.ready().ready ?? false;
+
+/** Returns the nodes of a cluster with one partition, its leader first. */
+function sortByRole(cluster) {
+  const counts = cluster.leaderCounts();
+  return cluster.nodes.toSorted((a, b) => counts[b.name] - counts[a.name]);
+}
+
+Deno.test("a node that restarts with a short disk becomes ready, and catches up later", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 2 }, async (cluster) => {
+    const [n0, , n2] = cluster.nodes;
+    await write(cluster, n0, 2, (i) => `data/${i}`);
+    n2.crash();
+    n2.limitSpace(100 * MiB);
+    await cluster.run(3000);
+    await write(cluster, n0, 4, (i) => `data/more${i}`);
+    n2.start();
+    await cluster.until("n2 is ready", 20_000, () => isReady(n2));
+    await cluster.run(GOSSIP_MS);
+    const { ready, troubles } = await (await cluster.fetch(n2, "/health/ready")).json();
+    assertEquals([ready, troubles.map(({ code }) => code)], [true, ["disk-full"]]);
+    assertEquals((await cluster.fetch(n2, "/key/data/more3")).status, 200);
+    assertEquals(await isStoppable(cluster, n0), false);
+
+    n2.freeSpace();
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await isStoppable(cluster, n0), true);
+    const applied = (node) => cluster.replicas([node]).map(({ replica }) => replica.appliedIndex);
+    assertEquals(applied(n2).sort(), applied(n0).sort());
+  });
+});
+
+for (const fault of ["hung", "damaged"]) {
+  Deno.test(`a short follower keeps a partition with a ${fault} voter available`, async () => {
+    await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+      const [leader, broken, short] = sortByRole(cluster);
+      await write(cluster, leader, 1, () => "data/0");
+      short.limitSpace(100 * MiB);
+      await cluster.run(GOSSIP_MS);
+      if (fault === "hung") {
+        broken.breakDisk("hung");
+        await cluster.fetch(leader, "/key/probe", { method: "DELETE" });
+        await cluster.fetch(leader, "/key/probe", { method: "PUT", body: "v" });
+      } else {
+        await cluster.fetch(leader, "/key/probe", { method: "PUT", body: "needle".repeat(9) });
+        await cluster.run(3000);
+        broken.crash();
+        for (const [path, bytes] of broken.files()) {
+          const offset = new TextDecoder("latin1").decode(bytes).indexOf("needleneedle");
+          if (offset >= 0) broken.flipBit(path, offset);
+        }
+        broken.start();
+      }
+      await cluster.run(30_000);
+      assertEquals((await cluster.fetch(leader, "/key/data/0")).status, 200);
+      const outcomes = await write(cluster, leader, 1, () => "data/1");
+      assertEquals(outcomes, [fault === "hung" ? "disk-full" : "ok"]);
+      await deleteAll(cluster, leader);
+    });
+  });
+}
+
+Deno.test("two followers that were short for a moment do not both stay away", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [leader, ...followers] = sortByRole(cluster);
+    await write(cluster, leader, 1, () => "data/0");
+    // The cut makes gossip miss the shortage.
+    for (const { name } of followers) {
+      const others = cluster.nodes.map((node) => node.name).filter((other) => other !== name);
+      cluster.network.partition([name], others);
+    }
+    await cluster.run(5000);
+    for (const [freeBytes, durationMs] of [[120 * MiB, 1500], [140 * MiB, GOSSIP_MS]]) {
+      for (const node of followers) {
+        node.freeSpace();
+        node.limitSpace(freeBytes);
+      }
+      await cluster.run(durationMs);
+    }
+    cluster.network.healAll();
+    await cluster.run(2 * GOSSIP_MS);
+    await deleteAll(cluster, leader);
+  });
+});
+
+Deno.test("a short follower keeps its room while another voter is moved", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [leader, moved, short] = sortByRole(cluster);
+    await write(cluster, leader, 2, (i) => `data/${i}`);
+    const spare = cluster.join("spare");
+    await cluster.until("the spare is ready", 20_000, () => isReady(spare));
+    await cluster.waitForMoves(30_000);
+    spare.slowSyncs(3000, 60_000);
+    const move = { from: moved.name, to: "spare" };
+    const response = await cluster.post(leader, "/cluster/partitions/1/move", move);
+    assert(response.json.accepted, JSON.stringify(response));
+    short.limitSpace(100 * MiB);
+    await cluster.run(1500);
+    const before = freeMiB(short);
+    assertEquals(await write(cluster, leader, 4, (i) => `data/more${i}`), ["ok"]);
+    assert(cluster.view(leader).moves.length > 0);
+    assert(freeMiB(short) > before - 1, `${freeMiB(short)} of ${before} MiB`);
+  });
+});
+
 Deno.test("the space that a snapshot borrows makes no write fail", async () => {
   const volume = { bytesPerSecond: 10 * MiB };
   await withIdleCluster({ nodes: 1, partitions: 1, volume }, async (cluster) => {

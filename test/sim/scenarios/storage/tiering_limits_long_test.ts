@@ -52,8 +52,11 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
         await cluster.run(500);
       }
       await cluster.run(5000);
-      for (const node of all) assertEquals(await request(partition, node, "PUT"), "disk-full");
-      for (const node of all) assertEquals(await request(partition, node, "DELETE"), 404);
+      const expected = full.length < nodes ? [201, 200] : ["disk-full", 404];
+      for (const node of all) {
+        const put = await request(partition, node, "PUT");
+        assertEquals([put, await request(partition, node, "DELETE")], expected);
+      }
 
       // The files stay below the compaction ratio, and none becomes empty by itself.
       await partition.delete(range(0, count, 4));
@@ -67,6 +70,30 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
     });
   });
 }
+
+Deno.test("a follower at its reserve holds no more data, and sees a small deletion", async () => {
+  await withPartition({ nodes: 3 }, async (partition, nodes) => {
+    const { cluster } = partition;
+    await partition.fill(range(0, 2000));
+    const [first, second] = nodes.filter((node) => node !== partition.leader);
+    const countKeys = (node) => hostedOn(node)!.machine.store.size;
+    const reachReserve = async (node) => {
+      await partition.checkpoint(node);
+      node.limitSpace(tieringOn(node).reserve.sizeBytes - 16 * MiB);
+      await cluster.run(3000);
+    };
+    await reachReserve(first);
+    await partition.write(range(2000, 2050).map((number) => partition.newPut(number)));
+    assertEquals(countKeys(first), 2000);
+    await partition.delete(range(0, 100));
+    await cluster.until("the deletion", 10_000, () => countKeys(first) === 1950);
+
+    await reachReserve(second);
+    assertEquals(await request(partition, nodes[0], "PUT"), "disk-full");
+    await partition.delete(range(100, 110));
+    await partition.assertWhole();
+  });
+});
 
 Deno.test("eviction leaves the reserve, in which expiry and range deletes still work", async () => {
   await withPartition({}, async (partition, [node]) => {

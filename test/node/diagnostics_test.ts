@@ -53,6 +53,7 @@ Deno.test("a slow request's line has the breakdown that this node knows", () => 
 Deno.test("each degradation has its own health warning", () => {
   const warn = (state: object, count = 0, leaderlessMs = 1000) => {
     const hosting = {
+      isPaused: () => false,
       all: () => Array.from({ length: count }, (_, partition) => ({ partition })),
       tiering: { valueStore: { stats: () => ({ damagedFiles: 0, ...state }) } },
     };

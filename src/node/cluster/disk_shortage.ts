@@ -27,7 +27,6 @@ import {
 import { fitsDisk } from "../../snapshot/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 import { SHRUNK_SHARE } from "../pressure/snapshot_policy.ts";
-import type { ReportCollector } from "../report/report_collector.ts";
 import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import type { Liveness } from "./liveness.ts";
@@ -37,12 +36,20 @@ import { COMPARE_INTERVAL_MS, findShrinking, type LeaderSizes } from "./replicat
 /** Interval at which the members' disks are polled while one of them is short of space. */
 const POLL_INTERVAL_MS = 2000;
 
+interface ReportedReplica {
+  readonly partition: PartitionId;
+  readonly replicaId: ReplicaId;
+  readonly trouble?: string;
+}
+
 interface DiskShortageDeps extends NodeDeps {
   readonly wal: Pick<Wal, "spareBytes" | "freeBytes" | "extraReserveBytes" | "noteDeclined">;
   readonly liveness: Pick<Liveness, "findDiskFreeBytes">;
   readonly leaderDiscovery: Pick<LeaderDiscovery, "poll" | "isStalled">;
   readonly memoryUpdates: Pick<MemoryPressureTracker, "pausesAtReserve">;
-  readonly reportCollector: LeaderSizes & Pick<ReportCollector, "reports">;
+  readonly reportCollector: LeaderSizes & {
+    reports(): ReadonlyMap<NodeId, { readonly report: { replicas: readonly ReportedReplica[] } }>;
+  };
 }
 
 export class DiskShortage {

@@ -74,6 +74,22 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     replacement: "return this.#hasMore;",
   },
   {
+    name: "retries-prolong-the-failure-of-a-shared-connection",
+    breaks: "connection-order",
+    recipe: inOutage("share"),
+    file: "src/redis/connection.ts",
+    target: "if (this.#receivedBytes === 0 || this.#isFinishing) return false;",
+    replacement: "if (this.#receivedBytes >= 0 || this.#isFinishing) return false;",
+  },
+  {
+    name: "redirect-waits-for-a-quiet-connection",
+    breaks: "connection-order",
+    recipe: inOutage("redirect"),
+    file: "src/redis/pipeline/connection_order.ts",
+    target: 'code === "not-leader"',
+    replacement: 'code === "no-leader"',
+  },
+  {
     name: "blocking-command-overtakes-a-failed-command",
     breaks: "connection-order",
     recipe: inOutage("successor"),

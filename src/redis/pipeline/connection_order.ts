@@ -31,6 +31,15 @@ export async function runInOrder<Result extends { readonly ok: true }>(
   return result;
 }
 
+/**
+ * Returns whether all failures are MOVED redirects. Those are routine, and the node redirects the
+ * successors for the same reason, so the connection need not wait for them.
+ */
+export function isOnlyRedirected({ isClusterMode, failures }: Caller["client"]): boolean {
+  return isClusterMode &&
+    failures.values().every(({ code }) => code === "not-leader");
+}
+
 /** Aborts an execution that discovers a key in a partition which has failed. */
 export function guardUndeclaredKeys({ client, context }: Caller, txn: SpeculativeTxn): void {
   if (client.failures.size === 0) return;

@@ -1,6 +1,6 @@
 // Tests what a partition without a majority does to other partitions and to pipelines.
 
-import { assertEquals, assertNotEquals } from "@std/assert";
+import { assertEquals, assertLess, assertNotEquals } from "@std/assert";
 import { encodeRequest } from "../../../redis/client.ts";
 import { sleep } from "../../sdk_cluster.ts";
 import { range, settle, withRedisCluster } from "./placement.ts";
@@ -98,4 +98,41 @@ Deno.test("a connection that is never quiet recovers from a failure", () =>
     const replies = await Promise.all(pending);
     assertEquals(replies.slice(0, 20), range(20).map(() => "TRYAGAIN"));
     assertNotEquals(replies.at(-1), "TRYAGAIN");
+  }));
+
+Deno.test("callers that share a connection are each rejected once for one failure", () =>
+  withRedisCluster({ nodes: 3, partitions: 1 }, async ({ dial, locate }) => {
+    const node = locate("log").followers[0];
+    const { api } = node.process.running.node;
+    const client = await dial(node);
+    const { write } = api;
+    api.write = () => {
+      api.write = write;
+      return Promise.resolve({ ok: false, code: "overloaded", outcome: "none", detail: "busy" });
+    };
+    const rejections = await Promise.all(
+      range(4).map(async (caller) => {
+        await sleep(3 * caller);
+        let count = 0;
+        while (await settle(client.call("RPUSH", "log", caller)) === "TRYAGAIN") count++;
+        return count;
+      }),
+    );
+    assertEquals(rejections, [1, 1, 1, 1]);
+  }));
+
+Deno.test("a redirect is faster than a write", () =>
+  withRedisCluster({ nodes: 3, partitions: 1 }, async ({ dial, locate }) => {
+    const { leader, followers: [follower] } = locate("log");
+    const measureFastestMs = async (node, expected) => {
+      const client = await dial(node, 91);
+      let fastestMs = Infinity;
+      for (const i of range(50)) {
+        const startMs = performance.now();
+        assertEquals(await settle(client.call("SET", "log", i)), expected);
+        fastestMs = Math.min(fastestMs, performance.now() - startMs);
+      }
+      return fastestMs;
+    };
+    assertLess(await measureFastestMs(follower, "MOVED"), await measureFastestMs(leader, "OK"));
   }));

@@ -61,7 +61,9 @@ Deno.test("new nodes become ready while their groups wait to grow onto them", as
   await withIdleCluster({ ...OPTIONS, partitions: 1, deadAfterMs: 300_000 }, async (cluster) => {
     const response = await cluster.post(cluster.nodes[0], "/cluster/replicas", { copies: 7 });
     assertEquals(response.status, 200);
-    const added = launchAll(cluster, "s1", "s2", "s3", "s4");
+    launchAll(cluster, "s1", "s2");
+    await cluster.until("the group has grown", 20_000, () => countNewVoters(cluster) === 2);
+    const added = launchAll(cluster, "s3", "s4");
     const isReady = ({ process }) => process?.running?.node.api.ready().ready;
     await cluster.until("all are ready", 20_000, () => added.every(isReady));
     await cluster.run(3000);

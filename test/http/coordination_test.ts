@@ -222,11 +222,14 @@ Deno.test("DELETE /keys deletes a range across partitions and requires a range p
   assertEquals([first.json.deletedCount, second.headers.get("pontoon-replayed")], [3, "true"]);
   assertEquals((await api.call("DELETE", "/keys?prefix=a&end=a")).json.deletedCount, 0);
   // If another partition has started deleting, one rejection makes the overall outcome unknown.
-  api.node.nextFailure = { ok: false, code: "overloaded", outcome: "none", detail: "full" };
+  const clear = api.node.clear.bind(api.node);
+  api.node.clear = (partition, ...rest) => {
+    if (partition !== PARTITION) return clear(partition, ...rest);
+    return Promise.resolve({ ok: false, code: "overloaded", outcome: "none", detail: "full" });
+  };
   const half = await api.call("DELETE", "/keys?prefix=x");
   assertProblem(half, "timeout");
   assertEquals([half.status, half.json.outcome], [504, "unknown"]);
   api.node.partitions = [PARTITION];
-  api.node.nextFailure = { ok: false, code: "overloaded", outcome: "none", detail: "full" };
   assertProblem(await api.call("DELETE", "/keys?prefix=x"), "overloaded");
 });

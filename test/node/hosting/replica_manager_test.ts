@@ -71,7 +71,7 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
     const groups = new Map(recovered.map(([group, replicaId, damage = null]) => {
       return [group, { group, replicaId, damage, ...empty }];
     }));
-    return manager.start(genesis, { groups, replay() {} });
+    return manager.start(genesis, { groups, tombstones: new Map(), replay() {} });
   };
   const sync = () => (pending.splice(0).forEach((onDurable) => onDurable?.()), flush());
   const list = () =>

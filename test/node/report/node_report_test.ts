@@ -27,7 +27,7 @@ function reportOf(hosted, options = {}) {
     meters: new NodeMetrics(),
     topology: createTopology(createMap()),
     hosting,
-    memory: { state: {}, dataBytesMax },
+    memory: { state: {}, dataBytesMax, describeUse: () => undefined },
     liveness: {},
     watchdog: { listStalledMoves: () => [] },
     downtimes: { listDead: () => [] },

@@ -3,12 +3,12 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { checkDenoVersion } from "../../src/base/deno_version.ts";
 
-Deno.test("checkDenoVersion() accepts 2.7.14 and later, and otherwise names both versions", () => {
-  for (const version of ["2.7.14", "2.8.0", "2.9.6+1a2b3c4", "2.10.0", "3.0.0-rc.1"]) {
+Deno.test("checkDenoVersion() accepts 2.7 and later, and otherwise names both versions", () => {
+  for (const version of ["2.7.0", "2.9.6+1a2b3c4", "2.10.0", "3.0.0-rc.1"]) {
     assertEquals(checkDenoVersion(version), undefined);
   }
-  for (const version of ["2.7.13", "2.7.2", "2.6.20", "2.0.0", "1.46.3"]) {
-    const expected = `Deno 2.7.14 or later is required, but this is Deno ${version}.`;
+  for (const version of ["2.6.10", "2.0.0", "1.46.3"]) {
+    const expected = `Deno 2.7 or later is required, but this is Deno ${version}.`;
     assertStringIncludes(checkDenoVersion(version), expected);
   }
 });

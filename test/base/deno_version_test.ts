@@ -12,3 +12,10 @@ Deno.test("checkDenoVersion() accepts 2.7 and later, and otherwise names both ve
     assertStringIncludes(checkDenoVersion(version), expected);
   }
 });
+
+Deno.test("TLS requires a version that checks a peer's certificate", () => {
+  for (const version of ["2.7.14", "2.8.0"]) {
+    assertEquals(checkDenoVersion(version, true), undefined);
+  }
+  assertStringIncludes(checkDenoVersion("2.7.13", true), "2.7.14 or later is required for TLS");
+});

@@ -5,12 +5,12 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { BUILT_VARIABLE } from "../../../scripts/support/node_script.ts";
 import { run } from "../../../scripts/support/run.ts";
 import { until } from "../../../scripts/support/wait.ts";
-import { DENO_VERSION_MIN } from "../../../src/base/deno_version.ts";
+import { TLS_DENO_VERSION_MIN } from "../../../src/base/deno_version.ts";
 import { lacks } from "../../support/needs.ts";
 import { freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
 
-const SUPPORTED = [DENO_VERSION_MIN, "2.8.3", "2.9.0"];
-const UNSUPPORTED = "2.7.13";
+const SUPPORTED = [TLS_DENO_VERSION_MIN, "2.8.3", "2.9.0"];
+const UNSUPPORTED = "2.6.8";
 const ignore = lacks("node");
 
 /** Returns a runner for Deno `version`, with its own cache of everything except npm packages. */
@@ -91,10 +91,10 @@ for (const version of SUPPORTED) {
   );
 }
 
-Deno.test(`TLS works on Deno ${DENO_VERSION_MIN}, and requires a peer's certificate`, {
+Deno.test(`TLS works on Deno ${TLS_DENO_VERSION_MIN}, and requires a peer's certificate`, {
   ignore: ignore || lacks("openssl"),
 }, async () => {
-  using deno = await install(DENO_VERSION_MIN);
+  using deno = await install(TLS_DENO_VERSION_MIN);
   await deno.run("test", "-A", "--no-check", "test/platform/tls_material_long_test.ts");
 });
 
@@ -105,7 +105,7 @@ Deno.test(
     using deno = await install(UNSUPPORTED);
     for (const task of ["cluster", "node", "kv"]) {
       const { code, stderr } = await deno.command("task", task, "--help").output();
-      assertMatch(new TextDecoder().decode(stderr), /Deno 2\.7\.14 or later is required/);
+      assertMatch(new TextDecoder().decode(stderr), /Deno 2\.7 or later is required/);
       assertEquals(code, 78);
     }
   },

@@ -5,6 +5,7 @@
 //    nor grows.
 // 2. A group whose proven voters are a majority keeps such a majority, so that it survives the loss
 //    of all new machines together. A group of one or two voters survives no loss, and is exempt.
+// 3. A new machine that has just failed takes the place of no working voter.
 
 import { intendedVoters, type Member, type PartitionEntry } from "./map.ts";
 import { type ClusterStatus, isAbsent, isWorking } from "./status.ts";
@@ -33,6 +34,11 @@ export function findHarm(
     const onlyDrops = after.every((member) => before.includes(member) && !isLacking(member));
     if (!onlyDrops) return `the voter on ${lacking.name} must first return or be replaced`;
   }
+  const suspect = after.find((member) =>
+    !before.includes(member) && status.unproven.has(member.nodeId) &&
+    status.recovering.has(member.nodeId)
+  );
+  if (suspect !== undefined && !grows) return `the new member ${suspect.name} has just failed`;
   if (before.length < TOLERANT_VOTERS_MIN) return undefined;
   // A member that is being drained is about to go, so no machine is less proven.
   const isProven = (member: Member) =>

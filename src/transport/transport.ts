@@ -253,6 +253,11 @@ export class Transport {
     return this.#outbound.get(nodeId)?.isResponsive ?? false;
   }
 
+  /** Returns the number of the peer's latest known process, which changes at each of its starts. */
+  bootNonceOf(nodeId: NodeId): number | undefined {
+    return this.#bootNonces.get(nodeId);
+  }
+
   /** Returns true if the inbound link from the peer is up. */
   isInboundUp(nodeId: NodeId): boolean {
     return this.#inbound.has(nodeId);

@@ -75,13 +75,14 @@ export class ClusterHealth {
     if (!hosting.isLoaded) return ALL_HEALTHY;
     downtimes.update();
     const members = topology.map.members.map(({ nodeId }) => nodeId);
-    const { down, dead, failing, unproven } = this.#deps.outages.judge();
+    const { down, dead, failing, unproven, recovering } = this.#deps.outages.judge();
     return {
       ...ALL_HEALTHY,
       down: new Set([...downtimes.listDown(), ...down]),
       dead: new Set([...downtimes.listDead(), ...dead]),
       failing: new Set(failing),
       unproven: new Set(unproven),
+      recovering: new Set(recovering),
       full: new Set(members.filter((nodeId) => liveness.isFull(nodeId))),
       slow: new Set(members.filter((nodeId) => leaderDiscovery.isSlow(nodeId))),
       linkCosts: this.#deps.linkCosts.lasting(),

@@ -25,7 +25,7 @@ const POLL_INTERVAL_MS = 250;
 const FIRST_POLL_MS_MAX = 1000;
 
 /** The members by their ability to take a write. `ClusterStatus` describes the sets. */
-export type Verdicts = Record<"down" | "dead" | "failing" | "unproven", NodeId[]>;
+export type Verdicts = Record<"down" | "dead" | "failing" | "unproven" | "recovering", NodeId[]>;
 
 interface OutagesDeps
   extends Pick<NodeDeps, "clock" | "hosting" | "log" | "nodeId" | "topology" | "transport"> {
@@ -67,6 +67,7 @@ class MemberHistory {
   /** The last response. It is `unknown` from the moment of a connection to the first response. */
   state: Condition["state"] | "unknown" | "unreachable" = "unknown";
   #isConnected = true;
+  #bootNonce: number | undefined;
   outage: Outage | undefined;
   /** Whether the member has worked since this node became the leader. */
   hasEverWorked = false;
@@ -82,6 +83,13 @@ class MemberHistory {
       outage.hasRelapsed ||= outage.hasReconnected && !isConnected;
     }
     this.#isConnected = isConnected;
+  }
+
+  /** Records which process runs, and returns whether it has replaced another. */
+  noteProcess(bootNonce: number | undefined): boolean {
+    const before = this.#bootNonce ?? bootNonce;
+    this.#bootNonce = bootNonce;
+    return before !== bootNonce;
   }
 
   /** Accounts for `stepMs` in the present state. */
@@ -173,7 +181,9 @@ export class Outages {
     if (nodeId === own) return this.onCondition(own, describeSelf());
     member.noteLink(transport.isConnected(nodeId));
     if (!transport.isUsable(nodeId)) return void (member.state = "unreachable");
-    if (member.state === "unreachable") member.state = "unknown";
+    // A restart can fall between two updates.
+    const hasRestarted = member.noteProcess(transport.bootNonceOf(nodeId));
+    if (hasRestarted || member.state === "unreachable") member.state = "unknown";
     if (member.state === "working" || nowMs < member.nextPollMs) return;
     member.nextPollMs = nowMs + POLL_INTERVAL_MS;
     poll(nodeId);
@@ -211,6 +221,7 @@ export class Outages {
       unproven: list((member, nodeId) =>
         !member.hasEverWorked || this.#deps.probation.isNew(nodeId)
       ),
+      recovering: list(({ hasEverWorked, outage }) => hasEverWorked && outage !== undefined),
     };
   }
 }

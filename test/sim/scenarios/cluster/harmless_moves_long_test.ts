@@ -44,6 +44,23 @@ Deno.test("several new nodes get replicas at once, and may all fail together", a
   });
 });
 
+Deno.test("a new node that crashes in a loop gets no more replicas until it has recovered", async () => {
+  await withIdleCluster({ ...OPTIONS, partitions: 8, deadAfterMs: 300_000 }, async (cluster) => {
+    const countReplicas = () => cluster.replicaCounts(cluster.nodes[0]).s1;
+    const added = launch(cluster, "s1");
+    await cluster.until("it has a replica", 20_000, () => countReplicas() > 0);
+    await cluster.run(500);
+    const count = countReplicas();
+    for (let i = 0; i < 3; i++) {
+      added.crash();
+      cluster.scheduler.schedule(10, () => added.start());
+      await cluster.run(4000);
+    }
+    assertEquals(countReplicas(), count);
+    await cluster.until("it has its share", 30_000, () => countReplicas() === 6);
+  });
+});
+
 Deno.test("a new node that returns within --dead-after keeps its replicas", async () => {
   await withIdleCluster({ ...OPTIONS, deadAfterMs: 300_000 }, async (cluster) => {
     const [first] = cluster.nodes;

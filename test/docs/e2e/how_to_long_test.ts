@@ -111,7 +111,10 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
 };
 
 /** First commands that need a registry or Docker. `test/scripts` builds and runs both packages. */
-const PACKAGED = { embed: /^npm install "git\+https:/, kubernetes: /^docker build -f scripts/ };
+const PACKAGED = {
+  embed: /^npm install --allow-git=root "git\+https:/,
+  kubernetes: /^docker build -f scripts/,
+};
 
 const ignore = lacks("openssl") || lacks("python3");
 

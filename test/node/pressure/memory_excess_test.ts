@@ -75,6 +75,7 @@ class NodeModel {
         allocatedBytes,
         emptyHeapBytes: () => unused.emptyHeap * MIB,
         executableBytes: unused.executable * MIB,
+        trimMemory: () => this.onTrim?.(),
         releaseMemory: (effort) => (this.collections[effort]++, this.garbage = 0),
       },
       hosting: { stores: () => [[1, store()]] },
@@ -225,6 +226,20 @@ Deno.test("pages that eviction has freed, and the allocator keeps, cause no furt
     node.runCache(TICK_MS);
   }
   assert(node.live > 0.6 * 900, `${node.live} MiB`);
+
+  /** Returns the smallest size of a cache whose allocator keeps `share` of the pages until a trim. */
+  const findLeast = (share) => {
+    const node = new NodeModel({ hasCaches: true, live: 880 });
+    let [peak, least] = [node.live, node.live];
+    node.onTrim = () => peak = node.live;
+    for (let i = 0; i < 600; i++) {
+      peak = Math.max(peak, node.live);
+      node.unused.freed = 250 + share * (peak - node.live);
+      least = Math.min(least, node.runCache(TICK_MS));
+    }
+    return least;
+  };
+  assert(findLeast(1) > 0.98 * findLeast(0));
 });
 
 Deno.test("readers lose their snapshots in order, and before any write is rejected", () => {

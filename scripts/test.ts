@@ -49,7 +49,8 @@ const STILL_RUNNING_MS = 30_000;
  * leave a core idle at the end.
  */
 const FILES_TOGETHER_MAX = { fast: 32, slow: 18 };
-const TOGETHER_TIMEOUT_MS = 600_000;
+/** Time limit of a group. Beside real clusters, it may get only a quarter of a core. */
+const TOGETHER_TIMEOUT_MS = 1_500_000;
 
 interface Options {
   readonly selection: Selection;

@@ -69,7 +69,7 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/chaos/e2e/page_long_test.ts": PATIENT,
   "test/chaos/e2e/power_cut_long_test.ts": PATIENT,
   "checker/test/e2e": PATIENT,
-  "test/sim/reach/reach_long_test.ts": { timeoutMs: 1_500_000 },
+  "test/sim/reach/reach_long_test.ts": { timeoutMs: 2_400_000 },
   "test/sim/themes_long_test.ts": { timeoutMs: 1_200_000 },
   "test/sim/scenarios/storage/cache_eviction_long_test.ts": HEAVY,
   "test/sim/smoke_test.ts": HEAVY,

@@ -171,8 +171,8 @@ async function connectFarFrom(cluster: IdleCluster, key: string): Promise<RedisU
     return api.applied(api.partitionOf(key)) === undefined;
   });
   const user = await RedisUser.connect(cluster, far!);
-  // A smaller collection would fit in an excerpt.
-  assertEquals(await user.call("SADD", key, ...numbered(2500, "m".repeat(20))), 2500);
+  // A smaller collection would fit in an excerpt, or be fetched whole.
+  assertEquals(await user.call("SADD", key, ...numbered(2500, "m".repeat(120))), 2500);
   return user;
 }
 

@@ -157,14 +157,17 @@ export class TlsNetwork implements Network {
       if (this.#limit?.admits() === false) socket.destroy();
     });
     server.on("tlsClientError", (error: Error & { code?: string }, socket: TLSSocket) => {
-      // Health checks and port scans hang up before the handshake, and show no certificate.
-      if (error.code === "ECONNRESET" || error.code === "EPIPE") return;
+      // Health checks and port scans hang up before the handshake, and show no certificate. The
+      // rejection of a certificate is reported as a hang-up too, but leaves its reason on the socket.
+      const rejection = socket?.authorizationError;
+      const isHangUp = error.code === "ECONNRESET" || error.code === "EPIPE";
+      if (isHangUp && !rejection) return;
       const level = this.#audience === "peers" ? "warn" : "debug";
       this.#log.log(level, `${this.#who} connection refused`, {
         event: "tls.connection_rejected",
         remote: socket?.remoteAddress,
         code: "certificate",
-        reason: error.message,
+        reason: rejection ? String(rejection) : error.message,
       });
     });
     return new Promise((resolve, reject) => {

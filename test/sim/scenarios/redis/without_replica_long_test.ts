@@ -74,7 +74,7 @@ Deno.test("pops and scripts keep their replies and messages through crashes of t
 Deno.test("concurrent scripts that run at the leader each take effect once", () =>
   withRedisCluster(CLUSTER, async ({ dial, findKey, locate, partitionOf }) => {
     const clients = await Promise.all(
-      [...locate("h").outsiders, ...locate("h").outsiders].map(dial),
+      [...locate("h").outsiders, ...locate("h").outsiders].map((node) => dial(node)),
     );
     await fillPrices(clients[0], "h");
     for (const key of ["{h}count", findKey("k", (one) => partitionOf(one) !== partitionOf("h"))]) {
@@ -88,7 +88,7 @@ Deno.test("concurrent scripts that run at the leader each take effect once", () 
 
 Deno.test("a watched key and a script's error have their usual effects at the leader", () =>
   withRedisCluster(CLUSTER, async ({ dial, locate }) => {
-    const [client, other] = await Promise.all(locate("h").outsiders.map(dial));
+    const [client, other] = await Promise.all(locate("h").outsiders.map((node) => dial(node)));
     await fillPrices(client, "h");
     const failing = `${SUM} redis.call('INCR', KEYS[2]) return redis.error_reply('NO luck')`;
     assertEquals(await settle(client.call("EVAL", failing, 2, "h", "{h}n", ...toFields(10))), "NO");

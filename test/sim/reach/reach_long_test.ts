@@ -6,7 +6,12 @@ import { selectTurn } from "../../mutants/rotation.ts";
 import { findShortfalls, GATE_THEMES, gateCampaign, readFloors } from "./floors.ts";
 import { measureReach } from "./measure.ts";
 
-for (const theme of selectTurn(GATE_THEMES, 1, String)) {
+// Beside other tests, an instrumented seed of the whole API can exceed a seed's time limit. That
+// theme therefore runs only when all do.
+const runsAll = selectTurn(GATE_THEMES, 1, String).length > 1;
+const THEMES = GATE_THEMES.filter((theme) => runsAll || theme !== "whole-api");
+
+for (const theme of selectTurn(THEMES, 1, String)) {
   Deno.test(`fixed seeds of ${theme} reach the recorded coverage and probes`, async () => {
     const out = Deno.makeTempDirSync({ prefix: "pontoon-reach-" });
     try {

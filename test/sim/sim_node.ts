@@ -84,8 +84,8 @@ export class SimNode {
   rate = 1;
   /** Whether the disk was corrupted, so that replicas may legitimately report data loss. */
   mayBeDamaged = false;
-  /** The IDs of the members of which the node has logged a suspicion. */
-  readonly suspected = new Set<unknown>();
+  /** Time at which the node last logged a suspicion of each member, by the member's ID. */
+  readonly suspectedMs = new Map<unknown, number>();
   /** Whether the node has left the cluster or stays down for the rest of the run. */
   retired = false;
   /** Callback for each time that the node starts to listen for HTTP requests. */
@@ -286,7 +286,7 @@ export class SimNode {
     return {
       log: (level, message, more) => {
         const all = { ...fields, ...more };
-        if (message === "member is suspect") this.suspected.add(all.nodeId);
+        if (message === "member is suspect") this.suspectedMs.set(all.nodeId, scheduler.nowMs);
         this.#host.onLog?.(this.name, message, all);
         trace.note(scheduler.nowMs, this.name, `${level}: ${message} ${JSON.stringify(all)}`);
       },

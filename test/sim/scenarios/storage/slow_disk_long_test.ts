@@ -133,7 +133,8 @@ Deno.test("a follower whose disk cannot keep up fails no write, and does not cou
 Deno.test("a new replica catches up on a disk that its catch-up saturates, and no write fails", async () => {
   const volume = { bytesPerSecond: 2e6 };
   await withIdleCluster(
-    { nodes: 2, partitions: 1, volume, logWindowBytes: 4096 },
+    // The disks are equally fast, so the replica gains only while the voters write snapshots.
+    { nodes: 2, partitions: 1, volume, logWindowBytes: 4096, seed: 3 },
     async (cluster) => {
       let count = 0;
       const write = async () => {

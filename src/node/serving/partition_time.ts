@@ -170,8 +170,10 @@ export class PartitionTime {
     const timeMs = this.stampMs();
     const aheadMs = this.#chooseAheadMs(timeMs);
     const reference = this.#readReference(aheadMs);
-    const isExact = !reference.isUnconfirmed && reference.earliestMs === reference.latestMs;
-    const mayStep = hasChanged && isExact && leader.wasSettled && !hasGap;
+    // The first reports after a gap may be so late that they seem to confirm a drifting clock.
+    const isExact = !hasGap && !reference.isUnconfirmed &&
+      reference.earliestMs === reference.latestMs;
+    const mayStep = hasChanged && isExact && leader.wasSettled;
     const stepMs = mayStep ? this.#chooseStepMs(timeMs, reference.latestMs) : 0;
     const lagMs = isInDoubt ? this.#measureLagMs(timeMs + stepMs, reference) : 0;
     leader.isInDoubt = lagMs > 0 || clockLagMs > 0;

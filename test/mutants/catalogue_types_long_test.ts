@@ -1,6 +1,7 @@
 // Checks that the mutants still type-check when applied. Each set of non-overlapping mutants needs a
 // separate source tree. The first set has most of them, and the others take turns.
 
+import { cpSync } from "node:fs";
 import { assertEquals } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { MutatedCheckout, splitEdits } from "../../chaos/mutants/mutated_checkout.ts";
@@ -14,16 +15,18 @@ function textOf(file: string): string {
   return Deno.readTextFileSync(new URL(file, ROOT));
 }
 
+function doOverlap(a, b): boolean {
+  if (a.file !== b.file) return false;
+  const [at, otherAt] = [a, b].map(({ target }) => textOf(a.file).indexOf(target));
+  return at < otherAt + b.target.length && otherAt < at + a.target.length;
+}
+
 /** Greedily groups the mutants into sets whose targets do not overlap. */
 function disjointSets(): Mutant[][] {
   const sets: Mutant[][] = [];
   for (const mutant of MUTANTS) {
-    const at = textOf(mutant.file).indexOf(mutant.target);
-    const overlaps = (other: Mutant) => {
-      if (other.file !== mutant.file) return false;
-      const otherAt = textOf(other.file).indexOf(other.target);
-      return at < otherAt + other.target.length && otherAt < at + mutant.target.length;
-    };
+    const overlaps = (other: Mutant) =>
+      splitEdits(mutant).some((own) => splitEdits(other).some((edit) => doOverlap(own, edit)));
     const set = sets.find((set) => !set.some(overlaps));
     if (set === undefined) sets.push([mutant]);
     else set.push(mutant);
@@ -50,6 +53,8 @@ Deno.test("mutants type-check", async () => {
     for (const set of [first, ...selectTurn(others, 1, ([{ name }]) => name)]) {
       const tree = MutatedCheckout.create();
       trees.push(tree);
+      // Some mutants are in the benchmarks, which a simulator tree does not include.
+      cpSync(new URL("scripts", ROOT), `${tree.folder}/scripts`, { recursive: true });
       for (const mutant of set) {
         tree.add(mutant);
         for (const { file } of splitEdits(mutant)) files.add(`${tree.folder}/${file}`);

@@ -60,6 +60,8 @@ export class TestRedisServer implements AsyncDisposable {
         void this.logged.push(`${level}: ${message} ${JSON.stringify(fields ?? {})}`),
       with: () => log,
     };
+    const { clock } = options;
+    if (clock !== undefined) this.node.readWallMs = () => clock.wallMs();
     this.server = new RedisServer({
       service: this.node,
       clock: new DenoClock(),

@@ -235,8 +235,10 @@ Deno.test({
         .concat("d 5 a b", "d -1 a", "a b db 3");
       const requests = [
         ...REQUESTS_BY_FAMILY.map((template) => generateRequest(template, random)),
-        // Redis 7.0 lacks these commands.
-        ...names.filter((name) => !/^(sentinel|delex|hgetdel|msetex)|setinfo/.test(name))
+        // Redis 7.0 lacks these commands, or their last argument.
+        ...names.filter((name) =>
+          !/^(sentinel|delex|hgetdel|msetex|z(rev)?rank)|setinfo/.test(name)
+        )
           .flatMap((name) => tails.map((tail) => `${name} ${tail}`.split(/[ |]/))),
         ...["nope a", "config|get a", "sort a by store get store", "sort a store b store c"]
           .concat("xread streams a b 0", "xreadgroup group streams c streams a >")

@@ -25,10 +25,19 @@ export async function runInOrder<Result extends { readonly ok: true }>(
 ): Promise<Result | Failure> {
   const failed = partitions.find((one) => failures.has(one));
   const result = failed === undefined ? await run() : failures.get(failed)!;
-  if (result.ok || isCausedByRequest(result)) return result;
-  // Later commands are never started, so their outcome is `none` even if this one's is unknown.
-  for (const one of partitions) failures.set(one, { ...result, outcome: "none" });
+  if (!result.ok) noteFailure(failures, partitions, result);
   return result;
+}
+
+/** Makes the later commands for `partitions` fail too, unless the command caused its own failure. */
+export function noteFailure(
+  failures: Caller["client"]["failures"],
+  partitions: readonly PartitionId[],
+  failure: Failure,
+): void {
+  if (isCausedByRequest(failure)) return;
+  // Later commands are never started, so their outcome is `none` even if this one's is unknown.
+  for (const one of partitions) failures.set(one, { ...failure, outcome: "none" });
 }
 
 /**

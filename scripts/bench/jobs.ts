@@ -3,7 +3,7 @@
 // backlog, and BullMQ's queues start with a full event history.
 //
 //   deno task bench jobs [--only bullmq,tagged,enqueue,sidekiq,rq] [--backlogs N,…] [--nodes N]
-//     [--leaders spread|gathered] [--concurrency N,…] [--against CHECKOUT]
+//     [--leaders spread,gathered] [--concurrency N,…] [--against CHECKOUT]
 //     [--rounds N] [--seconds N] [--warm-up N] [--jobs N]
 //
 // `tagged` is BullMQ with a hash tag, with the producer on the worker's node and on another.

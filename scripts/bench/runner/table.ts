@@ -18,6 +18,7 @@ import {
   noConsensus,
   pontoon,
   redis,
+  redisFloor,
   versions,
 } from "./systems.ts";
 import { observed, withCounter, withDocuments } from "./variants.ts";
@@ -28,7 +29,7 @@ const OPEN_LOOP_ROUNDS = 4;
 
 /** Reads the positional arguments `[ROUNDS [SECONDS]]`. */
 function readTiming(task: string, ...defaults: [rounds: string, seconds: string]) {
-  const usage = `deno task bench:${task} [ROUNDS [SECONDS]]`;
+  const usage = `deno task bench ${task} [ROUNDS [SECONDS]]`;
   const [[rounds], [seconds]] = readNumbers(usage, ...defaults);
   return { rounds, seconds };
 }
@@ -160,20 +161,23 @@ const TABLE = {
     });
   },
 
-  /** The Redis frontend against one Redis server. */
+  /** The Redis frontend against one Redis server, and against the floor that Deno allows. */
   "redis": () => {
-    const { pipelines, partitions, only, against, "warm-up": warmUpSeconds, ...timing } = readFlags(
-      {
-        "rounds": 3,
-        // In cluster mode, `redis-benchmark` notices the end of a run only every 250 ms.
-        "seconds": 1.5,
-        "warm-up": 5,
-        "pipelines": [1, 64],
-        "partitions": 8,
-        "only": "",
-        "against": "",
-      },
-    );
+    const flags = readFlags({
+      "rounds": 3,
+      // In cluster mode, `redis-benchmark` notices the end of a run only every 250 ms.
+      "seconds": 1.5,
+      "warm-up": 5,
+      "pipelines": [1, 64],
+      "partitions": 8,
+      "leaders": "",
+      // Which of `cluster` and `everysec` also run, or `none`. Default: both.
+      "clients": "",
+      "only": "",
+      "against": "",
+    });
+    const { pipelines, partitions, leaders, only, against, rounds, seconds } = flags;
+    const isSelected = (client: string) => flags.clients?.split(",").includes(client) ?? true;
     needPrograms("redis", "redis-server", "redis-benchmark");
     // `redis-benchmark --cluster` rejects a cluster in which only one node has slots.
     const isAtLeader = partitions === 1;
@@ -183,18 +187,19 @@ const TABLE = {
     });
     const connect = ([{ redis: ports }]: readonly TestNode[], stack: AsyncDisposableStack) => ({
       "one node": connectTo(ports.plain, stack),
-      ...!isAtLeader &&
+      ...!isAtLeader && isSelected("cluster") &&
         { cluster: connectByRedisBenchmark({ port: ports.cluster, cluster: true }, pipelines) },
     });
-    const options = { partitions, isAtLeader, redis: true, keyCount: 0, clients: [], connect };
+    const options = { partitions, leaders, isAtLeader, redis: true, keyCount: 0, clients: [] };
     return [{
       systems: [
-        ...versions(against, options),
-        ...["always", "everysec"].map((appendfsync) =>
+        ...versions(against, { ...options, connect }),
+        redisFloor((port) => connectByRedisBenchmark({ port }, pipelines)),
+        ...["always", ...["everysec"].filter(isSelected)].map((appendfsync) =>
           redis(appendfsync, (port, stack) => ({ [appendfsync]: connectTo(port, stack) }))
         ),
       ],
-      baselines: ["Redis", "other"],
+      baselines: ["Redis", "floor", "other"],
       workloads: only?.split(",") ?? [
         ...(["set", "get"] as const).flatMap((test) =>
           pipelines.map((pipeline) => nameRedisWorkload(test, pipeline))
@@ -202,8 +207,9 @@ const TABLE = {
         ...APPLICATION_WORKLOADS,
       ],
       inFlight: [64],
-      warmUpSeconds,
-      ...timing,
+      warmUpSeconds: flags["warm-up"],
+      rounds,
+      seconds,
     }];
   },
 

@@ -6,7 +6,7 @@
 // benchmark fails if a write gets OOM, a durable key or job is lost, the replicas differ, or the
 // cache keeps or hits too little.
 //
-//   deno task bench:cache [--memory MiB] [--value BYTES] [--times N] [--checkout DIR]
+//   deno task bench cache [--memory MiB] [--value BYTES] [--times N] [--checkout DIR]
 
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";

@@ -8,7 +8,14 @@
 //   deno task bench soak [--minutes 45] [--rate ARRIVALS_PER_SECOND] [--spike TIMES_THE_RATE]
 //     [--memory MIB] [--fill SHARE] [--backlog JOBS] [--disk 25M] [--checkout DIR] [--results-only]
 //
-// `--results-only` accepts errors, elections and growing costs, which depend on the machine.
+// The run fails if data is lost or wrong, if a lock has two holders, if state hashes differ, or if
+// the backup does not restore. It also fails on an error or an election outside the events, and if
+// the CPU time per operation of all nodes grows by 15%. The same bound holds for an undisturbed
+// node's memory, its memory beyond the stored data, its open files and its disk use.
+//
+// `--results-only` accepts errors, elections and growing costs, which depend on the machine. On
+// shared cores, the CPU time of the same work varies by 30% within a run. The report therefore also
+// shows the load generator's CPU time, whose work is constant.
 
 import { connect } from "../../src/client/mod.ts";
 import { ROOT } from "../support/bundle.ts";

@@ -1,5 +1,6 @@
 // Sends every Redis command and every HTTP route its most expensive inputs, and lists the longest
-// event-loop stalls in CPU time. Fails if a node dies, a leader changes, or a stall is too long.
+// event-loop stalls in CPU time. Fails if a node dies, a leader changes, or a stall is too long:
+// an input may not twice exceed `STALL_MS_MAX`, or `REDIS_SCRIPT_MS_MAX` if its work cannot yield.
 //
 //   deno task bench stalls [--nodes 3] [--partitions 1] [--all] [--from N] [--seconds S] [REGEXP]
 //

@@ -8,13 +8,12 @@ import { META_PARTITION, type PartitionId } from "../base/ids.ts";
 import { bytesFromLatin1, utf8Bytes } from "../base/bytes.ts";
 import { KV_CONNECT_ATTEMPTS_MAX, KV_CONNECT_IDS_KNOWN_MAX } from "../base/limits.ts";
 import type {
-  Failure,
   NodeService,
   ReadManyResponse,
   RequestOptions,
   WriteResponse,
 } from "../node/service.ts";
-import { WriteSession } from "../node/api/write_session.ts";
+import { PartitionSessions } from "../node/api/write_session.ts";
 import type { RequestClient } from "../node/api/response_budget.ts";
 import type { Digest, Random } from "../platform/ports.ts";
 import { expectInlineValue, formatTableFull, plainValue } from "../store/mod.ts";
@@ -107,7 +106,7 @@ function requireValid(holds: boolean, message: string): asserts holds {
 interface SharedState {
   /** The node's own service, which initializes generations even for a read-only principal. */
   readonly service: NodeService;
-  readonly sessions: Map<PartitionId, WriteSession>;
+  readonly sessions: PartitionSessions;
   readonly generations: Map<string, Generation>;
   /** Database IDs by name. */
   readonly ids: Map<string, string>;
@@ -125,7 +124,7 @@ export class Databases {
     this.#options = options;
     this.#shared = shared ?? {
       service: options.service,
-      sessions: new Map(),
+      sessions: new PartitionSessions(options.random),
       generations: new Map(),
       ids: new Map(),
       clusterId: "",
@@ -295,14 +294,11 @@ export class Databases {
   // Writes.
 
   async #commit(database: Database, command: TxnCommand): Promise<WriteResponse> {
-    const { service, random } = this.#options;
+    const { service } = this.#options;
     const partition = service.partitionOf(database.generationKey);
-    let session = this.#shared.sessions.get(partition);
-    if (session === undefined) {
-      this.#shared.sessions.set(partition, session = new WriteSession(random));
-    }
-    const response: WriteResponse | Failure = await session.run((idempotency) =>
-      service.write(command, idempotency, this.#request())
+    const response = await this.#shared.sessions.run(
+      partition,
+      (idempotency) => service.write(command, idempotency, this.#request()),
     );
     if (!response.ok) throw toKvConnectError(response);
     return response;

@@ -3,6 +3,7 @@
 // oldest one in flight, which lets the partition drop their cached results.
 
 import { hexFromBytes } from "../../base/bytes.ts";
+import type { PartitionId } from "../../base/ids.ts";
 import type { Random } from "../../platform/ports.ts";
 import { FINGERPRINT_SIZE_BYTES } from "../../store/mod.ts";
 import type { Idempotency } from "../../store/types.ts";
@@ -40,5 +41,25 @@ export class WriteSession {
     } finally {
       this.#open.delete(sequence);
     }
+  }
+}
+
+/** A session for each partition, which is created at the partition's first write. */
+export class PartitionSessions {
+  readonly #random: Random;
+  readonly #sessions = new Map<PartitionId, WriteSession>();
+
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  /** Runs `write` in the partition's session. */
+  run<Result>(
+    partition: PartitionId,
+    write: (idempotency: Idempotency) => Promise<Result>,
+  ): Promise<Result> {
+    const session = this.#sessions.get(partition) ?? new WriteSession(this.#random);
+    this.#sessions.set(partition, session);
+    return session.run(write);
   }
 }

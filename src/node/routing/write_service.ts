@@ -30,7 +30,7 @@ import { DISK_FULL } from "../pressure/disk_admission.ts";
 import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import { RequestOutcome } from "../api/request_outcome.ts";
-import { WriteSession } from "../api/write_session.ts";
+import { PartitionSessions } from "../api/write_session.ts";
 import type { NodeDeps } from "./node_deps.ts";
 import type { Reserver } from "./reserver.ts";
 import type { Router } from "./router.ts";
@@ -51,11 +51,12 @@ export class WriteService {
   readonly #compressor: Compressor | undefined;
   readonly #txnLimits: TxnLimits;
   readonly #batchDeps: WriteBatchDeps;
-  readonly #clearSessions = new Map<PartitionId, WriteSession>();
+  readonly #clearSessions: PartitionSessions;
 
   constructor(deps: WriteDeps) {
     this.#deps = deps;
     this.#compressor = deps.compressor;
+    this.#clearSessions = new PartitionSessions(deps.random);
     this.#txnLimits = txnLimits(deps.service.valueSizeBytesMax);
     this.#batchDeps = {
       ...deps,
@@ -106,11 +107,9 @@ export class WriteService {
     const command = { kind: "clear", start, end: end ?? "", ...held } as const;
     const send = (identity: Idempotency) => this.#writeTo(partition, command, identity, options);
     if (idempotency !== undefined) return await send(idempotency);
-    const { clock, random } = this.#deps;
+    const { clock } = this.#deps;
     const deadlineMs = clock.monotonicMs() + options.timeoutMs;
-    const session = this.#clearSessions.get(partition) ?? new WriteSession(random);
-    this.#clearSessions.set(partition, session);
-    const response = await session.run(send);
+    const response = await this.#clearSessions.run(partition, send);
     if (!response.ok) return response;
     if (response.applied.result.kind !== "idempotency-table-full") {
       return { ...response, applied: { ...response.applied, replayed: false } };

@@ -66,8 +66,11 @@ export class Compressor {
     return packed;
   }
 
-  readonly #packOperation = (operation: TxnOperation): TxnOperation =>
-    isPut(operation) ? { ...operation, value: this.value(operation.value) } : operation;
+  readonly #packOperation = (operation: TxnOperation): TxnOperation => {
+    if (!isPut(operation)) return operation;
+    const value = this.value(operation.value);
+    return value === operation.value ? operation : { ...operation, value };
+  };
 
   /** Returns the command with each value compressed if that saves enough space. */
   pack(command: Command): Command {

@@ -8,11 +8,18 @@ import { countItems } from "./commands/operations.ts";
 import { Overlay } from "./commands/overlay.ts";
 import { type Comparer, TxnEvaluation, type TxnOutcome } from "./commands/run_txn.ts";
 import { CollectionRenderer } from "./collections/documents.ts";
-import { emitChange, removeKey } from "./mutations.ts";
+import { emitChange, getLiveOrReap, putKey, removeKey } from "./mutations.ts";
 import { evaluateRangeCompares } from "./range_comparisons.ts";
 import { evaluateCompare } from "./reads.ts";
 import type { EvaluatedTxn, PartitionState, TxnRun } from "./state.ts";
-import type { CommandResult, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
+import type {
+  CommandResult,
+  PutOperation,
+  TxnCommand,
+  TxnCompare,
+  TxnLimits,
+  TxnOperation,
+} from "./types.ts";
 import { computeWallOffsetMs } from "./wall_time.ts";
 
 /**
@@ -25,6 +32,15 @@ export function applyExtendedTxn(
   limits: TxnLimits,
   ttlDelayMs = 0,
 ): CommandResult {
+  const { compares, then } = command;
+  if (compares.length === 0 && ttlDelayMs === 0 && then.every(isPlainPut)) {
+    // These cannot fail, so they need no overlay, which would copy every value twice.
+    const results = then.map(({ key, value, contentType, expiry }) => {
+      const ttlMs = expiry?.kind === "after" ? expiry.ttlMs : undefined;
+      return putKey(state, { key, value, contentType, ttlMs }, getLiveOrReap(state, key));
+    });
+    return { kind: "txn", succeeded: true, revision: state.index, results };
+  }
   const outcome = evaluateTxn(state, command, limits, ttlDelayMs);
   const { result, changes, leases = state.leases } = outcome;
   for (const change of changes) {
@@ -42,6 +58,12 @@ export function applyExtendedTxn(
   }
   state.leases = leases;
   return result;
+}
+
+function isPlainPut(operation: TxnOperation): operation is PutOperation {
+  if (operation.kind !== "put" || operation.only !== undefined || operation.previous) return false;
+  const { expiry } = operation;
+  return expiry?.kind === "none" || expiry?.kind === "after" && expiry.ttlMs > 0;
 }
 
 /** Evaluates an extended transaction on the current state, without changing the state. */

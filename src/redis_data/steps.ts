@@ -4,6 +4,9 @@
 // The command does not know whether a pause is real. A first attempt runs all steps without
 // yielding, under one budget. A long request gives each step a separate budget, and yields to the
 // event loop in between. A step must therefore leave no state in module variables.
+//
+// Define a generator function once, and not inside a handler. V8 gives each instance of one its own
+// prototype and object shape, which costs more than a small command.
 
 import { REDIS_STEP_MEMBERS } from "../base/limits.ts";
 import { Cost, isPauseDue, spend } from "./budget.ts";

@@ -63,6 +63,16 @@ export class NewItem implements Pick<Item, "bytes" | "at" | "end" | "keyAt"> {
     return this;
   }
 
+  /** Appends a string after its length as a varint. */
+  sized(text: string): this {
+    for (let rest = text.length, isLast = false; !isLast; rest >>>= 7) {
+      isLast = rest < 128;
+      const at = this.#reserve(1);
+      this.bytes[at] = isLast ? rest : rest & 127 | 128;
+    }
+    return this.text(text);
+  }
+
   range(from: Uint8Array, start: number, end: number): this {
     const at = this.#reserve(end - start);
     copyRange(from, start, end, this.bytes, at);

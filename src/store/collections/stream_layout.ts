@@ -86,12 +86,20 @@ const wordBytes = new Uint8Array(words.buffer);
  */
 export function encodeStreamId(id: unknown): string {
   if (typeof id !== "string" || !ID.test(id)) throw new TypeError("expected a stream ID");
-  id.split("-").forEach((digits, i) => {
-    const number = BigInt(digits);
-    if (number >= 2n ** 64n) throw new TypeError("a stream ID part exceeds 64 bits");
-    words.setBigUint64(i * NUMBER_SIZE_BYTES, number);
-  });
+  const dash = id.indexOf("-");
+  setWord(0, id.slice(0, dash));
+  setWord(NUMBER_SIZE_BYTES, id.slice(dash + 1));
   return latin1FromRange(wordBytes, 0, ID_SIZE_BYTES);
+}
+
+function setWord(at: number, digits: string): void {
+  const number = Number(digits);
+  if (Number.isSafeInteger(number)) {
+    words.setUint32(at, Math.floor(number / 2 ** 32));
+    return words.setUint32(at + 4, number % 2 ** 32);
+  }
+  if (BigInt(digits) >= 2n ** 64n) throw new TypeError("a stream ID part exceeds 64 bits");
+  words.setBigUint64(at, BigInt(digits));
 }
 
 export function encodeStreamNumber(number: number): string {

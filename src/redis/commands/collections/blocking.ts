@@ -1,7 +1,9 @@
 // Blocking pops and moves on lists and sorted sets (BLPOP, BLMOVE, BZPOPMIN and others), which job
 // queues rely on. Inside MULTI/EXEC they do not block.
 
+import type { Steps } from "../../../redis_data/steps.ts";
 import type { Key } from "../../../store/types.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
 import {
   type BlockingCall,
@@ -67,15 +69,15 @@ function blockingHandlers(
 
 /** Builds the handlers of a single-element blocking pop. A score follows its member. */
 function popping(queue: "list" | "zset", pop: PopFirst<string | readonly Reply[]>) {
+  function* popOne(collections: CollectionAccessor, keys: readonly Key[]): Steps<Reply> {
+    const found = yield* pop(collections, keys, 1);
+    if (found === NULL_ARRAY) return NULL_ARRAY;
+    const [key, [item]] = found;
+    return typeof item === "string" ? [key, item] : [key, ...item];
+  }
   const handlers = blockingHandlers(queue, (words) => ({
     keys: words.slice(1, -1),
-    from: (keys) =>
-      function* (collections) {
-        const found = yield* pop(collections, keys, 1);
-        if (found === NULL_ARRAY) return NULL_ARRAY;
-        const [key, [item]] = found;
-        return typeof item === "string" ? [key, item] : [key, ...item];
-      },
+    from: (keys) => (collections) => popOne(collections, keys),
   }), -1);
   return { arity: -3, keys: KEYS_BEFORE_TIME, ...handlers };
 }

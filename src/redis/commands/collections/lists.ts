@@ -6,6 +6,7 @@ import {
   REDIS_STEP_UNITS,
 } from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
 import { NULL_ARRAY, OK, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
@@ -129,34 +130,40 @@ function positive(text: string): number {
 }
 
 function popping(end: End): Behavior {
+  function* pop(list: List, count: number | undefined): Steps<Change> {
+    const isMissing = list.length === 0;
+    const taken = yield* take(list, end, count ?? 1);
+    const reply = count === undefined ? taken[0] ?? null : isMissing ? NULL_ARRAY : taken;
+    return { reply, did: taken.length > 0 };
+  }
   const edit = (call: Call): CollectionAccess => {
     const { words } = call;
     if (words.length > 3) throw wrongArguments(words[0]);
     const count = words[2] === undefined ? undefined : positive(words[2]);
-    return writeCommand("list", function* (list) {
-      const isMissing = list.length === 0;
-      const taken = yield* take(list, end, count ?? 1);
-      const reply = count === undefined ? taken[0] ?? null : isMissing ? NULL_ARRAY : taken;
-      return { reply, did: taken.length > 0 };
-    })(call);
+    return writeCommand("list", (list) => pop(list, count))(call);
   };
   return { arity: -2, flags: ["write", "fast"], reveals: () => true, edit };
 }
 
 export function move(from: Key, to: Key, out: End, into: End): CollectionAccess {
-  return {
-    keys: [from, to],
-    *run(collections): Steps<Reply> {
-      const source = collections.find(from, "list");
-      if (source === undefined) return null;
-      const target = collections.open(to, "list");
-      const taken = yield* take(source, out, 1);
-      yield* push(target, into, taken);
-      collections.changed(from);
-      collections.changed(to);
-      return taken[0];
-    },
-  };
+  return { keys: [from, to], run: (collections) => moveOne(collections, from, to, out, into) };
+}
+
+function* moveOne(
+  collections: CollectionAccessor,
+  from: Key,
+  to: Key,
+  out: End,
+  into: End,
+): Steps<Reply> {
+  const source = collections.find(from, "list");
+  if (source === undefined) return null;
+  const target = collections.open(to, "list");
+  const taken = yield* take(source, out, 1);
+  yield* push(target, into, taken);
+  collections.changed(from);
+  collections.changed(to);
+  return taken[0];
 }
 
 export function popFirstList(word: string): PopFirst<string> {

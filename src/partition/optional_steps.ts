@@ -40,7 +40,7 @@ export function findHarm(
   );
   if (suspect !== undefined && !grows) return `the new member ${suspect.name} has just failed`;
   if (before.length < TOLERANT_VOTERS_MIN) return undefined;
-  // A member that is being drained is about to go, so no machine is less proven.
+  // A member that is being drained is about to go, so it counts as unproven.
   const isProven = (member: Member) =>
     member.state === "active" && !isLacking(member) && !status.unproven.has(member.nodeId);
   const isSafe = (voters: readonly Member[]) => 2 * voters.filter(isProven).length > voters.length;

@@ -4,8 +4,8 @@
 //
 // An outage begins when a member cannot take a write, and ends when the member has worked for
 // `RECOVERY_MS` without a break. The time without work adds up over the outage, and at
-// `--dead-after` the member has failed. A member that returns gets the benefit of the doubt, once:
-// its start does not count unless it fails again, and it works from its first good response.
+// `--dead-after` the member has failed. The first start during an outage adds to that time only if
+// the member fails again. After that start, the member works from its first good response.
 //
 // The members are polled only by the leader, so a new leader starts from zero.
 

@@ -48,7 +48,7 @@ const GAIN_SHARE = 1 / 32;
 const PERIOD_MS = 1500;
 /** Minimum interval between collections of garbage. Each pauses the node for milliseconds. */
 const COLLECT_INTERVAL_MS = 50;
-/** That interval if the process has not grown since the last collection. */
+/** Minimum interval between collections if the process has not grown since the last one. */
 const COLLECT_AGAIN_INTERVAL_MS = 250;
 /**
  * Bounds of the interval between thorough collections on a full node. The interval doubles after
@@ -123,7 +123,7 @@ export class ProcessMemory {
   }
 
   /**
-   * Measures the process, whose stores take `dataBytes` and frees memory if that is due. The
+   * Measures the process, whose stores take `dataBytes`, and frees memory if that is due. The
    * ledger holds up to `accountedBytes`, and work in progress makes copies of `copiesBytes`.
    */
   measure(dataBytes: number, accountedBytes: number, copiesBytes: number, isFull: boolean): void {

@@ -26,6 +26,7 @@ import { LOG_MUTANTS } from "./catalogue/log.ts";
 import { COLLECTION_MUTANTS } from "./catalogue/collections.ts";
 import { PARTITION_MUTANTS } from "./catalogue/partitions.ts";
 import { READ_REPLICA_MUTANTS } from "./catalogue/read_replicas.ts";
+import { FOLLOWER_READ_MUTANTS } from "./catalogue/follower_reads.ts";
 import { READ_MUTANTS } from "./catalogue/reads.ts";
 import { REDIS_MUTANTS } from "./catalogue/redis.ts";
 import { REDIS_COMMAND_MUTANTS } from "./catalogue/redis_commands.ts";
@@ -55,6 +56,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ELECTION_MUTANTS,
   ...CONFIGURATION_MUTANTS,
   ...READ_MUTANTS,
+  ...FOLLOWER_READ_MUTANTS,
   ...READ_REPLICA_MUTANTS,
   ...REPLICA_MUTANTS,
   ...SNAPSHOT_MUTANTS,

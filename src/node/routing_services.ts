@@ -3,6 +3,7 @@
 import { CutOffDetector } from "./cluster/cut_off.ts";
 import { LinkCosts } from "./cluster/link_costs.ts";
 import { CommandForwarder } from "./routing/command_forwarding.ts";
+import { FollowerReads } from "./routing/follower_reads.ts";
 import { LeaderIndexProbe } from "./routing/leader_index_probe.ts";
 import type { NodeDeps } from "./routing/node_deps.ts";
 import { Router } from "./routing/router.ts";
@@ -15,10 +16,15 @@ export interface RoutingServices {
   readonly forwarder: CommandForwarder;
 }
 
-export function createRoutingServices(deps: NodeDeps, stopping: AbortSignal): RoutingServices {
+export function createRoutingServices(
+  deps: NodeDeps,
+  stopping: AbortSignal,
+  isDiskSlow: () => boolean,
+): RoutingServices {
   const linkCosts = new LinkCosts(deps);
   const cutOff = new CutOffDetector({ ...deps, linkCosts });
-  const router = new Router({ ...deps, cutOff, stopping });
+  const followerReads = new FollowerReads({ ...deps, isDiskSlow });
+  const router = new Router({ ...deps, cutOff, followerReads, stopping });
   const indexProbe = new LeaderIndexProbe({ ...deps, router });
   return { linkCosts, cutOff, router, indexProbe, forwarder: new CommandForwarder(router) };
 }

@@ -67,9 +67,9 @@ function createNode() {
     data.writes = { write: serve("write"), writeMany: serve("writeMany") };
     data.level = NEWEST_LEVEL;
     data.replica = { serving: false };
-    replica.read = (_deadlineMs, done) => {
+    data.reads.confirmPage = (_query, _deadlineMs, done) => {
       clock.nowMs += state.takesMs;
-      done("not-leader");
+      done(false);
     };
     replica.sendLatestSnapshot = spy("sendLatestSnapshot");
   }

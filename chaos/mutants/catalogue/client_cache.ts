@@ -104,8 +104,8 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     breaks: "a read sees every write committed before it started",
     recipe: "deno test -A --filter individually test/node/routing/multi_partition_scan_test.ts",
     file: "src/node/routing/multi_partition_scan.ts",
-    target: 'if (outcome === "ready") ready.push(replica);',
-    replacement: 'if (outcome !== "stopping") ready.push(replica);',
+    target: "if (isConfirmed) ready.push(replica);",
+    replacement: "if (isConfirmed || replica.replica.serving) ready.push(replica);",
   },
   {
     name: "joint-page-ends-at-a-locked-key-for-good",

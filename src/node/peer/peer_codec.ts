@@ -66,6 +66,7 @@ export const enum RequestKind {
   Cache = 28,
   Lease = 29,
   LaggingReader = 30,
+  ReadIndexes = 31,
 }
 
 const requestWriter = new BytesWriter();
@@ -181,7 +182,7 @@ export function encodeHotKeysRequest(durationMs: number): Uint8Array<ArrayBuffer
 export function openRequest(body: Uint8Array): { kind: RequestKind; reader: BytesReader } {
   const reader = new BytesReader(body);
   const kind = reader.u8();
-  if (kind < RequestKind.Write || kind > RequestKind.LaggingReader) {
+  if (kind < RequestKind.Write || kind > RequestKind.ReadIndexes) {
     throw new CodecError(`peer request of unknown kind ${kind}`);
   }
   return { kind, reader };

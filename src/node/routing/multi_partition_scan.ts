@@ -180,8 +180,8 @@ export function readHere(
       const replica = hosted(partition);
       if (replica === undefined) settled();
       else {
-        replica.replica.read(deadlineMs, (outcome) => {
-          if (outcome === "ready") ready.push(replica);
+        replica.data.reads.confirmPage(query, deadlineMs, (isConfirmed) => {
+          if (isConfirmed) ready.push(replica);
           settled();
         });
       }

@@ -1,7 +1,7 @@
 // Counts the client operations that a node executes, by partition. An operation counts once, on the
-// node that executes it: a write or a linearizable read on the leader, and a stale read on the
-// replica that serves it. Rejected requests, replayed results and the validation of earlier reads
-// do not count. The counts are not replicated state.
+// node that executes it: a write on the leader, and a read on the replica that serves it. Rejected
+// requests, replayed results and the validation of earlier reads do not count. The counts are not
+// replicated state.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { type LoadCounts, sumLoads } from "../../base/load_view.ts";

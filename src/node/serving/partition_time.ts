@@ -63,6 +63,9 @@ export class PartitionTime {
   /** The applied state's time, and when this node first saw it. */
   #seen: Reading = { timeMs: 0, atMs: 0 };
 
+  /** The time that the leader has reported since the state's time last changed. */
+  #reported: Reading | undefined;
+
   constructor(deps: PartitionTimeDeps) {
     this.#deps = deps;
     this.note();
@@ -255,7 +258,18 @@ export class PartitionTime {
   /** Records when the applied state's time last changed. Call on every tick. */
   note(): void {
     const { timeMs } = this.#deps.store;
-    if (timeMs !== this.#seen.timeMs) this.#seen = this.#readingOf(timeMs);
+    if (timeMs === this.#seen.timeMs) return;
+    this.#seen = this.#readingOf(timeMs);
+    this.#reported = undefined;
+  }
+
+  /**
+   * Records the time that the leader has just reported. A follower's own estimate starts when it
+   * applies an entry, so after a restart it lags by as long as the partition was idle.
+   */
+  noteLeaderTime(timeMs: number): void {
+    this.note();
+    this.#reported = this.#readingOf(Math.max(timeMs, this.#seen.timeMs));
   }
 
   /**
@@ -265,7 +279,9 @@ export class PartitionTime {
    * is never ahead.
    */
   shownMs(): number {
-    return this.isLeading ? this.nextMs() : this.#estimateMs();
+    if (this.isLeading) return this.nextMs();
+    this.note();
+    return this.#extrapolateMs(this.#reported ?? this.#seen);
   }
 
   #estimateMs(): number {

@@ -27,10 +27,10 @@ const createTxn = (results) =>
   createWritten({ kind: "txn", succeeded: true, revision: 9, results });
 
 Deno.test("only the first to the last request kind can be opened", () => {
-  for (const kind of [RequestKind.Write, RequestKind.LaggingReader]) {
+  for (const kind of [RequestKind.Write, RequestKind.ReadIndexes]) {
     assertEquals(openRequest(Uint8Array.of(kind)).kind, kind);
   }
-  for (const kind of [0, RequestKind.LaggingReader + 1]) {
+  for (const kind of [0, RequestKind.ReadIndexes + 1]) {
     assertThrows(() => openRequest(Uint8Array.of(kind)), CodecError, `unknown kind ${kind}`);
   }
 });

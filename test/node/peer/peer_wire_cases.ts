@@ -2,6 +2,11 @@
 // the production encoder, and names the production decoder if the message has one.
 
 import { encodeCacheReport, readCacheReport } from "../../../src/node/peer/cache_codec.ts";
+import {
+  decodeReadIndexResponse,
+  encodeReadIndexRequest,
+  encodeReadIndexResponse,
+} from "../../../src/node/peer/read_index_codec.ts";
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import {
   encodeBinaryBatch,
@@ -521,6 +526,14 @@ export const SAMPLES = {
   "lagging-reader response": OK,
   "lagging-reader request": encodeOnly(() =>
     encodeRequest(RequestKind.LaggingReader, PARTITION, new Uint8Array())
+  ),
+  "read-index request": encodeOnly(() =>
+    encodeReadIndexRequest([{ partition: PARTITION, vote: { from: 2, term: 4 } }])
+  ),
+  "read-index response": sample(
+    [{ index: 2, timeMs: 4 }, undefined],
+    encodeReadIndexResponse,
+    decodeReadIndexResponse,
   ),
   "memory request: disk reserve": encodeOnly(() => encodeMemoryRequest(4)),
 

@@ -61,13 +61,18 @@ class Rig {
     return (partition) => {
       const { store, index, timeMs } = this.drivers[partition];
       const isLed = this.leaders[partition] === node;
-      const read = (_: number, done: (outcome: string) => void) =>
-        done(isLed ? "ready" : "not-leader");
-      const replica = { serving: true, read };
+      const reads = { confirmPage: (_query, _deadlineMs, done) => done(isLed) };
+      const replica = { serving: true };
       return {
         partition,
         replica,
-        data: { store, appliedIndex: index, estimatedTimeMs: timeMs, load: new PartitionLoad() },
+        data: {
+          store,
+          appliedIndex: index,
+          estimatedTimeMs: timeMs,
+          load: new PartitionLoad(),
+          reads,
+        },
       } as unknown as HostedData;
     };
   }
@@ -238,8 +243,9 @@ function createReplicas() {
   const replicas = new Map([1, 2].map((partition) => {
     const driver = new Driver(Level.Transactions);
     driver.put(`k${partition}`);
-    const data = { store: driver.store, appliedIndex: 1, load: new PartitionLoad() };
-    const replica = { serving: true, read: (_, done) => done("ready") };
+    const reads = { confirmPage: (_query, _deadlineMs, done) => done(true) };
+    const data = { store: driver.store, appliedIndex: 1, load: new PartitionLoad(), reads };
+    const replica = { serving: true };
     return [partition, { partition, driver, replica, data }];
   }));
   return { replicas, hosted: (partition) => replicas.get(partition), values: NO_COLD_VALUES };

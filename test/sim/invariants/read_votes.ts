@@ -28,16 +28,16 @@ export function tapReadVotes(watched: Watched): void {
     return vote;
   };
 
-  let rounds = 0;
-  const read = replica.read.bind(replica);
-  replica.read = (deadlineMs, done) => {
-    rounds++;
-    read(deadlineMs, done);
+  // A read that takes a round instead is checked in `results.ts`.
+  const findReadIndex = replica.findReadIndex.bind(replica);
+  replica.findReadIndex = (vote) => {
+    const index = findReadIndex(vote);
+    if (index !== undefined) checkPremises(watched, vote, report);
+    return index;
   };
 
   const readWithVote = replica.readWithVote.bind(replica);
   replica.readWithVote = (vote, deadlineMs, done) => {
-    const before = rounds;
     const { committed } = core;
     readWithVote(vote, deadlineMs, (outcome) => {
       if (outcome === "ready" && replica.appliedIndex < committed) {
@@ -48,8 +48,6 @@ export function tapReadVotes(watched: Watched): void {
       }
       done(outcome);
     });
-    // A read that fell back to a round is checked in `results.ts`.
-    if (rounds === before) checkPremises(watched, vote, report);
   };
 }
 

@@ -6,7 +6,7 @@
 
 import { bytesFromLatin1, latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
-import type { ReadVote } from "../../../src/raft/mod.ts";
+import type { ReadProof } from "../../../src/node/serving/linearizable_reader.ts";
 import { ChangeCursor, isBatchedEntry } from "../../../src/store/mod.ts";
 import { envelopesOf } from "../batched_entry.ts";
 import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
@@ -208,8 +208,11 @@ function tapReads(
   const toLogIndex = (response: { readonly appliedIndex: number }) =>
     response.appliedIndex - data.store.revisionOffset;
   // A read with a vote began on another node, so it may precede a later leader's commits.
-  const neededIndex = (vote: ReadVote | undefined) =>
-    vote === undefined ? facts.committedIndex : facts.commits.get(vote.term) ?? 0;
+  // A follower's read began before its confirmation, and only its client can tell when.
+  const neededIndex = (proof: ReadProof | undefined) => {
+    if (proof === undefined) return facts.committedIndex;
+    return proof === "confirmed" ? 0 : facts.commits.get(proof.term) ?? 0;
+  };
   // A stale read does not wait, so it returns the keys of an overdue lease until that lease ends, and
   // a locked key until its transaction ends (invariant: locked-keys-do-not-expire).
   const checkStale = (record: Parameters<typeof checkLive>[1]) => {

@@ -53,8 +53,7 @@ export class DeadlineWorkload implements BurstWorkload {
   }
 
   async burst({ node, partition }: Aim): Promise<void> {
-    const { checks, clockOffsetMs, clockSkewMs, env: { random, sleep, waives }, outages } =
-      this.#host;
+    const { checks, clockOffsetMs, clockSkewMs, env: { random, sleep }, outages } = this.#host;
     const deadline = this.#name(random.pick(KINDS), partition);
     const { kind, key } = deadline;
     const ttlMs = 1000 * random.pick(TTL_SECONDS);
@@ -94,22 +93,8 @@ export class DeadlineWorkload implements BurstWorkload {
       if (findLimitMs() > latestMs + WAIT_MS_MAX) return;
       await sleep(findLimitMs() - Date.now() + 1);
     }
-    const isLate = async () => {
-      const sentMs = Date.now();
-      return await this.#hasPassed(deadline) === false && sentMs >= findLimitMs();
-    };
     const sentMs = Date.now();
-    if (!await isLate()) return;
-    // A new leader serves the reads that have waited for it before it logs the time.
-    const request = { keys: [key], elapsedMs: Date.now() - sentMs };
-    if (!waives("the first read after a failover sees a deadline pass", request)) {
-      return check("late", true);
-    }
-    await sleep(LATE_MS_MAX);
-    check(
-      "late",
-      await isLate() && !waives("a deadline passes between two failovers", { keys: [key] }),
-    );
+    check("late", await this.#hasPassed(deadline) === false && sentMs >= findLimitMs());
   }
 
   #name(kind: Deadline["kind"], partition: number): Deadline {

@@ -1,0 +1,83 @@
+// Read barrier for expiry (invariant: reads-await-expiry). Only an entry advances the state's time,
+// so a key outlives its deadline until the next one commits. That is long after an election or a
+// pause. A read of such an overdue key waits while the leader logs the time.
+
+import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import type { Store } from "../../store/mod.ts";
+import type { PartitionTime } from "./partition_time.ts";
+import type { Proposer } from "./proposer.ts";
+import type { ReadScope } from "./read_scope.ts";
+
+/** Longest wait. A leader that cannot commit, because its disks hang, must still serve reads. */
+const WAIT_MS_MAX = 2000;
+/** Delay after a rejected proposal, for example during a consistent cut. */
+const RETRY_MS = 10;
+/** Number of due keys that a read of ranges examines. If there are more, it waits. */
+const VISITED_KEYS_MAX = 64;
+
+interface ExpiryBarrierDeps {
+  readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
+  readonly store: Pick<Store, "timeMs" | "nextExpiryMs" | "metadata" | "due" | "hasLeases">;
+  readonly time: Pick<PartitionTime, "isLeading" | "shownMs">;
+  readonly proposer: Pick<Proposer, "proposeOwn">;
+}
+
+export class ExpiryBarrier {
+  readonly #deps: ExpiryBarrierDeps;
+  /** The waiting reads, each with the timer that ends its wait. */
+  readonly #waiting = new Map<() => void, TimerHandle>();
+  /** Whether a `time` proposal is in flight, or about to be repeated. */
+  #isLogging = false;
+
+  constructor(deps: ExpiryBarrierDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns whether the scope may hold a key that is live although its deadline has passed. */
+  hasOverdueKey({ keys, ranges }: ReadScope): boolean {
+    const { store, time } = this.#deps;
+    const nextMs = store.nextExpiryMs();
+    if (nextMs === undefined) return false;
+    const nowMs = time.shownMs();
+    if (nextMs > nowMs || store.timeMs >= nowMs) return false;
+    const isOverdue = (dueMs = Infinity) => dueMs > store.timeMs && dueMs <= nowMs;
+    if (keys.some((key) => isOverdue(store.metadata(key)?.expiresAtMs))) return true;
+    if (ranges.length === 0) return false;
+    // The keys of a lease are not indexed by their deadline.
+    if (store.hasLeases) return true;
+    return store.due(nowMs).some(({ key, expiresAtMs }, visited) =>
+      visited === VISITED_KEYS_MAX ||
+      isOverdue(expiresAtMs) &&
+        ranges.some(({ start, end }) => key >= start && (end === undefined || key < end))
+    );
+  }
+
+  /**
+   * Calls `resume` once the state has reached the current time, or the wait has taken too long.
+   * `mayRead` is false if this replica does not lead, so that the read must go to the leader.
+   */
+  wait(deadlineMs: number, resume: (mayRead: boolean) => void): void {
+    const { clock, time } = this.#deps;
+    if (!time.isLeading) return resume(false);
+    const release = () => {
+      this.#waiting.get(release)?.cancel();
+      if (this.#waiting.delete(release)) resume(time.isLeading);
+    };
+    const waitMs = Math.min(WAIT_MS_MAX, Math.max(0, deadlineMs - clock.monotonicMs()) / 2);
+    this.#waiting.set(release, clock.setTimer(waitMs, release));
+    if (!this.#isLogging) this.#logTime();
+  }
+
+  #logTime(): void {
+    const { clock, proposer, time } = this.#deps;
+    // A read that arrives later may meet a deadline after this entry's timestamp.
+    const covered = [...this.#waiting.keys()];
+    this.#isLogging = covered.length > 0;
+    if (!this.#isLogging) return;
+    proposer.proposeOwn({ kind: "time" }, (result) => {
+      if (result !== undefined || !time.isLeading) { for (const release of covered) release(); }
+      if (result !== undefined) this.#logTime();
+      else clock.setTimer(RETRY_MS, () => this.#logTime());
+    });
+  }
+}

@@ -3,6 +3,7 @@
 export { ownedService } from "./owned_service.ts";
 export {
   allowedParts,
+  allowsChange,
   allowsKey,
   allowsRange,
   covers,

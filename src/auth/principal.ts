@@ -2,6 +2,7 @@
 // frontends use these definitions.
 
 import { prefixEnd } from "../base/bytes.ts";
+import { isLibraryKey } from "../base/library_keys.ts";
 import type { Key } from "../store/types.ts";
 
 /** The roles that a token can have. No role includes another: `write` does not include `read`. */
@@ -28,6 +29,15 @@ export interface Principal {
 /** Reports whether the principal's prefixes include `key`, and so every key that starts with it. */
 export function allowsKey({ prefixes }: Pick<Principal, "prefixes">, key: Key): boolean {
   return prefixes === undefined || prefixes.some((prefix) => key.startsWith(prefix));
+}
+
+/**
+ * Reports whether the principal may change `key`. Redis functions run with their callers' rights, so
+ * a prefix such as `r` does not include their libraries by accident (invariant: libraries-by-owner).
+ */
+export function allowsChange({ prefixes }: Pick<Principal, "prefixes">, key: Key): boolean {
+  if (prefixes === undefined || !isLibraryKey(key)) return allowsKey({ prefixes }, key);
+  return prefixes.some((prefix) => prefix === "" || isLibraryKey(prefix) && key.startsWith(prefix));
 }
 
 /**

@@ -6,7 +6,14 @@ import type { Failure } from "../node/service.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import { type PageQuery, touchedBy } from "../store/mod.ts";
 import type { Command, DropOperation, Key, TxnCompare, TxnOperation } from "../store/types.ts";
-import { allowsKey, allowsRange, covers, type Principal, type Role } from "./principal.ts";
+import {
+  allowsChange,
+  allowsKey,
+  allowsRange,
+  covers,
+  type Principal,
+  type Role,
+} from "./principal.ts";
 
 /** The interval at which open streams and subscriptions are compared with the token file. */
 export const REVOCATION_POLL_MS = 1_000;
@@ -81,19 +88,21 @@ export class Scope {
   }
 
   checkKey(need: Need, key: Key): Failure | undefined {
-    return this.checkRole(need) ?? this.#checkKey(key);
+    return this.checkRole(need) ?? this.#checkKey(need, key);
   }
 
   /**
    * Like `checkKey`, for a caller that has checked for a revocation in the same synchronous step.
    */
   checkGranted(need: Need, key: Key): Failure | undefined {
-    return this.#checkRole(need) ?? this.#checkKey(key);
+    return this.#checkRole(need) ?? this.#checkKey(need, key);
   }
 
   checkKeys(need: Need, keys: readonly Key[]): Failure | undefined {
     let denial = this.checkRole(need);
-    for (let i = 0; i < keys.length && denial === undefined; i++) denial = this.#checkKey(keys[i]);
+    for (let i = 0; i < keys.length && denial === undefined; i++) {
+      denial = this.#checkKey(need, keys[i]);
+    }
     return denial;
   }
 
@@ -138,14 +147,16 @@ export class Scope {
     const touched = touchedBy({ kind: "txn", compares, then, else: otherwise });
     for (const { start, end, isRange, writes } of touched) {
       if (writes) denial ??= this.#checkRole("write");
-      denial ??= isRange ? this.#checkRange(start, end) : this.#checkKey(start);
+      denial ??= isRange
+        ? this.#checkRange(start, end)
+        : this.#checkKey(writes ? "write" : "lookup", start);
       if (denial !== undefined) return denial;
     }
     // Lease operations touch no record. Their key identifies the lease.
     for (const branch of [then, otherwise]) {
       for (const operation of branch) {
         if (operation.kind === "get" || !("key" in operation)) continue;
-        denial ??= this.#checkRole("write") ?? this.#checkKey(operation.key);
+        denial ??= this.#checkRole("write") ?? this.#checkKey("write", operation.key);
       }
     }
     return denial;
@@ -162,8 +173,9 @@ export class Scope {
     return this.#deny(`does not allow the role ${need === "lookup" ? "read" : need}`);
   }
 
-  #checkKey(key: Key): Failure | undefined {
-    return allowsKey(this.principal, key) ? undefined : this.#deny("does not allow these keys");
+  #checkKey(need: Need, key: Key): Failure | undefined {
+    const allows = need === "write" ? allowsChange : allowsKey;
+    return allows(this.principal, key) ? undefined : this.#deny("does not allow these keys");
   }
 
   #checkRange(start: Key, end: Key | undefined): Failure | undefined {

@@ -19,7 +19,7 @@ const REDUCED = new ErrorReply(
   "NOPERM this connection's token has lost permissions; no element was consumed",
 );
 
-type Server = Pick<RedisContext, "access" | "channels" | "clock" | "tracking">;
+type Server = Pick<RedisContext, "access" | "channels" | "clock" | "monitors" | "tracking">;
 
 /**
  * Authenticates a connection. Throws `CommandError` if the token is unknown or belongs to another
@@ -70,6 +70,7 @@ function dropRevokedState(client: Client, server: Server, next: Principal | unde
   if (client.receivesPushes) client.isLeaving = true;
   server.channels.leave(client, server.clock);
   server.tracking.end(client);
+  if (client.isMonitoring) server.monitors.end(client);
   return true;
 }
 

@@ -9,10 +9,10 @@ import { pageAfter, type PageQuery } from "../store/mod.ts";
 import {
   DATABASES,
   type KeyRange,
-  LIBRARIES_RANGE,
   PREFIXED_DATABASES_RANGE,
   rangesOfDatabase,
 } from "../redis_data/databases.ts";
+import { LIBRARIES_RANGE } from "../base/library_keys.ts";
 
 /** Time for which counts are cached, because some clients send INFO on every connect. */
 const COUNTED_FOR_MS = 5000;

@@ -8,7 +8,7 @@
 // A node caches decoded sets, but reads their revisions for every pipeline that calls functions. A
 // call therefore sees every change that was acknowledged before it was sent.
 
-import { allowsKey, type Principal } from "../auth/mod.ts";
+import { allowsChange, type Principal } from "../auth/mod.ts";
 import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 import {
   REDIS_LIBRARIES_MAX,
@@ -16,7 +16,7 @@ import {
   REDIS_SCRIPTS_SIZE_BYTES_MAX,
 } from "../base/limits.ts";
 import { CommandError } from "../redis_data/command_error.ts";
-import { LIBRARIES_KEY } from "../redis_data/databases.ts";
+import { LIBRARIES_KEY } from "../base/library_keys.ts";
 import { expectInlineValue, isCollectionMarker, plainLength, plainValue } from "../store/mod.ts";
 import type { Key, RecordView, TxnOperation } from "../store/types.ts";
 import type { Client } from "./client.ts";
@@ -70,7 +70,7 @@ interface Visible extends Pick<Client, "principal" | "readsLocally"> {
 
 /** Returns the key of the set that a token lists and changes. */
 function findOwnKey(principal: Principal | undefined): Key {
-  if (principal === undefined || allowsKey(principal, LIBRARIES_KEY)) return LIBRARIES_KEY;
+  if (principal === undefined || allowsChange(principal, LIBRARIES_KEY)) return LIBRARIES_KEY;
   return `${LIBRARIES_KEY}/${latin1FromBytes(utf8Bytes(principal.owner ?? principal.name))}`;
 }
 

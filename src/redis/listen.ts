@@ -2,6 +2,7 @@
 // logged, and the node keeps running without it.
 
 import type { Address } from "../platform/ports.ts";
+import { drawFirstClientId } from "./client_directory.ts";
 import { monitorCutOff } from "./cut_off.ts";
 import { recoverScripts } from "./lua/script_recovery.ts";
 import { executeForwarded } from "./scheduling/forwarding.ts";
@@ -33,7 +34,7 @@ export async function startRedisServer(
   options: RedisServerOptions,
   ports: ListenAddresses,
 ): Promise<RunningRedisServer | undefined> {
-  const server = new RedisServer(options);
+  const server = new RedisServer({ ...options, firstClientId: drawFirstClientId(options.random) });
   const bind = async (address: Address, isClusterMode: boolean): Promise<Address | undefined> => {
     try {
       return await server.listen(address, isClusterMode);

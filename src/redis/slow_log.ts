@@ -27,23 +27,32 @@ interface SlowCommand {
 
 type Entry = SlowCommand & { readonly id: number };
 
+/** Hides the arguments of a request if they can contain a password. */
+export function redactSecrets(name: string, words: readonly string[]): readonly string[] {
+  if (!MAY_HAVE_PASSWORD.test(name)) return words;
+  const openCount = name.split("|").length;
+  return words.map((word, i) => i < openCount ? word : "(redacted)");
+}
+
 function abbreviate({ name, words }: SlowCommand): string[] {
   const count = words.length > SHOWN_WORDS ? SHOWN_WORDS - 1 : words.length;
-  const openCount = MAY_HAVE_PASSWORD.test(name) ? name.split("|").length : count;
-  const shown = words.slice(0, count).map((word, i) => {
-    if (i >= openCount) return "(redacted)";
+
+  const shown = redactSecrets(name, words.slice(0, count)).map((word) => {
     const rest = word.length > SHOWN_LENGTH ? `... (${word.length - SHOWN_LENGTH} more bytes)` : "";
     return copyString(word.slice(0, SHOWN_LENGTH)) + rest;
   });
   return count < words.length ? [...shown, `... (${words.length - count} more arguments)`] : shown;
 }
 
-/** Returns whether `viewer` may see an entry. It is undefined if the node needs no tokens. */
-function maySee(viewer: Principal | undefined, { principal }: Entry): boolean {
+/** Returns whether `viewer` may see others' commands. It is undefined if no token is needed. */
+export function seesAllCommands(viewer: Principal | undefined): boolean {
   if (viewer === undefined) return true;
   const { roles, prefixes } = viewer;
-  if (roles.has("admin") && roles.has("read") && prefixes === undefined) return true;
-  return principal?.name === viewer.name && covers(viewer, principal);
+  return roles.has("admin") && roles.has("read") && prefixes === undefined;
+}
+
+function maySee(viewer: Principal | undefined, { principal }: Entry): boolean {
+  return seesAllCommands(viewer) || principal?.name === viewer!.name && covers(viewer, principal);
 }
 
 export class SlowLog {

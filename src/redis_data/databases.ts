@@ -25,14 +25,6 @@ export interface KeyRange {
 /** Range that contains databases 1 to 15. */
 export const PREFIXED_DATABASES_RANGE: KeyRange = { start: NAME, end: NAME_END };
 
-/** Key of the shared function libraries, and prefix of all others. It is in no database. */
-export const LIBRARIES_KEY = `${NAME}functions`;
-export const LIBRARIES_RANGE = { start: LIBRARIES_KEY, end: `${LIBRARIES_KEY}0` } as const;
-
-export function isLibraryKey(key: Key): boolean {
-  return key >= LIBRARIES_RANGE.start && key < LIBRARIES_RANGE.end;
-}
-
 const FIRST: readonly KeyRange[] = [
   { start: "", end: NAME },
   { start: NAME_END, end: undefined },

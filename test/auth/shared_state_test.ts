@@ -2,11 +2,8 @@
 // by one token.
 
 import { assert, assertEquals } from "@std/assert";
-import { REDIS_CURSORS_MAX } from "../../src/base/limits.ts";
 import { preloadSchemaRoutes } from "../../src/http/app.ts";
-import { Cursors } from "../../src/redis/cursors.ts";
 import { PARTITION } from "../http/fake_node.ts";
-import { SeededRandom } from "../sim/random.ts";
 import { GuardedNode, RW } from "./harness.ts";
 
 await preloadSchemaRoutes();
@@ -34,23 +31,6 @@ Deno.test("the dashboard names locked keys only to a token that may read all key
     node.clock.advanceSync(1000);
   }
   await Promise.all(readers.map((reader) => reader.cancel()));
-});
-
-Deno.test("a token that creates many cursors evicts only its own", () => {
-  const cursors = new Cursors(new SeededRandom(1));
-  const [quiet, busy] = ["quiet", "busy"].map((name) => ({ principal: { name } }));
-  const position = { partition: 1, after: "k" };
-  const keep = (client, count: number) =>
-    Array.from({ length: count }, () => cursors.keep(client, position));
-  const alive = (client, given: string[]) => given.filter((one) => cursors.find(client, one));
-  const few = keep(quiet, 10);
-  const many = keep(busy, 2 * REDIS_CURSORS_MAX);
-  assertEquals(alive(quiet, few), few);
-  assertEquals(alive(busy, many), many.slice(10 - REDIS_CURSORS_MAX));
-  // The table is full, and the other token can still grow to half of it.
-  const more = keep(quiet, REDIS_CURSORS_MAX);
-  assertEquals(alive(quiet, more).length + alive(busy, many).length, REDIS_CURSORS_MAX);
-  assert(Math.abs(alive(quiet, more).length - REDIS_CURSORS_MAX / 2) <= 1);
 });
 
 Deno.test("an inverted range within a prefix is empty for every request that takes a range", async () => {
@@ -94,4 +74,16 @@ Deno.test("a token sees and sets only the cache rules within its prefixes", asyn
     statuses.push(response.status);
   }
   assertEquals(statuses, [403, 403, 200]);
+});
+
+Deno.test("a prefix that covers the key of the libraries by accident cannot change them", async () => {
+  await using node = await GuardedNode.open({
+    app: { roles: RW, prefixes: ["r"] },
+    deployer: { roles: RW, prefixes: ["redis-select-functions"] },
+  });
+  const put = async (token, key) => (await node.fetch(token, "PUT", `/key/${key}`, "{}")).status;
+  for (const key of ["redis-select-functions", "redis-select-functions%2Fother"]) {
+    assertEquals([await put("app", key), await put("deployer", key) < 300], [403, true], key);
+  }
+  assert(await put("app", "redis-select-1%2Fk") < 300);
 });

@@ -1,30 +1,10 @@
 // Tests the frontend's caches, logs and buffers exactly at their limits.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import type { Principal } from "../../src/auth/mod.ts";
 import * as limits from "../../src/base/limits.ts";
-import { Cursors } from "../../src/redis/cursors.ts";
 import { compileMatcher } from "../../src/redis/glob.ts";
 import { SlowLog } from "../../src/redis/slow_log.ts";
 import { CommandError } from "../../src/redis_data/command_error.ts";
-import { SeededRandom } from "../sim/random.ts";
-
-Deno.test("a full cursor table forgets the oldest cursor of the token with the most", () => {
-  const cursors = new Cursors(new SeededRandom(1));
-  const [quiet, busy] = ["quiet", "busy"].map((name) => ({ principal: { name } as Principal }));
-  const position = { partition: 1, after: "k" };
-  const own = cursors.keep(quiet, position);
-  const kept = Array.from(
-    { length: limits.REDIS_CURSORS_MAX - 1 },
-    () => cursors.keep(busy, position),
-  );
-  for (const oldest of kept.slice(0, 2)) {
-    assertEquals(cursors.find(busy, oldest), position);
-    cursors.keep(busy, position);
-    assertEquals(cursors.find(busy, oldest), undefined);
-  }
-  assertEquals([cursors.find(quiet, own), cursors.find(busy, own)], [position, undefined]);
-});
 
 Deno.test("the slow log abbreviates from 33 arguments and from 129 bytes", () => {
   const log = new SlowLog();

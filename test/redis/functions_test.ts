@@ -4,7 +4,7 @@ import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { bytesFromLatin1 } from "../../src/base/bytes.ts";
 import { REDIS_LIBRARIES_MAX, REDIS_LIBRARIES_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { PayloadWriter } from "../../src/redis/dump_payload.ts";
-import { LIBRARIES_KEY } from "../../src/redis_data/databases.ts";
+import { LIBRARIES_KEY } from "../../src/base/library_keys.ts";
 import { openGuarded } from "./commands/calls.ts";
 import { plain } from "./comparable_replies.ts";
 import { defineExchanges } from "./exchanges.ts";
@@ -152,7 +152,8 @@ Deno.test("the cluster port accepts a change that another node has already made"
 Deno.test("a token with prefixes cannot change the code that others run, nor leave its keys", async () => {
   await using test = await openGuarded({
     root: {},
-    a: { prefixes: ["a/"] },
+    // The second prefix happens to cover the key of the shared libraries.
+    a: { prefixes: ["a/", "r"] },
     b: { prefixes: ["b/"] },
     reader: { roles: ["read"] },
     writer: { roles: ["write"] },

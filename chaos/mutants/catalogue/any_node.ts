@@ -9,8 +9,8 @@ export const ANY_NODE_MUTANTS: readonly Mutant[] = [
     breaks: "a SCAN continues at any node",
     theme: "api-model",
     file: "src/redis/cursors.ts",
-    target: "return isValid && !isOwn ? undefined",
-    replacement: "return isValid && !isOwn && !this.#peers ? undefined",
+    target: "    this.#cluster = cluster;\n    cluster?.peers.on(",
+    replacement: "    this.#cluster = this.#random ? undefined : cluster;\n    cluster?.peers.on(",
   },
   {
     name: "loaded-script-stays-on-its-node",

@@ -3,6 +3,8 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const scoresAndTrims = killedBy("test/redis/scores_and_trims_test.ts");
+const cursors = killedBy("test/redis/cursors_test.ts");
+const connections = killedBy("test/sim/scenarios/redis/connections_long_test.ts");
 const functions = killedBy("test/redis/functions_test.ts");
 
 export const REDIS_COMMAND_MUTANTS: readonly Mutant[] = [
@@ -27,8 +29,8 @@ export const REDIS_COMMAND_MUTANTS: readonly Mutant[] = [
     breaks: "a token with prefixes cannot change the code that other tokens run",
     recipe: functions("prefixes"),
     file: "src/redis/library_store.ts",
-    target: "allowsKey(principal, LIBRARIES_KEY)) return",
-    replacement: "allowsKey(principal, LIBRARIES_KEY) || principal.name) return",
+    target: "allowsChange(principal, LIBRARIES_KEY)) return",
+    replacement: "allowsChange(principal, LIBRARIES_KEY) || principal.name) return",
   },
   {
     name: "cached-libraries-outlive-their-revision",
@@ -45,5 +47,86 @@ export const REDIS_COMMAND_MUTANTS: readonly Mutant[] = [
     file: "src/redis/pipeline/pipeline.ts",
     target: "checkLevel(command.level, this.#context.service);",
     replacement: "checkLevel(undefined, this.#context.service);",
+  },
+  {
+    name: "stack-exchange-finds-a-cluster",
+    breaks: "StackExchange.Redis can use all databases and multi-key commands",
+    recipe: killedBy("test/redis/handshake_test.ts")("whatever"),
+    file: "src/redis/handshake.ts",
+    target: "database !== 0 || needsStandalone(client)",
+    replacement: "database !== 0",
+  },
+  {
+    name: "client-ids-start-at-one",
+    breaks: "a client ID names one connection in the cluster",
+    recipe: connections("UNBLOCK"),
+    file: "src/redis/server.ts",
+    target: "options.firstClientId ?? 1",
+    replacement: "1",
+  },
+  {
+    name: "client-list-stays-on-its-node",
+    breaks: "CLIENT LIST names the connections of all nodes",
+    recipe: connections("UNBLOCK"),
+    file: "src/redis/client_directory.ts",
+    target: "if (caller.isClusterMode || namesOne",
+    replacement: 'if (action === "list" || caller.isClusterMode || namesOne',
+  },
+  {
+    name: "redirect-ignores-a-lost-message",
+    breaks: "a client-side cache learns of every change",
+    recipe: connections("followed"),
+    file: "src/redis/push/redirects.ts",
+    target: "message.sequence === incoming.sequence + 1",
+    replacement: "message.sequence > incoming.sequence",
+  },
+  {
+    name: "old-pages-displace-a-paused-scan",
+    breaks: "a cursor survives other scans",
+    recipe: cursors("paused"),
+    file: "src/redis/cursors.ts",
+    target: "    this.#spend(obsolete, owner);\n",
+    replacement: "    if (to === undefined) this.#spend(obsolete, owner);\n",
+  },
+  {
+    name: "one-connection-evicts-all-cursors",
+    breaks: "a client uses up only its own share of cursors",
+    recipe: cursors("abandons"),
+    file: "src/redis/cursor_pool.ts",
+    target: "Math.max(rank, REDIS_CURSOR_SHARE_BYTES_MIN)",
+    replacement: "REDIS_CURSOR_SHARE_BYTES_MIN",
+  },
+  {
+    name: "unknown-cursor-starts-again",
+    breaks: "a scan never starts again silently",
+    recipe: cursors("unknown"),
+    file: "src/redis/cursors.ts",
+    target: '    throw new CommandError("ERR invalid cursor");',
+    replacement:
+      '    if (of === "members") return undefined;\n    throw new CommandError("ERR invalid cursor");',
+  },
+  {
+    name: "cursor-has-sixteen-digits",
+    breaks: "a cursor fits in 32 bits",
+    recipe: cursors("bits"),
+    file: "src/redis/cursors.ts",
+    target: ": 1 + random.int(CURSOR_MAX)",
+    replacement: ": WIDE_FIRST + random.int(CURSOR_MAX)",
+  },
+  {
+    name: "short-prefix-changes-libraries",
+    breaks: "only a token that is meant to can change the shared functions",
+    recipe: killedBy("test/auth/shared_state_test.ts")("accident"),
+    file: "src/auth/principal.ts",
+    target: "isLibraryKey(prefix) && key.startsWith(prefix)",
+    replacement: "key.startsWith(prefix)",
+  },
+  {
+    name: "monitor-shows-tokens",
+    breaks: "MONITOR shows no secret",
+    recipe: killedBy("test/redis/monitor_test.ts")("administrator"),
+    file: "src/redis/push/monitors.ts",
+    target: "redactSecrets(command.name, request)",
+    replacement: 'redactSecrets("", request)',
   },
 ];

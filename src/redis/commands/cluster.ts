@@ -12,7 +12,7 @@ import { MapReply, OK, type Reply, VerbatimReply } from "../../redis_data/resp/r
 import { parseInteger } from "./arguments.ts";
 import { type Call, type Command, family } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { reportMode } from "./connection.ts";
+import { reportMode } from "../handshake.ts";
 
 /** Offset of Redis's cluster bus port. Pontoon has no such port, but clients expect the field. */
 const BUS_PORT_DISTANCE = 10_000;
@@ -135,7 +135,7 @@ function getKeys(call: Call): Promise<Reply> {
 /** Restricts a cluster discovery command to connections for which the node reports cluster mode. */
 function inClusterMode(describe: (call: Call) => Promise<Reply>): (call: Call) => Promise<Reply> {
   return async (call) => {
-    if (reportMode(call) === "cluster") return await describe(call);
+    if (reportMode(call) !== "standalone") return await describe(call);
     throw new CommandError("ERR This instance has cluster support disabled");
   };
 }

@@ -5,6 +5,7 @@ import type { Client } from "../client.ts";
 import { closeIfTurnedAway } from "../cut_off.ts";
 import { DATABASES } from "../../redis_data/databases.ts";
 import { NO_AUTH, syntaxError, wrongArguments } from "../errors.ts";
+import { reportMode } from "../handshake.ts";
 import { MapReply, OK, type Reply, type RespVersion, Status } from "../../redis_data/resp/reply.ts";
 import { REDIS_VERSION } from "../version.ts";
 import { parseInteger, tryParseInt64 } from "./arguments.ts";
@@ -58,14 +59,6 @@ function parseHelloOptions(options: readonly string[]): HelloOptions {
     } else throw new CommandError(`ERR Syntax error in HELLO option '${options[i]}'`);
   }
   return parsed;
-}
-
-/**
- * Returns the mode that the server reports. A Redis cluster has only database 0, so a tool that
- * found a cluster would leave the database that it has selected.
- */
-export function reportMode({ database }: Call): "cluster" | "standalone" {
-  return database === 0 ? "cluster" : "standalone";
 }
 
 function hello(call: Call): Reply {
@@ -198,6 +191,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = family(BASE, [
       client.reset();
       context.channels.leave(client, context.clock);
       context.tracking.end(client);
+      context.monitors.end(client);
       return new Status("RESET");
     },
   },

@@ -5,6 +5,7 @@
 import { listVoters } from "../../base/roles.ts";
 import { toClusterNodeId } from "../cluster_topology.ts";
 import type { RedisContext } from "../context.ts";
+import { needsStandalone, noteMastersQuery } from "../handshake.ts";
 import { DEFAULT_MASTER_NAME, type Instance } from "../sentinel.ts";
 import { MapReply, NULL_ARRAY, type Reply, Status } from "../../redis_data/resp/reply.ts";
 import { type Call, type Command, family } from "./command.ts";
@@ -43,6 +44,14 @@ async function describeMaster(call: Call, name: string): Promise<Reply> {
     "num-other-sentinels": Math.max(0, all - 1),
     quorum: Math.floor(all / 2) + 1,
   });
+}
+
+async function listMasters(call: Call): Promise<Reply> {
+  noteMastersQuery(call.client);
+  if (needsStandalone(call.client)) {
+    throw new CommandError("ERR unknown command 'SENTINEL', with args beginning with: 'MASTERS' ");
+  }
+  return [await describeMaster(call, DEFAULT_MASTER_NAME)];
 }
 
 async function masterAddress(call: Call): Promise<Reply> {
@@ -97,7 +106,7 @@ export const SENTINEL_COMMANDS: readonly Command[] = family(BASE, [
     name: "sentinel|masters",
     arity: 2,
     summary: `Describes the master, with the name ${DEFAULT_MASTER_NAME}.`,
-    steps: async (call) => [await describeMaster(call, DEFAULT_MASTER_NAME)],
+    steps: listMasters,
   },
   {
     name: "sentinel|master",

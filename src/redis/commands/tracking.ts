@@ -1,7 +1,8 @@
 // Commands for client-side caching: CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
 import { allowsKey } from "../../auth/mod.ts";
-import type { Client, TrackingOptions } from "../client.ts";
+import type { TrackingOptions } from "../client.ts";
+import { findRedirectId } from "../client_directory.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError } from "../errors.ts";
 import { MapReply, OK, type Reply, SetReply } from "../../redis_data/resp/reply.ts";
@@ -23,7 +24,7 @@ interface GivenOptions {
 }
 
 /** Parses the options of CLIENT TRACKING. Throws `CommandError`. */
-function parseOptions({ client, context, words }: Call): GivenOptions {
+function parseOptions({ words }: Call): GivenOptions {
   let redirect: number | undefined;
   let isBroadcast = false;
   let noLoop = false;
@@ -36,9 +37,6 @@ function parseOptions({ client, context, words }: Call): GivenOptions {
         throw new CommandError("ERR A client can only redirect to a single other client");
       }
       redirect = parseInteger(words[++i]);
-      if (context.tracking.redirectTarget(client, redirect) === undefined) {
-        throw new CommandError("ERR The client ID you want redirect to does not exist");
-      }
     } else if (option === "BCAST") isBroadcast = true;
     else if (option === "NOLOOP") noLoop = true;
     else if (option === "OPTIN") modes.add("optin");
@@ -122,6 +120,9 @@ async function track(call: Call): Promise<Reply> {
   const mode = words[1].toUpperCase();
   if (mode !== "ON" && mode !== "OFF") throw syntaxError();
   const given = parseOptions(call);
+  if (given.redirect !== undefined && !await context.tracking.canRedirect(client, given.redirect)) {
+    throw new CommandError("ERR The client ID you want redirect to does not exist");
+  }
   if (mode === "OFF") context.tracking.end(client);
   else await context.tracking.begin(client, combineOptions(call, given));
   return OK;
@@ -146,14 +147,6 @@ function caching({ client: { tracked }, words }: Call): Reply {
   return OK;
 }
 
-/**
- * Returns the ID of the client that receives the invalidations: 0 without a redirect, -1 without
- * tracking.
- */
-export function redirectOf({ tracked }: Client): number {
-  return tracked === undefined ? -1 : tracked.options.redirect ?? 0;
-}
-
 function trackingInfo({ client }: Call): Reply {
   const { tracked } = client;
   const flags: string[] = [];
@@ -169,7 +162,7 @@ function trackingInfo({ client }: Call): Reply {
   }
   return new MapReply([
     ["flags", new SetReply(flags)],
-    ["redirect", redirectOf(client)],
+    ["redirect", findRedirectId(client)],
     ["prefixes", tracked?.options.prefixes?.toSorted() ?? []],
   ]);
 }
@@ -206,6 +199,6 @@ export const TRACKING_COMMANDS: readonly Command[] = family(BASE, [
     name: "client|getredir",
     arity: 2,
     summary: "Returns the client ID that receives invalidations (0: no redirect, -1: no tracking).",
-    respond: ({ client }) => redirectOf(client),
+    respond: ({ client }) => findRedirectId(client),
   },
 ]);

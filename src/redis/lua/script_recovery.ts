@@ -1,5 +1,5 @@
-// Copies the loaded scripts from the other nodes after a start. Scripts live only in memory, so a
-// rolling restart would otherwise lose every script that no client runs during the rollout.
+// Copies the loaded scripts and the cursors from the other nodes after a start. Both live only in
+// memory, so a rolling restart would otherwise lose those that no client uses during the rollout.
 
 import { Ticker } from "../../node/ticker.ts";
 import type { RedisContext } from "../context.ts";
@@ -12,12 +12,13 @@ const POLL_INTERVAL_MS = 100;
 const ROUNDS_MAX = 10;
 
 /** Starts the copying. It ends by itself, or when the returned ticker is stopped. */
-export function recoverScripts({ clock, service, scripts, channels }: RedisContext): Ticker {
+export function recoverScripts(context: RedisContext): Ticker {
+  const { clock, service, scripts, cursors, channels } = context;
   let roundCount = 0;
   let dueMs = 0;
   const copy = async () => {
     dueMs = Infinity;
-    const copiedCount = await scripts.cache.copyLoaded();
+    const [copiedCount] = await Promise.all([scripts.cache.copyLoaded(), cursors.copyFromPeers()]);
     dueMs = clock.monotonicMs() + POLL_INTERVAL_MS * 2 ** roundCount++;
     // One peer is not enough, because it may have just started too.
     const isComplete = copiedCount >= service.cluster().members.length - 1;

@@ -1,7 +1,7 @@
 // Change feed of all keys in the cluster, for keyspace notifications and client tracking. It tails
 // the watch history with one reader per partition, shared by all listeners on this node.
 
-import { isLibraryKey } from "../../redis_data/databases.ts";
+import { isLibraryKey } from "../../base/library_keys.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { sleep } from "../../base/sleep.ts";
 import type { NodeService } from "../../node/service.ts";

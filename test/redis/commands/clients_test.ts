@@ -1,7 +1,8 @@
 // Tests the CLIENT subcommands that name, list, unblock and close connections.
 
-import { assertEquals, assertObjectMatch, assertThrows } from "@std/assert";
+import { assertEquals, assertObjectMatch, assertRejects } from "@std/assert";
 import { Client } from "../../../src/redis/client.ts";
+import { ClientDirectory } from "../../../src/redis/client_directory.ts";
 import { CommandError } from "../../../src/redis_data/command_error.ts";
 import { replies } from "../client.ts";
 import { ManualClock, TestRedisServer } from "../harness.ts";
@@ -75,20 +76,21 @@ function createClients(...properties) {
     const line = { close: () => closed.push(i + 1) };
     return Object.assign(new Client(i + 1, `remote:${i + 1}`, "local:1", false, 0, line), own);
   });
-  const context = {
-    clients: () => clients,
-    findClient: (id) => clients.find((client) => client.id === id),
+  const peers = { on() {}, gatherBriefly: () => [] };
+  const directory = new ClientDirectory({
+    clients: () => clients.values(),
     clock: new ManualClock(),
-  };
-  const send = (kind, request) =>
-    show(handle(kind, `CLIENT ${request}`, { client: clients[0], context }));
-  const list = (field, filter = "") =>
-    [...send("respond", `LIST${filter}`).matchAll(new RegExp(`\\b${field}=(\\S*)`, "g"))]
+    peers,
+  });
+  const send = async (kind, request) =>
+    show(await handle(kind, `CLIENT ${request}`, { client: clients[0], context: { directory } }));
+  const list = async (field, filter = "") =>
+    [...(await send("steps", `LIST${filter}`)).matchAll(new RegExp(`\\b${field}=(\\S*)`, "g"))]
       .map(([, value]) => value).join(" ");
   return { clients, closed, send, list };
 }
 
-Deno.test("each state of a connection has its flag, and only subscribers have the type pubsub", () => {
+Deno.test("each state of a connection has its flag, and only subscribers have the type pubsub", async () => {
   const { clients, list } = createClients(
     {},
     {},
@@ -100,18 +102,22 @@ Deno.test("each state of a connection has its flag, and only subscribers have th
   );
   clients[1].listening.pattern.add("p");
   clients[2].listening.shard.add("s");
-  assertEquals(list("flags"), "N P P x b t tRB");
+  assertEquals(await list("flags"), "N P P x b t tRB");
   const filters = [" TYPE pubsub", " type NORMAL", " ID 7 2"];
-  assertEquals(filters.map((filter) => list("id", filter)), ["2 3", "1 4 5 6 7", "2 7"]);
+  assertEquals(await Promise.all(filters.map((filter) => list("id", filter))), [
+    "2 3",
+    "1 4 5 6 7",
+    "2 7",
+  ]);
 });
 
-Deno.test("a token with prefixes lists and kills only its own connections", () => {
+Deno.test("a token with prefixes lists and kills only its own connections", async () => {
   for (const [prefixes, ids, killed] of [[undefined, "1 2 3 4", [2, 3, 4]], [["a"], "1 3", [3]]]) {
     const [own, other] = ["own", "other"].map((name) => createPrincipal(name, { prefixes }));
     const { closed, send, list } = createClients({ principal: own }, { principal: other }, {
       principal: own,
     }, {});
-    assertEquals([list("id"), send("steps", "KILL TYPE normal"), closed], [
+    assertEquals([await list("id"), await send("steps", "KILL TYPE normal"), closed], [
       ids,
       killed.length,
       killed,
@@ -119,22 +125,25 @@ Deno.test("a token with prefixes lists and kills only its own connections", () =
   }
 });
 
-Deno.test("CLIENT KILL finds a connection by its address or its user", () => {
+Deno.test("CLIENT KILL finds a connection by its address or its user", async () => {
   const { closed, send } = createClients({}, {}, { principal: createPrincipal("ann") });
-  assertEquals([send("steps", "KILL remote:2"), send("steps", "KILL USER ann")], ["OK", 1]);
+  assertEquals([await send("steps", "KILL remote:2"), await send("steps", "KILL USER ann")], [
+    "OK",
+    1,
+  ]);
   assertEquals(closed, [2, 3]);
-  assertThrows(() => send("steps", "KILL ID 2 ADDR"), CommandError, "ERR syntax error");
+  await assertRejects(() => send("steps", "KILL ID 2 ADDR"), CommandError, "ERR syntax error");
 });
 
-Deno.test("CLIENT UNBLOCK ends a wait with a timeout or with an error", () => {
+Deno.test("CLIENT UNBLOCK ends a wait with a timeout or with an error", async () => {
   const ended = [];
   const { send } = createClients({}, { endWait: (reply) => ended.push(show(reply)) });
-  const answers = ["1", "2", "2 timeout", "2 ERROR"].map((rest) =>
-    send("steps", `UNBLOCK ${rest}`)
+  const answers = await Promise.all(
+    ["1", "2", "2 timeout", "2 ERROR"].map((rest) => send("steps", `UNBLOCK ${rest}`)),
   );
   assertEquals(answers, [0, 1, 1, 1]);
   assertEquals(ended, [null, null, "error: UNBLOCKED client unblocked via CLIENT UNBLOCK"]);
-  assertThrows(() => send("steps", "UNBLOCK 2 ERROR x"), CommandError, "ERR");
+  await assertRejects(() => send("steps", "UNBLOCK 2 ERROR x"), CommandError, "ERR");
 });
 
 Deno.test("CLIENT REPLY SKIP does not turn replies back on", () => {
@@ -146,10 +155,10 @@ Deno.test("CLIENT REPLY SKIP does not turn replies back on", () => {
   assertEquals(modes, ["this and next", "all", "all", "none"]);
 });
 
-Deno.test("an empty name removes the name of a connection", () => {
+Deno.test("an empty name removes the name of a connection", async () => {
   const { send } = createClients({});
-  const answers = ["SETNAME a", "GETNAME", "SETNAME ", "GETNAME"].map((one) =>
-    send("respond", one)
+  const answers = await Promise.all(
+    ["SETNAME a", "GETNAME", "SETNAME ", "GETNAME"].map((one) => send("respond", one)),
   );
   assertEquals(answers, ["OK", "a", "OK", null]);
 });

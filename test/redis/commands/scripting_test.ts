@@ -26,7 +26,7 @@ function runWithHost(run, { text = "", client = {}, context = {}, txn = {} } = {
   const slices = { count: () => false, run: (command) => command(), ...txn.slices };
   return handle("speculate", ["EVAL", text, "0"], {
     client,
-    context: { scripts, commands: COMMAND_TABLE, ...context },
+    context: { scripts, monitors: {}, commands: COMMAND_TABLE, ...context },
   }).execute(Object.assign(txn, { slices }));
 }
 
@@ -86,7 +86,9 @@ Deno.test("the first script waits until the engine has loaded", async () => {
     engine: () => Promise.resolve({ run: (_code, keys, values) => [keys, values] }),
     pacer: { measure: (work) => work() },
   };
-  const { execute } = await handle("speculate", "EVAL script 1 k v", { context: { scripts } });
+  const { execute } = await handle("speculate", "EVAL script 1 k v", {
+    context: { scripts, monitors: {} },
+  });
   assertEquals(execute({ slices: { count: () => false } }), [["k"], ["v"]]);
 });
 

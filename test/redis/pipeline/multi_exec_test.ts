@@ -116,10 +116,9 @@ Deno.test("reports are charged to the transaction's budget by their size", async
   const { choose } = await openExec({
     other: { respond },
     report: { respond, group: "server" },
-    "client|list": { respond },
   });
   const isRejected = (line) => choose([line]).work().reply([])[0] instanceof ErrorReply;
-  assertEquals(["other", "report", "client|list"].map(isRejected), [false, true, true]);
+  assertEquals(["other", "report"].map(isRejected), [false, true]);
 });
 
 Deno.test("a speculative transaction knows all its keys, its local replies and whether it is long", async () => {

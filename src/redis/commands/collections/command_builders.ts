@@ -238,8 +238,8 @@ interface Scanning<S, T> {
 }
 
 /** Fetches the cursor of a collection scan, if another node has issued it. */
-export function fetchItemCursor({ client, context, words }: Call): Promise<void> | undefined {
-  return context.cursors.fetch(client, words[2]);
+export function fetchItemCursor(call: Call): Promise<void> | undefined {
+  return call.context.cursors.fetch(call, call.words[2]);
 }
 
 /**
@@ -261,7 +261,7 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
       let members: Iterable<T>;
       let isLive = (_member: T) => true;
       if (isLargeCollection(collection)) {
-        const after = cursor === "0" ? undefined : cursors.find(call.client, cursor)?.after;
+        const after = cursors.find(call, cursor, "members")?.after;
         const from = after === undefined ? 0 : collection.indexAfter(after);
         const large = collection as Long<CollectionKinds[K]>;
         const pages: Sliceable<T> = { slice: (...range) => page(large, ...range) };
@@ -271,9 +271,10 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
           from,
           Math.min(from + count + 1, collection.indexedCount),
         );
-        if (found.length > count) {
-          next = cursors.keep(call.client, { partition: 0, after: show(found[count - 1])[0] });
-        }
+        const to = found.length > count
+          ? { partition: 0, after: show(found[count - 1])[0] }
+          : undefined;
+        next = cursors.advance(call, cursor, to);
         members = found.slice(0, count);
         isLive = (member) => isMember?.(large, member) ?? true;
       } else members = all(collection as Parameters<typeof all>[0]);

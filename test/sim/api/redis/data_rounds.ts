@@ -94,7 +94,9 @@ export async function checkScan(round: Round): Promise<void> {
     template.replace(/ K\b/, ` ${name}`).replace(/\bM\b/, item);
   const write = (template: string, some: string[]) =>
     session.expect(...some.map((item) => [fill(template, item), /^(OK|0|1)$/] as const));
-  await session.expect([`SELECT ${random.pick([0, 3])}`, "OK"]);
+  const second = await round.connect({ resp: session.resp });
+  const select = `SELECT ${random.pick([0, 3])}`;
+  for (const one of [session, second]) await one.expect([select, "OK"]);
   await write(add, items.slice(0, 20));
   await write(remove, items.slice(0, 2));
   const start = scan === "SCAN" ? `${name}/` : "";
@@ -106,8 +108,10 @@ export async function checkScan(round: Round): Promise<void> {
   let cursor = "0";
   for (let pages = 0; pages === 0 || cursor !== "0"; pages++) {
     assert(pages < 100, `${scan} does not end`);
-    const reply = await session.call<[string, string[]]>(`${fill(scan, "")} ${cursor} ${options}`);
-    // A full table of cursors evicts the oldest.
+    const reply = await random.pick([session, second]).call<[string, string[]]>(
+      `${fill(scan, "")} ${cursor} ${options}`,
+    );
+    // A fault can take away every node that has the cursor.
     if (/invalid cursor/.test(`${reply}`) && !round.isHealed) return;
     assert(Array.isArray(reply), `${scan} returned ${reply}`);
     cursor = reply[0];

@@ -148,7 +148,9 @@ export async function checkTracking(round: Round): Promise<void> {
   let options = random.pick(["", " OPTIN", " OPTOUT", ` BCAST PREFIX {${name}}cached`]);
   const mode = options.split(" ")[1];
   if (reader.resp === 2 || random.chance(0.3)) {
-    listener = await round.connect({ node: reader.node, resp: random.pick(RESP_VERSIONS) });
+    // A fault can keep another node's confirmation from arriving in time.
+    const place = round.isHealed ? {} : { node: reader.node };
+    listener = await round.connect({ ...place, resp: random.pick(RESP_VERSIONS) });
     await listener.receive("subscribe __redis__:invalidate");
     options += ` REDIRECT ${listener.id}`;
   }

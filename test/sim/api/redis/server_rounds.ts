@@ -80,7 +80,8 @@ async function checkCommandTable(session: Session): Promise<void> {
 export async function checkClients(round: Round): Promise<void> {
   const { name, env: { random } } = round;
   const admin = await round.connect();
-  const other = await round.connect({ node: admin.node });
+  // A fault can keep another node's response from arriving in time.
+  const other = await round.connect(round.isHealed ? {} : { node: admin.node });
   const list = `CLIENT LIST ID ${other.id}`;
   await other.expect(
     ["CLIENT ID", other.id],
@@ -90,6 +91,7 @@ export async function checkClients(round: Round): Promise<void> {
     ["SELECT 2", "OK"],
     ["CLIENT INFO", new RegExp(`^id=${other.id} .* name=${name} .* db=2 .*lib-name=sim lib-ver=1`)],
   );
+  await checkMonitor(round, other);
   const silenced = ["CLIENT REPLY SKIP", "ECHO a", "ECHO b", "CLIENT REPLY OFF", "ECHO c"]
     .concat("CLIENT REPLY ON").map((line) => encodeRequest(line.split(" "))).join("");
   await expectBytes(other, silenced, ["b", "OK"]);
@@ -124,6 +126,22 @@ export async function checkClients(round: Round): Promise<void> {
   await random.pick(endings)();
   await round.waitFor("the connection closed", async () => await admin.call(list) === "");
   await admin.expect(["MULTI", "OK"], ["RESET", "RESET"], ["EXEC", /without MULTI|NOAUTH/]);
+}
+
+/** Checks that a monitor on any node sees a command of `sender`, but not its token. */
+async function checkMonitor(round: Round, sender: Session): Promise<void> {
+  const monitor = await round.connect();
+  await monitor.expect(["MONITOR", "OK"]);
+  const lines: string[] = [];
+  monitor.client.onMessage = (line) => lines.push(String(line));
+  await sender.expect(["HELLO 2 AUTH default root", /^server,redis,/], [
+    `ECHO ${round.name}`,
+    round.name,
+  ]);
+  const ending = `] "ECHO" "${round.name}"`;
+  await round.waitFor("the monitor saw a command", () => lines.some((one) => one.endsWith(ending)));
+  assertEquals(lines.filter((line) => /"(AUTH|HELLO)".*"root"/.test(line)), []);
+  monitor.client.close();
 }
 
 async function expectBytes(session: Session, bytes: string, expected: (string | RegExp)[]) {
@@ -208,7 +226,13 @@ export async function checkAccess(round: Round): Promise<void> {
     ...["EVAL return(1) 1 F", "EVAL return(redis.call('get',ARGV[1])) 0 F", "ZUNIONSTORE O 1 F"],
     ...["XREAD STREAMS F 0", "OBJECT ENCODING F", "COPY O O DB 2", "PUBLISH F m", "SUBSCRIBE F"],
     ...["PSUBSCRIBE *", "SUBSCRIBE __keyspace@0__:F", "PSUBSCRIBE __keyspace@0__:F*", "DBSIZE"],
-    ...["CLIENT TRACKING ON BCAST PREFIX F", "CLIENT LIST", "CONFIG SET timeout 0", "FLUSHDB"],
+    ...[
+      "CLIENT TRACKING ON BCAST PREFIX F",
+      "CLIENT LIST",
+      "MONITOR",
+      "CONFIG SET timeout 0",
+      "FLUSHDB",
+    ],
   ].map((line) => line.replace(/(?<=[ :])[OF]\b/g, (one) => one === "O" ? own : foreign));
   await session.expect([`SET ${own} v`, "OK"]);
   await session.expect(...forbidden.map((line) => [line, NO_PERMISSION] as const));

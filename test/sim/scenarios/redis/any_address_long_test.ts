@@ -50,17 +50,27 @@ Deno.test("a scan that changes its node with every page lists everything once", 
   });
 });
 
-Deno.test("a scan misses no key if the node that issued its cursor has died", async () => {
+Deno.test("a scan goes on if the node that issued its cursor has died", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const [first, ...others] = await connectToAll(cluster);
     await first.call("MSET", ...KEYS.flatMap((key) => [key, "v"]));
     const [cursor, listed] = await first.call("SCAN", 0, "COUNT", 30);
+    await cluster.run(20);
     cluster.nodes[0].crash();
     await cluster.run(4000);
     const rest = await scanInTurn(others, (next) => ["SCAN", next], cursor);
-    assertEquals([...new Set([...listed, ...rest])].sort(), KEYS.toSorted());
+    assertEquals([...listed, ...rest].sort(), KEYS.toSorted());
     assertEquals(await others[0].call("SCAN", 2 ** 53 - 1), "error: ERR invalid cursor");
-    assert(rest.length < KEYS.length, "finished partitions are not listed again");
+  });
+});
+
+Deno.test("a cursor has the form that older nodes resolve until the level is raised", async () => {
+  const protocol = { oldest: Level.First, newest: Level.Unattended };
+  await withIdleCluster({ ...OPTIONS, protocol }, async (cluster) => {
+    const users = await connectToAll(cluster);
+    await users[0].call("MSET", ...KEYS.flatMap((key) => [key, "v"]));
+    assert(Number((await users[0].call("SCAN", 0))[0]) >= 2 ** 52);
+    assertEquals(await scanInTurn(users, (cursor) => ["SCAN", cursor]), KEYS.toSorted());
   });
 });
 
@@ -100,9 +110,11 @@ Deno.test("a loaded script outlives its node, restarts and EVAL traffic, but not
   });
 });
 
-Deno.test("loaded scripts that nobody runs survive a rolling restart", async () => {
+Deno.test("loaded scripts and cursors that nobody uses survive a rolling restart", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const [first] = await connectToAll(cluster);
+    await first.call("SADD", "set", ...MEMBERS);
+    const [cursor, listed] = await first.call("SSCAN", "set", 0);
     const texts = numbered(40, "return ");
     const digests = await first.pipeline(texts.map((text) => ["SCRIPT", "LOAD", text]));
     for (const node of cluster.nodes) {
@@ -118,6 +130,8 @@ Deno.test("loaded scripts that nobody runs survive a rolling restart", async () 
     for (const user of await connectToAll(cluster)) {
       const replies = await user.pipeline(digests.map((digest) => ["EVALSHA", digest, 0]));
       assertEquals(replies, texts.map((_, i) => i));
+      const rest = await scanInTurn([user], (next) => ["SSCAN", "set", next], cursor);
+      assertEquals([...listed, ...rest].sort(), MEMBERS.toSorted());
     }
   });
 });

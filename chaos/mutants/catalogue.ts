@@ -21,6 +21,7 @@ import { INPUT_MUTANTS } from "./catalogue/inputs.ts";
 import { INSTALLATION_MUTANTS } from "./catalogue/installation.ts";
 import { LEASE_MUTANTS } from "./catalogue/leases.ts";
 import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
+import { LINGER_MUTANTS } from "./catalogue/lingers.ts";
 import { LOCK_MUTANTS } from "./catalogue/locks.ts";
 import { LOG_MUTANTS } from "./catalogue/log.ts";
 import { COLLECTION_MUTANTS } from "./catalogue/collections.ts";
@@ -72,6 +73,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVEL_MUTANTS,
   ...LEASE_MUTANTS,
   ...CLOCK_MUTANTS,
+  ...LINGER_MUTANTS,
   ...LOCK_MUTANTS,
   ...CALL_MUTANTS,
   ...CLIENT_CACHE_MUTANTS,

@@ -30,6 +30,7 @@ import { DISK_FULL } from "../pressure/disk_admission.ts";
 import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import { RequestOutcome } from "../api/request_outcome.ts";
+import { WriteRounds } from "../api/write_rounds.ts";
 import { PartitionSessions } from "../api/write_session.ts";
 import type { NodeDeps } from "./node_deps.ts";
 import type { Reserver } from "./reserver.ts";
@@ -47,6 +48,7 @@ export interface WriteDeps extends NodeDeps {
 }
 
 export class WriteService {
+  readonly rounds: WriteRounds;
   readonly #deps: WriteDeps;
   readonly #compressor: Compressor | undefined;
   readonly #txnLimits: TxnLimits;
@@ -55,24 +57,42 @@ export class WriteService {
 
   constructor(deps: WriteDeps) {
     this.#deps = deps;
+    this.rounds = new WriteRounds(deps.clock);
     this.#compressor = deps.compressor;
     this.#clearSessions = new PartitionSessions(deps.random);
     this.#txnLimits = txnLimits(deps.service.valueSizeBytesMax);
     this.#batchDeps = {
       ...deps,
+      // A batch has gathered its writes already.
+      service: {
+        partitionOf: (key) => deps.service.partitionOf(key),
+        levelOf: (partition) => deps.service.levelOf(partition),
+        write: (command, idempotency, options) => this.#writeNow(command, idempotency, options),
+      },
       pack: (command) => deps.compressor?.packChange(command) ?? command,
       refusal: (partition) => this.checkDiskSpace(partition),
     };
   }
 
+  /** Applies a command. A put or a delete shares a round with those of other clients. */
   write(
+    command: Command,
+    idempotency: Idempotency | undefined,
+    options: RequestOptions,
+  ): Promise<WriteResponse | Failure> {
+    const send = () => this.#writeNow(command, idempotency, options);
+    if (command.kind !== "put" && command.kind !== "delete") return send();
+    return this.rounds.run(this.#deps.topology.partitionOf(command.key), options.timeoutMs, send);
+  }
+
+  #writeNow(
     command: Command,
     idempotency: Idempotency | undefined,
     options: RequestOptions,
   ): Promise<WriteResponse | Failure> {
     if (this.#compressor?.needsSlices(command)) {
       return this.#compressor.packInSlices(command, this.#deps.clock)
-        .then((packed) => this.write(packed, idempotency, options));
+        .then((packed) => this.#writeNow(packed, idempotency, options));
     }
     const key = findRoutingKey(command);
     assert(key !== undefined, "a client command must have a key");

@@ -2,14 +2,15 @@
 // share one WAL write, one sync and one message per peer.
 //
 // Without it, groups with a few clients each would propose at different times, and each would pay
-// the full cost. A proposal is delayed by at most the rest of one sync plus the linger limits in
-// `batch_policy.ts`.
+// the full cost. A proposal is delayed by at most the rest of one sync plus the bounds in
+// `base/linger.ts`.
 //
 // Measured gain over a batcher per group: 1.16 times the puts, on 8 partitions with 64 in flight.
 
-import type { Clock, TimerHandle } from "../../platform/ports.ts";
-import { AdaptiveBatchPolicy, afterLinger } from "./batch_policy.ts";
+import { Linger } from "../../base/linger.ts";
+import type { Clock } from "../../platform/ports.ts";
 import type { GroupLog } from "../storage_interfaces.ts";
+import { OPEN_LOOP_SHARE } from "./tuning.ts";
 
 /** A group that takes part in node-wide batching. */
 export interface BatchMember {
@@ -28,20 +29,21 @@ interface Entry {
 }
 
 export class ProposalBatcher {
-  readonly #clock: Clock;
-  readonly #fill = new AdaptiveBatchPolicy();
+  readonly #linger: Linger;
   readonly #entries = new Map<BatchMember, Entry>();
   #queued = 0;
   #waiting = 0;
   #awaitsSync = false;
   /** Whether this round has already waited for a sync. It must not wait for another. */
   #sawSync = false;
-  #holdTimer: TimerHandle | undefined;
   /** Total queue length at the last batching decision. */
   #holdCount = 0;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.#linger = new Linger(clock, {
+      wake: () => this.#wakeAll(),
+      backoffShare: OPEN_LOOP_SHARE,
+    });
   }
 
   /**
@@ -65,13 +67,13 @@ export class ProposalBatcher {
     }
     // All earlier proposals have committed, so re-evaluate the linger with the shorter post-commit
     // limit.
-    if (hadWaiting && this.#waiting === 0 && this.#holdTimer !== undefined) this.#wakeAll();
+    if (hadWaiting && this.#waiting === 0 && this.#linger.isWaiting) this.#wakeAll();
   }
 
   /** Removes a stopped group. */
   leave(member: BatchMember): void {
     this.note(member, 0, 0);
-    if (this.#entries.size === 0) this.#stopWaiting();
+    if (this.#entries.size === 0) this.#linger.cancel();
   }
 
   /**
@@ -87,25 +89,21 @@ export class ProposalBatcher {
     }
     // Entries appended during a sync wait for the next sync anyway, so use that time to gather
     // more. If the batch is already full, propose now so that the followers can start writing.
-    if (log.isSyncing && !this.#sawSync && !this.#fill.isFull(this.#queued, this.#waiting)) {
+    if (log.isSyncing && !this.#sawSync && !this.#linger.isComplete(this.#queued, this.#waiting)) {
       this.#awaitSync(log);
       return false;
     }
     // A linger is already running and no new proposals have arrived.
-    if (this.#holdTimer !== undefined && this.#queued === this.#holdCount) return false;
+    if (this.#linger.isWaiting && this.#queued === this.#holdCount) return false;
     this.#holdCount = this.#queued;
-    const nowMs = this.#clock.monotonicMs();
-    const holdMs = this.#fill.lingerMs(this.#queued, this.#waiting, nowMs);
-    if (holdMs === 0) this.#open(entry);
-    else this.#holdTimer ??= afterLinger(this.#clock, holdMs, () => this.#wakeAll());
-    return holdMs === 0;
+    if (this.#linger.holds(this.#queued, this.#waiting)) return false;
+    this.#open(entry);
+    return true;
   }
 
   /** Opens a round for `first` and admits every other group with queued proposals. */
   #open(first: Entry): void {
-    this.#stopWaiting();
     this.#sawSync = false;
-    this.#fill.taken();
     for (const [member, entry] of this.#entries) {
       entry.admitted = entry !== first && entry.queued > 0;
       if (entry.admitted) member.join();
@@ -124,12 +122,7 @@ export class ProposalBatcher {
 
   /** Cancels the linger and schedules every group with queued proposals to retry. */
   #wakeAll(): void {
-    this.#stopWaiting();
+    this.#linger.cancel();
     for (const [member, { queued }] of this.#entries) if (queued > 0) member.join();
-  }
-
-  #stopWaiting(): void {
-    this.#holdTimer?.cancel();
-    this.#holdTimer = undefined;
   }
 }

@@ -2,7 +2,6 @@
 // other groups or by the WAL.
 
 import { assertEquals } from "@std/assert";
-import { COMMIT_MS_MAX } from "../../../src/replica/batching/tuning.ts";
 import {
   type BatchMember,
   ProposalBatcher,
@@ -123,7 +122,7 @@ Deno.test("lingering proposals of other groups join a full round", async () => {
   assertEquals([a.batches, b.batches, c.batches], [[8], [1], [9]]);
 });
 
-Deno.test("a group without a quorum delays other groups by at most COMMIT_MS_MAX", async () => {
+Deno.test("a group without a quorum delays other groups by at most 4 ms", async () => {
   const rig = new Rig();
   const [stuck, other] = rig.groups(2);
   stuck.enqueue(100);
@@ -131,7 +130,7 @@ Deno.test("a group without a quorum delays other groups by at most COMMIT_MS_MAX
   for (let i = 1; i <= 3; i++) {
     other.enqueue(1);
     rig.turn(other);
-    await rig.run(COMMIT_MS_MAX + 0.5);
+    await rig.run(4.5);
     assertEquals(other.batches.length, i);
   }
 });

@@ -1,0 +1,107 @@
+// Mutants that make a batch wait for too long, for the wrong clients, or not at all.
+
+import { killedBy, type Mutant } from "../types.ts";
+
+const inLinger = killedBy("test/base/linger_test.ts");
+const inRounds = killedBy("test/node/api/write_rounds_test.ts");
+const inConnection = killedBy("test/redis/shared_connection_test.ts");
+const inCluster = killedBy("test/sim/scenarios/redis/shared_rounds_long_test.ts");
+
+export const LINGER_MUTANTS: readonly Mutant[] = [
+  {
+    name: "linger-never-backs-off",
+    breaks: "linger-is-bounded",
+    recipe: inLinger("hundred"),
+    file: "src/base/linger.ts",
+    target: "return this.#backoffBatches > 0;",
+    replacement: "return this.#backoffBatches < 0;",
+  },
+  {
+    name: "linger-backs-off-only-for-batches",
+    breaks: "linger-is-bounded",
+    recipe: inLinger("hundredth"),
+    file: "src/base/linger.ts",
+    target: "nowMs + factor * waitedMs;",
+    replacement: "nowMs + 0 * factor * waitedMs;",
+  },
+  {
+    name: "linger-extends-without-end",
+    breaks: "linger-is-bounded",
+    recipe: inLinger("extend"),
+    file: "src/base/linger.ts",
+    target: "idleMs < LINGER_MS_MAX && wait.iterationsLeft-- > 0",
+    replacement: "wait.iterationsLeft-- > 0",
+  },
+  {
+    name: "round-waits-for-a-slow-partition",
+    breaks: "linger-is-bounded",
+    recipe: inRounds("slower"),
+    file: "src/node/api/write_rounds.ts",
+    target: "PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS,",
+    replacement: "100 * PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS,",
+  },
+  {
+    name: "round-waits-for-distant-leaders",
+    breaks: "linger-is-bounded",
+    recipe: inRounds("distant"),
+    file: "src/node/api/write_rounds.ts",
+    target: "durationMs <= this.#promptMs;",
+    replacement: "durationMs <= 100 * this.#promptMs;",
+  },
+  {
+    name: "round-holds-few-clients",
+    breaks: "linger-is-bounded",
+    recipe: inRounds("few"),
+    file: "src/node/api/write_rounds.ts",
+    target: "this.#linger.clients >= CLIENTS_MIN",
+    replacement: "this.#linger.clients >= CLIENTS_MIN / 8",
+  },
+  {
+    name: "round-keeps-waiting-for-a-lost-leader",
+    breaks: "linger-is-bounded",
+    recipe: inRounds("loses"),
+    file: "src/node/api/write_rounds.ts",
+    target: "if (nowMs - member.startMs < this.#stallMs) return;",
+    replacement: "if (nowMs - member.startMs < 1000 * this.#stallMs) return;",
+  },
+  {
+    name: "sets-skip-the-round",
+    breaks: "concurrent writes share their rounds",
+    recipe: inCluster("SETs"),
+    file: "src/redis/keyspace/partition_batcher.ts",
+    target: "isGathering(this.#partition, timeoutMs)",
+    replacement: "isGathering(this.#partition, 0)",
+  },
+  {
+    name: "puts-skip-the-round",
+    breaks: "concurrent writes share their rounds",
+    recipe: inCluster("HTTP"),
+    file: "src/node/routing/write_service.ts",
+    target: "partitionOf(command.key), options.timeoutMs, send)",
+    replacement: "partitionOf(command.key), 0, send)",
+  },
+  {
+    name: "shared-connection-does-not-linger",
+    breaks: "concurrent writes share their rounds",
+    recipe: inCluster("tasks"),
+    file: "src/redis/connection.ts",
+    target: "this.#isShared ||= waitingCount > 0;",
+    replacement: "this.#isShared = false;",
+  },
+  {
+    name: "lane-does-not-linger",
+    breaks: "concurrent writes share their rounds",
+    recipe: inCluster("tasks"),
+    file: "src/redis/scheduling/optimistic_executor.ts",
+    target: "if (clients === 1 ||",
+    replacement: "if (clients >= 1 ||",
+  },
+  {
+    name: "single-task-lingers",
+    breaks: "linger-is-bounded",
+    recipe: inConnection("single"),
+    file: "src/redis/connection.ts",
+    target: "this.#isShared ||= waitingCount > 0;",
+    replacement: "this.#isShared = true;",
+  },
+];

@@ -145,6 +145,7 @@ Deno.test("reads that wait for a new leader miss a key that expired during the e
     const { leader, follower, other } = findRoles(cluster);
     await put(cluster, leader, "k?ttl=0.2", "v");
     cluster.network.partition([leader.name], [follower.name, other.name]);
+    for (const host of [follower, other]) host.slowSyncs(100, 10_000);
     await cluster.run(300);
     const seen: string[] = [];
     for (const host of [follower, other]) {

@@ -1,5 +1,6 @@
 // Implements `Clock` with `performance.now`, `Date.now` and the runtime's timers.
 
+import process from "node:process";
 import type { Clock, TimerHandle } from "../ports.ts";
 import { defer } from "./defer.ts";
 
@@ -10,6 +11,11 @@ export class DenoClock implements Clock {
 
   wallMs(): number {
     return Date.now();
+  }
+
+  cpuMs(): number {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1000;
   }
 
   setTimer(delayMs: number, callback: () => void): TimerHandle {

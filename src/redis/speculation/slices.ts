@@ -18,6 +18,7 @@ import { ErrorReply, type Reply, type RespVersion } from "../../redis_data/resp/
 import { measureReply } from "../../redis_data/resp/reply_encoder.ts";
 import { finish, isSteps, type MaybeSteps, type Steps } from "../../redis_data/steps.ts";
 import type { Key } from "../../store/types.ts";
+import { CpuStopwatch } from "./cpu_stopwatch.ts";
 import { MissingKeys } from "./read_tracker.ts";
 import { SpeculationError } from "./speculation_error.ts";
 
@@ -51,7 +52,7 @@ export class FirstSlice implements Slices {
   readonly #clock: Clock;
   #steps = 0;
   #nextReading = STEPS_PER_CLOCK_READING;
-  #endMs: number | undefined;
+  #stopwatch: CpuStopwatch | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -61,15 +62,15 @@ export class FirstSlice implements Slices {
   restart(): void {
     this.#steps = 0;
     this.#nextReading = STEPS_PER_CLOCK_READING;
-    this.#endMs = undefined;
+    this.#stopwatch = undefined;
   }
 
   count(steps: number): false {
     if ((this.#steps += steps) > REDIS_SLICE_STEPS_MAX) this.rest();
     if (this.#steps < this.#nextReading) return false;
     this.#nextReading = this.#steps + STEPS_PER_CLOCK_READING;
-    const nowMs = this.#clock.monotonicMs();
-    if (nowMs > (this.#endMs ??= nowMs + REDIS_TRY_MS_MAX)) this.rest();
+    if (this.#stopwatch === undefined) this.#stopwatch = new CpuStopwatch(this.#clock);
+    else if (this.#stopwatch.read() > REDIS_TRY_MS_MAX) this.rest();
     return false;
   }
 

@@ -10,6 +10,7 @@ import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
 import { MissingKeys, type ReadTracker } from "./read_tracker.ts";
 import type { SpeculativeCommand } from "./speculative_command.ts";
 import { checkEntryLimits, type EntryLimits } from "../keyspace/entry_limits.ts";
+import { CpuStopwatch } from "./cpu_stopwatch.ts";
 import { FirstSlice, NEEDS_TO_YIELD } from "./slices.ts";
 import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
 import { SpeculationError } from "./speculation_error.ts";
@@ -95,14 +96,14 @@ function executeWithinBudget(
   const { clock } = options;
   const slice = new FirstSlice(clock);
   const txn = new SpeculativeTxn(readSet, options, slice);
-  const endMs = clock.monotonicMs() + REDIS_TRY_MS_MAX;
+  const stopwatch = new CpuStopwatch(clock);
   const replies: Reply[] = [];
   const writers: boolean[] = [];
   const missing = new Set<Key>();
   let count = 0;
   try {
     for (const speculation of group) {
-      if (count > 0 && (txn.isFull || clock.monotonicMs() >= endMs)) break;
+      if (count > 0 && (txn.isFull || stopwatch.read() >= REDIS_TRY_MS_MAX)) break;
       if (spentFraction() > BATCH_BUDGET_FRACTION) break;
       count++;
       try {

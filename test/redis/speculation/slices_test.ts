@@ -134,3 +134,19 @@ Deno.test("only a long request measures a reply in steps, and only beyond the si
     assertEquals([measured, run.calls.length > 0], [sizeBytes, isStepped]);
   }
 });
+
+Deno.test("a throttled process finishes a short first attempt, unless its pauses are very long", () => {
+  /** Runs parts that each take `cpuMs` and are followed by a pause of `pauseMs`. */
+  const run = (count, cpuMs, pauseMs) => {
+    let usedMs = 0;
+    const clock = Object.assign(new VirtualClock(), { cpuMs: () => usedMs });
+    function* work() {
+      for (let i = 0; i < count; i++, usedMs += cpuMs, clock.nowMs += cpuMs + pauseMs) yield;
+      return "done";
+    }
+    return new FirstSlice(clock).run(work);
+  };
+  assertEquals(run(3, 1, 80), "done");
+  assertYields(() => run(10, 5, 0));
+  assertYields(() => run(10, 0, 80));
+});

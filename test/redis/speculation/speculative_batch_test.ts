@@ -183,3 +183,9 @@ Deno.test("a long request reports missing keys, an oversized reply and an intern
     ]
   ) assertEquals((await executeLong(body)).result, { kind: "rejected", count: 1, ...expected });
 });
+
+Deno.test("a pause of the process does not end a batch", () => {
+  const clock = Object.assign(new VirtualClock(), { cpuMs: () => 0 });
+  const paused = toCommand("", () => (clock.nowMs += 80, 1));
+  assertEquals(execute([paused, paused, reading()], { clock }).replies.length, 3);
+});

@@ -26,7 +26,7 @@ export interface BatchTransportDeps {
 const RETRY_MS = 60_000;
 /**
  * The same delay after the first slow stream, whose node may only have been busy. It doubles with
- * each slow stream, up to `RETRY_MS`.
+ * each slow stream, up to `RETRY_MS`, and starts anew once no stream has been slow for that long.
  */
 const SLOW_RETRY_MS = 2000;
 
@@ -88,6 +88,7 @@ export class BatchTransport {
       if (!open.wasAccepted || way.authorization !== authorization) {
         way.retryAtMs = nowMs + RETRY_MS;
       } else if (open.wasSlow) {
+        if (nowMs - way.retryAtMs > RETRY_MS) way.slowRetryMs = SLOW_RETRY_MS;
         way.retryAtMs = nowMs + way.slowRetryMs;
         way.slowRetryMs = Math.min(RETRY_MS, 2 * way.slowRetryMs);
       }

@@ -157,3 +157,21 @@ Deno.test("a separate request reports a rejection, a failure and a malformed bod
     assertEquals(events, [expected]);
   }
 });
+
+Deno.test("the delay after a slow stream doubles, and starts anew after a good minute", () => {
+  using runtime = new FakeRuntime();
+  const { sockets, open, opensAt } = setUp(runtime);
+  /** Lets the stream's pings go unanswered, and returns the time until the next stream opens. */
+  const measureDelayMs = () => {
+    sockets.at(-1).accept();
+    const failedMs = runtime.nowMs + 3000;
+    for (let atMs = failedMs; !opensAt(atMs); atMs += 500);
+    return runtime.nowMs - failedMs;
+  };
+  open();
+  const [first, second] = [measureDelayMs(), measureDelayMs()];
+  // An idle stream is replaced without any delay.
+  passCheck(sockets.at(-1));
+  assert(opensAt(runtime.nowMs + 120_000));
+  assertEquals([second, measureDelayMs()], [2 * first, first]);
+});

@@ -494,16 +494,15 @@ Deno.test("a poll that a lagging node ends with an error is repeated at another 
   assert(sent[0].host !== sent[1].host);
 });
 
-Deno.test("an attempt may wait longer at a node that has reported overload", async () => {
-  const { caller, sent } = setUp([problem(503, "overloaded")]);
-  await caller.call(WRITE);
-  const [first, second] = sent.map((request) => Number(request["pontoon-timeout-ms"]));
-  assert(second > first, `${first} ms, then ${second} ms`);
-  // A renewal never waits at the node, and a short call keeps the time for a second attempt.
-  await caller.call({ ...WRITE, isUrgent: true });
-  await caller.call(WRITE, { timeoutMs: 2 * first });
-  assertEquals(sent.slice(2).map((request) => Number(request["pontoon-timeout-ms"])), [
-    first,
-    first,
-  ]);
+Deno.test("rejections for overload use up a budget of retries, which then refills slowly", async () => {
+  using runtime = new FakeRuntime();
+  const rejections = Array.from({ length: 1000 }, () => problem(503, "overloaded"));
+  const deadlines = new DeadlineTimer();
+  const limiter = new ConcurrencyLimiter(1000, deadlines);
+  const { caller, sent } = setUp(rejections, { deadlines, limiter });
+  const calls = Array.from({ length: 200 }, () => caller.call(READ, { timeoutMs: 3000 }));
+  const ended = Promise.allSettled(calls);
+  for (let i = 0; i < 70; i++) await runtime.advanceTo(runtime.nowMs + 50);
+  await ended;
+  assert(sent.length > 200 && sent.length < 400, `${sent.length} attempts`);
 });

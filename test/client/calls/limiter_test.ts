@@ -2,6 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { ConcurrencyLimiter } from "../../../src/client/calls/limiter.ts";
+import { FakeRuntime, flush } from "../fake_runtime.ts";
 import { countedSignal, ManualTimer, observe, settle } from "../stubs.ts";
 
 Deno.test("a permit is not reclaimed from an unbatched call or a finished call", () => {
@@ -44,4 +45,26 @@ Deno.test("a limiter grants exactly its limit, and a released permit once more",
   assertEquals([enters(), enters()], [true, false]);
   limiter.leave(first);
   assertEquals([enters(), enters()], [true, false]);
+});
+
+Deno.test("a slow call keeps its permit while a node reports overload", () => {
+  const isReclaimed = [false, true].map((isOverloaded) => {
+    const limiter = new ConcurrencyLimiter(1, new ManualTimer());
+    if (isOverloaded) limiter.recordOverload();
+    const nowMs = performance.now();
+    limiter.tryEnter(nowMs, true);
+    return limiter.tryEnter(nowMs + 1000) !== undefined;
+  });
+  assertEquals(isReclaimed, [true, false]);
+});
+
+Deno.test("a waiter that is close to its deadline lets the others go first", async () => {
+  using runtime = new FakeRuntime();
+  const limiter = new ConcurrencyLimiter(1, new ManualTimer());
+  const held = limiter.tryEnter(runtime.nowMs);
+  const waits = [3000, 9000].map((leftMs) => observe(limiter.wait(runtime.nowMs + leftMs)));
+  runtime.nowMs += 2900;
+  limiter.leave(held);
+  await flush();
+  assertEquals(waits.map(({ isDone }) => isDone), [false, true]);
 });

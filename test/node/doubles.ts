@@ -86,3 +86,6 @@ export const attemptId = (number, node = "a", boot = 1) => ({ node, boot, number
 export function appliedAs(result, partition = 1, appliedIndex = 7) {
   return { ok: true, partition, applied: { result, appliedIndex, replayed: false }, timeMs: 5 };
 }
+
+/** The `CpuPressure` of a cluster that has enough CPU time. */
+export const NO_PRESSURE = { timeoutFactor: () => 1, probeFactor: () => 1, isSlow: () => false };

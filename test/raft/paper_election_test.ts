@@ -278,22 +278,6 @@ Deno.test("D§3.10 a transfer first catches up the target and drops proposals", 
   assertEquals(cluster.get(3).appliedText(), ["a"]);
 });
 
-Deno.test("a hastened transfer needs no response, but the target must be sent the whole log", () => {
-  const leaders = [true, false].map((isSent) => {
-    const cluster = new Cluster([1, 2, 3]);
-    cluster.elect(1);
-    cluster.filter = ({ to }) => to !== 1;
-    if (!isSent) cluster.raw(1).reportUnreachable(3);
-    cluster.propose(1, "a");
-    cluster.pump();
-    cluster.raw(1).transferLeader(3);
-    cluster.raw(1).hastenTransfer();
-    cluster.pump();
-    return cluster.leaders().includes(3) && cluster.get(3).appliedText();
-  });
-  assertEquals(leaders, [["a"], false]);
-});
-
 Deno.test("a postponed quorum check lets a leader wait longer, but not for ever", () => {
   const cluster = new Cluster([1, 2, 3], { checkQuorum: true });
   cluster.elect(1);

@@ -80,10 +80,10 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "slow-node-is-never-noticed",
     breaks: "a slow node hands over its leaderships",
-    recipe: killedBy("test/sim/scenarios/cluster/slow_node_long_test.ts")("acknowledgements"),
+    recipe: killedBy("test/sim/scenarios/cluster/cpu_pressure_test.ts")("little"),
     file: "src/node/admission/slow_cpu_detector.ts",
-    target: "this.#isSlow = nowMs < this.#slowUntilMs;",
-    replacement: "this.#isSlow = nowMs < Math.min(0, this.#slowUntilMs);",
+    target: "this.#updatedMs < this.#slowUntilMs",
+    replacement: "this.#updatedMs < Math.min(0, this.#slowUntilMs)",
   },
   {
     name: "participant-drops-some-commits",

@@ -14,15 +14,16 @@ export interface Resources {
 export class Ticket {
   /** Time for which the request has waited at the gate. It counts toward the timeout. */
   waitedMs = 0;
-  /** Number of rounds of replication that the request may take. */
-  readonly rounds: number;
+  /** Whether the request consists of several Redis commands. */
+  isPipeline = false;
+  readonly #rounds: number;
   readonly #resources: Resources;
   #cohort: Cohort | undefined;
   #cost = 0;
   #upload: Upload | undefined;
 
   constructor(resources: Resources, rounds: number) {
-    this.rounds = rounds;
+    this.#rounds = rounds;
     this.#resources = resources;
   }
 
@@ -61,14 +62,14 @@ export class Ticket {
 
   /** Takes a place in the window, whether or not there is room. */
   enter(cost: number): void {
-    this.#cohort = this.#resources.window.enter(this.#cost = cost);
+    this.#cohort = this.#resources.window.enter(this.#cost = cost, this.isPipeline);
     this.startUpload();
   }
 
   /** Ends the claim of a request that has its response. */
   finish(): void {
     if (this.#cohort !== undefined) {
-      this.#resources.window.finish(this.#cohort, this.#cost, this.rounds);
+      this.#resources.window.finish(this.#cohort, this.#cost, this.#rounds);
     }
     this.#cohort = undefined;
     this.release();

@@ -15,12 +15,10 @@ const CHECK_INTERVAL_MS = 100;
 /**
  * Starts a leadership transfer for every group that this node leads. The target is the live voter
  * with the longest log, among the voters that `mayLead` accepts. Returns the groups in transfer.
- * `mayHasten` selects the transfers that do not wait for the target's acknowledgement.
  */
 export function transferLeaderships(
   hosting: ReplicaManager,
   mayLead: (partition: PartitionId, replicaId: ReplicaId) => boolean = () => true,
-  mayHasten: (partition: PartitionId, replicaId: ReplicaId) => boolean = () => false,
 ): PartitionId[] {
   const started: PartitionId[] = [];
   for (const hosted of hosting.all()) {
@@ -31,7 +29,7 @@ export function transferLeaderships(
       id === core.leadTransferee && mayLead(partition, id)) ??
       bestTransferee(core, (id) => mayLead(partition, id));
     if (transferee === undefined) continue;
-    hosted.replica.transferLeadership(transferee, mayHasten(partition, transferee));
+    hosted.replica.transferLeadership(transferee);
     started.push(partition);
   }
   return started;

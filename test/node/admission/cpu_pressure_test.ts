@@ -1,118 +1,127 @@
-// Checks which lack of CPU time a node reports, and whose reports it heeds.
+// Checks which lack of CPU time a node reports, whose reports it heeds, and with what effects.
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
 import { CpuPressure, PRESSURE_DATAGRAM } from "../../../src/node/admission/cpu_pressure.ts";
 
+/** The flags of a report, as the peer protocol defines them. */
+const [SLOW, QUEUEING, BEHIND] = [1, 2, 4];
+
+/** Creates a node of a cluster with the voters a, b and c, and a read replica. */
 function setUp(nodeId = "a") {
   const sent = [];
-  const members = ["a", "b", "old", "reader"].map((nodeId) => ({ nodeId }));
+  const versions = { a: Level.Unattended, b: Level.Unattended, c: Level.Unattended };
+  const members = [..."abc"].map((nodeId) => ({ nodeId }));
+  members.push({ nodeId: "reader", role: "read-replica" });
   const pressure = new CpuPressure({
     nodeId,
-    topology: { map: { members }, isReadReplica: (other) => other === "reader" },
+    topology: { map: { members, replication: 3 }, isReadReplica: (other) => other === "reader" },
     transport: {
-      versionOf: (to) => to === nodeId ? undefined : Level.Unattended - Number(to === "old"),
+      versionOf: (to) => to === nodeId ? undefined : versions[to],
       closestMs: () => 1,
-      sendDatagram: (to, body) => sent.push({ to, body }),
+      sendDatagram: (to, [, percent, flags]) => sent.push({ to, percent, flags }),
     },
   });
   let nowMs = 0;
-  const tick = (lateMs, count = 1) =>
-    Array.from({ length: count }, () => pressure.sample(nowMs += 50 + lateMs, lateMs)).at(-1);
-  return { pressure, sent, tick };
+  const tick = (lateMs, count = 1, signs = {}) =>
+    Array.from({ length: count }, () => pressure.sample(nowMs += 50 + lateMs, { lateMs, ...signs }))
+      .at(-1);
+  const hear = (from, percent, flags = 0) =>
+    pressure.onReport(from, Uint8Array.of(PRESSURE_DATAGRAM, percent, flags));
+  return { pressure, sent, versions, tick, hear };
 }
 
 Deno.test("a lasting lack of CPU time is reported, but not to nodes of an earlier release", () => {
-  const { sent, tick } = setUp();
+  const { sent, versions, tick } = setUp();
+  versions.c--;
   assertEquals(tick(1, 20).isBusy, false);
   tick(500);
   tick(0, 20);
   assertEquals(sent, []);
   assertEquals(tick(50, 3).isBusy, true);
-  assertEquals(new Set(sent.map(({ to }) => to)), new Set(["b", "reader"]));
-  assertEquals([tick(0, 30).isBusy, sent.at(-1).body[1]], [false, 0]);
+  assertEquals(new Set(sent.map(({ to }) => to)), new Set(["b"]));
+  assertEquals([tick(0, 30).isBusy, sent.at(-1).percent], [false, 0]);
 });
 
-Deno.test("only a busy voter of an overloaded cluster gets more time, and not for long", () => {
-  const { pressure, tick } = setUp();
-  pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 10, 0));
-  assertEquals(pressure.isStrained("b"), false);
-  pressure.sample(50, 0, true);
-  assertEquals([pressure.isStrained("b"), pressure.isStrained("old")], [true, false]);
-  tick(0, 200);
-  assertEquals(pressure.isStrained("b"), false);
+Deno.test("a report has the flags that every release since 0.5.0 reads", () => {
+  const { sent, tick } = setUp();
+  assertEquals(tick(0, 1, { isBehind: true }).isBusy, false);
+  assertEquals([sent.at(-1).percent, sent.at(-1).flags], [0, BEHIND]);
+  tick(50, 3, { isQueueing: true });
+  assertEquals(sent.at(-1).flags, QUEUEING);
+  tick(100, 40);
+  assertEquals(sent.at(-1).flags, SLOW);
 });
 
 Deno.test("a voter's report holds for a while, and a read replica's not at all", () => {
-  const { pressure, tick } = setUp();
-  const report = Uint8Array.of(PRESSURE_DATAGRAM, 50);
-  pressure.onReport("reader", report);
+  const { tick, hear } = setUp();
+  hear("reader", 50);
   assertEquals(tick(0).isBusy, false);
-  pressure.onReport("b", report);
+  hear("b", 50);
   assertEquals([tick(0).isBusy, tick(0, 30).isBusy], [true, false]);
   const reader = setUp("reader");
   assertEquals([reader.tick(50, 5).isBusy, reader.sent], [true, []]);
 });
 
-Deno.test("a follower that is behind says so, although it is under no pressure", () => {
-  const { pressure, sent } = setUp();
-  assertEquals(pressure.sample(50, 0, false, true).isBusy, false);
-  pressure.sample(200, 0);
-  const reports = sent.filter(({ to }) => to === "b").map(({ body }) => [...body.slice(1)]);
-  assertEquals(reports, [[0, 4], [0, 0]]);
+Deno.test("each state of a peer has its effects", () => {
+  // The reports of b and c; whether b narrows the window, pools, gets patience, and may lead.
+  const rows = [
+    [[0], [0], [false, false, false, true]],
+    [[0], [0, QUEUEING], [false, false, false, true]],
+    [[25], [0], [true, true, false, true]],
+    [[10], [0, QUEUEING], [true, true, true, false]],
+    [[60], [0], [true, true, true, false]],
+    [[0, BEHIND], [0], [false, true, true, false]],
+    [[60, SLOW], [0], [false, true, true, false]],
+  ];
+  for (const [b, c, expected] of rows) {
+    const { pressure, tick, hear } = setUp();
+    hear("b", ...b);
+    hear("c", ...c);
+    const effects = [
+      tick(0).isBusy,
+      pressure.poolsEverything,
+      pressure.timeoutFactor("b") > 1,
+      pressure.mayTakeLeadership("b"),
+    ];
+    assertEquals(effects, expected, JSON.stringify([b, c]));
+    assertEquals(pressure.timeoutFactor("any-voter"), pressure.timeoutFactor("b"));
+    assertEquals([pressure.timeoutFactor("c"), pressure.linkFactor("c")], [1, 1]);
+  }
 });
 
-Deno.test("a node is slow only if its peers keep up, and for as long as it does not", () => {
-  const { pressure } = setUp();
-  let nowMs = 0;
-  const run = (durationMs, { lateMs, isPeerBehind = false }) => {
-    for (const endMs = nowMs + durationMs; nowMs < endMs;) {
-      pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 5, isPeerBehind ? 4 : 0));
-      pressure.sample(nowMs += 60, lateMs, false, true);
-    }
-    return pressure.isSlow("a");
-  };
-  assertEquals(run(30_000, { lateMs: 50, isPeerBehind: true }), false);
-  assertEquals(run(5000, { lateMs: 50 }), true);
-  assertEquals(run(120_000, { lateMs: 10 }), true);
+Deno.test("patience outlasts a pause of a few seconds, and then ends", () => {
+  const { pressure, tick, hear } = setUp();
+  hear("b", 60);
+  tick(0, 60);
+  assertEquals([pressure.linkFactor("b") > 1, pressure.mayTakeLeadership("b")], [true, false]);
+  tick(0, 100);
+  assertEquals([pressure.linkFactor("b"), pressure.poolsEverything], [1, false]);
 });
 
-Deno.test("a node under pressure relieves only a leader that is under much more", () => {
-  const results = [[0, 0], [5, 0], [30, 0], [30, 30], [20, 80]].map(([own, leader]) => {
-    const { pressure } = setUp();
-    pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, own, 0));
-    pressure.onReport("c", Uint8Array.of(PRESSURE_DATAGRAM, leader, 0));
-    return pressure.canRelieve("b", "c");
-  });
-  assertEquals(results, [true, true, false, false, true]);
+Deno.test("an overloaded node blames itself for its peers' late messages, but not their leaders", () => {
+  const { pressure, tick } = setUp();
+  tick(100, 10);
+  const factors = [
+    pressure.linkFactor("b"),
+    pressure.probeFactor("b"),
+    pressure.timeoutFactor("b"),
+  ];
+  assertEquals(factors.map((factor) => factor > 1), [true, true, false]);
 });
 
-Deno.test("a node that is behind with its log relieves no leader", () => {
-  const { pressure } = setUp();
-  pressure.onReport("c", Uint8Array.of(PRESSURE_DATAGRAM, 80, 0));
-  const results = [true, false].flatMap((isBehind, i) => {
-    pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 0, isBehind ? 4 : 0));
-    pressure.sample(50 + 50 * i, 0, false, isBehind);
-    return ["a", "b"].map((nodeId) => pressure.canRelieve(nodeId, "c"));
-  });
-  assertEquals(results, [false, false, true, true]);
+Deno.test("a slow peer's links get the longest timeouts only while its reports arrive", () => {
+  const { pressure, tick, hear } = setUp();
+  hear("b", 60, SLOW);
+  assertEquals(pressure.linkFactor("b") > pressure.timeoutFactor("b"), true);
+  tick(0, 30);
+  assertEquals(pressure.linkFactor("b"), pressure.timeoutFactor("b"));
 });
 
-Deno.test("a saturated peer is struggling while it reports, unless a quorum needs it", () => {
-  const connected = new Set(["b", "c"]);
-  const members = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
-  const pressure = new CpuPressure({
-    nodeId: "a",
-    topology: { map: { members, replication: 3 }, isReadReplica: () => false },
-    transport: { versionOf: (to) => connected.has(to) ? Level.Unattended : undefined },
-  });
-  pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 30, 0));
-  assertEquals(pressure.isStruggling("b"), false);
-  pressure.onReport("b", Uint8Array.of(PRESSURE_DATAGRAM, 30, 4));
-  assertEquals([pressure.isStruggling("b"), pressure.isStruggling("c")], [true, false]);
-  connected.delete("c");
-  assertEquals(pressure.isStruggling("b"), false);
-  connected.add("c");
-  pressure.sample(5000, 0);
-  assertEquals(pressure.isStruggling("b"), false);
+Deno.test("a slow peer narrows the window if a quorum needs it", () => {
+  const { versions, tick, hear } = setUp();
+  hear("b", 60, SLOW);
+  assertEquals(tick(0).isBusy, false);
+  delete versions.c;
+  assertEquals(tick(0).isBusy, true);
 });

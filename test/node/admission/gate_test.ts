@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { ADMISSION_WAITING_BYTES_MAX } from "../../../src/base/limits.ts";
-import { Cost } from "../../../src/node/admission/cost.ts";
+import { Cost, estimateCost } from "../../../src/node/admission/cost.ts";
 import { AdmissionGate } from "../../../src/node/admission/gate.ts";
 import { NodeMetrics } from "../../../src/node/metrics.ts";
 import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
@@ -67,6 +67,30 @@ Deno.test("fewer requests run after late ones, and more after prompt ones", asyn
   assertEquals(counts.slice(1).map((count, i) => Math.sign(count - counts[i])), [-1, -1, 1, 1]);
 });
 
+Deno.test("late requests narrow the window from what was in flight, even if they never finish", async () => {
+  for (const finishes of [true, false]) {
+    const { sendMany, tick, finish } = setUp();
+    const late = sendMany(400);
+    await tick(BUSY, finishes ? 8 : 40);
+    if (finishes) await finish(late);
+    assert(running(sendMany(5000)).length < late.length);
+  }
+});
+
+Deno.test("a narrow window holds back calls, but lets pipelines form a large batch", async () => {
+  const counts = [];
+  for (const isPipeline of [false, true]) {
+    const { gate, send, sendMany, tick, finish } = setUp();
+    const late = sendMany(200);
+    await tick(BUSY, 20);
+    await finish(late);
+    const createTicket = () => Object.assign(gate.createTicket(Cost.call), { isPipeline });
+    const requests = Array.from({ length: 500 }, () => send({ cost: 16, ticket: createTicket() }));
+    counts.push(running(requests).length);
+  }
+  assert(counts[1] > 4 * counts[0] && counts[1] < 100, `${counts}`);
+});
+
 Deno.test("the round trips to distant voters do not count as delay", async () => {
   const { sendMany, tick, finish } = setUp();
   const requests = sendMany(5000);
@@ -86,6 +110,13 @@ Deno.test("a light client does not wait, and heavy clients share the rest equall
   await finish(first);
   const ratio = running(first).length / running(second).length;
   assert(ratio > 3.5 && ratio < 4.5, `${ratio}`);
+});
+
+Deno.test("fewer large requests run at once than small ones", () => {
+  const [small, large] = [100, 60_000].map((sizeBytes) =>
+    running(setUp().sendMany(5000, { cost: estimateCost(Cost.call, sizeBytes) })).length
+  );
+  assert(10 * large < small, `${large} against ${small}`);
 });
 
 Deno.test("only a request that names a timeout is rejected, and in time", async () => {

@@ -3,13 +3,17 @@
 import { assert, assertEquals } from "@std/assert";
 import { SlowCpuDetector } from "../../../src/node/admission/slow_cpu_detector.ts";
 
+const behind = (pressure) => ({ pressure, isBehind: true });
+const slow = (pressure) => ({ pressure, isSlow: true });
+
 function setUp() {
   const detector = new SlowCpuDetector();
   let nowMs = 0;
-  /** Keeps the pressures for `durationMs`, and returns whether the node is slow then. */
-  const keep = (durationMs, own, ...peers) => {
+  /** Keeps the reports or pressures for `durationMs`, and returns whether the node is slow then. */
+  const keep = (durationMs, ...voters) => {
+    const [own, ...peers] = voters.map((one) => typeof one === "number" ? { pressure: one } : one);
     for (const endMs = nowMs + durationMs; nowMs < endMs;) {
-      detector.update(nowMs += 100, own, peers);
+      detector.update(nowMs += 100, { ...own, isSlow: detector.isSlow }, peers);
     }
     return detector.isSlow;
   };
@@ -18,82 +22,66 @@ function setUp() {
     while (keep(1000, 0, 0, 0));
     return nowMs - sinceMs;
   };
-  return { keep, measureHoldMs, notePeerTry: () => detector.notePeerTry(nowMs) };
+  return { keep, measureHoldMs };
 }
 
-Deno.test("a node is not slow if it is alone, briefly busy, or as busy as a peer", () => {
-  const { keep } = setUp();
-  assertEquals([keep(9000, 0.9), keep(9000, 0.9, 0.8, 0), keep(500, 0.9, 0, 0)], [
-    false,
-    false,
-    false,
-  ]);
+Deno.test("a node is slow only if its pressure stands out for seconds", () => {
+  const rows = [
+    [true, 4000, 0.9, 0.1, 0],
+    [true, 4000, behind(0.6), 0.3, 0],
+    [true, 4000, 0.9, slow(0.9), 0, 0, 0],
+    [false, 500, 0.9, 0, 0],
+    [false, 9000, 0.2, 0, 0],
+    [false, 9000, 0.9],
+    [false, 9000, 0.9, 0.8, 0],
+    [false, 9000, 0.6, 0.15, 0.15],
+    [false, 9000, behind(0.6), 0.3, 0.3],
+    [false, 9000, behind(0.6), behind(0.15), 0.15],
+  ];
+  for (const [isSlow, ...row] of rows) {
+    assertEquals(setUp().keep(...row), isSlow, JSON.stringify(row));
+  }
 });
 
-Deno.test("a slow node tries again later, and waits longer after a relapse", () => {
+Deno.test("a node waits longer after each relapse, but never for many minutes", () => {
   const { keep, measureHoldMs } = setUp();
-  const [first, second] = [0, 1].map(() => (assert(keep(3000, 0.9, 0.1, 0)), measureHoldMs()));
-  assert(second > 1.5 * first, `${first} ms, then ${second} ms`);
-});
-
-Deno.test("a node whose pressure has followed its leaderships takes them back and keeps them", () => {
-  const { keep } = setUp();
-  assertEquals([keep(3000, 0.9, 0, 0), keep(3000, 0, 0.9, 0), keep(30_000, 0.9, 0, 0)], [
-    true,
-    false,
-    false,
-  ]);
-});
-
-Deno.test("a saturated node with moderately busy peers is slow only if that outlasts a spike", () => {
-  const { keep } = setUp();
-  assertEquals([keep(9000, 0.55, 0.12, 0), keep(9000, 0.55, 0.12, 0)], [false, true]);
-});
-
-Deno.test("a node that alone falls behind is soon slow, unless all its peers are busy", () => {
-  const results = [[0.3, 0], [0.3, 0.3]].map((peers) => {
-    const detector = new SlowCpuDetector();
-    for (let nowMs = 100; nowMs <= 5000; nowMs += 100) detector.update(nowMs, 0.6, peers, true);
-    return detector.isSlow;
+  const holdsMs = Array.from({ length: 10 }, () => {
+    keep(6000, 0, 0, 0);
+    assert(keep(4000, 0.9, 0, 0));
+    return measureHoldMs();
   });
-  assertEquals(results, [true, false]);
+  assert(holdsMs[1] > 1.5 * holdsMs[0] && holdsMs.at(-1) < 180_000, `${holdsMs}`);
 });
 
-Deno.test("a hot partition that a peer has given up is not passed on, but two nodes can be slow", () => {
-  const [heir, other] = [setUp(), setUp()];
-  heir.keep(3000, 0, 0.9, 0);
-  other.keep(1800, 0.9, 0, 0);
-  for (const { notePeerTry } of [heir, other]) notePeerTry();
-  assertEquals([heir.keep(30_000, 0.9, 0), other.keep(1000, 0.9, 0, 0)], [false, true]);
+Deno.test("periodic imports never add up to a long hold", () => {
+  for (const pauseMs of [5000, 15_000, 22_000, 30_000, 100_000]) {
+    for (let count = 1; count <= 5; count++) {
+      const { keep, measureHoldMs } = setUp();
+      for (let i = 0; i < count; i++) {
+        keep(pauseMs, 0, 0, 0);
+        keep(4000, 0.9, 0, 0);
+      }
+      const holdMs = measureHoldMs();
+      assert(holdMs < 45_000, `${holdMs} ms after ${count} imports with pauses of ${pauseMs} ms`);
+    }
+  }
 });
 
-Deno.test("a saturated node is still found slow after another has given up its leaderships", () => {
-  const { keep, notePeerTry } = setUp();
-  keep(8000, 0.5, 0.1, 0.1, 0.1, 0.5);
-  notePeerTry();
-  assert(keep(8000, 0.5, 0.1, 0.1, 0.1));
-});
-
-Deno.test("the leader of a lastingly hot partition tries less and less often", () => {
+Deno.test("a node whose pressure has followed its leaderships takes them back for minutes", () => {
   const { keep } = setUp();
-  const [, second, third] = [0, 1, 2].map(() => {
-    let seconds = 0;
-    while (!keep(1000, 0.5, 0.1, 0.1)) seconds++;
-    keep(5000, 0.1, 0.5, 0.1);
-    return seconds;
-  });
-  assert(third > 1.5 * second, `${second} s, then ${third} s`);
+  const steps = [[4000, 0.9, 0, 0], [4000, 0, 0.9, 0], [60_000, 0.9, 0, 0], [240_000, 0.9, 0, 0]];
+  assertEquals(steps.map((step) => keep(...step)), [true, false, false, true]);
 });
 
-Deno.test("a hot partition of long ago does not delay the next try", () => {
+Deno.test("a slow node that is still behind does not take its leaderships back", () => {
   const { keep } = setUp();
-  const measureWaitSeconds = () => {
-    let seconds = 0;
-    while (!keep(1000, 0.5, 0.1, 0.1)) seconds++;
-    keep(5000, 0.1, 0.5, 0.1);
-    return seconds;
-  };
-  const [, first] = [0, 1, 2, 3].map(measureWaitSeconds);
-  keep(3 * 3_600_000, 0, 0, 0);
-  assertEquals([0, 1].map(measureWaitSeconds)[1], first);
+  assertEquals([keep(4000, 0.9, 0, 0), keep(5000, behind(0.1), 0.9, 0)], [true, true]);
+});
+
+Deno.test("the heir of a hot partition does not pass it on", () => {
+  const { keep } = setUp();
+  keep(3000, 0, 0.9, 0);
+  // The former leader's pressure takes a moment to fall.
+  const steps = [[500, 0.9, slow(0.6), 0], [2700, 0.9, slow(0), 0], [1000, 0.9, slow(0), 0]];
+  assertEquals([...steps, [30_000, 0.9, 0, 0]].filter((step) => keep(...step)), []);
 });

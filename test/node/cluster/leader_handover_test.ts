@@ -13,8 +13,7 @@ function createHosting(onTransfer: (to: string) => void) {
   const replica = {
     isLeader: true,
     core: { id: 1, status: () => ({ progress, config: { incoming: [1, 2, 3] } }) },
-    transferLeadership: (id: number, isHastened) =>
-      onTransfer(NODES[id - 1] + (isHastened ? "!" : "")),
+    transferLeadership: (id: number) => onTransfer(NODES[id - 1]),
   };
   const hosted = [
     { kind: "damaged" },
@@ -35,7 +34,7 @@ function listTransfers(faults: string, voterCount = 3): string {
     nodeId: "a",
     hosting: createHosting((to) => transfers.push(`${to}@${clock.nowMs}`)).hosting,
     wal: { diskSlow: has("slow", "a") },
-    cpuPressure: { isSlow: (id) => has("cpu", id), canRelieve: (id) => !has("behind", id) },
+    cpuPressure: { isSlow: (id) => has("cpu", id) },
     liveness: { isFull: (id: string) => has("full", id) },
     leaderDiscovery: {
       isSlow: (id: string) => has("slow", id) || has("cpu", id),
@@ -59,6 +58,8 @@ function listTransfers(faults: string, voterCount = 3): string {
 
 Deno.test("leadership goes only to a less impaired voter that can win an election", () => {
   const rows = [
+    ["cpu:a", "b"],
+    ["cpu:a cpu:b", "c"],
     ["slow:a slow:b", "c"],
     ["slow:a slow:b slow:c", ""],
     ["slow:a full:b", "c"],
@@ -72,11 +73,6 @@ Deno.test("leadership goes only to a less impaired voter that can win an electio
     ["slow:a stalled:a stalled:c", ""],
   ];
   for (const [faults, to] of rows) assertEquals(listTransfers(faults).slice(0, 1), to, faults);
-});
-
-Deno.test("a slow CPU hastens a transfer, unless the target is behind or needs this vote", () => {
-  const rows = ["cpu:a", "slow:a", "cpu:a behind:b", "cpu:a stalled:c"];
-  assertEquals(rows.map((faults) => listTransfers(faults).split("@")[0]), ["b!", "b", "b", "b"]);
 });
 
 Deno.test("half of the votes cannot win an election", () => {

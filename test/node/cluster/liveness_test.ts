@@ -19,6 +19,7 @@ import {
   E,
 } from "../fake_members.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
+import { NO_PRESSURE } from "../doubles.ts";
 
 /** Creates the liveness of node a. `labels` holds further fields of the members. */
 function createLiveness(labels) {
@@ -40,7 +41,9 @@ function createLiveness(labels) {
     measureSpareBytes: () => 900,
   };
   const meters = { requestsBegun: 0 };
+  const cpuPressure = { ...NO_PRESSURE };
   const liveness = new Liveness({
+    cpuPressure,
     platform: { clock, log, random: { int: () => 0 } },
     record: { nodeId: A, boots: 1 },
     topology: createTopology(map),
@@ -64,7 +67,19 @@ function createLiveness(labels) {
     const news = [{ ...update, load: NO_LOAD, ...changes }];
     liveness.onDatagram(C, encodeEnvelope({ message: { kind: "ack", sequence: 0 }, news }));
   };
-  return { liveness, tickAt, hear, lines, calls, distances, connected, sent, wal, meters };
+  return {
+    liveness,
+    tickAt,
+    hear,
+    lines,
+    calls,
+    distances,
+    connected,
+    sent,
+    wal,
+    meters,
+    cpuPressure,
+  };
 }
 
 Deno.test("a node gossips its epoch and its load, which it measures every 2 s", () => {
@@ -139,4 +154,17 @@ Deno.test("status changes and newer epochs are passed on, and a suspicion reache
     ["info", { ...fields, before: "alive" }],
     ["warn", { ...fields, before: "suspect" }],
   ]);
+});
+
+Deno.test("a member that gets patience is suspected later", () => {
+  const [usualMs, patientMs] = [1, 3].map((factor) => {
+    const { tickAt, hear, calls, cpuPressure } = createLiveness();
+    cpuPressure.probeFactor = () => factor;
+    hear({});
+    hear({ nodeId: C });
+    let nowMs = 0;
+    while (!calls.some(([, , status]) => status === "suspect")) tickAt(nowMs += 50);
+    return nowMs;
+  });
+  assertEquals(patientMs > 2 * usualMs, true, `${usualMs} and ${patientMs} ms`);
 });

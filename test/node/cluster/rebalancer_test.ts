@@ -45,7 +45,7 @@ function createRebalancer(map) {
     nodeId: A,
     topology,
     hosting: createHosting([meta]),
-    cpuPressure: { canRelieve: () => !state.hasBacklog },
+    cpuPressure: { mayTakeLeadership: () => !state.hasBacklog },
     leaders: { metaLeader: () => state.metaLeader, known: () => state.leaders },
     health: {
       isInformed: true,

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
 import { LeaderDiscovery } from "../../../src/node/routing/leader_discovery.ts";
-import { createStub, repeat, responded } from "../doubles.ts";
+import { createStub, NO_PRESSURE, repeat, responded } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 /** Creates the discovery of node a, which has a replica of partition 1 but not of partition 2. */
@@ -23,6 +23,7 @@ function createDiscovery() {
   const members = [{ nodeId: "a" }, { nodeId: "b" }, { nodeId: "down" }];
   members.push({ nodeId: "r", role: "read-replica" });
   const discovery = new LeaderDiscovery({
+    cpuPressure: NO_PRESSURE,
     clock,
     nodeId: "a",
     wal: state,

@@ -5,7 +5,7 @@ import { busy } from "../../../src/node/api/errors.ts";
 import { TxnCoordinator } from "../../../src/node/txn/txn_coordinator.ts";
 import { decodeEnvelope } from "../../../src/store/mod.ts";
 import { put } from "../../store/support.ts";
-import { appliedAs, CallLog, createStub, OPTIONS, txn } from "../doubles.ts";
+import { appliedAs, CallLog, createStub, NO_PRESSURE, OPTIONS, txn } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 export const PREPARED = appliedAs({ kind: "prepared" });
@@ -40,6 +40,7 @@ export function createCoordinator(
   const read = createStub((_, partition) => partition);
   const readAtomically = createStub((keys) => keys);
   const coordinator = new TxnCoordinator({
+    cpuPressure: NO_PRESSURE,
     clock,
     colocation,
     delegation,

@@ -12,6 +12,7 @@ import {
   createStub,
   flush,
   LOST,
+  NO_PRESSURE,
   OVERLOADED,
   peek,
   repeat,
@@ -33,6 +34,7 @@ function createAttempts(refusal = () => {}) {
   const prepare = createStub((partition) => partition);
   const acquire = createStub();
   const attempts = new TxnAttempts({
+    cpuPressure: NO_PRESSURE,
     clock,
     random: { float: () => 0.5 },
     router: { write, prepare, read: () => Promise.resolve({ ok: true }) },
@@ -122,4 +124,9 @@ Deno.test("a full batch of commits is forgotten at once", async () => {
   repeat(TXN_FORGET_BATCH_MAX, () => attempts.commit(ATTEMPT, [1], 0, 1000));
   await write.answer(...repeat(TXN_FORGET_BATCH_MAX, () => COMMITTED));
   assertEquals(write.open(), [[1, "forget", TXN_FORGET_BATCH_MAX]]);
+});
+
+Deno.test("a vote is awaited for longer while a voter gets patience", () => {
+  const patient = new TxnAttempts({ cpuPressure: { timeoutFactor: () => 3 } });
+  assertEquals(patient.voteWaitMs > createAttempts().attempts.voteWaitMs, true);
 });

@@ -16,7 +16,7 @@ import { measureMember } from "../../../src/node/txn/txn_batches.ts";
 import { Scheduler } from "../../sim/clock.ts";
 import { bareKey, Driver } from "../../store/support.ts";
 import { BOTH, createCoordinator, falseIn, PREPARED, RESERVED } from "./coordinator_fixture.ts";
-import { appliedAs, OVERLOADED, peek, repeat, txn } from "../doubles.ts";
+import { appliedAs, NO_PRESSURE, OVERLOADED, peek, repeat, txn } from "../doubles.ts";
 
 const add = (key, amount = 1) => ({
   kind: "increment",
@@ -52,6 +52,7 @@ class Rig {
     return this.intercept(partition, command, apply) ?? apply();
   };
   coordinator = new TxnCoordinator({
+    cpuPressure: NO_PRESSURE,
     clock: this.clock,
     random: { float: () => 0.5 },
     nodeId: "a",
@@ -93,7 +94,13 @@ class Rig {
         data: { store: this.drivers[partition].store, estimatedTimeMs },
       }));
     const router = { write: this.send };
-    new TxnRecovery({ clock: this.clock, hosting: { all }, router, meters: {} }).tick();
+    new TxnRecovery({
+      cpuPressure: NO_PRESSURE,
+      clock: this.clock,
+      hosting: { all },
+      router,
+      meters: {},
+    }).tick();
     await this.scheduler.runFor(100);
   }
 

@@ -12,7 +12,7 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 import { createStub, OVERLOADED, peek, txn } from "../doubles.ts";
 
 /** The voters of each partition. The first one leads. */
-const VOTERS = ["cab", "abc", "abd", "bac", "bcd", "ab", "ab", "ac"];
+const VOTERS = ["cab", "abc", "abd", "bac", "bcd", "ab", "ab", "ac", "adb", "abcde"];
 const callIn = (...partitions) => (
   { parts: partitions.map((partition) => ({ partition })), txnStartMs: 0, deadlineMs: 5000 }
 );
@@ -27,7 +27,7 @@ function createColocation(nodeId = "a", state = {}) {
   const colocation = new TxnColocation({
     nodeId,
     clock: state.clock ?? new VirtualClock(),
-    admission: { isShortOfCpu: state.isShortOfCpu === true },
+    cpuPressure: { poolsEverything: state.poolsEverything === true },
     delegation: { isActive: isReadReplica },
     health: { status: () => ({ ...ALL_HEALTHY, ...state.status }) },
     leaderDiscovery: { isStalled: (id) => id === stalled },
@@ -38,7 +38,6 @@ function createColocation(nodeId = "a", state = {}) {
     },
     topology: {
       map: { level, leaderPlacement, partitions, members: [], replication: 3 },
-      index: { replicaSets: [0, 1, 2, 1, 4, 5, 5, 7] },
     },
     leaders: {
       leaderOf: (partition) => VOTERS[partition][0],
@@ -64,7 +63,7 @@ Deno.test("a busy node uses the proxy if it is near and can pool the transaction
     [[3, 4], true, { leaderPlacement: "gathered" }, "b"],
     [[1, 3], true, { distancesMs: { c: 40 } }, undefined],
     [[1, 3], true, { distancesMs: { c: Infinity } }, undefined],
-    [[1, 4], true, { down: "d" }, undefined],
+    [[1, 4], true, { down: "d" }, "c"],
     [[1, 3], true, { level: Level.OneCluster - 1 }, undefined],
     [[1, 3], false, { isReadReplica: true }, 1],
   ];
@@ -95,46 +94,51 @@ Deno.test("a short timeout does not matter with an idempotency key, or while CPU
   const hurried = { ...callIn(1, 3), deadlineMs: 1000 };
   const pools = [
     createColocation("c").colocation.findPool({ ...hurried, idempotency: {} }),
-    createColocation("c", { isShortOfCpu: true }).colocation.findPool(hurried),
+    createColocation("c", { poolsEverything: true }).colocation.findPool(hurried),
   ];
   const usual = createColocation("c").colocation.findPool(callIn(1, 3));
   assertEquals([pools, usual !== undefined], [[usual, usual], true]);
 });
 
-Deno.test("another coordinator pools only for a while after a change of proxy under load", () => {
-  const findPools = (isShortOfCpu) => {
-    const state = { isShortOfCpu, clock: new VirtualClock() };
-    const { colocation } = createColocation("a", state);
-    return [["c", 0], ["b", 1000], ["b", 60_000]].map(([proxy, nowMs]) => {
-      state.proxy = proxy;
-      state.clock.nowMs = nowMs;
-      return colocation.findPool(callIn(1, 3)) !== undefined;
-    });
-  };
-  assertEquals([findPools(true), findPools(false)], [[false, true, false], [false, false, false]]);
+Deno.test("while CPU time is short, any coordinator pools, however late its leaders respond", () => {
+  const pools = [false, true].flatMap((poolsEverything) =>
+    [["b", {}], ["c", { b: 700 }]].map(([nodeId, recentMs]) =>
+      createColocation(nodeId, { poolsEverything, recentMs }).colocation.findPool(callIn(1, 3))
+    )
+  );
+  assertEquals(pools.map((pool) => pool !== undefined), [false, false, true, true]);
 });
 
-Deno.test("no pool has a partition that one more failure could take from its other members", () => {
+/** Returns the transactions that share each pool, such as `["1 3+4", "2"]`. */
+function listPools(state, ...transactions) {
+  const { colocation } = createColocation("c", state);
+  const pools = Map.groupBy(transactions, (one) => colocation.findPool(callIn(...one.split("+"))));
+  pools.delete(undefined);
+  return Array.from(pools.values(), (members) => members.join(" "));
+}
+
+Deno.test("transactions share a pool only if the same further failures would block them", () => {
+  const damaged = new Map(
+    [2, 4, 8].map((partition) => [partition, new Set([partition === 8 ? 1 : 2])]),
+  );
   const states = [
     { down: "d" },
     { stalled: "d" },
     { status: { full: new Set("d") } },
-    { status: { damaged: new Map([[2, new Set([1])]]) } },
+    { status: { damaged } },
   ];
-  // Node a leads both partitions, and node c is the proxy.
-  for (const nodeId of "ac") {
-    const findPool = (state, ...partitions) =>
-      createColocation(nodeId, state).colocation.findPool(callIn(...partitions));
-    assertEquals([findPool({}, 1), findPool({}, 1, 2)], [0, 0]);
-    for (const state of states) {
-      assertEquals([findPool(state, 1), findPool(state, 1, 2)], [0, undefined]);
-    }
-    const fewVoters = [[5, 6], [7], [5, 7], [1, 5]].map((used) => findPool({}, ...used));
-    assertEquals(fewVoters, [5, 7, undefined, undefined]);
+  const transactions = ["1", "1+3", "9", "2", "1+2", "8", "4", "2+4"];
+  assertEquals(listPools({}, ...transactions), [transactions.join(" ")]);
+  for (const state of states) {
+    assertEquals(listPools(state, ...transactions), ["1 1+3 9", "2 1+2 8", "4", "2+4"]);
   }
-  const { colocation } = createColocation("c", { distancesMs: { b: 40 } });
-  assertEquals(colocation.findPool(callIn(1, 3)), undefined);
-  assertEquals(createColocation("b").colocation.findPool(callIn(1, 3)), undefined);
+  assertEquals(listPools({}, "5+6", "1+5", "7", "5+7", "1"), ["5+6 1+5", "7", "5+7", "1"]);
+});
+
+Deno.test("no pool has a partition without a quorum, or with a distant or impaired leader", () => {
+  assertEquals(listPools({ down: "d", stalled: "c" }, "4"), []);
+  assertEquals(listPools({ distancesMs: { b: 40 } }, "1", "1+3"), ["1"]);
+  assertEquals(listPools({ stalled: "b" }, "1", "1+3"), ["1"]);
 });
 
 Deno.test("a forwarded transaction returns to its sender only if the leader declined it", async () => {

@@ -23,7 +23,17 @@ import {
 import { NO_USAGE } from "../../../src/node/txn/txn_parts.ts";
 import { RESERVATION_ID_MIN } from "../../../src/store/entries/envelope.ts";
 import { bareKey, Driver, put } from "../../store/support.ts";
-import { appliedAs, createStub, flush, LOST, OVERLOADED, peek, repeat, txn } from "../doubles.ts";
+import {
+  appliedAs,
+  createStub,
+  flush,
+  LOST,
+  NO_PRESSURE,
+  OVERLOADED,
+  peek,
+  repeat,
+  txn,
+} from "../doubles.ts";
 import { BOTH, createCoordinator, falseIn, PREPARED, RESERVED } from "./coordinator_fixture.ts";
 
 import type {
@@ -64,6 +74,7 @@ class Rig {
       },
     } as unknown as CoordinatorDeps["clock"];
     this.coordinator = new TxnCoordinator({
+      cpuPressure: NO_PRESSURE,
       clock,
       random: { float: () => 0.5 },
       nodeId: "a",
@@ -86,6 +97,7 @@ class Rig {
         data: { store, estimatedTimeMs: this.nowMs },
       }));
     this.finisher = new TxnRecovery({
+      cpuPressure: NO_PRESSURE,
       clock,
       hosting: { all } as unknown as RecoveryDeps["hosting"],
       router: { write: send },

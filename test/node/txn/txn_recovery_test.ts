@@ -4,11 +4,11 @@ import { assertEquals } from "@std/assert";
 import { TxnRecovery } from "../../../src/node/txn/txn_recovery.ts";
 import { decodeEnvelope } from "../../../src/store/mod.ts";
 import { TXN_RECOVERIES_MAX } from "../../../src/base/limits.ts";
-import { appliedAs, attemptId, createStub, LOST, repeat, txn } from "../doubles.ts";
+import { appliedAs, attemptId, createStub, LOST, NO_PRESSURE, repeat, txn } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 /** Creates the recovery of the leader of partition 1, in transactions with partitions 2 and 3. */
-function createRecovery(cpuPressure = undefined) {
+function createRecovery(cpuPressure = NO_PRESSURE) {
   const clock = new VirtualClock();
   const prepared = [];
   const committed = [];
@@ -57,6 +57,8 @@ Deno.test("a young prepare is recovered only if its coordinator or a participant
   });
   assertEquals(asked, [false, true, true]);
 });
+
+
 
 Deno.test("a leader that is behind with applying its log puts off recoveries", () => {
   const { addPrepared, replica, tickAt } = createRecovery();
@@ -121,8 +123,8 @@ Deno.test("one pass starts a bounded number of recoveries, not counting those in
 });
 
 Deno.test("an overloaded coordinator gets more time before its prepare is recovered", () => {
-  const asked = [false, true].map((isAnyStrained) => {
-    const { addPrepared, tickAt } = createRecovery({ isAnyStrained });
+  const asked = [1, 3].map((factor) => {
+    const { addPrepared, tickAt } = createRecovery({ timeoutFactor: () => factor });
     addPrepared();
     return [tickAt(1500).length > 0, tickAt(OLD_MS).length > 0];
   });

@@ -1,7 +1,7 @@
 // The load generator of the theme `overload`. Every request writes keys of its own, so the stores
 // show afterwards whether its outcome was reported correctly.
 
-import { connect, type Kv, PontoonError } from "../../../src/client/mod.ts";
+import { connect, type ConnectOptions, type Kv, PontoonError } from "../../../src/client/mod.ts";
 import { TestClient } from "../../redis/client.ts";
 import type { Network } from "../../../src/platform/ports.ts";
 import { sleep } from "../sdk_cluster.ts";
@@ -11,6 +11,10 @@ const SDK_CLIENTS = 3;
 /** Size of the pool of plain HTTP. A request that finds it empty is not sent. */
 const HTTP_CONNECTIONS = 1500;
 const REDIS_CONNECTIONS = 12;
+/** A value that takes a replica as long as a hundred small ones. */
+const LARGE_VALUE = "v".repeat(32_000);
+/** The SDK's `maxInFlight` for such values, so that its limiter holds calls back too. */
+const LARGE_IN_FLIGHT_MAX = 16;
 /** Interval at which an open loop sends the requests that are due. */
 const STEP_MS = 20;
 
@@ -31,9 +35,9 @@ export interface Clients {
 
 type Send = (keys: readonly string[], turn: number) => Promise<Outcome>;
 
-export function connectSdk({ names, fetch }: Clients, timeoutMs?: number): Promise<Kv> {
+export function connectSdk({ names, fetch }: Clients, options: ConnectOptions = {}): Promise<Kv> {
   const urls = names.map((name) => `http://${name}:80`);
-  return connect(urls, { fetch, fetchMayResend: false, timeoutMs });
+  return connect(urls, { fetch, fetchMayResend: false, ...options });
 }
 
 function toOutcome(call: Promise<unknown>): Promise<Outcome> {
@@ -69,16 +73,22 @@ async function createSend(clients: Clients, kind: LoadKind, timeoutMs: number): 
         ? "ok"
         : "unknown";
   }
-  const kvs = await times(SDK_CLIENTS, () => connectSdk(clients, timeoutMs));
+  const isLarge = kind === "large-put";
+  const options = { timeoutMs, ...isLarge && { maxInFlight: LARGE_IN_FLIGHT_MAX } };
+  const kvs = await times(SDK_CLIENTS, () => connectSdk(clients, options));
   return (keys, turn) => {
     const kv = kvs[turn % kvs.length];
     const then = keys.map((key) => ({ op: "put", key, value: "v" } as const));
-    return toOutcome(kind === "put" ? kv.set(keys[0], "v") : kv.txn({ then }));
+    return toOutcome(
+      kind === "txn" ? kv.txn({ then }) : kv.set(keys[0], isLarge ? LARGE_VALUE : "v"),
+    );
   };
 }
 
 export class Load {
   readonly samples: Sample[] = [];
+  /** The prefix of the keys. A hash tag puts them into one partition. */
+  prefix = "";
   readonly #send: Send;
   readonly #keyCount: number;
   readonly #pending = new Set<Promise<unknown>>();
@@ -94,7 +104,7 @@ export class Load {
 
   #sendOne(): Promise<void> {
     const turn = this.samples.length;
-    const keys = Array.from({ length: this.#keyCount }, (_, i) => `k${turn}-${i}`);
+    const keys = Array.from({ length: this.#keyCount }, (_, i) => `${this.prefix}k${turn}-${i}`);
     const sample: Sample = { keys, sentMs: performance.now() };
     this.samples.push(sample);
     const ended: Promise<void> = this.#send(keys, turn).then((outcome) => {

@@ -6,10 +6,20 @@ import type { SeededRandom } from "../random.ts";
 import type { SimOptions } from "../schedule.ts";
 import type { Plot } from "../themes.ts";
 
-export type LoadKind = "put" | "txn" | "http" | "redis";
+export type LoadKind = "put" | "large-put" | "txn" | "http" | "redis";
+
+/** The scenes that few seeds play, and their loads. Slower CPUs keep these long scenes cheap. */
+const RARE_SCENES = {
+  "hot-partition": { kind: "put", slowdown: 3 },
+  import: { kind: "redis", slowdown: 2 },
+  "long-spike": { kind: "large-put", slowdown: 1 },
+} as const;
+const RARE_SCENE_CHANCE = 0.1;
+
+type RareScene = keyof typeof RARE_SCENES;
 
 export interface OverloadOptions {
-  readonly scene: "spike" | "slow-node" | "restart";
+  readonly scene: "spike" | "slow-node" | "restart" | RareScene;
   readonly kind: LoadKind;
   /** The CPU of each node. */
   readonly cpus: readonly Cpu[];
@@ -17,7 +27,7 @@ export interface OverloadOptions {
   readonly times: number;
   /** Timeout of the load's requests. Redis has none. */
   readonly timeoutMs: number;
-  /** The node that slows down or restarts. */
+  /** The node that slows down, restarts or receives the import. */
   readonly victim: number;
   /** Whether the slow node must hand over. By default, service may also recover without that. */
   readonly requiresHandover?: boolean;
@@ -36,7 +46,7 @@ export function overloadTheme(random: SeededRandom, drawn: SimOptions): Plot {
     timeoutMs: random.pick([3000, 4000]),
     victim: random.int(3),
   };
-  const options: SimOptions = {
+  const options = {
     ...drawn,
     nodes: 3,
     spares: 0,
@@ -47,7 +57,15 @@ export function overloadTheme(random: SeededRandom, drawn: SimOptions): Plot {
     networkDelayMsMean: random.pick([0.5, 2]),
     syncDelayMsMean: random.pick([1, 4]),
     safetyMs: 0,
-    overload,
   };
-  return { options, faults: [] };
+  const rare = random.pick(Object.keys(RARE_SCENES) as RareScene[]);
+  const isRare = random.float() < RARE_SCENE_CHANCE;
+  const played = isRare ? withRareScene(overload, rare) : overload;
+  return { options: { ...options, overload: played }, faults: [] };
+}
+
+export function withRareScene(options: OverloadOptions, scene: RareScene): OverloadOptions {
+  const { kind, slowdown } = RARE_SCENES[scene];
+  const cpus = options.cpus.map((cpu) => ({ ...cpu, slowdown: slowdown * cpu.slowdown }));
+  return { ...options, scene, kind, cpus };
 }

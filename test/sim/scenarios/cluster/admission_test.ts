@@ -120,15 +120,3 @@ Deno.test("a Redis client that disconnects while it waits writes, but takes no j
     await sleep(200);
     assertEquals(await producer.pipeline([["LLEN", "jobs"], ["EXISTS", "sent"]]), [3, 1]);
   }));
-
-Deno.test("a node with little CPU time gives up its leaderships, and later gets some back", () =>
-  withSdkCluster({ nodes: 3, partitions: 3 }, async ({ cluster }) => {
-    const listLed = (node) => cluster.replicas([node]).filter(({ replica }) => replica.isLeader);
-    const slow = cluster.nodes.find((node) => listLed(node).some(({ partition }) => partition > 0));
-    for (let i = 0; i < 50; i++, await sleep(121)) slow.process.incarnation.charge(120);
-    assertEquals(listLed(slow).length, 0);
-    const { slowCpus } = await cluster.nodes[0].process.running.node.api.tolerance();
-    assertEquals(slowCpus, [slow.name]);
-    await sleep(35_000);
-    assert(listLed(slow).length > 0);
-  }));

@@ -144,9 +144,12 @@ Deno.test("a throttled process finishes a short first attempt, unless its pauses
       for (let i = 0; i < count; i++, usedMs += cpuMs, clock.nowMs += cpuMs + pauseMs) yield;
       return "done";
     }
-    return new FirstSlice(clock).run(work);
+    try {
+      return new FirstSlice(clock).run(work);
+    } catch (error) {
+      return error.reply;
+    }
   };
   assertEquals(run(3, 1, 80), "done");
-  assertYields(() => run(10, 5, 0));
-  assertYields(() => run(10, 0, 80));
+  assertEquals([run(10, 5, 0), run(10, 0, 80)], [NEEDS_TO_YIELD, NEEDS_TO_YIELD]);
 });

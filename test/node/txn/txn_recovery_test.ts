@@ -58,8 +58,6 @@ Deno.test("a young prepare is recovered only if its coordinator or a participant
   assertEquals(asked, [false, true, true]);
 });
 
-
-
 Deno.test("a leader that is behind with applying its log puts off recoveries", () => {
   const { addPrepared, replica, tickAt } = createRecovery();
   addPrepared();

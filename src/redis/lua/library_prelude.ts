@@ -18,7 +18,8 @@ local ipairs, next, select, setfenv = ipairs, next, select, setfenv
 local known_flags = {${SCRIPT_FLAGS.map((flag) => `["${flag}"] = true`).join()}}
 -- The functions by lowercase name, and in order. Both are nil unless a library's code is running.
 local by_name, in_order
-local is_listing = false
+-- The name of the function that is being called. It is nil while a library is loaded.
+local wanted
 
 local function reject(text)
   error({err = "ERR " .. text})
@@ -76,6 +77,10 @@ end
 
 local function register_function(...)
   if not by_name then reject("redis.register_function can only be called on FUNCTION LOAD command") end
+  -- The load has checked all registrations, so a call skips those of the other functions.
+  local given = ...
+  if wanted and type(given) == "table" then given = given.function_name end
+  if wanted and type(given) == "string" and given ~= wanted then return end
   local count = select("#", ...)
   if count < 1 or count > 2 then reject("wrong number of arguments to redis.register_function") end
   local own = (count == 1 and read_named or read_positional)(...)
@@ -91,7 +96,7 @@ end
 local registration = {
   register_function = register_function,
   -- A message is logged when the library is loaded, and not again at each call.
-  log = function(...) if is_listing or not by_name then commands.log(...) end end,
+  log = function(...) if not wanted or not by_name then commands.log(...) end end,
 }
 for _, name in ipairs({
   "LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING", "REDIS_VERSION", "REDIS_VERSION_NUM",
@@ -114,13 +119,13 @@ local function register_all(chunk)
 end
 
 local function run_function(chunk, name, keys, args)
-  is_listing = false
+  wanted = name
   local own = register_all(chunk)[name:lower()] or reject("Function not found")
   return own.callback(keys, args)
 end
 
 local function list_functions(chunk)
-  is_listing = true
+  wanted = nil
   local _, ordered = register_all(chunk)
   for i, own in ipairs(ordered) do
     ordered[i] = {own.function_name, own.description or false, own.flags or {}}

@@ -37,7 +37,7 @@ const WITHOUT_DATA = `
 
 /** Commands that concern keys, channels or connections without naming them as keys. */
 const WITHOUT_KEYS = `
-  info keyspace; client list; client kill id $VICTIM; client unblock $VICTIM;
+  info keyspace; monitor; client list; client kill id $VICTIM; client unblock $VICTIM;
   client tracking on bcast prefix v/; client tracking on redirect $VICTIM; scan 0 count 1;
   scan 0 match v/* count 100; keys *; dbsize; randomkey; flushall; flushdb;
   cluster countkeysinslot $SLOT; cluster getkeysinslot $SLOT 10; subscribe v/channel; psubscribe v/*;

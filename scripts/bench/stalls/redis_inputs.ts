@@ -301,6 +301,7 @@ const PIPELINES: Readonly<Record<string, readonly string[]>> = {
     "COMMAND",
   ].map((request) => `MULTI ; ( ${request} ) ; EXEC`),
   restore: ["EVAL $copier 2 @zset out", "EVAL $copier 2 @stream out", "EVAL $copier 2 @noise out"],
+  monitor: ["MONITOR ; RESET"],
   publish: ["PSUBSCRIBE [ *%a$a4k* ] ; HELLO 3 ; PUBLISH $a4k x"],
 };
 

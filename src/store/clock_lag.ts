@@ -4,8 +4,10 @@
 
 import { Level } from "../base/levels.ts";
 import { parseDueTimeMs } from "../base/lock_keys.ts";
-import { hasRelativeTtl, hasWallExpiry } from "./commands/operations.ts";
+import type { Touched } from "./commands/operation.ts";
+import { hasRelativeTtl, hasWallExpiry, touchedBy } from "./commands/operations.ts";
 import { NO_LAG, type PartitionState } from "./state.ts";
+import { isMarked } from "./stored_expiry.ts";
 import type { ClockLagCommand, Key, PartitionTimeMs } from "./types.ts";
 
 /** Returns whether partition time may be behind the wall clock. */
@@ -19,34 +21,24 @@ export function protectExpiry(state: PartitionState, expiresAtMs: PartitionTimeM
   state.lag = { ...state.lag, protectedUntilMs: expiresAtMs };
 }
 
+/** Returns the key's expiry if that is an absolute deadline. */
+export function findWallDeadlineMs(
+  { records }: PartitionState,
+  key: Key,
+): PartitionTimeMs | undefined {
+  const record = records.get(key);
+  return record !== undefined && isMarked(record.storedExpiry) ? record.expiresAtMs : undefined;
+}
+
 /** Records an absolute deadline or a due time that is written (invariant: absolute-deadlines). */
 export function noteDeadline(state: PartitionState, deadlineMs: PartitionTimeMs): void {
   if (deadlineMs <= state.wall.latestDeadlineMs) return;
   state.wall = { ...state.wall, latestDeadlineMs: deadlineMs };
 }
 
-/** Records the expiry of a relative TTL that is written (invariant: absolute-deadlines). */
-export function noteTtl(state: PartitionState, expiresAtMs: PartitionTimeMs): void {
-  if (expiresAtMs <= state.wall.latestTtlMs || state.level < Level.Progress) return;
-  state.wall = { ...state.wall, latestTtlMs: expiresAtMs };
-}
-
-/** Forgets the relative TTLs if all their keys are gone. Call before a record is written. */
-export function forgetEndedTtls(state: PartitionState): void {
-  if (state.wall.latestTtlMs <= state.timeMs || state.records.nextDueMs() !== undefined) return;
-  state.wall = { ...state.wall, latestTtlMs: 0 };
-}
-
-/** Raises the feature level. Any expiry from before level `Progress` may be a relative TTL. */
-export function raiseLevel(state: PartitionState, level: number): void {
-  const hasUnknownTtls = state.level < Level.Progress && state.records.nextDueMs() !== undefined;
-  state.level = Math.max(state.level, level);
-  if (hasUnknownTtls) noteTtl(state, Number.MAX_SAFE_INTEGER);
-}
-
 /** Returns whether a step of partition time may shorten a relative TTL. */
-export function hasRunningTtl({ wall, records, timeMs, transactions }: PartitionState): boolean {
-  if (wall.latestTtlMs > timeMs && records.nextDueMs() !== undefined) return true;
+export function hasRunningTtl({ records, transactions }: PartitionState): boolean {
+  if (records.hasRelativeExpiry) return true;
   for (const { envelope } of transactions.prepared()) {
     if (envelope.command.txn.then.some(hasRelativeTtl)) return true;
   }
@@ -71,11 +63,15 @@ export function mayCatchUp({ lag, wall, records, timeMs, transactions }: Partiti
 
 /**
  * Returns whether the offset from the wall clock may change. A commit must convert its deadlines as
- * its prepare did (invariant: resolve-at-prepare-time).
+ * its prepare did, and must find the same keys live (invariant: resolve-at-prepare-time).
  */
-export function mayChangeWallOffset({ transactions }: PartitionState): boolean {
-  for (const { envelope } of transactions.prepared()) {
-    if (envelope.command.txn.then.some(hasWallExpiry)) return false;
+export function mayChangeWallOffset(state: PartitionState): boolean {
+  const hasDeadlines = state.wall.latestDeadlineMs > 0;
+  const mayHaveDeadline = ({ start, isRange }: Touched) =>
+    isRange || findWallDeadlineMs(state, start) !== undefined;
+  for (const { envelope: { command: { txn } } } of state.transactions.prepared()) {
+    if (txn.then.some(hasWallExpiry)) return false;
+    if (hasDeadlines && touchedBy(txn).some(mayHaveDeadline)) return false;
   }
   return true;
 }
@@ -97,24 +93,30 @@ export function applyClockLag(state: PartitionState, command: ClockLagCommand): 
     }
   }
   if (lagMs > 0 && isExact && mayCatchUp(state)) {
-    stepTime(state, lagMs);
+    const { behindMs, queueAheadMs } = state.wall;
+    // A measurement that is a little too low must not leave a part of a jump in the queue offset.
+    const stepMs = Math.max(lagMs, Math.min(behindMs, queueAheadMs));
+    stepTime(state, stepMs);
     state.lag = NO_LAG;
-    const queueAheadMs = Math.max(0, state.wall.queueAheadMs - lagMs);
-    state.wall = { ...state.wall, behindMs: 0, queueAheadMs };
+    setOffsets(state, 0, Math.max(0, queueAheadMs - stepMs));
   } else state.lag = { ...state.lag, lagMs };
   if (isLagging(state)) return;
   state.lag = NO_LAG;
   state.wall = { ...state.wall, protectedDueMs: 0 };
 }
 
-/** Lets due times and new deadlines follow a jump of the clock, but not partition time. */
+/** Lets due times and absolute deadlines follow a jump of the clock, but not partition time. */
 function fallBehind(state: PartitionState, jumpMs: number): void {
   const { wall } = state;
   state.wall = { ...wall, slowestLagMs: wall.slowestLagMs + jumpMs };
   // Unless `behindMs` records the jump, the leader could report it twice.
   if (!mayChangeWallOffset(state)) return;
-  const [behindMs, queueAheadMs] = [wall.behindMs + jumpMs, wall.queueAheadMs + jumpMs];
+  setOffsets(state, wall.behindMs + jumpMs, wall.queueAheadMs + jumpMs);
+}
+
+function setOffsets(state: PartitionState, behindMs: number, queueAheadMs: number): void {
   state.wall = { ...state.wall, behindMs, queueAheadMs };
+  state.records.setQueueOffset(queueAheadMs);
 }
 
 /** Steps partition time forward, without shortening leases or sessions (invariant: steady-time). */

@@ -3,9 +3,9 @@
 
 import { Level } from "../base/levels.ts";
 import { TXN_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
-import { forgetEndedTtls, noteDeadline, noteDueTime, noteTtl } from "./clock_lag.ts";
+import { findWallDeadlineMs, noteDeadline, noteDueTime } from "./clock_lag.ts";
 import { countItems } from "./commands/operations.ts";
-import { Overlay } from "./commands/overlay.ts";
+import { type Change, Overlay } from "./commands/overlay.ts";
 import { type Comparer, TxnEvaluation, type TxnOutcome } from "./commands/run_txn.ts";
 import { CollectionRenderer } from "./collections/documents.ts";
 import { emitChange, getLiveOrReap, putKey, removeKey } from "./mutations.ts";
@@ -43,17 +43,19 @@ export function applyExtendedTxn(
   }
   const outcome = evaluateTxn(state, command, limits, ttlDelayMs);
   const { result, changes, leases = state.leases } = outcome;
+  const movedDeadlines = listMovedDeadlines(state, changes);
   for (const change of changes) {
     if ("removed" in change) removeKey(state, change, change.removed);
     else {
       noteDueTime(state, change.key);
-      if (change.hasWallDeadline) {
-        forgetEndedTtls(state);
-        noteDeadline(state, change.expiresAtMs!);
-      } else if (!change.keepsExpiry) noteTtl(state, change.expiresAtMs ?? 0);
+      if (change.hasWallDeadline) noteDeadline(state, change.expiresAtMs!);
+      const inheritsMark = change.keepsExpiry
+        ? findWallDeadlineMs(state, change.key) !== undefined
+        : change.copiesExpiry && movedDeadlines?.has(change.expiresAtMs);
+      const record = inheritsMark ? { ...change, hasWallDeadline: true } : change;
       // A deadline that was converted without a lag becomes exact when the lag is made up.
       const survivesStep = change.hasWallDeadline && state.wall.behindMs === 0;
-      emitChange(state, state.records.setWithEvent(change), survivesStep);
+      emitChange(state, state.records.setWithEvent(record), survivesStep);
     }
   }
   state.leases = leases;
@@ -64,6 +66,17 @@ function isPlainPut(operation: TxnOperation): operation is PutOperation {
   if (operation.kind !== "put" || operation.only !== undefined || operation.previous) return false;
   const { expiry } = operation;
   return expiry?.kind === "none" || expiry?.kind === "after" && expiry.ttlMs > 0;
+}
+
+/** Returns the absolute deadlines that a transaction may carry from a removed key to another. */
+function listMovedDeadlines(
+  state: PartitionState,
+  changes: readonly Change[],
+): ReadonlySet<number | undefined> | undefined {
+  if (state.wall.latestDeadlineMs === 0) return undefined;
+  if (!changes.some((change) => "copiesExpiry" in change)) return undefined;
+  const removed = changes.filter((change) => "removed" in change);
+  return new Set(removed.map(({ key }) => findWallDeadlineMs(state, key)));
 }
 
 /** Evaluates an extended transaction on the current state, without changing the state. */

@@ -5,7 +5,7 @@ import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import type { Touched } from "./commands/operation.ts";
 import { isLiveAt } from "./comparisons.ts";
-import { isLagging, noteDueTime, noteTtl, protectExpiry } from "./clock_lag.ts";
+import { isLagging, noteDueTime, protectExpiry } from "./clock_lag.ts";
 import { isPinned } from "./lease_pins.ts";
 import { isAhead, isLocked } from "./range_deletions.ts";
 import type { RecordAddress } from "./records/record_heap.ts";
@@ -83,15 +83,13 @@ export function writeRecord(
   );
 }
 
-/** Records a TTL and returns its expiry, clamped to a safe integer for snapshots. */
+/** Returns the expiry of a TTL that starts now, clamped to a safe integer for snapshots. */
 export function startTtl(
   state: PartitionState,
   ttlMs: number | undefined,
 ): PartitionTimeMs | undefined {
   if (ttlMs === undefined) return undefined;
-  const expiresAtMs = Math.min(state.timeMs + ttlMs, Number.MAX_SAFE_INTEGER);
-  noteTtl(state, expiresAtMs);
-  return expiresAtMs;
+  return Math.min(state.timeMs + ttlMs, Number.MAX_SAFE_INTEGER);
 }
 
 /** Removes an existing key and publishes the event. */

@@ -11,9 +11,7 @@ export interface WallState extends WallOffset {
   readonly latestDeadlineMs: PartitionTimeMs;
   /** Latest due time of a message that was written during the current lag. */
   readonly protectedDueMs: PartitionTimeMs;
-  /** Latest expiry that a relative TTL may have. */
-  readonly latestTtlMs: PartitionTimeMs;
-  /** Queue time minus partition time: the jumps that only the due times of messages have followed. */
+  /** Queue time minus partition time: the jumps that only deadlines and due times have followed. */
   readonly queueAheadMs: number;
 }
 
@@ -24,7 +22,6 @@ export const INITIAL_WALL_STATE: WallState = {
   slowestLagMs: 0,
   latestDeadlineMs: 0,
   protectedDueMs: 0,
-  latestTtlMs: 0,
   queueAheadMs: 0,
 };
 

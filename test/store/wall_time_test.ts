@@ -5,7 +5,17 @@ import { Level, readEntryLevel } from "../../src/base/levels.ts";
 import { formatSortableTime } from "../../src/client/coordination/delayed_messages.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
 import { expireAtWallTime } from "../../src/store/wall_time.ts";
-import { after, batchOf, entryOf, incrementOf, prepareOf, putOf, txn } from "./builders.ts";
+import {
+  after,
+  batchOf,
+  entryOf,
+  incrementOf,
+  prepareOf,
+  putOf,
+  settleOf,
+  txn,
+} from "./builders.ts";
+import { TieredDriver } from "./cold/support.ts";
 import { Driver, put } from "./support.ts";
 
 function offsetCommand(offset) {
@@ -93,4 +103,52 @@ Deno.test("partition time follows a jump only if that shortens no relative TTL",
     driver.apply(offsetCommand({ stepMs: 500 }));
     assertEquals([driver.store.timeMs, driver.store.wallOffsetMs], [timeMs, timeMs - 500]);
   }
+});
+
+const until = (key, wallMs) =>
+  putOf(key, "1", { expiry: expireAtWallTime(wallMs, Level.Progress) });
+
+Deno.test("a jump moves the absolute deadlines of both tiers and no TTL, through later writes", () => {
+  const hashes = [false, true].map((isCold) => {
+    const driver = new TieredDriver(Level.Progress);
+    const names = Array.from({ length: 600 }, (_, i) => `k${1000 + i}`);
+    // Later keys expire sooner, and every third has a relative TTL.
+    const write = (key, i) => i % 3 ? until(key, 2000 - i) : putOf(key, "1", { ttlMs: 2000 - i });
+    names.forEach((key, i) => driver.apply(txn([write(key, i)])));
+    driver.apply(txn([until("counter", 5000), until("old", 5000), until("reset", 5000)]));
+    driver.spill();
+    driver.apply(txn([incrementOf("counter", { expiry: { kind: "keep" } })]));
+    driver.apply(txn([{ kind: "move", key: "new", from: "old" }]));
+    driver.apply(txn([putOf("reset", "1", { expiry: after(5000) })]));
+    if (isCold) driver.spill();
+    driver.apply(offsetCommand({ stepMs: 500 }));
+    driver.load(driver.checkpoint(), "checkpoint");
+    assertEquals(driver.store.nextExpiryMs(), 901);
+    const expiries = ["counter", "new", "reset"].map((key) =>
+      driver.store.metadata(key).expiresAtMs
+    );
+    assertEquals(expiries, [4500, 4500, 5000]);
+    driver.timeMs = 1450;
+    const reaped = [];
+    driver.store.onEvent = ({ key }) => reaped.push(key);
+    driver.apply({ kind: "expire", limit: 1000 });
+    const expected = names.map((key, i) => [2000 - i - (i % 3 ? 500 : 0), key])
+      .filter(([timeMs]) => timeMs <= 1450).sort(([a, x], [b, y]) => a - b || (x < y ? -1 : 1));
+    assertEquals(reaped, expected.map(([, key]) => key));
+    driver.load(driver.image(), "image");
+    assertEquals(driver.store.metadata("new").expiresAtMs, 4500);
+    return driver.hash();
+  });
+  assertEquals(hashes[0], hashes[1]);
+});
+
+Deno.test("a jump ends no deadline of a locked key before its transaction commits", () => {
+  const driver = new Driver(Level.Progress);
+  driver.apply(txn([until("n", 400), putOf("r", "v", { expiry: after(100) })]));
+  driver.apply(prepareOf(1, txn([incrementOf("n", { expiry: { kind: "keep" } })])), 10);
+  driver.apply(offsetCommand({ stepMs: 500 }));
+  driver.apply(settleOf(1));
+  assertEquals(driver.store.get("n").value, "2");
+  driver.apply(offsetCommand({ stepMs: 500 }));
+  assertEquals(driver.store.get("n"), undefined);
 });

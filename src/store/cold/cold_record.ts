@@ -5,6 +5,7 @@ import type { Revision } from "../../base/ids.ts";
 import { COLD_RUN_RECORDS_MAX, COLD_RUN_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { BytesReader } from "../../base/codec.ts";
 import { copyRecord, plainRecord, type StoredRecord } from "../records/record_page.ts";
+import { resolveExpiry, type StoredExpiry } from "../stored_expiry.ts";
 import type { Key, PartitionTimeMs, RecordView } from "../types.ts";
 import {
   type CommandValue,
@@ -27,6 +28,7 @@ export class ColdRecord implements StoredRecord {
   readonly revision: Revision;
   readonly createRevision: Revision;
   expiresAtMs: PartitionTimeMs | undefined;
+  readonly storedExpiry: StoredExpiry;
   /** Location of the value, or undefined if the index holds it inline. */
   readonly location: ColdValue | undefined;
   readonly isCompressed: boolean;
@@ -35,13 +37,14 @@ export class ColdRecord implements StoredRecord {
   #loaded: CommandValue | undefined;
   #value: StoredValue | undefined;
 
-  constructor(key: Key, body: EntryBody, contentType: string, values: ValueLog) {
+  constructor(key: Key, body: EntryBody, contentType: string, values: ValueLog, queueAheadMs = 0) {
     const { revision, storedLength, address } = body;
     this.key = key;
     this.contentType = contentType;
     this.revision = revision;
     this.createRevision = body.createRevision;
-    this.expiresAtMs = body.expiresAtMs === Infinity ? undefined : body.expiresAtMs;
+    this.storedExpiry = body.expiresAtMs === Infinity ? 0 : body.expiresAtMs;
+    this.expiresAtMs = resolveExpiry(this.storedExpiry, queueAheadMs) || undefined;
     this.isCompressed = body.isCompressed;
     this.#storedLength = storedLength;
     this.#values = values;

@@ -9,6 +9,7 @@
 import { BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
 import { STORE_SNAPSHOT_CHUNK_BYTES } from "../../base/limits.ts";
 import { latin1FromRange } from "../../base/bytes.ts";
+import { isMarked } from "../stored_expiry.ts";
 import { type ColdIndex, type ColdManifest, measureFileEntry } from "./cold_index.ts";
 import { COLD_KEY_SIZE_BYTES_MAX, EntryBody, HEAD_BYTES, readKey, skipEntry } from "./leaf.ts";
 import { FILE_SPAN_BYTES } from "./value_log.ts";
@@ -136,7 +137,8 @@ export class ColdIndexDecoder {
     const isValid = body.read(bytes, at) === skipEntry(bytes, at) &&
       body.type < this.manifest!.types.length && body.revision <= most &&
       body.createRevision <= most &&
-      (body.expiresAtMs === Infinity || body.expiresAtMs > 0 && body.expiresAtMs <= most);
+      (body.expiresAtMs === Infinity || isMarked(body.expiresAtMs) ||
+        body.expiresAtMs > 0 && body.expiresAtMs <= most);
     if (!isValid) throw damaged("an entry is malformed");
     if (body.storedLength > this.valueSizeBytesMax) this.valueSizeBytesMax = body.storedLength;
     if (body.isInline) return;

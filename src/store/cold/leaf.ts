@@ -15,7 +15,8 @@ import { copyRange, latin1FromRange, NO_BYTES } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
 import { COLD_INLINE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { KeyView } from "../records/key_view.ts";
-import type { Key, PartitionTimeMs } from "../types.ts";
+import type { StoredExpiry } from "../stored_expiry.ts";
+import type { Key } from "../types.ts";
 import type { ValueAddress } from "./value_log.ts";
 
 /** Maximum size of a cold key, whose length takes one byte here and in value files. */
@@ -70,7 +71,7 @@ export function skipEntry(bytes: Uint8Array, at: number): number {
 }
 
 /** Returns the expiry of the entry at `at`, or Infinity if it has none. */
-export function readExpiry(bytes: Uint8Array, at: number): PartitionTimeMs {
+export function readExpiry(bytes: Uint8Array, at: number): StoredExpiry {
   if ((bytes[at + 2] & WITH_EXPIRY) === 0) return Infinity;
   return readVarint(bytes, at + HEAD_BYTES + bytes[at + 1]);
 }
@@ -85,7 +86,7 @@ export function readKey(bytes: Uint8Array, at: number, key: Uint8Array): number 
 /** Reusable decoded body of an entry. */
 export class EntryBody {
   /** Expiry, or Infinity for none. */
-  expiresAtMs: PartitionTimeMs = Infinity;
+  expiresAtMs: StoredExpiry = Infinity;
   /** Position of the content type in the index's table. */
   type = 0;
   revision: Revision = 0;
@@ -165,8 +166,10 @@ export class Leaf {
   bytes: Uint8Array;
   /** Size of the entries. */
   used: number;
-  /** Earliest expiry of the entries, or Infinity. The index maintains it. */
-  dueMs: PartitionTimeMs = Infinity;
+  /** Lowest expiry of the entries, or Infinity. The index maintains it. */
+  dueMs: StoredExpiry = Infinity;
+  /** Lowest marked expiry of the entries, or Infinity. The index maintains it too. */
+  markedDueMs: StoredExpiry = Infinity;
 
   constructor(fence: string, owner: object, bytes: Uint8Array = NO_BYTES, used = bytes.length) {
     this.fence = fence;
@@ -182,6 +185,7 @@ export class Leaf {
   copy(owner: object): Leaf {
     const copy = new Leaf(this.fence, owner, this.bytes.slice(), this.used);
     copy.dueMs = this.dueMs;
+    copy.markedDueMs = this.markedDueMs;
     return copy;
   }
 
@@ -322,18 +326,19 @@ export class Leaf {
     return count;
   }
 
-  /** Returns the earliest expiry, or Infinity. No entry may expire before `floorMs`. */
-  findEarliestExpiry(floorMs = 0): PartitionTimeMs {
+  /** Returns the lowest expiry that is at least `floorMs`, or Infinity. */
+  findEarliestExpiry(floorMs = 0): StoredExpiry {
     const { bytes, used } = this;
     let earliestMs = Infinity;
     for (let at = 0; at < used && earliestMs > floorMs; at = skipEntry(bytes, at)) {
-      earliestMs = Math.min(earliestMs, readExpiry(bytes, at));
+      const expiry = readExpiry(bytes, at);
+      if (expiry >= floorMs) earliestMs = Math.min(earliestMs, expiry);
     }
     return earliestMs;
   }
 
   /** Returns the offset of the entry after (`afterMs`, `afterAt`) by expiry and key, or -1. */
-  findNextDue(afterMs: PartitionTimeMs, afterAt: number): number {
+  findNextDue(afterMs: StoredExpiry, afterAt: number): number {
     const { bytes, used } = this;
     let found = -1;
     let foundMs = Infinity;

@@ -28,10 +28,12 @@ import type {
 import { COLLECTION_MARKER, isCollectionMarker, type StoredValue } from "../value.ts";
 import { toPartitionTimeMs } from "../wall_time.ts";
 
-/** Origin of a written record's expiry. Any other expiry counts as a new relative TTL. */
+/** Origin of a written record's expiry. Any other expiry is a new relative TTL. */
 interface ExpiryOrigin {
   readonly hasWallDeadline?: boolean;
   readonly keepsExpiry?: boolean;
+  /** Whether the expiry was given as a partition time, as that of a moved key is. */
+  readonly copiesExpiry?: boolean;
 }
 
 /** A buffered write: a new record or a removal. */
@@ -229,6 +231,7 @@ export class Overlay {
     const isPlain = lists === undefined && leaseExpiresAtMs === undefined;
     const change = isPlain ? stored : { ...stored, lists, leaseExpiresAtMs };
     if (expiry.kind === "wall") this.changes.push({ ...change, hasWallDeadline: true });
+    else if (expiry.kind === "at") this.changes.push({ ...change, copiesExpiry: true });
     else if (expiry.kind !== "keep" || expiresAtMs === undefined) this.changes.push(change);
     else this.changes.push({ ...change, keepsExpiry: true });
     if (lease !== undefined) this.#changedLeases().attach({ key, lease, revision });

@@ -3,7 +3,6 @@
 //
 // - Nothing ends early, except by the corrections forward since it was written. A lock never does.
 // - Nothing ends late in an undisturbed cluster. Otherwise the clocks' errors bound the delay.
-// - An absolute deadline need not follow a sleep while a relative TTL runs.
 
 import { EARLY_EXPIRY_MS_MAX } from "../../../src/base/clock_error.ts";
 import { formatSortableTime } from "../../../src/client/coordination/delayed_messages.ts";
@@ -64,8 +63,6 @@ export class ClockWorkload {
   readonly #skewMs: number;
   /** The moves so far. */
   readonly #moves: ClockMove[] = [];
-  /** The moves during which no relative TTL was running in any partition. */
-  readonly #unhinderedMoves = new Set<ClockMove>();
   /** Number of moves that happened before all nodes had noticed the previous one. */
   #hastyMoveCount = 0;
   #movedMs = 0;
@@ -114,17 +111,6 @@ export class ClockWorkload {
     this.#moves.push(move);
     this.#movedMs = this.#host.scheduler.nowMs;
     for (const node of this.#host.nodes) node.jumpWall(node.wallOffsetMs + move.byMs);
-    const stores = this.#host.nodes.flatMap((
-      { process },
-    ) => [...process?.running?.node.hosting?.all() ?? []])
-      .flatMap((hosted) => hosted.kind === "data" ? [hosted.data.store] : [])
-      .map((store) => ({ store, timeMs: store.timeMs }));
-    this.#host.scheduler.schedule(NOTICE_MS, () => {
-      const isHindered = stores.some(({ store, timeMs }) =>
-        store.hasRunningTtl || (store.wall?.latestTtlMs ?? 0) > timeMs
-      );
-      if (!isHindered) this.#unhinderedMoves.add(move);
-    });
   }
 
   get #wallMs(): number {
@@ -182,10 +168,7 @@ export class ClockWorkload {
         return endMs + this.#skewMs + sumMs(this.#moves, () => true);
       }
       // A sleep may count as the return of a clock that was set back.
-      const sleptMs = sumSinceMs((move) =>
-        move.kind === "sleep" &&
-        (kind === "due" || kind === "absolute" && this.#unhinderedMoves.has(move))
-      );
+      const sleptMs = sumSinceMs((move) => move.kind === "sleep" && kind !== "relative");
       const shortenedMs = Math.max(0, sleptMs - sumMs(this.#moves, ({ byMs }) => byMs < 0));
       return shortenedMs === 0 ? endMs : Math.max(endMs - shortenedMs, this.#movedMs + NOTICE_MS);
     };

@@ -201,10 +201,14 @@ for (const nodes of [1, 5]) {
       await scene.call("SET", "passed", 1, "PXAT", scene.wallMs + MINUTE_MS);
       await scene.call("SET", "ahead", 1, "PXAT", atMs);
       await scene.call("SET", "lock", 1, "NX", "PX", 3000);
+      await scene.call("INCR", "ahead");
+      await scene.call("RENAME", "passed", "renamed");
       await scene.moveClocks(HOUR_MS);
+      assertEquals(await scene.call("GET", "renamed"), null);
+      assertEquals(await scene.call("PEXPIRETIME", "ahead"), atMs);
       for (const offsetMs of await readQueueOffsetsMs()) assertAlmostEquals(offsetMs, 0, 100);
       await scene.assertLife(["lock"], atMs - 3000 - scene.wallMs);
-      assertEquals(await scene.call("GET", "passed"), null);
+      assertEquals(await scene.call("PEXPIRETIME", "ahead"), atMs);
       for (const offsetMs of await readQueueOffsetsMs()) assertAlmostEquals(offsetMs, 0, 100);
       await scene.assertLife(["ahead"], atMs - scene.wallMs);
     }));

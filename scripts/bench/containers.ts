@@ -12,7 +12,7 @@ import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const USAGE = "usage: deno task bench containers [survival] [capacity] [--sizes 256,512] " +
-  "[--values 1024] [--nodes 3] [--scenes WORD]";
+  "[--values 1024] [--nodes 3] [--scenes REGEXP]";
 /** MiB of 1 KiB values that must fit, by the MiB of the container. */
 const CAPACITY_MIB_MIN: Readonly<Record<number, number>> = { 256: 70, 512: 250 };
 /** Fraction of what fits without a rule that a busy cache must keep. */
@@ -64,7 +64,8 @@ async function reportSurvival(): Promise<void> {
   const rows = [];
   for (const sizeMiB of flags.sizes) {
     using containers = new Containers(sizeMiB);
-    for await (const result of runSurvival(containers, flags.nodes, flags.scenes ?? "")) {
+    const pattern = new RegExp(flags.scenes ?? "");
+    for await (const result of runSurvival(containers, flags.nodes, pattern)) {
       const { scene, peakBytes, outcome, failure } = result;
       if (failure !== undefined) failures.push(`${scene} in ${sizeMiB} MiB: ${failure}`);
       const peakMiB = Math.round(peakBytes / MiB);

@@ -7,7 +7,7 @@ import type { TestCluster } from "../../support/cluster.ts";
 import { sleep } from "../../support/wait.ts";
 import { runKv } from "../support/kv_command.ts";
 import { type Containers, KiB, MiB } from "./containers.ts";
-import { download, type Transfer, upload } from "./transfers.ts";
+import { download, type Outcome, type Transfer, upload } from "./transfers.ts";
 import { Writer } from "./writer.ts";
 
 const CLIENTS = 64;
@@ -37,20 +37,20 @@ interface Stage {
 /** A load. It returns what it achieved, and throws if that is too little. */
 type Scene = (stage: Stage) => Promise<string>;
 
-/** Lets all clients start a transfer, half of them over HTTP. Returns how many succeed. */
+/** Lets all clients start a transfer, half of them over HTTP. Counts their outcomes. */
 async function transferAll(
   { cluster }: Stage,
-  transfer: (transfer: Transfer) => Promise<boolean>,
+  transfer: (transfer: Transfer) => Promise<Outcome>,
   bytesPerSecond: number,
   keys: number,
-): Promise<number> {
+): Promise<Map<Outcome, number>> {
   const enough = new AbortController();
   const signal = AbortSignal.any([enough.signal, AbortSignal.timeout(TRANSFERS_MS_MAX)]);
   let left = bytesPerSecond === Infinity ? FAST_TRANSFERS : SLOW_TRANSFERS;
   const results = await Promise.all(Array.from({ length: CLIENTS }, async (_, i) => {
     const protocol = i % 2 === 0 ? "http" : "redis";
     const key = `large${i % keys}`;
-    const isDone = await transfer({
+    const outcome = await transfer({
       node: cluster.nodes[0],
       protocol,
       key,
@@ -58,14 +58,20 @@ async function transferAll(
       signal,
     });
     if (--left === 0) enough.abort();
-    return isDone;
+    return outcome;
   }));
-  return results.filter(Boolean).length;
+  const counts = new Map<Outcome, number>();
+  for (const outcome of results) counts.set(outcome, (counts.get(outcome) ?? 0) + 1);
+  counts.delete("aborted");
+  return counts;
 }
 
-function describeTransfers(count: number): string {
-  if (count === 0) throw new Error("no transfer succeeded");
-  return `${count} succeeded`;
+/** Describes the outcomes. Throws if there is none, or one that is not `expected`. */
+function describeTransfers(counts: ReadonlyMap<Outcome, number>, expected = /^ok$/): string {
+  const text = Array.from(counts, ([outcome, count]) => `${count} × ${outcome}`).join(", ");
+  if (counts.size === 0) throw new Error("no transfer ended");
+  if (!counts.keys().every((outcome) => expected.test(outcome))) throw new Error(text);
+  return text;
 }
 
 function uploadAll(bytesPerSecond: number): Scene {
@@ -102,7 +108,7 @@ async function restart({ cluster }: Stage): Promise<string> {
 
 const DURABLE_SCENES: Readonly<Record<string, Scene>> = {
   "full: fast uploads": async (stage) =>
-    `${await transferAll(stage, upload, Infinity, 3)} accepted`,
+    describeTransfers(await transferAll(stage, upload, Infinity, 3), /^ok$|^-OOM| 507 /),
   "full: export and backup": async (stage) => {
     const [error] = await exportAndBackUp(stage);
     if (error !== undefined) throw new Error(error);
@@ -154,11 +160,11 @@ async function play(containers: Containers, stage: Stage, scene: string, run: Sc
   return { scene, peakBytes, outcome, failure, isOver: dead !== undefined };
 }
 
-/** Plays the scenes whose names contain `word`, until a node ends. */
+/** Plays the scenes whose names match `pattern`, until a node ends. */
 export async function* runSurvival(
   containers: Containers,
   nodes: number,
-  word: string,
+  pattern: RegExp,
 ): AsyncGenerator<SceneResult> {
   await using cluster = containers.startCluster(nodes);
   await cluster.ready();
@@ -166,7 +172,7 @@ export async function* runSurvival(
   const stage = { cluster, writer, containerBytes: containers.sizeBytes };
   const describe = (sizeBytes: number) => `${Math.round(sizeBytes / MiB)} MiB of values`;
   const select = (scenes: Readonly<Record<string, Scene>>) =>
-    Object.entries(scenes).filter(([name]) => name.includes(word));
+    Object.entries(scenes).filter(([name]) => pattern.test(name));
   const scenes: [string, Scene][] = [
     ["fill", async () => describe(await writer.write(Infinity))],
     ...select(DURABLE_SCENES),

@@ -7,6 +7,7 @@ import { KiB, MiB } from "./containers.ts";
 
 const VALUE = randomBytes(8 * MiB);
 const PIECE_BYTES = 64 * KiB;
+const HEAD_BYTES = 80;
 
 export interface Transfer {
   readonly node: TestNode;
@@ -17,20 +18,28 @@ export interface Transfer {
   readonly signal: AbortSignal;
 }
 
-/** Runs `talk` on a new connection. Returns false if the connection fails or is aborted. */
+/** "ok", "aborted" if the signal ended the transfer, or what the server did instead. */
+export type Outcome = string;
+
+/** Returns the first line of a reply that is not the expected one. */
+function describeReply(reply: Uint8Array): Outcome {
+  return new TextDecoder().decode(reply).split("\r")[0];
+}
+
+/** Runs `talk` on a new connection. */
 async function connect(
   { node, protocol, signal }: Transfer,
-  talk: (connection: Deno.Conn) => Promise<boolean>,
-): Promise<boolean> {
+  talk: (connection: Deno.Conn) => Promise<Outcome>,
+): Promise<Outcome> {
   const port = protocol === "http" ? Number(node.http.split(":")[1]) : node.redis.plain;
   const connection = await Deno.connect({ hostname: "127.0.0.1", port }).catch(() => undefined);
-  if (connection === undefined) return false;
+  if (connection === undefined) return "no connection";
   const close = () => connection[Symbol.dispose]();
   signal.addEventListener("abort", close);
   try {
-    return !signal.aborted && await talk(connection);
+    return signal.aborted ? "aborted" : await talk(connection);
   } catch {
-    return false;
+    return signal.aborted ? "aborted" : "disconnected";
   } finally {
     signal.removeEventListener("abort", close);
     close();
@@ -49,8 +58,8 @@ function createPacer(bytesPerSecond: number): (sizeBytes: number) => Promise<voi
   };
 }
 
-/** Stores the value, and returns whether that succeeded. */
-export function upload(transfer: Transfer): Promise<boolean> {
+/** Stores the value. */
+export function upload(transfer: Transfer): Promise<Outcome> {
   const { node, protocol, key, bytesPerSecond } = transfer;
   return connect(transfer, async (connection) => {
     await send(
@@ -65,14 +74,16 @@ export function upload(transfer: Transfer): Promise<boolean> {
       await pace(PIECE_BYTES);
     }
     if (protocol === "redis") await send(connection, "\r\n");
-    const reply = new Uint8Array(16);
-    await connection.read(reply);
-    return /^(\+OK|HTTP\/1.1 20)/.test(new TextDecoder().decode(reply));
+    const reply = new Uint8Array(HEAD_BYTES);
+    const count = await connection.read(reply);
+    if (count === null) return "disconnected";
+    const head = describeReply(reply.subarray(0, count));
+    return /^(\+OK|HTTP\/1.1 20)/.test(head) ? "ok" : head;
   });
 }
 
-/** Fetches the value, and returns whether all of it arrived. */
-export function download(transfer: Transfer): Promise<boolean> {
+/** Fetches the value. */
+export function download(transfer: Transfer): Promise<Outcome> {
   const { node, protocol, key, bytesPerSecond } = transfer;
   return connect(transfer, async (connection) => {
     await send(
@@ -85,12 +96,12 @@ export function download(transfer: Transfer): Promise<boolean> {
     const piece = new Uint8Array(PIECE_BYTES);
     for (let receivedBytes = 0; receivedBytes < VALUE.length;) {
       const count = await connection.read(piece);
-      if (count === null) return false;
-      const head = receivedBytes === 0 && new TextDecoder().decode(piece.subarray(0, 12));
-      if (head && !/^(\$\d|HTTP\/1.1 200)/.test(head)) return false;
+      if (count === null) return "disconnected";
+      const head = receivedBytes === 0 && describeReply(piece.subarray(0, HEAD_BYTES));
+      if (head && !/^(\$\d|HTTP\/1.1 200)/.test(head)) return head;
       receivedBytes += count;
       await pace(count);
     }
-    return true;
+    return "ok";
   });
 }

@@ -16,6 +16,7 @@ import {
   txn,
 } from "./builders.ts";
 import { TieredDriver } from "./cold/support.ts";
+import { eventsAfter } from "./events.ts";
 import { Driver, put } from "./support.ts";
 
 function offsetCommand(offset) {
@@ -129,9 +130,9 @@ Deno.test("a jump moves the absolute deadlines of both tiers and no TTL, through
     );
     assertEquals(expiries, [4500, 4500, 5000]);
     driver.timeMs = 1450;
-    const reaped = [];
-    driver.store.onEvent = ({ key }) => reaped.push(key);
+    const position = { revision: driver.index, subIndex: 1e9 };
     driver.apply({ kind: "expire", limit: 1000 });
+    const reaped = eventsAfter(driver.store, position, 1e6).map(({ key }) => key);
     const expected = names.map((key, i) => [2000 - i - (i % 3 ? 500 : 0), key])
       .filter(([timeMs]) => timeMs <= 1450).sort(([a, x], [b, y]) => a - b || (x < y ? -1 : 1));
     assertEquals(reaped, expected.map(([, key]) => key));

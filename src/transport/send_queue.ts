@@ -4,6 +4,7 @@
 // may be reported as not sent (invariant: 503-means-not-applied).
 
 import { assert } from "../base/assert.ts";
+import { freeIfLarge } from "../base/bytes.ts";
 import { PEER_SEGMENT_BYTES, PEER_SPARE_SEGMENTS_MAX } from "../base/limits.ts";
 import { FRAME_HEADER_BYTES, FrameType } from "./frame.ts";
 import { FrameWriter } from "./frame_writer.ts";
@@ -98,6 +99,7 @@ export class SendQueue {
     this.#inFlight = null;
     this.#closedBytes -= batch.sizeBytes;
     const isSmall = batch.frames.length <= 2 * PEER_SEGMENT_BYTES;
-    if (isSmall && this.#spare.length < PEER_SPARE_SEGMENTS_MAX) this.#spare.push(batch.frames);
+    if (!isSmall) freeIfLarge(batch.frames.view());
+    else if (this.#spare.length < PEER_SPARE_SEGMENTS_MAX) this.#spare.push(batch.frames);
   }
 }

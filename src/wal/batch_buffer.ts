@@ -2,6 +2,7 @@
 // checksums and the commit frame when it writes the batch.
 
 import { assert } from "../base/assert.ts";
+import { freeIfLarge } from "../base/bytes.ts";
 import type { PartitionId } from "../base/ids.ts";
 import { WAL_BUFFER_KEPT_BYTES_MAX } from "../base/limits.ts";
 import {
@@ -29,10 +30,11 @@ export class BatchBuffer {
   /** Ensures capacity for `more` bytes after `length`. */
   reserve(more: number): void {
     if (this.length + more <= this.bytes.length) return;
-    let capacity = this.bytes.length * 2;
-    while (capacity < this.length + more) capacity *= 2;
+    // The spare room takes the commit frame, which would otherwise double a large buffer.
+    const capacity = Math.max(this.bytes.length * 2, this.length + more + INITIAL_BYTES);
     const grown = new Uint8Array(capacity);
     grown.set(this.bytes.subarray(0, this.length));
+    freeIfLarge(this.bytes);
     this.bytes = grown;
     this.view = viewOf(grown);
   }
@@ -40,6 +42,7 @@ export class BatchBuffer {
   clear(): void {
     this.length = 0;
     if (this.bytes.length <= WAL_BUFFER_KEPT_BYTES_MAX) return;
+    freeIfLarge(this.bytes);
     this.bytes = new Uint8Array(INITIAL_BYTES);
     this.view = viewOf(this.bytes);
   }

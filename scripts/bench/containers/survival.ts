@@ -37,7 +37,7 @@ interface Stage {
 /** A load. It returns what it achieved, and throws if that is too little. */
 type Scene = (stage: Stage) => Promise<string>;
 
-/** Lets all clients start a transfer, half of them over HTTP. Counts their outcomes. */
+/** Lets all clients start a transfer, at any node, half of them over HTTP. Counts their outcomes. */
 async function transferAll(
   { cluster }: Stage,
   transfer: (transfer: Transfer) => Promise<Outcome>,
@@ -51,7 +51,7 @@ async function transferAll(
     const protocol = i % 2 === 0 ? "http" : "redis";
     const key = `large${i % keys}`;
     const outcome = await transfer({
-      node: cluster.nodes[0],
+      node: cluster.nodes[i % cluster.nodes.length],
       protocol,
       key,
       bytesPerSecond,
@@ -80,9 +80,11 @@ function uploadAll(bytesPerSecond: number): Scene {
 
 function downloadAll(bytesPerSecond: number): Scene {
   return async (stage) => {
-    const signal = AbortSignal.timeout(TRANSFERS_MS_MAX);
+    const done = new AbortController();
+    const signal = AbortSignal.any([done.signal, AbortSignal.timeout(TRANSFERS_MS_MAX)]);
     const node = stage.cluster.nodes[0];
     await upload({ node, protocol: "redis", key: "large0", bytesPerSecond: Infinity, signal });
+    done.abort();
     return describeTransfers(await transferAll(stage, download, bytesPerSecond, 1));
   };
 }
@@ -108,7 +110,7 @@ async function restart({ cluster }: Stage): Promise<string> {
 
 const DURABLE_SCENES: Readonly<Record<string, Scene>> = {
   "full: fast uploads": async (stage) =>
-    describeTransfers(await transferAll(stage, upload, Infinity, 3), /^ok$|^-OOM| 507 /),
+    describeTransfers(await transferAll(stage, upload, Infinity, 3), /^ok$|^-OOM| 503 /),
   "full: export and backup": async (stage) => {
     const [error] = await exportAndBackUp(stage);
     if (error !== undefined) throw new Error(error);

@@ -26,7 +26,7 @@ function describeReply(reply: Uint8Array): Outcome {
   return new TextDecoder().decode(reply).split("\r")[0];
 }
 
-/** Runs `talk` on a new connection. */
+/** Runs `talk` on a new connection, which stays open until the signal, as in a client's pool. */
 async function connect(
   { node, protocol, signal }: Transfer,
   talk: (connection: Deno.Conn) => Promise<Outcome>,
@@ -41,8 +41,7 @@ async function connect(
   } catch {
     return signal.aborted ? "aborted" : "disconnected";
   } finally {
-    signal.removeEventListener("abort", close);
-    close();
+    if (signal.aborted) close();
   }
 }
 

@@ -51,7 +51,7 @@ function object<T>(schema: Schema<T>): Decoder<Readonly<T>> {
     const entries = decoders.map((
       [name, decode],
     ) => [name, decode(Reflect.get(value, name), name)]);
-    return Object.fromEntries(entries);
+    return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
   };
 }
 
@@ -96,15 +96,10 @@ interface RecordedRules {
 function blockWithRules<T>(
   schema: Schema<T>,
 ): (payload: Uint8Array) => Readonly<T> & RecordedRules {
-  const decode = block<T & RecordedRules>({
+  return block<T & RecordedRules>({
     ...schema,
     caches: (value, name) => value === undefined ? undefined : list(cacheRule)(value, name),
   } as Schema<T & RecordedRules>);
-  return (payload) => {
-    const decoded = decode(payload);
-    if (decoded.caches === undefined) Reflect.deleteProperty(decoded, "caches");
-    return decoded;
-  };
 }
 
 /** The first block of a file. */
@@ -132,6 +127,11 @@ export const decodeBegin = block({
   applied: integer,
   /** Partition time at `applied`. Expiry times are relative to it. */
   timeMs: integer,
+  /** Queue time minus wall-clock time at `applied`, unless that is 0. */
+  queueAheadMs: (value: unknown, name: string) =>
+    value === undefined || Number.isSafeInteger(value)
+      ? value as number | undefined
+      : fail(`${name} is not an integer`),
   /** Number of records in the state, including expired records that have not been reaped. */
   records: integer,
   /** Start time of the dump by the backup client's clock. The node sends 0. */

@@ -117,11 +117,13 @@ Deno.test("a jump moves the absolute deadlines of both tiers and no TTL, through
     const write = (key, i) => i % 3 ? until(key, 2000 - i) : putOf(key, "1", { ttlMs: 2000 - i });
     names.forEach((key, i) => driver.apply(txn([write(key, i)])));
     driver.apply(txn([until("counter", 5000), until("old", 5000), until("reset", 5000)]));
-    driver.spill();
+    driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: 65_536 });
+    if (isCold) driver.evict();
     driver.apply(txn([incrementOf("counter", { expiry: { kind: "keep" } })]));
     driver.apply(txn([{ kind: "move", key: "new", from: "old" }]));
     driver.apply(txn([putOf("reset", "1", { expiry: after(5000) })]));
-    if (isCold) driver.spill();
+    driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: 65_536 });
+    if (isCold) driver.evict();
     driver.apply(offsetCommand({ stepMs: 500 }));
     driver.load(driver.checkpoint(), "checkpoint");
     assertEquals(driver.store.nextExpiryMs(), 901);

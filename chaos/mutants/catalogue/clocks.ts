@@ -199,4 +199,12 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     target: "state.stepsMs += timeMs - state.timeMs;",
     replacement: "state.stepsMs += timeMs - state.timeMs - 1000;",
   },
+  {
+    name: "copy-keeps-the-source-queue-time",
+    breaks: "a copied message keeps its due time",
+    file: "src/cli/transfer/queue_clocks.ts",
+    target: "String(adjustmentMs + aheadMs - foundMs)",
+    replacement: "String(adjustmentMs + 1)",
+    recipe: killedBy("test/cli/e2e/queue_clocks_long_test.ts")("follow"),
+  },
 ];

@@ -52,8 +52,8 @@ const BUGS: readonly Omit<Mutant, "theme">[] = [
     breaks: "the target has no lock that nobody can release",
     seenIn: RELEASED,
     file: "src/cli/follow/dump.ts",
-    target: "isWaiterKey(record.key) ? []",
-    replacement: 'isWaiterKey(record.key) && record.key.includes("follow") ? []',
+    target: "isLocalKey(record.key) ? []",
+    replacement: 'isLocalKey(record.key) && record.key.includes("follow") ? []',
   },
   {
     name: "follow-names-a-late-recovery-point",

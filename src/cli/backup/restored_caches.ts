@@ -9,6 +9,7 @@ import {
   listCacheRanges,
   toCacheRuleViews,
 } from "../../base/cache_rules.ts";
+import { isLocalKey } from "../../base/lock_keys.ts";
 import {
   applyCacheRuleEdits,
   type CacheRuleEdit,
@@ -69,7 +70,7 @@ export async function hashDurableKeys(
     isCacheEntry(rules, record) && isCacheEntry(recorded, record);
   const [expected, found] = [new ContentSum(), new ContentSum()];
   for (const value of keys.values()) {
-    if (isEntry({ ...value, expiresAtMs: value.ttlMs })) continue;
+    if (isLocalKey(value.key) || isEntry({ ...value, expiresAtMs: value.ttlMs })) continue;
     const hash = "lists" in value ? hashCollection(value) : recordHash(value);
     expected.addHash(hash, value.ttlMs !== undefined);
   }

@@ -6,7 +6,12 @@
 import { BlockType, type Content, ContentSum, recordHash } from "../../backup/mod.ts";
 import { bytesFromLatin1, utf8TextOrUndefined } from "../../base/bytes.ts";
 import { toPublicType } from "../../base/content_type.ts";
-import { namedObjectPrefixes } from "../../base/lock_keys.ts";
+import {
+  isLocalKey,
+  namedObjectPrefixes,
+  parseClockAdjustmentMs,
+  parseQueueName,
+} from "../../base/lock_keys.ts";
 import { DATABASES, prefixOfDatabase, splitDatabaseKey } from "../../redis_data/databases.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { type InlineValue, isCollectionMarker } from "../../store/value.ts";
@@ -78,6 +83,8 @@ export class RestoredKeys {
   /** The related prefixes under which `values` has left out a key. */
   readonly omittedPrefixes = new Set<string>();
   readonly targetState: TargetState;
+  /** For each queue whose keys `blocks` has yielded, the distance of its clock from the wall clock. */
+  readonly queueClocksMs = new Map<string, number>();
   readonly #selection: Selection;
   /** The selected prefix, followed by the related ones. */
   readonly #prefixes: readonly string[];
@@ -158,8 +165,16 @@ export class RestoredKeys {
           values.push(...this.#select({ key, value, contentType, ttlMs }));
         } else if (ttlMs !== undefined && ttlMs < -REAP_LAG_MS_MAX) this.overdueCount++;
       }
+      for (const value of values) this.#noteQueue(value, restorePoint.queueAheadMs);
       yield { values, endBytes };
     }
+  }
+
+  #noteQueue({ key, value }: PlainValue, queueAheadMs = 0): void {
+    const name = parseQueueName(key);
+    if (name === undefined) return;
+    if (isLocalKey(key)) this.queueClocksMs.set(name, queueAheadMs + parseClockAdjustmentMs(value));
+    else if (!this.queueClocksMs.has(name)) this.queueClocksMs.set(name, queueAheadMs);
   }
 
   collections(): LongValue[] {

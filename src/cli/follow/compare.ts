@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { FOLLOW_DIFFERENCES_MAX, FOLLOW_TTL_TOLERANCE_MS } from "../../base/limits.ts";
-import { isWaiterKey } from "../../base/lock_keys.ts";
+import { isLocalKey } from "../../base/lock_keys.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import { type Entry, type Key, type Kv, PontoonError } from "../../client/mod.ts";
 
@@ -77,7 +77,7 @@ async function* findDifferences(clients: Clients): AsyncGenerator<string, void> 
   async function* list(kv: Kv) {
     for await (const entry of kv.list({}, { json: "text", pageSize: PAGE_SIZE, signal })) {
       const name = latin1OfKey(entry.key);
-      if (!isWaiterKey(name)) yield { name, entry };
+      if (!isLocalKey(name)) yield { name, entry };
     }
   }
   const [source, target] = [list(clients.source), list(clients.target)];

@@ -11,7 +11,7 @@ import {
   pieceHash,
   recordHash,
 } from "../../backup/mod.ts";
-import { isWaiterKey } from "../../base/lock_keys.ts";
+import { isLocalKey } from "../../base/lock_keys.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { RecordView } from "../../store/types.ts";
 import type { BackupSource } from "../backup/source.ts";
@@ -23,8 +23,8 @@ export interface DumpedRecord extends RecordView, Timed {
 }
 
 /**
- * Yields a partition's records in key order, a block at a time, without the waiters of locks and
- * elections. `onBegin` runs first, with the index of the dump.
+ * Yields a partition's records in key order, a block at a time, without those that
+ * `isLocalKey` names. `onBegin` runs first, with the index of the dump.
  */
 export async function* readDump(
   api: BackupSource,
@@ -48,7 +48,7 @@ export async function* readDump(
       yield decodeRecords(payload).flatMap((record) => {
         const chunks = pending.get(record.key) ?? [];
         pending.delete(record.key);
-        return isWaiterKey(record.key) ? [] : [{ ...timed(adaptType(api, record)), chunks }];
+        return isLocalKey(record.key) ? [] : [{ ...timed(adaptType(api, record)), chunks }];
       });
     }
   }

@@ -9,6 +9,7 @@ import { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit } from "../exit.ts";
 import { formatCount } from "../format.ts";
 import { Progress } from "../progress.ts";
+import { listQueues, setQueueClock } from "../transfer/queue_clocks.ts";
 import { raiseRevisionsAbove } from "../transfer/revision_floor.ts";
 import {
   type Checkpoint,
@@ -37,6 +38,8 @@ export interface FollowOptions {
 /** Interval between cuts of the source. Each cut pauses its writes for a few milliseconds. */
 const INTERVAL_MS = 500;
 const RETRY_MS_MAX = 5000;
+/** Interval between comparisons of the queues' clocks, which take a few requests per queue. */
+const QUEUE_CLOCKS_INTERVAL_MS = 30_000;
 /** Time allowed after Ctrl-C for the writes in flight, so that the next run needs no repair. */
 const STOP_GRACE_MS = 5000;
 /** Time for which the source must be idle, so that a slow writer is noticed too. */
@@ -185,6 +188,16 @@ class Migration implements AsyncDisposable {
     await raiseRevisionsAbove(target.context, { revision: Math.max(...heads.values()) });
   }
 
+  async #copyQueueClocks(): Promise<void> {
+    const { source, target } = this.#deps;
+    const kv = await target.context.kv();
+    for await (const name of listQueues(kv, this.#stopping.signal)) {
+      const aheadMs = await source.api.readQueueAheadMs(name);
+      if (aheadMs === undefined) return;
+      await setQueueClock(target.api, kv, name, aheadMs);
+    }
+  }
+
   /** Copies, verifies and follows until the user interrupts. */
   async follow(): Promise<void> {
     const { state } = this.#deps;
@@ -275,8 +288,12 @@ class Migration implements AsyncDisposable {
       this.#display.update(Date.now() - this.#replicator.caughtUpMs, this.#changes);
     const timer = setInterval(showLag, INTERVAL_MS);
     try {
-      while (!signal.aborted) {
+      for (let clocksDueMs = 0; !signal.aborted;) {
         if (!this.#replicator.isVerified) await this.#retry(() => this.#verify());
+        if (performance.now() >= clocksDueMs) {
+          await this.#retry(() => this.#copyQueueClocks());
+          clocksDueMs = performance.now() + QUEUE_CLOCKS_INTERVAL_MS;
+        }
         await this.#context.pause(INTERVAL_MS, signal);
       }
     } finally {
@@ -352,13 +369,14 @@ class Migration implements AsyncDisposable {
     }
   }
 
-  /** Handles what the audit cannot see: renewals of leases, and the results of edits. */
+  /** Handles what the audit cannot see: renewals of leases, edits and the queues' clocks. */
   async #checkBeyondAudit(): Promise<void> {
     const { signal } = this.#stopping;
     const source = await this.#deps.source.context.kv();
     const clients = { source, target: await this.#deps.target.context.kv(), signal };
     await this.#replicator.compareEdited((key) => isSameCollection(clients, bytesFromLatin1(key)));
     await this.#replicator.refreshLeased();
+    await this.#copyQueueClocks();
   }
 
   #unrepairedError(): Exit {

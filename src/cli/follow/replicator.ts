@@ -25,7 +25,7 @@ import {
   FOLLOW_REQUESTS_MAX,
   FOLLOW_STEP_SIZE_BYTES,
 } from "../../base/limits.ts";
-import { isWaiterKey } from "../../base/lock_keys.ts";
+import { isLocalKey } from "../../base/lock_keys.ts";
 import { hashSlot } from "../../base/slot.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { isCollectionMarker, plainLength } from "../../store/value.ts";
@@ -257,7 +257,7 @@ export class Replicator {
   ): Promise<void> {
     const ends = partitions.map(({ id, feed }) => Math.min(feed!.revision, limits.get(id)!));
     const events = partitions.flatMap((partition, i) => {
-      const events = partition.feed!.peek(ends[i]).filter(({ key }) => !isWaiterKey(key));
+      const events = partition.feed!.peek(ends[i]).filter(({ key }) => !isLocalKey(key));
       this.#noteForCutover(partition, events);
       return events;
     });

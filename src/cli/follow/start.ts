@@ -4,7 +4,7 @@
 import { FOLLOW_SAMPLE_SIZE } from "../../base/limits.ts";
 import type { Kv } from "../../client/mod.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
-import { isWaiterKey } from "../../base/lock_keys.ts";
+import { isLocalKey } from "../../base/lock_keys.ts";
 import { keyExists } from "../transfer/collection_writer.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { type Checkpoint, type CursorCheckpoint, newCheckpoint } from "./checkpoint.ts";
@@ -102,11 +102,11 @@ async function checkUnused(source: Cluster, target: Cluster, cursor: string): Pr
   );
 }
 
-/** Returns the first keys of a cluster, other than the waiters of locks and elections. */
+/** Returns the first keys of a cluster, other than those that a migration leaves out. */
 async function sampleKeys(kv: Kv): Promise<(string | Uint8Array)[]> {
   const keys: (string | Uint8Array)[] = [];
   for await (const { key } of kv.list({}, { keysOnly: true })) {
-    if (!isWaiterKey(latin1OfKey(key)) && keys.push(key) === FOLLOW_SAMPLE_SIZE) break;
+    if (!isLocalKey(latin1OfKey(key)) && keys.push(key) === FOLLOW_SAMPLE_SIZE) break;
   }
   return keys;
 }

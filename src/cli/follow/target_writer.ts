@@ -10,7 +10,7 @@
 
 import { bytesFromLatin1, concatBytes } from "../../base/bytes.ts";
 import { FOLLOW_EDITS_SIZE_BYTES, FOLLOW_REQUESTS_MAX, TTL_MS_MAX } from "../../base/limits.ts";
-import { isWaiterKey } from "../../base/lock_keys.ts";
+import { isLocalKey } from "../../base/lock_keys.ts";
 import { hashSlot } from "../../base/slot.ts";
 import type { Kv } from "../../client/mod.ts";
 import { decodeListsChange } from "../../store/collections/change.ts";
@@ -352,7 +352,7 @@ export class TargetWriter {
     const inspect = (change: TargetChange & Timed, mayBeOwnEdit: boolean) => {
       const { key, kind, deadlineMs } = change;
       if (change.evicted && !excusesEviction(key)) this.damage(key);
-      if (kind === "expire" || change.evicted || isWaiterKey(key)) return;
+      if (kind === "expire" || change.evicted || isLocalKey(key)) return;
       const found = fingerprintChange(change);
       last.set(key, { fingerprint: found, deadlineMs });
       if (unclaimed.has(found)) return;

@@ -24,7 +24,7 @@ const COLLECT_SHARE = 1.1;
 /** Fraction of the limit from which the process uses too much, whatever for. */
 export const EXCESS_SHARE = 1.15;
 /** Fraction of the limit that the resident size may reach briefly, just within the headroom. */
-const PEAK_SHARE = 1.3;
+const PEAK_SHARE = 1.35;
 /**
  * Fraction of the limit that the heap may grow by between two collections of young objects. V8
  * keeps twice that growth resident, which would otherwise be 64 MiB under any limit.
@@ -50,6 +50,8 @@ const PERIOD_MS = 1500;
 const COLLECT_INTERVAL_MS = 50;
 /** Minimum interval between collections if the process has not grown since the last one. */
 const COLLECT_AGAIN_INTERVAL_MS = 250;
+/** That interval as a multiple of the last collection's duration, if that is more. */
+const COLLECT_AGAIN_DURATIONS = 8;
 /**
  * Bounds of the interval between thorough collections on a full node. The interval doubles after
  * each, and returns to the minimum when keys are deleted.
@@ -92,11 +94,14 @@ export class ProcessMemory {
   /** Smallest size of the heap since young objects were last collected. */
   #leanHeapBytes = Infinity;
   #collectedMs = -Infinity;
+  #collectionMs = 0;
   /** Memory in use beside the stores after the last collection. */
   #survivedBytes = 0;
   #shrunkMs = -Infinity;
   #shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
   #trimmedMs = -Infinity;
+  /** Least free memory that the allocator has retained since it last returned some. */
+  #leastUnusedBytes = 0;
 
   constructor(clock: Clock, process: Process, maxBytes: number) {
     this.#clock = clock;
@@ -196,8 +201,10 @@ export class ProcessMemory {
 
   /** Collects garbage, and updates the estimate in either direction. */
   #collect(effort: "quick" | "thorough"): void {
+    const startMs = this.#clock.monotonicMs();
     this.#process.releaseMemory?.(effort);
     this.#collectedMs = this.#clock.monotonicMs();
+    this.#collectionMs = this.#collectedMs - startMs;
     this.#sample();
     this.#survivedBytes = this.#usedBytes - this.#dataBytes;
     this.#overheadBytes = Math.max(this.#overheadBytes, this.#recentBytes);
@@ -234,7 +241,11 @@ export class ProcessMemory {
     const grownBytes = this.#usedBytes - this.#dataBytes - this.#survivedBytes;
     const hasGrown = grownBytes >= GAIN_SHARE * this.#maxBytes;
     const sinceMs = this.#clock.monotonicMs() - this.#collectedMs;
-    return sinceMs >= (hasGrown ? intervalMs : COLLECT_AGAIN_INTERVAL_MS);
+    const againMs = Math.max(
+      COLLECT_AGAIN_INTERVAL_MS,
+      COLLECT_AGAIN_DURATIONS * this.#collectionMs,
+    );
+    return sinceMs >= (hasGrown ? intervalMs : againMs);
   }
 
   /**
@@ -250,6 +261,7 @@ export class ProcessMemory {
     const heldBytes = Math.min(residentBytes, allocatedBytes + this.#runtimeBytes);
     const codeBytes = Math.min(this.#runtimeBytes, process.executableBytes ?? 0);
     this.#unusedBytes = residentBytes - heldBytes;
+    this.#leastUnusedBytes = Math.min(this.#leastUnusedBytes, this.#unusedBytes);
     this.#usedBytes = this.#reservedBytes +
       Math.max(this.#dataBytes, heldBytes - codeBytes - this.#emptyHeapBytes);
     // Only a small headroom has to count on the system to reclaim the executable's pages.
@@ -292,7 +304,11 @@ export class ProcessMemory {
    */
   #trim(intervalMs: number, unusedBytesMin: number): void {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#trimmedMs < intervalMs || this.#unusedBytes < unusedBytesMin) return;
+    const sinceMs = nowMs - this.#trimmedMs;
+    // What the last trim has left is fragmented, so an early trim must have more to gain.
+    const keptBytes = sinceMs < TRIM_INTERVAL_MS ? this.#leastUnusedBytes : 0;
+    if (sinceMs < intervalMs || this.#unusedBytes - keptBytes < unusedBytesMin) return;
+    this.#leastUnusedBytes = this.#unusedBytes;
     this.#trimmedMs = nowMs;
     this.#peakDataBytes = this.#dataBytes;
     this.#process.trimMemory?.();

@@ -33,7 +33,7 @@ const CLIENTS = 64;
 const REDIS_VALUE = Buffer.alloc(1000);
 const REDIS_KEY_BYTES = 1100;
 const VALUE = randomBytes(valueBytes);
-const SHARE_KEPT_MIN = 0.7;
+const SHARE_KEPT_MIN = 0.8;
 /** Largest amount by which the hit rate may fall short of Redis's. */
 const HIT_RATE_GAP_MAX = 0.03;
 

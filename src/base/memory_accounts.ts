@@ -8,6 +8,7 @@ export const MEMORY_ACCOUNTS = [
   "uploads",
   "log",
   "histories",
+  "scripts",
 ] as const;
 
 export type MemoryAccount = typeof MEMORY_ACCOUNTS[number];

@@ -6,7 +6,8 @@
 // | views     | Records that only snapshot scans read   | Dropping a view                          |
 // | backups   | Records that only partition dumps read  | Ending a dump                            |
 // | responses | Responses that clients have yet to read | Delaying new ones, aborting unread ones  |
-// | uploads   | Large requests, by their announced size | Leaving new ones unread                  |
+// | uploads   | Large requests and Redis transactions   | Leaving new ones unread                  |
+// | scripts   | What Lua interpreters have grown by     | Dropping idle ones, failing a script     |
 // | log       | Log entries for followers that lag      | Shrinking the window                     |
 // | histories | Old values that watchers can resume at  | Trimming by the leader                   |
 //
@@ -68,6 +69,7 @@ function getBounds(account: MemoryAccount): readonly [sizeBytes: number, share: 
       return [UPLOADS_SIZE_BYTES_MAX, UPLOADS_MEMORY_SHARE];
     case "log":
       return [LOG_WINDOW_BYTES_MAX, LOG_WINDOW_MEMORY_SHARE];
+    case "scripts":
     case "histories":
       return [Infinity, 1];
   }

@@ -14,6 +14,7 @@ const NAMES: Record<MemoryAccount, string> = {
   uploads: "Uploads",
   log: "Log window",
   histories: "Watch histories",
+  scripts: "Lua scripts",
 };
 
 export function MemoryFacts({ use }: { use: MemoryUse }) {

@@ -66,13 +66,22 @@ export class Ticket {
     this.startUpload();
   }
 
-  /** Ends the claim of a request that has its response. */
-  finish(): void {
+  /** Whether the request's upload keeps further ones of its size from being read. */
+  get fillsShare(): boolean {
+    return this.#upload?.share.mayRead === false;
+  }
+
+  /**
+   * Ends the claim of a request that has its response. With `keepsUpload`, an upload that has not
+   * been received goes on, as that of a transaction whose commands arrive one by one.
+   */
+  finish(keepsUpload = false): void {
     if (this.#cohort !== undefined) {
       this.#resources.window.finish(this.#cohort, this.#cost, this.#rounds);
     }
     this.#cohort = undefined;
-    this.release();
+    if (keepsUpload && this.#upload?.stage === "arriving") this.#resources.onRelease();
+    else this.release();
   }
 
   /** Ends the claim of a request that now waits for something else, such as a leader or a lock. */

@@ -358,6 +358,7 @@ export interface WireReportResponse {
       uploads: number;
       log: number;
       histories: number;
+      scripts: number;
     };
   };
   evictedKeys?: number;

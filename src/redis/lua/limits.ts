@@ -7,6 +7,7 @@ import type { Clock } from "../../platform/ports.ts";
 const DESCRIPTIONS = {
   time: `the time limit of ${REDIS_SCRIPT_MS_MAX} ms for one library call`,
   memory: `the memory limit of ${REDIS_SCRIPT_MEMORY_BYTES_MAX / 1024 ** 2} MiB`,
+  room: "the memory that this node has free",
   nesting: "the nesting limit of the interpreter's stack",
 } as const;
 

@@ -39,6 +39,7 @@ class NodeModel {
   /** What readers retain, each with its `size` and the state of its `reader`. */
   claims = new Set();
   trims = 0;
+  collectionMs = 0;
 
   constructor(fields = {}) {
     Object.assign(this, fields);
@@ -76,7 +77,11 @@ class NodeModel {
         emptyHeapBytes: () => unused.emptyHeap * MIB,
         executableBytes: unused.executable * MIB,
         trimMemory: () => this.onTrim?.(),
-        releaseMemory: (effort) => (this.collections[effort]++, this.garbage = 0),
+        releaseMemory: (effort) => {
+          this.collections[effort]++;
+          this.garbage = 0;
+          this.clock.nowMs += this.collectionMs;
+        },
       },
       hosting: { stores: () => [[1, store()]] },
       hasFullFollower: () => false,
@@ -256,15 +261,15 @@ Deno.test("readers lose their snapshots in order, and before any write is reject
   assertEquals([node.guard.dataBytesMax, node.trims], [900 * MIB, 0]);
 });
 
-Deno.test("histories are trimmed for a reader only if that saves it", () => {
-  const trims = [[200, 150], [200, 300], [10, 470]].map(([waste, size]) => {
-    const node = new NodeModel({ live: 500, isWastePinned: true });
+Deno.test("histories are trimmed for a reader only if nothing else saves it, and it then fits the limit", () => {
+  const trims = [[200, 240], [200, 300], [200, 420], [10, 470]].map(([waste, size]) => {
+    const node = new NodeModel({ live: 490, isWastePinned: true });
     node.waste = waste;
     node.claims.add({ reader: "active", size });
     node.run(1000);
     return [node.trims > 0, node.claims.size];
   });
-  assertEquals(trims, [[false, 1], [true, 1], [false, 0]]);
+  assertEquals(trims, [[false, 1], [true, 1], [false, 0], [false, 0]]);
 });
 
 Deno.test("a node above its limit can still be exported", () => {
@@ -293,4 +298,11 @@ Deno.test("young garbage is collected early under a small limit only", () => {
     return peak;
   });
   assert(peaks[0] < 10 && peaks[1] === 30, `${peaks}`);
+});
+
+Deno.test("slow collections leave most of the time to a cache that must evict", () => {
+  const node = new NodeModel({ hasCaches: true, live: 800, collectionMs: 500 });
+  node.live = 950;
+  node.run(20_000);
+  assert(node.collections.quick * node.collectionMs < 10_000, `${node.collections.quick}`);
 });

@@ -19,7 +19,7 @@ function withNode(limitMiB, body) {
     return body({
       request,
       /** Gets a response whose body the node produces only as it is read. */
-      stream: (path) => handler(new Request(`http://n0:80${path}`)),
+      stream: (path, init) => handler(new Request(`http://n0:80${path}`, init)),
       read: () => node.ledger.read(),
       dial: () => network.dial("n0:90", 1000),
       scan: async (query) => {
@@ -102,4 +102,62 @@ Deno.test("large Redis replies wait for readers that pause, and small ones do no
     assert(replies.every((reply) => reply.join("").length === 3 * MiB));
     await sleep(100);
     assertEquals(read().responses, 0);
+  }));
+
+Deno.test("large downloads queue behind slow ones, unless they name a timeout", () =>
+  withNode(16, async ({ request, stream }) => {
+    await request("/key/k", { method: "PUT", body: new Uint8Array(MiB) });
+    const download = async (headers) => {
+      const response = await stream("/key/k?raw=true", { headers });
+      for await (const _ of response.body) await sleep(400);
+      return response.status;
+    };
+    const patient = Array.from({ length: 8 }, () => download({}));
+    await sleep(100);
+    assertEquals(await download({ "pontoon-timeout-ms": "1000" }), 503);
+    assertEquals(await Promise.all(patient), Array(8).fill(200));
+  }));
+
+Deno.test("open Redis transactions share the budget of uploads, and all commit", () =>
+  withNode(64, async ({ dial, read }) => {
+    let [openCount, peakCount] = [0, 0];
+    const replies = await Promise.all(Array.from({ length: 12 }, async () => {
+      const client = new TestClient(await dial());
+      await client.call("MULTI");
+      for (let i = 0; i < 12; i++) await client.call("SET", "k", "x".repeat(50 * KiB));
+      await client.call("SET", "k", "x".repeat(MiB));
+      peakCount = Math.max(peakCount, ++openCount);
+      await sleep(2000);
+      assert(read().uploads > openCount * MiB);
+      openCount--;
+      return (await client.call("EXEC")).length;
+    }));
+    assertEquals(replies, Array(12).fill(13));
+    assert(peakCount <= 6, `${peakCount} transactions were open`);
+    await sleep(100);
+    assertEquals(read().uploads, 0);
+  }));
+
+Deno.test("an idle Redis transaction is disconnected only if it blocks an upload", () =>
+  withNode(64, async ({ dial }) => {
+    const [idle, other] = [new TestClient(await dial()), new TestClient(await dial())];
+    const pairs = (name) => Array.from("012345", (i) => [name + i, "x".repeat(MiB)]).flat();
+    await idle.call("MULTI");
+    await idle.call("MSET", ...pairs("a"));
+    await sleep(40_000);
+    assertEquals(`${await idle.call("SET", "b", "v")}`, "QUEUED");
+    assertEquals(`${await other.call("MSET", ...pairs("c"))}`, "OK");
+    await idle.closed;
+    assertEquals(await other.call("EXISTS", "a0", "b", "c0"), 1);
+  }));
+
+Deno.test("a script that outgrows the free memory fails, and gives its memory back", () =>
+  withNode(16, async ({ dial, read }) => {
+    const client = new TestClient(await dial());
+    const script = "local s, t = string.rep('x', 2^20), {} " +
+      "for i = 1, ARGV[1] do t[i] = s .. i end return #t";
+    await assertRejects(() => client.call("EVAL", script, 0, 52), Error, "this node has free");
+    assertEquals(await client.call("EVAL", script, 0, 24), 24);
+    await sleep(1000);
+    assert(read().scripts < 16 * MiB);
   }));

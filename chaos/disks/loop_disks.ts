@@ -9,6 +9,7 @@ import { run } from "../../scripts/support/run.ts";
 import { until } from "../../scripts/support/wait.ts";
 import type { Command } from "../systems/node_process.ts";
 import type { PowerCutLoss, Random } from "../types.ts";
+import { keepBusy } from "./busy_disk.ts";
 import { emptyFolder } from "./files.ts";
 import { MountNamespace } from "./mount_namespace.ts";
 import { isOnImage, openLibc, shutDown } from "./shutdown.ts";
@@ -74,6 +75,7 @@ class LoopDisk {
   /** Time of the last `sync`, after which the test began. */
   #syncedAtMs = 0;
   #wasWritten = false;
+  #busy: { readonly abort: AbortController; readonly ended: Promise<void> } | undefined;
 
   constructor(namespace: MountNamespace, dataDir: string) {
     mkdirSync(dataDir, { recursive: true });
@@ -118,11 +120,28 @@ class LoopDisk {
     this.#syncedAtMs = Date.now();
   }
 
-  async cutPower(random: Random): Promise<PowerCutLoss> {
+  /** Makes every sync wait for other work of the device, or ends that. */
+  async setBusy(isBusy: boolean): Promise<void> {
+    if (isBusy && this.#isMounted && this.#busy === undefined) {
+      const abort = new AbortController();
+      // A cut of an idle disk is still a valid fault.
+      const ended = keepBusy(this.folder, this.#image, abort.signal).catch(() => {});
+      this.#busy = { abort, ended };
+    }
+    if (isBusy) return;
+    const busy = this.#busy;
+    this.#busy = undefined;
+    busy?.abort.abort();
+    await busy?.ended;
+  }
+
+  /** @param exited resolves when the node, which has already been sent SIGKILL, is gone */
+  async cutPower(random: Random, exited?: Promise<void>): Promise<PowerCutLoss> {
     const tails = readTails(this.folder);
     this.#wasWritten ||= tails.some(({ info }) => info.mtime!.getTime() >= this.#syncedAtMs);
     shutDown(this.folder, this.#image);
     this.#isMounted = false;
+    await Promise.all([exited, this.setBusy(false)]);
     for (const path of [this.#dataDir, this.#root]) {
       // The threads of a killed process may still be closing its files.
       await until(
@@ -150,6 +169,7 @@ class LoopDisk {
 
   /** Keeps the node's files in its real data directory, and deletes the image. */
   async release(): Promise<void> {
+    await this.setBusy(false);
     if (this.#isMounted) {
       if (this.#isProvisioned) emptyFolder(this.#dataDir);
       await run("cp", ["-a", "--sparse=always", `${this.folder}/.`, this.#dataDir]).catch(() => {});

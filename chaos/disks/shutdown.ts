@@ -18,11 +18,16 @@ export function openLibc() {
   });
 }
 
+/** Returns a device's ID as MAJOR:MINOR. */
+export function formatDeviceId(device: number): string {
+  return `${(device >>> 8) & 0xfff}:${(device & 0xff) | ((device >>> 12) & 0xfff00)}`;
+}
+
 /** Returns the file behind the loop device with the ID `device`, or undefined for other devices. */
 function findBackingFile(device: number): string | undefined {
-  const [major, minor] = [(device >>> 8) & 0xfff, (device & 0xff) | ((device >>> 12) & 0xfff00)];
-  if (major !== LOOP_MAJOR) return undefined;
-  return readFileSync(`/sys/dev/block/${major}:${minor}/loop/backing_file`, "utf8").slice(0, -1);
+  const id = formatDeviceId(device);
+  if (!id.startsWith(`${LOOP_MAJOR}:`)) return undefined;
+  return readFileSync(`/sys/dev/block/${id}/loop/backing_file`, "utf8").slice(0, -1);
 }
 
 /** Returns whether `path` is on the file system in the file `image`. */

@@ -6,11 +6,12 @@ import type { PowerCutLoss, Random } from "../types.ts";
 import { type DataFile, findDataEnd, listFiles, readRange, writeRange } from "./files.ts";
 
 /** The unit that a disk writes atomically. */
-const SECTOR_BYTES = 512;
+export const SECTOR_BYTES = 512;
 const TAIL_BYTES_MAX = 1 << 20;
 /** Number of the most recently written files that are compared. */
 const FILES_MAX = 16;
 const TEAR_CHANCE = 0.5;
+const READ_ATTEMPTS_MAX = 5;
 
 /** The end of a file's data, as the program saw it. */
 export interface Tail extends DataFile {
@@ -18,12 +19,21 @@ export interface Tail extends DataFile {
   readonly bytes: Uint8Array;
 }
 
+/** Returns the ends of the newest files. A dying process may still rename or delete a file. */
 export function readTails(folder: string): Tail[] {
-  return listFiles(folder).slice(0, FILES_MAX).map((file) => {
-    const end = findDataEnd(file.path);
-    const offset = Math.max(0, end - TAIL_BYTES_MAX);
-    return { ...file, offset, bytes: readRange(file.path, offset, end - offset) };
-  });
+  for (let attempt = 1;; attempt++) {
+    try {
+      return listFiles(folder).slice(0, FILES_MAX).map(readTail);
+    } catch (cause) {
+      if (!(cause instanceof Deno.errors.NotFound) || attempt === READ_ATTEMPTS_MAX) throw cause;
+    }
+  }
+}
+
+function readTail(file: DataFile): Tail {
+  const end = findDataEnd(file.path);
+  const offset = Math.max(0, end - TAIL_BYTES_MAX);
+  return { ...file, offset, bytes: readRange(file.path, offset, end - offset) };
 }
 
 /** Returns whether the path still names the same file. A lost rename brings back an older one. */

@@ -137,7 +137,7 @@ class OutsideMachines implements Machines {
     this.#disks = disks;
   }
 
-  steer(given: SystemNode, change: MachineChange): Promise<void> {
+  async steer(given: SystemNode, change: MachineChange): Promise<void> {
     const node = this.#cluster.own(given);
     const settings = { ...this.#settings.get(node.name), ...change } as MachineSettings;
     this.#settings.set(node.name, settings);
@@ -147,7 +147,9 @@ class OutsideMachines implements Machines {
       if (change.quotaBytes === undefined) this.#disks?.empty(node.dataDir);
       else this.#disks?.fill(node.dataDir);
     }
-    return Promise.resolve();
+    if ("syncDelayMs" in change && this.#disks instanceof LoopDisks) {
+      await this.#disks.get(node.dataDir).setBusy(change.syncDelayMs !== undefined);
+    }
   }
 
   async counters(node: SystemNode): Promise<MachineCounters> {
@@ -166,8 +168,11 @@ class OutsideMachines implements Machines {
   }
 
   async cutPower(node: SystemNode, random: Random): Promise<PowerCutLoss> {
-    await this.#cluster.kill(node);
-    return await (this.#disks as LoopDisks).get(node.dataDir).cutPower(random);
+    // A process exits only after its syncs, so the disk must not wait for that.
+    const exited = this.#cluster.kill(node);
+    // The cut reports the error.
+    exited.catch(() => {});
+    return await (this.#disks as LoopDisks).get(node.dataDir).cutPower(random, exited);
   }
 
   locateFiles({ dataDir }: SystemNode): string {

@@ -124,6 +124,9 @@ export class ProgramProcess implements NodeControl {
 
   async kill(): Promise<void> {
     this.#requested = true;
+    // A scan takes milliseconds, in which the program could pass the moment that a fault aims at.
+    // SIGKILL has to wait for the scan, because it would orphan the children.
+    this.#child?.kill("SIGSTOP");
     await this.#tree.kill();
     await this.#ended;
   }

@@ -302,6 +302,25 @@ export interface NemesisContext {
   readonly electionMs?: (() => number) | undefined;
   /** Sends frequent reads to a node for `durationMs`. Resolves when they have completed. */
   readonly aimReads?: ((node: SystemNode, durationMs: number) => Promise<void>) | undefined;
+  /** Control over the clients, if the workload can write new keys. */
+  readonly clients?: ClientControl | undefined;
+  /** True if no other nemesis can act during a fault. */
+  readonly isExclusive?: boolean | undefined;
+}
+
+/** Lets a nemesis decide which writes reach which node, and when. */
+export interface ClientControl {
+  /** Keeps the workload's clients from starting calls, or lets them go on. */
+  hold(isHeld: boolean): void;
+  /** Starts a write of a key that no other call writes. A large value spans several sectors. */
+  write(node: SystemNode, isLarge?: boolean): AimedWrite;
+}
+
+/** A write that a nemesis has started. It is part of the history, as are its reads. */
+export interface AimedWrite {
+  readonly acknowledged: Promise<boolean>;
+  /** Reads the key on `node`. Resolves to whether it exists, or to undefined if the read fails. */
+  read(node: SystemNode): Promise<boolean | undefined>;
 }
 
 /** Ranges from which the pause before a fault and the fault's duration are drawn. */
@@ -316,6 +335,8 @@ export interface ActiveFault {
   readonly detail: string;
   /** True if the fault has taken effect only if no target answers a call while it lasts. */
   readonly stopsTargets?: boolean;
+  /** True if the clients were held throughout, so that the fault's time is not an outage. */
+  readonly holdsClients?: boolean;
   /** The leader that the fault cuts off. The fault then lasts until another node takes over. */
   readonly deposed?: Deposed;
   readonly clocks?: Fault["clocks"];
@@ -330,6 +351,8 @@ export interface Deposed {
   readonly node: SystemNode;
   /** True if the system reports no leader, so that the nodes are taken in turn. */
   readonly isGuess: boolean;
+  /** True if the system reports no leader, but the traffic between the nodes shows one. */
+  readonly isInferred?: boolean;
   /** Time after the start of the fault at which the node is cut off. Default: 0. */
   readonly afterMs?: number;
 }
@@ -378,8 +401,12 @@ export interface Fault {
   readonly failover?: boolean;
   /** The time that this failover took. */
   readonly failoverMs?: number;
-  /** True if the fault was meant for the leader, but the system reports none. */
+  /** True if the fault was meant for the leader, but none is known. */
   readonly isGuess?: boolean;
+  /** True if the fault hit a leader that was inferred from the traffic between the nodes. */
+  readonly isInferred?: boolean;
+  /** True if the runner held the clients throughout the fault. */
+  readonly holdsClients?: boolean;
   /** For a clock fault, the settings of each target. */
   readonly clocks?: Readonly<Record<string, MachineSettings>>;
   /** For a load spike, what the system served. */

@@ -1,9 +1,10 @@
 // Plans the default series: the short runs that test a user's program or an external system when
 // the command line names no nemesis. The series stops at the first violation.
 //
-// Most runs combine all supported workloads in one cluster, so that each fault tests every feature.
-// The faults that expose the most common bugs come first. Some replication bugs need many calls on
-// one key, so a few runs have only registers.
+// Many runs combine all supported workloads in one cluster, so that each fault tests every feature.
+// The faults that expose the most common bugs come first. Next are the sequences that are each aimed
+// at one classic bug of consensus or recovery, and last the faults that depend on luck. Some
+// replication bugs need many calls on one key, so a few runs have only registers.
 
 import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
 import { NEMESES } from "../nemeses/mod.ts";
@@ -42,14 +43,8 @@ const POWER_CUTS: Step = {
   quietMs: [800, 1400],
 };
 
-/** A second vote in one term needs luck, so there are several attempts. */
-const VOTER_CRASHES: Step = {
-  nemeses: ["restart-voter"],
-  only: ["register"],
-  schedule: "sequential",
-  timeLimitMs: 11_000,
-  quietMs: [300, 500],
-};
+/** Faults that write keys of their own, which `durability` keeps until the final reads. */
+const AIMED = { only: ["durability"], schedule: "sequential", quietMs: [300, 500] } as const;
 
 /** A sequential step lasts until each nemesis has had its turn, even beyond its time limit. */
 const STEPS: readonly Step[] = [
@@ -70,6 +65,16 @@ const STEPS: readonly Step[] = [
     timeLimitMs: 7000,
     faultMs: [1400, 1800],
     quietMs: [300, 500],
+  },
+  // Power cuts follow the plain crashes, or they would hide the bugs of a system that never syncs.
+  { ...AIMED, nemeses: ["power-cut-failover", "power-cut-comeback"], timeLimitMs: 9000 },
+  { ...AIMED, nemeses: ["torn-write"], timeLimitMs: 4000 },
+  // A split vote can spoil an attempt. The fast systems, in which it is likely, get a second round.
+  {
+    ...AIMED,
+    nemeses: ["restart-voter", "revive-leader", "revive-leader-backlog"],
+    timeLimitMs: 14_000,
+    leadsInTurn: true,
   },
   // Expiry and locks may rightly follow the wall clock.
   {
@@ -107,14 +112,8 @@ const STEPS: readonly Step[] = [
     quietMs: [300, 500],
     leadsInTurn: true,
   },
-  VOTER_CRASHES,
-  // Power cuts come late, because they would hide the other bugs of a system that never syncs.
-  {
-    ...POWER_CUTS,
-    nemeses: ["power-cut-failover", "power-cut-comeback", "power-cut-all"],
-    quietMs: BRIEF_PAUSE_MS,
-  },
-  { ...VOTER_CRASHES, nemeses: ["power-cut-voter"] },
+  POWER_CUTS,
+  { ...AIMED, nemeses: ["power-cut-voter"], timeLimitMs: 6000 },
   {
     nemeses: ["clock-skew", "kill-leader"],
     only: ["ttl"],
@@ -171,6 +170,12 @@ function isSupported(nemesis: string, abilities: readonly Ability[]): boolean {
   return needs.every((need) => abilities.includes(need));
 }
 
+/** Returns whether `nemesis` belongs to `family`. A torn write is part of a loss of power. */
+export function isVariant(nemesis: string, family: string): boolean {
+  return `${nemesis}-`.startsWith(`${family}-`) ||
+    nemesis === "torn-write" && family === "power-cut";
+}
+
 /** Returns the step for the faults that a system declares. A crash then tests what they left. */
 function planDeclaredFaults(names: readonly string[]): Step[] {
   return names.length === 0 ? [] : [{
@@ -221,7 +226,7 @@ export function planSeries(
       ...step,
       workload: chosen.join("+"),
       nemeses: step.nemeses.filter((name) =>
-        isSupported(name, abilities) && !omitted.some((one) => `${name}-`.startsWith(`${one}-`))
+        isSupported(name, abilities) && !omitted.some((one) => isVariant(name, one))
       ),
       rate: base.rate * (chosen.length > CROWDED.workloads ? CROWDED.rateFactor : 1),
       ...(!chosen.includes("api") &&

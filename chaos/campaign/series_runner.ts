@@ -4,7 +4,7 @@ import { BYPASS_CHECK } from "../check/bypass.ts";
 import type { Command } from "../cli/cli_options.ts";
 import { FAILOVER_CHECK } from "../check/coverage_checks.ts";
 import { netnsUnavailableReason } from "../links/netns.ts";
-import { ELECTION_NEMESES } from "../nemeses/elections.ts";
+import { ELECTION_NEMESES, NEW_LEADER_NEMESES } from "../nemeses/elections.ts";
 import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
 import type { RunOptions } from "../options.ts";
 import { findSlowestFailoverMs, RECOVERY_FACTOR } from "../run/patience.ts";
@@ -13,6 +13,7 @@ import type { RunResults } from "../check/run_record.ts";
 import type { Feature } from "../types.ts";
 import type { Valid } from "../check/verdict.ts";
 import { missingFeatures, WORKLOADS } from "../workloads/mod.ts";
+import { isVariant } from "./series.ts";
 
 export interface SeriesHooks {
   /** Executes one run. `before` is a progress prefix such as "[2/10] ". */
@@ -33,7 +34,14 @@ export interface SeriesHooks {
 const OPTIONAL_FAULTS = {
   votes: { title: "Power cuts after a vote", nemeses: ["power-cut-voter"] },
   clocks: { title: "Clock faults", nemeses: ["clock-jump"] },
-  power: { title: "Power cuts", nemeses: ["power-cut-all", "power-cut-voter"] },
+  power: {
+    title: "Power cuts",
+    nemeses: ["power-cut-failover", "power-cut-comeback", "power-cut-all", "power-cut-voter"],
+  },
+  newLeaders: {
+    title: "Faults aimed at new leaders",
+    nemeses: NEW_LEADER_NEMESES.map(({ name }) => name),
+  },
   elections: {
     title: "Faults aimed at elections",
     nemeses: ELECTION_NEMESES.map(({ name }) => name),
@@ -50,6 +58,18 @@ function listOptionalFaults({ nemeses }: RunOptions): OptionalFaults[] {
 
 function hasChangedLeader({ elections = [] }: RunResults): boolean {
   return new Set(elections.map(({ leader }) => leader)).size > 1;
+}
+
+function hasReplacedInferredLeader({ faults }: RunResults): boolean {
+  return faults.some(({ isInferred, failover }) => isInferred && failover);
+}
+
+/** Returns the faults aimed at elections that the finished runs rule out, with the reason. */
+function findElectionObstacle(done: readonly RunResults[]): [OptionalFaults, string] | undefined {
+  if (done.some(hasChangedLeader)) return undefined;
+  return done.some(hasReplacedInferredLeader)
+    ? ["newLeaders", "the system does not report its leader (see --leader)"]
+    : ["elections", "the system has shown no change of its leader (see --leader)"];
 }
 
 function hasLastingSkew({ nemeses }: RunOptions): boolean {
@@ -176,8 +196,10 @@ export async function runSeries(
     const learn = (found: readonly Feature[]) => (runs = replan(offers = found))[0];
     const more = { signal: cancel.signal, isProbed: byOffers && !probes };
     const adapted = adaptWaits(options, done);
-    const isFixed = adapted.leadsInTurn && obstacles.has("elections");
-    const chosen = isFixed ? { ...adapted, leadsInTurn: false } : adapted;
+    const cannotRotate = obstacles.has("elections") || obstacles.has("newLeaders");
+    const chosen = adapted.leadsInTurn && cannotRotate
+      ? { ...adapted, leadsInTurn: false }
+      : adapted;
     const results = run(chosen, before, probes ? learn : undefined, more);
     running.set(options, results.then((own) => [options, own]));
   };
@@ -214,16 +236,15 @@ export async function runSeries(
     }
     const isElectionNext = runs.slice(started, started + jobs).flatMap(listOptionalFaults)
       .includes("elections");
-    if (isElectionNext && !done.some(hasChangedLeader)) {
-      obstacles.set("elections", "the system has reported no change of its leader (see --leader)");
-    }
+    const obstacle = isElectionNext ? findElectionObstacle(done) : undefined;
+    if (obstacle !== undefined) obstacles.set(...obstacle);
     const isWanted = (one: RunOptions) => repeats.has(one) || isFeasible(one);
     runs = [...runs.slice(0, started), ...runs.slice(started).filter(isWanted)];
     // If the system cannot be started or avoids the faults, further runs would show nothing.
     const isFutile = isBypassed ||
       (done.length === 1 && results.problem !== undefined && results.counts.ok === 0);
     if (results.valid === false || results.interrupted || isFutile) verdict = results.valid;
-    if (results.valid === false && listOptionalFaults(options).includes("power")) {
+    if (results.valid === false && options.nemeses.some((one) => isVariant(one, "power-cut"))) {
       print("If the system need not survive a loss of power, add --omit power-cut");
     }
   }

@@ -224,6 +224,7 @@ function describeFault({ kind, targets }: Fault): string {
   if (kind === "partition-leader") return "a leader partition";
   if (kind.startsWith("partition")) return "a partition";
   if (kind.startsWith("kill")) return `a crash of ${nodes}`;
+  if (kind === "torn-write") return `a torn write and a crash of ${nodes}`;
   if (kind === "power-cut-voter") return "a power cut of the voters";
   if (kind.startsWith("power-cut")) return `a power cut of ${nodes}`;
   if (kind.startsWith("pause")) return `a pause of ${nodes}`;

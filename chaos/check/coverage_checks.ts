@@ -188,18 +188,26 @@ const OUTAGE_GAPS_MIN = 5;
 const OUTAGE_SHARE_MAX = 2 / 3;
 const OUTAGE_TOTAL_MS_MAX = 5000;
 
-/** Returns the time before `elapsedMs` without a success, at `rate` calls per second. */
+/** Returns for how long the runner itself held the clients between two times. */
+function measureHeld(faults: readonly Fault[], fromMs: number, toMs: number): number {
+  return faults.filter(({ holdsClients }) => holdsClients)
+    .map(({ atMs, untilMs }) => Math.min(toMs, untilMs) - Math.max(fromMs, atMs))
+    .reduce((sum, overlapMs) => sum + Math.max(0, overlapMs), 0);
+}
+
+/** Returns the time before `elapsedMs` in which clients at `rate` calls per second had no success. */
 export function measureOutages(
   calls: readonly RecordedCall[],
   elapsedMs: number,
   rate: number,
+  faults: readonly Fault[] = [],
 ): number {
   const leastMs = Math.max(OUTAGE_MS_MIN, OUTAGE_GAPS_MIN * 1000 / rate);
   const ends = calls.flatMap(({ outcome, doneMs }) =>
     outcome?.type === "ok" && doneMs! <= elapsedMs ? [doneMs!] : []
   );
   const times = [0, ...ends.sort((a, b) => a - b), elapsedMs];
-  return times.slice(1).map((atMs, i) => atMs - times[i]!)
+  return times.slice(1).map((atMs, i) => atMs - times[i]! - measureHeld(faults, times[i]!, atMs))
     .filter((gapMs) => gapMs >= leastMs).reduce((sum, gapMs) => sum + gapMs, 0);
 }
 
@@ -208,14 +216,16 @@ export function describeOutages(
   calls: readonly RecordedCall[],
   elapsedMs: number,
   rate: number,
+  faults: readonly Fault[] = [],
 ): string | undefined {
-  const outageMs = measureOutages(calls, elapsedMs, rate);
+  const outageMs = measureOutages(calls, elapsedMs, rate, faults);
+  const calledMs = elapsedMs - measureHeld(faults, 0, elapsedMs);
   if (
-    calls.length === 0 || outageMs <= Math.max(OUTAGE_TOTAL_MS_MAX, OUTAGE_SHARE_MAX * elapsedMs)
+    calls.length === 0 || outageMs <= Math.max(OUTAGE_TOTAL_MS_MAX, OUTAGE_SHARE_MAX * calledMs)
   ) {
     return undefined;
   }
-  return `No operation succeeded during ${Math.round(100 * outageMs / elapsedMs)} % of the run, ` +
+  return `No operation succeeded during ${Math.round(100 * outageMs / calledMs)} % of the run, ` +
     "so it tested little. Give the system more time with --fault-interval or --recovery-time.";
 }
 

@@ -11,14 +11,17 @@ export interface DataFile {
   readonly info: Deno.FileInfo;
 }
 
+/** Returns the regular files under `folder`. */
+export function listAllFiles(folder: string): DataFile[] {
+  return [...Deno.readDirSync(folder)].flatMap(({ name, isDirectory, isFile }) => {
+    const path = `${folder}/${name}`;
+    return isDirectory ? listAllFiles(path) : isFile ? [{ path, info: Deno.statSync(path) }] : [];
+  });
+}
+
 /** Returns the regular, non-empty files under `folder`, with the most recently written first. */
 export function listFiles(folder: string): DataFile[] {
-  const list = (parent: string): DataFile[] =>
-    [...Deno.readDirSync(parent)].flatMap(({ name, isDirectory, isFile }) => {
-      const path = `${parent}/${name}`;
-      return isDirectory ? list(path) : isFile ? [{ path, info: Deno.statSync(path) }] : [];
-    });
-  return list(folder).filter(({ info }) => info.size > 0)
+  return listAllFiles(folder).filter(({ info }) => info.size > 0)
     .sort((a, b) => b.info.mtime!.getTime() - a.info.mtime!.getTime());
 }
 
@@ -52,6 +55,15 @@ export function findDataEnd(path: string): number {
     let length = chunk.length;
     while (chunk[length - 1] === 0) length--;
     end = offset + length;
+  }
+}
+
+/** Returns whether a file has only zeros from `start` on. */
+export function isZeroFrom(path: string, start: number): boolean {
+  for (let offset = start;; offset += CHUNK_BYTES) {
+    const chunk = readRange(path, offset, CHUNK_BYTES);
+    if (!ZEROS.subarray(0, chunk.length).equals(chunk)) return false;
+    if (chunk.length < CHUNK_BYTES) return true;
   }
 }
 

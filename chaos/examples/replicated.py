@@ -31,10 +31,12 @@ copies = queue.Queue()
 
 def load():
     if os.path.exists(log_path):
-        with open(log_path) as lines:
-            for line in lines:
-                key, value = json.loads(line)
-                values[key] = value
+        with open(log_path, "rb+") as file:
+            # A crash may have torn the last line, which was never acknowledged.
+            data = file.read()
+            whole = data[: data.rfind(b"\n") + 1]
+            file.truncate(len(whole))
+        values.update(json.loads(line) for line in whole.splitlines())
 
 
 load()

@@ -1,26 +1,30 @@
 // Nemeses aimed at the moment of an election. They delay all links, so that a new leader's first
 // messages are still in flight when the runner sees that it has won.
 
-import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
+import { sleepUnlessAborted } from "../base/sleep.ts";
 import type {
   ActiveFault,
   Link,
   LinkEffect,
   Nemesis,
   NemesisContext,
-  System,
   SystemNode,
 } from "../types.ts";
 import { between } from "./network_partitions.ts";
+import {
+  awaitLeader,
+  awaitWinner,
+  ELECTION_DELAY,
+  NO_LEADER,
+  type Winner,
+} from "./reported_leader.ts";
+import { REVIVAL_NEMESES } from "./revived_leader.ts";
 import { nodeNames } from "./targets.ts";
+import { VOTER_NEMESES } from "./voter_crashes.ts";
 
-/** One-way delay. A round trip must stay below the shortest common election timeout, 150 ms. */
-const DELAY: LinkEffect = { kind: "slow", delayMs: 45, jitterMs: 5 };
 const CUT: LinkEffect = { kind: "blackhole" };
 const HOLD: LinkEffect = { kind: "hold" };
-const POLL_MS = 10;
-/** Wait for a winner, unless the system has been slower before. */
-const ELECTION_TIMEOUT_MS = 5000;
+
 /** Time under the delay before the leader is deposed, so that it leaves writes in flight. */
 const BUILD_UP_MS = 400;
 /** Time for which reads are aimed at a new leader. */
@@ -29,43 +33,6 @@ const READS_MS = 400;
 const SERVICE_MS = 500;
 /** Time for a resumed leader to take in its reads, and again for its late replies. */
 const QUEUE_MS = 100;
-/** Head start of a restarted candidate over the restarted voters, as a share of an election. */
-const HEAD_START_SHARE = 1 / 3;
-
-export interface Winner {
-  readonly node: SystemNode;
-  readonly term: number;
-}
-
-/** Returns the first of `nodes` that reports itself as the leader in `termMin` or later. */
-export async function awaitWinner(
-  system: System,
-  nodes: readonly SystemNode[],
-  termMin: number,
-  stopped: () => boolean,
-  expectedMs = 0,
-): Promise<Winner | undefined> {
-  const endMs = performance.now() + Math.max(ELECTION_TIMEOUT_MS, expectedMs);
-  let winner: Winner | undefined;
-  await Promise.race(nodes.map(async (node) => {
-    while (winner === undefined && !stopped() && performance.now() < endMs) {
-      const [status] = await system.status(node) ?? [];
-      if (status?.leader === node.name && status.term >= termMin) {
-        winner ??= { node, term: status.term };
-      } else await sleep(POLL_MS);
-    }
-  }));
-  return winner;
-}
-
-/** Returns the current leader and its term, waiting for an election if there is none. */
-export async function awaitLeader(
-  system: System,
-  stopped: () => boolean,
-): Promise<Winner | undefined> {
-  const leader = await system.leader();
-  return await awaitWinner(system, leader === undefined ? system.nodes : [leader], 0, stopped);
-}
 
 /** The steps of one election fault, which `stage` undoes however the fault ends. */
 class Election {
@@ -81,7 +48,7 @@ class Election {
     this.arena = arena;
     this.leaders = [first];
     this.links = between(names, names).filter(({ from, to }) => from !== to);
-    this.#ambient = arena.system.abilities.has("slow-links") ? DELAY : undefined;
+    this.#ambient = arena.system.abilities.has("slow-links") ? ELECTION_DELAY : undefined;
   }
 
   get leader(): SystemNode {
@@ -106,28 +73,15 @@ class Election {
     for (const { name } of nodes) this.arena.readOnly?.add(name);
   }
 
-  /** Waits for one of `nodes` to win in `termMin` or later, and aims reads at it. */
-  async awaitNext(
-    nodes: readonly SystemNode[],
-    termMin = this.leaders.at(-1)!.term + 1,
-  ): Promise<boolean> {
+  /** Waits for one of `nodes` to win a later term, and aims reads at it. */
+  async awaitNext(nodes: readonly SystemNode[]): Promise<boolean> {
+    const termMin = this.leaders.at(-1)!.term + 1;
     const { system, stopped, electionMs } = this.arena;
     const winner = await awaitWinner(system, nodes, termMin, stopped, electionMs?.());
     if (winner === undefined) return false;
     this.leaders.push(winner);
     this.aimReads(winner.node);
     return true;
-  }
-
-  /** Returns whether `node` reports `termMin` or later within `timeoutMs`. */
-  async awaitTerm(node: SystemNode, termMin: number, timeoutMs: number): Promise<boolean> {
-    const { system, stopped } = this.arena;
-    const endMs = performance.now() + timeoutMs;
-    for (; !stopped() && performance.now() < endMs; await sleep(POLL_MS)) {
-      const [status] = await system.status(node) ?? [];
-      if (status !== undefined && status.term >= termMin) return true;
-    }
-    return false;
   }
 
   aimReads(node: SystemNode): void {
@@ -153,10 +107,7 @@ function stage(
     pace: { quietMs: [500, 1200], faultMs: [0, 0] },
     async inject(arena): Promise<ActiveFault> {
       const first = await awaitLeader(arena.system, arena.stopped);
-      if (first === undefined) {
-        const detail = "no node reports itself as the leader (see --leader)";
-        return { targets: [], detail, verify: () => ({ bit: false, detail: "" }), heal() {} };
-      }
+      if (first === undefined) return NO_LEADER;
       const election = new Election(arena, first);
       try {
         await election.isolate(undefined);
@@ -199,9 +150,8 @@ const SLOW_NEW_LEADER = stage({
 });
 
 /**
- * Builds the history of figure 8 in the Raft paper. The second leader is cut off before it can
- * replicate anything. The third may commit entries of the first term, and serves reads of them. The
- * second then returns, and can win if the third has committed nothing of its own term.
+ * Leaves entries of three terms at the same indexes, while the clients go on. This exposes a follower
+ * that commits entries which it has not matched, and a leader that acknowledges an overwritten write.
  */
 const CUT_NEW_LEADER = stage({
   name: "cut-new-leader",
@@ -244,72 +194,15 @@ const LATE_REPLIES = stage({
   await election.wait(QUEUE_MS);
 });
 
-/**
- * Exposes a vote that is not durable. The voters restart right after they have elected a leader,
- * which is paused. They then meet the previous leader, which has missed that term and campaigns in
- * it. If it wins, the term has two leaders, and the voters follow one and then the other.
- */
-async function crashVoters(
-  election: Election,
-  crash: (voter: SystemNode) => Promise<unknown>,
-): Promise<void> {
-  const { system } = election.arena;
-  const previous = election.leader;
-  await system.kill(previous);
-  const killedMs = performance.now();
-  try {
-    if (!await election.awaitNext(election.others(previous))) return;
-    const electionMs = performance.now() - killedMs;
-    const { node: winner, term } = election.leaders.at(-1)!;
-    const rounds = term - election.leaders[0]!.term;
-    const voters = election.others(previous, winner);
-    await election.isolate(winner);
-    await Promise.all([system.pause(winner), ...voters.map(crash)]);
-    await system.restart(previous);
-    // After split votes, the candidate must first campaign alone through the terms in between.
-    const isPoised = await election.awaitTerm(previous, term - 1, Math.min(rounds, 2) * electionMs);
-    if (isPoised) {
-      await election.wait(HEAD_START_SHARE * electionMs / rounds);
-      // The candidate must not time out, and so skip the term, while the voters are starting.
-      await system.pause(previous);
-    }
-    for (const node of voters) await system.restart(node);
-    if (isPoised) await Promise.all(voters.map((node) => election.awaitTerm(node, 0, electionMs)));
-    system.resume(previous);
-    if (!await election.awaitNext(election.others(winner), term)) return;
-    await election.wait(SERVICE_MS);
-    await election.isolate(election.leader);
-    system.resume(winner);
-    election.aimReads(winner);
-    await election.wait(SERVICE_MS);
-  } finally {
-    for (const node of system.nodes) {
-      system.resume(node);
-      await system.restart(node);
-    }
-  }
-}
-
-const RESTART_VOTER = stage({
-  name: "restart-voter",
-  summary: "Restarts the voters just after an election, and lets another candidate ask them",
-  needs: ["links", "processes", "pauses"],
-}, (election) => crashVoters(election, (voter) => election.arena.system.kill(voter)));
-
-/** Exposes a vote that is written but not synced. */
-const POWER_CUT_VOTER = stage({
-  name: "power-cut-voter",
-  summary: "Cuts the voters' power just after an election, and lets another candidate ask them",
-  needs: [...RESTART_VOTER.needs, "power"],
-}, (election) => {
-  const { system, random } = election.arena;
-  return crashVoters(election, (voter) => system.machines!.cutPower(voter, random));
-});
-
-export const ELECTION_NEMESES: readonly Nemesis[] = [
+/** The nemeses of this file. They act at the moment of a win, so they need a reported leader. */
+export const NEW_LEADER_NEMESES: readonly Nemesis[] = [
   SLOW_NEW_LEADER,
   CUT_NEW_LEADER,
   LATE_REPLIES,
-  RESTART_VOTER,
-  POWER_CUT_VOTER,
+];
+
+export const ELECTION_NEMESES: readonly Nemesis[] = [
+  ...NEW_LEADER_NEMESES,
+  ...VOTER_NEMESES,
+  ...REVIVAL_NEMESES,
 ];

@@ -13,6 +13,7 @@ import { PROCESS_NEMESES, PROCESS_SINGLES } from "./processes.ts";
 import { PAUSE_FAILOVER, RESTART_FAILOVER } from "./deposed_leader.ts";
 import { ELECTION_NEMESES } from "./elections.ts";
 import { STALE_FAILOVER } from "./stale_failover.ts";
+import { TORN_WRITE } from "./torn_write.ts";
 import { REPLACE_NEMESES } from "./disk_replacement.ts";
 import { REPLACE_MACHINE, SUCCESSORS } from "./machine_replacement.ts";
 import { OVERLOAD_NEMESES } from "./overload.ts";
@@ -54,6 +55,7 @@ export const NEMESES: readonly Nemesis[] = [
   STALE_FAILOVER,
   PAUSE_FAILOVER,
   RESTART_FAILOVER,
+  TORN_WRITE,
   ...ELECTION_NEMESES,
 ];
 

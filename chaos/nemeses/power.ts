@@ -1,7 +1,7 @@
 // Nemeses that lose unsynced writes: power loss and fsync failure. A node must exit when an fsync
 // fails, because the data that it covered may be lost (invariant: failed-sync-is-fatal).
 
-import { pick, shuffled } from "../base/random.ts";
+import { pick } from "../base/random.ts";
 import type {
   ActiveFault,
   Machines,
@@ -11,14 +11,16 @@ import type {
   SystemNode,
 } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { sleepUnlessAborted } from "../base/sleep.ts";
+import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
+import { crashBareMajority } from "./bare_majority.ts";
 import { type Choice, CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
 /** Fsync delay before the power cut, so that unsynced writes accumulate. */
 const SLOW_SYNC_MS = 60;
 const SLOW_FOR_MS = 150;
-/** Time for which only a bare majority receives the writes. */
-const BEHIND_MS = 400;
+
+/** Time in which the last replies of a crashed node turn into acknowledgements to the clients. */
+const REPLY_MS = 50;
 const EXIT_TIMEOUT_MS = 5000;
 
 function lost(losses: readonly PowerCutLoss[]): { bit: boolean; detail: string } {
@@ -46,15 +48,19 @@ function lost(losses: readonly PowerCutLoss[]): { bit: boolean; detail: string }
   };
 }
 
-/** Cuts the power of `targets` and clears their fsync faults. */
+/** Cuts the power of `targets`, the first by `headStartMs` earlier, and clears their fsync faults. */
 async function cut(
   { system, random }: NemesisContext,
   machines: Machines,
   targets: readonly SystemNode[],
   detail: string,
+  headStartMs = 0,
 ): Promise<ActiveFault> {
   // Cut all nodes concurrently, so that none has time to react to the loss of another.
-  const cuts = targets.map((node) => machines.cutPower(node, random));
+  const cuts = targets.map(async (node, i) => {
+    if (i > 0 && headStartMs > 0) await sleep(headStartMs);
+    return await machines.cutPower(node, random);
+  });
   await Promise.allSettled(cuts);
   const losses = await Promise.all(cuts);
   for (const node of targets) {
@@ -70,44 +76,35 @@ async function cut(
   };
 }
 
-/** Slows the syncs of `targets` for a moment, and then cuts their power. */
-async function slowAndCut(
-  arena: NemesisContext,
+async function slowSyncs(
+  { system }: NemesisContext,
   targets: readonly SystemNode[],
-  detail: string,
-): Promise<ActiveFault> {
-  const machines = arena.system.machines!;
-  for (const node of targets) await machines.steer(node, { syncDelayMs: SLOW_SYNC_MS });
-  await sleepUnlessAborted(SLOW_FOR_MS, arena.stopped);
-  return await cut(arena, machines, targets, detail);
+): Promise<void> {
+  for (const node of targets) await system.machines!.steer(node, { syncDelayMs: SLOW_SYNC_MS });
 }
 
 async function cutPower(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
-  return await slowAndCut(arena, await choose(arena, choice), choice);
+  const targets = await choose(arena, choice);
+  await slowSyncs(arena, targets);
+  await sleepUnlessAborted(SLOW_FOR_MS, arena.stopped);
+  return await cut(arena, arena.system.machines!, targets, choice);
 }
 
-/**
- * Makes the last writes depend on the disk of a single node, the witness. A bare majority
- * acknowledges them and loses its power. The witness then recovers with the nodes that missed those
- * writes. After a plain power cut, any node that did sync can win the election and hide the loss.
- */
+/** Cuts the power of a bare majority, of which only a node with `role` returns. */
 async function cutBareMajority(
   arena: NemesisContext,
-  witness: "leader" | "follower",
+  role: "leader" | "follower",
 ): Promise<ActiveFault> {
-  const { system, random, stopped } = arena;
+  const { system, random } = arena;
   const { node: leader } = await findLeader(arena);
-  const followers = shuffled(random, system.nodes.filter((node) => node !== leader));
-  const behind = followers.splice(0, Math.floor(followers.length / 2));
-  const majority = witness === "leader" ? [...followers, leader] : [leader, ...followers];
-  const [absent, witnesses] = [majority.slice(0, behind.length), majority.slice(behind.length)];
-  await Promise.all(behind.map((node) => system.kill(node)));
-  await sleepUnlessAborted(BEHIND_MS, stopped);
-  const returning = [...witnesses, ...behind];
-  const detail = `a bare majority, after which ${nodeNames(returning).join(", ")} recover first`;
-  const fault = await slowAndCut(arena, majority, detail);
-  for (const node of returning) await system.restart(node);
-  return { ...fault, deposed: absent[0] && { node: absent[0], isGuess: false } };
+  const followers = system.nodes.filter((node) => node !== leader);
+  const witness = role === "leader" || followers.length === 0 ? leader : pick(random, followers);
+  return await crashBareMajority(arena, {
+    leader,
+    witness,
+    prepare: () => slowSyncs(arena, [witness]),
+    crash: (majority, detail) => cut(arena, system.machines!, majority, detail, REPLY_MS),
+  });
 }
 
 const POWER_CUT: Nemesis = {

@@ -35,6 +35,7 @@ export interface ScheduleOptions {
   readonly awaitFailover?: (deposed: Deposed) => Promise<Failover | undefined>;
   readonly readOnly?: NemesisContext["readOnly"];
   readonly aimReads?: NemesisContext["aimReads"];
+  readonly clients?: NemesisContext["clients"];
   readonly electionMs?: NemesisContext["electionMs"];
   /** Time without faults at the start, in addition to the first pause. Default: 0. */
   readonly warmUpMs?: number;
@@ -74,7 +75,9 @@ class Schedule {
     const layers = LAYERS.map((layer) => nemeses.filter((nemesis) => nemesis.layer === layer));
     const tracks = (isSequential ? [nemeses] : layers)
       .filter((track) => track.length > 0);
-    const ends = await Promise.allSettled(tracks.map((track) => this.#runTrack(track)));
+    const ends = await Promise.allSettled(
+      tracks.map((track) => this.#runTrack(track, tracks.length === 1)),
+    );
     const failure = ends.find((end) => end.status === "rejected");
     if (failure !== undefined) throw failure.reason;
   }
@@ -83,15 +86,24 @@ class Schedule {
     return this.#failed || this.#options.stopped();
   }
 
-  async #runTrack(track: readonly Nemesis[]): Promise<void> {
+  async #runTrack(track: readonly Nemesis[], isExclusive: boolean): Promise<void> {
     const { system, pace, isSequential, awaitRecovery } = this.#options;
     let healedAtMs: number | undefined;
     // Each layer has a separate generator, so that its choices do not depend on the timing of
     // others.
     const random = seededRandom(Math.floor(this.#options.random() * 2 ** 32));
     const stopped = () => this.#stopped;
-    const { readOnly, aimReads, electionMs } = this.#options;
-    const arena: NemesisContext = { system, random, stopped, readOnly, aimReads, electionMs };
+    const { readOnly, aimReads, clients, electionMs } = this.#options;
+    const arena: NemesisContext = {
+      system,
+      random,
+      stopped,
+      readOnly,
+      aimReads,
+      clients,
+      electionMs,
+      isExclusive,
+    };
     try {
       await sleepUnlessAborted(this.#options.warmUpMs ?? 0, stopped);
       while (!stopped()) {
@@ -121,7 +133,7 @@ class Schedule {
     const atMs = performance.now();
     const fault = await nemesis.inject(arena);
     if (fault === undefined) return false;
-    const { targets, deposed, clocks, goodput } = fault;
+    const { targets, deposed, clocks, goodput, holdsClients } = fault;
     const place = this.faults.length;
     const fixed = {
       kind: nemesis.name,
@@ -129,9 +141,12 @@ class Schedule {
       atMs,
       ...clocks && { clocks },
       ...goodput && { goodput },
+      ...holdsClients && { holdsClients },
+      ...deposed?.isGuess && { isGuess: true },
+      ...deposed?.isInferred && { isInferred: true },
     };
     const report = (fault: Omit<Fault, keyof typeof fixed>) => {
-      this.faults[place] = { ...fixed, ...fault, ...deposed?.isGuess && { isGuess: true } };
+      this.faults[place] = { ...fixed, ...fault };
       this.#options.onFault?.(this.faults[place], place);
     };
     report({ untilMs: Infinity, bit: false, detail: fault.detail });
@@ -163,6 +178,7 @@ class Schedule {
     const details = [
       fault.detail,
       deposed?.isGuess && "no leader is reported, so the nodes are taken in turn",
+      deposed?.isInferred && "the leader is inferred from the traffic",
       effect.detail,
       failover && `${failover.isObserved ? "another" : "no other"} node acknowledged a write`,
     ];

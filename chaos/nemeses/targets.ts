@@ -2,6 +2,7 @@
 
 import { shuffled } from "../base/random.ts";
 import type { Deposed, Layer, NemesisContext, System, SystemNode } from "../types.ts";
+import { canInferLeader, inferLeader } from "./inferred_leader.ts";
 
 /** A rule for selecting target nodes. */
 export type Choice = "one" | "minority" | "majority" | "all" | "leader";
@@ -33,10 +34,12 @@ export function inTurn({ system, random }: NemesisContext, layer: Layer): System
 /** Index of the node that is next taken for the leader, per system that reports none. */
 const guesses = new WeakMap<System, number>();
 
-/** Returns the leader or, if the system reports none, the next node in a fixed rotation. */
+/** Returns the reported leader, or else the inferred one, or else the next node in a rotation. */
 export async function findLeader({ system }: NemesisContext): Promise<Deposed> {
   const leader = await system.leader();
   if (leader !== undefined) return { node: leader, isGuess: false };
+  const hub = await canInferLeader(system) ? await inferLeader(system) : undefined;
+  if (hub !== undefined) return { node: hub, isGuess: false, isInferred: true };
   const index = guesses.get(system) ?? 0;
   guesses.set(system, index + 1);
   return { node: system.nodes[index % system.nodes.length]!, isGuess: true };

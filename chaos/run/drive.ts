@@ -84,16 +84,17 @@ export async function drive(
 }
 
 /** Injects and heals faults until `stopped` returns true. */
-function injectFaults(
+async function injectFaults(
   prepared: Prepared,
   clock: RunClock,
   stopped: () => boolean,
-): Promise<unknown> {
+): Promise<void> {
   const { log, options, system, nemeses, run, clients, readOnly, bypass, patience } = prepared;
   const { traits } = prepared;
   const isSequential = options.schedule === "sequential";
   const meanMs = options.maelstrom?.faultIntervalMs;
-  return runNemeses({
+  const aimed = clients.createAimedCalls(stopped);
+  await runNemeses({
     nemeses,
     system,
     random: seededRandom(options.seed + 2),
@@ -103,7 +104,11 @@ function injectFaults(
     },
     isSequential,
     readOnly,
-    aimReads: (node, durationMs) => clients.aimReads(node, durationMs, stopped),
+    aimReads: (node, durationMs) => aimed.readFor(node, durationMs),
+    clients: run.newKey && {
+      hold: (isHeld) => clients.hold(isHeld),
+      write: (node, isLarge) => aimed.write(node, isLarge),
+    },
     electionMs: () => patience.electionMs,
     warmUpMs: isSequential ? WARM_UP_MS : 0,
     awaitRecovery: async (healedAtMs) => {
@@ -129,6 +134,7 @@ function injectFaults(
       log.recorder.fault(fault, fault.untilMs === Infinity ? "start" : "heal");
     },
   });
+  await aimed.settle();
 }
 
 /**

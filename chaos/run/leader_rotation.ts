@@ -1,7 +1,7 @@
 // Makes each node lead in turn at the end of a run. A follower's copy may have diverged, which no
 // client sees while the leader serves every read. Each leader is paused until another node has won.
 
-import { awaitLeader, awaitWinner } from "../nemeses/elections.ts";
+import { awaitLeader, awaitWinner } from "../nemeses/reported_leader.ts";
 import type { Fault, System } from "../types.ts";
 
 /** Number of elections per node, after which a node that has never won is given up. */

@@ -145,9 +145,10 @@ async function runWithoutFaults({ log, options, run, clients }: Prepared): Promi
   const { maelstrom, schedule, quietMs, faultMs, rate, timeLimitMs } = options;
   const isPaced = !run.parts && schedule !== "sequential" && (quietMs ?? faultMs) !== undefined;
   if (maelstrom !== undefined || isPaced) return;
-  const servedByMs = describeOutages(log.calls, log.drivenMs!, rate) === undefined
+  const { faults } = log.snapshot();
+  const servedByMs = describeOutages(log.calls, log.drivenMs!, rate, faults) === undefined
     ? 0
-    : measureOutages(log.calls, log.now(), rate) / OUTAGE_SHARE;
+    : measureOutages(log.calls, log.now(), rate, faults) / OUTAGE_SHARE;
   const endMs = log.now() + timeLimitMs;
   await driveWhile({ log, clients }, () => {
     const lacking = checkPartCounts(log.calls, run.parts ?? [])

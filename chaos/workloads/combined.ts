@@ -7,6 +7,7 @@
 import { pick } from "../base/random.ts";
 import type {
   Call,
+  KeyCalls,
   Outcome,
   RecordedRun,
   WorkloadDefinition,
@@ -29,6 +30,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
 class CombinedRun implements WorkloadRun {
   readonly parts: readonly WorkloadPart[];
   readonly before: readonly Call[];
+  readonly newKey?: (isLarge: boolean) => KeyCalls;
   readonly #weighted: readonly WorkloadPart[];
   /** The workloads that get turns. */
   #favoured: readonly WorkloadPart[];
@@ -46,6 +48,14 @@ class CombinedRun implements WorkloadRun {
     this.#favoured = this.parts;
     this.#weighted = this.parts.flatMap((part) => Array(WEIGHTS[part.name] ?? 1).fill(part));
     this.before = this.parts.flatMap((part) => this.#tagAll(part, part.run.before ?? []));
+    const writers = this.parts.filter(({ run }) => run.newKey !== undefined);
+    // Only `durability` has large values.
+    const writer = writers.find(({ name }) => name === "durability") ?? writers[0];
+    if (writer === undefined) return;
+    this.newKey = (isLarge) => {
+      const { write, read } = writer.run.newKey!(isLarge);
+      return { write: this.#tag(writer, write), read: () => this.#tag(writer, read()) };
+    };
   }
 
   #tag(part: WorkloadPart, call: Call): Call {

@@ -13,14 +13,21 @@ const RECENT = 40;
 const LARGE_EVERY = 25;
 /** Lengths of large values, just above common buffer sizes. */
 const LARGE_LENGTHS = [70_000, 1100, 4200, 17_000, 34_000];
+/** Length of the large values that a nemesis asks for. */
+const AIMED_LENGTH = Math.min(...LARGE_LENGTHS);
 /** Statuses with which a store may reject a large value. */
 const TOO_LARGE = [400, 413];
 
+/** Returns the length of the value of write number `id`, if that value is large. */
+function findLength(id: number): number | undefined {
+  if (id % LARGE_EVERY !== 0) return undefined;
+  return LARGE_LENGTHS[id / LARGE_EVERY % LARGE_LENGTHS.length];
+}
+
 /** Returns the value of write number `id`. A large value has characters that need escaping. */
 function expand(id: number): Json {
-  if (id % LARGE_EVERY !== 0) return id;
-  const length = LARGE_LENGTHS[id / LARGE_EVERY % LARGE_LENGTHS.length]!;
-  return `${id} "é"\n`.padEnd(length, `${id}.`);
+  const length = findLength(id);
+  return length === undefined ? id : `${id} "é"\n`.padEnd(length, `${id}.`);
 }
 
 /** Returns the number of the write that `value` came from, or a description of a damaged value. */
@@ -62,6 +69,8 @@ function write(key: string, id: number): Call {
 
 function start({ random }: WorkloadSettings): WorkloadRun {
   const keys: string[] = [];
+  /** Keys that the nemeses have written. */
+  const aimed: string[] = [];
   let lastId = 0;
   return {
     model: kv(),
@@ -75,8 +84,14 @@ function start({ random }: WorkloadSettings): WorkloadRun {
       keys.push(`d${keys.length}`);
       return write(keys.at(-1)!, ++lastId);
     },
+    newKey(isLarge) {
+      const key = `d-aimed${aimed.length}`;
+      aimed.push(key);
+      do lastId++; while (findLength(lastId) !== (isLarge ? AIMED_LENGTH : undefined));
+      return { write: write(key, lastId), read: () => read(key) };
+    },
     after: () =>
-      shuffled(random, keys).map((key, first) => ({
+      shuffled(random, [...keys, ...aimed]).map((key, first) => ({
         ...read(key),
         first,
       })),

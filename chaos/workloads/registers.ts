@@ -5,7 +5,14 @@ import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
 import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
-import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
+import type {
+  Call,
+  KeyCalls,
+  Outcome,
+  WorkloadDefinition,
+  WorkloadRun,
+  WorkloadSettings,
+} from "./types.ts";
 
 /**
  * Picks an operation from a random number, a key, a fresh value and the key's last seen revision.
@@ -32,7 +39,10 @@ const RETIRED_MAX = 10;
 class KeyRun implements WorkloadRun {
   readonly model = kv();
   readonly #nodes: WorkloadSettings["nodes"];
+  readonly #prefix: string;
   readonly #keys: string[];
+  /** Keys that the nemeses have written. */
+  readonly #aimed: string[] = [];
   /** Keys that had an outdated read. They are not overwritten, so that final reads can judge them. */
   readonly #retired: string[] = [];
   /** Keys that must be read before they are written again, because a call has failed. */
@@ -59,6 +69,7 @@ class KeyRun implements WorkloadRun {
     kindOf: (input: KvInput) => string,
   ) {
     this.#nodes = settings.nodes;
+    this.#prefix = prefix;
     this.#keys = Array.from({ length: settings.keys }, (_, i) => `${prefix}${i}`);
     this.#random = settings.random;
     this.#choose = choose;
@@ -84,6 +95,15 @@ class KeyRun implements WorkloadRun {
 
   read(): Call {
     return this.#read(pick(this.#random, this.#keys));
+  }
+
+  newKey(): KeyCalls {
+    const key = `${this.#prefix}-aimed${this.#aimed.length}`;
+    this.#aimed.push(key);
+    const input: KvInput = { f: "put", key, value: ++this.#lastValue };
+    this.#countWrite(input, 1);
+    const write = kvCall(input, { kind: this.#kindOf(input), tellsNew: this.#reportsNew });
+    return { write, read: () => this.#read(key) };
   }
 
   #countWrite({ f, key }: KvInput, change: number): void {
@@ -135,7 +155,7 @@ class KeyRun implements WorkloadRun {
     return Array.from(
       { length: LAST_ROUNDS * this.#nodes().length },
       (_, first) => [...this.#keys, ...this.#retired].map((key) => ({ ...this.#read(key), first })),
-    ).flat();
+    ).flat().concat(this.#aimed.map((key, first) => ({ ...this.#read(key), first })));
   }
 }
 

@@ -139,6 +139,12 @@ export interface WorkloadPart {
 /** Number of checks that were not made, by reason. */
 export type Waivers = Readonly<Record<string, number>>;
 
+/** The only write of a key, and its reads. */
+export interface KeyCalls {
+  readonly write: Call;
+  read(): Call;
+}
+
 /** State of a workload during one run: its call generator and its checks. */
 export interface WorkloadRun {
   /** The workloads that this one combines. Each is checked on its own calls. */
@@ -168,6 +174,8 @@ export interface WorkloadRun {
   next(client: number): Call;
   /** Returns a read, for a client that only reads. Default: such a client calls `next`. */
   read?(): Call | undefined;
+  /** Returns the calls on a key that nothing else writes, for a nemesis. `after` must read it. */
+  newKey?(isLarge: boolean): KeyCalls;
   /** Called with the outcome of every call. */
   saw?(call: Call, outcome: Outcome): void;
   /**

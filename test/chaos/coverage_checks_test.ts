@@ -43,3 +43,15 @@ Deno.test("a run warns if most of its time passes without a success", () => {
   assertEquals(describeOutages(until(6000) as never, 10_000, 300), undefined);
   assertEquals(describeOutages(until(2100) as never, 10_000, 0.5), undefined);
 });
+
+Deno.test("the time in which the runner holds the clients is neither an outage nor service", () => {
+  const calls = Array.from(
+    { length: 21 },
+    (_, i) => ({ outcome: { type: "ok" }, doneMs: 100 * i }),
+  );
+  const describe = (holdsClients, elapsedMs) =>
+    describeOutages(calls, elapsedMs, 300, [{ holdsClients, atMs: 2000, untilMs: 10_000 }]);
+  assertEquals(describe(true, 10_000), undefined);
+  assertStringIncludes(describe(false, 10_000), "during 80 % of the run");
+  assertStringIncludes(describe(true, 18_000), "during 80 % of the run");
+});

@@ -84,7 +84,7 @@ Deno.test("a deposed leader gets reads while the replies to it are still held", 
 Deno.test("a voter restarts in the term in which it voted, and meets another candidate", async () => {
   const { cluster, targets } = await inject("restart-voter");
   assertEquals(cluster.starts, ["n1 in term 2", "n3 in term 2"]);
-  assertEquals(targets, ["n1", "n2", "n3"]);
+  assertEquals(targets, ["n1", "n2"]);
 });
 
 Deno.test("the final reads are repeated under every other leader", async () => {

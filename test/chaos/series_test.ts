@@ -77,7 +77,7 @@ Deno.test("a series with several jobs has the same runs, and cancels the rest af
 
 Deno.test("a series lists the faults that network namespaces lack", async () => {
   const { output } = await series(() => ({}), "--net", "netns");
-  assertStringIncludes(output, "does not support them: lag, lost-replies, flaky, stall");
+  assertStringIncludes(output, "does not support them: lag, lost-replies, torn-write");
 });
 
 Deno.test("a series is inconclusive if a workload never passes or the proxy is bypassed", async () => {
@@ -126,14 +126,38 @@ Deno.test("a series waits longer once it has seen a slow failover", async () => 
   assert(runs.slice(1).every((run) => Math.min(run.failoverMs!, run.recoveryMs!) > 36_000));
 });
 
-Deno.test("a series injects every kind of fault in its first six runs", async () => {
-  const { runs } = await series(() => ({}));
-  const early = runs.slice(0, 6);
-  for (
-    const name of ["lag", "kill-all", "partition-leader", "clock-jump", "pause-failover", "flaky"]
-  ) {
-    assert(early.some(({ nemeses }) => nemeses.includes(name)), name);
-  }
+Deno.test("a series has plain crashes first, then the aimed faults, then those that need luck", async () => {
+  const { runs } = await series(() => ({ elections: [{ leader: "n1" }, { leader: "n2" }] }));
+  const stages = [
+    ["partition-leader", "kill-all", "lag", "stale-failover", "pause-failover"],
+    ["power-cut-failover", "torn-write", "restart-voter", "revive-leader", "revive-leader-backlog"],
+    ["clock-jump", "flaky", "kill", "partition"],
+  ].map((names) => names.map((name) => runs.findIndex(({ nemeses }) => nemeses.includes(name))));
+  assert(!stages.flat().includes(-1));
+  for (const i of [1, 2]) assert(Math.max(...stages[i - 1]) < Math.min(...stages[i]));
+});
+
+Deno.test("a series aims at the elections of an inferred leader, if another node took over", async () => {
+  const listAimed = async (failover) => {
+    const { runs, output } = await series(() => ({ faults: [{ isInferred: true, failover }] }));
+    const names = ["restart-voter", "revive-leader", "slow-new-leader"];
+    assert(!runs.some(({ leadsInTurn }) => leadsInTurn));
+    assertStringIncludes(output, "(see --leader)");
+    return names.filter((name) => runs.some(({ nemeses }) => nemeses.includes(name)));
+  };
+  assertEquals(await listAimed(true), ["restart-voter", "revive-leader"]);
+  assertEquals(await listAimed(false), []);
+});
+
+Deno.test("a torn write needs no root, and is omitted with the power cuts", async () => {
+  const tears = ({ nemeses }: RunOptions) => nemeses.includes("torn-write");
+  assert(!(await series(() => ({}), "--omit", "power-cut")).runs.some(tears));
+  const { valid, output } = await series(
+    (run) => ({ valid: !tears(run) }),
+    ...["--system", "cmd:./rootless {port}"],
+  );
+  assertEquals(valid, false);
+  assertStringIncludes(output, "add --omit power-cut");
 });
 
 Deno.test("a series uses clock faults only where they work, and says so", async () => {

@@ -2,15 +2,29 @@
 // Without a bug it is linearizable. It has neither snapshots nor membership changes.
 //
 //     deno task chaos --system 'cmd:deno run -A test/chaos/planted/raft.ts {port} {name} {named-peers} {data} BUG'
+//
+// ELECTION_MS sets the least election timeout, and HIDES_LEADER=1 removes the route `/leader`.
 
-import { appendFileSync, fdatasyncSync, fsyncSync, openSync, readFileSync } from "node:fs";
+import {
+  appendFileSync,
+  fdatasyncSync,
+  fsyncSync,
+  ftruncateSync,
+  openSync,
+  readFileSync,
+} from "node:fs";
 
 const BUGS = {
   "early-read": "A new leader serves reads before it has committed an entry of its term",
   "forgotten-vote": "The term is durable, but the vote is not",
   "old-term-commit": "A leader commits entries of earlier terms by counting their replicas",
+  "old-batch-commit": "The same, although the leader starts its term with an empty entry",
+  "unchecked-vote": "A node votes for a candidate whose log is behind its own",
+  "deposed-read": "A leader serves reads without confirming that it still leads",
+  "torn-tail": "Recovery stops at a torn record, but leaves it in front of the later records",
   "heartbeat-commit": "A heartbeat commits entries that the follower has not matched",
   "unsynced-append": "A follower acknowledges entries before it syncs them",
+  "late-sync": "A follower syncs entries right after it has acknowledged them",
   "unsynced-leader": "A leader counts its own entries before it syncs them",
   "unsynced-vote": "A node votes before it syncs the vote",
   "reused-index": "A deposed leader acknowledges a write when another entry commits at its index",
@@ -18,13 +32,13 @@ const BUGS = {
   "stale-quorum": "A heartbeat that was sent before a read confirms the leadership for that read",
 };
 
-const HEARTBEAT_MS = 60;
-const ELECTION_TIMEOUT_MS = 400;
+const ELECTION_TIMEOUT_MS = Number(Deno.env.get("ELECTION_MS") ?? 400);
+const HEARTBEAT_MS = Math.min(100, ELECTION_TIMEOUT_MS / 5);
+const HIDES_LEADER = Deno.env.has("HIDES_LEADER");
 const RPC_TIMEOUT_MS = 500;
 /** Nothing waits for a heartbeat, so its reply may come much later. */
 const HEARTBEAT_TIMEOUT_MS = 5000;
 const REQUEST_TIMEOUT_MS = 1500;
-const LAZY_SYNC_MS = 1000;
 const BATCH_ENTRIES_MAX = 64;
 
 interface Entry {
@@ -59,6 +73,8 @@ interface Progress {
 const [port, self, namedPeers, dataDir, bug = "none"] = Deno.args;
 if (bug !== "none" && !(bug in BUGS)) throw new Error(`Unknown bug ${bug}`);
 const has = (name: keyof typeof BUGS) => bug === name;
+/** Delay of a lazy sync. No power cut can follow a vote as closely as it can follow a reply. */
+const lazySyncMs = has("unsynced-vote") ? 1000 : has("late-sync") ? 0 : 30;
 const peers = new Map(namedPeers.split(",").map((pair) => pair.split("=") as [string, string]));
 const majority = Math.floor((peers.size + 1) / 2) + 1;
 
@@ -70,40 +86,51 @@ const waiters = new Set<() => boolean>();
 let [term, commit, lastRead, inheritedIndex, electionAtMs] = [0, 0, 0, 0, 0];
 let vote: string | undefined;
 let leader: string | undefined;
+let lazySync;
 
 const lastIndex = () => log.length - 1;
 const file = openSync(`${dataDir}/log`, "a");
 
 function recover() {
-  for (const line of readFileSync(`${dataDir}/log`, "utf8").split("\n")) {
+  const data = readFileSync(`${dataDir}/log`);
+  const whole = data.subarray(0, data.lastIndexOf("\n") + 1);
+  for (const line of whole.toString().split("\n")) {
     let record;
     try {
       record = JSON.parse(line);
     } catch {
-      // A torn write was never acknowledged.
-      continue;
+      break;
     }
     if (record.index === undefined) ({ term, vote } = record);
     else if (!has("lost-truncation") || record.index === log.length) {
       log.splice(record.index, Infinity, record.entry);
     }
   }
-  // The line break ends a torn write. The sync covers what the last process had only written.
-  appendFileSync(file, "\n");
+  // A torn write was never acknowledged.
+  if (!has("torn-tail")) ftruncateSync(file, whole.length);
+  // The sync covers what the last process had only written.
   fsyncSync(file);
   fsyncSync(openSync(dataDir, "r"));
 }
 
+function sync(isLazy: boolean) {
+  if (isLazy) lazySync ??= setTimeout(() => sync(false), lazySyncMs);
+  else {
+    fdatasyncSync(file);
+    lazySync = undefined;
+  }
+}
+
 function saveVote() {
   appendFileSync(file, `${JSON.stringify(has("forgotten-vote") ? { term } : { term, vote })}\n`);
-  if (!has("unsynced-vote")) fdatasyncSync(file);
+  sync(has("unsynced-vote"));
 }
 
 function saveEntries(first: number, entries: readonly Entry[]) {
   log.splice(first, Infinity, ...entries);
   const lines = entries.map((entry, i) => `${JSON.stringify({ index: first + i, entry })}\n`);
   appendFileSync(file, lines.join(""));
-  if (!has(leader === self ? "unsynced-leader" : "unsynced-append")) fdatasyncSync(file);
+  sync(leader === self ? has("unsynced-leader") : has("unsynced-append") || has("late-sync"));
 }
 
 function notify() {
@@ -161,7 +188,8 @@ function receive(message: Message & { term: number; from: string }): Omit<Reply,
   if (message.term < term) return { ok: false };
   if (message.type === "vote") {
     const lead = message.lastTerm - log[lastIndex()].term || message.lastIndex - lastIndex();
-    if (lead < 0 || (vote ?? message.from) !== message.from) return { ok: false };
+    const isBehind = lead < 0 && !has("unchecked-vote");
+    if (isBehind || (vote ?? message.from) !== message.from) return { ok: false };
     vote = message.from;
     saveVote();
     resetElectionTimer();
@@ -220,7 +248,8 @@ async function replicate(peer: string) {
   follower.next = reply.retryIndex ?? follower.match + 1;
   const matches = [...progress.values()].map(({ match }) => match).sort((a, b) => b - a);
   const replicated = matches[majority - 2];
-  if (log[replicated]?.term === term || has("old-term-commit")) commitUpTo(replicated);
+  const countsOldTerms = has("old-term-commit") || has("old-batch-commit");
+  if (log[replicated]?.term === term || countsOldTerms) commitUpTo(replicated);
   replicate(peer);
 }
 
@@ -251,6 +280,7 @@ async function read(key: string): Promise<Response> {
   const isCaughtUp = () =>
     has("early-read") || commit >= inheritedIndex + (has("old-term-commit") ? 0 : 1);
   const isConfirmed = () =>
+    has("deposed-read") ||
     [...progress.values()].filter(({ confirmedRead }) => confirmedRead >= id).length >=
       majority - 1;
   for (const peer of peers.keys()) confirmReads(peer);
@@ -288,7 +318,9 @@ async function serve(request: Request): Promise<Response> {
   const [{ method }, { pathname, search }] = [request, new URL(request.url)];
   const body = await request.text();
   if (pathname === "/raft") return respond(200, { ...receive(JSON.parse(body)), term });
-  if (pathname === "/leader") return respond(200, { leader: leader ?? null, term });
+  if (pathname === "/leader" && !HIDES_LEADER) {
+    return respond(200, { leader: leader ?? null, term });
+  }
   if (!/^\/key\/[^/]+$/.test(pathname) || !["GET", "PUT"].includes(method)) return respond(404);
   if (leader === self) return method === "GET" ? read(pathname) : write(pathname, JSON.parse(body));
   if (leader === undefined || search === "?forwarded") return respond(503);
@@ -308,5 +340,4 @@ setInterval(() => {
   notify();
   if (leader !== self && performance.now() > electionAtMs) campaign();
 }, HEARTBEAT_MS / 4);
-if (bug.startsWith("unsynced")) setInterval(() => fdatasyncSync(file), LAZY_SYNC_MS);
 Deno.serve({ hostname: "127.0.0.1", port: Number(port), onError: () => respond(504) }, serve);

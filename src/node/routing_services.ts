@@ -3,7 +3,7 @@
 import { CutOffDetector } from "./cluster/cut_off.ts";
 import { LinkCosts } from "./cluster/link_costs.ts";
 import { CommandForwarder } from "./routing/command_forwarding.ts";
-import { FollowerReads } from "./routing/follower_reads.ts";
+import { FollowerReads, type FollowerReadsDeps } from "./routing/follower_reads.ts";
 import { LeaderIndexProbe } from "./routing/leader_index_probe.ts";
 import type { NodeDeps } from "./routing/node_deps.ts";
 import { Router } from "./routing/router.ts";
@@ -17,13 +17,12 @@ export interface RoutingServices {
 }
 
 export function createRoutingServices(
-  deps: NodeDeps,
+  deps: NodeDeps & FollowerReadsDeps,
   stopping: AbortSignal,
-  isDiskSlow: () => boolean,
 ): RoutingServices {
   const linkCosts = new LinkCosts(deps);
   const cutOff = new CutOffDetector({ ...deps, linkCosts });
-  const followerReads = new FollowerReads({ ...deps, isDiskSlow });
+  const followerReads = new FollowerReads(deps);
   const router = new Router({ ...deps, cutOff, followerReads, stopping });
   const indexProbe = new LeaderIndexProbe({ ...deps, router });
   return { linkCosts, cutOff, router, indexProbe, forwarder: new CommandForwarder(router) };

@@ -36,7 +36,7 @@ interface Started {
 export class CommandTimer {
   readonly #deps: TimerDeps;
   readonly #client: Client;
-  #started: Started[] = [];
+  readonly #started: Started[] = [];
   #repliedCount = 0;
   #isBlocked = false;
   /** Whether the current burst of replies has been charged, which saves reading the clock again. */
@@ -63,8 +63,7 @@ export class CommandTimer {
     if (!followsAtOnce) this.#isCharged = false;
     const { name, words, principal, state } = this.#started[this.#repliedCount++];
     if (this.#repliedCount === this.#started.length) {
-      this.#started = [];
-      this.#repliedCount = 0;
+      for (; this.#repliedCount > 0; this.#repliedCount--) this.#started.pop();
     }
     const { clock, stats, slowLog } = this.#deps;
     if (reply instanceof ErrorReply) stats.countError(reply.text);

@@ -30,6 +30,8 @@ export class Scheduler {
   #spare = new Set<PartitionId>();
   /** Groups that have not yet run in the current turn. Undefined outside that phase. */
   #coming: Set<PartitionId> | undefined;
+  /** Work to run at the start of the next turn. */
+  readonly #early: (() => void)[] = [];
   /** Work to run after the flush. */
   readonly #late = new Set<() => void>();
   #isLate = false;
@@ -74,6 +76,13 @@ export class Scheduler {
     if (this.#coming === undefined && !this.#isLate) this.#request();
   }
 
+  /** Runs `work` once at the start of the next turn, so that its messages share that flush. */
+  beforeFlush(work: () => void): void {
+    if (this.#stopped) return void this.#clock.defer(work);
+    this.#early.push(work);
+    this.#request();
+  }
+
   /** Runs `work` once after the current turn's flush, or in a later turn if time runs out. */
   afterFlush(work: () => void): void {
     this.#late.add(work);
@@ -103,6 +112,7 @@ export class Scheduler {
 
   stop(): void {
     this.#stopped = true;
+    for (const work of this.#early.splice(0)) this.#clock.defer(work);
   }
 
   #turn(): void {
@@ -112,6 +122,7 @@ export class Scheduler {
     const waiting = this.#awake;
     this.#awake = this.#spare;
     this.#coming = waiting;
+    if (this.#early.length > 0) { for (const work of this.#early.splice(0)) work(); }
     for (const group of waiting) {
       if (this.#clock.monotonicMs() - startedMs >= TURN_MS_MAX) break;
       waiting.delete(group);

@@ -9,7 +9,9 @@
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
+import type { Scheduler } from "../../replica/scheduler.ts";
 import type { CallResult, Transport } from "../../transport/mod.ts";
+import type { Wal } from "../../wal/mod.ts";
 import type { Failure, Respond } from "../api/api_types.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import { tryDecode } from "../peer/peer_codec.ts";
@@ -40,12 +42,13 @@ export interface FollowerRead<Result> {
   run(data: DataPartition, deadlineMs: number, done: Respond<Result>): void;
 }
 
-interface FollowerReadsDeps {
+export interface FollowerReadsDeps {
   readonly clock: Clock;
   readonly hosting: Pick<ReplicaManager, "following">;
   readonly transport: Pick<Transport, "request" | "versionOf">;
-  /** Returns whether the local disk is slow, so that the replicas fall behind again and again. */
-  readonly isDiskSlow: () => boolean;
+  readonly scheduler: Pick<Scheduler, "beforeFlush">;
+  /** The WAL. With a slow disk, the replicas fall behind again and again. */
+  readonly wal: Pick<Wal, "diskSlow">;
 }
 
 /** The reads of one partition that share a read index. */
@@ -81,15 +84,16 @@ export class FollowerReads {
     nowMs: number,
     budgetMs: number,
   ): Promise<Result | Failure | undefined> | undefined {
-    const { clock, hosting, transport, isDiskSlow } = this.#deps;
+    const { hosting, scheduler, transport, wal } = this.#deps;
     const data = hosting.following(partition)?.data;
-    if (data === undefined || budgetMs < BUDGET_MS_MIN || isDiskSlow()) return undefined;
+    if (data === undefined || budgetMs < BUDGET_MS_MIN) return undefined;
     if (nowMs < (this.#forwardsUntilMs.get(partition) ?? 0)) return undefined;
     if ((transport.versionOf(leader) ?? 0) < Level.Progress) return undefined;
     if (!data.replica.isKeepingUp || !data.reads.isAtHand(read.scope)) return undefined;
+    if (!this.#batches.has(data) && wal.diskSlow) return undefined;
 
     const respondByMs = nowMs + budgetMs;
-    if (this.#batches.size === 0) clock.defer(() => this.#sendBatches());
+    if (this.#batches.size === 0) scheduler.beforeFlush(() => this.#sendBatches());
     const batch = this.#batches.get(data) ?? { partition, data, leader, respondByMs, reads: [] };
     this.#batches.set(data, batch);
     batch.respondByMs = Math.min(batch.respondByMs, respondByMs);

@@ -17,7 +17,7 @@ import { type CoarseClock, getCoarseClock } from "../coarse_clock.ts";
 const CLIENTS_MIN = 16;
 /** A prompt partition takes at most this multiple of the fastest one's time, plus a margin. */
 const PROMPT_FACTOR = 2;
-const PROMPT_MARGIN_MS = 2;
+const PROMPT_MARGIN_MS = 4;
 /** A write that takes this multiple of a prompt partition's time has stalled. */
 const STALL_FACTOR = 2;
 /** Duration that stands for any longer one, so that a partition soon recovers from a stall. */

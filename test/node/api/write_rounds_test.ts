@@ -88,7 +88,7 @@ Deno.test("a partition that loses its leader delays the others once, and briefly
   await node.startClients(8, () => 1);
   await node.record(50);
   durationsMs[1] = Infinity;
-  assert(findLongestHoldMs(await node.record(50)) <= 13);
+  assert(findLongestHoldMs(await node.record(50)) <= 17);
   await node.startClients(8, () => 1);
   const writes = await node.record(100);
   assert(findLongestHoldMs(writes) < 2.5, `${findLongestHoldMs(writes)} ms`);

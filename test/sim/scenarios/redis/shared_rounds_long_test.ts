@@ -67,7 +67,7 @@ Deno.test("tasks that share connections need one commit across partitions for ea
     const clients = await Promise.all(range(6).map(() => dial(cluster.nodes[0])));
     const run = (taskCount, connectionCount) =>
       measure(cluster, taskCount, 300, async (i) => {
-        await sleep(Math.random());
+        await sleep(i % 2);
         await clients[i % connectionCount].call("EVAL", INCREMENT_ALL, 3, "a", "b", "c");
       });
     const alone = await run(1, 1);

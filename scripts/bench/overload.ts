@@ -1,20 +1,28 @@
 // Goodput against offered load, for the SDK, plain HTTP and Redis, beside etcd: each node has a CPU
 // quota for its whole process, with the kernel's usual period.
 //
-//   deno task bench overload [put|txn|http|redis|etcd …] [--cores 0.2] [--times 0.5,1,2,5,10]
-//     [--seconds 8] [--against CHECKOUT] [--sdk CHECKOUT]
+//   deno task bench overload [put|txn|http|redis|etcd …] [--times 2,5] [--down 0,1] [--runs 3]
+//     [--cores 0.2] [--seconds 6] [--against CHECKOUT] [--sdk CHECKOUT]
 //
-// Each workload gets a new cluster, and its closed-loop rate is the capacity. Every multiple of that
-// is then offered without waiting for responses, and followed by half of the capacity until service
-// is normal. A light client and a lock run beside the load. `--against` also measures another
-// version's nodes, and `--sdk` takes the SDK from another version. It writes
-// `out/bench/overload.svg`.
+// Each workload gets a new cluster. A run measures its closed-loop rate, which is the capacity. Every
+// multiple of that is then offered without waiting for responses, and followed by half of the
+// capacity until service is normal. A light client and a lock run beside the load. With `--down 1`,
+// the runs follow the crash of one of Pontoon's nodes. `--against` also measures another version's
+// nodes, and `--sdk` takes the SDK from another version. It writes `out/bench/overload.svg`.
 
+import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { TestCluster } from "../support/cluster.ts";
+import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { Bystander } from "./overload/bystander.ts";
-import { connectWorkload, type Outcome, type Workload, WORKLOADS } from "./overload/workloads.ts";
+import { type Run, summarize } from "./overload/summary.ts";
+import {
+  connectWorkload,
+  type Outcome,
+  type Target,
+  type Workload,
+  WORKLOADS,
+} from "./overload/workloads.ts";
 import { CpuQuotas } from "./runner/cpu_quota.ts";
 import { EtcdCluster } from "./support/etcd.ts";
 import { partsAndFlags } from "./support/flags.ts";
@@ -29,13 +37,13 @@ const NORMAL_MS = 1000;
 const RECOVERY_MS_MAX = 60_000;
 const STEP_MS = 10;
 /** Time in which V8 compiles a node, and a new cluster balances its leaders. */
-const WARM_UP_MS = 20_000;
+const WARM_UP_MS = 15_000;
 
 const flags = partsAndFlags(
-  `usage: deno task bench overload [${WORKLOADS.join("|")} …] [--cores N] [--times N,…] ` +
-    "[--seconds N] [--against CHECKOUT] [--sdk CHECKOUT]",
+  `usage: deno task bench overload [${WORKLOADS.join("|")} …] [--times N,…] [--down 0,1] ` +
+    "[--runs N] [--cores N] [--seconds N] [--against CHECKOUT] [--sdk CHECKOUT]",
   WORKLOADS,
-  { cores: 0.2, times: [0.5, 1, 2, 5, 10], seconds: 8, against: "", sdk: "" },
+  { cores: 0.2, times: [2, 5], down: [0, 1], runs: 3, seconds: 6, against: "", sdk: "" },
 );
 const STEP_DURATION_MS = 1000 * flags.seconds;
 
@@ -61,14 +69,18 @@ class Generator {
     if (outcome !== "ok" || nowMs - sentMs > NORMAL_MS) this.abnormalMs = nowMs;
   }
 
-  /** Returns the successes per second during `run`, without its first third. */
-  async measureGoodput(durationMs: number, run: Promise<unknown>): Promise<number> {
+  /**
+   * Returns the successes per second during `run`, without its first third, and the cores that this
+   * process has used meanwhile.
+   */
+  async measure(durationMs: number, run: Promise<unknown>) {
     await sleep(durationMs / 3);
-    const [sinceMs, before] = [performance.now(), this.counts.ok];
+    const [sinceMs, before, usage] = [performance.now(), this.counts.ok, process.cpuUsage()];
     await sleep(2 * durationMs / 3);
-    const goodput = 1000 * (this.counts.ok - before) / (performance.now() - sinceMs);
+    const [elapsedMs, { user, system }] = [performance.now() - sinceMs, process.cpuUsage(usage)];
+    const rate = 1000 * (this.counts.ok - before) / elapsedMs;
     await run;
-    return goodput;
+    return { rate, cores: (user + system) / 1000 / elapsedMs };
   }
 
   runClosedLoop(durationMs: number): Promise<unknown> {
@@ -100,6 +112,44 @@ class Generator {
   }
 }
 
+/** Runs each multiple of the capacity `--runs` times. It ends early if service does not recover. */
+async function measureCells(generator: Generator, bystander: Bystander | undefined) {
+  const cells = new Map(flags.times.map((times) => [times, [] as Run[]]));
+  const capacityMs = 2 * STEP_DURATION_MS / 3;
+  for (let run = 0; run < flags.runs; run++) {
+    const closed = await generator.measure(capacityMs, generator.runClosedLoop(capacityMs));
+    const capacity = closed.rate;
+    for (const [times, runs] of cells) {
+      generator.counts = { ok: 0, none: 0, unknown: 0 };
+      await bystander?.takeReport();
+      const offering = generator.runOpenLoop(
+        times * capacity,
+        (elapsedMs) => elapsedMs > STEP_DURATION_MS,
+      );
+      const open = await generator.measure(STEP_DURATION_MS, offering);
+      const lightMs = bystander?.medianMs;
+      const recoveryMs = await generator.recover(capacity / 2);
+      const { none, unknown } = generator.counts;
+      runs.push({
+        capacity,
+        offered: await offering / capacity,
+        goodput: open.rate / capacity,
+        generatorCores: Math.max(closed.cores, open.cores),
+        recoveryMs,
+        lightMs,
+        counts: { failed: none + unknown, unknown, ...await bystander?.takeReport() },
+      });
+      if (recoveryMs === Infinity) return cells;
+    }
+  }
+  return cells;
+}
+
+function describeTarget(hosts: readonly string[], nodes: readonly TestNode[] = []): Target {
+  const redisPorts = nodes.map(({ redis }) => redis.plain);
+  return { hosts, redisPorts, timeoutMs: TIMEOUT_MS, sdk: flags.sdk };
+}
+
 async function measure(kind: string, checkout: string | undefined) {
   await using stack = new AsyncDisposableStack();
   const quotas = stack.use(new CpuQuotas(flags.cores, { isWholeProcess: true }));
@@ -108,46 +158,29 @@ async function measure(kind: string, checkout: string | undefined) {
     ? undefined
     : stack.use(TestCluster.start({ nodes: 3, partitions: 8, redis: true, checkout }));
   await cluster?.ready(120_000);
-  const hosts = etcd?.clients.map((url) => new URL(url).host) ??
-    cluster!.nodes.map(({ http }) => http);
-  const redisPorts = cluster?.nodes.map(({ redis }) => redis.plain) ?? [];
-  const target = { hosts, redisPorts, timeoutMs: TIMEOUT_MS, sdk: flags.sdk };
-  const generator = new Generator(await connectWorkload(kind, target, stack));
-  const bystander = cluster && stack.use(await Bystander.start(cluster));
-  // The compiler does its work before the quota applies.
-  await generator.runClosedLoop(etcd ? STEP_DURATION_MS : WARM_UP_MS);
-  const pids = etcd?.pids.values() ?? cluster!.nodes.map(({ process }) => process!.pid);
-  for (const pid of pids) quotas.limit(pid);
-  // The gates need a moment to adapt to the quota.
-  await generator.runClosedLoop(STEP_DURATION_MS);
-  const capacity = await generator.measureGoodput(
-    STEP_DURATION_MS,
-    generator.runClosedLoop(STEP_DURATION_MS),
-  );
   const rows = [];
-  for (const times of flags.times) {
-    generator.counts = { ok: 0, none: 0, unknown: 0 };
-    await bystander?.takeReport();
-    const offering = generator.runOpenLoop(
-      times * capacity,
-      (elapsedMs) => elapsedMs > STEP_DURATION_MS,
-    );
-    const goodput = await generator.measureGoodput(STEP_DURATION_MS, offering);
-    const lightMs = bystander?.medianMs;
-    const recoveryMs = await generator.recover(capacity / 2);
-    const { none, unknown } = generator.counts;
-    rows.push({
-      workload: checkout === undefined ? kind : `${kind}, other`,
-      capacity: Math.round(capacity),
-      offered: Number((await offering / capacity).toFixed(2)),
-      goodput: Number((goodput / capacity).toFixed(2)),
-      "recovery s": (recoveryMs / 1000).toFixed(1),
-      failed: none + unknown,
-      unknown,
-      "light p50 ms": lightMs?.toFixed(0),
-      ...await bystander?.takeReport(),
-    });
-    if (recoveryMs === Infinity) break;
+  let isWarm = false;
+  for (const down of (etcd ? [0] : [0, 1]).filter((count) => flags.down.includes(count))) {
+    await using clients = new AsyncDisposableStack();
+    const nodes = cluster?.nodes.slice(down);
+    const hosts = nodes?.map(({ http }) => http) ?? etcd!.clients.map((url) => new URL(url).host);
+    const workload = await connectWorkload(kind, describeTarget(hosts, nodes), clients);
+    const generator = new Generator(workload);
+    if (!isWarm) {
+      // The compiler does its work before the quota applies.
+      await generator.runClosedLoop(etcd ? STEP_DURATION_MS : WARM_UP_MS);
+      const pids = etcd?.pids.values() ?? cluster!.nodes.map(({ process }) => process!.pid);
+      for (const pid of pids) quotas.limit(pid);
+      isWarm = true;
+    }
+    if (down > 0) await cluster!.kill(cluster!.nodes[0]);
+    // The gates need a moment to adapt to the quota, and the groups to fail over.
+    await generator.runClosedLoop(STEP_DURATION_MS);
+    const bystander = nodes && clients.use(await Bystander.start(nodes));
+    const name = [kind, ...down > 0 ? ["one down"] : [], ...checkout ? ["other"] : []].join(", ");
+    for (const [times, runs] of await measureCells(generator, bystander)) {
+      if (runs.length > 0) rows.push({ workload: name, ...summarize(times, runs) });
+    }
   }
   return rows;
 }
@@ -171,6 +204,9 @@ const series = Array.from(Map.groupBy(rows, ({ workload }) => workload), ([name,
 ));
 const chart = { title: "Goodput ÷ capacity", xLabel: "Offered load ÷ capacity", series };
 Deno.writeTextFileSync(plot, drawChart(chart));
-console.log(`\nOffered load and goodput are multiples of the capacity. The plot is ${plot}`);
+console.log(
+  "\nOffered load and goodput are medians, as multiples of the capacity. Counts are totals. A " +
+    `saturated generator may have limited its row. The plot is ${plot}`,
+);
 // Requests to a cluster that never recovered may still be open.
 Deno.exit();

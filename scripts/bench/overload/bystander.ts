@@ -2,14 +2,14 @@
 // a lock with the default TTL, and it counts what the nodes log about their peers.
 
 import { connect, type Kv } from "../../../src/client/mod.ts";
-import type { TestCluster } from "../../support/cluster.ts";
+import type { TestNode } from "../../support/cluster.ts";
 import { quantile } from "../support/measure.ts";
 import { sumMetric } from "../support/metrics.ts";
 
 const INTERVAL_MS = 200;
 
 export class Bystander implements Disposable {
-  readonly #cluster: TestCluster;
+  readonly #nodes: readonly TestNode[];
   readonly #kv: Kv;
   readonly #timer = setInterval(() => this.#put(), INTERVAL_MS);
   readonly #stopped = new AbortController();
@@ -18,14 +18,14 @@ export class Bystander implements Disposable {
   #lostLocks = 0;
   #totals: Record<string, number> = {};
 
-  private constructor(cluster: TestCluster, kv: Kv) {
-    this.#cluster = cluster;
+  private constructor(nodes: readonly TestNode[], kv: Kv) {
+    this.#nodes = nodes;
     this.#kv = kv;
     void this.#holdLocks();
   }
 
-  static async start(cluster: TestCluster): Promise<Bystander> {
-    return new Bystander(cluster, await connect(cluster.nodes.map(({ http }) => `http://${http}`)));
+  static async start(nodes: readonly TestNode[]): Promise<Bystander> {
+    return new Bystander(nodes, await connect(nodes.map(({ http }) => `http://${http}`)));
   }
 
   #put(): void {
@@ -51,7 +51,7 @@ export class Bystander implements Disposable {
 
   /** Returns the number of each kind of incident since the last report. */
   async takeReport(): Promise<Record<string, number>> {
-    const { nodes } = this.#cluster;
+    const nodes = this.#nodes;
     const log = nodes.map(({ logFile }) => Deno.readTextFileSync(logFile)).join("");
     const count = (event: string) => log.split(event).length - 1;
     const transfers = await sumMetric(nodes, "transfers_won_total");

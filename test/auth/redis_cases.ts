@@ -23,7 +23,7 @@ const WITHOUT_DATA = `
   ping; echo x; auth nobody; hello 3; quit; reset; select 3; client id; client getname;
   client setname x; client setinfo lib-name x; client info; client reply on; client no-evict on;
   client caching yes; client trackinginfo; client getredir; config get *; config set save x;
-  slowlog get; slowlog len; slowlog reset; latency latest;
+  slowlog get; slowlog len; slowlog reset; latency latest; lolwut;
   config resetstat; time; role; wait 0 0; save; bgsave; bgrewriteaof; lastsave; shutdown; debug x;
   command; command count; command info get; command docs get; command getkeys get x; command list;
   cluster slots; cluster shards; cluster nodes; cluster info; cluster myid; cluster keyslot x;

@@ -81,3 +81,17 @@ Deno.test("a scan with an unknown cursor fails instead of starting again", async
   const requests = ["SCAN 12345", "SSCAN s 12345", `SSCAN s ${2 ** 52 + 5}`];
   assertEquals(await replies(client, ...requests), Array(3).fill("ERR invalid cursor"));
 });
+
+Deno.test("a small collection is paged with COUNT, also while it becomes a large one", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const client = await test.client();
+  const members = [...numbered(30, "m"), ...numbered(30, "é"), "", "zz"];
+  await client.call("SADD", "s", ...members);
+  const [, whole] = await client.call("SSCAN", "s", 0);
+  const [cursor, first] = await client.call("SSCAN", "s", 0, "COUNT", 20);
+  const [next, second] = await client.call("SSCAN", "s", cursor, "COUNT", 20);
+  await client.call("SADD", "s", ...numbered(40, "a".repeat(500)));
+  const [end, rest] = await client.call("SSCAN", "s", next, "COUNT", 100);
+  assertEquals([whole.length, first.length, second.length, end], [members.length, 20, 20, "0"]);
+  assertEquals([...first, ...second, ...rest].sort(), whole.sort());
+});

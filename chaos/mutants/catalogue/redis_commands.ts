@@ -129,4 +129,12 @@ export const REDIS_COMMAND_MUTANTS: readonly Mutant[] = [
     target: "redactSecrets(command.name, request)",
     replacement: 'redactSecrets("", request)',
   },
+  {
+    name: "small-collection-ignores-count",
+    breaks: "a scan pages a collection that Redis pages, as BullMQ expects",
+    recipe: cursors("paged"),
+    file: "src/redis/commands/collections/command_builders.ts",
+    target: "hasCount && found.length > count &&",
+    replacement: "hasCount && found.length > REDIS_ITEMS_READ_MAX &&",
+  },
 ];

@@ -113,7 +113,7 @@ const CONSTANT = (
   "config set save x,config resetstat,time,role,wait 0 0,save,bgsave,bgrewriteaof,lastsave," +
   "shutdown abort,debug x,command,command count,command list,cluster slots,cluster shards," +
   "cluster nodes,cluster info,cluster myid,cluster keyslot x,readonly,readwrite,asking,multi," +
-  "discard,unwatch,function list,function flush,script flush,script kill,script debug no," +
+  "discard,unwatch,lolwut,function list,function flush,script flush,script kill,script debug no," +
   "sentinel get-master-addr-by-name x,sentinel masters,sentinel master x,sentinel sentinels x," +
   "sentinel replicas x,sentinel slaves x,sentinel ckquorum x,sentinel myid," +
   "function dump,function stats,function kill,function delete x,module list,acl whoami,memory stats," +

@@ -53,16 +53,20 @@ const SCAN_COUNT_DEFAULT = 10;
 export function parseScanOptions(
   [cursor, ...options]: readonly string[],
   takesType = true,
-): { pattern: string; type?: string; count: number } {
+): { pattern: string; type?: string; count: number; hasCount: boolean } {
   if (!/^\d{1,20}$/.test(cursor)) throw new CommandError("ERR invalid cursor");
-  const parsed: ReturnType<typeof parseScanOptions> = { pattern: "*", count: SCAN_COUNT_DEFAULT };
+  const parsed: ReturnType<typeof parseScanOptions> = {
+    pattern: "*",
+    count: SCAN_COUNT_DEFAULT,
+    hasCount: false,
+  };
   for (let i = 0; i < options.length; i += 2) {
     const [option, value] = [options[i].toUpperCase(), options[i + 1]];
     if (value === undefined) throw syntaxError();
     if (option === "MATCH") parsed.pattern = value;
     else if (option === "TYPE" && takesType) parsed.type = value.toLowerCase();
     else if (option !== "COUNT" || parseInteger(value) < 1) throw syntaxError();
-    else parsed.count = parseInteger(value);
+    else [parsed.count, parsed.hasCount] = [parseInteger(value), true];
   }
   return parsed;
 }

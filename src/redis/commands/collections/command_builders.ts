@@ -225,7 +225,7 @@ type Long<S> = Extract<S, { indexAfter(member: string): number }>;
 
 /** Type-specific parts of HSCAN, SSCAN and ZSCAN. */
 interface Scanning<S, T> {
-  /** Returns all members of an inline collection, which is scanned in one reply. */
+  /** Returns all members of an inline collection. */
   all(collection: Exclude<S, Long<S>>): Iterable<T>;
   /**
    * Returns a page of a large collection, in an order that changes to other members do not affect.
@@ -242,6 +242,20 @@ export function fetchItemCursor(call: Call): Promise<void> | undefined {
   return call.context.cursors.fetch(call, call.words[2]);
 }
 
+const PACKED = ["listpack", "intset"];
+
+/** Returns the members that follow `after`, in the order of a large collection. */
+function sortAfter<T>(
+  members: readonly T[],
+  show: Scanning<never, T>["show"],
+  after: string | undefined,
+): T[] {
+  spend(members.length * Cost.hashedMember);
+  return members.map((member) => ({ member, text: show(member)[0] }))
+    .filter(({ text }) => after === undefined || text > after)
+    .sort((a, b) => a.text < b.text ? -1 : 1).map(({ member }) => member);
+}
+
 /**
  * Builds the handler of a collection scan. A cursor identifies the last member examined (invariant:
  * item-cursors).
@@ -251,33 +265,44 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
   { all, page, isMember, show }: Scanning<CollectionKinds[K], T>,
 ): (call: Call) => CollectionAccess {
   return (call) => {
-    const { context: { cursors }, words } = call;
+    const { context: { cursors, encodings }, words } = call;
     const cursor = words[2];
-    const { pattern, count: wanted } = parseScanOptions(words.slice(2), false);
+    const { pattern, count: wanted, hasCount } = parseScanOptions(words.slice(2), false);
     const count = Math.min(wanted, REDIS_ITEMS_READ_MAX - 1);
     const matches = compileMatcher(pattern);
     return readCommand(kind, ["0", []], function* (collection) {
-      let next = "0";
-      let members: Iterable<T>;
+      /** The page, and one more member unless it is the last page. */
+      let found: readonly T[];
+      let isPaged = true;
       let isLive = (_member: T) => true;
       if (isLargeCollection(collection)) {
         const after = cursors.find(call, cursor, "members")?.after;
         const from = after === undefined ? 0 : collection.indexAfter(after);
         const large = collection as Long<CollectionKinds[K]>;
         const pages: Sliceable<T> = { slice: (...range) => page(large, ...range) };
-        // Read one extra member to detect the last page.
-        const found = yield* readRange(
+        found = yield* readRange(
           pages,
           from,
           Math.min(from + count + 1, collection.indexedCount),
         );
+        isLive = (member) => isMember?.(large, member) ?? true;
+      } else {
+        found = [...all(collection as Parameters<typeof all>[0])];
+        // Redis returns a packed collection whole, and ignores the cursor.
+        const isPacked = () => PACKED.includes(encodings.forCollection(kind, collection));
+        isPaged = Number(cursor) === 0
+          ? hasCount && found.length > count && !isPacked()
+          : cursors.has(call, cursor) || !isPacked();
+        if (isPaged) found = sortAfter(found, show, cursors.find(call, cursor, "members")?.after);
+      }
+      let next = "0";
+      if (isPaged) {
         const to = found.length > count
           ? { partition: 0, after: show(found[count - 1])[0] }
           : undefined;
         next = cursors.advance(call, cursor, to);
-        members = found.slice(0, count);
-        isLive = (member) => isMember?.(large, member) ?? true;
-      } else members = all(collection as Parameters<typeof all>[0]);
+      }
+      const members = isPaged ? found.slice(0, count) : found;
       const results: Reply[] = [];
       for (const member of members) {
         spend(2 * Cost.element);

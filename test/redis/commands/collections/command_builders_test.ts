@@ -88,7 +88,7 @@ Deno.test(defineWork("shared reads charge each member", ["HSET h a 1 b 2"], [
   ["HRANDFIELD h 1 WITHVALUES", 2 * step + hashedMember + element + 2 * nestedReply, 1],
 ]));
 
-Deno.test("an inline collection is scanned in one reply, whatever the COUNT", () => {
+Deno.test("a collection that Redis packs is scanned in one reply, whatever the COUNT", () => {
   const collections = new FakeCollections([["SADD", "s", ...countTo(3)]]);
   assertEquals(collections.run("SSCAN s 0 COUNT 1"), ["0", countTo(3)]);
 });

@@ -27,6 +27,7 @@ export async function checkServer(round: Round): Promise<void> {
     ["SLOWLOG LEN", /^\d+$/],
     ["SLOWLOG GET 1", /^(\d+,\d{10},\d{5,},[^]+)?$/],
     ["LATENCY LATEST", []],
+    ["LOLWUT", /^Redis ver\. 7/],
     ["MODULE LIST", []],
     ["MEMORY STATS", /^peak\.allocated,\d+,.*,keys\.count,\d+,/],
     ["ACL WHOAMI", /^(root|default)$/],

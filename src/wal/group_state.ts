@@ -15,6 +15,8 @@ export interface Run {
   readonly segment: number;
   readonly start: number;
   end: number;
+  /** Size of the group's own frames. An estimate once the run has lost entries. */
+  sizeBytes: number;
   /** Whether the next frame may extend this run. Cleared by a truncation or by damage. */
   open: boolean;
 }
@@ -30,7 +32,7 @@ export class GroupState {
   lastTerm: Term = 0;
   /** Locations of the entries. *Invariant:* sorted, disjoint and after the snapshot's index. */
   runs: Run[] = [];
-  /** WAL bytes used by the entries after the snapshot. An estimate after a truncation. */
+  /** WAL bytes used by the live entries, which is the size of the runs. */
   bytesSinceSnapshot = 0;
   damage: string | null = null;
 
@@ -52,31 +54,52 @@ export class GroupState {
     this.damage ??= reason;
   }
 
-  recordEntries(first: number, last: number, lastTerm: Term, run: Omit<Run, "open">): void {
+  recordEntries(
+    first: number,
+    last: number,
+    lastTerm: Term,
+    run: Omit<Run, "open" | "sizeBytes">,
+  ): void {
     if (first > this.lastIndex + 1) {
       this.markDamaged(`entries ${this.lastIndex + 1}..${first - 1} are missing`);
-      this.runs = [];
+      this.clearRuns();
     } else if (first <= this.lastIndex) this.#truncate(first);
-    if (first <= this.firstIndex) this.bytesSinceSnapshot = 0;
+    const sizeBytes = run.end - run.start;
     const open = this.runs.at(-1);
     if (
       open !== undefined && open.open && open.segment === run.segment && open.last === first - 1
     ) {
       open.last = last;
       open.end = run.end;
-    } else this.runs.push({ ...run, open: true });
+      open.sizeBytes += sizeBytes;
+    } else this.runs.push({ ...run, sizeBytes, open: true });
     this.lastIndex = last;
     this.lastTerm = lastTerm;
-    this.bytesSinceSnapshot += run.end - run.start;
+    this.bytesSinceSnapshot += sizeBytes;
   }
 
   /** Discards the entries at or after `index`, which were overwritten. */
   #truncate(index: LogIndex): void {
-    while (this.runs.length > 0 && this.runs[this.runs.length - 1].first >= index) this.runs.pop();
-    const run = this.runs.at(-1);
-    if (run === undefined) return;
-    if (run.last >= index) run.last = index - 1;
-    run.open = false;
+    this.#keep(0, index - 1);
+    this.closeRun();
+  }
+
+  /** Forgets the locations of the entries outside `first..last`. */
+  #keep(first: LogIndex, last: LogIndex): void {
+    this.runs = this.runs.filter((run) => run.last >= first && run.first <= last);
+    this.bytesSinceSnapshot = 0;
+    for (const run of this.runs) {
+      const entryBytes = run.sizeBytes / (run.last - run.first + 1);
+      run.first = Math.max(run.first, first);
+      run.last = Math.min(run.last, last);
+      run.sizeBytes = Math.round(entryBytes * (run.last - run.first + 1));
+      this.bytesSinceSnapshot += run.sizeBytes;
+    }
+  }
+
+  clearRuns(): void {
+    this.runs = [];
+    this.bytesSinceSnapshot = 0;
   }
 
   closeRun(): void {
@@ -93,16 +116,10 @@ export class GroupState {
     const { index, term } = marker;
     if (!installed && this.snapshot !== null && this.snapshot.index >= index) return;
     if (installed || index >= this.lastIndex) {
-      this.runs = [];
+      this.clearRuns();
       this.lastIndex = index;
       this.lastTerm = term;
-      this.bytesSinceSnapshot = 0;
-    } else {
-      const keptShare = (this.lastIndex - index) / (this.lastIndex - this.firstIndex + 1);
-      this.bytesSinceSnapshot = Math.round(this.bytesSinceSnapshot * keptShare);
-      while (this.runs.length > 0 && this.runs[0].last <= index) this.runs.shift();
-      if (this.runs.length > 0) this.runs[0].first = Math.max(this.runs[0].first, index + 1);
-    }
+    } else this.#keep(index + 1, Infinity);
     this.snapshot = marker;
     if (installed || (this.configuration !== null && this.configuration.index <= index)) {
       this.configuration = null;

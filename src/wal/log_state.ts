@@ -197,7 +197,7 @@ export class LogState {
       this.groups.set(group, record);
     } else if (record.lastIndex !== lastIndex || record.lastTerm !== lastTerm) {
       record.markDamaged(`its log ends at ${record.lastIndex} where it had ended at ${lastIndex}`);
-      record.runs = [];
+      record.clearRuns();
     }
     record.hardState = hardState;
     record.lastIndex = lastIndex;

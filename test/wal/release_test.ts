@@ -42,6 +42,27 @@ Deno.test("overwritten entries keep no segment", async () => {
   await assertRecovers(rig, kept);
 });
 
+Deno.test("the size of a log, which decides on relogging it, omits discarded entries", async () => {
+  const discards = [
+    (wal) => wal.snapshotTaken(STUCK, { index: 40, term: 1, confState: CONF }),
+    (wal) => wal.append({ group: STUCK, entries: entriesFrom(2, 1, 2) }, () => {}),
+  ];
+  for (const discard of discards) {
+    const rig = new WalRig("size");
+    const { wal } = await rig.open(OPTIONS);
+    wal.createGroup(STUCK, 1);
+    for (let index = 1; index <= 40; index++) {
+      wal.append({ group: STUCK, entries: entriesFrom(index, 1, 1, 6500) }, () => {});
+      await rig.settle(wal, 60);
+    }
+    wal.append({ group: STUCK, entries: entriesFrom(41, 200, 1, 1) }, () => {});
+    discard(wal);
+    await rig.settle(wal, 60);
+    const sizeBytes = wal.bytesSinceSnapshot(STUCK);
+    assert(0 < sizeBytes && sizeBytes < 2 * OPTIONS.segmentSizeBytes, `${sizeBytes} bytes`);
+  }
+});
+
 Deno.test("relogged entries keep no old segment, and followers can still read them", async () => {
   const { rig, wal } = await pinnedLog("relogged");
   const sizeBytes = wal.bytesSinceSnapshot(STUCK);

@@ -42,6 +42,22 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     replacement: "      if (pins.has(partition) && relogBytes < 0) wal.relog(partition);\n",
   },
   {
+    name: "discarded-entries-prevent-a-relog",
+    breaks: BOUNDED,
+    recipe: byRelease("omits"),
+    file: "src/wal/group_state.ts",
+    target: "    this.bytesSinceSnapshot = 0;\n    for (",
+    replacement: "    this.bytesSinceSnapshot *= 5 / 6;\n    for (",
+  },
+  {
+    name: "new-replica-snapshots-instead-of-catching-up",
+    breaks: "a new replica catches up on a disk that is as fast as the voters'",
+    recipe: killedBy("test/sim/scenarios/storage/slow_disk_long_test.ts")("saturates"),
+    file: "src/replica/snapshotting.ts",
+    target: "    if (!this.#isRequested && this.#options.isBeingAdded?.()) return;\n",
+    replacement: "",
+  },
+  {
     name: "damaged-replica-pins-the-wal",
     breaks: BOUNDED,
     recipe: byRelease("launder"),

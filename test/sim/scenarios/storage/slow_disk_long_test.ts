@@ -3,6 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { APPEND_INFLIGHT_MAX } from "../../../../src/base/limits.ts";
+import { testSeed } from "../../../support/seed.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
 import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
 
@@ -134,7 +135,7 @@ Deno.test("a new replica catches up on a disk that its catch-up saturates, and n
   const volume = { bytesPerSecond: 2e6 };
   await withIdleCluster(
     // The disks are equally fast, so the replica gains only while the voters write snapshots.
-    { nodes: 2, partitions: 1, volume, logWindowBytes: 4096, seed: 3 },
+    { nodes: 2, partitions: 1, volume, logWindowBytes: 4096, seed: testSeed() },
     async (cluster) => {
       let count = 0;
       const write = async () => {
@@ -149,7 +150,7 @@ Deno.test("a new replica catches up on a disk that its catch-up saturates, and n
         );
       // One writer without pauses takes as much of the disks as their latency allows.
       while (!isVoter()) {
-        assert(count < 600, "the replica must catch up");
+        assert(count < 400, "the replica must catch up");
         await write();
       }
     },

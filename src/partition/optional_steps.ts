@@ -6,6 +6,8 @@
 // 2. A group whose proven voters are a majority keeps such a majority, so that it survives the loss
 //    of all new machines together. A group of one or two voters survives no loss, and is exempt.
 // 3. A new machine that has just failed takes the place of no working voter.
+//
+// A replica that must find a node, as in a repair or a drain, prefers one that keeps 2 and 3.
 
 import { intendedVoters, type Member, type PartitionEntry } from "./map.ts";
 import { type ClusterStatus, isAbsent, isWorking } from "./status.ts";
@@ -23,9 +25,7 @@ export function findHarm(
   before: readonly Member[],
   after: readonly Member[],
 ): string | undefined {
-  const isLacking = ({ nodeId }: Member) =>
-    isAbsent(status, nodeId) ||
-    entry.replicas.some((ref) => ref.nodeId === nodeId && !isWorking(entry, status, ref));
+  const isLacking = (member: Member) => isVoterLacking(entry, status, member);
   const grows = after.length > before.length;
   const lacking = before.find(isLacking);
   if (lacking !== undefined) {
@@ -34,17 +34,45 @@ export function findHarm(
     const onlyDrops = after.every((member) => before.includes(member) && !isLacking(member));
     if (!onlyDrops) return `the voter on ${lacking.name} must first return or be replaced`;
   }
-  const suspect = after.find((member) =>
-    !before.includes(member) && status.unproven.has(member.nodeId) &&
-    status.recovering.has(member.nodeId)
-  );
+  const suspect = after.find((member) => !before.includes(member) && isSuspect(status, member));
   if (suspect !== undefined && !grows) return `the new member ${suspect.name} has just failed`;
   if (before.length < TOLERANT_VOTERS_MIN) return undefined;
+  return hasProvenMajority(entry, status, before) && !hasProvenMajority(entry, status, after)
+    ? "its majority would depend on new members"
+    : undefined;
+}
+
+/** Returns whether `target`, one of the voters `after`, is as safe a choice as a proven member. */
+export function isSafeTarget(
+  entry: PartitionEntry,
+  status: ClusterStatus,
+  target: Member,
+  after: readonly Member[],
+): boolean {
+  return !status.unproven.has(target.nodeId) ||
+    !isSuspect(status, target) && hasProvenMajority(entry, status, after);
+}
+
+function isVoterLacking(entry: PartitionEntry, status: ClusterStatus, { nodeId }: Member): boolean {
+  return isAbsent(status, nodeId) ||
+    entry.replicas.some((ref) => ref.nodeId === nodeId && !isWorking(entry, status, ref));
+}
+
+/** Returns whether the member is new and has just failed. */
+function isSuspect(status: ClusterStatus, { nodeId }: Member): boolean {
+  return status.unproven.has(nodeId) && status.recovering.has(nodeId);
+}
+
+function hasProvenMajority(
+  entry: PartitionEntry,
+  status: ClusterStatus,
+  voters: readonly Member[],
+): boolean {
   // A member that is being drained is about to go, so it counts as unproven.
   const isProven = (member: Member) =>
-    member.state === "active" && !isLacking(member) && !status.unproven.has(member.nodeId);
-  const isSafe = (voters: readonly Member[]) => 2 * voters.filter(isProven).length > voters.length;
-  return isSafe(before) && !isSafe(after) ? "its majority would depend on new members" : undefined;
+    member.state === "active" && !isVoterLacking(entry, status, member) &&
+    !status.unproven.has(member.nodeId);
+  return 2 * voters.filter(isProven).length > voters.length;
 }
 
 /** Returns whether the partition's move is optional, and a voter that it keeps does not work. */

@@ -61,6 +61,27 @@ Deno.test("a drain does not wait for new members to be proven", () => {
   ]);
 });
 
+Deno.test("a drain uses a proven member where the majority would otherwise be new", () => {
+  const map = join(createCluster(5, 16), 6, 7, 8);
+  const cases = [
+    [drain(drain(map, 1), 2), createStatus({ unproven: [6, 7, 8] })],
+    [drain(map, 1), createStatus({ unproven: [5, 6, 7, 8] })],
+  ];
+  for (const [map, status] of cases) {
+    for (const { command } of planMoves(map, status).steps) {
+      const voters = intendedVoters(mustApply(map, command).partitions[command.partition]);
+      const proven = voters.filter(({ nodeId }) => !status.unproven.has(nodeId));
+      assert(2 * proven.length > voters.length, JSON.stringify(command));
+    }
+  }
+});
+
+Deno.test("a drain does not wait for a new member that has just failed if another has room", () => {
+  const map = drain(join(createCluster(4, 8), 5), 1);
+  const status = { ...createStatus({ unproven: [5] }), recovering: toSet([5]) };
+  assertEquals(planMoves(map, status).blocked, []);
+});
+
 Deno.test("a single node grows onto new members at once", () => {
   const map = join(createCluster(1, 2), 2, 3);
   assertEquals(listReasons(map, createStatus({ unproven: [2, 3] })), ["grow"]);

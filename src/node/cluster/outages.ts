@@ -7,12 +7,18 @@
 // `--dead-after` the member has failed. The first start during an outage adds to that time only if
 // the member fails again. After that start, the member works from its first good response.
 //
-// The members are polled only by the leader, so a new leader starts from zero.
+// A member that fails again before it has worked for `--dead-after` is flapping, and its further
+// outages add up too. If it fails once more when they have reached `--dead-after`, it has failed
+// until it works for that long.
+//
+// Only the leader polls all members, so a new leader starts from zero. A former leader goes on
+// observing the members that it saw fail, so that frequent elections cannot prevent a repair.
 
 import type { NodeId } from "../../base/ids.ts";
 import { listCoreMembers } from "../../partition/mod.ts";
 import type { Condition } from "../routing/leader_discovery.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import { isInTouch } from "./downtimes.ts";
 import type { Probation } from "./probation.ts";
 
 /** Time of unbroken work that ends an outage, unless `--dead-after` is shorter. */
@@ -28,7 +34,8 @@ const FIRST_POLL_MS_MAX = 1000;
 export type Verdicts = Record<"down" | "dead" | "failing" | "unproven" | "recovering", NodeId[]>;
 
 interface OutagesDeps
-  extends Pick<NodeDeps, "clock" | "hosting" | "log" | "nodeId" | "topology" | "transport"> {
+  extends
+    Pick<NodeDeps, "clock" | "hosting" | "leaders" | "log" | "nodeId" | "topology" | "transport"> {
   readonly deadAfterMs: number;
   readonly probation: Pick<Probation, "isNew">;
   /** Asks another member for its condition, which arrives through `onCondition`. */
@@ -69,10 +76,16 @@ class MemberHistory {
   #isConnected = true;
   #bootNonce: number | undefined;
   outage: Outage | undefined;
-  /** Whether the member has worked since this node became the leader. */
+  /** Whether the member has worked since this node began to observe it. */
   hasEverWorked = false;
   /** Time for which the member has worked without a break. */
   workedMs = 0;
+  /** Duration of the outages that followed another too soon. Undefined if none was recent. */
+  #flappedMs: number | undefined;
+  /** Whether the member has failed by flapping. */
+  isFlapping = false;
+  /** Whether it has recently restarted or reported a fault. A lost link may be this node's fault. */
+  isAtFault = false;
   nextPollMs = 0;
 
   /** Records whether any link is up. A process can connect, and die before it responds. */
@@ -93,14 +106,19 @@ class MemberHistory {
   }
 
   /** Accounts for `stepMs` in the present state. */
-  advance(stepMs: number, recoveryMs: number): void {
+  advance(stepMs: number, deadAfterMs: number): void {
     const { state } = this;
+    const recoveryMs = Math.min(RECOVERY_MS, deadAfterMs);
     if (state === "working") {
       this.workedMs += stepMs;
-      if (!this.hasEverWorked || this.workedMs >= recoveryMs) this.outage = undefined;
+      if (!this.hasEverWorked) this.outage = undefined;
+      else if (this.workedMs >= recoveryMs) this.#endOutage();
+      if (this.workedMs >= deadAfterMs) this.#forgetFailures();
       this.hasEverWorked = true;
     } else {
       this.workedMs = 0;
+      this.isAtFault ||= state !== "unreachable" && state !== "unknown";
+      this.isFlapping = (this.#flappedMs ?? 0) >= deadAfterMs;
       this.outage ??= { ...NEW_OUTAGE };
     }
     const { outage } = this;
@@ -115,14 +133,28 @@ class MemberHistory {
     }
   }
 
+  #endOutage(): void {
+    if (this.outage === undefined) return;
+    const { downMs, startMs } = this.outage;
+    this.#flappedMs = this.#flappedMs === undefined ? 0 : this.#flappedMs + downMs + startMs;
+    this.outage = undefined;
+  }
+
+  #forgetFailures(): void {
+    this.#flappedMs = undefined;
+    this.isFlapping = this.isAtFault = false;
+  }
+
   /** Whether the member is known to be unable to take a write, or to keep failing. */
   get isDown(): boolean {
+    if (this.isFlapping) return true;
     if (this.state === "working") return this.outage?.hasRelapsed === true;
     return this.state !== "unknown" || this.hasEverWorked;
   }
 
   hasFailed(deadAfterMs: number): boolean {
     const { outage } = this;
+    if (this.isFlapping) return true;
     if (!this.isDown || outage === undefined) return false;
     // `downtimes.ts` judges a member that has stayed away.
     if (!outage.hasResponded && !outage.hasRelapsed) return false;
@@ -136,6 +168,8 @@ export class Outages {
   #updatedMs = 0;
   /** Time for which this node has led the meta group. */
   #leadsMs = 0;
+  /** Time at which this node last observed the members. */
+  #observedMs = -Infinity;
 
   constructor(deps: OutagesDeps) {
     this.#deps = deps;
@@ -159,20 +193,23 @@ export class Outages {
     const nowMs = clock.monotonicMs();
     const stepMs = Math.min(STEP_MS_MAX, nowMs - this.#updatedMs);
     this.#updatedMs = nowMs;
-    if (!hosting.meta()?.replica.isLeader) {
-      this.#leadsMs = 0;
-      return this.#members.clear();
+    const leads = hosting.meta()?.replica.isLeader ?? false;
+    this.#leadsMs = leads ? this.#leadsMs + stepMs : 0;
+    // A member may have recovered while this node was cut off.
+    if (nowMs - this.#observedMs > deadAfterMs && !leads) this.#members.clear();
+    for (const [nodeId, { isAtFault }] of this.#members) {
+      const isWatched = (leads || isAtFault) && topology.member(nodeId) !== undefined;
+      if (!isWatched) this.#members.delete(nodeId);
     }
-    this.#leadsMs += stepMs;
-    for (const nodeId of this.#members.keys()) {
-      if (topology.member(nodeId) === undefined) this.#members.delete(nodeId);
-    }
+    if (!leads && (this.#members.size === 0 || !isInTouch(this.#deps))) return;
+    this.#observedMs = nowMs;
     for (const { nodeId, name } of listCoreMembers(topology.map)) {
-      let member = this.#members.get(nodeId);
-      if (member === undefined) this.#members.set(nodeId, member = new MemberHistory());
+      if (leads && !this.#members.has(nodeId)) this.#members.set(nodeId, new MemberHistory());
+      const member = this.#members.get(nodeId);
+      if (member === undefined) continue;
       this.#observe(nodeId, member, nowMs);
-      member.advance(stepMs, Math.min(RECOVERY_MS, deadAfterMs));
-      this.#logFailure(name, member);
+      member.advance(stepMs, deadAfterMs);
+      if (leads) this.#logFailure(name, member);
     }
   }
 
@@ -183,6 +220,7 @@ export class Outages {
     if (!transport.isUsable(nodeId)) return void (member.state = "unreachable");
     // A restart can fall between two updates.
     const hasRestarted = member.noteProcess(transport.bootNonceOf(nodeId));
+    member.isAtFault ||= hasRestarted;
     if (hasRestarted || member.state === "unreachable") member.state = "unknown";
     if (member.state === "working" || nowMs < member.nextPollMs) return;
     member.nextPollMs = nowMs + POLL_INTERVAL_MS;
@@ -196,7 +234,7 @@ export class Outages {
     if (outage === undefined || outage.isLogged || !member.hasFailed(deadAfterMs)) return;
     const reason = state === "full" || state === "stalled"
       ? `its disk is ${state}`
-      : outage.hasRelapsed
+      : outage.hasRelapsed || member.isFlapping
       ? "it keeps failing soon after it returns"
       : outage.startMs >= deadAfterMs && "it does not finish starting";
     if (!reason) return;
@@ -211,9 +249,9 @@ export class Outages {
 
   /** Returns the verdicts, which are empty unless this node leads the meta group. */
   judge(): Verdicts {
-    const list = (
-      isMeant: (member: MemberHistory, nodeId: NodeId) => boolean,
-    ) => [...this.#members.keys().filter((nodeId) => isMeant(this.#members.get(nodeId)!, nodeId))];
+    const members = this.#leadsMs > 0 ? [...this.#members] : [];
+    const list = (isMeant: (member: MemberHistory, nodeId: NodeId) => boolean) =>
+      members.filter(([nodeId, member]) => isMeant(member, nodeId)).map(([nodeId]) => nodeId);
     return {
       down: list(({ isDown }) => isDown),
       dead: list((member) => member.hasFailed(this.#deps.deadAfterMs)),

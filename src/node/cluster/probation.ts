@@ -7,6 +7,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { findDiskFault, type OwnDisk } from "../hosting/peer_disks.ts";
 import type { Condition } from "../routing/leader_discovery.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import { isInTouch } from "./downtimes.ts";
 import type { NodeMetadataStore } from "./node_metadata.ts";
 
 /** Longest interval between two updates that counts. The rest was a pause of this process. */
@@ -45,14 +46,14 @@ export class Probation {
 
   /** Accounts for this node's work since the last call. Call on every tick. */
   tick(): void {
-    const { clock, deadAfterMs, leaders, metadata, nodeId, topology, transport, wal } = this.#deps;
+    const { clock, deadAfterMs, metadata, topology, wal } = this.#deps;
     for (const other of this.#others) if (!topology.member(other)) this.#others.delete(other);
     if (!metadata.record.isNew) return;
     const nowMs = clock.monotonicMs();
-    const leader = leaders.metaLeader();
-    const isInTouch = leader === nodeId || leader !== undefined && transport.isUsable(leader);
     if (findDiskFault(wal.diskStalled, wal.diskFull) !== undefined) this.#workedMs = 0;
-    else if (isInTouch) this.#workedMs += Math.min(STEP_MS_MAX, nowMs - this.#updatedMs);
+    else if (isInTouch(this.#deps)) {
+      this.#workedMs += Math.min(STEP_MS_MAX, nowMs - this.#updatedMs);
+    }
     this.#updatedMs = nowMs;
     if (this.#workedMs >= deadAfterMs) metadata.save({ ...metadata.record, isNew: false });
   }

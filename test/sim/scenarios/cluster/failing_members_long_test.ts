@@ -186,3 +186,74 @@ Deno.test("a repair is not cancelled while its leader writes the snapshot", asyn
     assertEquals(events.has("move.stalled"), false);
   });
 });
+
+/** Restarts the node `count` times, and returns its number of voters after each cycle. */
+async function restartInLoop(cluster, node, count, downMs, upMs) {
+  const counts = [];
+  while (counts.length < count) {
+    node.crash();
+    await cluster.run(downMs);
+    node.start();
+    await cluster.run(upMs);
+    counts.push(countVoters(cluster, node));
+  }
+  return counts;
+}
+
+Deno.test("a node that works for a while between its crashes is replaced, until it stays up", async () => {
+  await withIdleCluster({ ...OPTIONS, deadAfterMs: 30_000 }, async (cluster) => {
+    const [victim] = pickVictim(cluster);
+    assertEquals((await restartInLoop(cluster, victim, 9, 8000, 20_000)).slice(-3), [0, 0, 0]);
+    await cluster.until("it gets replicas again", 30_000, () => countVoters(cluster, victim) > 0);
+  });
+});
+
+Deno.test("a member keeps its replicas over a few outages, and over many that are far apart", async () => {
+  const events = new Set();
+  const onLog = (_node, _message, { event }) => events.add(event);
+  await withIdleCluster({ ...OPTIONS, deadAfterMs: 30_000, onLog }, async (cluster) => {
+    const [victim] = pickVictim(cluster);
+    events.clear();
+    await restartInLoop(cluster, victim, 2, 24_000, 15_000);
+    await restartInLoop(cluster, victim, 4, 24_000, 35_000);
+    assertEquals([events.has("member.failed"), events.has("move.started")], [false, false]);
+  });
+});
+
+Deno.test("a full disk is replaced although the meta group keeps changing its leader", async () => {
+  await withIdleCluster({ ...OPTIONS, nodes: 5 }, async (cluster) => {
+    const [victim, observer] = pickVictim(cluster);
+    const others = cluster.nodes.filter((node) => node !== victim);
+    victim.limitSpace(0);
+    for (let turn = 0; countVoters(cluster, victim) > 0; turn++) {
+      assert(turn < 8, "it must be replaced");
+      const to = others[turn % others.length].name;
+      await cluster.post(observer, "/cluster/transfer", { partition: 0, to });
+      await cluster.run(DEAD_AFTER_MS / 2);
+    }
+  });
+});
+
+Deno.test("a former meta leader whose own network keeps failing blames no other member", async () => {
+  const events = new Set();
+  const onLog = (_node, _message, { event }) => events.add(event);
+  await withIdleCluster({ ...OPTIONS, nodes: 3, onLog }, async (cluster) => {
+    const flaky = cluster.nodes.find(({ process }) =>
+      process.running.node.hosting.meta().replica.isLeader
+    );
+    const others = cluster.nodes.filter((node) => node !== flaky);
+    for (let i = 0; i < 3; i++) {
+      cluster.network.partition([flaky.name], others.map(({ name }) => name));
+      await cluster.run(8000);
+      cluster.network.healAll();
+      await cluster.run(4000);
+    }
+    events.clear();
+    const { status } = await cluster.post(flaky, "/cluster/transfer", {
+      partition: 0,
+      to: flaky.name,
+    });
+    await cluster.run(5000);
+    assertEquals([status, events.has("member.failed")], [200, false]);
+  });
+});

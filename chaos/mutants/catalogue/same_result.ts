@@ -74,6 +74,15 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     replacement: "return this.#hasMore;",
   },
   {
+    name: "first-map-lets-a-successor-overtake",
+    breaks: "connection-order",
+    seenIn: "Pontoon 0.5.0: a joining node ran the commands behind one that it had rejected",
+    recipe: killedBy("test/redis/pipeline/pipeline_test.ts")("successors"),
+    file: "src/redis/pipeline/connection_order.ts",
+    target: "  failures.set(META_PARTITION, NO_MAP);",
+    replacement: "  failures.delete(META_PARTITION);",
+  },
+  {
     name: "retries-prolong-the-failure-of-a-shared-connection",
     breaks: "connection-order",
     recipe: inOutage("share"),

@@ -2,8 +2,9 @@
 // connection-order). Every path on which a command reaches keys passes through here. The connection
 // forgets the failures once its client can know of them (`connection.ts`).
 
-import type { PartitionId } from "../../base/ids.ts";
+import { META_PARTITION, type PartitionId } from "../../base/ids.ts";
 import type { Failure } from "../../node/service.ts";
+import { CommandError } from "../../redis_data/command_error.ts";
 import type { Key } from "../../store/types.ts";
 import type { Call } from "../commands/command.ts";
 import { failureReply } from "../errors.ts";
@@ -15,6 +16,27 @@ type Caller = Pick<Call, "client" | "context">;
 
 export function listPartitions({ context }: Caller, keys: readonly Key[]): PartitionId[] {
   return [...new Set(keys.map((key) => context.service.partitionOf(key)))];
+}
+
+const NO_MAP: Failure = {
+  ok: false,
+  code: "no-leader",
+  outcome: "none",
+  detail: "this node has not received the cluster map yet",
+};
+
+/** Returns whether an earlier command of the pipeline was rejected for lack of the cluster map. */
+export function hasLackedMap({ failures }: Caller["client"]): boolean {
+  return failures.has(META_PARTITION);
+}
+
+/**
+ * Rejects a command for lack of the cluster map. Its partitions are unknown, so the failure is
+ * recorded for the meta group, and stops every successor that needs the map.
+ */
+export function rejectWithoutMap({ failures }: Caller["client"]): never {
+  failures.set(META_PARTITION, NO_MAP);
+  throw new CommandError(`CLUSTERDOWN ${NO_MAP.detail}`);
 }
 
 /** Runs a command unless one of its partitions has failed an earlier command of the pipeline. */

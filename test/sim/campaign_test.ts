@@ -21,6 +21,14 @@ Deno.test("a theme applies together with a fixed number of nodes", () => {
   assertThrows(() => drawWithFlags(1, { theme: "stale-leader", nodes: 7 }), ShapeError, "never");
 });
 
+Deno.test("a theme that is a part of the general one draws only its own kinds of faults", () => {
+  for (let seed = 1; seed <= 5; seed++) {
+    const { faults, options } = drawWithFlags(seed, { theme: "broken-links", nodes: 3 });
+    assertEquals(options.nodes - options.spares, 3);
+    assert(options.general && faults.every(({ kind }) => kind !== "destroy"));
+  }
+});
+
 Deno.test("at least a fifth of all seeds have no fault and no shrunk limit", () => {
   const calm = Array.from({ length: 500 }, (_, i) => drawWithFlags(i + 1, {}))
     .filter(({ faults, options: { limits, api } }) =>

@@ -12,8 +12,8 @@ export type Target = number | { readonly leaderOf: number };
 export type Fault =
   & {
     readonly atMs: number;
-    /** Whether the theme `general` delays the fault until a replica is being moved. */
-    readonly awaitsMove?: boolean;
+    /** The state of the cluster until which the theme `general` delays this and later faults. */
+    readonly awaits?: "move" | "repair" | "idleness";
   }
   & (
     | { readonly kind: "crash"; readonly node: Target; readonly downMs: number }

@@ -36,14 +36,14 @@ export class Injector {
   /** Nodes whose removal was requested. */
   readonly leaving = new Set<SimNode>();
   readonly commits: CommitFaults;
-  readonly #machines: MachineFaults;
+  readonly machines: MachineFaults;
   /** The last fault that struck without leaving a state that `Outages` could sample. */
   lastInstantFault: Fault | undefined;
 
   constructor(scene: InjectorDeps) {
     this.#scene = scene;
     this.commits = new CommitFaults(scene.scheduler, scene.nodes);
-    this.#machines = new MachineFaults(scene.network, scene.nodes);
+    this.machines = new MachineFaults(scene.network, scene.nodes);
   }
 
   /** Injects `fault` now, unless the cluster has already been healed. */
@@ -72,7 +72,7 @@ export class Injector {
     this.#scene.recorder?.mark("fault", undefined, "all faults healed");
     network.healAll();
     this.commits.disarm();
-    this.#machines.heal();
+    this.machines.heal();
     if (lost !== undefined) {
       lost.crash();
       lost.retired = true;
@@ -175,7 +175,7 @@ export class Injector {
       case "break-disk":
       case "readdress":
       case "reinstall":
-        return this.#machines.strike(this.resolve(fault.node), fault);
+        return this.machines.strike(this.resolve(fault.node), fault);
       case "slow-reads":
       case "change-budget":
       case "checkpoint":

@@ -102,6 +102,8 @@ export class SimNode {
   residentBytes: number | undefined;
   /** Whether `healFaults` has been called, after which a delayed fault must not strike. */
   isHealed = false;
+  /** Whether each process is killed soon after its start. */
+  isInCrashLoop = false;
   /** Whether the process never finishes loading its data, because its reads do not return. */
   hangsWhileLoading = false;
   /** The fault of the disk that only a new disk ends. */

@@ -2,6 +2,7 @@
 // however much has been written before.
 
 import {
+  DISK_RECOVERY_BYTES_MIN,
   HEAP_WASTE_BYTES_MIN,
   LOG_SIZE_BYTES_MAX,
   WAL_RETAINED_BYTES_MAX,
@@ -39,6 +40,9 @@ export function findExcess(node: SimNode, isWhole: boolean): string | undefined 
 
 function findInFiles(node: SimNode): string | undefined {
   const files = [...node.disk.measureFiles()];
+  if (node.disk.freeBytes() < DISK_RECOVERY_BYTES_MIN) {
+    return `the files ${files.map((file) => file.join("="))} fill the disk`;
+  }
   for (
     const [suffix, boundBytes] of [
       [".wal", measureWalBound(node)],

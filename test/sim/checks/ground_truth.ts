@@ -26,9 +26,9 @@ export interface Voter {
 
 /** Returns whether the machine runs, and has no fault of its own. */
 export function isHealthy(node: SimNode): boolean {
-  const { process, hasDiskFault, hangsWhileLoading } = node;
+  const { process, hasDiskFault, isInCrashLoop } = node;
   return process?.running !== undefined && !process.stopping && !process.incarnation.isPaused &&
-    !hasDiskFault && !hangsWhileLoading;
+    !hasDiskFault && !isInCrashLoop;
 }
 
 /** Returns the number of further voters that the sets can lose, or less than 0 without a majority. */

@@ -1,5 +1,8 @@
 // No harm: a group has a majority if a majority of the voters that it had when it was last whole
 // have never failed since. Doing nothing would have kept that majority, so a move must keep it too.
+//
+// The check does not wait for the second failure. While a group keeps a voter whose machine has been
+// off since then, it assumes the worst: that every voter which the group has gained fails now.
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { FAILOVER_MS, findCore } from "../outages.ts";
@@ -23,6 +26,9 @@ export class HarmCheck {
   readonly #truth: GroundTruth;
   readonly #baselines = new Map<PartitionId, Baseline>();
 
+  /** Last time that each machine had a process. */
+  readonly #ranMs = new Map<SimNode, number>();
+
   constructor(truth: GroundTruth) {
     this.#truth = truth;
   }
@@ -34,6 +40,7 @@ export class HarmCheck {
     const running = nodes.filter((node) => isHealthy(node) && !node.isLowOnSpace);
     const working = findCore(running, network.listFaultyLinks(Infinity));
     const works = ({ node, replica }: Voter) => replica !== undefined && working.includes(node);
+    for (const node of nodes) if (node.process !== undefined) this.#ranMs.set(node, truth.nowMs);
     for (const partition of truth.groups) {
       const sets = truth.listVoterSets(partition);
       const last = this.#baselines.get(partition);
@@ -52,9 +59,15 @@ export class HarmCheck {
         if (node.process !== process || !working.includes(node)) original.process = undefined;
       }
       const isSpared = ({ process }: Original) => process !== undefined;
-      if (measureMargin(sets, works) >= 0 || measureMargin(last.sets, isSpared) < 0) continue;
-      const spared = last.sets[0].filter(isSpared).map(({ node }) => node.name);
-      return `${truth.describe(partition)} has no majority, although ${spared} have not failed ` +
+      if (measureMargin(last.sets, isSpared) < 0) continue;
+      const spared = new Set(last.sets.flat().filter(isSpared).map(({ node }) => node));
+      const isOff = ({ node }: Voter) => this.#ranMs.get(node)! <= last.wholeMs;
+      const survives = (voter: Voter) => works(voter) && spared.has(voter.node);
+      const hasMajority = measureMargin(sets, works) >= 0;
+      if (hasMajority && (!sets[0].some(isOff) || measureMargin(sets, survives) >= 0)) continue;
+      return `${truth.describe(partition)} has no majority${
+        hasMajority ? " without its new voters" : ""
+      }, although ${[...spared].map(({ name }) => name)} have not failed ` +
         `since it was whole at ${Math.round(last.wholeMs)} ms`;
     }
     return undefined;

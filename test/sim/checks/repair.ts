@@ -63,7 +63,7 @@ export function findUnrepaired(truth: GroundTruth): string | undefined {
   // A node that is low on space must keep its replicas current, but need not take further ones.
   const living = new Set(usable.filter((node) => !node.isLowOnSpace).map(idOf));
   const counts = ({ node, replica }: Voter) =>
-    replica !== undefined && !node.hangsWhileLoading && truth.measureStuckMs(replica) < LAG_MS_MAX;
+    replica !== undefined && !node.isInCrashLoop && truth.measureStuckMs(replica) < LAG_MS_MAX;
   for (const partition of available) {
     const sets = truth.listVoterSets(partition);
     const [margin, allowed] = [

@@ -17,18 +17,21 @@ export type MachineFault =
       readonly kind: "crash-loop";
       readonly lifeMs: number;
       readonly downMs: number;
-      /** Whether the process never finishes loading. Only such a loop may last for ever. */
+      /** Whether the process never finishes loading.  */
       readonly hangs: boolean;
       readonly durationMs: number;
     }
     | { readonly kind: "break-disk"; readonly how: "full" | "hung" }
     /** Reboots the machine at a new address, or with `reuses` at that of a machine that is off. */
     | { readonly kind: "readdress"; readonly downMs: number; readonly reuses: boolean }
-    /** Reboots the machine with an empty disk. With `keepsFlags`, a founder keeps `--initial`. */
-    | { readonly kind: "reinstall"; readonly downMs: number; readonly keepsFlags: boolean }
+    /** Reboots the machine with an empty disk. A founder keeps `--initial` if a member will answer. */
+    | { readonly kind: "reinstall"; readonly downMs: number }
   );
 
 type Loop = MachineFault & { readonly kind: "crash-loop" };
+
+/** Time that a founder with a new disk needs to ask whether its cluster exists. */
+const INQUIRY_MS = 300;
 
 function isMember({ process }: SimNode): boolean {
   const node = process?.running?.node;
@@ -40,12 +43,20 @@ export class MachineFaults {
   readonly #scheduler: Scheduler;
   readonly #nodes: readonly SimNode[];
   readonly #loops = new Map<SimNode, Loop>();
+  /** The configuration of each machine before its first new disk. */
+  readonly #firstConfigs = new Map<SimNode, SimNode["config"]>();
   #addressCount = 0;
+  #inquiryEndMs = 0;
 
   constructor(network: SimNetwork, nodes: readonly SimNode[]) {
     this.#network = network;
     this.#scheduler = network.scheduler;
     this.#nodes = nodes;
+  }
+
+  /** Whether a founder with a new disk is asking for its cluster, which no fault may prevent. */
+  get isFounderAsking(): boolean {
+    return this.#scheduler.nowMs < this.#inquiryEndMs;
   }
 
   strike(node: SimNode, fault: MachineFault): void {
@@ -64,14 +75,14 @@ export class MachineFaults {
       case "readdress":
         return this.#readdress(node, fault.downMs, fault.reuses);
       case "reinstall":
-        return this.#reinstall(node, fault.downMs, fault.keepsFlags);
+        return this.#reinstall(node, fault.downMs);
     }
   }
 
   /** Ends the crash loops that are not permanent. */
   heal(): void {
     for (const [node, loop] of this.#loops) {
-      if (loop.durationMs < FOREVER_MS || !loop.hangs) this.#endLoop(node, loop);
+      if (loop.durationMs < FOREVER_MS) this.#endLoop(node, loop);
     }
   }
 
@@ -79,6 +90,7 @@ export class MachineFaults {
     const next = (delayMs: number, step: () => void) =>
       this.#scheduler.schedule(delayMs, () => this.#loops.get(node) === loop && step());
     node.crash();
+    node.isInCrashLoop = true;
     node.hangsWhileLoading = loop.hangs;
     next(loop.downMs, () => {
       node.start();
@@ -90,7 +102,7 @@ export class MachineFaults {
     if (this.#loops.get(node) !== loop) return;
     this.#loops.delete(node);
     if (node.hangsWhileLoading) node.crash();
-    node.hangsWhileLoading = false;
+    node.isInCrashLoop = node.hangsWhileLoading = false;
     node.start();
   }
 
@@ -124,20 +136,28 @@ export class MachineFaults {
     node.reconfigure({ peer: `${host}:1`, http: `${host}:80` });
   }
 
-  #reinstall(node: SimNode, downMs: number, keepsFlags: boolean): void {
+  #reinstall(node: SimNode, downMs: number): void {
     node.wipe();
     const others = this.#nodes.filter((other) => other !== node);
-    const { initial, join } = node.config;
+    const { initial, join } = this.#firstConfigs.getOrInsert(node, node.config);
     const joining = { initial: [], join: others.map(({ config }) => config.peer) };
     node.reconfigure(joining);
     this.#scheduler.schedule(downMs, () => {
       // A founder that reaches no member cannot know that its cluster exists. Its operator must.
-      const isAnswered = this.#network.listFaultyLinks(0).length === 0 &&
-        others.some((other) =>
-          isMember(other) && !this.#loops.has(other) && !other.process!.incarnation.isPaused &&
-          [...join, ...initial.map(({ peer }) => peer)].includes(other.config.peer)
-        );
-      if (keepsFlags && isAnswered && this.#addressCount === 0) node.reconfigure({ initial, join });
+      const links = this.#network.listFaultyLinks(0);
+      const isCut = ({ name }: SimNode) =>
+        links.some(({ from, to }) => [from, to].includes(node.name) && [from, to].includes(name));
+      const isAnswered = others.some((other) =>
+        !isCut(other) &&
+        isMember(other) && !this.#loops.has(other) && !other.process!.incarnation.isPaused &&
+        !other.process!.stopping &&
+        [...join, ...initial.map(({ peer }) => peer)].includes(other.config.peer)
+      );
+      if (node.process !== undefined) return;
+      if (isAnswered && this.#addressCount === 0) {
+        node.reconfigure({ initial, join });
+        this.#inquiryEndMs = this.#scheduler.nowMs + INQUIRY_MS;
+      }
       node.start();
       node.reconfigure(joining);
     });

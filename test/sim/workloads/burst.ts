@@ -37,6 +37,8 @@ export interface BurstHost {
 export interface Aim {
   readonly node: SimNode;
   readonly partition: PartitionId;
+  /** Whether no further fault will come, so that a long burst would show nothing more. */
+  readonly isLate?: boolean;
 }
 
 export interface BurstWorkload {

@@ -1,6 +1,6 @@
 // Redis commands on collections that one client owns, checked against the sequential model
 // (`../api/model/`). The sizes lie on both sides of the limit for inline values, and the commands
-// reach the middle as well as the ends. Nothing is contended, so a failover must not lose a reply.
+// and scripts reach the middle as well as the ends. Nothing is contended, so a failover must not lose a reply.
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { Database, matches } from "../api/model/database.ts";
@@ -18,16 +18,32 @@ import {
 /** Templates by type. `v` is a new member, `m` an old one, `i` and `j` indexes, `n` a number. */
 const COMMANDS = {
   list: ["RPUSH v", "LPOP", "RPOP", "LINDEX i", "LRANGE i j", "LREM 1 m", "LSET i v", "LTRIM i -1"],
-  set: ["SADD v", "SPOP", "SPOP", "SREM m", "SISMEMBER m", "SCARD", "SMEMBERS"],
+  set: ["SADD v", "SPOP", "SPOP 5", "SREM m", "SISMEMBER m", "SCARD", "SMEMBERS"],
   hash: ["HSET v v", "HGET m", "HDEL m", "HSET m v", "HLEN", "HGETALL"],
   zset: ["ZADD n v", "ZPOPMIN", "ZRANK m", "ZREM m", "ZREVRANGE i j", "ZREMRANGEBYRANK 0 i"],
 } as const;
 type Kind = keyof typeof COMMANDS;
 const KINDS = Object.keys(COMMANDS) as Kind[];
+/** The command by which a script looks up one item of each type. */
+const LOOKUPS = { list: "LINDEX i", set: "SISMEMBER m", hash: "HGET m", zset: "ZSCORE m" } as const;
+const LOOKUPS_MAX = 24;
+/**
+ * Looks up items until one is missing, so that each lookup depends on the one before. It then adds
+ * an item, and returns the number of items that it has found.
+ */
+const WALK = `local count, found = tonumber(ARGV[2]), 0
+while found < count do
+  local item = redis.call(ARGV[1], KEYS[1], ARGV[3 + found])
+  if not item or item == 0 then break end
+  found = found + 1
+end
+redis.call(ARGV[3 + count], KEYS[1], unpack(ARGV, 4 + count))
+return found`;
 const ITEM_BYTES = [10, 10, 200, 3000];
 const FILL_BYTES = 24 * 1024;
 const FILL_ITEMS_MAX = 100;
-const COMMANDS_MAX = 24;
+const COMMANDS_MAX = 16;
+const CLIENTS_MAX = 4;
 /** Fraction of its timeout for which a node must try to find out the outcome of a command. */
 const TIMEOUT_SHARE = 0.8;
 
@@ -46,7 +62,7 @@ export class Collection {
     this.#host = host;
     this.key = key;
     this.#kind = random.pick(KINDS);
-    const all = COMMANDS[this.#kind];
+    const all = [...COMMANDS[this.#kind], WALK, WALK];
     this.#templates = [random.pick(all), ...all.filter(() => random.chance(0.4))];
     this.#itemBytes = random.pick(ITEM_BYTES);
   }
@@ -83,6 +99,15 @@ export class Collection {
     };
     const isShort = length < 2;
     const template = isShort ? COMMANDS[this.#kind][0] : random.pick(this.#templates);
+    if (template === WALK) {
+      const [lookup, argument] = LOOKUPS[this.#kind].split(" ");
+      const items = Array.from(
+        { length: 1 + random.int(LOOKUPS_MAX) },
+        () => argument === "i" ? `${random.int(length)}` : fill(argument),
+      );
+      const addition = COMMANDS[this.#kind][0].split(" ").map(fill);
+      return ["EVAL", WALK, "1", this.key, lookup, `${items.length}`, ...items, ...addition];
+    }
     const [name, ...words] = template.split(" ");
     const times = isShort
       ? Math.min(FILL_ITEMS_MAX, FILL_BYTES / this.#itemBytes / words.length)
@@ -91,12 +116,30 @@ export class Collection {
   }
 
   #check(words: readonly string[], reply: unknown): void {
-    // The model cannot know which member was popped, so it removes the one that was.
-    const isRandom = words[0] === "SPOP";
-    const expected = executeCommand(this.#model, isRandom ? ["SREM", this.key, `${reply}`] : words);
-    const isRight = matches(expected, isRandom ? 1 : normalizeReply(words, reply));
-    const describe = () => `${words.join(" ").slice(0, 100)} -> ${`${reply}`.slice(0, 300)}`;
-    requireThat("a collection follows the model", isRight, describe);
+    const describe = () =>
+      `${words.join(" ").replace(WALK, "walk").slice(0, 100)} -> ${`${reply}`.slice(0, 300)}`;
+    requireThat("a collection follows the model", this.#applyToModel(words, reply), describe);
+  }
+
+  /** Applies a command to the model, and returns whether the model allows its reply. */
+  #applyToModel(words: readonly string[], reply: unknown): boolean {
+    const execute = (name: string, ...rest: string[]) =>
+      executeCommand(this.#model, [name, this.key, ...rest]);
+    if (words[0] === "SPOP") {
+      // The model cannot know which members were popped, so it removes those that were.
+      const count = Math.min(Number(words[2] ?? 1), this.#model.read("set", this.key).length);
+      const popped = [reply].flat().map(String);
+      return popped.length === count && matches(execute("SREM", ...popped), count);
+    }
+    if (words[0] !== "EVAL") {
+      return matches(executeCommand(this.#model, words), normalizeReply(words, reply));
+    }
+    const [lookup, count, ...rest] = words.slice(4);
+    const missing = rest.slice(0, Number(count)).map((item) => execute(lookup, item))
+      .findIndex((item) => item === null || item === 0);
+    const [name, ...addition] = rest.slice(Number(count));
+    execute(name, ...addition);
+    return reply === (missing < 0 ? Number(count) : missing);
   }
 }
 
@@ -110,7 +153,17 @@ export class CollectionWorkload implements BurstWorkload {
     this.#host = host;
   }
 
-  async burst({ node, partition }: Aim): Promise<void> {
+  async burst(aim: Aim): Promise<void> {
+    const { checks: { truth }, env: { random }, pickNode } = this.#host;
+    // The further clients prefer nodes without a replica, where a command takes the most steps.
+    const hosts = truth.listVoterSets(aim.partition).flat().map(({ node }) => node);
+    const pickOutsider = () =>
+      [pickNode(), pickNode()].find((node) => node && !hosts.includes(node)) ?? aim.node;
+    const others = Array.from({ length: random.int(CLIENTS_MAX) }, pickOutsider);
+    await Promise.all([aim.node, ...others].map((node) => this.#runClient({ ...aim, node })));
+  }
+
+  async #runClient({ node, partition }: Aim): Promise<void> {
     const { checks, env } = this.#host;
     using connection = await RedisConnection.open(env, node);
     if (connection === undefined) return;

@@ -14,7 +14,7 @@ import {
   requireThat,
 } from "./burst.ts";
 
-const TTL_SECONDS = [2, 5, 20];
+const TTL_SECONDS = [2, 5, 18];
 /** The documented error of a deadline, beside a clock that is wrong or drifts. */
 const EARLY_MS_MAX = 100;
 /** Time by which a deadline may be late in addition to the difference between the clocks. */
@@ -22,11 +22,12 @@ const LATE_MS_MAX = 1500;
 /** Time before a deadline at which it is read. */
 const LEAD_MS = 300;
 /** Longest wait for a late deadline. A wrong clock may delay it by more than a run lasts. */
-const WAIT_MS_MAX = 12_000;
+const WAIT_MS_MAX = 20_000;
 /** Time in which the nodes notice that their clocks have been corrected. */
 const NOTICE_MS = 1000;
 /** The documented time by which a change of leader may extend a lease. */
 const LEASE_EXTENSION_MS_MAX = 5000;
+const DEADLINES_MAX = 3;
 const JSON_BODY = { "content-type": "application/json" };
 
 const KINDS = ["relative", "absolute", "lock", "queue"] as const;
@@ -45,18 +46,36 @@ interface Deadline {
 export class DeadlineWorkload implements BurstWorkload {
   readonly #host: BurstHost;
   readonly #bootOffsetMs: number;
+  /** The kinds and TTLs of this run. The rules of a partition depend on the kinds that it holds. */
+  readonly #kinds: readonly Deadline["kind"][];
+  readonly #ttlsSeconds: readonly number[];
   #count = 0;
 
   constructor(host: BurstHost) {
+    const { random } = host.env;
+    const drawSome = <T>(
+      all: readonly T[],
+    ) => [random.pick(all), ...all.filter(() => random.chance(0.4))];
+    this.#kinds = drawSome(KINDS);
+    this.#ttlsSeconds = drawSome(TTL_SECONDS);
     this.#host = host;
     this.#bootOffsetMs = host.clockOffsetMs;
   }
 
-  async burst({ node, partition }: Aim): Promise<void> {
+  async burst(aim: Aim): Promise<void> {
+    const { env: { random }, partitions } = this.#host;
+    const others = Array.from({ length: random.int(DEADLINES_MAX) }, () => random.pick(partitions));
+    await Promise.all(
+      [aim.partition, ...others].map((partition) => this.#follow({ ...aim, partition })),
+    );
+  }
+
+  /** Sets one deadline, and watches it until it has passed. */
+  async #follow({ node, partition, isLate }: Aim): Promise<void> {
     const { checks, clockOffsetMs, clockSkewMs, env: { random, sleep }, outages } = this.#host;
-    const deadline = this.#name(random.pick(KINDS), partition);
+    const deadline = this.#name(random.pick(this.#kinds), partition);
     const { kind, key } = deadline;
-    const ttlMs = 1000 * random.pick(TTL_SECONDS);
+    const ttlMs = 1000 * (isLate ? TTL_SECONDS[0] : random.pick(this.#ttlsSeconds));
     await sleep(NOTICE_MS);
     const [earliestMs, affectedMs] = [Date.now() + ttlMs, outages.measureAffectedMs(key)];
     const { leaders } = checks.truth.cluster.invariants.factsOf(partition);
@@ -91,10 +110,18 @@ export class DeadlineWorkload implements BurstWorkload {
       (kind === "lock" ? measureExtensionMs() : 0);
     while (Date.now() < findLimitMs()) {
       if (findLimitMs() > latestMs + WAIT_MS_MAX) return;
-      await sleep(findLimitMs() - Date.now() + 1);
+      await sleep(
+        Math.min(findLimitMs(), Math.max(latestMs, Date.now()) + LATE_MS_MAX) - Date.now() + 1,
+      );
+      if (Date.now() < findLimitMs() && await this.#hasPassed(deadline)) return;
     }
     const sentMs = Date.now();
-    check("late", await this.#hasPassed(deadline) === false && sentMs >= findLimitMs());
+    const isOverdue = await this.#hasPassed(deadline) === false && sentMs >= findLimitMs();
+    // A key expires through a log entry, which a majority of the disks must store.
+    if (isOverdue && !checks.truth.hasMajority(partition, ({ hasDiskFault }) => !hasDiskFault)) {
+      return countWaiver("a late deadline (most disks of its partition are faulty)");
+    }
+    check("late", isOverdue);
   }
 
   #name(kind: Deadline["kind"], partition: number): Deadline {

@@ -73,13 +73,15 @@ export class BulkWorkload implements BurstWorkload {
       if (this.#count * BULK_VALUE_BYTES >= BULK_BYTES_MAX) return;
       const key = `${checks.prober.findTag(partition)}bulk/${this.#count++}`;
       const call = { method: "PUT", path: `/key/${key}`, headers: {}, body, keys: [key] };
+      await checks.prober.pace(BULK_VALUE_BYTES);
       if ((await http.send(node, call)).kind !== "decided") return;
     }
   }
 
   async release(): Promise<void> {
-    const { checks: { prober }, partitions, pickNode } = this.#host;
-    await Promise.all(partitions.map(async (partition) => {
+    const { checks: { prober, truth }, partitions, pickNode } = this.#host;
+    const surviving = partitions.filter((partition) => truth.hasMajority(partition, () => true));
+    await Promise.all(surviving.map(async (partition) => {
       const [node, path] = [pickNode(), `/keys?prefix=${prober.findTag(partition)}bulk/`];
       if (node !== undefined) await prober.insist(node, { method: "DELETE", path });
     }));

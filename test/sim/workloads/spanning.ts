@@ -17,6 +17,10 @@ import {
 const NOTICE_MS = 300;
 /** Time in which a coordinator finishes a commit after its reply, or another node takes over. */
 const RESOLVE_MS = 4000;
+const STRIKE_MS = 70;
+/** Number of times that one key of a healthy partition is read, if faults excuse the failures. */
+const READS_MAX = 3;
+const CLIENTS_MAX = 3;
 const STYLES = ["DEL", "UNLINK", "MULTI", "MULTI"] as const;
 
 export class SpanningWorkload implements BurstWorkload {
@@ -27,10 +31,18 @@ export class SpanningWorkload implements BurstWorkload {
     this.#host = host;
   }
 
-  async burst({ node, partition }: Aim): Promise<void> {
+  async burst(aim: Aim): Promise<void> {
+    const { env: { random }, pickNode } = this.#host;
+    const others = Array.from({ length: random.int(CLIENTS_MAX) }, () => pickNode() ?? aim.node);
+    await Promise.all([aim.node, ...others].map((node) => this.#runClient({ ...aim, node })));
+  }
+
+  async #runClient({ node, partition }: Aim): Promise<void> {
     const { checks: { prober }, env, partitions } = this.#host;
     const { random, sleep } = env;
     const name = `spanning${this.#count++}`;
+    // The fault that this burst precedes has struck by then.
+    await sleep(STRIKE_MS);
     const wasDown = this.#listKnownDown();
     const others = partitions.filter((one) => random.chance(wasDown.includes(one) ? 0.7 : 0.25));
     const chosen = new Set([partition, random.pick(partitions), ...others]);
@@ -48,15 +60,20 @@ export class SpanningWorkload implements BurstWorkload {
     const { failure } = results.at(-1)!;
     if (failure !== undefined) await sleep(RESOLVE_MS);
     const values = new Set<unknown>();
-    for (const key of keys) {
+    const read = async (key: string, readsLeft: number) => {
       const isDown = this.#listKnownDown();
       const inDoubt = partitions.filter((one) => !wasDown.includes(one) || !isDown.includes(one));
-      const read = await connection.send(["GET", key], [
+      const { reply, failure } = await connection.send(["GET", key], [
         key,
         ...inDoubt.map((one) => prober.findTag(one)),
       ]);
-      if (read.failure === undefined) values.add(read.reply);
-    }
+      if (failure === undefined) return void values.add(reply);
+      if (readsLeft === 1 || isDown.includes(prober.findPartition(key))) return;
+      await sleep(RESOLVE_MS / 2);
+      await read(key, readsLeft - 1);
+    };
+    const watched = keys.find((key) => !wasDown.includes(prober.findPartition(key)));
+    for (const key of keys) await read(key, key === watched ? READS_MAX : 1);
     // An unknown outcome may still be applied between two of the reads.
     if (failure === "unknown") return;
     values.delete(style === "MULTI" && failure === undefined ? "1" : null);

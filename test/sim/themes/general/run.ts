@@ -1,33 +1,42 @@
 // Runs a schedule of the theme `general`:
 // 1. Boot the founders.
 // 2. Inject the faults. Bursts of requests run around each fault, and now and then in between.
-// 3. Heal the network and restart the machines that are left. Permanent faults stay.
+// 3. Heal the network and restart the machines that are left. Permanent faults stay, and
+//    more bursts run beside them.
 // 4. Apply the five checks (`../../checks/cluster_checks.ts`), and those of the workloads.
 
 import { META_PARTITION } from "../../../../src/base/ids.ts";
+import type { ReplicaRef } from "../../../../src/partition/mod.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
+import { isHealthy } from "../../checks/ground_truth.ts";
 import { MemberCheck } from "../../checks/members.ts";
 import { replicasOf } from "../../cluster_state.ts";
 import type { Fault } from "../../faults.ts";
 import { executeGuarded } from "../../guard.ts";
 import { Violation } from "../../invariants.ts";
+import { FAILOVER_MS } from "../../outages.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { RunResult } from "../../run.ts";
 import type { SimSchedule } from "../../schedule.ts";
-import type { SimNode } from "../../sim_node.ts";
+import { FOREVER_MS, type SimNode } from "../../sim_node.ts";
 import type { BurstWorkload } from "../../workloads/burst.ts";
 import { WORKLOADS } from "../../workloads/table.ts";
-import { Stage } from "./stage.ts";
+import { Stage, WAIT_MS_MAX } from "./stage.ts";
 
 const BOOT_MS_MAX = 15_000;
 /** Time in which the last bursts end. */
 const DRAIN_MS_MAX = 90_000;
 /** Longest time by which a fault follows the bursts that it is meant to interrupt. */
 const INTERRUPT_MS_MAX = 60;
-const MOVE_POLL_MS = 20;
+
+/** Time in which a cluster reacts to a loss, in addition to `--dead-after`. */
+const REACTION_MS = 2000;
+const REACTION_POLL_MS = 10;
+/** Time after the healing at which a fault excuses little but the errors of lost groups. */
+const AFTERMATH_DELAY_MS = 3000;
 const MEMBER_POLL_MS = 100;
-/** Maximum number of bursts before a fault, and after it. */
-const BURSTS_MAX = 3;
+/** Probabilities that a workload has a burst just before a fault, or just after it. */
+const BURST_CHANCES = [0.2, 0.5, 1];
 
 export async function runGeneral(schedule: SimSchedule, record: boolean): Promise<RunResult> {
   await preloadInterpreter();
@@ -58,6 +67,7 @@ class Play {
   readonly #workloads: readonly BurstWorkload[];
   /** Number of running tasks. */
   #busy = 0;
+  #isLulled = false;
   #isHealed = false;
 
   constructor(stage: Stage, schedule: SimSchedule) {
@@ -72,23 +82,19 @@ class Play {
 
   async execute(): Promise<void> {
     const { checks, clocks, excuses, injector, random, scheduler } = this.#stage;
-    const { faults, options } = this.#schedule;
     await this.#boot();
     this.#watchMembers(new MemberCheck(this.#stage.nodes));
-    excuses.isUnderLoad = true;
+    excuses.isUnderLoad = this.#stage.hasClients = true;
     clocks?.start();
     this.#spawn(() => this.#trickle(random.stream("trickle")));
-    // Each event has a stream of its own, so that its bursts stay if the shrinker drops another.
-    for (const [atMs, event] of Map.groupBy(faults, ({ atMs }) => atMs)) {
-      const own = random.stream(`event ${atMs}`);
-      scheduler.schedule(atMs, () => this.#spawn(() => this.#strike(event, own)));
-    }
-    await scheduler.runFor(options.safetyMs);
+    await scheduler.settle(this.#direct(), FOREVER_MS);
     this.#isHealed = true;
     clocks?.stop();
     injector.heal(undefined);
-    await this.#drain();
     excuses.isUnderLoad = false;
+    this.#spawn(() => this.#runAftermath(random.stream("aftermath")));
+    await this.#drain();
+    this.#stage.hasClients = false;
     for (const workload of this.#workloads) this.#spawn(async () => await workload.release?.());
     await this.#drain();
     await checks.conclude();
@@ -125,8 +131,15 @@ class Play {
 
   /** Checks the members for as long as the run lasts. */
   #watchMembers(members: MemberCheck): void {
-    const expelled = members.findExpelled();
-    if (expelled !== undefined) this.fail("no member is expelled", expelled);
+    const problems = {
+      "no member is expelled": members.findExpelled(),
+      "there is one cluster": members.findSecondCluster(),
+      "the map survives a restart": members.findForgottenMap(this.#stage.scheduler.nowMs),
+    };
+    for (const [check, problem] of Object.entries(problems)) {
+      if (problem !== undefined) this.fail(check, problem);
+    }
+
     this.#stage.scheduler.schedule(MEMBER_POLL_MS, () => this.#watchMembers(members));
   }
 
@@ -135,46 +148,108 @@ class Play {
     const { checks, env, pickNode } = this.#stage;
     const { burstIntervalMs } = this.#schedule.options.general!;
     const stepMs = 250;
-    for (this.#burst(random, BURSTS_MAX); !this.#isHealed; await env.sleep(stepMs)) {
-      if (random.chance(stepMs / burstIntervalMs)) this.#burst(random, 1);
+    for (this.#burst(random, this.#workloads); !this.#isHealed; await env.sleep(stepMs)) {
+      if (random.chance(stepMs / burstIntervalMs)) {
+        this.#burst(random, [random.pick(this.#workloads)]);
+      }
       const node = random.chance(0.1) ? pickNode() : undefined;
       if (node !== undefined) this.#spawn(() => checks.checkReport(node));
     }
   }
 
+  /** Injects the events in order. An event that waits delays all later events. */
+  async #direct(): Promise<void> {
+    const { env: { sleep }, random } = this.#stage;
+    const { faults, options } = this.#schedule;
+    let playedMs = 0;
+    for (const [atMs, event] of Map.groupBy(faults, ({ atMs }) => atMs)) {
+      await sleep(Math.max(0, atMs - playedMs));
+      playedMs = atMs;
+      const awaits = event.find(({ awaits }) => awaits)?.awaits;
+      if (awaits === "idleness") await this.#lull(random.stream(`lull ${atMs}`));
+      else if (awaits !== undefined) await this.#awaitReaction(awaits);
+      // Each event has a stream of its own, so that its bursts stay if the shrinker drops another.
+      this.#spawn(() => this.#strike(event, random.stream(`event ${atMs}`)));
+    }
+    await sleep(Math.max(0, options.safetyMs - playedMs));
+  }
+
+  /** Sends a last burst of each workload, and then none for so long that partitions are idle. */
+  async #lull(random: SeededRandom): Promise<void> {
+    this.#burst(random, this.#workloads);
+    this.#isLulled = true;
+    await this.#stage.env.sleep(WAIT_MS_MAX);
+    this.#stage.scheduler.schedule(FAILOVER_MS, () => this.#isLulled = false);
+  }
+
+  async #awaitReaction(reaction: "move" | "repair"): Promise<void> {
+    const { env: { sleep }, scheduler } = this.#stage;
+    const endMs = scheduler.nowMs + this.#schedule.options.general!.paceMs + REACTION_MS;
+    while (scheduler.nowMs < endMs && !this.#isReacting(reaction)) await sleep(REACTION_POLL_MS);
+  }
+
+  /** Returns whether a data replica is being moved. A repair moves it off a faulty machine. */
+  #isReacting(reaction: "move" | "repair"): boolean {
+    const { nodes } = this.#stage;
+    const running = nodes.filter(isHealthy).map(({ process }) => process!.running!.node);
+    const isFaulty = (ref: ReplicaRef) => running.every(({ nodeId }) => nodeId !== ref.nodeId);
+    return running.some(({ topology }) =>
+      topology.map.partitions.some(({ partition, move }) =>
+        partition !== META_PARTITION && move !== undefined &&
+        (reaction === "move" || move.removing.some(isFaulty))
+      )
+    );
+  }
+
+  /** Runs each workload again, now that only the permanent faults are left. */
+  async #runAftermath(random: SeededRandom): Promise<void> {
+    for (let left = this.#schedule.options.general!.aftermathBursts; left > 0; left--) {
+      await this.#stage.env.sleep(AFTERMATH_DELAY_MS);
+      this.#burst(random, this.#workloads);
+    }
+  }
+
   /** Injects the faults of one event, in the middle of some bursts. */
   async #strike(faults: readonly Fault[], random: SeededRandom): Promise<void> {
-    const { env: { sleep }, injector, nodes, scheduler } = this.#stage;
-    const endMs = scheduler.nowMs +
-      (faults[0].awaitsMove ? this.#schedule.options.general!.moveWaitMs : 0);
-    const isMoving = ({ process }: SimNode) =>
-      process?.running?.node.topology.map.partitions.some(({ move }) => move !== undefined);
-    while (scheduler.nowMs < endMs && !this.#isHealed && !nodes.some(isMoving)) {
-      await sleep(MOVE_POLL_MS);
-    }
-    if (this.#isHealed) return;
+    const { env: { sleep }, injector, scheduler } = this.#stage;
+
     const victims = faults.flatMap((fault) =>
       "node" in fault ? [injector.resolve(fault.node)] : []
     );
     const led = replicasOf(victims).filter(({ replica }) => replica.isLeader)
       .map(({ partition }) => partition).filter((partition) => partition !== META_PARTITION);
-    this.#burst(random, random.int(BURSTS_MAX + 1), victims, led);
-    await sleep(random.between(0, INTERRUPT_MS_MAX));
+    const burst = (chance: number) =>
+      this.#burst(random, this.#workloads.filter(() => random.chance(chance)), victims, led);
+    burst(random.pick(BURST_CHANCES));
+    await sleep(INTERRUPT_MS_MAX * random.float() ** 2);
+    while (injector.machines.isFounderAsking) await sleep(REACTION_POLL_MS);
     for (const fault of faults) injector.inject(fault);
-    this.#burst(random, random.int(BURSTS_MAX + 1), victims, led);
+    burst(random.pick(BURST_CHANCES));
+    // The end of a fault is an event too.
+    const fault = random.pick(faults);
+    const lastsMs = "downMs" in fault ? fault.downMs : "durationMs" in fault && fault.durationMs;
+    if (!lastsMs) return;
+    scheduler.schedule(lastsMs + random.between(0, FAILOVER_MS), () => {
+      if (!this.#isHealed) burst(random.pick(BURST_CHANCES) / 2);
+    });
   }
 
-  /** Starts `count` bursts. They prefer the nodes that a fault strikes, and their partitions. */
-  #burst(random: SeededRandom, count: number, victims: SimNode[] = [], led: number[] = []): void {
+  /** Starts a burst of each workload. Bursts prefer the nodes that a fault strikes, and their partitions. */
+  #burst(
+    random: SeededRandom,
+    workloads: readonly BurstWorkload[],
+    victims: SimNode[] = [],
+    led: number[] = [],
+  ): void {
+    if (this.#isLulled) return;
     const { partitions, pickNode } = this.#stage;
     const running = victims.filter(({ process }) => process !== undefined);
-    for (let i = 0; i < count; i++) {
+    for (const workload of workloads) {
       const node = running.length > 0 && random.chance(0.4) ? random.pick(running) : pickNode();
       const partition = random.pick(led.length > 0 && random.chance(0.6) ? led : partitions);
-      const workload = random.pick(this.#workloads);
       if (node === undefined) return;
       this.burstCount++;
-      this.#spawn(() => workload.burst({ node, partition }));
+      this.#spawn(() => workload.burst({ node, partition, isLate: this.#isHealed }));
     }
   }
 }

@@ -28,6 +28,8 @@ import type { BurstHost } from "../../workloads/burst.ts";
 
 /** Time after which a supervisor restarts a process that has exited. */
 const RESTART_MS = 100;
+/** Time for which an event waits for idleness. It waits less for anything else. */
+export const WAIT_MS_MAX = 12_000;
 
 export class Stage implements BurstHost {
   readonly scheduler = new Scheduler();
@@ -47,6 +49,8 @@ export class Stage implements BurstHost {
   readonly clockSkewMs: number;
   /** Replacements for the globals that the clients use. */
   readonly globals: Readonly<Record<string, unknown>>;
+  /** Whether workloads are running, whose errors need the faults to be sampled. */
+  hasClients = false;
 
   constructor({ seed, options, faults }: SimSchedule, record: boolean) {
     const { scheduler, nodes, invariants } = this;
@@ -81,7 +85,9 @@ export class Stage implements BurstHost {
     };
     this.clocks = options.clocks && new ClockWorkload(clockHost, options.clocks, faults);
     this.partitions = checks.truth.groups.slice(1);
-    this.clockSkewMs = measureSkewMs(faults, options.safetyMs);
+    const waitsMs = new Set(faults.filter(({ awaits }) => awaits).map(({ atMs }) => atMs)).size *
+      WAIT_MS_MAX;
+    this.clockSkewMs = measureSkewMs(faults, options.safetyMs + waitsMs);
     const onError = (message: string, request?: FailedRequest) => {
       const violation = excuses.check(message, request);
       if (violation !== undefined) this.fail("an error needs a reason", violation);
@@ -117,7 +123,7 @@ export class Stage implements BurstHost {
       trace.mark(scheduler.nowMs, scheduler.eventCount);
       recorder?.recordLeaders(nodes);
       invariants.check();
-      if (excuses.isUnderLoad) excuses.observe();
+      if (this.hasClients) excuses.observe();
       checks.observe();
     };
   }

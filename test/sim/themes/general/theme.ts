@@ -13,7 +13,7 @@ import type { SimOptions } from "../../schedule.ts";
 import type { Volume } from "../../sim_node.ts";
 import type { Plot } from "../../themes.ts";
 import { type WorkloadName, WORKLOADS } from "../../workloads/table.ts";
-import { drawEvents } from "./events.ts";
+import { drawEvents, type Kind } from "./events.ts";
 
 /** The properties in which machines differ. */
 export interface Machine {
@@ -32,28 +32,44 @@ export interface GeneralOptions {
   readonly workloads: readonly WorkloadName[];
   /** Mean time between the bursts that no fault triggers. */
   readonly burstIntervalMs: number;
-  /** Longest time for which a fault waits for a move. */
-  readonly moveWaitMs: number;
+  /** Time scale of the gaps and durations of faults. It is at most `--dead-after`. */
+  readonly paceMs: number;
+  /** Number of bursts of each workload in what is left of the cluster after the faults. */
+  readonly aftermathBursts: number;
 }
 
 /** The workloads whose TTLs assume that most clocks stay right. */
 const TTL_WORKLOADS: readonly WorkloadName[] = ["deadlines", "flushes", "shared-keys"];
 const SPARES = 3;
-const LONG_DEAD_AFTER_MS = 30_000;
+const LONG_DEAD_AFTER_MS = 20_000;
 const MiB = 1024 * 1024;
 
-export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
+/** Returns the theme with only these kinds of events. A kind that is listed twice is twice as likely. */
+export function focusGeneral(...focus: Kind[]): (random: SeededRandom, drawn: SimOptions) => Plot {
+  return (random, drawn) => generalTheme(random, drawn, focus);
+}
+
+export function generalTheme(random: SeededRandom, drawn: SimOptions, focus?: Kind[]): Plot {
   const shape = random.stream("topology");
-  const founders = shape.pick([1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 6, 7]);
+  const founders = shape.pick([1, 1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7]);
+  const spares = SPARES + Math.max(0, 2 - founders);
   const readReplicas = shape.chance(0.15) ? 1 : 0;
   const zones = shape.pick([0, 0, 0, 2, 3]);
-  const redisShare = shape.pick([1, 1, 0.5]);
+  const redisShare = shape.pick([1, 0.5]);
   const isTiered = shape.chance(0.12);
+  const load = random.stream("workloads");
+  const movesClocks = random.stream("clocks").chance(0.12);
+  const names = (Object.keys(WORKLOADS) as WorkloadName[])
+    .filter((name) => !movesClocks || !TTL_WORKLOADS.includes(name));
+  const share = load.pick([0.25, 0.5, 0.75]);
+  const workloads = [...new Set([load.pick(names), ...names.filter(() => load.chance(share))])];
   const disks = random.stream("disks");
   const bytesPerSecond = disks.pick([25e6, 125e6, 1e9]);
   // A tiered node reserves more space than a small disk has.
-  const smallShare = isTiered ? 0 : disks.pick([0, 0, 0.3]);
-  const machines = Array.from({ length: founders + SPARES + readReplicas }, (_, i): Machine => ({
+  const smallShare = isTiered
+    ? 0
+    : disks.pick(workloads.includes("bulk") ? [0, 0.3, 0.3] : [0, 0, 0, 0.3]);
+  const machines = Array.from({ length: founders + spares + readReplicas }, (_, i): Machine => ({
     ...zones > 0 && { zone: `z${i % zones}` },
     hasRedis: shape.chance(redisShare),
     volume: {
@@ -61,26 +77,27 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
       ...disks.chance(smallShare) && { sizeBytes: disks.pick([2.5, 3, 4]) * MiB },
     },
   }));
-  const load = random.stream("workloads");
-  const names = Object.keys(WORKLOADS) as WorkloadName[];
-  const share = load.pick([0.2, 0.5]);
   const general = {
     machines,
     sharesFlags: shape.chance(0.5) || founders === 1,
     bootOffsetMs: shape.chance(0.12) ? shape.pick([-3_600_000, 3_600_000]) : 0,
-    workloads: [...new Set([load.pick(names), ...names.filter(() => load.chance(share))])],
+    workloads,
     burstIntervalMs: load.pick([700, 2000, 6000]),
+    paceMs: shape.pick([2000, 2000, 4000, 4000, 8000]),
+    aftermathBursts: load.pick([0, 1, 2]),
   };
   const limits = random.stream("limits");
   const { beginsOld: _, logWindowBytes, ...rest } = drawn;
-  const shared: SimOptions = {
+  const options: SimOptions = {
     ...rest,
-    nodes: founders + SPARES,
-    spares: SPARES,
+    nodes: founders + spares,
+    spares,
     readReplicas,
-    partitions: shape.pick([1, 2, 4, 6, 8, 12]),
+    partitions: shape.pick([1, 2, 4, 6, 8, 12, 16]),
     replication: shape.pick([1, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5]),
-    deadAfterMs: shape.pick([2000, 4000, 8000]),
+    // As with the default setting, a whole series of failures may pass before a member is dead.
+    deadAfterMs: shape.chance(0.25) ? LONG_DEAD_AFTER_MS : general.paceMs,
+    general,
     networkDelayMsMean: shape.pick([0.2, 1, 3]),
     splitChance: shape.pick([0, 0, 0.05]),
     syncDelayMsMean: disks.pick([0.1, 1, 5, 15]),
@@ -92,19 +109,16 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions): Plot {
       ...isTiered && drawTieringLimits(limits),
       ...drawGeneralLimits(limits),
       ...SCALED_DISK_LIMITS,
-      ...!general.workloads.includes("bulk") && SCALED_RETENTION_LIMITS,
+      // The collections of the workloads are then too large for a node without a replica.
+      ...limits.chance(0.5) && { REDIS_SMALL_COLLECTION_BYTES: 512, REDIS_EXCERPT_EXTENSIONS: 0 },
+      ...!workloads.includes("bulk") && SCALED_RETENTION_LIMITS,
     },
     ...isTiered && { tiering: { budgetsBytes: [1, 12_000, null], readDelayMsMean: 0.2 } },
   };
-  const paced = { ...shared, general: { ...general, moveWaitMs: shared.deadAfterMs } };
-  const { faults, durationMs } = drawEvents(random.stream("faults"), paced);
-  // As with the default setting, a whole series of failures may pass before a member is declared dead.
-  const isPatient = random.stream("patience").chance(0.35);
-  const options = { ...paced, ...isPatient && { deadAfterMs: LONG_DEAD_AFTER_MS } };
-  const mayMoveClocks = !general.workloads.some((name) => TTL_WORKLOADS.includes(name)) &&
-    faults.every(({ kind }) => kind !== "wall-jump" && kind !== "clock-rate");
+  const { faults, durationMs } = drawEvents(random.stream("faults"), options, focus);
   const moving = random.stream("clock moves");
-  const clocks = mayMoveClocks && moving.chance(0.6) &&
+  const clocks = movesClocks &&
+    faults.every(({ kind }) => kind !== "wall-jump" && kind !== "clock-rate") &&
     { clocks: { moves: drawClockMoves(moving, durationMs) } };
   return { options: { ...options, ...clocks, safetyMs: durationMs }, faults };
 }

@@ -226,4 +226,12 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     replacement: "const CONFIRM_DURATIONS = 0;",
     recipe: byModel("slow"),
   },
+  {
+    name: "all-nodes-upload-at-once",
+    breaks: "a follower has room for the entries that it is sent",
+    file: UPLOADS,
+    target: "const CONCURRENT_COPIES = 12;",
+    replacement: "const CONCURRENT_COPIES = 0;",
+    recipe: byScenario("turns"),
+  },
 ];

@@ -5,7 +5,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../clock.ts";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
+import { repeat, sleep, withSdkCluster } from "../../sdk_cluster.ts";
 
 const VALUE = new Uint8Array(32 * KiB);
 
@@ -161,3 +161,28 @@ Deno.test("a script that outgrows the free memory fails, and gives its memory ba
     await sleep(1000);
     assert(read().scripts < 16 * MiB);
   }));
+
+Deno.test("nodes with little memory take turns with large uploads, also without one of them", () =>
+  withSdkCluster(
+    { nodes: 3, partitions: 3, redis: true, memoryMaxBytes: 24 * MiB },
+    async ({ cluster }) => {
+      const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "redis"));
+      const upload = async ({ name }) => {
+        const client = new TestClient(await network.dial(`${name}:90`, 1000));
+        const pairs = Array.from("abc", (key) => [`{${name}}${key}`, "x".repeat(MiB)]);
+        assertEquals(`${await client.call("MSET", ...pairs.flat())}`, "OK");
+      };
+      const countRunning = () =>
+        cluster.nodes.filter(({ process }) => process?.running.node.ledger.measureCopiesBytes() > 0)
+          .length;
+      let peakCount = 0;
+      {
+        await using _ = repeat(() => (peakCount = Math.max(peakCount, countRunning()), sleep(1)));
+        await Promise.all(cluster.nodes.map(upload));
+      }
+      assertEquals(peakCount, 1);
+      cluster.nodes[0].crash();
+      await sleep(3000);
+      await Promise.all(cluster.nodes.slice(1).map(upload));
+    },
+  ));

@@ -164,6 +164,8 @@ export class ProcessMemory {
    */
   makeRoomFor(sizeBytes: number): boolean {
     if (sizeBytes < GAIN_SHARE * this.#maxBytes || !this.canCollect) return true;
+    // The copies of a value that was only read are young, and cheap to collect.
+    this.collectYoungIfDue();
     this.#sample();
     const besideBytes = this.#usedBytes - this.#dataBytes;
     const fits = () => this.#residentBytes + sizeBytes <= PEAK_SHARE * this.#maxBytes;

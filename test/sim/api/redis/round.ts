@@ -61,7 +61,10 @@ export class Round implements Disposable {
     const session = new Session(this, client, node, resp);
     // Without tokens, the user `default` accepts any password.
     if (token !== null) {
-      const hello = await session.fields(`HELLO ${resp} AUTH default ${token}`);
+      const [reply] = await session.send([`HELLO ${resp} AUTH default ${token}`]);
+      this.endIfFailed(reply);
+      // `plain` would mask the ID, which is as large as a time.
+      const hello = toFields(reply instanceof Map ? [...reply] : reply, resp);
       assertEquals([hello.proto, hello.server], [resp, "redis"]);
       session.id = hello.id as number;
     }

@@ -84,8 +84,10 @@ export async function checkClients(round: Round): Promise<void> {
   // A fault can keep another node's response from arriving in time.
   const other = await round.connect(round.isHealed ? {} : { node: admin.node });
   const list = `CLIENT LIST ID ${other.id}`;
+  const [id] = await other.send(["CLIENT ID"]);
+  round.endIfFailed(id);
+  assertEquals(id, other.id);
   await other.expect(
-    ["CLIENT ID", other.id],
     [`CLIENT SETNAME ${name}`, "OK"],
     ["CLIENT SETINFO LIB-NAME sim", "OK"],
     ["CLIENT SETINFO LIB-VER 1", "OK"],

@@ -139,6 +139,19 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     replacement: "config.redis && serveForwardedCommands(redisOptions);",
   },
   {
+    name: "leader-without-a-redis-port-refuses-commands",
+    breaks: "a command works through any node that has the Redis port",
+    recipe: withoutReplica("port"),
+    file: "src/run.ts",
+    target: "serveForwardedCommands(redisOptions);",
+    replacement: "config.redis && serveForwardedCommands(redisOptions);",
+    also: {
+      file: "src/redis/scheduling/optimistic_executor.ts",
+      target: "return isRefused ? await",
+      replacement: "return isRefused && partition < 0 ? await",
+    },
+  },
+  {
     name: "trim-copies-the-sorted-set-many-times",
     breaks: "only a node that stores a sorted set collects its garbage",
     recipe: withoutReplica("port"),

@@ -50,6 +50,12 @@ export interface BurstWorkload {
   conclude?(): Promise<void>;
 }
 
+/** Picks a node, preferably one without a replica of the partition, where a command takes most steps. */
+export function pickOutsider({ checks, pickNode }: BurstHost, { node, partition }: Aim): SimNode {
+  const hosts = checks.truth.listVoterSets(partition).flat().map(({ node }) => node);
+  return [pickNode(), pickNode(), pickNode()].find((one) => one && !hosts.includes(one)) ?? node;
+}
+
 export function requireThat(invariant: string, holds: boolean, describe: () => string): void {
   if (!holds) throw new Violation(invariant, describe());
 }

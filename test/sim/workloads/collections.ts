@@ -11,6 +11,7 @@ import {
   type Aim,
   type BurstHost,
   type BurstWorkload,
+  pickOutsider,
   RedisConnection,
   requireThat,
 } from "./burst.ts";
@@ -39,10 +40,10 @@ while found < count do
 end
 redis.call(ARGV[3 + count], KEYS[1], unpack(ARGV, 4 + count))
 return found`;
-const ITEM_BYTES = [10, 10, 200, 3000];
+const ITEM_BYTES = [10, 200, 200, 3000];
 const FILL_BYTES = 24 * 1024;
 const FILL_ITEMS_MAX = 100;
-const COMMANDS_MAX = 16;
+const COMMANDS_MAX = 24;
 const CLIENTS_MAX = 4;
 /** Fraction of its timeout for which a node must try to find out the outcome of a command. */
 const TIMEOUT_SHARE = 0.8;
@@ -154,12 +155,8 @@ export class CollectionWorkload implements BurstWorkload {
   }
 
   async burst(aim: Aim): Promise<void> {
-    const { checks: { truth }, env: { random }, pickNode } = this.#host;
-    // The further clients prefer nodes without a replica, where a command takes the most steps.
-    const hosts = truth.listVoterSets(aim.partition).flat().map(({ node }) => node);
-    const pickOutsider = () =>
-      [pickNode(), pickNode()].find((node) => node && !hosts.includes(node)) ?? aim.node;
-    const others = Array.from({ length: random.int(CLIENTS_MAX) }, pickOutsider);
+    const length = this.#host.env.random.int(CLIENTS_MAX);
+    const others = Array.from({ length }, () => pickOutsider(this.#host, aim));
     await Promise.all([aim.node, ...others].map((node) => this.#runClient({ ...aim, node })));
   }
 

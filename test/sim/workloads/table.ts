@@ -3,6 +3,7 @@
 import type { BurstHost, BurstWorkload } from "./burst.ts";
 import { CollectionWorkload } from "./collections.ts";
 import { DeadlineWorkload } from "./deadlines.ts";
+import { DrawWorkload } from "./draws.ts";
 import { FlushWorkload } from "./flushes.ts";
 import { BulkWorkload, LedgerWorkload } from "./ledger.ts";
 import { PipelineWorkload } from "./pipelines.ts";
@@ -18,6 +19,7 @@ export const WORKLOADS = {
   spanning: SpanningWorkload,
   deadlines: DeadlineWorkload,
   "shared-keys": SharedKeysWorkload,
+  draws: DrawWorkload,
 } as const satisfies Readonly<Record<string, new (host: BurstHost) => BurstWorkload>>;
 
 export type WorkloadName = keyof typeof WORKLOADS;

@@ -5,6 +5,7 @@ import { BLOCK_TYPES_HEADER, BlockReader, BlockType } from "../../src/backup/mod
 import { BytesWriter } from "../../src/base/codec.ts";
 import { ColdRecord } from "../../src/store/cold/cold_record.ts";
 import { writeCommandValue } from "../../src/store/value.ts";
+import { INITIAL_WALL_STATE } from "../../src/store/wall_time.ts";
 import { PARTITION } from "./fake_node.ts";
 import { Api, rawRequest } from "./harness.ts";
 
@@ -26,6 +27,7 @@ async function copyDamaged(headers: HeadersInit): Promise<number[]> {
   const record = new ColdRecord("a", body as never, "", { valueOf: () => writer.view() } as never);
   const state = {
     timeMs: 0,
+    wall: INITIAL_WALL_STATE,
     leases: { leasedKeys: () => [record] },
     records: { size: 1, get: () => record, release: () => {} },
   };

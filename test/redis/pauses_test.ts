@@ -16,7 +16,8 @@ const FAT_COUNT = 24;
 
 /** Runs a command on one collection. Returns its reply, its pauses and its largest step's bytes. */
 function run(collection, ...words) {
-  const context = { random: new SeededRandom(1) };
+  const cursors = { find: () => undefined, advance: () => "0" };
+  const context = { random: new SeededRandom(1), cursors };
   const access = COMMAND_TABLE.named(words[0]).edit({ words, context });
   const steps = access.run({ find: () => collection, changed() {} }, 0);
   let stepBytes = 0;

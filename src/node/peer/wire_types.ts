@@ -512,4 +512,6 @@ export interface WireResponses {
   28: WireCacheResponse;
   29: WireLeaseResponse;
   30: WireOk;
+  /** Only a failure is JSON (`read_index_codec.ts`). */
+  31: WireOk;
 }

@@ -101,7 +101,7 @@ Deno.test("a move keeps the TTL of its source, or the lack of one", () => {
   overlay.move(overlay.get("a"), "c", undefined);
   overlay.move(overlay.get("b"), "d", overlay.get("d"));
   assertEquals(overlay.changes, [
-    recordOf("c", "v", 9, { expiresAtMs: 500 }),
+    recordOf("c", "v", 9, { expiresAtMs: 500, copiesExpiry: true }),
     { removed: "delete", key: "a" },
     recordOf("d", "v", 9, { createRevision: 1 }),
     { removed: "delete", key: "b" },

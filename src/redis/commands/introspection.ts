@@ -32,6 +32,7 @@ const CATEGORIES: ReadonlyMap<string, readonly string[]> = new Map(
       "command|help command|info command|list wait",
     "dangerous slow": "info",
     "keyspace slow": "object|help",
+    "read fast": "lolwut",
     "read slow": "memory|usage",
     "read keyspace fast": "dbsize",
     "read keyspace dangerous slow": "keys",

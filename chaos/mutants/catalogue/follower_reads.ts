@@ -30,8 +30,8 @@ export const FOLLOWER_READ_MUTANTS: readonly Mutant[] = [
     breaks: "a read reports the remaining TTL",
     recipe: scenario("restarted"),
     file: FOLLOWER_READS,
-    target: "      if (isConfirmed) data.noteLeaderTime(found.timeMs);\n",
-    replacement: "",
+    target: "if (isConfirmed) data.noteLeaderTime(found.timeMs);",
+    replacement: "void data;",
   },
   {
     name: "read-overtakes-an-overdue-expiry",

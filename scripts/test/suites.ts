@@ -70,7 +70,7 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/chaos/e2e/power_cut_long_test.ts": PATIENT,
   "checker/test/e2e": PATIENT,
   "test/sim/reach/reach_long_test.ts": { timeoutMs: 2_400_000 },
-  "test/sim/themes_long_test.ts": { timeoutMs: 1_200_000 },
+  "test/sim/themes/themes_long_test.ts": { timeoutMs: 1_200_000 },
   "test/sim/scenarios/storage/cache_eviction_long_test.ts": HEAVY,
   "test/sim/smoke_test.ts": HEAVY,
   "test/sim": { ...SLOW, shares: true, timeoutMs: SLOW_TIMEOUT_MS },

@@ -13,7 +13,7 @@ import { INDEX_ONLY_QUERY } from "../../src/store/mod.ts";
 import { rawRequest } from "../http/harness.ts";
 import type { TestClient } from "../redis/client.ts";
 import { ManualClock, TestRedisServer } from "../redis/harness.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 /** Entries of a token file by name. The secret of a token is its name. */
 export type Tokens = Record<string, { roles: string[]; prefixes?: string[] }>;

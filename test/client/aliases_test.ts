@@ -1,7 +1,7 @@
 // Checks that the SDK's standard names and their older aliases send the same requests.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { Api } from "../http/harness.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 

@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type Kv, PontoonError } from "../../src/client/mod.ts";
 import { Api } from "../http/harness.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { failureOf, PARTITION } from "../http/fake_node.ts";
 import { AgeClock } from "../../src/client/cache/cache_state.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Api } from "../http/harness.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 
 const STALE = { consistency: "stale" };

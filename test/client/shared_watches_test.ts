@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Kv, KvWatch } from "../../src/client/mod.ts";
 import { Api } from "../http/harness.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { FakeCluster, problemResponse } from "./fake_cluster.ts";
 
 const PREFIXES = Array.from({ length: 10 }, (_, i) => `p${i}/`);

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
 import { withCluster } from "../sim/idle_cluster.ts";
-import { hostedOn, keyAt, range, TieredPartition } from "../sim/tiered_partition.ts";
+import { hostedOn, keyAt, range, TieredPartition } from "../sim/drivers/tiered_partition.ts";
 import { unpackFiles } from "./archive.ts";
 
 const ARCHIVE = Deno.readFileSync(new URL("checkpoint_v23.zst", import.meta.url));

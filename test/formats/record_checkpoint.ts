@@ -4,7 +4,7 @@
 //   deno run -A test/formats/record_checkpoint.ts test/formats/checkpoint_v23.zst
 
 import { withIdleCluster } from "../sim/idle_cluster.ts";
-import { range, TieredPartition } from "../sim/tiered_partition.ts";
+import { range, TieredPartition } from "../sim/drivers/tiered_partition.ts";
 import { packFiles } from "./archive.ts";
 
 await withIdleCluster({ nodes: 1, partitions: 1, budgetBytesOf: { n0: 1 } }, async (cluster) => {

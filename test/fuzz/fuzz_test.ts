@@ -2,7 +2,7 @@
 // `deno task fuzz` runs longer campaigns.
 
 import { assertEquals } from "@std/assert";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { testSeed } from "../support/seed.ts";
 import { record } from "./recording.ts";
 import { generateInput, runCase } from "./surface.ts";

@@ -2,7 +2,7 @@
 // valid and mutated parts. No response may be a 500, and a canary write must succeed after each.
 
 import { Api, rawRequest } from "../http/harness.ts";
-import type { SeededRandom } from "../sim/random.ts";
+import type { SeededRandom } from "../sim/world/random.ts";
 import { mutated } from "./mutator.ts";
 import type { Surface } from "./surface.ts";
 

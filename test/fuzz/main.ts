@@ -7,7 +7,7 @@ import { type Finding, generateInput, minimize, runCase, type Surface } from "./
 import { record } from "./recording.ts";
 import { surfacesOf } from "./surfaces.ts";
 import { nodeSurfaces } from "./node_surface.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 const HELP = `Usage: deno task fuzz [options]
 

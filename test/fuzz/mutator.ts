@@ -1,7 +1,7 @@
 // Byte-level mutation engine for the fuzzer: bit flips, boundary values, deletion, truncation,
 // duplication, splicing and insertion. It is deterministic for a given random source.
 
-import type { SeededRandom } from "../sim/random.ts";
+import type { SeededRandom } from "../sim/world/random.ts";
 
 /** Boundary values of 8-, 16- and 32-bit integers. */
 const EDGES = [0, 1, 0x7f, 0x80, 0xff, 0x7fff, 0x8000, 0xffff, 0x7fffffff, 0x80000000, 0xffffffff];

@@ -1,7 +1,7 @@
 // The fuzz target interface (`Surface`), and functions that generate, run and minimize cases. For
 // any input, a target must finish in time and either succeed or fail with a documented error.
 
-import type { SeededRandom } from "../sim/random.ts";
+import type { SeededRandom } from "../sim/world/random.ts";
 import { mutated } from "./mutator.ts";
 
 export interface Surface {

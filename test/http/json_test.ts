@@ -7,7 +7,7 @@ import { checkJson, parseDocument } from "../../src/http/json/document.ts";
 import { JsonFault, JsonScan } from "../../src/http/json/scan.ts";
 import { RequestError } from "../../src/http/problem.ts";
 import { TimeSlices } from "../../src/node/api/time_slices.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { testSeed } from "../support/seed.ts";
 import { Api, assertProblem } from "./harness.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";

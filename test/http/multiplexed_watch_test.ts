@@ -4,7 +4,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { isRequestWithin } from "../../src/http/access/permissions.ts";
 import { ROUTES } from "../../src/http/routes.ts";
 import { MultiplexedStream } from "../../src/http/watch/multiplexed_stream.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { Api, assertProblem, rawRequest } from "./harness.ts";
 
 /** Returns an API with seeded stream IDs, and a function that calls `/watch`. */

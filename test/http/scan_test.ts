@@ -5,7 +5,7 @@ import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { encodeBase64Url } from "../../src/http/base64url.ts";
 import { Api, assertProblem, rawRequest, type TestResponse } from "./harness.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { testSeed } from "../store/support.ts";
 
 const LINES = { accept: "application/x-ndjson" };

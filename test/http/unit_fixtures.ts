@@ -12,7 +12,7 @@ import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
 export { utf8Bytes as bytes } from "../../src/base/bytes.ts";
-export { drainMicrotasks } from "../sim/scheduler.ts";
+export { drainMicrotasks } from "../sim/world/scheduler.ts";
 
 export const digest = new NodeDigest();
 export const TEXT = "text/plain; charset=utf-8";

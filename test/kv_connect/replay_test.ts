@@ -7,7 +7,7 @@ import { Databases } from "../../src/kv_connect/databases.ts";
 import { Encoding, MutationType } from "../../src/kv_connect/messages.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import { LimitingNode } from "../redis/harness.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 /** The number 1 as V8 serializes it. */
 const ONE = Uint8Array.of(0xff, 0x0f, 0x49, 0x02);

@@ -4,8 +4,8 @@
 
 import { runSchedule } from "../sim/run.ts";
 import { drawSchedule, type SimSchedule } from "../sim/schedule.ts";
-import { reseed, shrink } from "../sim/shrink.ts";
-import { isThemeName } from "../sim/themes.ts";
+import { reseed, shrink } from "../sim/cli/shrink.ts";
+import { isThemeName } from "../sim/themes/table.ts";
 import type { Kill } from "./types.ts";
 
 /** The work to run: first the schedules, then the seeds of `theme`, then the other seeds. */

@@ -3,9 +3,9 @@
 // indicates a gap in test coverage.
 
 import { parseArgs } from "node:util";
-import { RunProcess } from "../sim/run_process.ts";
-import { WorkerPool } from "../sim/worker_pool.ts";
-import { defaultJobs } from "../sim/launch.ts";
+import { RunProcess } from "../sim/cli/run_process.ts";
+import { WorkerPool } from "../sim/cli/worker_pool.ts";
+import { defaultJobs } from "../sim/cli/launch.ts";
 import type { SimSchedule } from "../sim/schedule.ts";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills, storeKill } from "./kills.ts";

@@ -1,7 +1,7 @@
 // Runs each mutation testing attempt in a separate process with the flags of `deno task sim`, so
 // that a mutant that hangs or crashes V8 affects only its own attempt.
 
-import { simArguments } from "../sim/launch.ts";
+import { simArguments } from "../sim/cli/launch.ts";
 import type { Attempt, Outcome } from "./attempt.ts";
 
 /** Extra time beyond the attempt's limit for startup, the last run and shrinking. */

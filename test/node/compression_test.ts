@@ -5,7 +5,7 @@ import { utf8Bytes } from "../../src/base/bytes.ts";
 import { Compressor } from "../../src/node/compression.ts";
 import { commandValueLength } from "../../src/store/mod.ts";
 import { plainValue, toStoredValue } from "../../src/store/value.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 const compressor = new Compressor({ thresholdBytes: 1000, level: 1 });
 

@@ -1,7 +1,7 @@
 // Clocks and a log for tests of a node's periodic jobs.
 
 import type { Log } from "../../src/platform/ports.ts";
-import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
+import { Incarnation, Scheduler, SimClock } from "../sim/world/clock.ts";
 
 /** Creates a virtual clock and the scheduler that advances it. */
 export function createVirtualTime() {

@@ -8,11 +8,11 @@ import { Node } from "../../src/node/node.ts";
 import { EventLog } from "../../src/node/report/event_log.ts";
 import { SnapshotStore } from "../../src/snapshot/mod.ts";
 import { Wal } from "../../src/wal/mod.ts";
-import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
-import { SimDigest } from "../sim/digest.ts";
-import { SimDisk } from "../sim/disk.ts";
-import { SimNetwork } from "../sim/network.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { Incarnation, Scheduler, SimClock } from "../sim/world/clock.ts";
+import { SimDigest } from "../sim/world/digest.ts";
+import { SimDisk } from "../sim/world/disk.ts";
+import { SimNetwork } from "../sim/world/network.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import {
   B,
   changeMap,

@@ -19,7 +19,7 @@ import {
 import { handlePeerRequest } from "../../src/node/peer_handlers.ts";
 import { encodeEventsRequest } from "../../src/node/peer/watch_codec.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
-import { drainMicrotasks } from "../sim/clock.ts";
+import { drainMicrotasks } from "../sim/world/clock.ts";
 import {
   B,
   C,

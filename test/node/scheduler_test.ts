@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Scheduler } from "../../src/replica/scheduler.ts";
-import { Incarnation, Scheduler as Events, SimClock } from "../sim/clock.ts";
+import { Incarnation, Scheduler as Events, SimClock } from "../sim/world/clock.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
 function rig() {

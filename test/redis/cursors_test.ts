@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import * as limits from "../../src/base/limits.ts";
 import { Cursors } from "../../src/redis/cursors.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { replies } from "./client.ts";
 import { numbered } from "./doubles.ts";
 import { TestRedisServer } from "./harness.ts";

@@ -5,7 +5,7 @@ import { Level } from "../../src/base/levels.ts";
 import { RequestOutcome } from "../../src/node/api/request_outcome.ts";
 import { Flusher } from "../../src/redis/flush.ts";
 import { failureOf } from "../http/fake_node.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { asyncSpy, record } from "./doubles.ts";
 
 async function flush(service, isAbandoned = () => false) {

@@ -8,7 +8,7 @@ import {
   encodePoint,
   measureWithin,
 } from "../../src/redis_data/geohash.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { testSeed } from "../support/seed.ts";
 import { defineExchanges } from "./exchanges.ts";
 import { TestRedisServer } from "./harness.ts";

@@ -8,7 +8,7 @@ import { DenoClock, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log, TimerHandle } from "../../src/platform/ports.ts";
 import { txnLimits } from "../../src/store/mod.ts";
 import { failureOf, FakeNode } from "../http/fake_node.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 import { TestClient } from "./client.ts";
 import { MemoryNetwork } from "./memory_network.ts";

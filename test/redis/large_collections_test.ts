@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import type { RedisServerOptions } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { testSeed } from "../support/seed.ts";
 import type { TestClient } from "./client.ts";

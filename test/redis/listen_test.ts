@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { OPEN_ACCESS } from "./open_access.ts";
 import { startRedisServer } from "../../src/redis/listen.ts";
 import { FakeNode } from "../http/fake_node.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 import { spy } from "./doubles.ts";
 import { MemoryNetwork } from "./memory_network.ts";

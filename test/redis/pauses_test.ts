@@ -9,7 +9,7 @@ import { MeteredEditBuilder } from "../../src/redis_data/large_collections.ts";
 import { measureReply } from "../../src/redis_data/resp/reply_encoder.ts";
 import { Stream } from "../../src/redis_data/stream.ts";
 import { ConsumerGroup } from "../../src/redis_data/stream_group.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 const FAT = "x".repeat(1024 ** 2);
 const FAT_COUNT = 24;

@@ -23,7 +23,7 @@ import {
   type Request,
   RequestParser,
 } from "../../src/redis/protocol/request_parser.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { testSeed } from "../support/seed.ts";
 import { ReplyBuffer, replyText } from "../../src/redis_data/resp/reply_encoder.ts";
 

@@ -1,6 +1,6 @@
 // Generates random Redis requests from templates, for differential tests.
 
-import type { SeededRandom } from "../sim/random.ts";
+import type { SeededRandom } from "../sim/world/random.ts";
 
 /**
  * Request templates. The placeholders are `K` (key), `B` (bit offset), `M` (member or field), `N`

@@ -2,7 +2,7 @@
 // `random_requests.ts`, these run on keys that were just filled, so that their counts, offsets and
 // limits fall within the data, and they combine all options in any order.
 
-import type { SeededRandom } from "../sim/random.ts";
+import type { SeededRandom } from "../sim/world/random.ts";
 
 /**
  * The syntax of each command. Lowercase words are placeholders, `a|b` is a choice, and `[…]` an

@@ -4,7 +4,7 @@
 import { assertEquals } from "@std/assert";
 import { type ProposalOutcome, Proposals } from "../../src/replica/proposals.ts";
 import { decodeEnvelope, encodeChanges, encodeEnvelope } from "../../src/store/mod.ts";
-import { envelopesOf } from "../sim/batched_entry.ts";
+import { envelopesOf } from "../sim/drivers/batched_entry.ts";
 
 const DATA = new Uint8Array(10);
 

@@ -2,10 +2,10 @@
 // into a failure.
 
 import { preloadSchemaRoutes } from "../../src/http/app.ts";
-import { banAmbient } from "./ambient.ts";
-import { drainMicrotasks } from "./clock.ts";
-import { Violation } from "./invariants.ts";
-import { ProcessEnded } from "./sim_node.ts";
+import { banAmbient } from "./world/ambient.ts";
+import { drainMicrotasks } from "./world/clock.ts";
+import { Violation } from "./checks/invariants.ts";
+import { ProcessEnded } from "./world/sim_node.ts";
 
 export interface Failure {
   readonly invariant: string;

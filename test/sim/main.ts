@@ -13,16 +13,16 @@ import {
   replayLine,
   reportFailure,
   runCampaign,
-} from "./campaign.ts";
-import { defaultJobs } from "./launch.ts";
+} from "./cli/campaign.ts";
+import { defaultJobs } from "./cli/launch.ts";
 import { parseLimits } from "./limits/ranges.ts";
-import { writeReport } from "./report.ts";
+import { writeReport } from "./cli/report.ts";
 import { runSchedule } from "./run.ts";
-import { RunProcess } from "./run_process.ts";
+import { RunProcess } from "./cli/run_process.ts";
 import { ShapeError, type SimSchedule } from "./schedule.ts";
-import { formatTally } from "./tally.ts";
-import { ALL_THEMES, isThemeName, measureShare } from "./themes.ts";
-import { withCurrentNames } from "./released_names.ts";
+import { formatTally } from "./checks/tally.ts";
+import { ALL_THEMES, isThemeName, measureShare } from "./themes/table.ts";
+import { withCurrentNames } from "./cli/released_names.ts";
 
 const THEME_SHARES = [...ALL_THEMES, undefined]
   .map((name) =>

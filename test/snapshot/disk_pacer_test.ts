@@ -1,7 +1,7 @@
 // Tests how snapshots share a disk of limited bandwidth with the WAL.
 
 import { assert } from "@std/assert";
-import { Scheduler } from "../sim/clock.ts";
+import { Scheduler } from "../sim/world/clock.ts";
 import { SnapshotRig, source } from "./rig.ts";
 
 const MIB = 1024 * 1024;

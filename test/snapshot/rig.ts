@@ -3,9 +3,9 @@
 import type { Process } from "../../src/platform/ports.ts";
 import type { SharedDiskLoad } from "../../src/snapshot/disk_pacer.ts";
 import { type SnapshotSource, SnapshotStore } from "../../src/snapshot/mod.ts";
-import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
-import { SimDisk, type SimDiskOptions } from "../sim/disk.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { Incarnation, Scheduler, SimClock } from "../sim/world/clock.ts";
+import { SimDisk, type SimDiskOptions } from "../sim/world/disk.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { silentLog } from "../wal/rig.ts";
 
 export class SnapshotRig {

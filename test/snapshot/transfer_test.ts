@@ -14,7 +14,7 @@ import {
   type ToSender,
   type TransferMessage,
 } from "../../src/snapshot/mod.ts";
-import { Scheduler } from "../sim/clock.ts";
+import { Scheduler } from "../sim/world/clock.ts";
 import { chunksOf, readAll, SnapshotRig, source } from "./rig.ts";
 
 const CHUNKS = chunksOf(10, [1000, 700_000, 5, 2_000_000, 0, 300_000]);

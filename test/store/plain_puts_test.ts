@@ -4,7 +4,7 @@
 import { assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { encodeEnvelope, StoreMachine } from "../../src/store/mod.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 /** A comparison that always holds, and makes a transaction use the overlay. */
 const HOLDS = { target: "exists", key: "never", exists: false };

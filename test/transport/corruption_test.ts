@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Network } from "../../src/platform/ports.ts";
 import { FRAME_HEADER_BYTES, FrameType, writeFrameHeader } from "../../src/transport/frame.ts";
-import type { SeededRandom } from "../sim/random.ts";
+import type { SeededRandom } from "../sim/world/random.ts";
 import { BAD_DATAGRAM, TestBench, type TestNode } from "./harness.ts";
 
 type Mutator = (bytes: Uint8Array) => boolean;

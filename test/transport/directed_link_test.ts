@@ -7,7 +7,7 @@ import { MessageType, newMessage } from "../../src/raft/mod.ts";
 import { Transport } from "../../src/transport/mod.ts";
 import { MemoryLog, TestBench } from "./harness.ts";
 import { Relay } from "./relay.ts";
-import { Incarnation } from "../sim/clock.ts";
+import { Incarnation } from "../sim/world/clock.ts";
 
 /** Size of a pong frame, the only frame sent in a link's reverse direction. */
 const PONG_FRAME_BYTES = 20;

@@ -13,7 +13,7 @@ import {
 } from "../../src/transport/frame.ts";
 import { FrameWriter } from "../../src/transport/frame_writer.ts";
 import { SendQueue } from "../../src/transport/send_queue.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { testSeed } from "../support/seed.ts";
 
 /** Feeds `stream` to the reader in pieces of `pieceBytes()` and returns copies of all frames. */

@@ -6,9 +6,9 @@ import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log, LogLevel, Network } from "../../src/platform/ports.ts";
 import { type Message, MessageType, newMessage } from "../../src/raft/mod.ts";
 import { Transport, type TransportEnvironment } from "../../src/transport/mod.ts";
-import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
-import { SimNetwork, type SimNetworkOptions } from "../sim/network.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { Incarnation, Scheduler, SimClock } from "../sim/world/clock.ts";
+import { SimNetwork, type SimNetworkOptions } from "../sim/world/network.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 export interface LogLine {
   readonly level: LogLevel;

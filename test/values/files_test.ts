@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { VALUE_BUFFERED_BYTES_MAX, VALUE_FILES_OPEN_MAX } from "../../src/base/limits.ts";
 import { DiskError } from "../../src/platform/ports.ts";
 import { fileNumberAt } from "../../src/values/format.ts";
-import { NO_QUOTA_BYTES } from "../sim/disk.ts";
+import { NO_QUOTA_BYTES } from "../sim/world/disk.ts";
 import { ValuesRig } from "./rig.ts";
 
 Deno.test("an appended value is readable at once, without the disk", () => {

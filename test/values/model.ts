@@ -10,10 +10,10 @@ import { assert, assertEquals } from "@std/assert";
 import * as limits from "../../src/base/limits.ts";
 import { DiskError } from "../../src/platform/ports.ts";
 import { entrySize } from "../../src/values/format.ts";
-import { NO_QUOTA_BYTES } from "../sim/disk.ts";
+import { NO_QUOTA_BYTES } from "../sim/world/disk.ts";
 import { applyLimits } from "../sim/limits/apply.ts";
 import { drawLimits } from "../sim/limits/ranges.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 import { expectedBytes, ValuesRig } from "./rig.ts";
 
 const PARTITIONS = [1, 2];

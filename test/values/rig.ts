@@ -6,9 +6,9 @@ import { bytesFromLatin1 } from "../../src/base/bytes.ts";
 import { DiskError } from "../../src/platform/ports.ts";
 import { entrySize, fileNumberAt } from "../../src/values/format.ts";
 import { ValueStore } from "../../src/values/mod.ts";
-import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
-import { SimDisk } from "../sim/disk.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { Incarnation, Scheduler, SimClock } from "../sim/world/clock.ts";
+import { SimDisk } from "../sim/world/disk.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 /** Returns an encoded plain value whose content depends on the key and revision. */
 export function valueFor(key, revision, dataBytes) {

@@ -14,7 +14,7 @@ import { PartitionTier } from "../../src/node/hosting/tiering/partition_tier.ts"
 import { EntryType } from "../../src/raft/mod.ts";
 import { loadSnapshot } from "../../src/replica/snapshot_loader.ts";
 import { encodeEnvelope, StoreMachine } from "../../src/store/mod.ts";
-import { NO_QUOTA_BYTES } from "../sim/disk.ts";
+import { NO_QUOTA_BYTES } from "../sim/world/disk.ts";
 import { ValuesRig } from "./rig.ts";
 
 Deno.test("overwrites of a store's cold values keep the files within 1.6 times their size", async () => {

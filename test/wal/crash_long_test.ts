@@ -1,7 +1,7 @@
 // Tests WAL recovery after a crash at every byte of a recorded sequence of disk writes.
 
 import { assert, assertEquals } from "@std/assert";
-import { SimDisk } from "../sim/disk.ts";
+import { SimDisk } from "../sim/world/disk.ts";
 import { LogModel } from "./model.ts";
 import { type Change, RecordingDisk } from "./recording_disk.ts";
 import { WalRig } from "./rig.ts";

@@ -12,7 +12,7 @@ import {
   segmentName,
 } from "../../src/wal/format.ts";
 import { scanLog } from "../../src/wal/recovery.ts";
-import { SimDisk } from "../sim/disk.ts";
+import { SimDisk } from "../sim/world/disk.ts";
 import { describeModel, describeRecovered, LogModel } from "./model.ts";
 import { type Opened, WalRig } from "./rig.ts";
 

@@ -6,7 +6,7 @@
 import { assert } from "@std/assert";
 import { crc32 } from "node:zlib";
 import type { Entry, HardState, SnapshotMarker, Wal } from "../../src/wal/mod.ts";
-import type { SeededRandom } from "../sim/random.ts";
+import type { SeededRandom } from "../sim/world/random.ts";
 import type { Opened } from "./rig.ts";
 
 interface ModelGroup {

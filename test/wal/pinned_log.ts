@@ -1,6 +1,6 @@
 // Test fixture: a WAL of many segments, which only the few entries of one group keep.
 
-import type { SimDiskOptions } from "../sim/disk.ts";
+import type { SimDiskOptions } from "../sim/world/disk.ts";
 import { entriesFrom, WalRig } from "./rig.ts";
 
 export const STUCK = 1;

@@ -2,7 +2,7 @@
 // byte of any write.
 
 import type { Disk, DiskFile, OpenOptions } from "../../src/platform/ports.ts";
-import type { SimDisk } from "../sim/disk.ts";
+import type { SimDisk } from "../sim/world/disk.ts";
 
 /**
  * One disk modification. `bytes` is set only for writes. `durableCount` is the model's value at the

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { segmentName } from "../../src/wal/format.ts";
-import { SimDisk } from "../sim/disk.ts";
+import { SimDisk } from "../sim/world/disk.ts";
 import { digestOf } from "./model.ts";
 import { BUSY, CONF, OPTIONS, pinnedLog, STUCK, stuckEntries } from "./pinned_log.ts";
 import { RecordingDisk } from "./recording_disk.ts";

@@ -3,9 +3,9 @@
 
 import type { Log, Process } from "../../src/platform/ports.ts";
 import { type Entry, type Recovered, Wal, type WalOptions } from "../../src/wal/mod.ts";
-import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
-import { SimDisk, type SimDiskOptions } from "../sim/disk.ts";
-import { SeededRandom } from "../sim/random.ts";
+import { Incarnation, Scheduler, SimClock } from "../sim/world/clock.ts";
+import { SimDisk, type SimDiskOptions } from "../sim/world/disk.ts";
+import { SeededRandom } from "../sim/world/random.ts";
 
 /** Thrown by the rig's `Process.fatal`. */
 export class Ended extends Error {}

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { DiskFile } from "../../src/platform/ports.ts";
-import { SimHandle } from "../sim/disk_handles.ts";
+import { SimHandle } from "../sim/world/disk_handles.ts";
 import { entriesFrom, indexes, WalRig } from "./rig.ts";
 
 const MIB = 1024 * 1024;

@@ -3,7 +3,7 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const SERVICE = "src/http/coordination/lock_service.ts";
-const scene = killedBy("test/sim/locks/scenes_long_test.ts");
+const scene = killedBy("test/sim/themes/locks/scenes_long_test.ts");
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {
@@ -69,7 +69,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
   {
     name: "bare-lease-id-trusted",
     breaks: "a key joins only its own client's lease",
-    recipe: killedBy("test/sim/locks/leases_test.ts")("bare"),
+    recipe: killedBy("test/sim/themes/locks/leases_test.ts")("bare"),
     file: "src/http/txn/lease_check.ts",
     target: "if (strays.length === 0) continue;",
     replacement: "if (strays.length >= 0) continue;",

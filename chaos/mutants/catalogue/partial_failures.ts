@@ -3,8 +3,8 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const relayTest = killedBy("test/transport/relay_test.ts");
-const availabilityTest = killedBy("test/sim/partial/availability_long_test.ts");
-const SCENARIO = "deno test -A test/sim/partial/scenario_long_test.ts";
+const availabilityTest = killedBy("test/sim/scenarios/partial/availability_long_test.ts");
+const SCENARIO = "deno test -A test/sim/scenarios/partial/scenario_long_test.ts";
 
 export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
@@ -74,7 +74,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "meta-majority-in-one-zone",
     breaks: "the meta group survives a zone whenever the layout allows it",
-    recipe: killedBy("test/sim/partial/tolerance_test.ts")("crowded"),
+    recipe: killedBy("test/sim/scenarios/partial/tolerance_test.ts")("crowded"),
     file: "src/partition/failure_domains.ts",
     target: "Math.min(size, voters >> 1)",
     replacement: "Math.min(size, voters)",
@@ -82,7 +82,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "voters-counted-by-zone-alone",
     breaks: "no-host-majority",
-    recipe: killedBy("test/sim/partial/hosts_long_test.ts")("uneven"),
+    recipe: killedBy("test/sim/scenarios/partial/hosts_long_test.ts")("uneven"),
     file: "src/partition/failure_domains.ts",
     target: 'fitVoters(active, "host", target)',
     replacement: 'fitVoters(active, "zone", target)',
@@ -90,7 +90,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "repair-crowds-one-host",
     breaks: "no-host-majority",
-    recipe: killedBy("test/sim/partial/hosts_long_test.ts")("blocked"),
+    recipe: killedBy("test/sim/scenarios/partial/hosts_long_test.ts")("blocked"),
     file: "src/partition/plan.ts",
     target: " && this.#findHostBlocker(partition, target, except) === undefined",
     replacement: "",
@@ -99,7 +99,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
     name: "dead-members-count-as-voters",
     breaks: "a cluster tolerates as many failures as its living nodes allow",
     seenIn: "the planner of version 0.4, which a third replaced machine brought to a halt",
-    recipe: killedBy("test/sim/fleet/replacements_long_test.ts")("outlives"),
+    recipe: killedBy("test/sim/themes/fleet/replacements_long_test.ts")("outlives"),
     file: "src/partition/census.ts",
     target: "!isOut(nodeId) || absentVoters.includes(nodeId)",
     replacement: "!isOut(nodeId) || absentVoters.length >= 0",
@@ -120,7 +120,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "idle-disk-is-not-probed",
     breaks: "stopping nodes that the check allows leaves every group writable",
-    recipe: killedBy("test/sim/partial/tolerance_test.ts")("nothing"),
+    recipe: killedBy("test/sim/scenarios/partial/tolerance_test.ts")("nothing"),
     file: "src/node/report/disk_probe.ts",
     target: "wal.diskLow || stopping.aborted",
     replacement: "wal.diskLow || !stopping.aborted",
@@ -128,7 +128,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "isolated-node-keeps-sentinel-clients",
     breaks: "Sentinel clients leave a node that has no majority",
-    recipe: killedBy("test/sim/partial/sentinel_long_test.ts")("isolated"),
+    recipe: killedBy("test/sim/scenarios/partial/sentinel_long_test.ts")("isolated"),
     file: "src/redis/cut_off.ts",
     target: "closesAll && !client.isClusterMode",
     replacement: "closesAll && client.isClusterMode",

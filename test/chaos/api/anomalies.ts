@@ -1,8 +1,13 @@
 // Names the anomaly in an illegal history of the `api` workload by relaxation: the anomaly is the
 // first guarantee without which the history would be legal.
 
-import { type ClockBounds, type Entry, hasReply, type History } from "../../sim/api/history.ts";
-import { describeReply, describeRequest } from "../../sim/api/model/specification.ts";
+import {
+  type ClockBounds,
+  type Entry,
+  hasReply,
+  type History,
+} from "../../sim/workloads/api/history.ts";
+import { describeReply, describeRequest } from "../../sim/workloads/api/model/specification.ts";
 
 const TEXT_CHARACTERS_MAX = 240;
 

@@ -1,16 +1,16 @@
-// Runs the clients of the simulator's whole-API workload (`test/sim/api/`) on real sockets and real
+// Runs the clients of the simulator's whole-API workload (`test/sim/workloads/api/`) on real sockets and real
 // time. Each call of the runner is one turn of a client. The turn's requests are recorded in the
 // history of their key group, which is checked against the sequential model.
 
 import { Level } from "../../../src/base/levels.ts";
 import { DenoNetwork } from "../../../src/platform/deno/network.ts";
-import { type Environment, TIMEOUT_MS } from "../../sim/api/environment.ts";
-import { type ClockBounds, type Entry, hasReply } from "../../sim/api/history.ts";
-import { KeyGroup } from "../../sim/api/key_group.ts";
-import { ALL_FAMILIES, ALL_STYLES, STYLES } from "../../sim/api/options.ts";
-import { TRANSIENT } from "../../sim/api/rejections.ts";
-import { Users } from "../../sim/api/users.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { type Environment, TIMEOUT_MS } from "../../sim/workloads/api/environment.ts";
+import { type ClockBounds, type Entry, hasReply } from "../../sim/workloads/api/history.ts";
+import { KeyGroup } from "../../sim/workloads/api/key_group.ts";
+import { ALL_FAMILIES, ALL_STYLES, STYLES } from "../../sim/workloads/api/options.ts";
+import { TRANSIENT } from "../../sim/workloads/api/rejections.ts";
+import { Users } from "../../sim/workloads/api/users.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { readFrontends } from "../../../chaos/nemeses/misbehaving_clients.ts";
 import { sleep } from "../../../chaos/base/sleep.ts";
 import type { SystemNode } from "../../../chaos/types.ts";

@@ -4,8 +4,8 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { DenoDisk } from "../../../src/platform/deno/mod.ts";
 import { type Disk, DiskError, type DiskFile } from "../../../src/platform/ports.ts";
-import { SimDisk } from "../../sim/disk.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { SimDisk } from "../../sim/world/disk.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { FaultyDisk } from "../../../chaos/faulty/faulty_disk.ts";
 import { Machine } from "../../../chaos/faulty/control_file.ts";
 import type { MachineSettings } from "../../../chaos/types.ts";

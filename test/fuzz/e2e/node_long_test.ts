@@ -1,6 +1,6 @@
 // Briefly fuzzes a real node's ports and peer links while a canary client writes and reads.
 
-import { SeededRandom } from "../../sim/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { testSeed } from "../../support/seed.ts";
 import { nodeSurfaces } from "../node_surface.ts";
 import { record } from "../recording.ts";

@@ -8,7 +8,7 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { findTestFiles, isSelected } from "../../../scripts/test/suites.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { readSources, ROOT } from "../../sim/reach/sources.ts";
 import { runWorker } from "./run_worker.ts";
 import { addSwitches, describeSite, findSites, overlaps, type Site } from "./sites.ts";

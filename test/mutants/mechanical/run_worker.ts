@@ -2,7 +2,7 @@
 // machine. It reads the time from /proc, and therefore needs Linux.
 
 import { TextLineStream } from "@std/streams";
-import { simArguments } from "../../sim/launch.ts";
+import { simArguments } from "../../sim/cli/launch.ts";
 import type { Order, Report } from "./worker.ts";
 
 const POLL_MS = 250;

@@ -11,7 +11,7 @@ import {
   ResponseBudget,
   StreamedResponse,
 } from "../../../src/node/api/response_budget.ts";
-import { drainMicrotasks, Incarnation, Scheduler, SimClock } from "../../sim/clock.ts";
+import { drainMicrotasks, Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 
 const MAX = 1000;
 

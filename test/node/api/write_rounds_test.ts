@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { WriteRounds } from "../../../src/node/api/write_rounds.ts";
-import { Incarnation, Scheduler, SimClock } from "../../sim/clock.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 
 /** Creates a node whose partitions take `durationsMs` for a write. A test may change them. */
 function createNode(durationsMs: number[], timeoutMs = 5000) {

@@ -7,7 +7,7 @@ import { Downtimes } from "../../../src/node/cluster/downtimes.ts";
 import { MemoryPressureTracker } from "../../../src/node/cluster/memory_pressure.ts";
 import { ALL_HEALTHY } from "../../../src/partition/mod.ts";
 import { createFieldLog } from "../job_harness.ts";
-import { drainMicrotasks } from "../../sim/clock.ts";
+import { drainMicrotasks } from "../../sim/world/clock.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 const members = ["a", "b", "c"].map((nodeId) => ({ nodeId }));

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { MoveWatchdog } from "../../../src/node/cluster/move_watchdog.ts";
-import { drainMicrotasks } from "../../sim/clock.ts";
+import { drainMicrotasks } from "../../sim/world/clock.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import {
   A,

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Rebalancer } from "../../../src/node/cluster/rebalancer.ts";
 import { ALL_HEALTHY, Capacity } from "../../../src/partition/mod.ts";
-import { drainMicrotasks } from "../../sim/clock.ts";
+import { drainMicrotasks } from "../../sim/world/clock.ts";
 import {
   A,
   C,

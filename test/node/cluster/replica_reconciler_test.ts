@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { ReplicaReconciler } from "../../../src/node/cluster/replica_reconciler.ts";
 import { encodeEpoch } from "../../../src/partition/mod.ts";
 import { ConfChangeTransition, ConfChangeType } from "../../../src/raft/mod.ts";
-import { drainMicrotasks } from "../../sim/clock.ts";
+import { drainMicrotasks } from "../../sim/world/clock.ts";
 import {
   changeMap,
   createConfiguration,

@@ -7,7 +7,7 @@ import { ReplicaFactory } from "../../../src/node/hosting/replica_factory.ts";
 import { encodeConfiguration } from "../../../src/replica/configuration.ts";
 import { NO_SNAPSHOT } from "../../../src/replica/group_storage.ts";
 import { Store, StoreMachine } from "../../../src/store/mod.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { imageOf } from "../../store/support.ts";
 import { CallLog, createLog } from "../doubles.ts";
 import { GENESIS } from "./genesis_fixture.ts";

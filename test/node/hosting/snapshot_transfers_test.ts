@@ -12,7 +12,7 @@ import {
   SnapshotStream,
 } from "../../../src/snapshot/mod.ts";
 import { writeMessage } from "../../../src/transport/raft_codec.ts";
-import { SimDisk } from "../../sim/disk.ts";
+import { SimDisk } from "../../sim/world/disk.ts";
 import { CallLog, createLog, flush, peek, repeat } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 

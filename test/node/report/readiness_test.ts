@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { CatchUpTracker } from "../../../src/node/report/readiness.ts";
-import { drainMicrotasks } from "../../sim/clock.ts";
+import { drainMicrotasks } from "../../sim/world/clock.ts";
 import {
   A,
   changeMap,

@@ -6,7 +6,7 @@ import { CLUSTER_EVENTS_KEPT_MAX } from "../../../src/base/limits.ts";
 import { encodeJsonResponse, openRequest } from "../../../src/node/peer/peer_codec.ts";
 import { EventLog } from "../../../src/node/report/event_log.ts";
 import { REPORT_AGE_MS_MAX, ReportCollector } from "../../../src/node/report/report_collector.ts";
-import { drainMicrotasks } from "../../sim/clock.ts";
+import { drainMicrotasks } from "../../sim/world/clock.ts";
 import { A, B, C, changeMap, createMap, createMembers, createTopology } from "../fake_members.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 

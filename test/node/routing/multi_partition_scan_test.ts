@@ -21,7 +21,7 @@ import { INDEX_ONLY_QUERY, pageAfter, type PageQuery, txnLimits } from "../../..
 import { ValueReadError } from "../../../src/values/mod.ts";
 import { failure } from "../../../src/node/api/errors.ts";
 import { NO_COLD_VALUES } from "../no_cold_values.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { Driver, put, testSeed } from "../../store/support.ts";
 import { createStub, flush, LOST, OVERLOADED, peek, repeat, responded } from "../doubles.ts";
 

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { StalenessTracker } from "../../../src/node/routing/staleness_tracker.ts";
-import { Incarnation, Scheduler, SimClock } from "../../sim/clock.ts";
+import { Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 import { createStub, repeat } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 

@@ -17,7 +17,7 @@ import {
 } from "../../../src/store/mod.ts";
 import { HISTORIC_BYTES_MIN } from "../../../src/base/limits.ts";
 import { RESERVATION_ID_MIN } from "../../../src/store/entries/envelope.ts";
-import { Incarnation, Scheduler, SimClock } from "../../sim/clock.ts";
+import { Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 import { NO_COLD_VALUES } from "../no_cold_values.ts";
 import { CallLog, exists, flush, OVERLOADED, peek, repeat, writing } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

@@ -9,7 +9,7 @@ import {
 import { PinnedViews } from "../../../src/node/serving/pinned_views.ts";
 import { formatCutName } from "../../../src/node/api/cut_name.ts";
 import { Store } from "../../../src/store/mod.ts";
-import { Scheduler } from "../../sim/clock.ts";
+import { Scheduler } from "../../sim/world/clock.ts";
 import { TieredDriver } from "../../store/cold/support.ts";
 import { Driver, put } from "../../store/support.ts";
 import { repeat } from "../doubles.ts";

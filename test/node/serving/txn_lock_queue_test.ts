@@ -11,7 +11,7 @@ import { allowLockWait, encodeEnvelope, StoreMachine, txnLimits } from "../../..
 import { Claims } from "../../../src/store/txn/claims.ts";
 import { busy, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { PREPARE_WAIT_MS_MAX, TxnLockQueue } from "../../../src/node/serving/txn_lock_queue.ts";
-import { Incarnation, Scheduler, SimClock } from "../../sim/clock.ts";
+import { Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 import { put } from "../../store/support.ts";
 import { NO_COLD_VALUES } from "../no_cold_values.ts";
 import { attemptId, flush, reading, repeat, txn, writing } from "../doubles.ts";

@@ -10,7 +10,7 @@ import { TxnLockGate } from "../../../src/node/serving/txn_lock_gate.ts";
 import { PREPARE_WAIT_MS_MAX, TxnLockQueue } from "../../../src/node/serving/txn_lock_queue.ts";
 import { encodeEnvelope, stampEnvelope } from "../../../src/store/mod.ts";
 import { NO_USAGE } from "../../../src/node/txn/txn_parts.ts";
-import { Scheduler } from "../../sim/clock.ts";
+import { Scheduler } from "../../sim/world/clock.ts";
 import { Driver, put } from "../../store/support.ts";
 import { attemptId, createStub, get, OVERLOADED, peek, repeat, txn } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { WriteBarrier } from "../../../src/node/serving/write_barrier.ts";
 import { CUTS_WAITING_MAX, WRITE_BARRIER_MS_MAX } from "../../../src/base/limits.ts";
-import { Scheduler } from "../../sim/clock.ts";
+import { Scheduler } from "../../sim/world/clock.ts";
 import { CallLog, repeat } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 

@@ -13,7 +13,7 @@ import { TxnCoordinator } from "../../../src/node/txn/txn_coordinator.ts";
 import { TxnRecovery } from "../../../src/node/txn/txn_recovery.ts";
 import { decodeEnvelope } from "../../../src/store/mod.ts";
 import { measureMember } from "../../../src/node/txn/txn_batches.ts";
-import { Scheduler } from "../../sim/clock.ts";
+import { Scheduler } from "../../sim/world/clock.ts";
 import { bareKey, Driver } from "../../store/support.ts";
 import { BOTH, createCoordinator, falseIn, PREPARED, RESERVED } from "./coordinator_fixture.ts";
 import { appliedAs, NO_PRESSURE, OVERLOADED, peek, repeat, txn } from "../doubles.ts";

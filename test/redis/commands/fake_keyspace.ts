@@ -3,7 +3,7 @@
 import { Cursors } from "../../../src/redis/cursors.ts";
 import { Flusher } from "../../../src/redis/flush.ts";
 import { FakeNode } from "../../http/fake_node.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { createRacingClock, handle } from "./calls.ts";
 
 /** Stores the space-separated keys. Those that start with "far" are in the second partition. */

@@ -1,4 +1,4 @@
-// Tests SENTINEL. `sim/partial/sentinel_long_test.ts` tests how nodes agree on a master.
+// Tests SENTINEL. `sim/scenarios/partial/sentinel_long_test.ts` tests how nodes agree on a master.
 
 import { assertEquals } from "@std/assert";
 import { replies } from "../client.ts";

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { freePorts } from "../../../scripts/support/ports.ts";
 import { bytesFromLatin1 } from "../../../src/base/bytes.ts";
 import { DenoNetwork } from "../../../src/platform/deno/mod.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { lacks } from "../../support/needs.ts";
 import { testSeed } from "../../support/seed.ts";
 import { TestClient } from "../client.ts";

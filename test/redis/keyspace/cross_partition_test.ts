@@ -6,7 +6,7 @@ import { Keyspace } from "../../../src/redis/keyspace/keyspace.ts";
 import { failureOf, FakeNode } from "../../http/fake_node.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { asyncSpy, get, hasRevision, put, record } from "../doubles.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 
 function createKeyspace(overrides = {}) {
   const service = Object.assign(new FakeNode(), overrides);

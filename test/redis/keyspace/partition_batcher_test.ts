@@ -15,7 +15,7 @@ import { PartitionBatcher } from "../../../src/redis/keyspace/partition_batcher.
 import { failureOf } from "../../http/fake_node.ts";
 import { runTurns, VirtualClock } from "../../support/virtual_clock.ts";
 import { get, hasRevision, put, record, remove } from "../doubles.ts";
-import { SeededRandom } from "../../sim/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 
 /** Returns a batcher whose requests stay in flight until the test responds to them. */
 function createBatcher(overrides = {}) {

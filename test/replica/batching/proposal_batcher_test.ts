@@ -6,7 +6,7 @@ import {
   type BatchMember,
   ProposalBatcher,
 } from "../../../src/replica/batching/proposal_batcher.ts";
-import { Incarnation, Scheduler, SimClock } from "../../sim/clock.ts";
+import { Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 
 /** Fake WAL whose sync is in flight until `end` is called. */
 class SlowLog {

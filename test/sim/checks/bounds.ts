@@ -8,8 +8,8 @@ import {
   WAL_RETAINED_BYTES_MAX,
   WAL_SEGMENT_SIZE_BYTES,
 } from "../../../src/base/limits.ts";
-import { findReservations, listStores, lockedKeys, replicasOf } from "../cluster_state.ts";
-import type { SimNode } from "../sim_node.ts";
+import { findReservations, listStores, lockedKeys, replicasOf } from "../world/cluster_state.ts";
+import type { SimNode } from "../world/sim_node.ts";
 
 /** Segments beyond the WAL's limit: the one that is being written, and the one that crosses it. */
 const SPARE_SEGMENTS = 2;

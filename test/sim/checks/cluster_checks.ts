@@ -11,13 +11,13 @@
 // permanent. The checks assume nothing about how many machines are left.
 
 import { META_PARTITION, type PartitionId } from "../../../src/base/ids.ts";
-import type { Scheduler } from "../clock.ts";
-import { describeNode } from "../cluster_state.ts";
-import { Violation } from "../invariants/violation.ts";
-import type { SeededRandom } from "../random.ts";
+import type { Scheduler } from "../world/clock.ts";
+import { describeNode } from "../world/cluster_state.ts";
+import { Violation } from "./invariants/violation.ts";
+import type { SeededRandom } from "../world/random.ts";
 import type { SimOptions } from "../schedule.ts";
-import type { SimNode } from "../sim_node.ts";
-import { countWaiver } from "../tally.ts";
+import type { SimNode } from "../world/sim_node.ts";
+import { countWaiver } from "./tally.ts";
 import { findExcess, measureWalBound } from "./bounds.ts";
 import { type CheckedCluster, GroundTruth, isHealthy, STUCK_MS } from "./ground_truth.ts";
 import { HarmCheck } from "./harm.ts";

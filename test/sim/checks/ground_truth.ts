@@ -4,9 +4,9 @@
 
 import type { PartitionId, ReplicaId } from "../../../src/base/ids.ts";
 import type { Replica } from "../../../src/replica/replica.ts";
-import type { Invariants } from "../invariants.ts";
-import type { SimNetwork } from "../network.ts";
-import type { SimNode } from "../sim_node.ts";
+import type { Invariants } from "./invariants.ts";
+import type { SimNetwork } from "../world/network.ts";
+import type { SimNode } from "../world/sim_node.ts";
 
 /** Time for which a voter may store nothing of the entries that it lacks. */
 export const STUCK_MS = 10_000;

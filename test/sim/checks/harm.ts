@@ -5,8 +5,8 @@
 // off since then, it assumes the worst: that every voter which the group has gained fails now.
 
 import type { PartitionId } from "../../../src/base/ids.ts";
-import { FAILOVER_MS, findCore } from "../outages.ts";
-import type { SimNode, SimProcess } from "../sim_node.ts";
+import { FAILOVER_MS, findCore } from "../faults/outages.ts";
+import type { SimNode, SimProcess } from "../world/sim_node.ts";
 import { type GroundTruth, isHealthy, measureMargin, type Voter } from "./ground_truth.ts";
 
 /** A voter of a group that was whole. */

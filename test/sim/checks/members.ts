@@ -3,8 +3,8 @@
 // cluster map that it knew before (invariant: map-survives-restart).
 
 import type { NodeId } from "../../../src/base/ids.ts";
-import type { SimDisk } from "../disk.ts";
-import type { SimNode, SimProcess } from "../sim_node.ts";
+import type { SimDisk } from "../world/disk.ts";
+import type { SimNode, SimProcess } from "../world/sim_node.ts";
 import { isHealthy } from "./ground_truth.ts";
 
 /** Time in which a healthy node stores a map. */

@@ -4,11 +4,11 @@
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
 import type { Topology } from "../../../src/node/topology.ts";
-import type { Scheduler } from "../clock.ts";
-import { NO_QUOTA_BYTES } from "../disk.ts";
-import { type Attempt, type HttpCall, HttpClient } from "../http_client.ts";
-import type { SeededRandom } from "../random.ts";
-import type { SimNode } from "../sim_node.ts";
+import type { Scheduler } from "../world/clock.ts";
+import { NO_QUOTA_BYTES } from "../world/disk.ts";
+import { type Attempt, type HttpCall, HttpClient } from "../workloads/http_client.ts";
+import type { SeededRandom } from "../world/random.ts";
+import type { SimNode } from "../world/sim_node.ts";
 
 /** Time for which a request is retried. */
 const PATIENCE_MS = 20_000;

@@ -3,9 +3,9 @@
 
 import { META_PARTITION } from "../../../src/base/ids.ts";
 import { LEADER_DISK_FREE_BYTES_MIN, WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
-import { replicasOf } from "../cluster_state.ts";
-import { countAllowedFailures, findNewestMap } from "../healing.ts";
-import type { SimNode } from "../sim_node.ts";
+import { replicasOf } from "../world/cluster_state.ts";
+import { countAllowedFailures, findNewestMap } from "./healing.ts";
+import type { SimNode } from "../world/sim_node.ts";
 import { type GroundTruth, isHealthy, measureMargin, type Voter } from "./ground_truth.ts";
 
 /** Time for which a voter that lacks entries may store none, and still count as repaired. */

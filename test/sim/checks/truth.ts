@@ -1,7 +1,7 @@
 // Truth: the tolerance that a node reports is never above the real one. A voter counts while it runs
 // and stores the entries that it lacks.
 
-import type { SimNode } from "../sim_node.ts";
+import type { SimNode } from "../world/sim_node.ts";
 import { type GroundTruth, measureMargin, STUCK_MS, type Voter } from "./ground_truth.ts";
 import type { Prober } from "./prober.ts";
 

@@ -2,10 +2,10 @@
 // faults are healed, a destroyed machine stays destroyed and a broken disk stays broken, as in the
 // liveness mode of TigerBeetle's simulator.
 
-import type { Scheduler } from "../clock.ts";
-import type { Target } from "../faults.ts";
-import type { SimNetwork } from "../network.ts";
-import { FOREVER_MS, type SimNode } from "../sim_node.ts";
+import type { Scheduler } from "../world/clock.ts";
+import type { Target } from "./faults.ts";
+import type { SimNetwork } from "../world/network.ts";
+import { FOREVER_MS, type SimNode } from "../world/sim_node.ts";
 
 export type MachineFault =
   & { readonly node: Target }

@@ -2,8 +2,8 @@
 // of these values, the product must return correct results or the limit's own error
 // (`../api/rejections.ts`). After adding a row, run `deno task build:limits`.
 
-import type { SeededRandom } from "../random.ts";
-import { toStreamName, withCurrentNames } from "../released_names.ts";
+import type { SeededRandom } from "../world/random.ts";
+import { toStreamName, withCurrentNames } from "../cli/released_names.ts";
 import type { LimitName } from "./names.ts";
 import { LIMITS_UNDER_TOOLS, TOOL_VALUES } from "./tool_ranges.ts";
 

@@ -1,9 +1,9 @@
 // Checks that the simulator accounts for every size and count limit.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { BOUNDS } from "../api/rounds/bounds.ts";
-import { findCausingLimit } from "../api/rejections.ts";
-import { SeededRandom } from "../random.ts";
+import { BOUNDS } from "../workloads/api/rounds/bounds.ts";
+import { findCausingLimit } from "../workloads/api/rejections.ts";
+import { SeededRandom } from "../world/random.ts";
 import { limit } from "../reach/recorder.ts";
 import { MUTABLE_LIMITS, renderMutableLimits } from "./generate.ts";
 import * as mutable from "./mutable.generated.ts";

@@ -4,13 +4,13 @@
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { TestClient } from "../../redis/client.ts";
-import type { Environment } from "../api/environment.ts";
-import { classifyFailure } from "../api/redis/failures.ts";
+import type { Environment } from "./api/environment.ts";
+import { classifyFailure } from "./api/redis/failures.ts";
 import type { ClusterChecks } from "../checks/cluster_checks.ts";
-import type { HttpClient } from "../http_client.ts";
-import { Violation } from "../invariants/violation.ts";
-import type { Outages } from "../outages.ts";
-import type { SimNode } from "../sim_node.ts";
+import type { HttpClient } from "./http_client.ts";
+import { Violation } from "../checks/invariants/violation.ts";
+import type { Outages } from "../faults/outages.ts";
+import type { SimNode } from "../world/sim_node.ts";
 
 /** Time after which a Redis client gives up its connection. A node responds much earlier. */
 const REDIS_TIMEOUT_MS = 12_000;

@@ -3,10 +3,10 @@
 // and scripts reach the middle as well as the ends. Nothing is contended, so a failover must not lose a reply.
 
 import type { PartitionId } from "../../../src/base/ids.ts";
-import { Database, matches } from "../api/model/database.ts";
-import { executeCommand, normalizeReply } from "../api/model/redis.ts";
-import type { SeededRandom } from "../random.ts";
-import type { SimNode } from "../sim_node.ts";
+import { Database, matches } from "./api/model/database.ts";
+import { executeCommand, normalizeReply } from "./api/model/redis.ts";
+import type { SeededRandom } from "../world/random.ts";
+import type { SimNode } from "../world/sim_node.ts";
 import {
   type Aim,
   type BurstHost,

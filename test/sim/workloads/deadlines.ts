@@ -4,8 +4,8 @@
 
 import { coordinationPrefix } from "../../../src/base/lock_keys.ts";
 import { formatSortableTime } from "../../../src/client/coordination/delayed_messages.ts";
-import type { SimNode } from "../sim_node.ts";
-import { countWaiver } from "../tally.ts";
+import type { SimNode } from "../world/sim_node.ts";
+import { countWaiver } from "../checks/tally.ts";
 import {
   type Aim,
   type BurstHost,

@@ -1,10 +1,10 @@
 // Bursts of the whole-API workload's requests: clients of all frontends share a group of keys, whose
 // history must be linearizable (`../api/history.ts`).
 
-import { KeyGroup } from "../api/key_group.ts";
-import { ALL_STYLES, type Style } from "../api/options.ts";
-import { Users } from "../api/users.ts";
-import { countWaiver } from "../tally.ts";
+import { KeyGroup } from "./api/key_group.ts";
+import { ALL_STYLES, type Style } from "./api/options.ts";
+import { Users } from "./api/users.ts";
+import { countWaiver } from "../checks/tally.ts";
 import { type Aim, type BurstHost, type BurstWorkload, requireThat } from "./burst.ts";
 
 const CLIENTS = 2;

@@ -21,7 +21,7 @@ import {
   isTouch,
   openBatchCursor,
 } from "../../../src/store/entries/batched_entry.ts";
-import { envelopesOf } from "../../sim/batched_entry.ts";
+import { envelopesOf } from "../../sim/drivers/batched_entry.ts";
 import {
   anyCommand,
   anyIdempotency,

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { EVICTION_WAIT_MS_MAX } from "../../../../src/base/limits.ts";
 import { Eviction } from "../../../../src/node/hosting/tiering/eviction.ts";
 import { MemoryBudget } from "../../../../src/node/hosting/tiering/memory_budget.ts";
-import { Incarnation, Scheduler, SimClock } from "../../../sim/clock.ts";
+import { Incarnation, Scheduler, SimClock } from "../../../sim/world/clock.ts";
 import { createStub, peek } from "../../doubles.ts";
 import { VirtualClock } from "../../../support/virtual_clock.ts";
 

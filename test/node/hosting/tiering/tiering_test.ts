@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { Tiering } from "../../../../src/node/hosting/tiering/tiering.ts";
-import { SimDisk } from "../../../sim/disk.ts";
+import { SimDisk } from "../../../sim/world/disk.ts";
 import { CallLog, createLog, repeat } from "../../doubles.ts";
 import { VirtualClock } from "../../../support/virtual_clock.ts";
 

@@ -13,7 +13,7 @@ import { CommandError } from "../../../../src/redis_data/command_error.ts";
 import { MeteredEditBuilder } from "../../../../src/redis_data/large_collections.ts";
 import { PatchedString } from "../../../../src/redis_data/patched_string.ts";
 import { finish } from "../../../../src/redis_data/steps.ts";
-import { SeededRandom } from "../../../sim/random.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
 import { handle, show } from "../calls.ts";
 import { measureWork } from "../work.ts";
 

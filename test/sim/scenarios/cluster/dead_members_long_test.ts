@@ -6,7 +6,7 @@ import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
 // A node loads this module on demand, which takes real time.
 import "../../../../src/http/metrics.ts";
-import { requireHealing } from "../../healing.ts";
+import { requireHealing } from "../../checks/healing.ts";
 import { ignoringProcessExit, withCluster, withIdleCluster } from "../../idle_cluster.ts";
 import { fetchJson, launch, listRunning } from "./machines.ts";
 

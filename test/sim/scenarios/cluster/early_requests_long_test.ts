@@ -3,9 +3,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { TestClient } from "../../../redis/client.ts";
 import { testSeed } from "../../../support/seed.ts";
-import { Incarnation } from "../../clock.ts";
+import { Incarnation } from "../../world/clock.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const SEEDS = 6;
 const COUNTERS = 8;

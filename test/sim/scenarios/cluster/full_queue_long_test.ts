@@ -4,8 +4,8 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { SeededRandom } from "../../random.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { SeededRandom } from "../../world/random.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 const MiB = 1024 * 1024;
 const OPTIONS = { nodes: 3, partitions: 4, redis: true, memoryMaxBytes: 8 * MiB };

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
-import { requireHealing } from "../../healing.ts";
+import { requireHealing } from "../../checks/healing.ts";
 import { withCluster, withIdleCluster } from "../../idle_cluster.ts";
 
 const DEAD_AFTER_MS = 2000;

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { ignoringProcessExit } from "../../idle_cluster.ts";
-import { add, OPTIONS, txn, withServices } from "../../service_calls.ts";
+import { add, OPTIONS, txn, withServices } from "../../drivers/service_calls.ts";
 
 const countLeaders = (cluster) => Object.values(cluster.leaderCounts()).sort();
 

@@ -6,9 +6,9 @@ import { sumLoads } from "../../../../src/base/load_view.ts";
 import { KeySummary } from "../../../../src/node/report/hot_keys.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../clock.ts";
-import { SeededRandom } from "../../random.ts";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
+import { Incarnation } from "../../world/clock.ts";
+import { SeededRandom } from "../../world/random.ts";
+import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
 const OPTIONS = { nodes: 3, partitions: 2, redis: true };
 

@@ -1,6 +1,6 @@
 // Helpers for the scenarios in which machines come, go and fail.
 
-import { findNewestMap } from "../../healing.ts";
+import { findNewestMap } from "../../checks/healing.ts";
 
 export const listRunning = ({ nodes }) => nodes.filter(({ process }) => process !== undefined);
 

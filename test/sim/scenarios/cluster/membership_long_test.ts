@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type IdleCluster, ignoringProcessExit, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const KEYS = 40;
 

@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { onPeerSuspected } from "../../../../src/node/hosting/peer_events.ts";
 import { MessageType, newMessage } from "../../../../src/raft/mod.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const OPTIONS = { nodes: 3, partitions: 12 };
 

@@ -9,9 +9,9 @@ import {
   ignoringProcessExit,
   withIdleCluster,
 } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
+import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const ONE_WAY_MS = 75;
 /** Duration below which a request cannot have waited for a distant node. */

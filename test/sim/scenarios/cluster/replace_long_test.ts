@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const PARTITIONS = 8;
 const KEYS = 200;

@@ -1,9 +1,9 @@
 // Tests changing the replication factor under write load, with and without node crashes.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { SeededRandom } from "../../random.ts";
+import { SeededRandom } from "../../world/random.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 import { testSeed } from "../../../support/seed.ts";
 
 Deno.test("no write fails while the replication factor is raised and lowered", async () => {

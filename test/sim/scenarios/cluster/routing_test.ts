@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const KEYS = 24;
 

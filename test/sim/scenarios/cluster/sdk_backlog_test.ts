@@ -1,7 +1,7 @@
 // The SDK under a backlog of its own calls, against simulated nodes that have CPU time to spare.
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
+import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
 const CLUSTER = { nodes: 1, partitions: 1 };
 

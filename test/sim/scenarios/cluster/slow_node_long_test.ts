@@ -1,9 +1,9 @@
 // The scenes of the theme `overload` in which one node has more to do than it can, or the load
-// lasts. Their requirements are in `overload/scenes.ts`.
+// lasts. Their requirements are in `themes/overload/scenes.ts`.
 
 import { assertEquals } from "@std/assert";
-import { runOverload } from "../../overload/run.ts";
-import { withRareScene } from "../../overload/theme.ts";
+import { runOverload } from "../../themes/overload/run.ts";
+import { withRareScene } from "../../themes/overload/theme.ts";
 import { drawSchedule } from "../../schedule.ts";
 
 const createCpus = (quota) => [1.2, 1.3, 1.4].map((slowdown) => ({ slowdown, quota }));

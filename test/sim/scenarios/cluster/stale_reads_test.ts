@@ -4,8 +4,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { SeededRandom } from "../../random.ts";
-import type { SimNode } from "../../sim_node.ts";
+import { SeededRandom } from "../../world/random.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const PARTITION = 1;
 

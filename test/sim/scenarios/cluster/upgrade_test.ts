@@ -7,7 +7,7 @@ import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import type { LevelView } from "../../../../src/node/service.ts";
 import type { ProtocolVersions } from "../../../../src/transport/mod.ts";
 import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const OLD: ProtocolVersions = { oldest: 1, newest: Level.First };
 const NEW: ProtocolVersions = { oldest: 1, newest: Level.Levels };

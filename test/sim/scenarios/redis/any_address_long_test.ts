@@ -5,7 +5,7 @@ import { Level } from "../../../../src/base/levels.ts";
 import { REDIS_SCRIPTS_MAX } from "../../../../src/base/limits.ts";
 import { numbered } from "../../../redis/doubles.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 const OPTIONS = { nodes: 3, partitions: 3, redis: true };
 const KEYS = numbered(60);

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 const OPTIONS = { nodes: 3, partitions: 3, redis: true };
 

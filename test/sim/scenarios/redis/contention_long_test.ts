@@ -3,8 +3,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import { enqueue, produce, type Push, push } from "../../redis_load.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { enqueue, produce, type Push, push } from "../../drivers/redis_load.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 const OPTIONS = { nodes: 3, partitions: 8, redis: true, seed: 1 };
 const EVERYWHERE = Array.from({ length: 12 }, (_, i) => i % 3);

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 /** Numbers of members. The collections are all large, and the last exceeds 1 MiB. */
 const SIZES = [100, 1000, 6000];

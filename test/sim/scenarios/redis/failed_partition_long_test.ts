@@ -2,7 +2,7 @@
 
 import { assertEquals, assertLess, assertNotEquals } from "@std/assert";
 import { encodeRequest } from "../../../redis/client.ts";
-import { sleep } from "../../sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
 import { range, settle, withRedisCluster } from "./placement.ts";
 
 const FAULTS = {

@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../clock.ts";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
+import { Incarnation } from "../../world/clock.ts";
+import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
 const KEYS = 8000;
 

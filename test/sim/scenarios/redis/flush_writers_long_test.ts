@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { repeat, sleep } from "../../sdk_cluster.ts";
+import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { fill, range, settle, withRedisCluster } from "./placement.ts";
 
 const FILLER_KEYS = 6000;

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 const OPTIONS = { nodes: 3, partitions: 1, redis: true, seed: 1 };
 const PUSHES = 60;

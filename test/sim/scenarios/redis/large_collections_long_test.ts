@@ -5,7 +5,7 @@ import { Level } from "../../../../src/base/levels.ts";
 import { REDIS_LONG_GRACE_MS } from "../../../../src/base/limits.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 /** Returns a key for each partition, with the nodes that have a replica of it. */
 function keysByPartition(cluster: IdleCluster): { key: string; replicas: readonly string[] }[] {

@@ -7,8 +7,8 @@ import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { generateRequest, REQUESTS_BY_FAMILY } from "../../../redis/random_requests.ts";
 import { testSeed } from "../../../support/seed.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import { SeededRandom } from "../../random.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { SeededRandom } from "../../world/random.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 const PIPELINES = 200;
 /** More nodes than replicas, so that some commands arrive where their keys are not stored. */

@@ -1,8 +1,8 @@
 // Runs a Redis scenario on a simulated cluster, and finds nodes by what they hold of a key.
 
 import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../clock.ts";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
+import { Incarnation } from "../../world/clock.ts";
+import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
 export const range = (count) => Array.from({ length: count }, (_, i) => i);
 

@@ -10,10 +10,10 @@ import {
 } from "../../../../src/base/limits.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../clock.ts";
-import { meterCpu } from "../../cpu_meter.ts";
+import { Incarnation } from "../../world/clock.ts";
+import { meterCpu } from "../../world/cpu_meter.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { withSdkCluster } from "../../sdk_cluster.ts";
+import { withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
 const times = <T>(count: number, one: (i: number) => T) =>
   Array.from({ length: count }, (_, i) => one(i));

@@ -1,7 +1,7 @@
 // Tests that concurrent writes share log entries and syncs, in a data centre's network.
 
 import { assert } from "@std/assert";
-import { repeat, sleep } from "../../sdk_cluster.ts";
+import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { range, withRedisCluster } from "./placement.ts";
 
 const INCREMENT_ALL = "for _, key in ipairs(KEYS) do redis.call('INCR', key) end";

@@ -3,7 +3,7 @@
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 const IDLE_MS = 60_000;
 

@@ -2,7 +2,7 @@
 // as through the leader, at a similar cost and through a failover.
 
 import { assert, assertEquals, assertLess } from "@std/assert";
-import { repeat, sleep } from "../../sdk_cluster.ts";
+import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { fill, range, settle, withRedisCluster } from "./placement.ts";
 
 const CLUSTER = { nodes: 5, partitions: 2 };

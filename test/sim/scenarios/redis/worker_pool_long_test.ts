@@ -2,9 +2,9 @@
 // seed.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { type CampaignOptions, newCampaign, runCampaign, type Runner } from "../../campaign.ts";
-import { WorkerPool } from "../../worker_pool.ts";
-import { RunProcess, TERMINATION } from "../../run_process.ts";
+import { type CampaignOptions, newCampaign, runCampaign, type Runner } from "../../cli/campaign.ts";
+import { WorkerPool } from "../../cli/worker_pool.ts";
+import { RunProcess, TERMINATION } from "../../cli/run_process.ts";
 import { drawSchedule } from "../../schedule.ts";
 
 const OPTIONS: CampaignOptions = {

@@ -3,10 +3,10 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { readKills } from "../../../mutants/kills.ts";
-import { FAULT_KINDS } from "../../faults.ts";
+import { FAULT_KINDS } from "../../faults/faults.ts";
 import { runSchedule } from "../../run.ts";
 import { drawSchedule, type SimSchedule } from "../../schedule.ts";
-import { isApiTheme } from "../../themes.ts";
+import { isApiTheme } from "../../themes/table.ts";
 
 const FIRST_SEED = 3;
 /** Event limit that selects the shorter stored mutant kills. */

@@ -6,9 +6,9 @@ import { BYTES_TYPE, TEXT_TYPE } from "../../../../src/base/content_type.ts";
 import { Level } from "../../../../src/base/levels.ts";
 import { applyCommand } from "../../../../src/partition/meta_machine.ts";
 import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../clock.ts";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
-import { OPTIONS, put, withServices } from "../../service_calls.ts";
+import { Incarnation } from "../../world/clock.ts";
+import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { OPTIONS, put, withServices } from "../../drivers/service_calls.ts";
 
 const LIMIT_BYTES = 2 * 1024 * 1024;
 const value = crypto.getRandomValues(new Uint8Array(32 * 1024));

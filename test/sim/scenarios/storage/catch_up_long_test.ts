@@ -3,9 +3,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { SeededRandom } from "../../random.ts";
-import type { SimNode } from "../../sim_node.ts";
-import type { RunningReplica } from "../../cluster_state.ts";
+import { SeededRandom } from "../../world/random.ts";
+import type { SimNode } from "../../world/sim_node.ts";
+import type { RunningReplica } from "../../world/cluster_state.ts";
 
 const KEYS = 8;
 const WRITE_INTERVAL_MS = 5;

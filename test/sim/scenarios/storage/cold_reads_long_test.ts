@@ -14,10 +14,10 @@ import { VALUE_FETCHED_BYTES_MAX } from "../../../../src/base/limits.ts";
 import type { Failure, ReadManyResponse } from "../../../../src/node/service.ts";
 import { Encoding, MutationType } from "../../../../src/kv_connect/messages.ts";
 import { MessageWriter } from "../../../../src/kv_connect/protobuf.ts";
-import { listFields } from "../../api/http_user.ts";
-import { type ColdCluster, READ_DELAY_MS, withColdCluster } from "../../cold_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
-import { keyAt, range } from "../../tiered_partition.ts";
+import { listFields } from "../../workloads/api/http_user.ts";
+import { type ColdCluster, READ_DELAY_MS, withColdCluster } from "../../drivers/cold_cluster.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
+import { keyAt, range } from "../../drivers/tiered_partition.ts";
 
 const KEYS = range(0, 48).map(keyAt);
 const valueOf = (key: string) => `${key} `.padEnd(300, key.at(-1));

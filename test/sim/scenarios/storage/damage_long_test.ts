@@ -3,7 +3,7 @@
 // damaged-replica-never-votes).
 
 import { assert, assertEquals } from "@std/assert";
-import type { Fault } from "../../faults.ts";
+import type { Fault } from "../../faults/faults.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
 import { runSchedule } from "../../run.ts";
 import { drawSchedule, type SimSchedule } from "../../schedule.ts";

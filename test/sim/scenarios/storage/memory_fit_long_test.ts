@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import { hostedOn, range, TieredPartition } from "../../tiered_partition.ts";
+import { hostedOn, range, TieredPartition } from "../../drivers/tiered_partition.ts";
 
 Deno.test("a tiered node applies its memory limit while it replays its log", async () => {
   await withIdleCluster({ nodes: 1, partitions: 1 }, async (cluster) => {

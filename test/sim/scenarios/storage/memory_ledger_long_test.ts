@@ -4,8 +4,8 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../clock.ts";
-import { repeat, sleep, withSdkCluster } from "../../sdk_cluster.ts";
+import { Incarnation } from "../../world/clock.ts";
+import { repeat, sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
 const VALUE = new Uint8Array(32 * KiB);
 

@@ -6,7 +6,7 @@ import { Level } from "../../../../src/base/levels.ts";
 import { RequestKind } from "../../../../src/node/peer/peer_codec.ts";
 import { EventParser } from "../../../../src/client/watches/sse.ts";
 import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const KEYS = Array.from({ length: 120 }, (_, i) => `k${String(i).padStart(3, "0")}`);
 

@@ -4,8 +4,14 @@
 import { assert, assertEquals } from "@std/assert";
 import { WAL_REPLAY_PIECE_BYTES } from "../../../../src/base/limits.ts";
 import { type IdleOptions, ignoringProcessExit, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
-import { hostedOn, PARTITION, pathsOn, range, TieredPartition } from "../../tiered_partition.ts";
+import type { SimNode } from "../../world/sim_node.ts";
+import {
+  hostedOn,
+  PARTITION,
+  pathsOn,
+  range,
+  TieredPartition,
+} from "../../drivers/tiered_partition.ts";
 
 function withPartition(
   options: Partial<IdleOptions>,

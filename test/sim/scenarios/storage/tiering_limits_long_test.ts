@@ -4,8 +4,14 @@
 import { assert, assertEquals } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { type IdleOptions, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
-import { hostedOn, keyAt, range, TieredPartition, valueStats } from "../../tiered_partition.ts";
+import type { SimNode } from "../../world/sim_node.ts";
+import {
+  hostedOn,
+  keyAt,
+  range,
+  TieredPartition,
+  valueStats,
+} from "../../drivers/tiered_partition.ts";
 
 const ALL_TIERED = { n0: 16 * KiB, n1: 16 * KiB, n2: 16 * KiB };
 

@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { type IdleOptions, ignoringProcessExit, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 import {
   flipValue,
   hostedOn,
@@ -14,7 +14,7 @@ import {
   range,
   TieredPartition,
   valueStats,
-} from "../../tiered_partition.ts";
+} from "../../drivers/tiered_partition.ts";
 
 const BUDGET_BYTES = 16 * 1024;
 const ALL_TIERED = { n0: BUDGET_BYTES, n1: BUDGET_BYTES, n2: BUDGET_BYTES, n3: BUDGET_BYTES };

@@ -6,7 +6,7 @@ import { ValueReadError } from "../../../../src/values/mod.ts";
 import { decodeValueResponse, encodeValueResponse } from "../../../../src/node/peer/value_codec.ts";
 import { encodeChanges, encodeEnvelope, FILE_SPAN_BYTES } from "../../../../src/store/mod.ts";
 import { type IdleOptions, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 import {
   flipValue,
   hostedOn,
@@ -15,7 +15,7 @@ import {
   range,
   TieredPartition,
   valueStats,
-} from "../../tiered_partition.ts";
+} from "../../drivers/tiered_partition.ts";
 
 const BUDGET_BYTES = 16 * 1024;
 const ALL_TIERED = { n0: BUDGET_BYTES, n1: BUDGET_BYTES, n2: BUDGET_BYTES, n3: BUDGET_BYTES };

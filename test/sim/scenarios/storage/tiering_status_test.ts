@@ -5,7 +5,7 @@ import { Level } from "../../../../src/base/levels.ts";
 // prom-client reads the clock when it is loaded, which a running simulation forbids.
 import "../../../../src/http/metrics.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import { keyAt, range, TieredPartition } from "../../tiered_partition.ts";
+import { keyAt, range, TieredPartition } from "../../drivers/tiered_partition.ts";
 
 const BUDGET_BYTES = 16 * 1024;
 const KEYS = 100;

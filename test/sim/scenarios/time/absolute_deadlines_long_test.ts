@@ -4,9 +4,9 @@
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { formatSortableTime } from "../../../../src/client/coordination/delayed_messages.ts";
-import { SIMULATION_EPOCH_MS } from "../../clock.ts";
+import { SIMULATION_EPOCH_MS } from "../../world/clock.ts";
 import { withCluster } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;

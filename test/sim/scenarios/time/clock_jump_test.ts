@@ -4,7 +4,7 @@
 
 import { assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const BEHIND_MS = 10 * 60_000;
 

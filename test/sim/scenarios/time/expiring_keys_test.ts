@@ -3,9 +3,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
-import { meterCpu } from "../../cpu_meter.ts";
+import { meterCpu } from "../../world/cpu_meter.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import { RedisUser } from "../../redis_user.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
 
 /** Counts the live keys, and stores the count. */
 const COUNT = `local count = 0

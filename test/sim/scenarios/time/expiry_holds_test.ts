@@ -2,7 +2,7 @@
 // (invariant: expiry-holds).
 
 import { assertEquals } from "@std/assert";
-import { ExpiryHoldRecorder } from "../../api/expiry_holds.ts";
+import { ExpiryHoldRecorder } from "../../workloads/api/expiry_holds.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
 
 Deno.test("a leader postpones only a reserved key, and within the bound", () =>

@@ -4,7 +4,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const DAY_MS = 24 * 3600 * 1000;
 const PARTITION = 1;

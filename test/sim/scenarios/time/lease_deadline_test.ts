@@ -1,8 +1,8 @@
 // Tests a lease's deadline through a change of leader, with the check that the whole-API workload
 // applies (invariant: lease-expiry).
 
-import { checkLeaseDeadline } from "../../api/scenarios.ts";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
+import { checkLeaseDeadline } from "../../workloads/api/scenarios.ts";
+import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
 Deno.test("a disturbance does not end a lease early", () =>
   withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster, connect }) => {

@@ -3,8 +3,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { CUT_LAG_MS_MAX, HISTORY_EVENTS_MAX } from "../../../../src/base/limits.ts";
-import { meterRequests } from "../../cpu_meter.ts";
-import { OPTIONS, put, txn, withServices } from "../../service_calls.ts";
+import { meterRequests } from "../../world/cpu_meter.ts";
+import { OPTIONS, put, txn, withServices } from "../../drivers/service_calls.ts";
 
 /** More keys than the history holds changes. */
 const KEYS = 1.25 * HISTORY_EVENTS_MAX;

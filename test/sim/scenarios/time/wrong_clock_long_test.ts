@@ -3,11 +3,11 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { testSeed } from "../../../support/seed.ts";
-import { SIMULATION_EPOCH_MS } from "../../clock.ts";
+import { SIMULATION_EPOCH_MS } from "../../world/clock.ts";
 import { type IdleCluster, withCluster } from "../../idle_cluster.ts";
-import { SeededRandom } from "../../random.ts";
-import { RedisUser } from "../../redis_user.ts";
-import type { SimNode } from "../../sim_node.ts";
+import { SeededRandom } from "../../world/random.ts";
+import { RedisUser } from "../../drivers/redis_user.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const HOUR_MS = 3_600_000;
 /** Error that network delay may cause. */

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { bareKey } from "../../../store/support.ts";
 import { ignoringProcessExit } from "../../idle_cluster.ts";
-import { add, OPTIONS, put, txn, withServices } from "../../service_calls.ts";
+import { add, OPTIONS, put, txn, withServices } from "../../drivers/service_calls.ts";
 
 const PARTITIONS = 4;
 const exists = (key, value = true) => ({ target: "exists", key, exists: value });

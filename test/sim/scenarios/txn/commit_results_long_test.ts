@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { META_PARTITION } from "../../../../src/base/ids.ts";
 import { IDEMPOTENCY_RETENTION_MS } from "../../../../src/base/limits.ts";
 import { bareKey } from "../../../store/support.ts";
-import { add, OPTIONS, put, txn, withServices } from "../../service_calls.ts";
+import { add, OPTIONS, put, txn, withServices } from "../../drivers/service_calls.ts";
 
 /** Calls `act` once, when the leader of the partition `voter` has applied the `count`th prepare. */
 function afterVote({ cluster, leaderOf }, voter, count, act) {

@@ -3,10 +3,10 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
-import { HttpClient } from "../../http_client.ts";
+import { HttpClient } from "../../workloads/http_client.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import { SeededRandom } from "../../random.ts";
-import { findKey, runContention } from "../../transfer_load.ts";
+import { SeededRandom } from "../../world/random.ts";
+import { findKey, runContention } from "../../drivers/transfer_load.ts";
 
 for (const mode of ["hot", "scarce", "cas"] as const) {
   Deno.test(`all transfers and bystanders of the ${mode} workload get correct results`, async () => {

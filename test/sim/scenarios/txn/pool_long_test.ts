@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { testSeed } from "../../../support/seed.ts";
-import { FAILURES, runSingleFailure } from "../../contention/single_failure.ts";
-import { add, OPTIONS, txn, withServices } from "../../service_calls.ts";
+import { FAILURES, runSingleFailure } from "../../themes/contention/single_failure.ts";
+import { add, OPTIONS, txn, withServices } from "../../drivers/service_calls.ts";
 
 Deno.test("unrelated transactions of six nodes share their log entries", () =>
   withServices({ nodes: 6, partitions: 6 }, async ({ apis, cluster, key, repeat, sleep }) => {

@@ -6,7 +6,7 @@ import { Level } from "../../../../src/base/levels.ts";
 import type { Failure, ReadManyResponse } from "../../../../src/node/service.ts";
 import type { ManyReadQuery } from "../../../../src/store/mod.ts";
 import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
-import type { SimNode } from "../../sim_node.ts";
+import type { SimNode } from "../../world/sim_node.ts";
 
 const VALUES = 40;
 const LENGTH = 100_000;

@@ -13,10 +13,10 @@ import {
 import { NOT_LEADER } from "../../../../src/node/api/errors.ts";
 import { keepReserved } from "../../../../src/node/service.ts";
 import { bareKey } from "../../../store/support.ts";
-import { dropReservations, findReservations } from "../../cluster_state.ts";
+import { dropReservations, findReservations } from "../../world/cluster_state.ts";
 import { ignoringProcessExit } from "../../idle_cluster.ts";
-import { SeededRandom } from "../../random.ts";
-import { add, OPTIONS, put, txn, withServices } from "../../service_calls.ts";
+import { SeededRandom } from "../../world/random.ts";
+import { add, OPTIONS, put, txn, withServices } from "../../drivers/service_calls.ts";
 
 const exclusive = (start) => ({ start, isRange: false, writes: true });
 const shared = (start) => ({ start, isRange: false, writes: false });

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { PontoonError } from "../../../../src/client/mod.ts";
-import { sleep, withSdkCluster } from "../../sdk_cluster.ts";
+import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
 const SMALL = { nodes: 1, partitions: 2 };
 const valuesOf = async (kv, ...keys) => (await kv.getMany(keys)).map(({ value }) => value);

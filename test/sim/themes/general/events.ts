@@ -4,10 +4,10 @@
 // wait until the cluster reacts to an earlier event, and then strikes in the middle of that reaction.
 // The last event may instead wait until the cluster is idle.
 
-import { drawFault, drawLosingFault, type Fault, type Target } from "../../faults.ts";
-import type { SeededRandom } from "../../random.ts";
+import { drawFault, drawLosingFault, type Fault, type Target } from "../../faults/faults.ts";
+import type { SeededRandom } from "../../world/random.ts";
 import type { SimOptions } from "../../schedule.ts";
-import { FOREVER_MS } from "../../sim_node.ts";
+import { FOREVER_MS } from "../../world/sim_node.ts";
 
 /** The faults of one machine. A kind that is listed twice is drawn twice as often. */
 const MACHINE_KINDS = [

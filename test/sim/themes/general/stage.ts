@@ -4,26 +4,30 @@ import type { PartitionId } from "../../../../src/base/ids.ts";
 import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { WAL_SEGMENT_SIZE_BYTES } from "../../../../src/base/limits.ts";
 import type { NodeConfig } from "../../../../src/node/config.ts";
-import { type Environment, type FailedRequest, TIMEOUT_MS } from "../../api/environment.ts";
-import { Excuses } from "../../api/excuses.ts";
-import { abbreviate } from "../../api/model/specification.ts";
-import { type Schedule, simulatedFetch, simulatedGlobals } from "../../api/runtime.ts";
-import { CLIENT_HOST } from "../../api/workload.ts";
+import {
+  type Environment,
+  type FailedRequest,
+  TIMEOUT_MS,
+} from "../../workloads/api/environment.ts";
+import { Excuses } from "../../workloads/api/excuses.ts";
+import { abbreviate } from "../../workloads/api/model/specification.ts";
+import { type Schedule, simulatedFetch, simulatedGlobals } from "../../world/runtime.ts";
+import { CLIENT_HOST } from "../../workloads/api/workload.ts";
 import { ClusterChecks } from "../../checks/cluster_checks.ts";
-import { Incarnation, Scheduler } from "../../clock.ts";
-import { ClockWorkload } from "../../clocks/workload.ts";
-import type { Fault } from "../../faults.ts";
-import { HttpClient } from "../../http_client.ts";
-import { Injector } from "../../injector.ts";
-import { Invariants, Violation } from "../../invariants.ts";
-import { SimNetwork } from "../../network.ts";
-import type { Outages } from "../../outages.ts";
-import { SeededRandom } from "../../random.ts";
-import { Recorder } from "../../recorder.ts";
+import { Incarnation, Scheduler } from "../../world/clock.ts";
+import { ClockWorkload } from "../clocks/workload.ts";
+import type { Fault } from "../../faults/faults.ts";
+import { HttpClient } from "../../workloads/http_client.ts";
+import { Injector } from "../../faults/injector.ts";
+import { Invariants, Violation } from "../../checks/invariants.ts";
+import { SimNetwork } from "../../world/network.ts";
+import type { Outages } from "../../faults/outages.ts";
+import { SeededRandom } from "../../world/random.ts";
+import { Recorder } from "../../world/recorder.ts";
 import type { SimOptions, SimSchedule } from "../../schedule.ts";
-import { SimNode } from "../../sim_node.ts";
-import { tieringConfig } from "../../tiering/options.ts";
-import { Trace } from "../../trace.ts";
+import { SimNode } from "../../world/sim_node.ts";
+import { tieringConfig } from "../tiering/options.ts";
+import { Trace } from "../../world/trace.ts";
 import type { BurstHost } from "../../workloads/burst.ts";
 
 /** Time after which a supervisor restarts a process that has exited. */

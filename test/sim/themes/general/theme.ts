@@ -1,17 +1,17 @@
 // The theme `general`: swarm testing without a plot. A seed draws its topology, its workloads, its
 // limits and disks, and its faults (`events.ts`), each from a random stream of its own.
 
-import { drawClockMoves } from "../../clocks/moves.ts";
+import { drawClockMoves } from "../clocks/moves.ts";
 import {
   drawGeneralLimits,
   drawTieringLimits,
   SCALED_DISK_LIMITS,
   SCALED_RETENTION_LIMITS,
 } from "../../limits/ranges.ts";
-import type { SeededRandom } from "../../random.ts";
+import type { SeededRandom } from "../../world/random.ts";
 import type { SimOptions } from "../../schedule.ts";
-import type { Volume } from "../../sim_node.ts";
-import type { Plot } from "../../themes.ts";
+import type { Volume } from "../../world/sim_node.ts";
+import type { Plot } from "../plot.ts";
 import { type WorkloadName, WORKLOADS } from "../../workloads/table.ts";
 import { drawEvents, type Kind } from "./events.ts";
 

@@ -1,0 +1,85 @@
+// Tests that a key joins only the lease that its client means (invariant: own-lease).
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Level } from "../../../../src/base/levels.ts";
+import { PontoonError } from "../../../../src/client/mod.ts";
+import { withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { findKey } from "../../drivers/transfer_load.ts";
+
+const OLD = { protocol: { oldest: 1, newest: Level.OneCluster } };
+
+/** Runs `body` with two leases that have the same ID, in partitions 1 and 2. */
+function withTwins(options, body) {
+  return withSdkCluster({ nodes: 4, partitions: 2, ...options }, async (context) => {
+    const kv = await context.connect();
+    const key = (stem, partition) => findKey(context.cluster, stem, partition);
+    const grant = (partition) => kv.lease(key("lease", partition), { ttlMs: 60_000 });
+    const leases = [await grant(1), await grant(2)];
+    while (leases[0].id !== leases[1].id) {
+      const behind = leases[0].id < leases[1].id ? 0 : 1;
+      leases[behind] = await grant(behind + 1);
+    }
+    const post = async (node, operation, headers = {}) => {
+      const response = await context.fetch(`http://n${node}:80/txn`, {
+        method: "POST",
+        headers: { "content-type": "application/json", ...headers },
+        body: JSON.stringify({ then: [{ op: "put", value: "v", ...operation }] }),
+      });
+      return await response.json();
+    };
+    await body({ kv, key, post, mine: leases[0], other: leases[1] });
+  });
+}
+
+for (const [when, options] of [["", {}], [" on older nodes", OLD]]) {
+  Deno.test(`every SDK write rejects a key outside its lease's partition${when}`, () =>
+    withTwins(options, async ({ kv, key, mine: lease }) => {
+      const [stray, tag] = [key("stray", 2), `{${key("lease", 1)}}`];
+      await kv.set(stray, "1");
+      const writes = [
+        () => kv.set(stray, "2", { lease }),
+        () => kv.touch(stray, null, { lease }),
+        () => kv.increment(stray, 1, { lease }),
+        () => kv.atomic().set(stray, "2", { lease }).commit(),
+        () => kv.batch([{ op: "put", key: stray, value: "2", lease }]),
+        () => kv.transact((tx) => tx.set(stray, "2", { lease })),
+      ];
+      for (const write of writes) {
+        const { code, outcome } = await assertRejects(write, PontoonError, tag);
+        assertEquals([code, outcome], ["cross-partition", "none"]);
+      }
+      // A key without the tag stays welcome in the lease's own partition.
+      for (const own of [`${tag}a`, key("lucky", 1)]) await kv.set(own, "1", { lease });
+      await lease.release();
+      assertEquals((await Array.fromAsync(kv.list({}))).map(({ key }) => key), [stray]);
+    }));
+}
+
+Deno.test("a node rejects a key outside the partition of its leaseKey", () =>
+  withTwins({}, async ({ key, post, mine }) => {
+    const named = { lease: mine.id, leaseKey: key("lease", 1) };
+    const { code, detail } = await post(0, { key: key("stray", 2), ...named });
+    assert(code === "cross-partition" && detail.includes(`{${named.leaseKey}}`), detail);
+    assertEquals((await post(0, { key: key("lucky", 1), ...named })).succeeded, true);
+    assertEquals((await post(0, { key: "a", leaseKey: "a" })).code, "invalid-body");
+  }));
+
+Deno.test("a bare lease ID is accepted unless it could mean another partition's lease", () =>
+  withTwins({}, async ({ kv, key, post, mine, other }) => {
+    const [lease, tag] = [mine.id, `{${key("lease", 1)}}`];
+    for (let node = 0; node < 4; node++) {
+      const { code, detail } = await post(node, { key: key("stray", 2), lease });
+      assert(code === "cross-partition" && detail.includes(tag), detail);
+      assertEquals((await post(node, { key: `${tag}a`, lease })).succeeded, true);
+    }
+    assertEquals(await kv.count({}), 1);
+    await other.release();
+    await kv.getMany([tag, key("stray", 2)]);
+    const lucky = [{ key: key("lucky", 1), lease }, { "idempotency-key": "once" }];
+    assertEquals((await post(0, ...lucky)).succeeded, true);
+    // A retry gets its first result, although the lease has ended since.
+    await mine.release();
+    assertEquals((await post(0, ...lucky)).succeeded, true);
+    assertEquals((await post(0, lucky[0])).code, "no-lease");
+    assertEquals(await kv.count({}), 0);
+  }));

@@ -1,0 +1,23 @@
+// Checks the events that an SDK client reports to its observability hooks. A hook must not throw,
+// so a failed check becomes an unhandled rejection, which fails the run.
+
+import type { Hooks } from "../../../../src/client/types.ts";
+
+function report(isValid: boolean, event: object): void {
+  if (!isValid) Promise.reject(new Error(`A hook got an invalid event: ${JSON.stringify(event)}`));
+}
+
+export function createCheckingHooks(): Hooks {
+  let lastEpoch = -1;
+  return {
+    onAttempt(event) {
+      const { attempt, durationMs, status, code } = event;
+      report(attempt >= 1 && durationMs >= 0 && (status > 0 || code !== undefined), event);
+    },
+    onCall: (event) => report(event.attempts >= 1 || event.error !== undefined, event),
+    onMap(map) {
+      report(map.epoch >= lastEpoch && map.members.length > 0, map);
+      lastEpoch = map.epoch;
+    },
+  };
+}

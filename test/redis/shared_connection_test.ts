@@ -73,6 +73,15 @@ Deno.test("a shutdown during the wait answers the waiting requests, and closes",
   assertEquals([socket.written.at(-1), socket.isClosed], ["$1\r\na\r\n", true]);
 });
 
+Deno.test("a shutdown during a wait that brings no request closes the connection", async () => {
+  const { socket, clock, connection, commit } = await connect();
+  await commit("commit\r\n", "commit\r\n");
+  await commit("PING\r\n");
+  void connection.finish();
+  for (let i = 0; i < 10; i++) await clock.advance(10).then(() => runTurns(5));
+  assertEquals([socket.written.at(-1), socket.isClosed], ["+OK\r\n+PONG\r\n", true]);
+});
+
 Deno.test("a protocol error that was read ahead follows the replies before it", async () => {
   const { socket, commit } = await connect();
   await commit("commit\r\n", "ECHO a\r\n*x\r\n");

@@ -124,7 +124,7 @@ export class Linger {
    */
   holds(queued: number, inFlight: number, commitMs = COMMIT_MS): boolean {
     this.observe(queued + inFlight);
-    if (queued >= this.#countFull()) return this.#end(queued, true);
+    if (queued >= this.#countFull()) return this.#end(queued, !this.#hasTrickledIn(queued));
     const nowMs = this.#clock.monotonicMs();
     const wait = this.#wait ??= {
       sinceMs: nowMs,
@@ -195,6 +195,12 @@ export class Linger {
     if (this.isBackingOff) return Math.min(FULL_MAX, Math.floor(clients * this.#backoffShare));
     if (clients <= FEW_CLIENTS) return Math.round(clients);
     return Math.min(FULL_MAX, Math.floor(clients * FULL_SHARE));
+  }
+
+  /** Returns whether a batch is full only by its size, which any open loop reaches in time. */
+  #hasTrickledIn(queued: number): boolean {
+    return this.#wait !== undefined && queued < PAID_SHARE * this.#clients &&
+      this.#clock.monotonicMs() - this.#wait.sinceMs > LINGER_MS_MAX;
   }
 
   /** Calls `wake` after `delayMs`, unless a call is due. Returns false if no time is left. */

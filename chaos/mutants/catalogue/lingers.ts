@@ -33,6 +33,14 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     replacement: "wait.iterationsLeft-- > 0",
   },
   {
+    name: "open-loop-passes-for-returning-clients",
+    breaks: "linger-is-bounded",
+    recipe: inRounds("fill"),
+    file: "src/base/linger.ts",
+    target: "this.#wait.sinceMs > LINGER_MS_MAX;",
+    replacement: "this.#wait.sinceMs > 100 * LINGER_MS_MAX;",
+  },
+  {
     name: "round-waits-for-a-slow-partition",
     breaks: "linger-is-bounded",
     recipe: inRounds("slower"),
@@ -95,6 +103,14 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     file: "src/redis/scheduling/optimistic_executor.ts",
     target: "if (clients === 1 ||",
     replacement: "if (clients >= 1 ||",
+  },
+  {
+    name: "lingering-connection-misses-the-shutdown",
+    breaks: "a node stops promptly",
+    recipe: inConnection("brings"),
+    file: "src/redis/connection.ts",
+    target: "if (this.#isFinishing && this.#receivedBytes === 0) return;",
+    replacement: "if (this.#isFinishing && this.#receivedBytes < 0) return;",
   },
   {
     name: "single-task-lingers",

@@ -71,6 +71,15 @@ Deno.test("an open loop keeps its latency", async () => {
   assert(held.length < writes.length / 50, `${held.length} of ${writes.length} waited`);
 });
 
+Deno.test("an open loop that would fill a batch in every round keeps its latency", async () => {
+  const node = createNode([7, 12]);
+  void node.startOpenLoop(4);
+  await node.record(3000);
+  const writes = await node.record(3000);
+  const held = writes.filter(({ heldMs }) => heldMs > 0);
+  assert(held.length < writes.length / 20, `${held.length} of ${writes.length} waited`);
+});
+
 Deno.test("a slower partition neither waits for the others nor delays them", async () => {
   const node = createNode([2, 12]);
   await node.startClients(24, () => 0);

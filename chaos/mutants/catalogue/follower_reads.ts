@@ -41,4 +41,12 @@ export const FOLLOWER_READ_MUTANTS: readonly Mutant[] = [
     target: "if (nextMs > nowMs || store.timeMs >= nowMs) return false;",
     replacement: "if (nowMs > 0) return false;",
   },
+  {
+    name: "overdue-key-holds-up-a-shared-read",
+    breaks: "failure-isolation",
+    recipe: killedBy("test/sim/scenarios/redis/overdue_reads_test.ts")("delays"),
+    file: "src/node/serving/partition_reads.ts",
+    target: "query.failsFast ? { keys: NO_KEYS, ranges: query.ranges } : query;",
+    replacement: "query;",
+  },
 ];

@@ -3,10 +3,10 @@
 // pause. A read of such an overdue key waits while the leader logs the time.
 
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
-import type { Store } from "../../store/mod.ts";
+import type { Key, Store } from "../../store/mod.ts";
 import type { PartitionTime } from "./partition_time.ts";
 import type { Proposer } from "./proposer.ts";
-import type { ReadScope } from "./read_scope.ts";
+import { type ReadScope, scopeKey } from "./read_scope.ts";
 
 /** Longest wait. A leader that cannot commit, because its disks hang, must still serve reads. */
 const WAIT_MS_MAX = 2000;
@@ -50,6 +50,14 @@ export class ExpiryBarrier {
       isOverdue(expiresAtMs) &&
         ranges.some(({ start, end }) => key >= start && (end === undefined || key < end))
     );
+  }
+
+  /** Returns the overdue keys for a read that must not wait, and starts to log the time. */
+  findOverdue(keys: readonly Key[], deadlineMs: number): readonly Key[] | undefined {
+    if (!this.hasOverdueKey({ keys, ranges: [] })) return undefined;
+    const overdue = keys.filter((key) => this.hasOverdueKey(scopeKey(key)));
+    this.wait(deadlineMs, () => {});
+    return overdue;
   }
 
   /**

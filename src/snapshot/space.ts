@@ -20,9 +20,18 @@ export interface SnapshotWrite {
   readonly replacedBytes: number;
 }
 
+interface LogLoad {
+  /** Bytes that the WAL has written since the process started. */
+  readonly logBytes: number;
+}
+
 /** Returns whether a snapshot of `sizeBytes` may be written into `freeBytes`. */
 export function fitsDisk(sizeBytes: number, freeBytes: number): boolean {
   return sizeBytes <= freeBytes - Math.min(LEFT_FREE_SHARE * freeBytes, DISK_RECOVERY_BYTES_MIN);
+}
+
+function measureGrowth({ writtenBytes, replacedBytes }: SnapshotWrite): number {
+  return Math.max(0, writtenBytes - replacedBytes);
 }
 
 export class SnapshotSpace {
@@ -30,13 +39,17 @@ export class SnapshotSpace {
   beginCount = 0;
   readonly #disk: Pick<Disk, "freeBytes">;
   readonly #clock: Clock;
+  readonly #load: LogLoad;
   readonly #writes = new Map<PartitionId, SnapshotWrite>();
-  /** The spare space before the last deletion, which stays valid while the blocks are freed. */
-  #beforeDeletion = { spareBytes: 0, untilMs: -Infinity };
+  /** Sum by which the writes that have ended exceeded the snapshots that they replaced. */
+  #grownBytes = 0;
+  /** The spare space before the last deletion, which stands in while the blocks are freed. */
+  #beforeDeletion = { spareBytes: 0, takenBytes: 0, untilMs: -Infinity };
 
-  constructor(disk: Pick<Disk, "freeBytes">, clock: Clock) {
+  constructor(disk: Pick<Disk, "freeBytes">, clock: Clock, load: LogLoad = { logBytes: 0 }) {
     this.#disk = disk;
     this.#clock = clock;
+    this.#load = load;
   }
 
   /** Space that the snapshots in progress still need. */
@@ -48,14 +61,16 @@ export class SnapshotSpace {
     return sum;
   }
 
+  /** Space that snapshots have taken since the process started, beyond what they borrowed. */
+  get grownBytes(): number {
+    let sum = this.#grownBytes;
+    for (const write of this.#writes.values()) sum += measureGrowth(write);
+    return sum;
+  }
+
   /** Returns the free space, with the space that snapshots have only borrowed. */
   measureSpareBytes(): number {
-    let sum = this.#disk.freeBytes();
-    for (const { writtenBytes, replacedBytes } of this.#writes.values()) {
-      sum += Math.min(writtenBytes, replacedBytes);
-    }
-    const { spareBytes, untilMs } = this.#beforeDeletion;
-    return this.#clock.monotonicMs() < untilMs ? Math.max(sum, spareBytes) : sum;
+    return Math.max(this.#measureNow(), this.#recall());
   }
 
   /** Records the start of a write. The caller keeps the result up to date. */
@@ -68,13 +83,34 @@ export class SnapshotSpace {
 
   /** Ends the group's write. Call this just before deleting the file that is no longer needed. */
   end(group: PartitionId): void {
-    if (!this.#writes.has(group)) return;
+    const write = this.#writes.get(group);
+    if (write === undefined) return;
+    const spareBytes = this.#measureNow();
     // An earlier measurement must not be passed on, or a series of snapshots would keep it valid.
-    const { untilMs } = this.#beforeDeletion;
-    const nowMs = this.#clock.monotonicMs();
-    const spareBytes = this.measureSpareBytes();
-    const isPassedOn = nowMs < untilMs && spareBytes === this.#beforeDeletion.spareBytes;
-    if (!isPassedOn) this.#beforeDeletion = { spareBytes, untilMs: nowMs + FREEING_MS };
+    if (spareBytes > this.#recall()) {
+      const untilMs = this.#clock.monotonicMs() + FREEING_MS;
+      this.#beforeDeletion = { spareBytes, takenBytes: this.#takenBytes, untilMs };
+    }
+    this.#grownBytes += measureGrowth(write);
     this.#writes.delete(group);
+  }
+
+  /** Space that the log and the snapshots have taken since the process started. */
+  get #takenBytes(): number {
+    return this.#load.logBytes + this.grownBytes;
+  }
+
+  #measureNow(): number {
+    let sum = this.#disk.freeBytes();
+    for (const { writtenBytes, replacedBytes } of this.#writes.values()) {
+      sum += Math.min(writtenBytes, replacedBytes);
+    }
+    return sum;
+  }
+
+  /** Returns the spare space before a recent deletion, less what the node has taken since. */
+  #recall(): number {
+    const { spareBytes, takenBytes, untilMs } = this.#beforeDeletion;
+    return this.#clock.monotonicMs() < untilMs ? spareBytes - (this.#takenBytes - takenBytes) : 0;
   }
 }

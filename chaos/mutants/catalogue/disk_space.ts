@@ -11,6 +11,7 @@ const DURABLE = "acknowledged writes survive power loss";
 const byShortDisk = killedBy("test/sim/scenarios/storage/short_disk_long_test.ts");
 const byTiering = killedBy("test/sim/scenarios/storage/tiering_limits_long_test.ts");
 const byPacer = killedBy("test/node/pressure/log_pacer_test.ts");
+const bySpace = killedBy("test/snapshot/space_test.ts");
 const bySnapshotting = killedBy("test/replica/snapshotting_test.ts");
 const byRelease = killedBy("test/wal/release_test.ts");
 const byPolicy = killedBy("test/node/pressure/snapshot_policy_test.ts");
@@ -222,5 +223,55 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     file: "src/node/pressure/log_pacer.ts",
     target: "    if (neededBytes === 0) return 0;",
     replacement: "    if (neededBytes >= 0) return 0;",
+  },
+  {
+    name: "burst-outruns-the-pause",
+    breaks: RECOVERS,
+    seenIn: "Pontoon: large writes filled a follower's disk before it stopped following",
+    recipe: byShortDisk("burst"),
+    file: "src/node/hosting/replica_manager.ts",
+    target: "message.entries.length > 0 && !this.isPaused(partition)",
+    replacement: "message.entries.length < 0 && !this.isPaused(partition)",
+  },
+  {
+    name: "deleted-snapshot-hides-growth",
+    breaks: RECOVERS,
+    seenIn: "Pontoon: for 2 s after each snapshot, a disk that was filling seemed to have room",
+    recipe: bySpace("hides"),
+    file: "src/snapshot/space.ts",
+    target: "spareBytes - (this.#takenBytes - takenBytes)",
+    replacement: "spareBytes - Math.min(0, this.#takenBytes - takenBytes)",
+  },
+  {
+    name: "shortage-waits-for-gossip",
+    breaks: RECOVERS,
+    recipe: byShortDisk("flood"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "tellDiskShortage(true);",
+    replacement: "tellDiskShortage(false);",
+  },
+  {
+    name: "low-space-waits-for-a-timer",
+    breaks: ONE_DISK,
+    recipe: byShortDisk("crosses"),
+    file: "src/wal/wal.ts",
+    target: "if (this.spareBytes < this.#freeBytesMin) this.#updateSpace();",
+    replacement: "if (this.spareBytes < 0) this.#updateSpace();",
+  },
+  {
+    name: "entries-before-a-deletion-fill-the-disk",
+    breaks: RECOVERS,
+    recipe: byShortDisk("nearly"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "wal.isExhausted ? dataPartitions : others;",
+    replacement: "others;",
+  },
+  {
+    name: "full-follower-keeps-its-preallocated-space",
+    breaks: RECOVERS,
+    recipe: byShortDisk("completely"),
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "    wal.releasePreallocated();\n",
+    replacement: "",
   },
 ];

@@ -4,7 +4,8 @@
 // A node that is short of memory repeatedly notifies the leaders of its partitions, which trim
 // their watch history and, once the node is full, reject writes that store values. It also notifies
 // the meta group, which assigns no new replica to a full node. A node that has reached its disk
-// reserve cannot evict, and reports that in the same way.
+// reserve cannot evict, and reports that in the same way. So does a node that is short of disk
+// space, which writes could fill before gossip has spread the news.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -30,6 +31,8 @@ const AT_DISK_RESERVE = 4;
  * Requires `Level.OneCluster`.
  */
 const AWAITS_EVICTION = 8;
+/** Flag of a member that is short of disk space (`disk_shortage.ts`). Requires `Level.Progress`. */
+const SHORT_OF_DISK = 16;
 
 /** Interval between notifications while a member is short of memory. */
 const TELL_INTERVAL_MS = 500;
@@ -41,6 +44,8 @@ interface MemoryNewsDeps extends NodeDeps {
 }
 
 export class MemoryPressureTracker {
+  /** Number of notifications that have arrived. */
+  heardCount = 0;
   readonly #deps: MemoryNewsDeps;
   /**
    * The last notification of each member that is short of memory, with its monotonic arrival time.
@@ -49,6 +54,7 @@ export class MemoryPressureTracker {
   /** The pressure that this node last reported. */
   #said: number = MemoryPressure.None;
   #nextMs = 0;
+  #isShortOfDisk = false;
 
   constructor(deps: MemoryNewsDeps) {
     this.#deps = deps;
@@ -56,6 +62,7 @@ export class MemoryPressureTracker {
 
   /** Records a member's notification. */
   heard(from: NodeId, need: number): void {
+    this.heardCount++;
     if (need === MemoryPressure.None) this.#reported.delete(from);
     else this.#reported.set(from, { need, atMs: this.#deps.clock.monotonicMs() });
   }
@@ -96,6 +103,17 @@ export class MemoryPressureTracker {
     return (this.#needOf(nodeId) & AT_DISK_RESERVE) !== 0;
   }
 
+  /** Returns whether another member has reported that it is short of disk space. */
+  isShortOfDisk(nodeId: NodeId): boolean {
+    return (this.#needOf(nodeId) & SHORT_OF_DISK) !== 0;
+  }
+
+  /** Reports at once that this node's shortage of disk space has begun or ended. */
+  tellDiskShortage(isShort: boolean): void {
+    this.#isShortOfDisk = isShort;
+    this.tick();
+  }
+
   /** Returns whether another replica of the partition is on a node that is freeing memory. */
   hasWaitingFollower(partition: PartitionId): boolean {
     return this.#hasFollower(partition, AWAITS_EVICTION);
@@ -134,7 +152,9 @@ export class MemoryPressureTracker {
       ? MemoryPressure.Short
       : MemoryPressure.None;
     const isAtReserve = level >= Level.Tiering && hosting.tiering.reserve.isReached;
+    const isShortOfDisk = level >= Level.Progress && this.#isShortOfDisk;
     const need = pressure | (isAtReserve ? AT_DISK_RESERVE : 0) |
+      (isShortOfDisk ? SHORT_OF_DISK : 0) |
       (level >= Level.OneCluster && memory.delaysWrites ? AWAITS_EVICTION : 0);
     const nowMs = clock.monotonicMs();
     if (need === this.#said && (need === MemoryPressure.None || nowMs < this.#nextMs)) return;
@@ -143,20 +163,20 @@ export class MemoryPressureTracker {
     // The first release does not support this request.
     if (level === Level.First) return;
     const body = encodeMemoryRequest(need);
-    for (const to of this.#listeners(isAtReserve)) {
+    for (const to of this.#listeners(isAtReserve || isShortOfDisk)) {
       if (to !== nodeId) transport.request(to, body, TELL_INTERVAL_MS);
     }
   }
 
-  #listeners(isAtReserve: boolean): Set<NodeId> {
+  #listeners(lacksDisk: boolean): Set<NodeId> {
     const { hosting, leaders, topology } = this.#deps;
     const meta = topology.map.partitions[META_PARTITION]?.replicas ?? [];
     const listeners = new Set(meta.map(({ nodeId }) => nodeId));
     for (const [partition] of hosting.stores()) {
       const leader = leaders.leaderOf(partition);
       if (leader !== undefined) listeners.add(leader);
-      // Another follower at its reserve must know that the group cannot do without it.
-      const entry = isAtReserve ? topology.map.partitions[partition] : undefined;
+      // Another follower that lacks disk space must know that the group cannot do without it.
+      const entry = lacksDisk ? topology.map.partitions[partition] : undefined;
       if (entry === undefined) continue;
       for (const ref of [...entry.replicas, ...entry.move?.adding ?? []]) listeners.add(ref.nodeId);
     }

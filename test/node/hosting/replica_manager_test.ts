@@ -203,7 +203,7 @@ Deno.test("a replica whose log lacks acknowledged entries stops for good", async
   const { calls, manager, start, list } = createManager({ 1: 3 });
   await start([[1, 3]]);
   record(calls, manager.data(1).replica, "step", "stop");
-  manager.onRaft(1, { to: 3, type: MessageType.Heartbeat, term: 1, commit: 1 });
+  manager.onRaft(1, { to: 3, type: MessageType.Heartbeat, term: 1, commit: 1, entries: [] });
   assertEquals([calls.takeNames(), list()], [["stop", "remove 1/3"], ["damaged 1/3"]]);
 });
 

@@ -2,6 +2,7 @@
 // neither a snapshot nor a partition without a leader makes a disk short.
 
 import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../../../src/base/levels.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
 
 const MiB = 1024 * 1024;
@@ -133,6 +134,85 @@ Deno.test("a node that restarts with a short disk becomes ready, and catches up 
   });
 });
 
+/** Writes new values of 1 MiB without a pause, and returns how many were accepted. */
+async function burst(cluster, node, count) {
+  let accepted = 0;
+  for (let i = 0; i < count; i++) {
+    const init = { method: "PUT", body: new Uint8Array(MiB) };
+    if ((await cluster.fetch(node, `/key/data/burst${i}`, init)).ok) accepted++;
+  }
+  return accepted;
+}
+
+const storedMiB = (cluster, node) =>
+  cluster.replicas([node]).find(({ kind }) => kind === "data").machine.store.dataBytes / MiB;
+
+Deno.test("a burst does not outrun the pause of a follower", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [leader, , short] = sortByRole(cluster);
+    short.limitSpace(130 * MiB);
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await burst(cluster, leader, 16), 16);
+    await cluster.run(3000);
+    assert(storedMiB(cluster, short) < 4, `${storedMiB(cluster, short)} MiB`);
+  });
+});
+
+Deno.test("a flood does not outrun the news that a needed follower is short", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [leader, dead, short] = sortByRole(cluster);
+    dead.crash();
+
+    await cluster.run(GOSSIP_MS);
+    short.limitSpace(100 * MiB);
+    const { node } = short.process.running;
+    await cluster.until("it notices", 2000, () => node.api.stats().diskLow);
+    const accepted = await burst(cluster, leader, 16);
+    assert(accepted < 3, `${accepted} writes`);
+    await deleteAll(cluster, leader);
+  });
+});
+
+Deno.test("a leader rejects growth from the write that crosses its minimum space", async () => {
+  await withIdleCluster({ nodes: 1, partitions: 1 }, async (cluster) => {
+    const [node] = cluster.nodes;
+    node.limitSpace(260 * MiB);
+    await cluster.run(1100);
+    const accepted = await burst(cluster, node, 16);
+    assert(accepted > 0 && accepted < 7, `${accepted} writes`);
+  });
+});
+
+for (const [state, freeBytes] of [["nearly", 2 * MiB], ["completely", 0]] as const) {
+  Deno.test(`a follower whose disk is ${state} full recovers after a deletion`, async () => {
+    const events: unknown[] = [];
+    const onLog = (_node, _message, { event }) => void events.push(event);
+    await withIdleCluster({ nodes: 3, partitions: 1, onLog }, async (cluster) => {
+      const [leader, , full] = sortByRole(cluster);
+      await write(cluster, leader, 8, (i) => `data/${i}`);
+      await cluster.run(GOSSIP_MS);
+      // The first shortage deletes the retained segments.
+      for (let i = 0; i < 2; i++) {
+        full.limitSpace(freeBytes);
+        await cluster.run(GOSSIP_MS);
+      }
+      // The entries that precede the deletion do not fit.
+      assertEquals(await write(cluster, leader, 4, (i) => `data/${i}`), ["ok"]);
+      await deleteAll(cluster, leader);
+      // A snapshot contains the watch history, which small values would leave as short as this.
+      const { data } = cluster.replicas([leader]).find((one) => one.kind === "data")!;
+      await cluster.run(200);
+      assert(data.trimHistory(0));
+      await cluster.until("it has freed space", 30_000, () => freeMiB(full) > 4);
+      assertEquals(events.includes("disk.full"), false);
+      full.crash();
+      full.start();
+      await cluster.until("it is ready", 20_000, () => isReady(full));
+      assert(storedMiB(cluster, full) < 1);
+    });
+  });
+}
+
 for (const fault of ["hung", "damaged"]) {
   Deno.test(`a short follower keeps a partition with a ${fault} voter available`, async () => {
     await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
@@ -164,7 +244,9 @@ for (const fault of ["hung", "damaged"]) {
 }
 
 Deno.test("two followers that were short for a moment do not both stay away", async () => {
-  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+  // At this level, only gossip tells of a shortage.
+  const protocol = { oldest: 1, newest: Level.Unattended };
+  await withIdleCluster({ nodes: 3, partitions: 1, protocol }, async (cluster) => {
     const [leader, ...followers] = sortByRole(cluster);
     await write(cluster, leader, 1, () => "data/0");
     // The cut makes gossip miss the shortage.

@@ -5,7 +5,7 @@
 // promise chain for every request that matches more than one handler. Access control wraps the
 // handler instead.
 
-import { type Handler, Hono } from "hono";
+import { Context, type Handler, Hono } from "hono";
 import type { Log } from "../platform/ports.ts";
 import type { AccessControl, RequestEnvironment, RequestHandler } from "./access/mod.ts";
 import { errorResponse, problem } from "./problem.ts";
@@ -26,6 +26,13 @@ interface RouterOptions {
 /** The number of characters of an unknown path that an error message repeats. */
 const PATH_SHOWN = 200;
 const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
+
+/**
+ * An unused context of each app, which keeps V8's hidden classes for `Context` alive. A collection
+ * between two requests would free them. After a few of those, V8 initializes every context's thirty
+ * fields on its slow path, which takes a seventh of the CPU time of a get.
+ */
+const SPARE_CONTEXTS = new WeakMap<App, Context>();
 
 /**
  * Converts a route's path to a Hono pattern. A key may contain slashes or be given in the query.
@@ -51,6 +58,7 @@ function getPath({ method, url }: Pick<Request, "method" | "url">): string {
  */
 export function createRouter({ routes, createHandler, access, log }: RouterOptions): App {
   const app: App = new Hono({ getPath });
+  SPARE_CONTEXTS.set(app, new Context(new Request("http://localhost")));
   const routesByHandler = new Map<unknown, Route>();
 
   const matchRoute = (method: string, url: string): Route | undefined => {

@@ -3,7 +3,7 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const inLinger = killedBy("test/base/linger_test.ts");
-const inRounds = killedBy("test/node/api/write_rounds_test.ts");
+const inRounds = killedBy("test/node/api/request_rounds_test.ts");
 const inConnection = killedBy("test/redis/shared_connection_test.ts");
 const inCluster = killedBy("test/sim/scenarios/redis/shared_rounds_long_test.ts");
 
@@ -44,7 +44,7 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     name: "round-waits-for-a-slow-partition",
     breaks: "linger-is-bounded",
     recipe: inRounds("slower"),
-    file: "src/node/api/write_rounds.ts",
+    file: "src/node/api/request_rounds.ts",
     target: "PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS,",
     replacement: "100 * PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS,",
   },
@@ -52,7 +52,7 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     name: "round-waits-for-distant-leaders",
     breaks: "linger-is-bounded",
     recipe: inRounds("distant"),
-    file: "src/node/api/write_rounds.ts",
+    file: "src/node/api/request_rounds.ts",
     target: "durationMs <= this.#promptMs;",
     replacement: "durationMs <= 100 * this.#promptMs;",
   },
@@ -60,7 +60,7 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     name: "round-holds-few-clients",
     breaks: "linger-is-bounded",
     recipe: inRounds("few"),
-    file: "src/node/api/write_rounds.ts",
+    file: "src/node/api/request_rounds.ts",
     target: "this.#linger.clients >= CLIENTS_MIN",
     replacement: "this.#linger.clients >= CLIENTS_MIN / 8",
   },
@@ -68,7 +68,7 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     name: "round-keeps-waiting-for-a-lost-leader",
     breaks: "linger-is-bounded",
     recipe: inRounds("loses"),
-    file: "src/node/api/write_rounds.ts",
+    file: "src/node/api/request_rounds.ts",
     target: "if (nowMs - member.startMs < this.#stallMs) return;",
     replacement: "if (nowMs - member.startMs < 1000 * this.#stallMs) return;",
   },
@@ -79,6 +79,14 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     file: "src/redis/keyspace/partition_batcher.ts",
     target: "isGathering(this.#partition, timeoutMs)",
     replacement: "isGathering(this.#partition, 0)",
+  },
+  {
+    name: "gets-skip-the-round",
+    breaks: "concurrent reads share their rounds",
+    recipe: inCluster("GETs"),
+    file: "src/redis/keyspace/keyspace.ts",
+    target: "if (!this.isStale) this.#readRounds",
+    replacement: "if (this.isStale) this.#readRounds",
   },
   {
     name: "puts-skip-the-round",

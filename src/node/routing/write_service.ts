@@ -30,7 +30,7 @@ import { DISK_FULL } from "../pressure/disk_admission.ts";
 import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import { RequestOutcome } from "../api/request_outcome.ts";
-import { WriteRounds } from "../api/write_rounds.ts";
+import { RequestRounds } from "../api/request_rounds.ts";
 import { PartitionSessions } from "../api/write_session.ts";
 import type { NodeDeps } from "./node_deps.ts";
 import type { Reserver } from "./reserver.ts";
@@ -48,7 +48,7 @@ export interface WriteDeps extends NodeDeps {
 }
 
 export class WriteService {
-  readonly rounds: WriteRounds;
+  readonly rounds: RequestRounds;
   readonly #deps: WriteDeps;
   readonly #compressor: Compressor | undefined;
   readonly #txnLimits: TxnLimits;
@@ -57,7 +57,7 @@ export class WriteService {
 
   constructor(deps: WriteDeps) {
     this.#deps = deps;
-    this.rounds = new WriteRounds(deps.clock);
+    this.rounds = new RequestRounds(deps.clock);
     this.#compressor = deps.compressor;
     this.#clearSessions = new PartitionSessions(deps.random);
     this.#txnLimits = txnLimits(deps.service.valueSizeBytesMax);

@@ -1,4 +1,4 @@
-// Tests that concurrent writes share log entries and syncs, in a data centre's network.
+// Tests that concurrent requests share log entries, syncs and messages, in a data centre's network.
 
 import { assert } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
@@ -16,7 +16,11 @@ function withNearCluster(program) {
 
 /** Runs `step` in `count` closed loops. Returns the mean latency and costs of the steady state. */
 async function measure(cluster, count, durationMs, step) {
+  let sends = 0;
+  const names = new Set(cluster.nodes.map(({ name }) => name));
+  cluster.network.onSend = ({ from, to }) => void (names.has(from) && names.has(to) && sends++);
   const readCosts = () => ({
+    sends,
     syncs: cluster.nodes.reduce((sum, { disk }) => sum + disk.syncCount, 0),
     entries: cluster.replicas([cluster.nodes[0]])
       .reduce((sum, { replica }) => sum + replica.appliedIndex, 0),
@@ -26,12 +30,13 @@ async function measure(cluster, count, durationMs, step) {
   await sleep(durationMs);
   const [before, doneBefore] = [readCosts(), doneCount];
   await sleep(durationMs);
-  const [after, writeCount] = [readCosts(), doneCount - doneBefore];
+  const [after, requestCount] = [readCosts(), doneCount - doneBefore];
   await Promise.all(loops.map((loop) => loop[Symbol.asyncDispose]()));
   return {
-    ms: count * durationMs / writeCount,
-    syncs: (after.syncs - before.syncs) / writeCount,
-    entries: (after.entries - before.entries) / writeCount,
+    ms: count * durationMs / requestCount,
+    sends: (after.sends - before.sends) / requestCount,
+    syncs: (after.syncs - before.syncs) / requestCount,
+    entries: (after.entries - before.entries) / requestCount,
   };
 }
 
@@ -47,6 +52,14 @@ Deno.test("the SETs of many connections share log entries", () =>
       (i) => clients[i].call("SET", pickKey(), i),
     );
     assert(entries < 0.2, `${entries} entries for each SET`);
+  }));
+
+Deno.test("the GETs of many connections share messages between nodes", () =>
+  withNearCluster(async ({ cluster, dial }) => {
+    const clients = await Promise.all(range(48).map(() => dial(cluster.nodes[0])));
+    const { sends } = await measure(cluster, 48, 30, (i) => clients[i].call("GET", pickKey()));
+
+    assert(sends < 0.2, `${sends} socket writes between nodes for each GET`);
   }));
 
 Deno.test("the puts of many HTTP clients share log entries", () =>

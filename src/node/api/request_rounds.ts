@@ -1,11 +1,12 @@
-// Group commit at the node that the clients talk to: their writes to all partitions leave together.
+// Group commit at the node that the clients talk to: requests to all partitions leave together.
 //
-// A leader's linger sees only the clients of its own partitions, and a client's next write usually
-// goes elsewhere. Clients therefore drift apart, until a log entry and a sync serve only a few of
-// them. Their own node sees them all, so it lingers first (`base/linger.ts`).
+// A leader's linger sees only the clients of its own partitions, and a client's next request
+// usually goes elsewhere. Clients therefore drift apart, until a log entry and a sync, or a read
+// index, serve only a few of them. Their own node sees them all, so it lingers first
+// (`base/linger.ts`). Reads and writes have separate rounds, so that a read never waits for a sync.
 //
-// A round lasts as long as its slowest partition. Only prompt partitions take part: a write to any
-// other neither waits nor is waited for (invariant: linger-is-bounded). Few clients do not wait
+// A round lasts as long as its slowest partition. Only prompt partitions take part: a request to
+// any other neither waits nor is waited for (invariant: linger-is-bounded). Few clients do not wait
 // either, because they leave the CPU idle and so would only lose time.
 
 import type { PartitionId } from "../../base/ids.ts";
@@ -13,23 +14,23 @@ import { COMMIT_MS_MAX, Linger } from "../../base/linger.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { type CoarseClock, getCoarseClock } from "../coarse_clock.ts";
 
-/** Number of concurrent writes from which they wait for each other. */
+/** Number of concurrent requests from which they wait for each other. */
 const CLIENTS_MIN = 16;
 /** A prompt partition takes at most this multiple of the fastest one's time, plus a margin. */
 const PROMPT_FACTOR = 2;
 const PROMPT_MARGIN_MS = 4;
-/** A write that takes this multiple of a prompt partition's time has stalled. */
+/** A request that takes this multiple of a prompt partition's time has stalled. */
 const STALL_FACTOR = 2;
 /** Duration that stands for any longer one, so that a partition soon recovers from a stall. */
 const DURATION_MS_MAX = 2 * COMMIT_MS_MAX;
-/** Shortest timeout of a write that waits. The wait is then a small part of it. */
+/** Shortest timeout of a request that waits. The wait is then a small part of it. */
 const TIMEOUT_MS_MIN = 500;
 /** Weight of a round in its partition's moving average. */
 const SAMPLE_WEIGHT = 1 / 8;
 /** Interval at which the fastest of the partitions in use is chosen again. */
 const REVIEW_INTERVAL_MS = 20;
 
-/** The recent writes to one partition. */
+/** The recent requests to one partition. */
 interface Pace {
   /** Moving average of their durations. It is undefined at first, and after a stall. */
   durationMs: number | undefined;
@@ -37,28 +38,31 @@ interface Pace {
   endedMs: number;
 }
 
-/** A write from `join` until `finish`. */
+/** A request from `join` until `finish`. */
 export interface RoundMember {
   readonly pace: Pace;
   startMs: number;
   hasStalled: boolean;
 }
 
-export class WriteRounds {
+export class RequestRounds {
   readonly #clock: Clock;
   readonly #stepClock: CoarseClock;
   readonly #linger: Linger;
   readonly #paces = new Map<PartitionId, Pace>();
-  /** The writes of the next round, and the callbacks that send them. */
+  /** The requests of the next round, and the callbacks that send them. */
   #held: RoundMember[] = [];
   #senders = new Set<() => void>();
-  /** The writes in flight that the next round waits for, oldest first. */
+  /** The requests in flight that the next round waits for, oldest first. */
   readonly #awaited = new Set<RoundMember>();
-  #promptMs = COMMIT_MS_MAX;
+  readonly #promptMsMax: number;
+  #promptMs: number;
   #reviewedMs = -Infinity;
   #isCheckDue = false;
 
-  constructor(clock: Clock) {
+  /** A partition whose requests take longer than `promptMsMax` is never prompt. */
+  constructor(clock: Clock, promptMsMax = COMMIT_MS_MAX) {
+    this.#promptMs = this.#promptMsMax = promptMsMax;
     this.#clock = clock;
     this.#stepClock = getCoarseClock(clock);
     this.#linger = new Linger(clock, { wake: () => this.#check() });
@@ -79,7 +83,7 @@ export class WriteRounds {
     return held?.then(start) ?? start();
   }
 
-  /** Returns whether a write to the partition should wait for the next round. */
+  /** Returns whether a request to the partition should wait for the next round. */
   isGathering(partition: PartitionId, timeoutMs: number): boolean {
     return timeoutMs >= TIMEOUT_MS_MIN && this.#linger.clients >= CLIENTS_MIN &&
       !this.#linger.isBackingOff &&
@@ -87,8 +91,8 @@ export class WriteRounds {
   }
 
   /**
-   * Registers a write. With `send`, it joins the next round, which calls each distinct `send` once.
-   * Without, the caller sends it now.
+   * Registers a request. With `send`, it joins the next round, which calls each distinct `send`
+   * once. Without, the caller sends it now.
    */
   join(partition: PartitionId, send?: () => void): RoundMember {
     const pace = this.#findPace(partition);
@@ -106,7 +110,7 @@ export class WriteRounds {
     return member;
   }
 
-  /** Records that a write has its result. Call it before the client can send another. */
+  /** Records that a request has its result. Call it before the client can send another. */
   finish(member: RoundMember): void {
     if (member.hasStalled) return;
     const { pace } = member;
@@ -137,7 +141,7 @@ export class WriteRounds {
     return Math.min(STALL_FACTOR * this.#promptMs, COMMIT_MS_MAX);
   }
 
-  /** Stops waiting for stalled writes, whose partitions may have no leader and end no write. */
+  /** Stops waiting for stalled requests, whose partitions may have no leader and end no request. */
   #dropStalled(nowMs: number): void {
     for (const member of this.#awaited) {
       if (nowMs - member.startMs < this.#stallMs) return;
@@ -153,7 +157,7 @@ export class WriteRounds {
     for (const { durationMs = Infinity, endedMs } of this.#paces.values()) {
       if (endedMs >= this.#reviewedMs) fastestMs = Math.min(fastestMs, durationMs);
     }
-    this.#promptMs = Math.min(PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS, COMMIT_MS_MAX);
+    this.#promptMs = Math.min(PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS, this.#promptMsMax);
     this.#reviewedMs = nowMs;
   }
 

@@ -1,7 +1,7 @@
 // Tests the latency and the number of rounds that a node's clients get, with modelled partitions.
 
 import { assert, assertEquals } from "@std/assert";
-import { WriteRounds } from "../../../src/node/api/write_rounds.ts";
+import { RequestRounds } from "../../../src/node/api/request_rounds.ts";
 import { Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
@@ -9,7 +9,7 @@ import { SeededRandom } from "../../sim/world/random.ts";
 function createNode(durationsMs: number[], timeoutMs = 5000) {
   const scheduler = new Scheduler();
   const life = new Incarnation(scheduler, "a");
-  const rounds = new WriteRounds(new SimClock(life));
+  const rounds = new RequestRounds(new SimClock(life));
   const random = new SeededRandom(1);
   const sleep = (ms) => new Promise((done) => ms < Infinity && life.schedule(ms, done));
   let writes = [];

@@ -45,8 +45,16 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     breaks: "linger-is-bounded",
     recipe: inRounds("slower"),
     file: "src/node/api/request_rounds.ts",
-    target: "PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS,",
-    replacement: "100 * PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS,",
+    target: "PROMPT_FACTOR * fastestMs + marginMs,",
+    replacement: "100 * PROMPT_FACTOR * fastestMs + marginMs,",
+  },
+  {
+    name: "read-round-has-the-margin-of-writes",
+    breaks: "linger-is-bounded",
+    recipe: inRounds("zone"),
+    file: "src/node/api/request_rounds.ts",
+    target: "PROMPT_MARGIN_SHARE * this.#promptMsMax;",
+    replacement: "PROMPT_MARGIN_SHARE * COMMIT_MS_MAX;",
   },
   {
     name: "round-waits-for-distant-leaders",

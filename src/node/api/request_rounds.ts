@@ -18,7 +18,8 @@ import { type CoarseClock, getCoarseClock } from "../coarse_clock.ts";
 const CLIENTS_MIN = 16;
 /** A prompt partition takes at most this multiple of the fastest one's time, plus a margin. */
 const PROMPT_FACTOR = 2;
-const PROMPT_MARGIN_MS = 4;
+/** The margin, as a share of the longest prompt request. */
+const PROMPT_MARGIN_SHARE = 0.2;
 /** A request that takes this multiple of a prompt partition's time has stalled. */
 const STALL_FACTOR = 2;
 /** Duration that stands for any longer one, so that a partition soon recovers from a stall. */
@@ -157,7 +158,8 @@ export class RequestRounds {
     for (const { durationMs = Infinity, endedMs } of this.#paces.values()) {
       if (endedMs >= this.#reviewedMs) fastestMs = Math.min(fastestMs, durationMs);
     }
-    this.#promptMs = Math.min(PROMPT_FACTOR * fastestMs + PROMPT_MARGIN_MS, this.#promptMsMax);
+    const marginMs = PROMPT_MARGIN_SHARE * this.#promptMsMax;
+    this.#promptMs = Math.min(PROMPT_FACTOR * fastestMs + marginMs, this.#promptMsMax);
     this.#reviewedMs = nowMs;
   }
 

@@ -6,10 +6,10 @@ import { Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
 /** Creates a node whose partitions take `durationsMs` for a write. A test may change them. */
-function createNode(durationsMs: number[], timeoutMs = 5000) {
+function createNode(durationsMs: number[], timeoutMs = 5000, promptMsMax?: number) {
   const scheduler = new Scheduler();
   const life = new Incarnation(scheduler, "a");
-  const rounds = new RequestRounds(new SimClock(life));
+  const rounds = new RequestRounds(new SimClock(life), promptMsMax);
   const random = new SeededRandom(1);
   const sleep = (ms) => new Promise((done) => ms < Infinity && life.schedule(ms, done));
   let writes = [];
@@ -88,6 +88,14 @@ Deno.test("a slower partition neither waits for the others nor delays them", asy
   const { 0: fast, 1: slow } = Object.groupBy(await node.record(100), (one) => one.partition);
   assertEquals(findLongestHoldMs(slow), 0);
   assert(findLongestHoldMs(fast) < 2.5 && fast.length > 24 * 40, `${fast.length} writes`);
+});
+
+Deno.test("a leader in another zone does not set the pace of nearby reads", async () => {
+  const node = createNode([0.4, 0.4, 2.4], 5000, 3);
+  await node.startClients(24);
+  await node.record(50);
+  const reads = await node.record(100);
+  assert(reads.length > 1.3 * 24 * 100 / 2.4, `${reads.length} reads`);
 });
 
 Deno.test("a partition that loses its leader delays the others once, and briefly", async () => {

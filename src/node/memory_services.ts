@@ -46,7 +46,7 @@ export function createMemoryServices(
     hosting,
     memory,
     hasShortFollower: (partition) => memoryUpdates.hasShortFollower(partition),
-    hasWaitingFollower: (partition) => memoryUpdates.hasWaitingFollower(partition),
+    hasFollowerAwaitingTrim: (partition) => memoryUpdates.hasFollowerAwaitingTrim(partition),
   });
   const isVoter = config.role === undefined;
   const cacheEviction = new CacheEviction({ ...deps, random, memory, isVoter });

@@ -33,7 +33,7 @@ Deno.test("watch history is shortened when memory is short, and dropped when it 
       hosting: { stores, data: () => ({ data, replica: { isLeader: true } }) },
       memory: { memoryFill },
       hasShortFollower: () => isFollowerShort,
-      hasWaitingFollower: () => false,
+      hasFollowerAwaitingTrim: () => false,
     } as never).run();
     return targets;
   };

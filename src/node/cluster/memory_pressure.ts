@@ -33,6 +33,11 @@ const AT_DISK_RESERVE = 4;
 const AWAITS_EVICTION = 8;
 /** Flag of a member that is short of disk space (`disk_shortage.ts`). Requires `Level.Progress`. */
 const SHORT_OF_DISK = 16;
+/**
+ * Flag that accompanies `AWAITS_EVICTION` if the member's stores fit, so that it frees garbage and
+ * the other accounts of its ledger, but no watch history. Requires `Level.Progress`.
+ */
+const KEEPS_HISTORIES = 32;
 
 /** Interval between notifications while a member is short of memory. */
 const TELL_INTERVAL_MS = 500;
@@ -119,6 +124,12 @@ export class MemoryPressureTracker {
     return this.#hasFollower(partition, AWAITS_EVICTION);
   }
 
+  /** Returns whether such a replica waits for shorter histories (invariant: shed-before-evicting). */
+  hasFollowerAwaitingTrim(partition: PartitionId): boolean {
+    const keeping = this.#reported.keys().filter((id) => this.#needOf(id) & KEEPS_HISTORIES);
+    return this.#hasFollower(partition, AWAITS_EVICTION, new Set(keeping));
+  }
+
   /** Whether another member has reported memory pressure. */
   get isSomeoneShort(): boolean {
     return this.#reported.keys().some((nodeId) => this.#needOf(nodeId) !== MemoryPressure.None);
@@ -153,9 +164,11 @@ export class MemoryPressureTracker {
       : MemoryPressure.None;
     const isAtReserve = level >= Level.Tiering && hosting.tiering.reserve.isReached;
     const isShortOfDisk = level >= Level.Progress && this.#isShortOfDisk;
+    const isWaiting = level >= Level.OneCluster && memory.delaysWrites;
+    const keepsHistories = isWaiting && level >= Level.Progress && !memory.isShort;
     const need = pressure | (isAtReserve ? AT_DISK_RESERVE : 0) |
       (isShortOfDisk ? SHORT_OF_DISK : 0) |
-      (level >= Level.OneCluster && memory.delaysWrites ? AWAITS_EVICTION : 0);
+      (isWaiting ? AWAITS_EVICTION : 0) | (keepsHistories ? KEEPS_HISTORIES : 0);
     const nowMs = clock.monotonicMs();
     if (need === this.#said && (need === MemoryPressure.None || nowMs < this.#nextMs)) return;
     this.#said = need;

@@ -19,8 +19,8 @@ interface HistoryTrimmingDeps {
   readonly memory: MemoryGuard;
   /** Returns whether another replica of the partition is on a node that is short of memory. */
   readonly hasShortFollower: (partition: PartitionId) => boolean;
-  /** Returns whether another replica of the partition is on a node that is freeing memory. */
-  readonly hasWaitingFollower: (partition: PartitionId) => boolean;
+  /** Returns whether another replica of the partition delays writes for its stores' size. */
+  readonly hasFollowerAwaitingTrim: (partition: PartitionId) => boolean;
 }
 
 export class HistoryTrimming {
@@ -32,7 +32,7 @@ export class HistoryTrimming {
 
   /** Runs one trimming pass. Call repeatedly while any node is short of memory. */
   run(): void {
-    const { hosting, memory, hasShortFollower, hasWaitingFollower } = this.#deps;
+    const { hosting, memory, hasShortFollower, hasFollowerAwaitingTrim } = this.#deps;
     let started = 0;
     let shortBytes = HISTORY_BYTES_SHORT;
     for (const [partition, store] of hosting.stores()) {
@@ -42,7 +42,7 @@ export class HistoryTrimming {
     for (const [partition, store] of hosting.stores()) {
       const fill = Math.max(memory.memoryFill, store.fill / PARTITION_FILL_MAX);
       const isTight = fill >= MEMORY_RESUME_SHARE || hasShortFollower(partition);
-      if (!isTight && fill < MEMORY_SHORT_SHARE && !hasWaitingFollower(partition)) continue;
+      if (!isTight && fill < MEMORY_SHORT_SHARE && !hasFollowerAwaitingTrim(partition)) continue;
       const { data } = hosting.data(partition) ?? {};
       if (data?.trimHistory(isTight ? 0 : shortBytes) && ++started === TRIMS_BEGUN_MAX) {
         return;

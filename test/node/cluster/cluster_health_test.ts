@@ -145,3 +145,14 @@ Deno.test("the pressure of a member that has gone is forgotten", () => {
   clock.nowMs += 60_000;
   assertEquals(tracker.isSomeoneShort, false);
 });
+
+Deno.test("a follower that delays writes has histories trimmed only if its stores are the cause", () => {
+  const rows = [[NEWEST_LEVEL, false], [NEWEST_LEVEL, true], [Level.Progress - 1, false]] as const;
+  const verdicts = rows.map(([level, isShort]) => {
+    const [follower, leader] = [createTracker(level), createTracker(level).tracker];
+    Object.assign(follower.memory, { delaysWrites: true, isShort });
+    leader.heard("b", parseInt(follower.sentAt(0).slice(1)));
+    return [leader.hasWaitingFollower(1), leader.hasFollowerAwaitingTrim(1)];
+  });
+  assertEquals(verdicts, [[true, false], [true, true], [true, true]]);
+});

@@ -1,9 +1,11 @@
 // Tests the choice of a stored content type, and the JSON of keys, values and records.
 
-import { assertEquals } from "@std/assert";
-import { CONTENT_TYPE_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
+import { assert, assertEquals } from "@std/assert";
+import { latin1FromBytes, utf8Bytes } from "../../src/base/bytes.ts";
+import { CONTENT_TYPE_SIZE_BYTES_MAX, JSON_CONTROL_CHARACTERS_MAX } from "../../src/base/limits.ts";
 import {
   BYTES_TYPE,
+  generateRecordJson,
   keyRecordJson,
   keyText,
   oneLine,
@@ -64,4 +66,19 @@ Deno.test("large text stays a string, unless it has over a million control chara
   const count = 2 ** 20;
   const values = ["\0".repeat(count) + "text", "\r\n\t".repeat(count), "\0".repeat(count + 1)];
   assertEquals(values.map(encoding), [undefined, undefined, "base64"]);
+});
+
+Deno.test("a record's JSON is the same in pieces as in one string", () => {
+  const text = latin1FromBytes(utf8Bytes('\ufeffa"\n€😀'.repeat(20_000)));
+  const values = [
+    [text, "text/plain"],
+    [text + "\xff", "text/plain"],
+    [text + "a", "application/octet-stream"],
+    ["\0".repeat(JSON_CONTROL_CHARACTERS_MAX + 1), "text/plain"],
+    [latin1FromBytes(utf8Bytes(`[\n"${"€".repeat(100_000)}"]`)), "application/json"],
+  ];
+  for (const [i, [value, contentType]] of values.entries()) {
+    const record = { key: "k", value, contentType, revision: 2, createRevision: 1, expiresAtMs: 9 };
+    assert([...generateRecordJson(record, 5)].join("") === recordJson(record, 5), `value ${i}`);
+  }
 });

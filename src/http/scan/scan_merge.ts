@@ -12,7 +12,7 @@ import type {
   MultiPartitionPages,
   RemainingRange,
 } from "../../node/service.ts";
-import { contentLength } from "../../store/mod.ts";
+import { contentLength, recordSizeBytes } from "../../store/mod.ts";
 import type { RecordView } from "../../store/types.ts";
 
 /** Fetches the next pages of a set of partitions. */
@@ -27,10 +27,13 @@ export interface Scanned {
 /** A page and the index of its next record. */
 interface Source {
   readonly page: MultiPartitionPage;
+  readonly sizeBytes: number;
   index: number;
 }
 
 export class ScanMerge {
+  /** Size of the pages that have records left. */
+  heldBytes = 0;
   readonly #fetch: FetchPages;
   /** Sources ordered by their next key. Invariant: each has at least one record left. */
   readonly #sources: Heap<Source>;
@@ -73,7 +76,9 @@ export class ScanMerge {
     for (const { partition, appliedIndex } of page.parts) {
       if (!this.#applied.has(partition)) this.#applied.set(partition, appliedIndex);
     }
-    if (page.records.length > 0) this.#sources.push({ page, index: 0 });
+    const sizeBytes = page.records.reduce((sum, record) => sum + recordSizeBytes(record), 0);
+    this.heldBytes += sizeBytes;
+    if (page.records.length > 0) this.#sources.push({ page, sizeBytes, index: 0 });
     // A page can be empty if all records that it examined have expired.
     else this.#remaining.push(...page.rest);
   }
@@ -95,6 +100,7 @@ export class ScanMerge {
       if (++source.index < records.length) this.#sources.siftDownFirst();
       else {
         this.#sources.shift();
+        this.heldBytes -= source.sizeBytes;
         this.#remaining.push(...rest);
       }
     }

@@ -206,6 +206,7 @@ function readPage(
       for (const [i, { partition }] of page.parts.entries()) {
         hosted(partition)?.data.load.countPage(recordsByPart[i] ?? []);
       }
+      hosted(page.parts[0].partition)?.data.reads.pacePage(page.records);
     }
     return page;
   };

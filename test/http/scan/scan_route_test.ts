@@ -1,8 +1,9 @@
 // Tests the page requests of `GET /keys`, the ends of its responses and the release of snapshots.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import {
   RESPONSE_CHUNK_SIZE_BYTES as CHUNK,
+  SCAN_PAGES_SIZE_BYTES_MAX,
   SCAN_RESPONSE_SIZE_BYTES_MAX,
 } from "../../../src/base/limits.ts";
 import { readWatchCursor } from "../../../src/http/cursor_codec.ts";
@@ -164,4 +165,21 @@ Deno.test("a scan reads nothing if its snapshot fails or a header is malformed",
     ["cursor=AA.89abcdef", {}, rejected("invalid-cursor", "another cluster")],
   ]);
   assertEquals(callsOf("scanPages"), []);
+});
+
+Deno.test("a scan counts the large values that it holds, and sends them in chunks", async () => {
+  const value = "v".repeat(SCAN_PAGES_SIZE_BYTES_MAX);
+  for (const headers of [{}, LINES]) {
+    const { deps, scan } = setUp(["ab"], value);
+    const response = await scan("", headers);
+    assert(deps.responseBudget.sizeBytes > 2 * value.length);
+    const chunks = await Array.fromAsync(response.body);
+    assert(chunks.every(({ length }) => length < 3 * CHUNK));
+    const text = await new Blob(chunks).text();
+    const records = headers === LINES
+      ? text.split("\n", 2).map((line) => JSON.parse(line))
+      : JSON.parse(text).keys;
+    assert(records.length === 2 && records.every((record) => record.value === value));
+    assertEquals(deps.responseBudget.sizeBytes, 0);
+  }
 });

@@ -61,7 +61,7 @@ class Rig {
     return (partition) => {
       const { store, index, timeMs } = this.drivers[partition];
       const isLed = this.leaders[partition] === node;
-      const reads = { confirmPage: (_query, _deadlineMs, done) => done(isLed) };
+      const reads = { confirmPage: (_query, _deadlineMs, done) => done(isLed), pacePage() {} };
       const replica = { serving: true };
       return {
         partition,
@@ -243,7 +243,7 @@ function createReplicas() {
   const replicas = new Map([1, 2].map((partition) => {
     const driver = new Driver(Level.Transactions);
     driver.put(`k${partition}`);
-    const reads = { confirmPage: (_query, _deadlineMs, done) => done(true) };
+    const reads = { pacePage() {}, confirmPage: (_query, _deadlineMs, done) => done(true) };
     const data = { store: driver.store, appliedIndex: 1, load: new PartitionLoad(), reads };
     const replica = { serving: true };
     return [partition, { partition, driver, replica, data }];
@@ -312,7 +312,10 @@ Deno.test("views that their leaders lack are collected from this node and the me
   const gone = failure("history-gone", "none", "gone");
   const local = createReplicas();
   const { data } = local.hosted(1);
-  data.reads = { pinnedView: () => ({ store: data.store, appliedIndex: 1, timeMs: 0 }) };
+  data.reads = {
+    pacePage() {},
+    pinnedView: () => ({ store: data.store, appliedIndex: 1, timeMs: 0 }),
+  };
   const { read, request, scanned } = startScan(local, [1, 3, 4], { ...ALL, snapshotId: "s" });
   await read.answer(gone, gone, gone);
   const parts = [{ partition: 3, appliedIndex: 1, timeMs: 0 }];

@@ -7,7 +7,7 @@
 // | backups   | Records that only partition dumps read  | Ending a dump                            |
 // | responses | Responses that clients have yet to read | Delaying new ones, aborting unread ones  |
 // | uploads   | Large requests and Redis transactions   | Leaving new ones unread                  |
-// | scripts   | What Lua interpreters have grown by     | Dropping idle ones, failing a script     |
+// | scripts   | Lua's heaps, records of long requests   | Dropping idle ones, delaying or failing  |
 // | log       | Log entries for followers that lag      | Shrinking the window                     |
 // | histories | Old values that watchers can resume at  | Trimming by the leader                   |
 //

@@ -234,4 +234,28 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     replacement: "const CONCURRENT_COPIES = 0;",
     recipe: byScenario("turns"),
   },
+  {
+    name: "follower-garbage-trims-histories",
+    breaks: "watch histories go last, also for a follower",
+    file: "src/node/cluster/memory_pressure.ts",
+    target: "AWAITS_EVICTION, new Set(keeping));",
+    replacement: "AWAITS_EVICTION, new Set(keeping.take(0)));",
+    recipe: killedBy("test/node/cluster/cluster_health_test.ts")("trimmed"),
+  },
+  {
+    name: "scan-pages-outside-the-ledger",
+    breaks: "the large values that a scan holds count as a response",
+    file: "src/http/scan/scan_merge.ts",
+    target: "this.heldBytes += sizeBytes;",
+    replacement: "",
+    recipe: killedBy("test/http/scan/scan_route_test.ts")("chunks"),
+  },
+  {
+    name: "long-requests-all-hold-memory",
+    breaks: "long requests together take no more than the free memory",
+    file: "src/redis/scheduling/long_memory.ts",
+    target: "const fits = this.isOldest(request)",
+    replacement: "const fits = this.#sizesBytes.has(request)",
+    recipe: killedBy("test/redis/scheduling/long_request_test.ts")("together"),
+  },
 ];

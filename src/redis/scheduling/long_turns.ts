@@ -2,7 +2,9 @@
 // A few run concurrently, and one request gets a time slice in each turn of the event loop.
 
 import { REDIS_LONG_REQUESTS_MAX, REDIS_LONG_REQUESTS_PER_TOKEN_MAX } from "../../base/limits.ts";
+import { MemoryLedger } from "../../node/memory_ledger.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import { LongMemory } from "./long_memory.ts";
 
 export interface LongTicket {
   /** The request's token, or undefined if the node requires no authentication. */
@@ -19,6 +21,7 @@ export type KillOutcome = "killed" | "committing" | "none";
 const SWEEP_INTERVAL_MS = 100;
 
 export class LongTurns {
+  readonly memory: LongMemory;
   readonly #clock: Clock;
   readonly #running = new Set<LongTicket>();
   /** Requests that await admission, in arrival order, each with the callback that resumes it. */
@@ -28,7 +31,8 @@ export class LongTurns {
   #sweep: TimerHandle | undefined;
   #lastTurn: Promise<void> = Promise.resolve();
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, ledger = new MemoryLedger()) {
+    this.memory = new LongMemory(ledger);
     this.#clock = clock;
   }
 
@@ -46,7 +50,16 @@ export class LongTurns {
     });
   }
 
+  /** Waits until the request may have all free memory, or is cancelled. */
+  async awaitMemory(ticket: LongTicket): Promise<void> {
+    while (!this.memory.isOldest(ticket) && !ticket.isOver) {
+      await new Promise<void>((resolve) => this.#clock.setTimer(SWEEP_INTERVAL_MS, resolve));
+      await this.awaitTurn();
+    }
+  }
+
   leave(ticket: LongTicket): void {
+    this.memory.release(ticket);
     if (this.#running.delete(ticket)) this.#admitWaiting();
   }
 

@@ -8,6 +8,8 @@ import {
   REDIS_LONG_TOTAL_MS_MAX,
   TXN_COMPARES_MAX,
 } from "../../../src/base/limits.ts";
+import { MiB } from "../../../src/base/limits/units.ts";
+import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import {
   COMMIT_DIVERGED,
   DEMAND_UNMET,
@@ -22,6 +24,7 @@ import { OutOfTime } from "../../../src/redis/speculation/slices.ts";
 import { ErrorReply } from "../../../src/redis_data/resp/reply.ts";
 import { buildLists } from "../../../src/store/mod.ts";
 import type { RecordView } from "../../../src/store/types.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { editsOfSet, largeRecord, numbered, record, spy } from "../doubles.ts";
 import {
@@ -340,4 +343,22 @@ Deno.test("a collection that no snapshot has frozen is fetched, or awaits the ne
     assertEquals(await run(keyspace.script("items", response), countingSet()), 1);
     assertEquals(keyspace.log.slice(3, 6 + log.length), [...pinned, ...log]);
   }
+});
+
+Deno.test("long requests that do not fit together take turns, and one that never fits fails", async () => {
+  const ledger = new MemoryLedger(100 * MiB);
+  const sized = (key, sizeMiB) => record(key, { value: { zstd: { length: sizeMiB * MiB } } });
+  const keyspace = new FakeKeyspace(sized("k", 40), sized("huge", 80));
+  const turns = new LongTurns(new VirtualClock({ runsDeferred: true, skipsUpToMs: 100 }), ledger);
+  ledger.setRoom(50 * MiB);
+  let peakBytes = 0;
+  ledger.onAnnounced = () => (peakBytes = Math.max(peakBytes, ledger.read().scripts), true);
+  const replies = Promise.all(
+    ["k", "k", "k", "huge"].map((key) =>
+      run(keyspace, toCommand(key, (txn) => (txn.get(key), 1)), { turns })
+    ),
+  );
+  const outcomes = (await replies).map((reply) => reply.code ?? reply);
+  assertEquals(outcomes, [1, 1, 1, "read-too-large"]);
+  assertEquals([Math.floor(peakBytes / MiB), ledger.read().scripts], [40, 0]);
 });

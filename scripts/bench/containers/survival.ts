@@ -7,7 +7,7 @@ import type { TestCluster } from "../../support/cluster.ts";
 import { sleep } from "../../support/wait.ts";
 import { runKv } from "../support/kv_command.ts";
 import { type Containers, KiB, MiB } from "./containers.ts";
-import { download, type Outcome, type Transfer, upload } from "./transfers.ts";
+import { download, type Outcome, scan, type Transfer, upload } from "./transfers.ts";
 import { Writer } from "./writer.ts";
 
 const CLIENTS = 64;
@@ -78,15 +78,32 @@ function uploadAll(bytesPerSecond: number): Scene {
   return async (stage) => describeTransfers(await transferAll(stage, upload, bytesPerSecond, 3));
 }
 
+/** Stores the largest value under each key. */
+async function storeLarge({ cluster }: Stage, ...keys: string[]): Promise<void> {
+  const done = new AbortController();
+  const signal = AbortSignal.any([done.signal, AbortSignal.timeout(TRANSFERS_MS_MAX)]);
+  for (const key of keys) {
+    await upload({
+      node: cluster.nodes[0],
+      protocol: "redis",
+      key,
+      bytesPerSecond: Infinity,
+      signal,
+    });
+  }
+  done.abort();
+}
+
 function downloadAll(bytesPerSecond: number): Scene {
   return async (stage) => {
-    const done = new AbortController();
-    const signal = AbortSignal.any([done.signal, AbortSignal.timeout(TRANSFERS_MS_MAX)]);
-    const node = stage.cluster.nodes[0];
-    await upload({ node, protocol: "redis", key: "large0", bytesPerSecond: Infinity, signal });
-    done.abort();
+    await storeLarge(stage, "large0");
     return describeTransfers(await transferAll(stage, download, bytesPerSecond, 1));
   };
+}
+
+async function scanAll(stage: Stage): Promise<string> {
+  await storeLarge(stage, "large0", "large0a", "large0b");
+  return describeTransfers(await transferAll(stage, scan, Infinity, 1));
 }
 
 /** Resolves with the error of each tool that fails. */
@@ -124,6 +141,7 @@ const CACHE_SCENES: Readonly<Record<string, Scene>> = {
   "cache: slow uploads": uploadAll(SLOW_BYTES_PER_SECOND),
   "cache: fast downloads": downloadAll(Infinity),
   "cache: slow downloads": downloadAll(SLOW_BYTES_PER_SECOND),
+  "cache: scans": scanAll,
   // The cache turns over faster than the tools read it, so they may lose their snapshots.
   "cache: export and backup under writes": async (stage) => {
     const [errors] = await Promise.all([
@@ -176,7 +194,12 @@ export async function* runSurvival(
   const select = (scenes: Readonly<Record<string, Scene>>) =>
     Object.entries(scenes).filter(([name]) => pattern.test(name));
   const scenes: [string, Scene][] = [
-    ["fill", async () => describe(await writer.write(Infinity))],
+    ["fill", async () => {
+      // The export and the backup must read large values too.
+      await storeLarge(stage, "large0", "large1", "large2");
+      await writer.write(Infinity);
+      return describe(await writer.measureStoredBytes());
+    }],
     ...select(DURABLE_SCENES),
     ["become a cache", async () => {
       await writer.declareCache();

@@ -81,6 +81,24 @@ export function upload(transfer: Transfer): Promise<Outcome> {
   });
 }
 
+/** Scans the keys that start with the transfer's key, whatever its protocol. */
+export async function scan({ node, key, bytesPerSecond, signal }: Transfer): Promise<Outcome> {
+  const pace = createPacer(bytesPerSecond);
+  try {
+    const headers = { accept: "application/x-ndjson" };
+    const response = await fetch(`http://${node.http}/keys?prefix=${key}`, { headers, signal });
+    if (!response.ok) return `${response.status} ${(await response.json()).code}`;
+    let tail = "";
+    for await (const piece of response.body!) {
+      tail = tail.slice(-KiB) + new TextDecoder().decode(piece.subarray(-KiB));
+      await pace(piece.length);
+    }
+    return tail.includes('{"done":true') ? "ok" : tail.split("\n").at(-2) ?? "truncated";
+  } catch {
+    return signal.aborted ? "aborted" : "disconnected";
+  }
+}
+
 /** Fetches the value. */
 export function download(transfer: Transfer): Promise<Outcome> {
   const { node, protocol, key, bytesPerSecond } = transfer;

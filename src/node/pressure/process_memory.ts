@@ -23,8 +23,11 @@ import type { Clock, Process } from "../../platform/ports.ts";
 const COLLECT_SHARE = 1.1;
 /** Fraction of the limit from which the process uses too much, whatever for. */
 export const EXCESS_SHARE = 1.15;
-/** Fraction of the limit that the resident size may reach briefly, just within the headroom. */
-const PEAK_SHARE = 1.35;
+/**
+ * Fraction of the limit that the resident size may reach briefly. A container may have as little as
+ * four thirds of the limit, and the trim that a higher size starts takes memory at first.
+ */
+const PEAK_SHARE = 1.28;
 /**
  * Fraction of the limit that the heap may grow by between two collections of young objects. V8
  * keeps twice that growth resident, which would otherwise be 64 MiB under any limit.

@@ -32,6 +32,12 @@ export class ReadPacer {
     this.#readBytes += sizeBytes;
   }
 
+  /** Counts the last value of a scan page, and makes room for the copies that send it to a peer. */
+  countPage(sizeBytes: number): void {
+    this.count(sizeBytes);
+    this.#ledger.announce(2 * sizeBytes);
+  }
+
   /** Runs a read in a later turn. Call it only while the pacer is exhausted. */
   postpone(read: () => void): void {
     this.#waiting.push(read);

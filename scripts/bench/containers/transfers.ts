@@ -7,7 +7,7 @@ import { KiB, MiB } from "./containers.ts";
 
 const VALUE = randomBytes(8 * MiB);
 const PIECE_BYTES = 64 * KiB;
-const HEAD_BYTES = 80;
+const HEAD_BYTES = KiB;
 
 export interface Transfer {
   readonly node: TestNode;
@@ -21,9 +21,10 @@ export interface Transfer {
 /** "ok", "aborted" if the signal ended the transfer, or what the server did instead. */
 export type Outcome = string;
 
-/** Returns the first line of a reply that is not the expected one. */
+/** Returns the first line of a reply that is not the expected one, and the detail of its problem. */
 function describeReply(reply: Uint8Array): Outcome {
-  return new TextDecoder().decode(reply).split("\r")[0];
+  const text = new TextDecoder().decode(reply);
+  return `${text.split("\r")[0]} ${/"detail":"([^"]*)/.exec(text)?.[1] ?? ""}`.trim();
 }
 
 /** Runs `talk` on a new connection, which stays open until the signal, as in a client's pool. */

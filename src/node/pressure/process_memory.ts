@@ -98,8 +98,10 @@ export class ProcessMemory {
   #leanHeapBytes = Infinity;
   #collectedMs = -Infinity;
   #collectionMs = 0;
-  /** Memory in use beside the stores after the last collection. */
+  /** Least memory in use beside the stores since the last collection. */
   #survivedBytes = 0;
+  /** Highest size of the accounts since then. What they give up becomes garbage. */
+  #peakAccountedBytes = 0;
   #shrunkMs = -Infinity;
   #shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
   #trimmedMs = -Infinity;
@@ -140,6 +142,7 @@ export class ProcessMemory {
     this.#dataBytes = dataBytes;
     this.#peakDataBytes = Math.max(this.#peakDataBytes, dataBytes);
     this.#accountedBytes = accountedBytes + copiesBytes;
+    this.#peakAccountedBytes = Math.max(this.#peakAccountedBytes, this.#accountedBytes);
     this.collectYoungIfDue();
     this.#sample();
     const nowMs = this.#clock.monotonicMs();
@@ -212,6 +215,7 @@ export class ProcessMemory {
     this.#collectionMs = this.#collectedMs - startMs;
     this.#sample();
     this.#survivedBytes = this.#usedBytes - this.#dataBytes;
+    this.#peakAccountedBytes = this.#accountedBytes;
     this.#overheadBytes = Math.max(this.#overheadBytes, this.#recentBytes);
   }
 
@@ -235,22 +239,30 @@ export class ProcessMemory {
     const sinceMs = nowMs - this.#collectedMs;
     const knownBytes = this.#knownBytes;
     if (this.#recentBytes >= knownBytes && sinceMs >= PERIOD_MS) return true;
+    // So near to the end of its container, a node cannot count on the accounts to explain a growth.
+    const isAtPeak = this.#residentBytes >= PEAK_SHARE * maxBytes;
+    if (isAtPeak && this.#hasNewGarbage && sinceMs >= COLLECT_INTERVAL_MS) return true;
     const isHigh = this.#usedBytes >= COLLECT_SHARE * maxBytes || this.excessBytes >= 0;
     const besideBytes = this.#usedBytes - this.#dataBytes;
     if (!isHigh || besideBytes - this.#accountedBytes < knownBytes) return false;
     return this.#mayCollectAgain(COLLECT_INTERVAL_MS);
   }
 
-  /** What has survived the last collection is probably still in use, unless more has joined it. */
-  #mayCollectAgain(intervalMs: number): boolean {
+  /** Whether the process has grown since the last collection, or work has ended that it spared. */
+  get #hasNewGarbage(): boolean {
     const grownBytes = this.#usedBytes - this.#dataBytes - this.#survivedBytes;
-    const hasGrown = grownBytes >= GAIN_SHARE * this.#maxBytes;
+    const endedBytes = this.#peakAccountedBytes - this.#accountedBytes;
+    return Math.max(grownBytes, endedBytes) >= GAIN_SHARE * this.#maxBytes;
+  }
+
+  /** What has survived the last collection is otherwise probably still in use. */
+  #mayCollectAgain(intervalMs: number): boolean {
     const sinceMs = this.#clock.monotonicMs() - this.#collectedMs;
     const againMs = Math.max(
       COLLECT_AGAIN_INTERVAL_MS,
       COLLECT_AGAIN_DURATIONS * this.#collectionMs,
     );
-    return sinceMs >= (hasGrown ? intervalMs : againMs);
+    return sinceMs >= (this.#hasNewGarbage ? intervalMs : againMs);
   }
 
   /**
@@ -269,6 +281,7 @@ export class ProcessMemory {
     this.#leastUnusedBytes = Math.min(this.#leastUnusedBytes, this.#unusedBytes);
     this.#usedBytes = this.#reservedBytes +
       Math.max(this.#dataBytes, heldBytes - codeBytes - this.#emptyHeapBytes);
+    this.#survivedBytes = Math.min(this.#survivedBytes, this.#usedBytes - this.#dataBytes);
     // Only a small headroom has to count on the system to reclaim the executable's pages.
     const lackedBytes = COLD_CODE_RATIO * this.#reservedBytes;
     this.#residentBytes = residentBytes - Math.min(COLD_CODE_SHARE * codeBytes, lackedBytes);

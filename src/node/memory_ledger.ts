@@ -80,6 +80,8 @@ export class MemoryLedger {
   readonly maxBytes: number;
   /** The guard's callback for `announce`. */
   onAnnounced: ((sizeBytes: number) => boolean) | undefined;
+  /** Returns the time until the memory that the guard has just freed has left the process. */
+  measureReleaseMs = (): number => 0;
   readonly #holders: { readonly account: MemoryAccount; readonly holder: MemoryHolder }[] = [];
 
   constructor(maxBytes = Infinity) {

@@ -181,6 +181,11 @@ export class FrameReader {
     return { type, payload, owned: false };
   }
 
+  /** Size of the payload that is being read into a dedicated buffer, or 0 if there is none. */
+  get largeBytes(): number {
+    return this.#large?.payload.length ?? 0;
+  }
+
   #takeLarge(large: LargeFrame): Frame | undefined {
     if (large.filledBytes < large.payload.length) return undefined;
     this.#large = null;

@@ -67,6 +67,8 @@ const SHRINK_INTERVAL_MS_MAX = 60_000;
 const TRIM_INTERVAL_MS = 5_000;
 /** That interval while the process uses too much. */
 const TRIM_INTERVAL_MS_EXCESS = 500;
+/** Time until a trim has taken effect. */
+const TRIM_DURATION_MS = 200;
 
 export class ProcessMemory {
   /** Memory that the process uses beyond its headroom, be it garbage. Negative if there is room. */
@@ -127,6 +129,11 @@ export class ProcessMemory {
       : this.overheadBytes;
   }
 
+  /** Time until the last trim has taken effect. */
+  get trimLeftMs(): number {
+    return Math.max(0, this.#trimmedMs + TRIM_DURATION_MS - this.#clock.monotonicMs());
+  }
+
   /** Whether a measurement may include garbage that `collect` can free. */
   get canCollect(): boolean {
     return this.#process.releaseMemory !== undefined;
@@ -180,7 +187,7 @@ export class ProcessMemory {
       this.#collect("quick");
     }
     if (fits()) return true;
-    this.#trim(TRIM_INTERVAL_MS_EXCESS, GAIN_SHARE * this.#maxBytes);
+    this.#trim(TRIM_DURATION_MS, GAIN_SHARE * this.#maxBytes);
     return false;
   }
 

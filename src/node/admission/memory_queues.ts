@@ -36,7 +36,10 @@ export class MemoryQueues<Item extends Demand> {
     this.#isDelayingWrites = isDelayingWrites;
     for (const share of uploads.shares) {
       this.#toRun.set(share, this.#addLane(() => uploads.prepareRun(share)));
-      this.#toRead.set(share, this.#addLane(() => share.mayRead && !isDelayingWrites()));
+      this.#toRead.set(
+        share,
+        this.#addLane(() => !isDelayingWrites() && uploads.prepareRead(share)),
+      );
     }
     this.#toWrite = this.#addLane(() => !isDelayingWrites());
   }

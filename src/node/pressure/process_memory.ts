@@ -65,9 +65,7 @@ const SHRINK_INTERVAL_MS_MAX = 60_000;
  * Minimum interval between returning the allocator's free memory to the system, which pauses too.
  */
 const TRIM_INTERVAL_MS = 5_000;
-/** That interval while the process uses too much. */
-const TRIM_INTERVAL_MS_EXCESS = 500;
-/** Time until a trim has taken effect. */
+/** Time until a trim has taken effect, which is that interval while the process uses too much. */
 const TRIM_DURATION_MS = 200;
 
 export class ProcessMemory {
@@ -166,7 +164,7 @@ export class ProcessMemory {
     const isCopying = copiesBytes >= GAIN_SHARE * this.#maxBytes;
     if (isCopying || this.#pressingBytes < MEMORY_SHORT_SHARE * this.#maxBytes) return;
     this.#trim(
-      this.excessBytes >= 0 ? TRIM_INTERVAL_MS_EXCESS : TRIM_INTERVAL_MS,
+      this.excessBytes >= 0 ? TRIM_DURATION_MS : TRIM_INTERVAL_MS,
       Math.min(MEMORY_UNUSED_BYTES_MIN, UNUSED_SHARE * this.#maxBytes),
     );
   }

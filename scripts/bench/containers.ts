@@ -43,6 +43,11 @@ async function reportCapacity(): Promise<void> {
     for (const valueBytes of flags.values) {
       using containers = new Containers(sizeMiB);
       const own = await measurePontoon(containers, valueBytes);
+      console.error(
+        `${sizeMiB} MiB: ${toMiB(own.durableBytes)} MiB fit, and ${
+          toMiB(own.cacheBytes)
+        } as a cache`,
+      );
       const redis = await measureRedis(containers, valueBytes);
       judgeCapacity(sizeMiB, valueBytes, own);
       rows.push({

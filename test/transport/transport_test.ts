@@ -289,3 +289,16 @@ Deno.test("connections that never complete a handshake are limited in number and
   await bench.scheduler.runFor(1500);
   assertEquals(open.size, 0);
 });
+
+Deno.test("a large frame stays unread while its receiver prepares for it, and keeps its place", async () => {
+  const bench = new TestBench(1);
+  const [a, b] = await bench.cluster("a", "b");
+  b.environment.prepareLargeFrame = () => 200;
+  const requests = [new Uint8Array(2_000_000), body(1)].map((one) =>
+    a.transport.request("b", one, 1000)
+  );
+  await bench.scheduler.runFor(150);
+  assertEquals(b.ran, []);
+  await bench.scheduler.settle(Promise.all(requests));
+  assertEquals(b.ran, [0, 1]);
+});

@@ -258,4 +258,28 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     replacement: "const fits = this.#sizesBytes.has(request)",
     recipe: killedBy("test/redis/scheduling/long_request_test.ts")("together"),
   },
+  {
+    name: "ended-copies-count-as-survivors",
+    breaks: "a large request does not begin on top of the last one's garbage",
+    file: PROCESS,
+    target: "Math.max(grownBytes, endedBytes)",
+    replacement: "Math.max(grownBytes, 0 * endedBytes)",
+    recipe: byModel("previous"),
+  },
+  {
+    name: "large-body-outruns-a-trim",
+    breaks: "freed memory leaves the process before a large body is read",
+    file: UPLOADS,
+    target: "this.#ledger.measureReleaseMs() === 0",
+    replacement: "this.#ledger.measureReleaseMs() >= 0",
+    recipe: byGate("leaves"),
+  },
+  {
+    name: "large-frame-outruns-a-trim",
+    breaks: "freed memory leaves the process before a large frame is read",
+    file: "src/transport/inbound_link.ts",
+    target: "if (pauseMs > 0) await",
+    replacement: "if (pauseMs < 0) await",
+    recipe: killedBy("test/transport/transport_test.ts")("prepares"),
+  },
 ];

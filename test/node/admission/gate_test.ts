@@ -279,3 +279,18 @@ Deno.test("a stopping node ends every wait", async () => {
   await tick(BUSY, 2);
   assertEquals([http.state, redis.state, gate.waitingCount], ["stopping none", "runs", 0]);
 });
+
+Deno.test("a large body stays unread while freed memory leaves the process, but not for ever", async () => {
+  const { ledger, send, tick, finish } = setUp();
+  ledger.onAnnounced = () => false;
+  for (const isReleased of [true, false]) {
+    ledger.measureReleaseMs = () => 200;
+    const requests = [send(LARGE), send({ ...LARGE, uploadBytes: MiB })];
+    await tick(IDLE, 4);
+    assertEquals(requests.map(({ state }) => state), ["waits", "runs"]);
+    if (isReleased) ledger.measureReleaseMs = () => 0;
+    await tick(IDLE, isReleased ? 1 : 40);
+    assertEquals(requests[0].state, "runs");
+    await finish(requests);
+  }
+});

@@ -306,3 +306,14 @@ Deno.test("slow collections leave most of the time to a cache that must evict", 
   node.run(20_000);
   assert(node.collections.quick * node.collectionMs < 10_000, `${node.collections.quick}`);
 });
+
+Deno.test("the copies of the previous large request are collected before the next one", () => {
+  const node = new NodeModel({ live: 880, collectionMs: 500 });
+  node.inFlight = 200;
+  node.ledger.register("uploads", { measureCopiesBytes: () => node.inFlight * MIB });
+  node.guard.measure();
+  assertEquals(node.ledger.announce(200 * MIB), false);
+  [node.garbage, node.inFlight] = [node.inFlight, 0];
+  node.guard.measure();
+  assertEquals([node.ledger.announce(200 * MIB), node.garbage], [true, 0]);
+});

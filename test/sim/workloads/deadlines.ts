@@ -5,6 +5,7 @@
 import { coordinationPrefix } from "../../../src/base/lock_keys.ts";
 import { formatSortableTime } from "../../../src/client/coordination/delayed_messages.ts";
 import type { SimNode } from "../world/sim_node.ts";
+import { LEASE_EXTENSION_MS_MAX } from "../checks/leases.ts";
 import { countWaiver } from "../checks/tally.ts";
 import {
   type Aim,
@@ -25,8 +26,6 @@ const LEAD_MS = 300;
 const WAIT_MS_MAX = 20_000;
 /** Time in which the nodes notice that their clocks have been corrected. */
 const NOTICE_MS = 1000;
-/** The documented time by which a change of leader may extend a lease. */
-const LEASE_EXTENSION_MS_MAX = 5000;
 const DEADLINES_MAX = 3;
 const JSON_BODY = { "content-type": "application/json" };
 

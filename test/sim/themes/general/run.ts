@@ -3,16 +3,19 @@
 // 2. Inject the faults. Bursts of requests run around each fault, and now and then in between.
 // 3. Heal the network and restart the machines that are left. Permanent faults stay, and
 //    more bursts run beside them.
-// 4. Apply the five checks (`../../checks/cluster_checks.ts`), and those of the workloads.
+// 4. Apply the five checks (`checks/cluster_checks.ts`), and those of the workloads.
+// 5. In some seeds, destroy most of what is left, and recover the rest (`disaster.ts`).
 
 import { META_PARTITION } from "../../../../src/base/ids.ts";
+import { load } from "../../../../src/cli/lazy_modules.ts";
 import type { ReplicaRef } from "../../../../src/partition/mod.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { isHealthy } from "../../checks/ground_truth.ts";
+import { LeaseCheck } from "../../checks/leases.ts";
 import { MemberCheck } from "../../checks/members.ts";
 import { replicasOf } from "../../world/cluster_state.ts";
 import type { Fault } from "../../faults/faults.ts";
-import { executeGuarded } from "../../guard.ts";
+import { executeGuarded, type Failure } from "../../guard.ts";
 import { Violation } from "../../checks/invariants.ts";
 import { FAILOVER_MS } from "../../faults/outages.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -21,6 +24,7 @@ import type { SimSchedule } from "../../schedule.ts";
 import { FOREVER_MS, type SimNode } from "../../world/sim_node.ts";
 import type { BurstWorkload } from "../../workloads/burst.ts";
 import { WORKLOADS } from "../../workloads/table.ts";
+import { Disaster } from "./disaster.ts";
 import { Stage, WAIT_MS_MAX } from "./stage.ts";
 
 const BOOT_MS_MAX = 15_000;
@@ -34,7 +38,8 @@ const REACTION_MS = 2000;
 const REACTION_POLL_MS = 10;
 /** Time after the healing at which a fault excuses little but the errors of lost groups. */
 const AFTERMATH_DELAY_MS = 3000;
-const MEMBER_POLL_MS = 100;
+const WATCH_POLL_MS = 100;
+const DISASTER_CHANCE = 0.3;
 /** Probabilities that a workload has a burst just before a fault, or just after it. */
 const BURST_CHANCES = [0.2, 0.5, 1];
 
@@ -42,7 +47,7 @@ export async function runGeneral(schedule: SimSchedule, record: boolean): Promis
   await preloadInterpreter();
   const stage = new Stage(schedule, record);
   const play = new Play(stage, schedule);
-  const failure = await executeGuarded(play, stage.globals);
+  const failure = await executeGuarded(play, stage.globals) ?? await endInDisaster(stage);
   return {
     seed: schedule.seed,
     traceHash: stage.trace.hash,
@@ -58,6 +63,15 @@ export async function runGeneral(schedule: SimSchedule, record: boolean): Promis
     recorder: stage.recorder,
     calls: [],
   };
+}
+
+async function endInDisaster(stage: Stage): Promise<Failure | undefined> {
+  const random = stage.random.stream("disaster");
+  if (!random.chance(DISASTER_CHANCE)) return undefined;
+  // Loading a module takes real time.
+  await Promise.all(Object.values(load).map((one) => one()));
+  const disaster = new Disaster(stage, random);
+  return await executeGuarded(disaster, disaster.globals);
 }
 
 class Play {
@@ -83,7 +97,12 @@ class Play {
   async execute(): Promise<void> {
     const { checks, clocks, excuses, injector, random, scheduler } = this.#stage;
     await this.#boot();
-    this.#watchMembers(new MemberCheck(this.#stage.nodes));
+    const measureAffectedMs = (partition: number) =>
+      excuses.outages.measureAffectedMs(checks.prober.findTag(partition));
+    this.#watch(
+      new MemberCheck(this.#stage.nodes),
+      new LeaseCheck(checks.truth, measureAffectedMs),
+    );
     excuses.isUnderLoad = this.#stage.hasClients = true;
     clocks?.start();
     this.#spawn(() => this.#trickle(random.stream("trickle")));
@@ -129,18 +148,18 @@ class Play {
     }).finally(() => this.#busy--);
   }
 
-  /** Checks the members for as long as the run lasts. */
-  #watchMembers(members: MemberCheck): void {
+  /** Checks the members and the leases for as long as the run lasts. */
+  #watch(members: MemberCheck, leases: LeaseCheck): void {
     const problems = {
       "no member is expelled": members.findExpelled(),
       "there is one cluster": members.findSecondCluster(),
       "the map survives a restart": members.findForgottenMap(this.#stage.scheduler.nowMs),
+      "no deadline is late": this.#stage.hasClients ? leases.find() : undefined,
     };
     for (const [check, problem] of Object.entries(problems)) {
       if (problem !== undefined) this.fail(check, problem);
     }
-
-    this.#stage.scheduler.schedule(MEMBER_POLL_MS, () => this.#watchMembers(members));
+    this.#stage.scheduler.schedule(WATCH_POLL_MS, () => this.#watch(members, leases));
   }
 
   /** Starts bursts at random times, and asks for the cluster's tolerance. */

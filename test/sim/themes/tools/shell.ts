@@ -61,7 +61,7 @@ export interface Result {
 export interface ShellDeps {
   readonly machine: Machine;
   readonly operator: Process;
-  readonly nemesis: Nemesis;
+  readonly nemesis: Pick<Nemesis, "wire" | "hasFaultSince" | "noteActivity" | "heal">;
   readonly random: SeededRandom;
   readonly trace: Trace;
   readonly interruptChance: number;

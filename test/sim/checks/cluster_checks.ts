@@ -106,7 +106,6 @@ export class ClusterChecks {
     if (boundBytes > OVERWRITTEN_BOUND_BYTES_MAX) return;
     const [partition, node] = [this.#random.pick(partitions), this.#random.pick(nodes)];
     for (let bytes = 0; bytes < OVERWRITE_FACTOR * boundBytes; bytes += OVERWRITE_BYTES) {
-      await this.prober.pace(OVERWRITE_BYTES);
       const failure = await this.prober.write(node, partition, "o".repeat(OVERWRITE_BYTES));
       if (!this.#isServed(partition, node, failure)) return;
     }

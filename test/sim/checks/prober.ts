@@ -2,10 +2,8 @@
 // whether the cluster gets there at all.
 
 import type { PartitionId } from "../../../src/base/ids.ts";
-import { WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
 import type { Topology } from "../../../src/node/topology.ts";
 import type { Scheduler } from "../world/clock.ts";
-import { NO_QUOTA_BYTES } from "../world/disk.ts";
 import { type Attempt, type HttpCall, HttpClient } from "../workloads/http_client.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { SimNode } from "../world/sim_node.ts";
@@ -13,8 +11,6 @@ import type { SimNode } from "../world/sim_node.ts";
 /** Time for which a request is retried. */
 const PATIENCE_MS = 20_000;
 const RETRY_MS = 500;
-/** Write rate of a busy node. At the real size of a WAL segment, it is 80 MiB per second. */
-const SEGMENTS_PER_SECOND = 1.25;
 
 export class Prober {
   readonly #scheduler: Scheduler;
@@ -22,8 +18,6 @@ export class Prober {
   readonly #http: HttpClient;
   readonly #tags = new Map<PartitionId, string>();
   #topology: Topology | undefined;
-  /** Time at which the large writes so far have had their turn. */
-  #pacedUntilMs = 0;
 
   constructor(scheduler: Scheduler, random: SeededRandom, nodes: readonly SimNode[]) {
     this.#scheduler = scheduler;
@@ -44,19 +38,6 @@ export class Prober {
       this.#tags.getOrInsert(this.findPartition(`{p${i}}`), `{p${i}}`);
     }
     return this.#tags.get(partition)!;
-  }
-
-  /**
-   * Waits for the turn of a large write, if a disk can fill. The disks are scaled down but time is
-   * not, so unpaced writes would fill one in less time than any real load.
-   */
-  async pace(sizeBytes: number): Promise<void> {
-    if (this.#nodes.every(({ disk }) => disk.quotaBytes >= NO_QUOTA_BYTES)) return;
-    const { nowMs } = this.#scheduler;
-    const startMs = Math.max(nowMs, this.#pacedUntilMs);
-    this.#pacedUntilMs = startMs +
-      1000 * sizeBytes / (SEGMENTS_PER_SECOND * WAL_SEGMENT_SIZE_BYTES);
-    await this.#http.pause(startMs - nowMs);
   }
 
   /** Sends a request until it is decided or the patience ends. Returns the last attempt. */

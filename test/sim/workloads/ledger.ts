@@ -73,7 +73,6 @@ export class BulkWorkload implements BurstWorkload {
       if (this.#count * BULK_VALUE_BYTES >= BULK_BYTES_MAX) return;
       const key = `${checks.prober.findTag(partition)}bulk/${this.#count++}`;
       const call = { method: "PUT", path: `/key/${key}`, headers: {}, body, keys: [key] };
-      await checks.prober.pace(BULK_VALUE_BYTES);
       if ((await http.send(node, call)).kind !== "decided") return;
     }
   }

@@ -118,9 +118,13 @@ export async function checkCutOff(host: CutOffHost): Promise<void> {
   const readAll = async (edge: SimNode) => {
     const key = await send(edge, "GET", `/key/${PLAIN_PREFIX}0?consistency=stale`);
     const page = await send(edge, "GET", `/keys?prefix=${PLAIN_PREFIX}&consistency=stale`);
-    return JSON.stringify([key.status, page.status, JSON.parse(page.body).keys]);
+    const last = await send(edge, "GET", "/key/last?consistency=stale");
+    return JSON.stringify([key.status, page.status, JSON.parse(page.body).keys, last.body]);
   };
   const check = async () => {
+    const writer = random.pick(core.filter(({ hasStarted, retired }) => hasStarted && !retired));
+    // Only the last entry of a partition has no later record to carry its commit index.
+    await send(writer, "PUT", "/key/last", "seen");
     const indexes = commitIndexes(nodes);
     while (!haveApplied(edges, indexes)) await http.pause(RETRY_MS);
     await http.pause(STORE_MS);
@@ -130,8 +134,7 @@ export async function checkCutOff(host: CutOffHost): Promise<void> {
       edge.crash();
       edge.start();
     }
-    const writer = random.pick(core.filter(({ hasStarted, retired }) => hasStarted && !retired));
-    await send(writer, "PUT", "/key/unseen", "1");
+    await send(writer, "PUT", "/key/last", "unseen");
     for (const edge of edges) {
       const found = await readAll(edge);
       if (found === expected) continue;

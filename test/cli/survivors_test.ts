@@ -79,6 +79,8 @@ Deno.test("recover picks the replica with the most up-to-date log and reports lo
     // The log is longer but has an older term, so its extra entries were never committed.
     1: { term: 2, index: 50 },
     2: { term: 4, index: 21 },
+    // A move had just begun.
+    3: { term: 0, index: 0 },
     4: { term: 2, index: 5, health: "ok" },
   }, addresses);
   addresses.push(first.address, second.address);

@@ -118,6 +118,23 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     replacement: "if (replicas !== -1) {",
   },
   {
+    name: "recover-fails-on-a-learner",
+    breaks: "kv recover saves every partition of which a survivor has a replica",
+    seenIn: "Pontoon 0.5.0: one unfinished move to a survivor made the whole command fail",
+    recipe: killedBy("test/node/cuts/backup_source_test.ts")("learner"),
+    file: "src/node/cuts/backup_source.ts",
+    target: "hosted === undefined || !hosted.replica.serving",
+    replacement: "hosted === undefined || !isEstablished(hosted)",
+  },
+  {
+    name: "recover-saves-an-empty-replica",
+    breaks: "kv recover reports a partition as lost if no survivor has received any of it",
+    recipe: killedBy("test/cli/survivors_test.ts")("picks"),
+    file: "src/cli/backup/recover.ts",
+    target: "if (index === 0) continue;",
+    replacement: "if (index < 0) continue;",
+  },
+  {
     name: "recover-reads-another-cluster",
     breaks: "kv recover saves only the data of the cluster that it was given",
     recipe: killedBy("test/cli/survivors_test.ts")("stranger"),

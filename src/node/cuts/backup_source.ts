@@ -90,12 +90,13 @@ export async function salvagePartition(
   nodeId: NodeId,
   hosted: HostedData | undefined,
 ): Promise<FrozenPartition | Failure> {
-  if (hosted === undefined || !isEstablished(hosted)) {
+  // The learner of an unfinished move counts too: its log may be the best one that is left.
+  if (hosted === undefined || !hosted.replica.serving) {
     return { ...NOT_LEADER, detail: "this node has no healthy replica of the partition" };
   }
   const { data, partition, replica, tier } = hosted;
   // A learner has no election timeout, so it can keep naming a leader that has stepped down.
-  if (replica.leader !== NONE && !replica.isOnReadReplica) {
+  if (replica.leader !== NONE && replica.configuration.confState.voters.includes(replica.id)) {
     return failure("conflict", "none", "the partition has a leader: take a regular backup instead");
   }
   const salvaged = new StoreMachine(Level.First, READABLE_LEVEL);

@@ -47,11 +47,20 @@ const entryAt = (index) => {
   return { index, term: 1, type: EntryType.Normal, data };
 };
 
-Deno.test("a node without an established replica can neither freeze nor salvage it", async () => {
+Deno.test("a node without an established replica cannot freeze it", async () => {
   const { hosted } = createHosted();
   hosted.replica.id = 2;
   for (const unusable of [undefined, hosted]) {
     assertEquals(await peek(freeze(unusable).frozen), { ...UNHEALTHY, leaderHttp: "b:1" });
+  }
+});
+
+Deno.test("a learner is salvaged, but a replica without a state is not", async () => {
+  const { hosted } = createHosted();
+  hosted.replica.id = 2;
+  assertEquals((await salvagePartition("a", hosted)).ok, true);
+  hosted.replica.serving = false;
+  for (const unusable of [undefined, hosted]) {
     assertEquals(await salvagePartition("a", unusable), UNHEALTHY);
   }
 });
@@ -98,11 +107,11 @@ Deno.test("a freeze reads the leader's index if a full disk prevents the time en
   assertEquals([await peek(low.frozen), low.router.write.open()], [OVERLOADED, []]);
 });
 
-Deno.test("a partition with a leader is salvaged only on a read replica", async () => {
+Deno.test("a partition with a leader is salvaged only on a learner", async () => {
   const { hosted } = createHosted();
   hosted.replica.leader = 2;
   assertEquals((await salvagePartition("a", hosted)).code, "conflict");
-  hosted.replica.isOnReadReplica = true;
+  hosted.replica.id = 2;
   assertEquals((await salvagePartition("a", hosted)).ok, true);
 });
 

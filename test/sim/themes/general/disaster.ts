@@ -72,6 +72,7 @@ export class Disaster {
   async #recover(survivors: readonly SimNode[]): Promise<void> {
     const replicas = replicasOf(survivors)
       .filter(({ partition, replica }) => partition !== META_PARTITION && !replica.needsSnapshot)
+      .filter(({ replica }) => replica.appliedIndex > 0)
       .map(({ partition, replica: { appliedIndex, isLeader } }) => (
         { partition, appliedIndex, isLeader }
       ));
@@ -92,12 +93,12 @@ export class Disaster {
   }
 }
 
-/** Returns the members that the operator must name: those that were lost with replicas. */
+/** Returns the members that the operator must name: those that were lost with data replicas. */
 function listLostNames(survivors: readonly SimNode[]): string[] {
   const running = survivors.map(({ process }) => process!.running!.node);
   const { map } = running.map(({ topology }) => topology)
     .reduce((a, b) => b.epoch > a.epoch ? b : a);
-  const hosts = map.partitions
+  const hosts = map.partitions.slice(META_PARTITION + 1)
     .flatMap(({ replicas, learners, move }) => [...replicas, ...learners, ...move?.adding ?? []])
     .map(({ nodeId }) => nodeId);
   return map.members

@@ -55,6 +55,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "recovered-tail-not-re-synced",
     breaks: "acknowledged writes survive power loss",
     seenIn: "after a kill, the page cache may hold data that is not on disk",
+    theme: "out-of-room",
     file: "src/wal/open_log.ts",
     target: "    segment.file.syncSync();\n    disk.rename(temporary, segment.path);",
     replacement: "    disk.rename(temporary, segment.path);",

@@ -2,12 +2,14 @@
 //
 // A request with a body waits for memory before the body is read, and for CPU time afterwards. A
 // slow uploader therefore takes no CPU time from others, and the body shows whether the request is
-// urgent.
+// urgent. A small request for one key waits before all of that, because nothing else then needs to
+// be kept while it waits, or to be done if it is rejected.
 
 import { BODY_WHOLE_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { Cost, estimateCost } from "../node/admission/cost.ts";
 import type { AdmissionGate, Urgency, Waiter } from "../node/admission/gate.ts";
 import type { Ticket } from "../node/admission/ticket.ts";
+import type { Failure } from "../node/api/api_types.ts";
 import type { RequestClient } from "../node/api/response_budget.ts";
 import { RequestError } from "./problem.ts";
 import type { BodyAdmission } from "./request_body.ts";
@@ -61,9 +63,25 @@ export function findUrgency(text: string): Urgency | undefined {
   }
 }
 
+/** Returns whether requests with this method have a body. */
+export function hasBody(method: string): boolean {
+  return method === "PUT" || method === "POST";
+}
+
 /** Returns whether requests to the route may store data. */
 export function mayStore({ carries, method, role }: Route): boolean {
-  return (method === "PUT" || method === "POST") && role !== "read" && !carries;
+  return hasBody(method) && role !== "read" && !carries;
+}
+
+const errors = new Map<Failure["code"], RequestError>();
+
+/** Reuses one error for each of the gate's failures, because a stack trace is expensive. */
+function toError({ code, detail }: Failure): RequestError {
+  let error = errors.get(code);
+  if (error === undefined) {
+    errors.set(code, error = new RequestError(code === "stopping" ? code : "overloaded", detail));
+  }
+  return error;
 }
 
 /** The way through the gate of a request that is large, or has found the gate closed. */
@@ -92,6 +110,12 @@ export class SlowAdmission implements BodyAdmission {
     this.#timeoutMs = timeoutMs > 0 ? timeoutMs : undefined;
   }
 
+  /** Returns whether the request waits before its route runs, and so before its body is read. */
+  waitsUnread(sizeBytes: number): boolean {
+    const { keys, method } = this.#route;
+    return keys === "path" ? sizeBytes <= SMALL_SIZE_BYTES_MAX : !hasBody(method);
+  }
+
   isLarge(sizeBytes: number): boolean {
     return sizeBytes > (this.#gate.isCrowded ? SMALL_SIZE_BYTES_MAX : BODY_WHOLE_SIZE_BYTES_MAX);
   }
@@ -104,16 +128,19 @@ export class SlowAdmission implements BodyAdmission {
     return this.#wait({ cost: 0, isWrite: mayStore(this.#route), uploadBytes });
   }
 
-  awaitStart(body?: Uint8Array): Promise<void> {
+  awaitStart(body: Uint8Array): Promise<void> {
+    const mayBeUrgent = this.#route.path === "/txn" && body.length <= URGENT_SIZE_BYTES_MAX;
+    const urgency = mayBeUrgent ? findUrgency(new TextDecoder().decode(body)) : undefined;
+    return this.awaitTurn(body.length, urgency);
+  }
+
+  /** Resolves when a request whose body has `sizeBytes` may be executed. */
+  awaitTurn(sizeBytes: number, urgency?: Urgency): Promise<void> {
     const ticket = this.#ticket;
-    const sizeBytes = body?.length ?? 0;
     ticket.receive(sizeBytes);
     // The calls of a batch pass the gate one by one.
     const cost = this.#baseCost === 0 ? 0 : estimateCost(this.#baseCost, sizeBytes);
     if (cost === 0 && !ticket.isUpload) return Promise.resolve(ticket.enter(cost));
-    const urgency = this.#route.path === "/txn" && sizeBytes <= URGENT_SIZE_BYTES_MAX
-      ? findUrgency(new TextDecoder().decode(body))
-      : undefined;
     if (this.#gate.tryEnterUrgently(ticket, cost, urgency)) return Promise.resolve();
     // A large body has had its turn for memory, and frees that memory soonest by running.
     const isLarge = ticket.isUpload;
@@ -123,16 +150,16 @@ export class SlowAdmission implements BodyAdmission {
 
   #wait(demand: Pick<Waiter, "cost" | "isWrite" | "uploadBytes" | "heldBytes">): Promise<void> {
     const client = this.#client;
+    const { signal } = client;
     return new Promise((start, reject) =>
       this.#gate.wait({
         ...demand,
         ticket: this.#ticket,
         flow: client.name,
         timeoutMs: this.#timeoutMs,
-        isGone: () => client.signal.aborted,
+        isGone: () => signal.aborted,
         start,
-        reject: ({ code, detail }) =>
-          reject(new RequestError(code === "stopping" ? code : "overloaded", detail)),
+        reject: (failure) => reject(toError(failure)),
       })
     );
   }

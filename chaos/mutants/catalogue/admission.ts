@@ -6,6 +6,7 @@ const pressureTest = killedBy("test/node/admission/cpu_pressure_test.ts");
 const detectorTest = killedBy("test/node/admission/slow_cpu_detector_test.ts");
 const gateTest = killedBy("test/node/admission/gate_test.ts");
 const scenarioTest = killedBy("test/sim/scenarios/cluster/cpu_pressure_test.ts");
+const frontendTest = killedBy("test/sim/scenarios/cluster/admission_test.ts");
 const livenessTest = killedBy("test/node/cluster/liveness_test.ts");
 const rebalancerTest = killedBy("test/node/cluster/rebalancer_test.ts");
 const attemptsTest = killedBy("test/node/txn/txn_attempts_test.ts");
@@ -348,12 +349,28 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     replacement: "",
   },
   {
-    name: "window-splits-pipelines",
+    name: "window-splits-batches",
     breaks: "work does not get dearer when CPU time is short",
-    recipe: gateTest("pipelines"),
+    recipe: gateTest("batch"),
     file: "src/node/admission/cpu_window.ts",
-    target: "this.#isPipelining = isPipeline;",
-    replacement: "this.#isPipelining &&= isPipeline;",
+    target: "this.#isBatching = rounds === 1;",
+    replacement: "this.#isBatching = rounds === 0;",
+  },
+  {
+    name: "put-reserves-two-rounds",
+    breaks: "rejections do not take the CPU time of the requests that could be served",
+    recipe: gateTest("rounds"),
+    file: "src/node/admission/gate.ts",
+    target: "ticket.rounds * ROUND_RESERVE_MS",
+    replacement: "2 * ROUND_RESERVE_MS",
+  },
+  {
+    name: "small-put-is-read-before-it-waits",
+    breaks: "rejections do not take the CPU time of the requests that could be served",
+    recipe: frontendTest("body"),
+    file: "src/http/admission.ts",
+    target: 'keys === "path" ? sizeBytes <= SMALL_SIZE_BYTES_MAX',
+    replacement: 'keys === "path" ? sizeBytes === 0',
   },
   {
     name: "slices-count-pauses",

@@ -14,16 +14,15 @@ export interface Resources {
 export class Ticket {
   /** Time for which the request has waited at the gate. It counts toward the timeout. */
   waitedMs = 0;
-  /** Whether the request consists of several Redis commands. */
-  isPipeline = false;
-  readonly #rounds: number;
+  /** Number of rounds of replication that the request may take. */
+  readonly rounds: number;
   readonly #resources: Resources;
   #cohort: Cohort | undefined;
   #cost = 0;
   #upload: Upload | undefined;
 
   constructor(resources: Resources, rounds: number) {
-    this.#rounds = rounds;
+    this.rounds = rounds;
     this.#resources = resources;
   }
 
@@ -62,7 +61,7 @@ export class Ticket {
 
   /** Takes a place in the window, whether or not there is room. */
   enter(cost: number): void {
-    this.#cohort = this.#resources.window.enter(this.#cost = cost, this.isPipeline);
+    this.#cohort = this.#resources.window.enter(this.#cost = cost, this.rounds);
     this.startUpload();
   }
 
@@ -77,7 +76,7 @@ export class Ticket {
    */
   finish(keepsUpload = false): void {
     if (this.#cohort !== undefined) {
-      this.#resources.window.finish(this.#cohort, this.#cost, this.#rounds);
+      this.#resources.window.finish(this.#cohort, this.#cost, this.rounds);
     }
     this.#cohort = undefined;
     if (keepsUpload && this.#upload?.stage === "arriving") this.#resources.onRelease();

@@ -12,7 +12,7 @@ const MiB = 1024 * 1024;
 const IDLE = { lagMs: 0, isBusy: false, roundTripMs: 0 };
 const BUSY = { lagMs: 40, isBusy: true, roundTripMs: 0 };
 
-function setUp() {
+function setUp(baseCost = Cost.call) {
   const clock = new VirtualClock();
   const ledger = new MemoryLedger(512 * MiB);
   const gate = new AdmissionGate({ clock, meters: new NodeMetrics(), ledger });
@@ -20,7 +20,7 @@ function setUp() {
   const send = (fields = {}) => {
     const request = {
       ...{ flow: "heavy", cost: Cost.call, isWrite: true, state: "waits" },
-      ticket: gate.createTicket(Cost.call),
+      ticket: gate.createTicket(baseCost),
       start: () => request.state = "runs",
       reject: ({ code, outcome }) => request.state = `${code} ${outcome}`,
       ...fields,
@@ -56,10 +56,10 @@ Deno.test("requests that never finish hold nobody back while no node lacks CPU t
 });
 
 Deno.test("fewer requests run after late ones, and more after prompt ones", async () => {
-  const { sendMany, tick, finish } = setUp();
+  const { sendMany, tick, finish } = setUp(Cost.document);
   const requests = sendMany(20_000);
   const counts = [running(requests).length];
-  for (const ticks of [8, 8, 1, 1]) {
+  for (const ticks of [16, 16, 1, 1]) {
     await tick(BUSY, ticks);
     await finish(requests);
     counts.push(running(requests).length);
@@ -69,24 +69,22 @@ Deno.test("fewer requests run after late ones, and more after prompt ones", asyn
 
 Deno.test("late requests narrow the window from what was in flight, even if they never finish", async () => {
   for (const finishes of [true, false]) {
-    const { sendMany, tick, finish } = setUp();
+    const { sendMany, tick, finish } = setUp(Cost.document);
     const late = sendMany(400);
-    await tick(BUSY, finishes ? 8 : 40);
+    await tick(BUSY, finishes ? 16 : 40);
     if (finishes) await finish(late);
     assert(running(sendMany(5000)).length < late.length);
   }
 });
 
-Deno.test("a narrow window holds back calls, but lets pipelines form a large batch", async () => {
+Deno.test("a narrow window holds back transactions, but lets calls form a large batch", async () => {
   const counts = [];
-  for (const isPipeline of [false, true]) {
-    const { gate, send, sendMany, tick, finish } = setUp();
+  for (const baseCost of [Cost.document, Cost.call]) {
+    const { sendMany, tick, finish } = setUp(baseCost);
     const late = sendMany(200);
     await tick(BUSY, 20);
     await finish(late);
-    const createTicket = () => Object.assign(gate.createTicket(Cost.call), { isPipeline });
-    const requests = Array.from({ length: 500 }, () => send({ cost: 16, ticket: createTicket() }));
-    counts.push(running(requests).length);
+    counts.push(running(sendMany(500, { cost: 16 })).length);
   }
   assert(counts[1] > 2 * counts[0] && counts[1] < 100, `${counts}`);
 });
@@ -126,6 +124,16 @@ Deno.test("only a request that names a timeout is rejected, and in time", async 
   await tick(BUSY, 9);
   assertEquals([hasty.state, patient.state], ["overloaded none", "waits"]);
   assert(gone.state.endsWith("none"));
+});
+
+Deno.test("a request of fewer rounds may wait longer", async () => {
+  const { gate, send, sendMany, tick } = setUp();
+  sendMany(100_000);
+  const [put, txn] = [Cost.call, Cost.document].map((baseCost) =>
+    send({ timeoutMs: 3000, ticket: gate.createTicket(baseCost) })
+  );
+  while (txn.state === "waits") await tick(BUSY);
+  assertEquals([put.state, txn.state], ["waits", "overloaded none"]);
 });
 
 Deno.test("beyond the bound on waiting bytes, a request with a timeout is rejected", () => {

@@ -102,6 +102,21 @@ Deno.test("an overloaded node rejects in time and without effect, but renews lea
     assertEquals(lease.signal.aborted, false);
   }));
 
+Deno.test("an overloaded node rejects a small put without waiting for its body", () =>
+  withSdkCluster(CLUSTER, async (context) => {
+    const { incarnation, handler } = context.cluster.nodes[0].process;
+    const busy = open(context).saturate(1500);
+    await sleep(200);
+    const headers = { "pontoon-timeout-ms": "500", "content-length": "1" };
+    const init = { method: "PUT", headers, body: new ReadableStream() };
+    const response = await new Promise((resolve) =>
+      incarnation.run(() => resolve(handler(new Request("http://localhost/key/k", init))))
+    );
+    const { code, outcome } = await response.json();
+    assertEquals([code, outcome], ["overloaded", "none"]);
+    await busy;
+  }));
+
 Deno.test("a Redis client that disconnects while it waits writes, but takes no job", () =>
   withSdkCluster(CLUSTER, async (context) => {
     const { dialRedis, saturate } = open(context);

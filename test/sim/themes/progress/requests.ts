@@ -317,9 +317,12 @@ export const REQUESTS = {
   },
   async "shared-read"(client) {
     await (await client.sdk()).transact(async (tx) => {
-      tx.set(`own/${client.name}`, await tx.get(SHARED_KEY) ?? 0);
+      const value = await tx.get(SHARED_KEY);
+      // Only a key that is newer than the deletion of its range can stop that deletion.
+      tx.set(value === undefined ? SHARED_KEY : `own/${client.name}`, value ?? 0);
     });
   },
+
   snapshot(client) {
     const keys = client.pickKeys();
     return client.record(keys, [], async () => {
@@ -330,7 +333,7 @@ export const REQUESTS = {
   async clear(client) {
     const kv = await client.sdk();
     const key = `${CLEARED_KEY}/${client.name}`;
-    await kv.set(key, 1);
+    await Promise.all([key, ...listMembers(`${key}/`)].map((key) => kv.set(key, 1)));
     await kv.clear("tmp/");
     assertEquals((await kv.get(key)).revision, 0, "a key survived the deletion of its range");
   },

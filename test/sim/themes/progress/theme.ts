@@ -79,6 +79,8 @@ export function sustainedLoad(random: SeededRandom, drawn: SimOptions): Plot {
     drops: scene === "faults" || scene === "contention" ? random.pick([0, 1, 4]) : 0,
     loss: random.pick(["crash", "isolate", "pause"]),
   };
+  // Near nodes pool their transactions, whose shared locks then leave gaps.
+  const sharesLocks = progress.writers.includes("shared-read");
   const limits: LimitOverrides = {
     // Without pauses, a script that runs for this long would cause an election.
     REDIS_LONG_MS_MAX: 1000,
@@ -86,6 +88,7 @@ export function sustainedLoad(random: SeededRandom, drawn: SimOptions): Plot {
     ...random.chance(0.5) && { REDIS_STEP_UNITS: 2000, REDIS_STEP_MEMBERS: 2 },
     ...random.chance(0.3) && { REDIS_DOCUMENT_SIZE_BYTES_MAX: 64 },
     ...scene === "greedy-token" && { RESERVATIONS_MAX: 4 },
+    ...sharesLocks && { CLEAR_BATCH_KEYS: 2 },
   };
   const partitions = scene === "greedy-token"
     ? 1
@@ -102,7 +105,7 @@ export function sustainedLoad(random: SeededRandom, drawn: SimOptions): Plot {
     lostNode: -1,
     beginsOld: false,
     tokens: scene === "greedy-token" || random.chance(0.3),
-    networkDelayMsMean: random.pick([2, 3]),
+    networkDelayMsMean: random.pick(sharesLocks ? [2, 12] : [2, 3]),
     syncDelayMsMean: random.pick([1, 2]),
     splitChance: 0,
     snapshotLogBytes: 1024 * 1024,

@@ -9,12 +9,12 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
   {
     name: "ttl-fixed-by-a-follower-clock",
     breaks: "a key does not expire early",
-    seenIn: "a relative time that is resolved by a node that has just restarted",
+    seenIn: "a relative time that is resolved by the node that received the request",
     theme,
     file: "src/redis/scheduling/batch_commit.ts",
     target: "    const { replies, writers, operations, compares, done } = executed;\n",
     replacement:
-      '        const { replies, writers, compares, done } = executed;\n        const { timeMs } = keyspace.applied(this.#partition) ?? readSet;\n        const operations = executed.operations.map((one) =>\n          "expiry" in one && one.expiry?.kind === "after"\n            ? { ...one, expiry: { kind: "at", timeMs: timeMs + one.expiry.ttlMs } as const }\n            : one\n        );\n',
+      '        const { replies, writers, compares, done } = executed;\n        const timeMs = Math.floor(this.#options.clock.wallMs());\n        const operations = executed.operations.map((one) =>\n          "expiry" in one && one.expiry?.kind === "after"\n            ? { ...one, expiry: { kind: "at", timeMs: timeMs + one.expiry.ttlMs } as const }\n            : one\n        );\n',
   },
   {
     name: "last-attempt-decides-the-outcome",

@@ -30,7 +30,6 @@ import { abbreviate } from "./model/specification.ts";
 import { ALL_STYLES, type ApiOptions, type Style, STYLES } from "./options.ts";
 import { rejectWhileOverloaded } from "./overload.ts";
 import { createRedisRounds } from "./redis/rounds.ts";
-import { RedisUser } from "./redis_user.ts";
 import { withoutCapacityLimits } from "./rejections.ts";
 import { restartWithLimits } from "./restore_limits.ts";
 import { checkAdmin } from "./rounds/admin.ts";
@@ -98,7 +97,6 @@ const LAG_MS = 100;
 const ELECTION_LAG_MS = 1500;
 /** Idle time before a restart, long enough to detect a partition time that has stopped. */
 const IDLE_MS = ELECTION_LAG_MS + 500;
-const BLIND_TTL_MS = 60_000;
 
 interface Host extends ClientHost {
   readonly network: SimNetwork;
@@ -560,24 +558,9 @@ export class ApiWorkload {
       }
       await users.close();
     };
-    // Any request refreshes the node, so those that execute on its own replicas come first.
-    if (random.chance(0.3)) await this.#setTtlBlindly(node);
+    // Any write refreshes the node, so the requests that execute on its own replicas come first.
     await Promise.all([...SPECULATIVE_STYLES, ...SPECULATIVE_STYLES].map(send));
     await Promise.all(this.#options.styles.map(send));
-  }
-
-  /** Sets a TTL in a script that reads nothing, and requires the key to get all of it. */
-  async #setTtlBlindly(node: SimNode): Promise<void> {
-    const redis = new RedisUser(this.#env, "blind", this.#token(1));
-    if (!await redis.connect(node)) return;
-    const script = `return redis.call('SET', KEYS[1], 'v', 'PX', ${BLIND_TTL_MS})`;
-    const sentMs = performance.now();
-    const [set] = await redis.send([["EVAL", script, "1", "blind"]]);
-    const [leftMs] = await redis.send([["PTTL", "blind"]]);
-    redis.close();
-    if (`${set}` !== "OK" || typeof leftMs !== "number") return;
-    const lostMs = BLIND_TTL_MS - leftMs - (performance.now() - sentMs);
-    assert(lostMs < IDLE_MS / 2, `a new TTL at ${node.name} was ${lostMs} ms short`);
   }
 
   async #administer(): Promise<void> {

@@ -10,7 +10,7 @@ import { parseRedisAddress, RedisConnection } from "../../src/cli/import/redis_c
 import { connect } from "../../src/client/mod.ts";
 import { run } from "../cli/terminal.ts";
 import { packFolder, REPOSITORY_KEY } from "./archive.ts";
-import { readRecords } from "./records.ts";
+import { FAR_DEADLINE_MS, readRecords } from "./records.ts";
 
 const FAR_SECONDS = 90 * 365 * 24 * 3600;
 const PARTITIONS = 2;
@@ -152,14 +152,18 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
 }
 
 /**
- * Writes cache rules, HyperLogLogs, Redis strings, a large value and queues. `tag` makes the keys
- * unique.
+ * Writes cache rules, HyperLogLogs, Redis strings, an absolute deadline, a place, a function, a large
+ * value and queues. `tag` makes the keys unique.
  */
 async function fillApplication(node: TestNode, tag: string): Promise<void> {
   const address = parseRedisAddress({ redis: `redis://127.0.0.1:${node.redis.plain}` });
   using redis = await RedisConnection.open(address, AbortSignal.timeout(60_000));
   await redis.run("PFADD", `${tag}-sparse`, "1", "2", "3");
   await redis.run("PFADD", `${tag}-dense`, ...Array.from({ length: 5000 }, (_, i) => `${i}`));
+  await redis.run("SET", `${tag}-deadline`, "at a time", "PXAT", String(FAR_DEADLINE_MS));
+  await redis.run("GEOADD", `${tag}-places`, "10", "50", "here");
+  const code = `redis.register_function('${tag}_name', function() return '${tag}' end)`;
+  await redis.run("FUNCTION", "LOAD", `#!lua name=${tag}\n${code}`);
   // In database 0, the rule covers only the values that Redis clients wrote.
   await redis.run("CONFIG", "SET", "maxmemory-policy", "volatile-lru");
   await redis.run("SET", `${tag}-marked`, "by Redis");

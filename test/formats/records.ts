@@ -2,6 +2,9 @@
 
 import { createHash } from "node:crypto";
 
+/** The absolute deadline of the keys `TAG-deadline`. */
+export const FAR_DEADLINE_MS = Date.UTC(2110, 0);
+
 /** Longer values are stored as their digest, which keeps the fixtures small. */
 const VALUE_CHARS_MAX = 100_000;
 

@@ -10,7 +10,7 @@ import { parseRedisAddress, RedisConnection } from "../../../src/cli/import/redi
 import { connect } from "../../../src/client/mod.ts";
 import { run } from "../../cli/terminal.ts";
 import { REPOSITORY_KEY, unpackFolder } from "../archive.ts";
-import { type ExpectedRecord, readRecords } from "../records.ts";
+import { type ExpectedRecord, FAR_DEADLINE_MS, readRecords } from "../records.ts";
 
 const ROOT = new URL("../", import.meta.url);
 
@@ -105,6 +105,21 @@ for (const version of versions) {
         assertEquals([message.value, await message.done()], ["due", true]);
         assertEquals(await queue.tryReceive(), undefined);
         assertEquals(await kv.count({ prefix: `{queue/${tag}-delayed}/s/` }), 1);
+      }
+    });
+  }
+
+  if (Number(version.slice(1)) >= Level.Progress) {
+    Deno.test(`the absolute deadlines, places and functions of ${version} are kept`, async () => {
+      await using cluster = TestCluster.start({ nodes: 1, partitions: 2, redis: true });
+      const node = await openRecorded(cluster, version);
+      const address = parseRedisAddress({ redis: `redis://127.0.0.1:${node.redis.plain}` });
+      using redis = await RedisConnection.open(address, AbortSignal.timeout(60_000));
+      for (const tag of ["a", "b"]) {
+        assertEquals(await redis.run("PEXPIRETIME", `${tag}-deadline`), FAR_DEADLINE_MS);
+        const near = ["FROMLONLAT", "10", "50", "BYRADIUS", "1", "m"];
+        assertEquals(await redis.run("GEOSEARCH", `${tag}-places`, ...near), ["here"]);
+        assertEquals(await redis.run("FCALL", `${tag}_name`, "0"), tag);
       }
     });
   }

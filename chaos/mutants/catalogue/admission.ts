@@ -353,8 +353,8 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     breaks: "work does not get dearer when CPU time is short",
     recipe: gateTest("batch"),
     file: "src/node/admission/cpu_window.ts",
-    target: "this.#isBatching = rounds === 1;",
-    replacement: "this.#isBatching = rounds === 0;",
+    target: "this.#isBatching = isBatched;",
+    replacement: "this.#isBatching &&= isBatched;",
   },
   {
     name: "put-reserves-two-rounds",

@@ -1,5 +1,6 @@
 // One request's claim on the CPU window and the upload budget of its node's gate.
 
+import { Cost } from "./cost.ts";
 import type { Cohort, CpuWindow } from "./cpu_window.ts";
 import type { Upload, UploadBudget, UploadShare } from "./upload_budget.ts";
 
@@ -14,6 +15,8 @@ export interface Resources {
 export class Ticket {
   /** Time for which the request has waited at the gate. It counts toward the timeout. */
   waitedMs = 0;
+  /** Whether the request consists of several Redis commands. */
+  isPipeline = false;
   /** Number of rounds of replication that the request may take. */
   readonly rounds: number;
   readonly #resources: Resources;
@@ -61,7 +64,8 @@ export class Ticket {
 
   /** Takes a place in the window, whether or not there is room. */
   enter(cost: number): void {
-    this.#cohort = this.#resources.window.enter(this.#cost = cost, this.rounds);
+    const isBatched = this.isPipeline || cost <= Cost.request;
+    this.#cohort = this.#resources.window.enter(this.#cost = cost, isBatched);
     this.startUpload();
   }
 

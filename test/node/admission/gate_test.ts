@@ -10,9 +10,10 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 
 const MiB = 1024 * 1024;
 const IDLE = { lagMs: 0, isBusy: false, roundTripMs: 0 };
+const LARGER = { cost: estimateCost(Cost.call, 6144) };
 const BUSY = { lagMs: 40, isBusy: true, roundTripMs: 0 };
 
-function setUp(baseCost = Cost.call) {
+function setUp() {
   const clock = new VirtualClock();
   const ledger = new MemoryLedger(512 * MiB);
   const gate = new AdmissionGate({ clock, meters: new NodeMetrics(), ledger });
@@ -20,7 +21,7 @@ function setUp(baseCost = Cost.call) {
   const send = (fields = {}) => {
     const request = {
       ...{ flow: "heavy", cost: Cost.call, isWrite: true, state: "waits" },
-      ticket: gate.createTicket(baseCost),
+      ticket: gate.createTicket(Cost.call),
       start: () => request.state = "runs",
       reject: ({ code, outcome }) => request.state = `${code} ${outcome}`,
       ...fields,
@@ -56,10 +57,10 @@ Deno.test("requests that never finish hold nobody back while no node lacks CPU t
 });
 
 Deno.test("fewer requests run after late ones, and more after prompt ones", async () => {
-  const { sendMany, tick, finish } = setUp(Cost.document);
-  const requests = sendMany(20_000);
+  const { sendMany, tick, finish } = setUp();
+  const requests = sendMany(5000, LARGER);
   const counts = [running(requests).length];
-  for (const ticks of [16, 16, 1, 1]) {
+  for (const ticks of [8, 8, 1, 1]) {
     await tick(BUSY, ticks);
     await finish(requests);
     counts.push(running(requests).length);
@@ -69,24 +70,27 @@ Deno.test("fewer requests run after late ones, and more after prompt ones", asyn
 
 Deno.test("late requests narrow the window from what was in flight, even if they never finish", async () => {
   for (const finishes of [true, false]) {
-    const { sendMany, tick, finish } = setUp(Cost.document);
-    const late = sendMany(400);
-    await tick(BUSY, finishes ? 16 : 40);
+    const { sendMany, tick, finish } = setUp();
+    const late = sendMany(100, LARGER);
+    await tick(BUSY, finishes ? 8 : 40);
     if (finishes) await finish(late);
-    assert(running(sendMany(5000)).length < late.length);
+    assert(running(sendMany(5000, LARGER)).length < late.length);
   }
 });
 
-Deno.test("a narrow window holds back transactions, but lets calls form a large batch", async () => {
-  const counts = [];
-  for (const baseCost of [Cost.document, Cost.call]) {
-    const { sendMany, tick, finish } = setUp(baseCost);
+Deno.test("a narrow window holds back large values, but lets small ones form a batch", async () => {
+  const costs = [];
+  for (const [cost, isPipeline] of [[16, false], [16, true], [Cost.request, false]]) {
+    const { gate, send, sendMany, tick, finish } = setUp();
     const late = sendMany(200);
     await tick(BUSY, 20);
     await finish(late);
-    counts.push(running(sendMany(500, { cost: 16 })).length);
+    const createTicket = () => Object.assign(gate.createTicket(Cost.call), { isPipeline });
+    const requests = Array.from({ length: 1000 }, () => send({ cost, ticket: createTicket() }));
+    costs.push(cost * running(requests).length);
   }
-  assert(counts[1] > 2 * counts[0] && counts[1] < 100, `${counts}`);
+  const [large, ...small] = costs;
+  assert(small.every((cost) => cost > 2 * large && cost < 1600), `${costs}`);
 });
 
 Deno.test("the round trips to distant voters do not count as delay", async () => {

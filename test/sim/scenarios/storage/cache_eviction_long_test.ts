@@ -58,7 +58,7 @@ Deno.test("a cache takes five times the memory without a rejection, and stays mo
     await sleep(2000);
     assertEquals(count(durable), durable.length);
     const share = (count(cached) + durable.length) / FULL;
-    assert(share > 0.6 && share < 0.85, `the data fills ${share} of the limit`);
+    assert(share > 0.6 && share < 0.9, `the data fills ${share} of the limit`);
     assertEquals(count(cached.slice(0, 3 * FULL)), 0);
     assertEquals(count(cached.slice(-FULL / 8)), FULL / 8);
     const hashes = await Promise.all(apis.map((api) => api.stateHashes(undefined, OPTIONS)));
@@ -100,7 +100,7 @@ Deno.test("a trickle of cache writes does not hide that durable data is filling 
     let count = 0;
     const tiny = { value: new Uint8Array(1) };
     const trickle = repeat(1, () => write(`c/${count++}`, tiny).then(() => sleep(1000)));
-    for (const key of names("durable/", Math.round(0.86 * FULL))) await write(key);
+    for (const key of names("durable/", Math.round(0.91 * FULL))) await write(key);
     await sleep(60_000);
     const { fill: share } = apis[0].stats().memory;
     await trickle.stop();

@@ -35,6 +35,12 @@ export class FairQueue<Item> {
     return this.#length;
   }
 
+  /** The item whose turn it is. */
+  get first(): Item | undefined {
+    const flow = this.#turns.first;
+    return flow?.items[flow.head];
+  }
+
   /** Returns whether the flow has an item in the queue. */
   has(name: unknown): boolean {
     return this.#flows.has(name);

@@ -62,10 +62,15 @@ export class Ticket {
     if (this.#upload !== undefined) this.#resources.uploads.receive(this.#upload, sizeBytes);
   }
 
+  /** Returns whether the request, at this cost, shares a log entry with many others. */
+  isBatched(cost: number): boolean {
+    return this.isPipeline || cost <= Cost.request;
+  }
+
   /** Takes a place in the window, whether or not there is room. */
   enter(cost: number): void {
-    const isBatched = this.isPipeline || cost <= Cost.request;
-    this.#cohort = this.#resources.window.enter(this.#cost = cost, isBatched);
+    this.#cost = cost;
+    this.#cohort = this.#resources.window.enter(cost, this.isBatched(cost));
     this.startUpload();
   }
 
@@ -80,7 +85,8 @@ export class Ticket {
    */
   finish(keepsUpload = false): void {
     if (this.#cohort !== undefined) {
-      this.#resources.window.finish(this.#cohort, this.#cost, this.rounds);
+      const isLargeValue = this.rounds === 1 && !this.isBatched(this.#cost);
+      this.#resources.window.finish(this.#cohort, this.#cost, this.rounds, isLargeValue);
     }
     this.#cohort = undefined;
     if (keepsUpload && this.#upload?.stage === "arriving") this.#resources.onRelease();

@@ -93,6 +93,26 @@ Deno.test("a narrow window holds back large values, but lets small ones form a b
   assert(small.every((cost) => cost > 2 * large && cost < 1600), `${costs}`);
 });
 
+Deno.test("small requests do not open a narrow window for large ones", async () => {
+  const { send, sendMany, tick, finish } = setUp();
+  const large = sendMany(1000, { cost: 64 });
+  await tick(BUSY, 20);
+  await finish(large);
+  const before = running(large).length;
+  for (let i = 0; i < 5; i++) await finish([send({ flow: "light" })]);
+  assert(running(large).length <= before + 1);
+});
+
+Deno.test("large values that stay late end up running one at a time", async () => {
+  const { sendMany, tick, finish } = setUp();
+  const requests = sendMany(1000, { cost: estimateCost(Cost.call, 32_000) });
+  for (let i = 0; i < 10; i++) {
+    await tick(BUSY, 10);
+    await finish(requests);
+  }
+  assertEquals(running(requests).length, 1);
+});
+
 Deno.test("the round trips to distant voters do not count as delay", async () => {
   const { sendMany, tick, finish } = setUp();
   const requests = sendMany(5000);
@@ -155,6 +175,17 @@ Deno.test("nothing starts while the node's tick is overdue", async () => {
   const request = send();
   assertEquals(request.state, "waits");
   await tick(BUSY);
+  assertEquals(request.state, "runs");
+});
+
+Deno.test("a request starts even if each turn of the event loop outlasts a tick", async () => {
+  const { clock, gate, send, tick } = setUp();
+  await tick(IDLE);
+  await clock.advance(1000);
+  const request = send();
+  gate.tick(clock.nowMs, BUSY);
+  clock.nowMs += 1000;
+  await clock.advance();
   assertEquals(request.state, "runs");
 });
 

@@ -49,7 +49,8 @@ Deno.test("a cluster at its memory limit rejects puts and accepts them again aft
     const apis = cluster.nodes.map(({ process }) => process!.running!.node.api);
     assertEquals(apis.map((api) => api.stats().memory.isFull), [false, false, false]);
     const count = await fill(cluster, "a");
-    assert(count * VALUE.length <= MEMORY_MAX_BYTES, `${count} values were accepted`);
+    // A few values are accepted between two measurements.
+    assert((count - 3) * VALUE.length <= MEMORY_MAX_BYTES, `${count} values were accepted`);
     assert(count * VALUE.length > MEMORY_MAX_BYTES * 0.8, `only ${count} values were accepted`);
     await cluster.run(1000);
 

@@ -8,7 +8,8 @@
 // count. Loading it shows no progress, so the timeout doubles with each move to a node that stalls,
 // until one succeeds.
 //
-// A move that hangs for another reason, such as a lost quorum, is only reported.
+// A move that hangs for another reason, such as a lost quorum, is only reported. It copies nothing,
+// so it does not keep other moves from starting.
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import type { CancelMove, Move } from "../../partition/mod.ts";
@@ -64,8 +65,12 @@ interface WatchedMove {
   lagMin: number;
   /** The most bytes of a snapshot that were sent, or -1 if no transfer has been seen. */
   sentBytesMax: number;
-  /** Time from which no new replica has lagged, or the move could no longer be cancelled. */
+  /** Time of the last check. */
+  checkedMs: number;
+  /** Time at which the move was last seen to copy, or to wait for its snapshot. */
   waitingSinceMs: number;
+  /** Whether the group's leader reported at the last check that no new replica lags. */
+  isCaughtUp: boolean;
   isStalled: boolean;
   isHanging: boolean;
 }
@@ -86,9 +91,10 @@ export class MoveWatchdog {
     return new Set(this.#stalls.keys().filter((id) => nowMs < this.#stalls.get(id)!.untilMs));
   }
 
-  /** Returns the partitions whose move has long waited for its group. */
-  listHangingMoves(): PartitionId[] {
-    return [...this.#moves.keys().filter((partition) => this.#moves.get(partition)!.isHanging)];
+  /** Returns the partitions whose move copies nothing, because it waits for its group. */
+  listIdleMoves(): PartitionId[] {
+    return [...this.#moves].filter(([, move]) => move.isCaughtUp || move.isHanging)
+      .map(([partition]) => partition);
   }
 
   /** Returns the moves that an operator should know of. */
@@ -143,7 +149,9 @@ export class MoveWatchdog {
       sinceMs: nowMs,
       lagMin: Infinity,
       sentBytesMax: -1,
+      checkedMs: nowMs,
       waitingSinceMs: nowMs,
+      isCaughtUp: false,
       isStalled: false,
       isHanging: false,
     };
@@ -156,7 +164,10 @@ export class MoveWatchdog {
     const nowMs = clock.monotonicMs();
     for (const [partition, watched] of this.#moves) {
       const progress = measure(reports, partition, watched);
-      const { lagging, lag, sentBytes, isLeaderSending } = progress;
+      const { lagging, lag, sentBytes, isLeaderSending, isPreparingSnapshot } = progress;
+      const elapsedMs = nowMs - watched.checkedMs;
+      watched.checkedMs = nowMs;
+      watched.isCaughtUp = progress.hasLeader && lagging.length === 0;
       const mayCancel = !watched.isStalled &&
         isCancellable(topology.map.partitions[partition].move);
       if (!mayCancel || lagging.length === 0) {
@@ -165,11 +176,7 @@ export class MoveWatchdog {
         continue;
       }
       // The timeout is suspended, not restarted, so that ever new snapshots do not evade it.
-      if (progress.isPreparingSnapshot) {
-        watched.sinceMs = Math.min(nowMs, watched.sinceMs + nowMs - watched.waitingSinceMs);
-      }
-      watched.waitingSinceMs = nowMs;
-      watched.isHanging = false;
+      if (isPreparingSnapshot) watched.sinceMs = Math.min(nowMs, watched.sinceMs + elapsedMs);
       const isQueued = isLeaderSending && sentBytes < 0 && watched.sentBytesMax < 0;
       if (isQueued) watched.sinceMs = nowMs;
       else if (lag < watched.lagMin || sentBytes > watched.sentBytesMax) {
@@ -178,6 +185,11 @@ export class MoveWatchdog {
         watched.sentBytesMax = Math.max(watched.sentBytesMax, sentBytes);
       } else if (lagging.every((id) => nowMs - watched.sinceMs >= this.#findTimeoutMs(id))) {
         this.#giveUp(partition, watched, lagging, nowMs);
+      }
+      // A replica that has caught up lags for a moment after each write, which is no progress.
+      if (watched.sinceMs === nowMs || watched.isStalled || isPreparingSnapshot) {
+        watched.waitingSinceMs = nowMs;
+        watched.isHanging = false;
       }
     }
   }
@@ -231,6 +243,7 @@ export class MoveWatchdog {
 
 /** The state of a move according to its group's leader. */
 interface Progress {
+  readonly hasLeader: boolean;
   /** The new replicas' nodes that lag. It is empty without a leader. */
   readonly lagging: readonly NodeId[];
   readonly lag: number;
@@ -253,6 +266,7 @@ function measure(
   const lagging = targets.filter((nodeId) => lags[nodeId] > 0);
   const own = sends.filter((send) => send.partition === partition && lagging.includes(send.to));
   return {
+    hasLeader: leader !== undefined,
     lagging,
     lag: lagging.reduce((sum, nodeId) => sum + lags[nodeId], 0),
     sentBytes: own.length === 0 ? -1 : own.reduce((sum, { sentBytes }) => sum + sentBytes, 0),

@@ -88,6 +88,19 @@ Deno.test("a move that waits for its group, or whose cancellation does, is repor
   assertEquals(watchdog.listStalledMoves(), [hanging]);
 });
 
+Deno.test("a move that has caught up copies nothing, and is reported although writes arrive", async () => {
+  const { watchdog, clock, measure } = createWatchdog((s) => lagging(s % 15 === 10 ? 1 : 0));
+  for (; clock.nowMs <= 5000; clock.nowMs += 5000) watchdog.check();
+  await drainMicrotasks();
+  assertEquals(watchdog.listIdleMoves(), [1]);
+  assertEquals(await measure(), undefined);
+  assertEquals(watchdog.listStalledMoves(), [{ partition: 1, to: [D], isCancelled: false }]);
+
+  const copying = createWatchdog((s) => lagging(2 * HOUR_S - s));
+  await copying.measure();
+  assertEquals(copying.watchdog.listIdleMoves(), []);
+});
+
 Deno.test("a node is avoided for a while after a stall, and gets more time until a move succeeds", async () => {
   const { watchdog, clock, measure, startMove } = createWatchdog(() => lagging(100));
   const first = await measure();

@@ -56,7 +56,7 @@ function createRebalancer(map) {
       reset() {},
       check: () => [],
       listStalledNodes: () => new Set(),
-      listHangingMoves: () => [],
+      listIdleMoves: () => [],
     },
     transfers: { transfer: () => note("transfer") },
     metaProposals: {

@@ -7,7 +7,8 @@ const BYTES_PER_MS_MIN = 1024;
 const BALANCE_BYTES_MAX = 1000 * BYTES_PER_MS_MIN;
 
 export class WriteThrottle {
-  #balanceBytes = 0;
+  /** It starts full, so that writes below the fixed rate are never rejected. */
+  #balanceBytes = BALANCE_BYTES_MAX;
   #refilledMs: number;
 
   constructor(nowMs: number) {

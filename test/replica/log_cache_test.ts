@@ -199,7 +199,7 @@ Deno.test("a lost, silent, stalled or removed follower holds no entries and slow
     },
   ];
   for (const end of ends) {
-    const leader = new Leader();
+    const leader = new Leader(100_000);
     await leader.sendSnapshot();
     leader.log.isHoldOverBudget = true;
     leader.catchUp.tick();
@@ -222,6 +222,17 @@ Deno.test("writes slow down but continue while the held entries exceed the budge
   }
   const written = leader.core.lastIndex - 50;
   assert(written > 590 && written < 630, `${written} entries`);
+});
+
+Deno.test("a slow writer is never rejected while the held entries exceed the budget", async () => {
+  const leader = new Leader(10_000);
+  await leader.sendSnapshot();
+  leader.log.isHoldOverBudget = true;
+  for (; leader.nowMs < 5000; leader.nowMs += 50) {
+    leader.catchUp.tick();
+    leader.growTo(leader.core.lastIndex + 2);
+    assert(!leader.catchUp.rejectsWrites, `at ${leader.nowMs} ms`);
+  }
 });
 
 Deno.test("a follower with a slower disk keeps its entries, but slows no write", async () => {

@@ -190,6 +190,15 @@ Deno.test("low disk space ends once snapshots can free enough, although nothing 
   assertEquals(node.requested[0], 2);
 });
 
+Deno.test("low disk space ends if many small partitions have been emptied", () => {
+  const node = new NodeModel(Array(200).fill(1), 500 * MIB);
+  node.write(MIB);
+  assert(node.diskLow);
+  for (const { machine } of node.groups) machine.store.snapshotBytes = 0;
+  node.tick(2000);
+  assertEquals(node.diskLow, false);
+});
+
 Deno.test("a node that stays low on space takes no snapshot that frees nothing or does not fit", () => {
   const unchanged = new NodeModel([100, 100], 500 * MIB);
   unchanged.write(MIB);

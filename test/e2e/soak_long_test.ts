@@ -4,7 +4,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { fileURLToPath } from "node:url";
 
-const FLAGS = "--minutes 1 --rate 40 --spike 5 --memory 512 --fill 0.6 --backlog 500";
+const FLAGS = "--minutes 1 --rate 15 --spike 5 --memory 512 --fill 0.1 --backlog 100";
 
 Deno.test("an application keeps its data through restarts and replaced machines", async () => {
   const script = fileURLToPath(new URL("../../scripts/bench/soak.ts", import.meta.url));

@@ -218,6 +218,13 @@ Deno.test("a group without a working majority blocks every node, unless it is le
   });
 });
 
+Deno.test("a move does not hide that a led group has lost its majority", () => {
+  const moving = createMap([FIVE, { voters: "abc", move: createMove("d", "c") }]);
+  const full = { diskFull: true };
+  const { tolerates } = assess(moving, { b: full, c: full, d: LEARNER }).view();
+  assertEquals(tolerates.node, { failures: -1, limit: "partition 1 has no working majority" });
+});
+
 Deno.test("a node without a vote cannot stop while it is the only relay of a majority", () => {
   const cut = (nodeId) => ({ nodeId, outbound: "relayed", isUsable: true, forMs: 0 });
   const map = createMap(["ab", "ab"], { members: createMembers("abc") });

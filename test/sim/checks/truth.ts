@@ -35,6 +35,8 @@ export class TruthCheck {
     const truth = this.#truth;
     const fromMs = truth.nowMs - REPORT_AGE_MS_MAX;
     const status = await this.#prober.getJson(node, "/cluster/status");
+    // A voter may have returned since the last sample.
+    this.sample();
     const told: number = status?.tolerates?.node.failures ?? -1;
     if (told < 0 || this.#toleratedMs[told] >= fromMs) return undefined;
     const weakest = truth.groups.find((id) =>

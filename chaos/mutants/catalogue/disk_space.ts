@@ -247,8 +247,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: RECOVERS,
     recipe: byShortDisk("flood"),
     file: "src/node/cluster/disk_shortage.ts",
-    target: "tellDiskShortage(true);",
-    replacement: "tellDiskShortage(false);",
+    target: "this.#tell(true);",
+    replacement: "this.#tell(false);",
   },
   {
     name: "low-space-waits-for-a-timer",

@@ -3,7 +3,8 @@
 // partitions instead, and catches up from the log or a snapshot once it has room.
 //
 // A paused replica would never see the deletions that make room. One partition at a time therefore
-// keeps following, as long as its leader has less data than the local replica.
+// keeps following, as long as its leader has less data than the local replica. While disk space is
+// short, the rules of `disk_shortage.ts` apply instead, because catching up takes space.
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { Wal } from "../../wal/mod.ts";
@@ -23,6 +24,7 @@ interface ReplicationPauseDeps extends NodeDeps {
   readonly wal: Pick<Wal, "isExhausted" | "diskStalled">;
   readonly memory: Pick<MemoryGuard, "isFull">;
   readonly reportCollector: LeaderSizes;
+  readonly shortage: { readonly isShort: boolean; tick(): void };
 }
 
 export class ReplicationPause {
@@ -37,15 +39,18 @@ export class ReplicationPause {
 
   /** Why this node cannot take further entries, or undefined if it can. */
   get cause(): string | undefined {
-    const { hosting, memory, wal } = this.#deps;
+    const { hosting, memory, shortage, wal } = this.#deps;
     if (memory.isFull) return "the memory is full";
-    if (wal.isExhausted || hosting.tiering.reserve.isReached) return "the disk is full";
+    const isDiskFull = shortage.isShort || wal.isExhausted || hosting.tiering.reserve.isReached;
+    if (isDiskFull) return "the disk is full";
     return wal.diskStalled ? "the disk is stalled" : undefined;
   }
 
   /** Pauses or resumes the data partitions. Call on every tick. */
   tick(): void {
-    const { clock, hosting, log, reportCollector, topology } = this.#deps;
+    const { clock, hosting, log, reportCollector, shortage, topology } = this.#deps;
+    shortage.tick();
+    if (shortage.isShort) return;
     const { cause } = this;
     if (cause === undefined) return this.#resume();
     const nowMs = clock.monotonicMs();

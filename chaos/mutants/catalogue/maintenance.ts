@@ -10,8 +10,8 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     seenIn: "two disks replaced in quick succession: six of eight partitions were lost",
     recipe: "deno test -A test/node/report/tolerance_test.ts",
     file: "src/node/report/tolerance.ts",
-    target: '(replica.role === "leader" || replica.role === "voter")',
-    replacement: 'replica.role !== "none"',
+    target: '["leader", "voter"].includes(',
+    replacement: '["leader", "voter", "learner"].includes(',
   },
   {
     name: "counts-on-a-replica-that-lags",

@@ -178,6 +178,21 @@ Deno.test("a stalled, slow or full read replica delays no write", async () => {
   });
 });
 
+Deno.test("a read replica with a short disk keeps its room, and returns after a deletion", async () => {
+  await withEdges({ partitions: 1 }, async (cluster, [edge]) => {
+    const value = "v".repeat(MiB - 1024);
+    await writeInCore(cluster, 8, value, 200);
+    edge.limitSpace(100 * MiB);
+    await cluster.run(2000);
+    await writeInCore(cluster, 12, value, 200);
+    assertMatch(api(edge).ready().reason, /disk is full/);
+    assert(edge.disk.freeBytes() > 99 * MiB, `${edge.disk.freeBytes()} bytes are free`);
+    await send(cluster, cluster.nodes[0], "/keys?prefix=k", { method: "DELETE" });
+    const [{ machine }] = cluster.replicas([edge]).filter(({ kind }) => kind === "data");
+    await cluster.until("the deletion has arrived", 30_000, () => machine.store.size === 0);
+  });
+});
+
 Deno.test("a read replica without memory pauses, forwards reads, and resumes after deletes", async () => {
   const options = { partitions: 1, memoryMaxBytesOf: { e0: 32 * MiB } };
   await withEdges(options, async (cluster, [edge]) => {

@@ -18,7 +18,7 @@ import { get, hasRevision, put, record, remove } from "../doubles.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
 /** Returns a batcher whose requests stay in flight until the test responds to them. */
-function createBatcher(overrides = {}) {
+function createBatcher(overrides = {}, options = {}) {
   const clock = new VirtualClock({ runsDeferred: true });
   const requests = [];
   const hold = (keys, options, query, success) =>
@@ -43,6 +43,7 @@ function createBatcher(overrides = {}) {
     clock,
     random: new SeededRandom(1),
     timeoutMs: 100,
+    ...options,
   });
   const settled: string[] = [];
   const done = (result) =>
@@ -174,4 +175,16 @@ Deno.test("a failed batch is retried without the members that may have caused th
     assertEquals([listRequests(), settled], [retries, codes]);
     assertEquals(requests.map(({ timeoutMs }) => timeoutMs), retries.map(() => 60));
   }
+});
+
+Deno.test("a large read of a batch does not make the others wait for it", async () => {
+  const largeReads = { promptBytesMax: 3000, runInTurn: (read) => read() };
+  const { requests, settled, submit } = createBatcher({}, { largeReads });
+  await submit([[get("large")], [get("a")], [get("b")]]);
+  await requests[0].respond(failureOf("read-too-large"));
+  assertEquals(requests.slice(1).map(({ query }) => query.sizeBytesMax), [1000, 1000, 1000]);
+  for (const request of requests.slice(2)) await request.respond();
+  await requests[1].respond(failureOf("read-too-large"));
+  await requests[4].respond();
+  assertEquals(settled, ["a", "b", "large"]);
 });

@@ -3,7 +3,9 @@
 
 import { READ_BYTES_PER_TURN_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
+import type { Store } from "../../store/mod.ts";
 import type { MemoryLedger } from "../memory_ledger.ts";
+import type { ReadScope } from "./read_scope.ts";
 
 /** Size below which a value is not counted, so that small reads cost nothing. */
 const COUNTED_BYTES_MIN = 256 * 1024;
@@ -20,8 +22,13 @@ export class ReadPacer {
     this.#ledger = ledger;
   }
 
-  /** Whether further reads must wait for the next turn. */
-  get isExhausted(): boolean {
+  /** Returns whether a read must wait for a later turn. A read of small values never does. */
+  holdsBack({ keys, ranges }: ReadScope, store: Pick<Store, "mayReachSize">): boolean {
+    return this.#isExhausted &&
+      (ranges.length > 0 || keys.some((key) => store.mayReachSize(key, COUNTED_BYTES_MIN)));
+  }
+
+  get #isExhausted(): boolean {
     return this.#readBytes >= READ_BYTES_PER_TURN_MAX;
   }
 
@@ -38,7 +45,7 @@ export class ReadPacer {
     this.#ledger.announce(2 * sizeBytes);
   }
 
-  /** Runs a read in a later turn. Call it only while the pacer is exhausted. */
+  /** Runs a read in a later turn. Call it only for a read that `holdsBack`. */
   postpone(read: () => void): void {
     this.#waiting.push(read);
   }
@@ -48,7 +55,7 @@ export class ReadPacer {
     this.#ledger.announce(this.#readBytes);
     this.#readBytes = 0;
     let started = 0;
-    while (started < this.#waiting.length && !this.isExhausted) this.#waiting[started++]();
+    while (started < this.#waiting.length && !this.#isExhausted) this.#waiting[started++]();
     this.#waiting = this.#waiting.slice(started);
   }
 }

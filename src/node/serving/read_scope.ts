@@ -6,14 +6,16 @@ export interface ReadScope {
   readonly keys: readonly Key[];
   /** Half-open ranges. An undefined end is no bound. */
   readonly ranges: readonly { readonly start: Key; readonly end?: Key | undefined }[];
+  /** Whether the read copies its values without a bound that its caller has made room for. */
+  readonly isPaced?: true;
 }
 
 const NONE: readonly never[] = [];
 
 export function scopeKey(key: Key): ReadScope {
-  return { keys: [key], ranges: NONE };
+  return { keys: [key], ranges: NONE, isPaced: true };
 }
 
 export function scopePage(query: PageQuery): ReadScope {
-  return { keys: NONE, ranges: query.limit === 0 ? NONE : [query] };
+  return { keys: NONE, ranges: query.limit === 0 ? NONE : [query], isPaced: true };
 }

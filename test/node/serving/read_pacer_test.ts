@@ -5,17 +5,21 @@ import { READ_BYTES_PER_TURN_MAX } from "../../../src/base/limits.ts";
 import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import { LinearizableReader } from "../../../src/node/serving/linearizable_reader.ts";
 import { ReadPacer } from "../../../src/node/serving/read_pacer.ts";
+import { scopeKey } from "../../../src/node/serving/read_scope.ts";
 
 /** Starts reads of these sizes at once. `outcomes` lists those that have ended. */
 function startReads(sizesBytes) {
   const turns = [];
   const pacer = new ReadPacer({ defer: (next) => turns.push(next) }, new MemoryLedger());
   const replica = { serving: true, read: (_, onOutcome) => onOutcome("ready") };
-  const reader = new LinearizableReader({ replica, store: {}, appliedIndex: 1 }, {}, {}, pacer);
+  const store = { mayReachSize: (key, sizeBytes) => Number(key) >= sizeBytes };
+  const partition = { replica, store, appliedIndex: 1 };
+  const reader = new LinearizableReader(partition, {}, {}, pacer);
   const outcomes = [];
   for (const sizeBytes of sizesBytes) {
     const read = () => (pacer.count(sizeBytes), { ok: true });
-    reader.serve(Infinity, read, ({ code = "ok" }) => outcomes.push(code));
+    const done = ({ code = "ok" }) => outcomes.push(code);
+    reader.serve(Infinity, read, done, undefined, [], scopeKey(`${sizeBytes}`));
   }
   return { replica, outcomes, nextTurn: () => (turns.shift()?.(), outcomes.length) };
 }
@@ -26,8 +30,13 @@ Deno.test("large reads take turns, and small ones do not", () => {
   assertEquals(startReads(Array(1000).fill(64 * 1024)).outcomes.length, 1000);
 });
 
+Deno.test("a small read does not wait behind large ones", () => {
+  const { outcomes } = startReads([...Array(3).fill(READ_BYTES_PER_TURN_MAX), 100]);
+  assertEquals(outcomes.length, 2);
+});
+
 Deno.test("a postponed read fails if its replica has stopped serving", () => {
-  const { replica, outcomes, nextTurn } = startReads([READ_BYTES_PER_TURN_MAX, 1]);
+  const { replica, outcomes, nextTurn } = startReads(Array(2).fill(READ_BYTES_PER_TURN_MAX));
   replica.serving = false;
   nextTurn();
   assertEquals(outcomes, ["ok", "not-leader"]);

@@ -161,7 +161,7 @@ const CONNECTION = split(`
   eval return(1) x|-1|2   evalsha ffffffffffffffffffffffffffffffffffffffff 0   script load return(2)|(
   script exists ffffffffffffffffffffffffffffffffffffffff   script kill   script flush x
   set k0 V;getex k0 ex|px|x 0|x   del k0;sadd k0 M;sscan k0 0 count|x 0
-  function list   scan x   scan 0 count|x 0   flushdb x   ~keys k*   wait x 0   wait 0 -1   debug x   bgsave x
+  function list libraryname nothing   scan x   scan 0 count|x 0   flushdb x   ~keys k*   wait x 0   wait 0 -1   debug x   bgsave x
   config get databases|timeout|nothing   config set nothing 1   config set notify-keyspace-events ?
   command getkeys get|mset|nope|ping|lmove K V K V   command getkeys eval x 1 K   command getkeys sort K store K
   ~command list filterby pattern z*store|hs[ce]*|l?en|x[^r]l*   command list filterby module|x x   command info nope

@@ -37,7 +37,7 @@ export class HarmCheck {
   find(): string | undefined {
     const truth = this.#truth;
     const { network, nodes } = truth.cluster;
-    const running = nodes.filter((node) => isHealthy(node) && !node.isLowOnSpace);
+    const running = nodes.filter((node) => isHealthy(node) && !node.isShortOfSpace);
     const working = findCore(running, network.listFaultyLinks(Infinity));
     const works = ({ node, replica }: Voter) => replica !== undefined && working.includes(node);
     for (const node of nodes) if (node.process !== undefined) this.#ranMs.set(node, truth.nowMs);

@@ -2,7 +2,11 @@
 // node running on it. This file starts, stops and crashes the process. The node's behaviour comes
 // entirely from `src/node`.
 
-import { LEADER_DISK_FREE_BYTES_MIN } from "../../../src/base/limits.ts";
+import {
+  DISK_ROOM_MARGIN,
+  FOLLOWER_DISK_FREE_BYTES_MIN,
+  LEADER_DISK_FREE_BYTES_MIN,
+} from "../../../src/base/limits.ts";
 import type { NodeConfig } from "../../../src/node/config.ts";
 import { type RunningNode, runNode } from "../../../src/run.ts";
 import type { DiskErrorCode, HttpHandler, Log, Platform } from "../../../src/platform/ports.ts";
@@ -420,6 +424,12 @@ export class SimNode {
   get isLowOnSpace(): boolean {
     const disk = this.#disk;
     return disk.quotaBytes < NO_QUOTA_BYTES && disk.freeBytes() < LEADER_DISK_FREE_BYTES_MIN;
+  }
+
+  /** Whether the disk has too little free space even for a follower. */
+  get isShortOfSpace(): boolean {
+    return this.isLowOnSpace &&
+      this.#disk.freeBytes() < DISK_ROOM_MARGIN * FOLLOWER_DISK_FREE_BYTES_MIN;
   }
 
   /** Makes the disk full, or its syncs hang, until it is replaced. */

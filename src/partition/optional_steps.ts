@@ -5,7 +5,7 @@
 //    nor grows.
 // 2. A group whose proven voters are a majority keeps such a majority, so that it survives the loss
 //    of all new machines together. A group of one or two voters survives no loss, and is exempt.
-// 3. A new machine that has just failed takes the place of no working voter.
+// 3. A machine that has just failed takes the place of no working voter.
 //
 // A replica that must find a node, as in a repair or a drain, prefers one that keeps 2 and 3.
 
@@ -34,8 +34,8 @@ export function findHarm(
     const onlyDrops = after.every((member) => before.includes(member) && !isLacking(member));
     if (!onlyDrops) return `the voter on ${lacking.name} must first return or be replaced`;
   }
-  const suspect = after.find((member) => !before.includes(member) && isSuspect(status, member));
-  if (suspect !== undefined && !grows) return `the new member ${suspect.name} has just failed`;
+  const suspect = after.find((one) => !before.includes(one) && status.recovering.has(one.nodeId));
+  if (suspect !== undefined && !grows) return `${suspect.name} has just failed`;
   if (before.length < TOLERANT_VOTERS_MIN) return undefined;
   return hasProvenMajority(entry, status, before) && !hasProvenMajority(entry, status, after)
     ? "its majority would depend on new members"
@@ -49,18 +49,13 @@ export function isSafeTarget(
   target: Member,
   after: readonly Member[],
 ): boolean {
-  return !status.unproven.has(target.nodeId) ||
-    !isSuspect(status, target) && hasProvenMajority(entry, status, after);
+  return !status.recovering.has(target.nodeId) &&
+    (!status.unproven.has(target.nodeId) || hasProvenMajority(entry, status, after));
 }
 
 function isVoterLacking(entry: PartitionEntry, status: ClusterStatus, { nodeId }: Member): boolean {
   return isAbsent(status, nodeId) ||
     entry.replicas.some((ref) => ref.nodeId === nodeId && !isWorking(entry, status, ref));
-}
-
-/** Returns whether the member is new and has just failed. */
-function isSuspect(status: ClusterStatus, { nodeId }: Member): boolean {
-  return status.unproven.has(nodeId) && status.recovering.has(nodeId);
 }
 
 function hasProvenMajority(

@@ -82,6 +82,13 @@ Deno.test("a drain does not wait for a new member that has just failed if anothe
   assertEquals(planMoves(map, status).blocked, []);
 });
 
+Deno.test("no replica is balanced onto a member that has just failed, however old it is", () => {
+  const map = join(createCluster(3, 8), 4);
+  assertEquals(listReasons(map, ALL_HEALTHY).includes("balance"), true);
+  const status = { ...ALL_HEALTHY, recovering: toSet([4]) };
+  assertEquals(listReasons(map, status).includes("balance"), false);
+});
+
 Deno.test("a single node grows onto new members at once", () => {
   const map = join(createCluster(1, 2), 2, 3);
   assertEquals(listReasons(map, createStatus({ unproven: [2, 3] })), ["grow"]);

@@ -13,6 +13,7 @@
 //
 // Only the leader polls all members, so a new leader starts from zero. A former leader goes on
 // observing the members that it saw fail, so that frequent elections cannot prevent a repair.
+// Every node notes restarts, so that a new leader does not take a crash loop for a sound member.
 
 import type { NodeId } from "../../base/ids.ts";
 import { listCoreMembers } from "../../partition/mod.ts";
@@ -165,6 +166,8 @@ class MemberHistory {
 export class Outages {
   readonly #deps: OutagesDeps;
   readonly #members = new Map<NodeId, MemberHistory>();
+  /** Each member's process, and the time at which it replaced another. */
+  readonly #processes = new Map<NodeId, { bootNonce: number; restartedMs: number }>();
   #updatedMs = 0;
   /** Time for which this node has led the meta group. */
   #leadsMs = 0;
@@ -195,6 +198,7 @@ export class Outages {
     this.#updatedMs = nowMs;
     const leads = hosting.meta()?.replica.isLeader ?? false;
     this.#leadsMs = leads ? this.#leadsMs + stepMs : 0;
+    this.#noteRestarts(nowMs);
     // A member may have recovered while this node was cut off.
     if (nowMs - this.#observedMs > deadAfterMs && !leads) this.#members.clear();
     for (const [nodeId, { isAtFault }] of this.#members) {
@@ -211,6 +215,21 @@ export class Outages {
       member.advance(stepMs, deadAfterMs);
       if (leads) this.#logFailure(name, member);
     }
+  }
+
+  #noteRestarts(nowMs: number): void {
+    const { topology, transport } = this.#deps;
+    for (const id of this.#processes.keys()) if (!topology.member(id)) this.#processes.delete(id);
+    for (const { nodeId } of topology.map.members) {
+      const [bootNonce, known] = [transport.bootNonceOf(nodeId), this.#processes.get(nodeId)];
+      if (bootNonce === undefined || bootNonce === known?.bootNonce) continue;
+      this.#processes.set(nodeId, { bootNonce, restartedMs: known ? nowMs : -Infinity });
+    }
+  }
+
+  #hasJustRestarted(nodeId: NodeId): boolean {
+    const sinceMs = this.#updatedMs - (this.#processes.get(nodeId)?.restartedMs ?? -Infinity);
+    return sinceMs < Math.min(RECOVERY_MS, this.#deps.deadAfterMs);
   }
 
   #observe(nodeId: NodeId, member: MemberHistory, nowMs: number): void {
@@ -259,7 +278,9 @@ export class Outages {
       unproven: list((member, nodeId) =>
         !member.hasEverWorked || this.#deps.probation.isNew(nodeId)
       ),
-      recovering: list(({ hasEverWorked, outage }) => hasEverWorked && outage !== undefined),
+      recovering: list(({ hasEverWorked, outage }, nodeId) =>
+        hasEverWorked && outage !== undefined || this.#hasJustRestarted(nodeId)
+      ),
     };
   }
 }

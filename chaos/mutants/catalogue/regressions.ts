@@ -101,4 +101,12 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "if (this.#probe?.sequence !== sequence) return;",
     replacement: "if (this.#probe?.sequence !== sequence || sequence % 3 === 0) return;",
   },
+  {
+    name: "request-for-a-collection-throws",
+    breaks: "no request of another node raises an internal error",
+    theme: "general",
+    file: "src/redis/scheduling/forwarding.ts",
+    target: 'const PING = "ping";',
+    replacement: 'const PING = "PING";',
+  },
 ];

@@ -31,6 +31,8 @@ export class ProcessEnded extends Error {
   override name = "ProcessEnded";
 }
 
+/** Exceptions that no input and no fault justifies. Logging one counts as a crash. */
+const BUG = /^(?:Type|Range|Reference|Assertion)Error/;
 /** A duration that outlasts every run. JSON has no infinity. */
 export const FOREVER_MS = 2 ** 31;
 
@@ -294,6 +296,7 @@ export class SimNode {
         const all = { ...fields, ...more };
         if (message === "member is suspect") this.suspectedMs.set(all.nodeId, scheduler.nowMs);
         this.#host.onLog?.(this.name, message, all);
+        if (BUG.test(String(all.error))) this.#host.onEnd(this, `${message}: ${all.error}`, false);
         trace.note(scheduler.nowMs, this.name, `${level}: ${message} ${JSON.stringify(all)}`);
       },
       with: (more) => this.#log({ ...fields, ...more }),

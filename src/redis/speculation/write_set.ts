@@ -185,9 +185,9 @@ export class WriteSet {
 
   /** Returns the expiry that gives any key the remaining lifetime of this record. */
   expiryOf({ key, expiresAtMs }: RecordView): Expiry {
-    const given = this.#givenExpiries.get(key);
-    if (given !== undefined) return given;
-    return expiresAtMs === undefined ? NO_EXPIRY : { kind: "at", timeMs: expiresAtMs };
+    // A time in the past deletes its key, which a later command may create again without a deadline.
+    if (expiresAtMs === undefined) return NO_EXPIRY;
+    return this.#givenExpiries.get(key) ?? { kind: "at", timeMs: expiresAtMs };
   }
 
   /** Returns the expiry with which the record's own key is written. */

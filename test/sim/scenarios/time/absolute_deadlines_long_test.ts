@@ -152,6 +152,20 @@ Deno.test("a correction backwards changes no running TTL or delay, through resta
     assert(await isDue());
   }));
 
+Deno.test("a key that a past deadline has deleted is created again without it", () =>
+  withScene({}, async (scene) => {
+    const deletions = ["'EXPIREAT', KEYS[1], 1", "'SET', KEYS[1], 7, 'PXAT', 1"];
+    const creations = ["'INCR', KEYS[1]", "'APPEND', KEYS[1], 1", "'RPUSH', KEYS[1], 1"];
+    for (const deletion of deletions) {
+      for (const creation of creations) {
+        await scene.call("SET", "key", 5);
+        const script = `redis.call(${deletion}) return redis.call(${creation})`;
+        assertEquals(await scene.call("EVAL", script, 1, "key"), 1, script);
+        assertEquals(await scene.call("PTTL", "key"), -1, script);
+      }
+    }
+  }));
+
 Deno.test("clocks that are set back and then return end nothing early", () =>
   withScene({}, async (scene) => {
     const atMs = scene.wallMs + 5000;

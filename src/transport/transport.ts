@@ -139,7 +139,8 @@ export class Transport {
     const addresses = new Map(peers.map((peer) => [peer.nodeId, peer.address]));
     addresses.delete(this.#environment.nodeId);
     for (const [nodeId, link] of this.#outbound) {
-      if (addresses.get(nodeId) === link.address) continue;
+      const address = addresses.get(nodeId);
+      if (address !== undefined && link.tryMove(address)) continue;
       const wasUp = link.isUp;
       this.#outbound.delete(nodeId);
       link.close();

@@ -231,6 +231,19 @@ Deno.test("setPeers() disconnects removed peers and redials changed addresses", 
   assertEquals(a.transport.isUp("b"), false);
 });
 
+Deno.test("a link that has found its peer at a new address stays up when the map follows", async () => {
+  const bench = new TestBench(7);
+  const [a, b] = [await bench.node("a"), await bench.node("b")];
+  a.transport.setPeers([{ nodeId: "b", address: "old:1" }]);
+  await bench.scheduler.runFor(2000);
+  for (let i = 0; i < 50 && !a.transport.isUp("b"); i++) {
+    a.transport.seenAt("b", b.address);
+    await bench.scheduler.runFor(100);
+  }
+  a.transport.setPeers([{ nodeId: "b", address: b.address }]);
+  assertEquals([a.transport.isUp("b"), a.count("down b outbound")], [true, 0]);
+});
+
 Deno.test("a control call reaches a node that is not in a cluster", async () => {
   const bench = new TestBench(8);
   const a = await bench.node("a", { clusterId: "" });

@@ -109,4 +109,20 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: 'const PING = "ping";',
     replacement: 'const PING = "PING";',
   },
+  {
+    name: "moved-joiner-is-never-admitted",
+    breaks: "a node that moves before it has stored its admission still joins",
+    theme: "general",
+    file: "src/node/cluster/membership.ts",
+    target: "old.zone === details.zone",
+    replacement: "old.zone !== details.zone",
+  },
+  {
+    name: "catch-up-ignores-the-size-of-its-entries",
+    breaks: "a follower with a short disk keeps room to recover",
+    theme: "general",
+    file: "src/node/node.ts",
+    target: "this.#diskShortage.expect(sizeBytes);",
+    replacement: "this.#diskShortage.expect(0);",
+  },
 ];

@@ -110,3 +110,12 @@ Deno.test("a tombstone cannot have a key that is too long", () => {
   const key = new Uint8Array(KEY_SIZE_BYTES_MAX + 1);
   assertThrows(() => new RecordHeap().writeRemoval(key, 0, key.length, "delete", 1), CodecError);
 });
+
+Deno.test("small records between large ones share their pages", () => {
+  const heap = new RecordHeap();
+  for (let i = 0; i < PER_PAGE; i++) {
+    heap.reserve(2 * PAGE_BYTES, "changes");
+    append(heap, 1);
+  }
+  assertEquals(heap.heldBytes, PER_PAGE * 2 * PAGE_BYTES + heap.liveBytes);
+});

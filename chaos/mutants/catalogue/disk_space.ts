@@ -139,8 +139,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: RECOVERS,
     recipe: byShortDisk("behind"),
     file: "src/node/cluster/disk_shortage.ts",
-    target: "leftBytes < DISK_RECOVERY_BYTES_MIN ?",
-    replacement: "leftBytes < -DISK_RECOVERY_BYTES_MIN ?",
+    target: "wal.spareBytes < DISK_RECOVERY_BYTES_MIN ?",
+    replacement: "wal.spareBytes < -DISK_RECOVERY_BYTES_MIN ?",
   },
   {
     name: "leader-fills-a-needed-follower",

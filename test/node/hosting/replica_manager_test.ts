@@ -64,8 +64,6 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
     scheduler,
     topology,
     mayHaveLostGroups,
-    beforeAppend() {},
-    logPacer: { dropsAppends: false },
   });
   /** Starts with the recovered replicas, each of which is a partition, an ID and its damage. */
   const start = (recovered = [], genesis?) => {
@@ -199,19 +197,6 @@ Deno.test("a message reaches only its running addressee, and a paused one only t
   assertEquals([isDelivered(1, 3), isDelivered(1, 3, MessageType.Quiesce)], [false, true]);
   manager.pause([]);
   assertEquals([isDelivered(1, 3), manager.following(1).partition], [true, 1]);
-});
-
-Deno.test("entries that exceed the free space are dropped, and smaller ones are taken", async () => {
-  const { calls, manager, start, wal } = createManager({ 1: 3 });
-  await start([[1, 3]]);
-  record(calls, manager.data(1).replica, "step");
-  Object.assign(wal, { hasRoomFor: (sizeBytes) => sizeBytes < 1000, noteDeclined() {} });
-  const offer = (sizeBytes) => {
-    const entries = [{ index: 1, term: 1, data: new Uint8Array(sizeBytes) }];
-    manager.onRaft(1, { to: 3, type: MessageType.Append, term: 1, commit: 0, entries });
-    return [calls.take().length > 0, manager.hasOutsizedEntries(1)];
-  };
-  assertEquals([offer(2000), offer(100)], [[false, true], [true, false]]);
 });
 
 Deno.test("a replica whose log lacks acknowledged entries stops for good", async () => {

@@ -246,3 +246,20 @@ Deno.test("a node that restarts without a quorum has the map that it had fetched
     await assertMapSurvives(cluster, node);
   });
 });
+
+Deno.test("a copy of a disk from before its admission does not replace the member", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 2 }, async (cluster) => {
+    const original = cluster.join("j");
+    cluster.network.partition(["j"], ["n0", "n1", "n2"]);
+    await cluster.run(2000);
+    const image = original.files();
+    cluster.network.healAll();
+    await cluster.settle();
+    const copy = cluster.join("copy");
+    copy.reconfigure({ name: "j" });
+    copy.addFiles(image);
+    await cluster.run(8000);
+    const isReady = (node) => node.process?.running?.node.api.ready().ready ?? false;
+    assertEquals([isReady(original), isReady(copy)], [true, false]);
+  });
+});

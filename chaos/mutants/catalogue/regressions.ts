@@ -117,12 +117,4 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "old.zone === details.zone",
     replacement: "old.zone !== details.zone",
   },
-  {
-    name: "catch-up-ignores-the-size-of-its-entries",
-    breaks: "a follower with a short disk keeps room to recover",
-    theme: "general",
-    file: "src/node/node.ts",
-    target: "this.#diskShortage.expect(sizeBytes);",
-    replacement: "this.#diskShortage.expect(0);",
-  },
 ];

@@ -337,6 +337,8 @@ export const SCALED_DISK_LIMITS: LimitOverrides = {
   LEADER_DISK_FREE_BYTES_MIN: 1_310_720,
   FOLLOWER_DISK_FREE_BYTES_MIN: 524_288,
   DISK_RECOVERY_BYTES_MIN: 262_144,
+  // A follower checks its space before each append, so its last space must exceed one.
+  APPEND_SIZE_BYTES_MAX: 16_384,
   // A snapshot contains the history.
   HISTORY_BYTES_MAX: 2048,
 };

@@ -117,4 +117,12 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "old.zone === details.zone",
     replacement: "old.zone !== details.zone",
   },
+  {
+    name: "finished-move-still-needs-a-short-voter",
+    breaks: "a partition with a healthy majority accepts writes",
+    theme: "general",
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "return hasMoved ? [intended] :",
+    replacement: "return hasMoved && intended.length < 0 ? [intended] :",
+  },
 ];

@@ -19,6 +19,7 @@ import {
 
 const [NONE, KEEP] = [{ kind: "none" }, { kind: "keep" }];
 const AFTER = { kind: "after", ttlMs: 5 };
+const EXPIRING = { expiresAtMs: 105 };
 const SET = CONTENT_TYPES.set;
 const ABC = bytesFromLatin1("abc");
 
@@ -121,11 +122,12 @@ Deno.test("a move follows the writes of its source, replaces those of its target
   const { changes, write } = createWriteSet();
   const move = { kind: "move", from: "k", key: "to" };
   write(put({ key: "to" }), record("to"));
-  write({ ...create(), expiry: AFTER }, largeRecord("k"));
+  write({ ...create(), expiry: AFTER }, largeRecord("k", EXPIRING));
   changes.endCommand();
-  write(move, largeRecord("to"));
+  write(move, largeRecord("to", EXPIRING));
   assertEquals(changes.operations(), [{ ...create(), expiry: AFTER }, move]);
-  assertEquals([changes.expiryOf(record("k")), changes.expiryOf(record("to"))], [NONE, AFTER]);
+  const expiries = [record("k"), largeRecord("to", EXPIRING)].map((one) => changes.expiryOf(one));
+  assertEquals(expiries, [NONE, AFTER]);
   assertEquals([changes.has("k"), changes.has("to"), changes.has("other"), changes.keyCount], [
     true,
     true,
@@ -175,7 +177,7 @@ Deno.test("a new large collection keeps its creation through later changes, also
   for (const isLong of [false, true]) {
     const { changes, write } = createWriteSet([], { isLong, takeEdits: () => editsOfSet("b") });
     for (const operation of [create(), touch(NONE), touch(NONE), touch(AFTER)]) {
-      write(operation, largeRecord("k"));
+      write(operation, largeRecord("k", operation.expiry === AFTER ? EXPIRING : {}));
     }
     assertEquals(changes.operations(), [{
       ...create(concatBytes([editsOfSet("a"), editsOfSet("b")])),

@@ -125,4 +125,12 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "return hasMoved ? [intended] :",
     replacement: "return hasMoved && intended.length < 0 ? [intended] :",
   },
+  {
+    name: "moved-replica-loses-its-idle-time",
+    breaks: "no deadline is late",
+    theme: "general",
+    file: "src/node/serving/partition_time.ts",
+    target: "this.#chooseAheadMs(estimateMs, true);",
+    replacement: "this.#chooseAheadMs(estimateMs);",
+  },
 ];

@@ -116,7 +116,7 @@ export class PartitionTime {
   #chooseOriginMs(): number {
     const { clusterClock, store: { timeMs, clockLagMs, wall, mayCatchUp } } = this.#deps;
     const estimateMs = this.#estimateMs();
-    const aheadMs = this.#chooseAheadMs(estimateMs);
+    const aheadMs = this.#chooseAheadMs(estimateMs, true);
     const { earliestMs, latestMs } = this.#readReference(aheadMs);
     // Queue time must not follow a jump twice, so only a `clockLag` entry may make that jump up.
     const lagMs = mayCatchUp && !wall?.queueAheadMs ? clockLagMs : this.#knownLagMs;
@@ -133,14 +133,14 @@ export class PartitionTime {
     return Math.max(clockLagMs, wall?.behindMs ?? 0);
   }
 
-  #chooseAheadMs(timeMs: number): number {
+  #chooseAheadMs(timeMs: number, isEstimate = false): number {
     const { clusterClock, store: { wall } } = this.#deps;
     if (wall === undefined) return 0;
     const { errorMsMax, isSettled } = clusterClock.jumps;
     const { earliestMs: wallMs, latestMs } = clusterClock.read();
     const wallMsMax = isSettled || wallMs !== latestMs ? latestMs : Infinity;
     const knownLagMs = this.#knownLagMs;
-    return chooseAheadMs(wall, { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax });
+    return chooseAheadMs(wall, { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax, isEstimate });
   }
 
   /**

@@ -19,6 +19,8 @@ export interface ClockComparison {
   /** The part of the distance from the reference that is logged as a lag. */
   readonly knownLagMs: number;
   readonly errorMsMax: number;
+  /** Whether `timeMs` is a new leader's estimate, which omits the time before it had the state. */
+  readonly isEstimate?: boolean;
 }
 
 /** Returns whether an absolute deadline or a due time may still lie ahead. */
@@ -28,14 +30,14 @@ export function hasRunningDeadline(wall: WallState, timeMs: number): boolean {
 
 /** Returns the distance of the reference from the wall clock. */
 export function chooseAheadMs(wall: WallState, comparison: ClockComparison): number {
-  const { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax } = comparison;
+  const { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax, isEstimate } = comparison;
   const { aheadMs } = wall;
   if (timeMs - wallMsMax > aheadMs + errorMsMax) return timeMs - wallMsMax;
   const gainMs = wallMs + aheadMs - knownLagMs - timeMs;
   if (gainMs <= errorMsMax) return aheadMs;
   // A large gain more likely undoes the correction. A small one is sleep or downtime, which must
-  // count toward absolute deadlines.
-  if (gainMs < aheadMs / 2 && hasRunningDeadline(wall, timeMs)) return aheadMs;
+  // count toward absolute deadlines, or the error of an estimate, which must count toward TTLs too.
+  if (gainMs < aheadMs / 2 && (isEstimate || hasRunningDeadline(wall, timeMs))) return aheadMs;
   return aheadMs - gainMs > errorMsMax ? aheadMs - gainMs : 0;
 }
 

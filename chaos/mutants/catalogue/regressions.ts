@@ -133,4 +133,12 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "this.#chooseAheadMs(estimateMs, true);",
     replacement: "this.#chooseAheadMs(estimateMs);",
   },
+  {
+    name: "snapshots-outrun-their-records",
+    breaks: "a node's files are bounded by its live data",
+    theme: "general",
+    file: "src/replica/snapshotting.ts",
+    target: "this.#isNaming = true;",
+    replacement: "this.#isNaming = false;",
+  },
 ];

@@ -5,7 +5,7 @@ import type { RunOptions } from "../../chaos/options.ts";
 import { run } from "../../chaos/run/run.ts";
 import type { RunRecord } from "../../chaos/check/run_record.ts";
 
-const TIME_LIMIT_MS_MAX = 20_000;
+const TIME_LIMIT_MS_MAX = 60_000;
 
 /**
  * Executes a run. If too few operations succeeded, as on a busy machine, triples the time and

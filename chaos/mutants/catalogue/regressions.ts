@@ -141,4 +141,12 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "this.#isNaming = true;",
     replacement: "this.#isNaming = false;",
   },
+  {
+    name: "rejected-retry-ends-the-search-for-an-outcome",
+    breaks: "a failover loses no reply",
+    theme: "general",
+    file: "src/node/routing/router.ts",
+    target: '["disk-full", "memory-full", "overloaded"]',
+    replacement: '["memory-full", "overloaded"]',
+  },
 ];

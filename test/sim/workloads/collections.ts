@@ -5,7 +5,7 @@
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { Database, matches } from "./api/model/database.ts";
 import { executeCommand, normalizeReply } from "./api/model/redis.ts";
-import { isHealthy } from "../checks/ground_truth.ts";
+
 import type { SeededRandom } from "../world/random.ts";
 import type { SimNode } from "../world/sim_node.ts";
 import {
@@ -82,18 +82,10 @@ export class Collection {
         repliedMs - sentMs < TIMEOUT_SHARE * node.config.requestTimeoutMs;
       const describe = () =>
         `${words[0]} at ${node.name}, after ${repliedMs - sentMs} ms: ${reply}`;
-      requireThat("a failover loses no reply", !isEarly || this.#lacksSpace(), describe);
+      requireThat("a failover loses no reply", !isEarly, describe);
       return failure === "none";
     }
     return true;
-  }
-
-  /** Returns whether the partition needs a voter without disk space, and so rejects a retry at once. */
-  #lacksSpace(): boolean {
-    const { prober, truth } = this.#host.checks;
-    const partition = prober.findPartition(this.key);
-    return truth.listVoterSets(partition).flat().some(({ node }) => node.isLowOnSpace) &&
-      !truth.hasMajority(partition, (node) => isHealthy(node) && !node.isLowOnSpace);
   }
 
   #draw(): string[] {

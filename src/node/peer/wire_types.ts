@@ -300,6 +300,7 @@ interface WireReplicaReport {
   unapplied: number;
   behind?: Record<string, number>;
   slowFollowers?: string[];
+  voterSets?: number[][];
   isPreparingSnapshot?: true;
   keys?: number;
   dataBytes?: number;

@@ -225,6 +225,16 @@ Deno.test("a move does not hide that a led group has lost its majority", () => {
   assertEquals(tolerates.node, { failures: -1, limit: "partition 1 has no working majority" });
 });
 
+Deno.test("a voter set without a majority counts until the leader has left it", () => {
+  const map = createMap([FIVE, { voters: FIVE, move: createMove("", "de") }]);
+  const tolerated = (...sets) => {
+    const voterSets = sets.map((names) => createRefs(names).map(({ replicaId }) => replicaId));
+    const changes = { a: { data: { voterSets } }, c: { data: { trouble: "x" } }, d: null, e: null };
+    return assess(map, changes).view().tolerates.node.failures;
+  };
+  assertEquals([tolerated(FIVE), tolerated("abc", FIVE), tolerated("abc")], [-1, -1, 0]);
+});
+
 Deno.test("a node without a vote cannot stop while it is the only relay of a majority", () => {
   const cut = (nodeId) => ({ nodeId, outbound: "relayed", isUsable: true, forMs: 0 });
   const map = createMap(["ab", "ab"], { members: createMembers("abc") });

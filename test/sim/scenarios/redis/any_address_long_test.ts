@@ -64,6 +64,20 @@ Deno.test("a scan goes on if the node that issued its cursor has died", async ()
   });
 });
 
+Deno.test("a node that has missed a cursor while it was paused goes on with the scan", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const [paused, other] = await connectToAll(cluster);
+    await other.call("MSET", ...KEYS.flatMap((key) => [key, "v"]));
+    const { incarnation } = cluster.nodes[0].process;
+    incarnation.pause();
+    await cluster.run(5000);
+    const [cursor, listed] = await other.call("SCAN", 0, "COUNT", 30);
+    cluster.scheduler.schedule(1000, () => incarnation.resume());
+    const rest = await scanInTurn([paused], (next) => ["SCAN", next], cursor);
+    assertEquals([...listed, ...rest].sort(), KEYS.toSorted());
+  });
+});
+
 Deno.test("a cursor has the form that older nodes resolve until the level is raised", async () => {
   const protocol = { oldest: Level.First, newest: Level.Unattended };
   await withIdleCluster({ ...OPTIONS, protocol }, async (cluster) => {

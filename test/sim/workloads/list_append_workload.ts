@@ -15,6 +15,8 @@ const PAUSE_MS = 40;
  * locks that their timeout has no room for the documented pause of a cut.
  */
 const SLOW_CLIENTS_MAX = 4;
+/** The timeout of a scan on slow links, which is the default of a real node. */
+const SLOW_SCAN_TIMEOUT_MS = 5000;
 const ATTEMPTS_MAX = 6;
 const LAST_ATTEMPTS_MAX = 100;
 
@@ -89,7 +91,11 @@ export class ListAppendWorkload {
   async #list(): Promise<void> {
     const random = this.#host.random.stream("listers");
     const steps = KEYS.map((key) => ["r", key, null] as const);
-    const call = { method: "GET", path: "/keys?prefix=spread&moment=new", headers: {} };
+    // On slow links, two attempts at a cut outlast the short timeout of the other requests.
+    const headers: Record<string, string> = this.#hasSlowLinks
+      ? { "pontoon-timeout-ms": `${SLOW_SCAN_TIMEOUT_MS}` }
+      : {};
+    const call = { method: "GET", path: "/keys?prefix=spread&moment=new", headers };
     const { scheduler } = this.#host;
     let tookMs = 0;
     while (!this.#isStopped) {

@@ -155,7 +155,10 @@ export class FeatureLevelManager {
     if (level === Level.First) return { ok: true, changed: false, epoch: topology.epoch };
     const result = await metaProposals.propose({ kind: "raiseLevel", level, members }, timeoutMs);
     if (result.ok) {
-      log.log("info", "cluster feature level raised", { event: "cluster.level_raised", level });
+      log.log("info", "cluster feature level raised", {
+        event: "cluster.level_raised",
+        featureLevel: level,
+      });
     }
     return result;
   }

@@ -1,6 +1,6 @@
 // Sends every Redis command and every HTTP route its most expensive inputs, and lists the longest
-// event-loop stalls in CPU time. Fails if a node dies, a leader changes, or a stall is too long:
-// an input may not twice exceed `STALL_MS_MAX`, or `REDIS_SCRIPT_MS_MAX` if its work cannot yield.
+// event-loop stalls in CPU time. Fails if a node dies, an election takes place, or an input twice
+// stalls a node beyond its bound (`stalls/bounds.ts`). A busy leader may hand over.
 //
 //   deno task bench stalls [--nodes 3] [--partitions 1] [--all] [--from N] [--seconds S] [REGEXP]
 //
@@ -18,14 +18,9 @@ import { type HttpInput, httpInputs } from "./stalls/http_inputs.ts";
 import { send } from "./stalls/redis_client.ts";
 import { expand, FIXTURES, fixturesOf, largestSize, redisInputs } from "./stalls/redis_inputs.ts";
 import { printTable, writeJson } from "./support/report.ts";
-import { REDIS_SCRIPT_MS_MAX } from "../../src/base/limits.ts";
+import { findBoundMs } from "./stalls/bounds.ts";
+import { sumMetric } from "./support/metrics.ts";
 
-const STALL_MS_MAX = 100;
-/**
- * Scripting inputs whose work cannot yield, and which therefore get `REDIS_SCRIPT_MS_MAX`: compiling
- * a script, one call of a string function, and converting a result.
- */
-const UNSUSPENDABLE_SCRIPT = /^(?:eval|eval_ro|script load) \$(?:source|huge|upper|giant)/;
 /** The factors by which a size is lowered until it is accepted, and then raised again. */
 const SHRINK_FACTOR = 0.25;
 const REFINEMENTS = 2;
@@ -34,7 +29,7 @@ const LIMIT_ERROR = /limit|may |too (?:long|much|many|large)|out of range|EXECAB
 /** Commands that remove what their fixtures hold. */
 const DESTRUCTIVE =
   /^(?:b?[lrz]m?pop|spop|smove|[hx]?del|getdel|unlink|[lsz]rem|[lx]trim|xack|xadd|rename|flush|xgroup|append|set(?:nx)?$|[sz]add|[lr]push|hsetnx|linsert|getset|DELETE)/;
-/** Time for a new cluster to balance its leaders, which would otherwise count as an election. */
+/** Time for a new cluster to balance its leaders. */
 const BALANCING_MS = 12_000;
 const STREAM_MS = 1000;
 const DEADLINE_MS = 40_000;
@@ -86,7 +81,7 @@ const node = await cluster.leader();
 let failureCount = 0;
 const rows: Row[] = [];
 const loaded = new Set<string>();
-let leaders = await currentLeaders();
+let electionCount = await countElections();
 // The stalls of starting a node belong to no input.
 console.log(`Longest stall during startup: ${await takeStallMs()} ms`);
 
@@ -96,11 +91,13 @@ function fail(message: string): void {
   Deno.exitCode = 1;
 }
 
-async function currentLeaders(): Promise<string> {
+/** Returns the number of elections that no handover has started. Throws if a node has died. */
+async function countElections(): Promise<number> {
   for (let attempt = 0; attempt < 30; attempt++) {
     const views = await Promise.all(cluster.nodes.map(({ http }) => clusterView(http)));
     if (views.every((view) => view !== undefined)) {
-      return views[0].partitions.map(({ partition, term }) => `${partition}:${term}`).join();
+      const transferCount = await sumMetric(cluster.nodes, "transfers_won_total");
+      return await sumMetric(cluster.nodes, "elections_won_total") - transferCount;
     }
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
@@ -197,15 +194,15 @@ async function measure(
   }
   // A full garbage collection or a snapshot may coincide with any input. An input fails only if its
   // stall repeats, and both figures are reported.
-  const limitMs = UNSUSPENDABLE_SCRIPT.test(input) ? REDIS_SCRIPT_MS_MAX : STALL_MS_MAX;
+  const limitMs = findBoundMs(`${name}: ${input}`);
   if (row.stallMs >= limitMs) {
     const { stallMs: repeatMs } = await run(row.size);
     Object.assign(row, { repeatMs });
     if (repeatMs >= limitMs) fail(`${name} ${row.input}: ${row.stallMs}, ${repeatMs} ms`);
   }
-  const now = await currentLeaders();
-  if (now !== leaders) fail(`${name} ${row.input}: an election took place`);
-  leaders = now;
+  const before = electionCount;
+  electionCount = await countElections();
+  if (electionCount > before) fail(`${name} ${row.input}: an election took place`);
   const seconds = (performance.now() / 1000).toFixed(1);
   if (options.all) console.log([`${seconds} s`, ...Object.values(row)].join(" | "));
 }

@@ -31,8 +31,8 @@ interface LeaderCacheDeps {
 
 export class LeaderCache {
   readonly #deps: LeaderCacheDeps;
-  /** Leader hints for partitions without a local replica. */
-  readonly #noted = new Map<PartitionId, NodeId>();
+  /** Leader hints for partitions without a local replica, each with the map's epoch at the time. */
+  readonly #noted = new Map<PartitionId, { nodeId: NodeId; epoch: number }>();
   #rotation = 0;
   #waiting: { deadlineMs: number; resolve: () => void }[] = [];
 
@@ -43,7 +43,7 @@ export class LeaderCache {
   /** Returns the node that leads a data partition, if it is known. */
   leaderOf(partition: PartitionId): NodeId | undefined {
     const hosted = this.#deps.hosting.following(partition);
-    if (hosted === undefined) return this.#noted.get(partition);
+    if (hosted === undefined) return this.#recall(partition);
     const { leader } = hosted.replica;
     return leader === 0 ? undefined : this.#deps.topology.nodeOf(partition, leader);
   }
@@ -85,7 +85,21 @@ export class LeaderCache {
   /** Records a hint that `nodeId` leads `partition`. Undefined clears the hint. */
   note(partition: PartitionId, nodeId: NodeId | undefined): void {
     if (nodeId === undefined) this.#noted.delete(partition);
-    else this.#noted.set(partition, nodeId);
+    else this.#noted.set(partition, { nodeId, epoch: this.#deps.topology.epoch });
+  }
+
+  /**
+   * Returns the hint, unless a later map gives its node no replica. That node may be about to leave
+   * the cluster, which would make the outcome of a write unknown.
+   */
+  #recall(partition: PartitionId): NodeId | undefined {
+    const { topology } = this.#deps;
+    const hint = this.#noted.get(partition);
+    if (hint === undefined || hint.epoch === topology.epoch) return hint?.nodeId;
+    const { replicas, move } = topology.map.partitions[partition];
+    const host = [...replicas, ...move?.adding ?? []].find(({ nodeId }) => nodeId === hint.nodeId);
+    this.note(partition, host?.nodeId);
+    return host?.nodeId;
   }
 
   route(partition: PartitionId): Route {

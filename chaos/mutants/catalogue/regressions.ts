@@ -149,4 +149,20 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: '["disk-full", "memory-full", "overloaded"]',
     replacement: '["memory-full", "overloaded"]',
   },
+  {
+    name: "burst-of-appends-fills-the-disk",
+    breaks: "a node's files are bounded by its live data",
+    theme: "general",
+    file: "src/wal/wal.ts",
+    target: "this.#announcedBytes += sizeBytes;",
+    replacement: "this.#announcedBytes += 0 * sizeBytes;",
+  },
+  {
+    name: "write-follows-a-hint-to-a-leaving-node",
+    breaks: "an error needs a reason",
+    theme: "moves-under-elections",
+    file: "src/node/routing/leader_cache.ts",
+    target: "hint.epoch === topology.epoch",
+    replacement: "hint.epoch <= topology.epoch",
+  },
 ];

@@ -165,4 +165,12 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "hint.epoch === topology.epoch",
     replacement: "hint.epoch <= topology.epoch",
   },
+  {
+    name: "two-clocks-miss-a-common-jump",
+    breaks: "no deadline is late",
+    theme: "general",
+    file: "src/node/serving/partition_time.ts",
+    target: "leader.wasSettled ||= clusterClock",
+    replacement: "leader.wasSettled = clusterClock",
+  },
 ];

@@ -51,7 +51,10 @@ interface LeaderClock {
   restartCount: number;
   /** The `changeCount` of the clock's jumps at that comparison. */
   changeCount: number;
-  /** Whether the clock was settled then. Only a move from a settled time counts as a jump. */
+  /**
+   * Whether the clock has been settled in this term. Only a move from a settled time counts as a
+   * jump. Two clocks that jump together disagree in between, until the next ping.
+   */
   wasSettled: boolean;
   /** Whether the offset in the state was wrong then. */
   isOffsetStale: boolean;
@@ -187,7 +190,7 @@ export class PartitionTime {
     if (wall === undefined) return isDue ? command : undefined;
 
     leader.changeCount = clusterClock.jumps.changeCount;
-    leader.wasSettled = clusterClock.jumps.isSettled;
+    leader.wasSettled ||= clusterClock.jumps.isSettled;
     const offset = this.#measureOffset(wall, aheadMs, timeMs + stepMs, reference, isChanged);
     // A step may be rejected, which leaves the offset wrong.
     leader.isOffsetStale = aheadMs !== wall.aheadMs || offset.behindMs !== wall.behindMs ||

@@ -173,4 +173,12 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "leader.wasSettled ||= clusterClock",
     replacement: "leader.wasSettled = clusterClock",
   },
+  {
+    name: "snapshot-keeps-the-space-of-its-record",
+    breaks: "a node's files are bounded by its live data",
+    theme: "general",
+    file: "src/run.ts",
+    target: "hasLogRoom: () => wal.fits(0),",
+    replacement: "hasLogRoom: () => true,",
+  },
 ];

@@ -181,4 +181,12 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "hasLogRoom: () => wal.fits(0),",
     replacement: "hasLogRoom: () => true,",
   },
+  {
+    name: "meta-leader-overlooks-its-own-low-disk",
+    breaks: "a partition with a healthy majority accepts writes",
+    theme: "general",
+    file: "src/node/cluster/liveness.ts",
+    target: "wal.extraReserveBytes < LEADER_DISK_FREE_BYTES_MIN",
+    replacement: "wal.extraReserveBytes < -LEADER_DISK_FREE_BYTES_MIN",
+  },
 ];

@@ -10,12 +10,15 @@ const INTERVAL_MS = 1000;
 const GAIN_RATIO = 2;
 /** The lower ratio for an idle partition, whose log will not cause another checkpoint. */
 const IDLE_GAIN_RATIO = 1 / 8;
-/** Time without an applied entry after which a partition is idle. */
+/**
+ * Time for which no value in the files may have died, after which a partition is idle. Its log is
+ * no guide, because a running lease adds an entry every few seconds.
+ */
 const IDLE_MS = 10_000;
 
 interface Activity {
-  readonly batches: number;
-  /** Time at which the count of batches was first seen. */
+  readonly deadBytes: number;
+  /** Time at which that size was first seen. */
   readonly sinceMs: number;
 }
 
@@ -44,8 +47,9 @@ export class FileCollection {
     if (nowMs < this.#dueMs) return;
     this.#dueMs = nowMs + INTERVAL_MS;
     for (const [tier, seen] of this.#pending) {
-      const { batches } = tier;
-      const activity = seen?.batches === batches ? seen : { batches, sinceMs: nowMs };
+      const { fileBytes, liveBytes } = tier.values.usage();
+      const deadBytes = fileBytes - liveBytes;
+      const activity = seen?.deadBytes === deadBytes ? seen : { deadBytes, sinceMs: nowMs };
       if (this.#visit(tier, nowMs - activity.sinceMs >= IDLE_MS)) this.#pending.set(tier, activity);
       else this.#pending.delete(tier);
     }

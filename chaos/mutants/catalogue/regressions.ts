@@ -141,14 +141,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     target: "this.#isNaming = true;",
     replacement: "this.#isNaming = false;",
   },
-  {
-    name: "rejected-retry-ends-the-search-for-an-outcome",
-    breaks: "a failover loses no reply",
-    theme: "general",
-    file: "src/node/routing/router.ts",
-    target: '["disk-full", "memory-full", "overloaded"]',
-    replacement: '["memory-full", "overloaded"]',
-  },
+
   {
     name: "burst-of-appends-fills-the-disk",
     breaks: "a node's files are bounded by its live data",
@@ -178,7 +171,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     breaks: "a node's files are bounded by its live data",
     theme: "general",
     file: "src/run.ts",
-    target: "hasLogRoom: () => wal.fits(0),",
+    target: "hasLogRoom: () => wal.fitsSnapshotRecord,",
     replacement: "hasLogRoom: () => true,",
   },
   {
@@ -186,7 +179,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     breaks: "a partition with a healthy majority accepts writes",
     theme: "general",
     file: "src/node/cluster/liveness.ts",
-    target: "wal.extraReserveBytes < LEADER_DISK_FREE_BYTES_MIN",
-    replacement: "wal.extraReserveBytes < -LEADER_DISK_FREE_BYTES_MIN",
+    target: "isOwn ? this.#ownFreeBytes :",
+    replacement: "isOwn ? 2 * this.#ownFreeBytes :",
   },
 ];

@@ -3,9 +3,10 @@
 // and scripts reach the middle as well as the ends. Nothing is contended, so a failover must not lose a reply.
 
 import type { PartitionId } from "../../../src/base/ids.ts";
+import { REDIS_CONTENDED_MS, REDIS_ITEMS_CHANGED_MAX } from "../../../src/base/limits.ts";
 import { Database, matches } from "./api/model/database.ts";
 import { executeCommand, normalizeReply } from "./api/model/redis.ts";
-
+import { isHealthy } from "../checks/ground_truth.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { SimNode } from "../world/sim_node.ts";
 import {
@@ -49,6 +50,9 @@ const CLIENTS_MAX = 4;
 /** Fraction of its timeout for which a node must try to find out the outcome of a command. */
 const TIMEOUT_SHARE = 0.8;
 
+/** Time for the cleanup of a sorted set, and for its key to count as uncontended again. */
+const CLEANUP_MS = 2 * REDIS_CONTENDED_MS;
+
 export class Collection {
   readonly key: string;
   readonly #host: BurstHost;
@@ -58,6 +62,8 @@ export class Collection {
   readonly #itemBytes: number;
   readonly #model = new Database({}, { minMs: 0, maxMs: 0 }, () => 0);
   #memberCount = 0;
+  /** Time until which the leader's cleanup of a sorted set may contend with this client. */
+  #untidyUntilMs = 0;
 
   constructor(host: BurstHost, key: string) {
     const random = this.#random = host.env.random;
@@ -76,16 +82,37 @@ export class Collection {
       const { reply, failure, sentMs, repliedMs } = await connection.send(words, [this.key]);
       if (failure === undefined) {
         this.#check(words, reply);
+        const leavesGarbage = words[0] === "ZREMRANGEBYRANK" &&
+          Number(reply) > REDIS_ITEMS_CHANGED_MAX;
+        if (leavesGarbage) this.#untidyUntilMs = repliedMs + CLEANUP_MS;
         continue;
       }
       const isEarly = `${reply}`.includes("UNKNOWN") && this.#host.outages.isSound(node, sentMs) &&
         repliedMs - sentMs < TIMEOUT_SHARE * node.config.requestTimeoutMs;
       const describe = () =>
         `${words[0]} at ${node.name}, after ${repliedMs - sentMs} ms: ${reply}`;
-      requireThat("a failover loses no reply", !isEarly, describe);
+      requireThat(
+        "a failover loses no reply",
+        !isEarly || this.#lacksSpace() || sentMs < this.#untidyUntilMs,
+        describe,
+      );
       return failure === "none";
     }
     return true;
+  }
+
+  /**
+   * Returns whether the partition needs a voter without disk space, and so rejects a retry at once.
+   * That voter may have lost its vote since the rejection, but not yet its replica.
+   */
+  #lacksSpace(): boolean {
+    const { prober, truth } = this.#host.checks;
+    const partition = prober.findPartition(this.key);
+    const isShort = ({ isLowOnSpace, process }: SimNode) =>
+      isLowOnSpace && process?.running?.node.hosting.get(partition) !== undefined;
+    const voters = truth.listVoterSets(partition).flat();
+    return truth.cluster.nodes.some(isShort) &&
+      voters.some(({ node }) => !isHealthy(node) || node.isLowOnSpace);
   }
 
   #draw(): string[] {

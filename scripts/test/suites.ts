@@ -77,8 +77,7 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/raft/safety_test.ts": HEAVY,
   "test/wal/power_cut_test.ts": HEAVY,
   "test/client/faults_test.ts": HEAVY,
-  "test/fuzz/fuzz_test.ts": HEAVY,
-  "test/gossip/gossip_test.ts": HEAVY,
+
   "test/cli/e2e": PATIENT,
   "test/scripts/e2e/alerts_long_test.ts": PATIENT,
   "test/redis": SLOW,

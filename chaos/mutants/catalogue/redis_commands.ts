@@ -101,9 +101,8 @@ export const REDIS_COMMAND_MUTANTS: readonly Mutant[] = [
     breaks: "a scan never starts again silently",
     recipe: cursors("unknown"),
     file: "src/redis/cursors.ts",
-    target: '    throw new CommandError("ERR invalid cursor");',
-    replacement:
-      '    if (of === "members") return undefined;\n    throw new CommandError("ERR invalid cursor");',
+    target: "const isInDoubt =",
+    replacement: 'if (of === "members") return undefined;\n    const isInDoubt =',
   },
   {
     name: "cursor-has-sixteen-digits",

@@ -60,6 +60,6 @@ Deno.test("a replica's role follows its configuration, in which outgoing voters 
 
 Deno.test("a leader lists the known nodes that lag", () => {
   const status = { progress: createProgress(10, 10, 9, 0) };
-  const expected = { ...DATA, role: "leader", behind: { [C]: 1 } };
+  const expected = { ...DATA, role: "leader", behind: { [C]: 1 }, voterSets: [[1, 2, 3]] };
   assertEquals(replicaOf(createHosted(1, { isLeader: true, status })), expected);
 });

@@ -429,10 +429,17 @@ export class SimNode {
     return disk.quotaBytes < NO_QUOTA_BYTES && disk.freeBytes() < LEADER_DISK_FREE_BYTES_MIN;
   }
 
-  /** Whether the disk has too little free space even for a follower. */
+  /**
+   * Whether the disk has too little free space even for a follower. Within the margin, that depends
+   * on whether the node has stopped following.
+   */
   get isShortOfSpace(): boolean {
-    return this.isLowOnSpace &&
-      this.#disk.freeBytes() < DISK_ROOM_MARGIN * FOLLOWER_DISK_FREE_BYTES_MIN;
+    if (!this.isLowOnSpace) return false;
+    const hosting = this.process?.running?.node.hosting;
+    const hasStopped = hosting &&
+      [...hosting.all()].some((one) => hosting.awaitsRoom(one.partition));
+    const margin = hasStopped ? DISK_ROOM_MARGIN : 1;
+    return this.#disk.freeBytes() < margin * FOLLOWER_DISK_FREE_BYTES_MIN;
   }
 
   /** Makes the disk full, or its syncs hang, until it is replaced. */

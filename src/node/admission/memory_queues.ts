@@ -1,5 +1,5 @@
-// The fair queues in which requests wait at the admission gate for memory. There is one for each
-// thing that a request can wait for, so a request that is blocked holds up none that could go on.
+// The fair queues in which requests wait at the admission gate for memory. Each resource has
+// its own queue, so a blocked request does not delay the requests that could proceed.
 
 import { FairQueue } from "./fair_queue.ts";
 import type { Ticket } from "./ticket.ts";
@@ -72,7 +72,7 @@ export class MemoryQueues<Item extends Demand> {
     return isWrite && this.#isDelayingWrites() ? this.#toWrite : undefined;
   }
 
-  /** Removes and yields the requests that may go on. Each must take its memory before the next. */
+  /** Removes and yields the unblocked requests. Each must take its memory before the next. */
   *takeUnblocked(): Generator<Item> {
     for (const { queue, isOpen } of this.#lanes) {
       while (queue.length > 0 && isOpen()) {

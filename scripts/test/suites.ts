@@ -74,9 +74,6 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/sim/scenarios/storage/cache_eviction_long_test.ts": HEAVY,
   "test/sim/smoke_test.ts": HEAVY,
   "test/sim": { ...SLOW, shares: true, timeoutMs: SLOW_TIMEOUT_MS },
-  "test/raft/safety_test.ts": HEAVY,
-  "test/wal/power_cut_test.ts": HEAVY,
-  "test/client/faults_test.ts": HEAVY,
 
   "test/cli/e2e": PATIENT,
   "test/scripts/e2e/alerts_long_test.ts": PATIENT,

@@ -1,5 +1,5 @@
 // Example-based tests of extended transactions: limits, rollback, replay and snapshots.
-// `model_test.ts` checks the individual operations against a reference model.
+// `model_long_test.ts` checks the individual operations against a reference model.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";

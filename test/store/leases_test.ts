@@ -1,5 +1,5 @@
 // Example-based tests of lease expiry, and of steady time across a new leader's clock step.
-// `model_test.ts` checks the individual lease operations against a reference model.
+// `model_long_test.ts` checks the individual lease operations against a reference model.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";

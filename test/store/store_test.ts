@@ -1,5 +1,5 @@
-// Example-based tests of commands, conditions, transactions and scans. `invariants_test.ts` covers the
-// invariants, and `model_test.ts` covers random combinations.
+// Example-based tests of commands, conditions, transactions and scans. `invariants_long_test.ts`
+// covers the invariants, and `model_long_test.ts` covers random combinations.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { InvariantError } from "../../src/base/assert.ts";

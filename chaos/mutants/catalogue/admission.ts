@@ -5,7 +5,7 @@ import { killedBy, type Mutant } from "../types.ts";
 const pressureTest = killedBy("test/node/admission/cpu_pressure_test.ts");
 const detectorTest = killedBy("test/node/admission/slow_cpu_detector_test.ts");
 const gateTest = killedBy("test/node/admission/gate_test.ts");
-const scenarioTest = killedBy("test/sim/scenarios/cluster/cpu_pressure_test.ts");
+const scenarioTest = killedBy("test/sim/scenarios/cluster/cpu_pressure_long_test.ts");
 const frontendTest = killedBy("test/sim/scenarios/cluster/admission_test.ts");
 const livenessTest = killedBy("test/node/cluster/liveness_test.ts");
 const rebalancerTest = killedBy("test/node/cluster/rebalancer_test.ts");

@@ -7,7 +7,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: "spent-sessions-forgotten-at-once",
     breaks: "a write takes effect at most once",
     seenIn: "a delayed duplicate of a write that its client has already acknowledged",
-    recipe: "deno test -A test/store/invariants_test.ts",
+    recipe: "deno test -A test/store/invariants_long_test.ts",
     file: "src/store/idempotency_table.ts",
     target: "session.lastUsedMs + IDEMPOTENCY_SPENT_MS_MIN > timeMs",
     replacement: "session.lastUsedMs + 0 * IDEMPOTENCY_SPENT_MS_MIN > timeMs",

@@ -74,7 +74,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "meta-majority-in-one-zone",
     breaks: "the meta group survives a zone whenever the layout allows it",
-    recipe: killedBy("test/sim/scenarios/partial/tolerance_test.ts")("crowded"),
+    recipe: killedBy("test/sim/scenarios/partial/tolerance_long_test.ts")("crowded"),
     file: "src/partition/failure_domains.ts",
     target: "Math.min(size, voters >> 1)",
     replacement: "Math.min(size, voters)",
@@ -120,7 +120,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "idle-disk-is-not-probed",
     breaks: "stopping nodes that the check allows leaves every group writable",
-    recipe: killedBy("test/sim/scenarios/partial/tolerance_test.ts")("nothing"),
+    recipe: killedBy("test/sim/scenarios/partial/tolerance_long_test.ts")("nothing"),
     file: "src/node/report/disk_probe.ts",
     target: "wal.diskLow || stopping.aborted",
     replacement: "wal.diskLow || !stopping.aborted",

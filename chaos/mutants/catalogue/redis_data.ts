@@ -2,7 +2,7 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
-const documents = killedBy("test/redis/stored_documents_test.ts");
+const documents = killedBy("test/redis/stored_documents_long_test.ts");
 const costs = killedBy("test/redis/accidental_costs_test.ts");
 const fullQueue = killedBy("test/sim/scenarios/cluster/full_queue_long_test.ts");
 

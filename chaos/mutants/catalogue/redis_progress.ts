@@ -4,7 +4,7 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const long = killedBy("test/redis/long_requests_long_test.ts");
 const isolation = killedBy("test/sim/scenarios/redis/script_isolation_long_test.ts");
-const offload = killedBy("test/redis/leader_offload_test.ts");
+const offload = killedBy("test/redis/leader_offload_long_test.ts");
 
 export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   {

@@ -64,7 +64,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "restart-keeps-orphaned-snapshots",
     breaks: "a node's files are bounded by its live data",
-    recipe: killedBy("test/sim/scenarios/cluster/moves_test.ts")("orphaned"),
+    recipe: killedBy("test/sim/scenarios/cluster/moves_long_test.ts")("orphaned"),
     file: "src/node/hosting/replica_manager.ts",
     target: "if (!hosted.has(partition)) this.#deps.store.removeGroup(partition);",
     replacement: "if (!hosted.has(partition)) this.#deps.store.removeParts(partition);",
@@ -80,7 +80,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "slow-node-is-never-noticed",
     breaks: "a slow node hands over its leaderships",
-    recipe: killedBy("test/sim/scenarios/cluster/cpu_pressure_test.ts")("little"),
+    recipe: killedBy("test/sim/scenarios/cluster/cpu_pressure_long_test.ts")("little"),
     file: "src/node/admission/slow_cpu_detector.ts",
     target: "this.#updatedMs < this.#slowUntilMs",
     replacement: "this.#updatedMs < Math.min(0, this.#slowUntilMs)",

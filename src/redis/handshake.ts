@@ -1,11 +1,11 @@
-// Decides which kind of server a connection is told that it talks to. The standalone port serves
+// Selects the kind of server that a port reports to a connection. The standalone port serves
 // every key, but reports a cluster, so that cluster-aware clients can start from it.
 //
-// StackExchange.Redis has no option to ignore a cluster, and would then refuse other databases and
+// StackExchange.Redis has no option to ignore a cluster, and would then reject other databases and
 // commands on several slots. Its handshake identifies it:
 //
-// - A data connection names the library, or asks for `replica-read-only` and then for the masters.
-// - A Sentinel connection sends neither CLIENT nor CONFIG. It asks for the masters, and then needs
+// - A data connection names the library, or queries `replica-read-only` and then the masters.
+// - A Sentinel connection sends neither CLIENT nor CONFIG. It queries the masters, and then needs
 //   INFO to report a sentinel.
 
 import type { Client } from "./client.ts";

@@ -13,7 +13,7 @@ import type { Claim, MemoryHolder, MemoryLedger } from "../node/memory_ledger.ts
 import type { Clock } from "../platform/ports.ts";
 import type { LargeReads } from "./keyspace/keyspace_results.ts";
 
-/** Fraction of the budget that a read may take without a turn. So many can run at once. */
+/** Fraction of the budget that a read may take without waiting for its turn. */
 const PROMPT_SHARE = 1 / 16;
 
 interface Replier {
@@ -74,7 +74,7 @@ export class ReplyBudget implements MemoryHolder, LargeReads {
     }
   }
 
-  /** Disconnects the clients that take nothing of their replies while reads wait. */
+  /** Disconnects the clients that stop reading their replies while other reads wait. */
   closeStalledIfContended(): void {
     if (this.#waiting.length > 0) { for (const claim of [...this.listClaims()]) claim.revoke(); }
   }

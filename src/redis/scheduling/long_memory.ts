@@ -1,6 +1,6 @@
 // Counts the records that long requests hold, in the `scripts` account of the node's memory ledger.
-// The size of a request is known only as it runs. A request that outgrows the free memory beside
-// older requests therefore drops its attempt, and runs again when they have ended.
+// The size of a request is known only as it runs. A request that outgrows the memory that older
+// requests leave free therefore drops its attempt, and runs again when they have finished.
 
 import { REDIS_LONG_HELD_BYTES_MAX, REDIS_LONG_REQUESTS_MAX } from "../../base/limits.ts";
 import type { MemoryHolder, MemoryLedger } from "../../node/memory_ledger.ts";
@@ -10,7 +10,7 @@ const HEADROOM_SHARE = 1 / 5;
 
 export class LongMemory implements MemoryHolder {
   readonly #ledger: MemoryLedger;
-  /** The size of each request that has begun to hold records, oldest first. */
+  /** The size of each request that holds records, oldest first. */
   readonly #sizesBytes = new Map<object, number>();
   #roomBytes = Infinity;
 

@@ -1,4 +1,4 @@
-// Tests that a disk that is short of space harms no other node and recovers by itself, and that
+// Tests that a disk that is short of space harms no other node and recovers unaided, and that
 // neither a snapshot nor a partition without a leader makes a disk short.
 
 import { assert, assertEquals } from "@std/assert";
@@ -35,7 +35,7 @@ Deno.test("a follower with a short disk keeps its room, and returns after a dele
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const [n0, n1, n2] = cluster.nodes;
     await write(cluster, n0, 66, (i) => `data/${i}`);
-    // The first shortage ends at once, because a snapshot releases the WAL.
+    // The first shortage ends immediately, because a snapshot releases the WAL.
     for (let i = 0; i < 2; i++) {
       n2.limitSpace(126 * MiB);
       await cluster.run(GOSSIP_MS);
@@ -244,7 +244,7 @@ for (const fault of ["hung", "damaged"]) {
 }
 
 Deno.test("two followers that were short for a moment do not both stay away", async () => {
-  // At this level, only gossip tells of a shortage.
+  // At this level, only gossip reports a shortage.
   const protocol = { oldest: 1, newest: Level.Unattended };
   await withIdleCluster({ nodes: 3, partitions: 1, protocol }, async (cluster) => {
     const [leader, ...followers] = sortByRole(cluster);

@@ -1,4 +1,4 @@
-// The load generator of the theme `overload`. Every request writes keys of its own, so the stores
+// The load generator of the theme `overload`. Every request writes separate keys, so the stores
 // show afterwards whether its outcome was reported correctly.
 
 import { connect, type ConnectOptions, type Kv, PontoonError } from "../../../../src/client/mod.ts";
@@ -123,7 +123,7 @@ export class Load {
     }));
   }
 
-  /** Sends `rate` requests a second for `durationMs`, whatever happens to them. */
+  /** Sends `rate` requests per second for `durationMs`, whatever happens to them. */
   async runOpenLoop(rate: number, durationMs: number): Promise<void> {
     for (let [elapsedMs, sent] = [0, 0]; elapsedMs < durationMs; elapsedMs += STEP_MS) {
       for (; sent < rate * (elapsedMs + STEP_MS) / 1000; sent++) this.#sendOne();
@@ -131,7 +131,7 @@ export class Load {
     }
   }
 
-  /** Waits until every request has ended. */
+  /** Waits until every request has finished. */
   drain(): Promise<unknown> {
     return Promise.all(this.#pending);
   }

@@ -5,7 +5,7 @@
 //    nor grows.
 // 2. A group whose proven voters are a majority keeps such a majority, so that it survives the loss
 //    of all new machines together. A group of one or two voters survives no loss, and is exempt.
-// 3. A machine that has just failed takes the place of no working voter.
+// 3. A group gives up no working voter if it would keep or gain a machine that has just failed.
 //
 // A replica that must find a node, as in a repair or a drain, prefers one that keeps 2 and 3.
 
@@ -34,7 +34,7 @@ export function findHarm(
     const onlyDrops = after.every((member) => before.includes(member) && !isLacking(member));
     if (!onlyDrops) return `the voter on ${lacking.name} must first return or be replaced`;
   }
-  const suspect = after.find((one) => !before.includes(one) && status.recovering.has(one.nodeId));
+  const suspect = after.find((one) => status.recovering.has(one.nodeId));
   if (suspect !== undefined && !grows) return `${suspect.name} has just failed`;
   if (before.length < TOLERANT_VOTERS_MIN) return undefined;
   return hasProvenMajority(entry, status, before) && !hasProvenMajority(entry, status, after)

@@ -89,6 +89,22 @@ Deno.test("no replica is balanced onto a member that has just failed, however ol
   assertEquals(listReasons(map, status).includes("balance"), false);
 });
 
+Deno.test("a group gives up no other voter while one of its voters has just failed", () => {
+  const joined = join(createCluster(5, 8, 5), 6);
+  const status = { ...ALL_HEALTHY, recovering: toSet([1]) };
+  for (const map of [joined, drain(joined, 2)]) {
+    for (const { command } of planMoves(map, status).steps) {
+      const voters = intendedVoters(mustApply(map, command).partitions[command.partition]);
+      assert(voters.every((voter) => voter.nodeId !== nodeId(1)), JSON.stringify(command));
+    }
+  }
+  assertEquals(listReasons(drain(joined, 1), status), ["drain"]);
+  assertEquals(drainBlocker(joined, nodeId(2), status), undefined);
+  assertEquals(listReasons(joined, { ...createStatus({ dead: [2] }), recovering: toSet([1]) }), [
+    "repair",
+  ]);
+});
+
 Deno.test("a single node grows onto new members at once", () => {
   const map = join(createCluster(1, 2), 2, 3);
   assertEquals(listReasons(map, createStatus({ unproven: [2, 3] })), ["grow"]);

@@ -115,7 +115,10 @@ Deno.test({
     source.change(third);
     await reached(async () => {
       using client = Deno.createHttpClient({ caCerts: [third.cert] });
-      assertEquals(await (await fetch(`https://${http.address}/`, { client })).text(), "here");
+      // Deno 2.7 may never answer a connection that the old server has accepted but not yet read.
+      const signal = AbortSignal.timeout(3000);
+      const response = await fetch(`https://${http.address}/`, { client, signal });
+      assertEquals(await response.text(), "here");
     });
     // The dialing side trusts only `third`, and presents it as its client certificate.
     await reached(async () => (await peers.dial(links.address, 5000)).close());

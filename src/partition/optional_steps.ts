@@ -6,6 +6,7 @@
 // 2. A group whose proven voters are a majority keeps such a majority, so that it survives the loss
 //    of all new machines together. A group of one or two voters survives no loss, and is exempt.
 // 3. A group gives up no working voter if it would keep or gain a machine that has just failed.
+//    A drain does not wait for a voter that stays, because that voter may restart for ever.
 //
 // A replica that must find a node, as in a repair or a drain, prefers one that keeps 2 and 3.
 
@@ -34,7 +35,9 @@ export function findHarm(
     const onlyDrops = after.every((member) => before.includes(member) && !isLacking(member));
     if (!onlyDrops) return `the voter on ${lacking.name} must first return or be replaced`;
   }
-  const suspect = after.find((one) => status.recovering.has(one.nodeId));
+  const isDrain = before.some((one) => one.state !== "active" && !after.includes(one));
+  const relied = isDrain ? after.filter((one) => !before.includes(one)) : after;
+  const suspect = relied.find((one) => status.recovering.has(one.nodeId));
   if (suspect !== undefined && !grows) return `${suspect.name} has just failed`;
   if (before.length < TOLERANT_VOTERS_MIN) return undefined;
   return hasProvenMajority(entry, status, before) && !hasProvenMajority(entry, status, after)

@@ -89,17 +89,17 @@ Deno.test("no replica is balanced onto a member that has just failed, however ol
   assertEquals(listReasons(map, status).includes("balance"), false);
 });
 
-Deno.test("a group gives up no other voter while one of its voters has just failed", () => {
+Deno.test("a group gives up no other voter while one has just failed, except for a drain", () => {
   const joined = join(createCluster(5, 8, 5), 6);
   const status = { ...ALL_HEALTHY, recovering: toSet([1]) };
-  for (const map of [joined, drain(joined, 2)]) {
-    for (const { command } of planMoves(map, status).steps) {
-      const voters = intendedVoters(mustApply(map, command).partitions[command.partition]);
-      assert(voters.every((voter) => voter.nodeId !== nodeId(1)), JSON.stringify(command));
-    }
+  for (const { command } of planMoves(joined, status).steps) {
+    const voters = intendedVoters(mustApply(joined, command).partitions[command.partition]);
+    assert(voters.every((voter) => voter.nodeId !== nodeId(1)), JSON.stringify(command));
   }
-  assertEquals(listReasons(drain(joined, 1), status), ["drain"]);
-  assertEquals(drainBlocker(joined, nodeId(2), status), undefined);
+  for (const map of [drain(joined, 1), drain(joined, 2), drain(createCluster(3, 8), 2)]) {
+    const { steps, blocked } = planMoves(map, status);
+    assertEquals([steps, blocked], [planMoves(map, ALL_HEALTHY).steps, []]);
+  }
   assertEquals(listReasons(joined, { ...createStatus({ dead: [2] }), recovering: toSet([1]) }), [
     "repair",
   ]);

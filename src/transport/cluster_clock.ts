@@ -188,9 +188,11 @@ export class ClusterClock {
       if (counted.has(id)) continue;
       counted.add(id);
       const ageMs = nowMs - receivedMs;
-      // A report that network delay can explain confirms the local clock.
+      // A report that network delay can explain confirms the local clock. Any other report counts as
+      // prompt, because an overestimate of its delay would end TTLs early.
       const lowestMs = Math.floor(wallMs + ageMs);
-      const timeMs = Math.min(Math.max(ownMs, lowestMs), lowestMs + Math.ceil(delayMsMax));
+      const nearestMs = Math.min(Math.max(ownMs, lowestMs), lowestMs + Math.ceil(delayMsMax));
+      const timeMs = ownMs - nearestMs > CLOCK_SKEW_MS_MAX ? lowestMs : nearestMs;
       clocks.push({ id, timeMs, ageMs, delayMsMax });
     }
     return clocks;

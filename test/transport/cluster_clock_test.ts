@@ -164,3 +164,10 @@ Deno.test("late reports after a gap shorten no interval of a term that spans the
     }
   }
 });
+
+Deno.test("a slow round trip does not pull the time towards a clock that is far ahead", () => {
+  const { local, clock } = createClock("abc");
+  local.nowMs = HOUR_MS;
+  for (const peer of ["n1", "n2"]) clock.record(peer, 0, 1200);
+  assertEquals(clock.read().latestMs, 0);
+});

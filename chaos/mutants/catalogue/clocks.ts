@@ -207,4 +207,12 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     replacement: "String(adjustmentMs + 1)",
     recipe: killedBy("test/cli/e2e/queue_clocks_long_test.ts")("follow"),
   },
+  {
+    name: "fast-clock-adds-a-round-trip",
+    breaks: "a stall does not let a leader whose clock is far ahead end TTLs early",
+    recipe: killedBy("test/sim/scenarios/time/wrong_clock_long_test.ts")("stall"),
+    file: "src/transport/cluster_clock.ts",
+    target: "CLOCK_SKEW_MS_MAX ? lowestMs : nearestMs",
+    replacement: "Infinity ? lowestMs : nearestMs",
+  },
 ];

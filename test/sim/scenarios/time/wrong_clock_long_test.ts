@@ -347,3 +347,21 @@ Deno.test("one wrong clock ends no TTL early in random sequences of faults", asy
     }, seed).catch((cause) => Promise.reject(new Error(`seed ${seed}`, { cause })));
   }
 });
+
+Deno.test("a leader whose clock is far ahead shortens no TTL when all machines stall", () =>
+  withScene(24 * HOUR_MS, async (scene) => {
+    const { cluster } = scene;
+    const { nodes, network } = cluster;
+    for (const from of nodes) for (const to of nodes) network.slow(from.name, to.name, 60);
+    scene.earlyMsMax = scene.lagMsMax = 150;
+    // Some of the stalls catch a ping in flight, and so look like a long round trip.
+    for (let offsetMs = 0; offsetMs < 200; offsetMs += 20) {
+      await scene.lead(scene.wrong);
+      await scene.put(2500);
+      await cluster.run(offsetMs);
+      for (const node of nodes) node.process.incarnation.pause();
+      await cluster.run(1200);
+      for (const node of nodes) node.process.incarnation.resume();
+      await scene.watch(2000);
+    }
+  }));

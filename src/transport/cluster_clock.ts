@@ -54,6 +54,18 @@ function hashClockName(name: string): number {
   return crc32(name) || 1;
 }
 
+/**
+ * Estimates a peer's time, which is `lowestMs` plus the unknown delay of its report. A report that
+ * the delay can explain confirms the local clock. If the local clock is far ahead, the report
+ * counts as prompt, because an overestimate would end TTLs early. In between, the assumed delay
+ * shrinks gradually, so that a drifting clock sees no jump.
+ */
+function estimatePeerTimeMs(lowestMs: number, delayMsMax: number, ownMs: number): number {
+  const nearestMs = Math.min(ownMs, lowestMs + Math.ceil(delayMsMax));
+  const excessMs = Math.max(0, ownMs - nearestMs - CLOCK_SKEW_MS_MAX);
+  return Math.max(lowestMs, nearestMs - Math.floor(excessMs / 2));
+}
+
 export class ClusterClock {
   readonly #clock: Clock;
   readonly #slewed: SlewedClock;
@@ -188,11 +200,7 @@ export class ClusterClock {
       if (counted.has(id)) continue;
       counted.add(id);
       const ageMs = nowMs - receivedMs;
-      // A report that network delay can explain confirms the local clock. Any other report counts as
-      // prompt, because an overestimate of its delay would end TTLs early.
-      const lowestMs = Math.floor(wallMs + ageMs);
-      const nearestMs = Math.min(Math.max(ownMs, lowestMs), lowestMs + Math.ceil(delayMsMax));
-      const timeMs = ownMs - nearestMs > CLOCK_SKEW_MS_MAX ? lowestMs : nearestMs;
+      const timeMs = estimatePeerTimeMs(Math.floor(wallMs + ageMs), delayMsMax, ownMs);
       clocks.push({ id, timeMs, ageMs, delayMsMax });
     }
     return clocks;

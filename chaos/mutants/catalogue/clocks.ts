@@ -212,7 +212,7 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     breaks: "a stall does not let a leader whose clock is far ahead end TTLs early",
     recipe: killedBy("test/sim/scenarios/time/wrong_clock_long_test.ts")("stall"),
     file: "src/transport/cluster_clock.ts",
-    target: "CLOCK_SKEW_MS_MAX ? lowestMs : nearestMs",
-    replacement: "Infinity ? lowestMs : nearestMs",
+    target: "Math.floor(excessMs / 2)",
+    replacement: "Math.min(excessMs, 0)",
   },
 ];

@@ -348,6 +348,18 @@ Deno.test("one wrong clock ends no TTL early in random sequences of faults", asy
   }
 });
 
+Deno.test("a leader whose clock begins to run fast on slow links shortens no TTL", () =>
+  withScene(0, async (scene) => {
+    const { nodes, network } = scene.cluster;
+    for (const from of nodes) for (const to of nodes) network.slow(from.name, to.name, 50);
+    await scene.lead(scene.wrong);
+    await scene.wait(6000);
+    await scene.put(10_000);
+    scene.drift(1.1);
+    scene.earlyMsMax = 150;
+    await scene.watch(10_500);
+  }));
+
 Deno.test("a leader whose clock is far ahead shortens no TTL when all machines stall", () =>
   withScene(24 * HOUR_MS, async (scene) => {
     const { cluster } = scene;

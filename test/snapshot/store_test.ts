@@ -158,16 +158,17 @@ Deno.test("SnapshotStore.write() does not install an abandoned snapshot", async 
   assertEquals(rig.disk.list("snapshots"), []);
 });
 
-Deno.test("SnapshotStore.removeOtherCheckpoints() keeps images and the named checkpoint", async () => {
+Deno.test("SnapshotStore.removeLeftovers() keeps the named file and the newest image", async () => {
   const rig = new SnapshotRig("recovery");
   const store = rig.open();
-  for (const index of [5, 10, 15, 20]) {
-    const kind = index === 15 ? "image" : "checkpoint";
+  const indexes = [3, 5, 10, 12, 15, 20];
+  for (const index of indexes) {
+    const kind = [3, 12, 15].includes(index) ? "image" : "checkpoint";
     await rig.scheduler.settle(store.write({ ...source(index, chunksOf(index, [5])), kind }));
   }
-  store.removeOtherCheckpoints(1, 10);
+  store.removeLeftovers(1, 10);
   for (const one of [store, rig.open()]) {
-    assertEquals([5, 10, 15, 20].filter((index) => one.find(1, index)), [10, 15]);
+    assertEquals(indexes.filter((index) => one.find(1, index)), [10, 15]);
   }
 });
 

@@ -36,8 +36,8 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
     breaks: "recovery trusts only the checkpoint that the log names",
     recipe: tieringTest("survives"),
     file: "src/node/hosting/replica_factory.ts",
-    target: "this.#deps.store.removeOtherCheckpoints(group, index);",
-    replacement: "if (group < 0) this.#deps.store.removeOtherCheckpoints(group, index);",
+    target: "store.removeLeftovers(partition, recovered.snapshot.index);",
+    replacement: "if (partition < 0) store.removeLeftovers(partition, recovered.snapshot.index);",
   },
   {
     name: "value-files-deleted-without-a-readable-checkpoint",

@@ -34,7 +34,7 @@ async function open({ index = 5, kind, isDamaged, isStopped, hasColdRecords, gen
     find: () => file,
     latest: () => file,
     read: () => isDamaged ? [new Uint8Array(64)] : imageOf(new Store()),
-    ...calls.spies("removeOtherCheckpoints", "markDamaged"),
+    ...calls.spies("removeLeftovers", "markDamaged"),
   };
   const factory = new ReplicaFactory({
     platform: { clock: new VirtualClock(), random: new SeededRandom(1), log },
@@ -50,7 +50,7 @@ async function open({ index = 5, kind, isDamaged, isStopped, hasColdRecords, gen
   const recovered = { group: 1, replicaId: 1, hardState, snapshot, lastIndex: index, damage: null };
   const { replica } = await factory.open(recovered, genesis);
   const [first, ...steps] = calls.takeNames();
-  assertEquals(first, "removeOtherCheckpoints");
+  assertEquals(first, "removeLeftovers");
   return [replica.serving, ...steps, ...lines.map(({ event }) => event)];
 }
 

@@ -55,7 +55,7 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
   const manager = new ReplicaManager({
     ledger: new MemoryLedger(),
     platform: { clock: new VirtualClock(), random: new SeededRandom(1), log, disk },
-    store: { latest() {}, find() {}, removeOtherCheckpoints() {}, ...calls.spies("removeGroup") },
+    store: { latest() {}, find() {}, removeLeftovers() {}, ...calls.spies("removeGroup") },
     config: { valueSizeBytesMax: 77, tiering: { budgetBytes: 1e9 } },
     transport: {},
     observer: {},

@@ -136,7 +136,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "snapshots-outrun-their-records",
     breaks: "a node's files are bounded by its live data",
-    theme: "general",
+    recipe: killedBy("test/replica/snapshotting_test.ts")("recorded"),
     file: "src/replica/snapshotting.ts",
     target: "this.#isNaming = true;",
     replacement: "this.#isNaming = false;",

@@ -127,7 +127,7 @@ async function soak(site: Site, failures: string[]): Promise<SoakRecord> {
   const repository = `${site.dir}/backup/`;
   const from = ["-e", `127.0.0.1:${entrance.http}`];
   const backup = startKv(`${site.dir}/backup.log`, "backup", repository, "--continuous", ...from);
-  using _ = { [Symbol.dispose]: () => backup.kill("SIGKILL") };
+  site.defer(() => backup.kill("SIGKILL"));
   await until("the backup has its first copy", BACKUP_MS_MAX, async () => {
     await sleep(2000);
     if (backup.exit !== undefined) throw new Error("the backup has ended: see backup.log");

@@ -178,6 +178,11 @@ export class Site implements AsyncDisposable {
     await this.#balancer?.evacuate(node, () => sleep(RECONNECT_MS));
   }
 
+  /** Runs `cleanUp` before the nodes stop, also if the run is interrupted. */
+  defer(cleanUp: () => void): void {
+    this.#resources.defer(cleanUp);
+  }
+
   async #awaitReady({ name, http }: TestNode): Promise<void> {
     await until(`${name} is ready`, READY_MS_MAX, () => isReady(http));
   }

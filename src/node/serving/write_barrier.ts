@@ -50,6 +50,8 @@ export class WriteBarrier {
   readonly #waitingCuts = new Set<WaitingCut>();
   #cooldown: TimerHandle | undefined;
   #startedMs = 0;
+  /** The time by which the timers of all holds are due. */
+  #dueMs = 0;
   #latest = { raisedMs: -Infinity, durationMs: 0 };
   #nextMs = -Infinity;
 
@@ -123,7 +125,7 @@ export class WriteBarrier {
     const { clock } = this.#deps;
     this.#cooldown?.cancel();
     const nowMs = clock.monotonicMs();
-    if (!this.isActive) this.#startedMs = nowMs;
+    if (!this.isActive) this.#startedMs = this.#dueMs = nowMs;
     this.#latest = { raisedMs: nowMs, durationMs };
     // The bound counts from the start of the barrier, so cuts that join it cannot keep it up.
     const boundMs = Math.min(
@@ -131,7 +133,9 @@ export class WriteBarrier {
       DISTANT_WRITE_BARRIER_MS_MAX,
     );
     const leftMs = Math.max(0, this.#startedMs + boundMs - nowMs);
-    const timer = clock.setTimer(Math.min(durationMs, leftMs), () => this.end(id));
+    const holdMs = Math.min(durationMs, leftMs);
+    this.#dueMs = Math.max(this.#dueMs, nowMs + holdMs);
+    const timer = clock.setTimer(holdMs, () => this.end(id));
     this.#holders.get(id)?.cancel();
     this.#holders.set(id, timer);
     return timer;
@@ -167,7 +171,9 @@ export class WriteBarrier {
     this.#holders.get(id)?.cancel();
     if (!this.#holders.delete(id) || this.isActive) return;
     const nowMs = this.#deps.clock.monotonicMs();
-    this.#nextMs = nowMs + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * (nowMs - this.#startedMs));
+    // A process that hangs lowers the barrier late, which is no reason to keep other cuts away.
+    const heldMs = Math.min(nowMs, this.#dueMs) - this.#startedMs;
+    this.#nextMs = nowMs + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * heldMs);
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const write of waiting) write();

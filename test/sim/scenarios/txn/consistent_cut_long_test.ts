@@ -266,3 +266,21 @@ Deno.test("across three regions, every node finds a cut beside transactions that
     assertEquals(failed, 0);
   });
 });
+
+Deno.test("cuts resume as soon as a leader that hung during one is back", async () => {
+  await withIdleCluster({ nodes: 1, partitions: 2 }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const { incarnation } = node.process;
+    // The cut waits for this write, so its barriers are up when the process stops.
+    node.slowSyncs(50, 100);
+    incarnation.run(() => void call(node, "PUT", "/key/a", 1));
+    await cluster.run(2);
+    incarnation.run(() => void call(node, "GET", "/cluster/moment"));
+    await cluster.run(2);
+    incarnation.pause();
+    await cluster.run(20_000);
+    incarnation.resume();
+    await cluster.run(2000);
+    assertEquals((await cluster.fetch(node, "/cluster/moment")).status, 200);
+  });
+});

@@ -2,6 +2,7 @@
 // event loop to other groups. The replica applies no entry during a load.
 
 import { sleep } from "../base/sleep.ts";
+import { measureWorkMs } from "../base/work_time.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { ColdTier } from "./cold_tier.ts";
 import type { GroupSnapshots, SnapshotFile } from "./storage_interfaces.ts";
@@ -73,7 +74,7 @@ export class SnapshotLoader {
       if (this.#stopped) return false;
       const startedMs = this.#clock.monotonicMs();
       push();
-      workedMs += this.#clock.monotonicMs() - startedMs;
+      workedMs += measureWorkMs(startedMs, this.#clock.monotonicMs());
       if (workedMs >= SLICE_MS) {
         const pauseMs = PAUSE_RATIO * workedMs;
         await sleep(this.#clock, pauseMs);

@@ -74,21 +74,21 @@ Deno.test("a snapshot encodes longer slices when its pauses last longer than it 
   assert(clock.longestMs <= 9 + CHUNK_MS, `longest slice: ${clock.longestMs} ms`);
 });
 
-Deno.test("snapshot loading runs in short slices and pauses for two thirds of the time", async () => {
-  const clock = new WorkClock();
+/** Loads a snapshot whose chunks each take `chunkMs`, and returns how many were pushed. */
+async function load(clock: WorkClock, chunkCount: number, chunkMs: number): Promise<number> {
   let pushed = 0;
   const machine = {
     beginLoad: () => ({
       push: () => {
         pushed++;
-        clock.work(CHUNK_MS);
+        clock.work(chunkMs);
       },
       finish: () => {},
     }),
   } as unknown as StateMachine<unknown>;
   const snapshots = {
     read: async function* () {
-      for (let i = 0; i < CHUNKS; i++) yield await Promise.resolve(CHUNK);
+      for (let i = 0; i < chunkCount; i++) yield await Promise.resolve(CHUNK);
     },
   } as unknown as GroupSnapshots;
   const fail = (reason: string): never => {
@@ -97,7 +97,25 @@ Deno.test("snapshot loading runs in short slices and pauses for two thirds of th
   const loading = new SnapshotLoader(machine, snapshots, clock, fail);
   const file = { point: { index: 5 } } as SnapshotFile;
   await new Promise<void>((resolve) => loading.load(file, () => resolve()));
-  assertEquals(pushed, CHUNKS);
+  return pushed;
+}
+
+Deno.test("snapshot loading runs in short slices and pauses for two thirds of the time", async () => {
+  const clock = new WorkClock();
+  assertEquals(await load(clock, CHUNKS, CHUNK_MS), CHUNKS);
   assert(clock.longestMs <= 3 * CHUNK_MS + 1e-6, `longest slice: ${clock.longestMs} ms`);
   assert(clock.pausedMs >= 0.95 * 2 * CHUNKS * CHUNK_MS, `${clock.pausedMs} ms of pauses`);
+});
+
+Deno.test("a snapshot is written and loaded soon after a hang of the process", async () => {
+  const hangMs = 60_000;
+  const [writing, loading] = [new WorkClock(), new WorkClock()];
+  function* chunks(): Iterator<Uint8Array> {
+    writing.work(hangMs);
+    yield* [CHUNK, CHUNK];
+  }
+  const writer = new SnapshotFileWriter(INSTANT_FILE, writing);
+  await writer.write({ ...source(1, []), chunks }, () => false);
+  await load(loading, 1, hangMs);
+  for (const { pausedMs } of [writing, loading]) assert(pausedMs < hangMs / 10, `${pausedMs} ms`);
 });

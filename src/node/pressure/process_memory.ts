@@ -17,6 +17,7 @@ import {
   MEMORY_UNUSED_BYTES_MIN,
   MEMORY_WORKING_BYTES,
 } from "../../base/limits.ts";
+import { measureWorkMs } from "../../base/work_time.ts";
 import type { Clock, Process } from "../../platform/ports.ts";
 
 /** Fraction of the limit from which garbage is collected. */
@@ -217,7 +218,7 @@ export class ProcessMemory {
     const startMs = this.#clock.monotonicMs();
     this.#process.releaseMemory?.(effort);
     this.#collectedMs = this.#clock.monotonicMs();
-    this.#collectionMs = this.#collectedMs - startMs;
+    this.#collectionMs = measureWorkMs(startMs, this.#collectedMs);
     this.#sample();
     this.#survivedBytes = this.#usedBytes - this.#dataBytes;
     this.#peakAccountedBytes = this.#accountedBytes;

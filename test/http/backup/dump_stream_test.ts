@@ -1,6 +1,6 @@
 // Tests the pauses of a dump's stream, its probe and the ways in which it ends.
 
-import { assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { BlockType, encodeBlock } from "../../../src/backup/mod.ts";
 import { DUMP_STEPS_AT_ONCE } from "../../../src/base/limits.ts";
 import { DumpStream } from "../../../src/http/backup/dump_stream.ts";
@@ -37,6 +37,12 @@ Deno.test("a stream sends the blocks of its steps, and reports once that it is w
   assertEquals(await Array.fromAsync(dump.stream), [RECORDS, ITEMS].map(encodeBlock));
   dump.abort("too late");
   assertEquals([ends, log.lines], [[true], []]);
+});
+
+Deno.test("a stream goes on soon after a hang of the process", async () => {
+  const { dump, clock } = setUp([RECORDS], { stepMs: 600_000, isBusy: true });
+  await Array.fromAsync(dump.stream);
+  assert(clock.nowMs < 620_000, `${clock.nowMs} ms`);
 });
 
 Deno.test("steps that take no time still yield to the event loop", () =>

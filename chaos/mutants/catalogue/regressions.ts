@@ -48,7 +48,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "transaction-spends-its-time-on-a-barrier",
     breaks: "a transaction waits for a long write barrier instead of using up its time",
-    theme: "spread-transactions",
+    recipe: killedBy("test/node/txn/txn_coordinator_test.ts")("outwaits"),
     file: "src/node/txn/txn_coordinator.ts",
     target: "if (call.reservationId === undefined) await this.#attempts.awaitBarriers(",
     replacement: "if (deadlineMs < 0) await this.#attempts.awaitBarriers(",

@@ -657,6 +657,26 @@ Deno.test("a refused prepare aborts the other parts, and is the transaction's re
   }
 });
 
+Deno.test("a transaction outwaits a long write barrier, and so keeps the time to commit", async () => {
+  const { clock, run, prepare, write } = createCoordinator();
+  const response = run(BOTH, { timeoutMs: 1200 });
+  const attemptMs = 300;
+  const barrier = { fromMs: -300, untilMs: 800 };
+  while (await peek(response) === "pending" && clock.nowMs < 1200) {
+    if (prepare.open().length === 0) {
+      await clock.advance(1);
+      continue;
+    }
+    const paused = { ...busy([]), barrierAgeMs: clock.nowMs + attemptMs / 2 - barrier.fromMs };
+    const isPaused = clock.nowMs + attemptMs / 2 < barrier.untilMs;
+    await clock.advance(attemptMs);
+    await prepare.answer(...repeat(2, () => isPaused ? paused : PREPARED));
+    const applied = { kind: "txn", succeeded: true, revision: 7, results: [{ kind: "put" }] };
+    if (!isPaused) await write.answer(appliedAs(applied, 1), appliedAs(applied, 2));
+  }
+  assertEquals((await peek(response)).ok, true);
+});
+
 function createColocated(leader) {
   const forward = createStub((to, { command }) => [to, command.else]);
   const colocation = {

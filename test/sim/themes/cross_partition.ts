@@ -10,9 +10,12 @@ import {
 import type { SimOptions } from "../schedule.ts";
 import { lateFrames, repeat, type Theme } from "./plot.ts";
 
+/** The request timeout of a real node. */
+const DEFAULT_TIMEOUT_MS = 5000;
+
 /** Runs cross-partition transactions while coordinators crash, replicas move and leaders change. */
 export const spreadTransactions: Theme = (random, drawn) => {
-  const options: SimOptions = {
+  const shape: SimOptions = {
     ...drawn,
     nodes: random.pick([3, 3, 5]),
     spares: 0,
@@ -26,6 +29,9 @@ export const spreadTransactions: Theme = (random, drawn) => {
     snapshotLogBytes: random.pick([8, 48, 200]) * 1024,
     lostNode: -1,
   };
+  // On slow links, the usual timeout has no room for both a wait for locks and the pause of a cut.
+  const listAppendTimeoutMs = shape.networkDelayMsMean > 5 ? DEFAULT_TIMEOUT_MS : undefined;
+  const options = { ...shape, listAppendTimeoutMs };
   const faults = repeat(random, options, random.pick([200, 500, 1000]), (atMs): Fault[] => {
     const node = random.int(options.nodes);
     const leader: Target = { leaderOf: 1 + random.int(options.partitions) };

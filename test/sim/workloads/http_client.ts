@@ -37,6 +37,8 @@ export interface HttpCall {
   readonly body?: string | undefined;
   /** Keys of all partitions that the call needs, which narrows its excuses. */
   readonly keys?: readonly string[] | undefined;
+  /** Replaces the usual timeout. The call may still draw one that is too short. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** The state that all clients of a run's load share. */
@@ -92,9 +94,10 @@ export class HttpClient {
       ? { connection: new AbortController(), hasStopped: false }
       : undefined;
     const isShort = this.#deadlines.chance(this.#load?.shortDeadlineChance ?? 0);
-    const timeoutMs = isShort ? this.#deadlines.pick(SHORT_TIMEOUTS_MS) : SERVER_TIMEOUT_MS;
+    const usualMs = call.timeoutMs ?? SERVER_TIMEOUT_MS;
+    const timeoutMs = isShort ? this.#deadlines.pick(SHORT_TIMEOUTS_MS) : usualMs;
     const request = buildRequest(call, timeoutMs, leaving?.connection.signal);
-    const ownTimeoutMs = Number(call.headers?.["pontoon-timeout-ms"] ?? SERVER_TIMEOUT_MS);
+    const ownTimeoutMs = Number(call.headers?.["pontoon-timeout-ms"] ?? usualMs);
     // A call's own timeout may also be too short to outwait an election.
     const isHurried = isShort || ownTimeoutMs < SERVER_TIMEOUT_MS;
     const waitMs = TIMEOUT_MS + Math.max(0, ownTimeoutMs - SERVER_TIMEOUT_MS);

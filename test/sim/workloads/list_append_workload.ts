@@ -146,12 +146,14 @@ export class ListAppendWorkload {
       "content-length": String(body.length),
       ...(isKeyed ? { "idempotency-key": `spread-${process}` } : {}),
     };
+    const timeoutMs = this.#host.options.listAppendTimeoutMs;
+    const call = { method: "POST", path: "/txn", headers, body, timeoutMs };
     this.#events.push({ type: "invoke", process, value: steps as never });
     trace.note(scheduler.nowMs, `s${process}`, body);
     let isUnknown = false;
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));
-      const result = await this.#http.send(node, { method: "POST", path: "/txn", headers, body });
+      const result = await this.#http.send(node, call);
       const reported = result.kind === "decided" ? result.response.body : result.reason;
       trace.note(
         scheduler.nowMs,

@@ -99,6 +99,23 @@ Deno.test("keysOnly omits values, and countOnly returns the count", async () => 
   assertEquals(counted.json.applied, { [PARTITION]: 3, [PARTITION + 1]: 3 });
 });
 
+Deno.test("countOnly is exact for more keys than a page examines", async () => {
+  const api = new Api();
+  for (let from = 10_000; from < 35_000; from += 500) {
+    const operations = Array.from({ length: 500 }, (_, i) => (
+      { op: "put", key: `k${from + i}`, value: "", ...i === 0 && { ttl: 1 } }
+    ));
+    const headers = { "content-type": "application/json" };
+    const body = JSON.stringify({ operations });
+    assertEquals((await api.call("POST", "/batch", { headers, body })).status, 200);
+  }
+  assertEquals((await api.get("/keys?countOnly")).json.count, 25_000);
+  api.node.timeMs = 4000;
+  await api.put("/key/other", "v");
+  assertEquals((await api.get("/keys?countOnly&prefix=k")).json.count, 24_950);
+  assertEquals((await api.get("/keys?countOnly&start=k11000&end=k34000")).json.count, 22_954);
+});
+
 Deno.test("GET /keys omits expired keys, even before they are removed", async () => {
   const api = new Api();
   await api.put("/key/short?ttl=1", "v");

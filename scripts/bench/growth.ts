@@ -1,7 +1,7 @@
 // Finds requests whose cost grows with state that they do not touch. Every Redis command and HTTP
 // route runs on clusters of 1, 10 and 100 times the size along each axis. The benchmark fails if
 // the CPU time or the logged bytes grow faster than `growth/complexity.ts` allows, or if only a
-// larger cluster rejects the request.
+// larger cluster rejects the request, other than for a documented limit on its response.
 //
 //   deno task bench growth [keys|members|consumers|listeners|partitions …] [--only REGEXP]
 //     [--nodes 1] [--all]
@@ -9,7 +9,7 @@
 // `--only` selects inputs, and `--all` prints each result as it is measured. It needs Linux.
 
 import { AXES, type Axis, BASE_SIZES, FACTORS } from "./growth/axes.ts";
-import { findExcess, mayBeLinear } from "./growth/complexity.ts";
+import { acceptLimit, findExcess, mayBeLinear } from "./growth/complexity.ts";
 import { type Input, isConsuming, listInputs } from "./growth/inputs.ts";
 import { type Sample, Subject } from "./growth/subject.ts";
 import { partsAndFlags } from "./support/flags.ts";
@@ -56,7 +56,7 @@ async function measure(subjects: readonly Subject[], axis: Axis, input: Input) {
   let excess: string | undefined;
   for (const sampleCount of isOnce ? [1, 2] : ROUNDS) {
     await addSamples(sampleCount);
-    excess = findExcess(samples.map(findLowCost), isLinear);
+    excess = findExcess(samples.map((own) => acceptLimit(input.label, findLowCost(own))), isLinear);
     if (excess === undefined) break;
   }
   const costs = samples.map(findLowCost);

@@ -1,7 +1,7 @@
 // Tests how `bench growth` judges the costs of a request at three sizes.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { findExcess } from "../../scripts/bench/growth/complexity.ts";
+import { acceptLimit, findExcess } from "../../scripts/bench/growth/complexity.ts";
 
 const cost = (cpuUs, error) => ({ cpuUs, loggedBytes: 100, error });
 
@@ -23,4 +23,15 @@ Deno.test("a request that only a larger cluster rejects fails, however little th
 Deno.test("a request that fails at every size is judged by its cost", () => {
   assertEquals(findExcess([100, 100, 100].map((us) => cost(us, "404")), false), undefined);
   assertEquals(findExcess([100, 100, 900].map((us) => cost(us, "404")), false), "CPU time");
+});
+
+Deno.test("a documented limit excuses only its own error on its own input", () => {
+  const judge = (label, error) =>
+    findExcess(
+      [cost(100), cost(100), cost(100, error)].map((one) => acceptLimit(label, one)),
+      true,
+    );
+  assertEquals(judge("GET /key/%40stream", "409"), undefined);
+  assertMatch(judge("GET /key/%40stream", "503"), /rejected/);
+  assertMatch(judge("GET /keys?limit=4", "409"), /rejected/);
 });

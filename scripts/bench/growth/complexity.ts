@@ -7,7 +7,7 @@ export interface Cost {
   readonly cpuUs: number;
   readonly loggedBytes: number;
   /** The first error among the responses. */
-  readonly error?: string;
+  readonly error?: string | undefined;
 }
 
 /** The inputs whose cost may be linear in the size along an axis. All others must stay flat. */
@@ -15,7 +15,11 @@ type Allowances = Readonly<Record<Axis, readonly RegExp[]>>;
 
 /** Redis documents these commands as linear, and these routes return or remove what grows. */
 const INHERENT: Allowances = {
-  keys: [/^(?:keys|flushall|flushdb) /, /^(?:GET|DELETE) \/keys\?/, /\/hash$|\/copy$/],
+  keys: [
+    /^(?:keys|flushall|flushdb) /,
+    /^(?:GET|DELETE) \/keys\?(?!countOnly)/,
+    /\/hash$|\/copy$|\/changes\?/,
+  ],
   members: [
     /^(?:hgetall|hkeys|hvals|smembers|copy|dump|del|flushall|flushdb) |SMEMBERS @set|\$copier/,
     /^geosearch .*WITHDIST/,
@@ -38,16 +42,32 @@ const DEARER: Allowances = {
   keys: [/^cluster (?:count|get)keysinslot/],
   members: [/^rename|^xgroup delconsumer/],
   consumers: [/^xinfo stream/],
-  listeners: [/^pubsub numpat/],
+  listeners: [/^pubsub numpat|^client unblock/],
   partitions: [
     /^(?:scan|keys|dbsize|randomkey|flushall|flushdb) /,
     /^(?:GET|DELETE) \/(?:keys|watch)\?|^POST \/txn: ranges/,
-    /^(?:info|config resetstat|wait|cluster (?:info|myid)|sentinel) ?|^POST \/cluster\/(?:revisions|.*abandon)/,
+    /^(?:info|config|memory stats|wait|cluster (?:info|myid)|sentinel) ?/,
+    /^GET \/health\/(?:ready|stoppable)|^POST \/cluster\/(?:revisions|.*abandon)/,
   ],
 };
 
 export function mayBeLinear(label: string, axis: Axis): boolean {
   return [...INHERENT[axis], ...DEARER[axis]].some((pattern) => pattern.test(label));
+}
+
+/** The inputs that return all of what grows, and the error of the documented limit that ends that. */
+const LIMITED: readonly (readonly [input: RegExp, error: RegExp])[] = [
+  [/^GET \/key\/%40/, /^409$/],
+  [/\/changes\?after=1$/, /^410$/],
+  [/^xinfo stream \S+ FULL/, /CPU limit/],
+];
+
+/** Returns the cost without its error, if the input is expected to meet that limit. */
+export function acceptLimit(label: string, cost: Cost): Cost {
+  const isExpected = LIMITED.some(([input, error]) =>
+    input.test(label) && error.test(cost.error ?? "")
+  );
+  return isExpected ? { ...cost, error: undefined } : cost;
 }
 
 /**

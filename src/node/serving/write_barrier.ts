@@ -134,7 +134,8 @@ export class WriteBarrier {
     );
     const leftMs = Math.max(0, this.#startedMs + boundMs - nowMs);
     const holdMs = Math.min(durationMs, leftMs);
-    this.#dueMs = Math.max(this.#dueMs, nowMs + holdMs);
+    // A hold may join an overdue barrier before its timer runs.
+    this.#dueMs = Math.max(this.#dueMs, Math.min(nowMs, this.#dueMs) + holdMs);
     const timer = clock.setTimer(holdMs, () => this.end(id));
     this.#holders.get(id)?.cancel();
     this.#holders.set(id, timer);

@@ -159,3 +159,14 @@ Deno.test("a cut holds the barrier only until its deadline, and never raises it 
   await clock.advance(90);
   assertEquals([told(), barrier.isActive], [["late false"], false]);
 });
+
+Deno.test("a cut that joins an overdue barrier does not make a hang count for the cooldown", async () => {
+  const { clock, barrier, begin, told } = createBarrier();
+  begin("a");
+  clock.nowMs += 20_000;
+  begin("a", { joins: true });
+  barrier.end("a");
+  await clock.advance(1000);
+  begin("b");
+  assertEquals(told().at(-1), "b true");
+});

@@ -63,14 +63,16 @@ function countEach(
   const left: RangeLeft[] = [];
   const untouched: number[] = [];
   let count = 0;
+  let examined = 0;
   for (const [position, store] of stores.entries()) {
-    if (count >= SCAN_EXAMINED_MAX || left.length > 0) {
+    if (examined >= SCAN_EXAMINED_MAX || left.length > 0) {
       untouched.push(position);
       continue;
     }
     const page = store.page(query, atLocks);
     if (page.locked !== undefined) return { locked: page.locked, store: position };
     count += page.count;
+    examined += page.examinedCount ?? page.count;
     if (page.resume !== undefined) left.push({ stores: [position], after: page.resume });
   }
   if (untouched.length > 0) left.push({ stores: untouched });

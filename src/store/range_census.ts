@@ -16,6 +16,8 @@ export interface RangeCount {
   readonly count: number;
   /** Number of the records that have an expiry. It is an estimate unless none or all have one. */
   readonly expiringCount: number;
+  /** Number of expired records that had to be examined. */
+  readonly examinedCount: number;
 }
 
 /**
@@ -39,7 +41,7 @@ export function countByRank(
     if (key >= start && (end === undefined || key < end) && !outlivesExpiry?.(key)) expired++;
   }
   const expiringCount = Math.max(0, estimateExpiring(records, from, to) - expired);
-  return { count: to - from - expired, expiringCount };
+  return { count: to - from - expired, expiringCount, examinedCount: examined };
 }
 
 function estimateExpiring(records: Records, from: number, to: number): number {

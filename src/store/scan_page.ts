@@ -50,6 +50,8 @@ export interface Page {
    * For a large range it may be an estimate.
    */
   readonly expiringCount?: number;
+  /** Number of records that a `count` query has examined, if that is not `count`. It is not sent. */
+  readonly examinedCount?: number;
   /**
    * Last key examined, if the page ended before the end of the range. The scan resumes after it.
    */
@@ -81,14 +83,11 @@ export function readPage(
     return { records: found, count, resume: key };
   }
   if (want === "count" && locked === undefined && limit >= records.size) {
-    const { count, expiringCount } = countByRank(records, timeMs, start, end, outlivesExpiry) ?? {};
-    if (count !== undefined) {
-      return {
-        records: found,
-        count,
-        resume: undefined,
-        ...expiringCount ? { expiringCount } : {},
-      };
+    const ranked = countByRank(records, timeMs, start, end, outlivesExpiry);
+    if (ranked !== undefined) {
+      const { count, expiringCount, examinedCount } = ranked;
+      const expiring = expiringCount === 0 ? {} : { expiringCount };
+      return { records: found, count, resume: undefined, examinedCount, ...expiring };
     }
   }
   let count = 0;
@@ -96,9 +95,13 @@ export function readPage(
   let examined = 0;
   let sizeBytes = 0;
   let last: StoredRecord | undefined;
-  const toPage = (resume: Key | undefined): Page => (
-    { records: found, count, resume, ...(expiringCount === 0 ? {} : { expiringCount }) }
-  );
+  const toPage = (resume: Key | undefined): Page => ({
+    records: found,
+    count,
+    resume,
+    ...(expiringCount === 0 ? {} : { expiringCount }),
+    ...(want === "count" && examined !== count ? { examinedCount: examined } : {}),
+  });
   for (const record of records.range(start, end, reverse)) {
     if (count >= limit || sizeBytes >= sizeBytesMax || examined >= SCAN_EXAMINED_MAX) {
       return toPage(last?.key);

@@ -27,10 +27,12 @@ Deno.test("a count reports how many of its keys will expire, if any", () => {
   assertEquals(read({ want: "count" }), {
     records: "",
     count: 3,
+    examinedCount: 4,
     expiringCount: 1,
     resume: undefined,
   });
-  assertEquals(read({ want: "count", end: "c" }), { records: "", count: 1, resume: undefined });
+  const lasting = { records: "", count: 1, examinedCount: 2, resume: undefined };
+  assertEquals(read({ want: "count", end: "c" }), lasting);
 });
 
 Deno.test("a page stops before a locked key, and names it only if it would start there", () => {

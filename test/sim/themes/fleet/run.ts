@@ -198,12 +198,14 @@ class Play {
     const before = findAddress(node);
     const address = this.#inherit(how, node, findAddress);
     const wasRemoved = !this.#members.has(node);
-    const files = [...node.files().keys()];
+    // A start deletes the older snapshots that a crash has left behind.
+    const files = [...node.files().keys()].filter((path) => path.startsWith("snapshots/")).sort();
+    const newest = [...new Map(files.map((path) => [path.split("-")[0], path])).values()];
     // Nobody dials a removed member or a new address, so such a machine needs a way to the cluster.
     fleet.bringBack(node, address, hasSeeds || wasRemoved || address !== before);
     if (!wasRemoved) return;
     await this.#heal();
-    const missing = files.find((path) => path.startsWith("snapshots/") && !node.files().has(path));
+    const missing = newest.find((path) => !node.files().has(path));
     if (fleet.removed.has(node) && missing === undefined) return;
     throw new Violation("a removed member keeps its files", `${node.name} lacks ${missing}`);
   }

@@ -24,11 +24,15 @@ export interface Voter {
   readonly replica: Replica | undefined;
 }
 
+/** Returns whether the machine runs, and has no fault of its own except for lost disk space. */
+export function isResponsive({ process, hasSlowDisk, isInCrashLoop }: SimNode): boolean {
+  return process?.running !== undefined && !process.stopping && !process.incarnation.isPaused &&
+    !hasSlowDisk && !isInCrashLoop;
+}
+
 /** Returns whether the machine runs, and has no fault of its own. */
 export function isHealthy(node: SimNode): boolean {
-  const { process, hasDiskFault, isInCrashLoop } = node;
-  return process?.running !== undefined && !process.stopping && !process.incarnation.isPaused &&
-    !hasDiskFault && !isInCrashLoop;
+  return isResponsive(node) && !node.hasDiskFault;
 }
 
 /** Returns the number of further voters that the sets can lose, or less than 0 without a majority. */

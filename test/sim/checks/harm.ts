@@ -7,7 +7,7 @@
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { FAILOVER_MS, findCore } from "../faults/outages.ts";
 import type { SimNode, SimProcess } from "../world/sim_node.ts";
-import { type GroundTruth, isHealthy, measureMargin, type Voter } from "./ground_truth.ts";
+import { type GroundTruth, isResponsive, measureMargin, type Voter } from "./ground_truth.ts";
 
 /** A voter of a group that was whole. */
 interface Original {
@@ -37,7 +37,10 @@ export class HarmCheck {
   find(): string | undefined {
     const truth = this.#truth;
     const { network, nodes } = truth.cluster;
-    const running = nodes.filter((node) => isHealthy(node) && !node.isShortOfSpace);
+    // A node can free enough of a disk that a fault has shrunk, and is then as good as any other.
+    const hasRoom = (node: SimNode) =>
+      node.hasDiskFault ? !node.isLowOnSpace : !node.isShortOfSpace;
+    const running = nodes.filter((node) => isResponsive(node) && hasRoom(node));
     const working = findCore(running, network.listFaultyLinks(Infinity));
     const works = ({ node, replica }: Voter) => replica !== undefined && working.includes(node);
     for (const node of nodes) if (node.process !== undefined) this.#ranMs.set(node, truth.nowMs);

@@ -417,9 +417,13 @@ export class SimNode {
 
   // ---------------------------------------------------------------------------------------- faults
 
+  get hasSlowDisk(): boolean {
+    return this.#host.scheduler.nowMs < this.#slowUntilMs || this.#diskDefect === "hung";
+  }
+
   /** Whether a fault has made the disk slow, or has taken some of its space. */
   get hasDiskFault(): boolean {
-    return this.#host.scheduler.nowMs < this.#slowUntilMs || this.#diskDefect !== undefined ||
+    return this.hasSlowDisk || this.#diskDefect !== undefined ||
       this.#disk.quotaBytes < this.#diskSizeBytes;
   }
 

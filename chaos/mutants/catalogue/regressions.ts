@@ -143,6 +143,14 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   },
 
   {
+    name: "catching-up-takes-the-room-of-the-snapshot",
+    breaks: "follower-keeps-room",
+    theme: "general",
+    file: "src/node/cluster/disk_shortage.ts",
+    target: "reservedBytes: (leaderBytes + wal.spareBytes) / 2",
+    replacement: "reservedBytes: 0 * leaderBytes",
+  },
+  {
     name: "burst-of-appends-fills-the-disk",
     breaks: "a node's files are bounded by its live data",
     theme: "general",

@@ -263,8 +263,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: RECOVERS,
     recipe: byShortDisk("nearly"),
     file: "src/node/cluster/disk_shortage.ts",
-    target: "wal.isExhausted ? dataPartitions : others;",
-    replacement: "others;",
+    target: "behind.push(this.#shrinking.partition);",
+    replacement: "behind.push();",
   },
   {
     name: "full-follower-keeps-its-preallocated-space",

@@ -342,3 +342,44 @@ Deno.test("a partition without a leader does not keep the WAL of the others", as
     }
   });
 });
+
+/** Leaves a short follower behind by `backlog` overwrites and a deletion. Sizes are in MiB. */
+async function shrink(cluster, { kept, deleted, free, backlog }) {
+  const counts = cluster.leaderCounts();
+  const [leader, other, short] = cluster.nodes.toSorted((a, b) => counts[b.name] - counts[a.name]);
+  await write(cluster, leader, kept, (i) => `kept/${i}`);
+  // The leader's snapshot is slightly older than the follower's.
+  for (const [node, count, first] of [[leader, deleted - 2, 2], [short, 2, 0]]) {
+    await write(cluster, leader, count, (i) => `data/${first + i}`);
+    await cluster.run(3000);
+    cluster.replicas([node]).find(({ kind }) => kind === "data").replica.wantSnapshot();
+    await cluster.run(2000);
+  }
+  // The first shortage deletes the retained segments.
+  for (let i = 0; i < 2; i++) {
+    short.limitSpace(free * MiB);
+    await cluster.run(GOSSIP_MS);
+  }
+  await write(cluster, leader, backlog, (i) => `data/${i % deleted}`);
+  await cluster.run(2000);
+  await deleteAll(cluster, leader);
+  return [leader, other, short];
+}
+
+Deno.test("a short follower does not store a snapshot that is older than its state", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [, , short] = await shrink(cluster, { kept: 34, deleted: 8, free: 91, backlog: 32 });
+    await cluster.run(30_000);
+    assert(freeMiB(short) > 75, `${freeMiB(short)} MiB`);
+  });
+});
+
+Deno.test("a group that needs a short follower does not wait for a snapshot that is too large", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [leader, other] = await shrink(cluster, { kept: 24, deleted: 8, free: 46, backlog: 18 });
+    await cluster.run(10_000);
+    other.crash();
+    await cluster.run(20_000);
+    assertEquals((await cluster.fetch(leader, "/key/kept/0", { method: "DELETE" })).status, 200);
+  });
+});

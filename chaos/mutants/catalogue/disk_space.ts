@@ -271,7 +271,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: RECOVERS,
     recipe: byShortDisk("completely"),
     file: "src/node/cluster/disk_shortage.ts",
-    target: "    wal.releasePreallocated();\n",
-    replacement: "",
+    target: "wal.releasePreallocated();",
+    replacement: "void wal;",
   },
 ];

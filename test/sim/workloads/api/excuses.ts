@@ -24,6 +24,8 @@ const TIMED_OUT = new RegExp(
 const REJECTION_MS_MAX = 1200;
 /** Errors of a request for which a node waited until a deadline. */
 const WAITED = /\(504\)|^timeout \(503\)|^connection: (no answer|TimeoutError)/;
+/** Interval at which a node gossips its free space, by which that news follows its recovery. */
+const GOSSIP_MS = 2000;
 /** Errors that only a lack of memory or disk space causes. */
 const OUT_OF_SPACE = /^(OOM|MISCONF) /;
 
@@ -162,6 +164,8 @@ export class Excuses {
     const isTooSlow = hasWaited && this.outages.knowsCutOff(node?.name, sentMs);
     const isAffected = sentMs <= this.outages.untilMs(node?.name, keys) && !isTooSlow;
     if (isAffected && TRANSIENT.test(message)) return "a fault";
+    const isNewsLate = sentMs <= this.outages.untilMs(node?.name, keys) + GOSSIP_MS;
+    if (isNewsLate && message.includes("a follower's disk is almost full")) return "late gossip";
     return this.#findDisturbance(message, sentMs, cursorAgeMs);
   }
 

@@ -45,6 +45,8 @@ export class SnapshotSpace {
   #grownBytes = 0;
   /** The spare space before the last deletion, which stands in while the blocks are freed. */
   #beforeDeletion = { spareBytes: 0, takenBytes: 0, untilMs: -Infinity };
+  /** Space that the deleted files had borrowed, as far as it may not be free yet. */
+  #freeingBytes = 0;
 
   constructor(disk: Pick<Disk, "freeBytes">, clock: Clock, load: LogLoad = { logBytes: 0 }) {
     this.#disk = disk;
@@ -70,7 +72,9 @@ export class SnapshotSpace {
 
   /** Returns the free space, with the space that snapshots have only borrowed. */
   measureSpareBytes(): number {
-    return Math.max(this.#measureNow(), this.#recall());
+    const nowBytes = this.#measureNow();
+    // Any further difference is space that has been taken since, such as a preallocated segment.
+    return Math.max(nowBytes, Math.min(this.#recall(), nowBytes + this.#freeingBytes));
   }
 
   /** Records the start of a write. The caller keeps the result up to date. */
@@ -86,6 +90,8 @@ export class SnapshotSpace {
     const write = this.#writes.get(group);
     if (write === undefined) return;
     const spareBytes = this.#measureNow();
+    if (this.#clock.monotonicMs() >= this.#beforeDeletion.untilMs) this.#freeingBytes = 0;
+    this.#freeingBytes += Math.min(write.writtenBytes, write.replacedBytes);
     // An earlier measurement must not be passed on, or a series of snapshots would keep it valid.
     if (spareBytes > this.#recall()) {
       const untilMs = this.#clock.monotonicMs() + FREEING_MS;

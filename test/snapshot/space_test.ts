@@ -24,3 +24,14 @@ Deno.test("the space of a deleted snapshot hides nothing that the node takes aft
   freeBytes += 400 + 50;
   assertEquals(space.measureSpareBytes(), 700);
 });
+
+Deno.test("a deleted snapshot stands in for no more space than it had borrowed", () => {
+  let freeBytes = 1000;
+  const space = new SnapshotSpace({ freeBytes: () => freeBytes }, { monotonicMs: () => 0 });
+  space.begin(1, 10, 10).writtenBytes = 10;
+  freeBytes -= 10;
+  space.end(1);
+  // The log has not written to its preallocated segments yet.
+  freeBytes -= 600;
+  assertEquals(space.measureSpareBytes(), 400);
+});

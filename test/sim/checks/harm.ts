@@ -50,9 +50,14 @@ export class HarmCheck {
       const wholeMs = sets.flat().every(works) ? truth.nowMs : last?.wholeMs ?? -Infinity;
       // A change that takes effect before anybody can know of the failure is not harm.
       if (truth.nowMs - wholeMs <= FAILOVER_MS) {
-        const toOriginal = (voter: Voter): Original => (
-          { node: voter.node, process: works(voter) ? voter.node.process : undefined }
-        );
+        // A voter that has restarted since the group was whole has failed, even if it works again.
+        const hasFailed = ({ node }: Voter) =>
+          wholeMs < truth.nowMs &&
+          last?.sets.flat().some((one) => one.node === node && one.process !== node.process);
+        const toOriginal = (voter: Voter): Original => ({
+          node: voter.node,
+          process: works(voter) && !hasFailed(voter) ? voter.node.process : undefined,
+        });
         this.#baselines.set(partition, { wholeMs, sets: sets.map((set) => set.map(toOriginal)) });
         continue;
       }

@@ -20,6 +20,12 @@ export interface SnapshotWrite {
   readonly replacedBytes: number;
 }
 
+/** Space that a write had borrowed, and the time by which the file system has freed it. */
+interface Freeing {
+  readonly sizeBytes: number;
+  readonly untilMs: number;
+}
+
 interface LogLoad {
   /** Bytes that the WAL has written since the process started. */
   readonly logBytes: number;
@@ -45,8 +51,7 @@ export class SnapshotSpace {
   #grownBytes = 0;
   /** The spare space before the last deletion, which stands in while the blocks are freed. */
   #beforeDeletion = { spareBytes: 0, takenBytes: 0, untilMs: -Infinity };
-  /** Space that the deleted files had borrowed, as far as it may not be free yet. */
-  #freeingBytes = 0;
+  #freeing: readonly Freeing[] = [];
 
   constructor(disk: Pick<Disk, "freeBytes">, clock: Clock, load: LogLoad = { logBytes: 0 }) {
     this.#disk = disk;
@@ -73,8 +78,9 @@ export class SnapshotSpace {
   /** Returns the free space, with the space that snapshots have only borrowed. */
   measureSpareBytes(): number {
     const nowBytes = this.#measureNow();
+    const freeingBytes = this.#listFreeing().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     // Any further difference is space that has been taken since, such as a preallocated segment.
-    return Math.max(nowBytes, Math.min(this.#recall(), nowBytes + this.#freeingBytes));
+    return Math.max(nowBytes, Math.min(this.#recall(), nowBytes + freeingBytes));
   }
 
   /** Records the start of a write. The caller keeps the result up to date. */
@@ -90,11 +96,11 @@ export class SnapshotSpace {
     const write = this.#writes.get(group);
     if (write === undefined) return;
     const spareBytes = this.#measureNow();
-    if (this.#clock.monotonicMs() >= this.#beforeDeletion.untilMs) this.#freeingBytes = 0;
-    this.#freeingBytes += Math.min(write.writtenBytes, write.replacedBytes);
+    const untilMs = this.#clock.monotonicMs() + FREEING_MS;
+    const sizeBytes = Math.min(write.writtenBytes, write.replacedBytes);
+    this.#freeing = [...this.#listFreeing(), { sizeBytes, untilMs }];
     // An earlier measurement must not be passed on, or a series of snapshots would keep it valid.
     if (spareBytes > this.#recall()) {
-      const untilMs = this.#clock.monotonicMs() + FREEING_MS;
       this.#beforeDeletion = { spareBytes, takenBytes: this.#takenBytes, untilMs };
     }
     this.#grownBytes += measureGrowth(write);
@@ -104,6 +110,10 @@ export class SnapshotSpace {
   /** Space that the log and the snapshots have taken since the process started. */
   get #takenBytes(): number {
     return this.#load.logBytes + this.grownBytes;
+  }
+
+  #listFreeing(): readonly Freeing[] {
+    return this.#freeing.filter(({ untilMs }) => this.#clock.monotonicMs() < untilMs);
   }
 
   #measureNow(): number {

@@ -25,13 +25,23 @@ Deno.test("the space of a deleted snapshot hides nothing that the node takes aft
   assertEquals(space.measureSpareBytes(), 700);
 });
 
-Deno.test("a deleted snapshot stands in for no more space than it had borrowed", () => {
-  let freeBytes = 1000;
-  const space = new SnapshotSpace({ freeBytes: () => freeBytes }, { monotonicMs: () => 0 });
-  space.begin(1, 10, 10).writtenBytes = 10;
-  freeBytes -= 10;
-  space.end(1);
-  // The log has not written to its preallocated segments yet.
+Deno.test("deleted snapshots stand in for no more space than the recent ones had borrowed", () => {
+  let [freeBytes, nowMs] = [1000, 0];
+  const load = { logBytes: 0 };
+  const space = new SnapshotSpace(
+    { freeBytes: () => freeBytes },
+    { monotonicMs: () => nowMs },
+    load,
+  );
+  for (let i = 0; i < 100; i++) {
+    nowMs += 1000;
+    load.logBytes++;
+    space.begin(1, 10, 10).writtenBytes = 10;
+    freeBytes -= 10;
+    space.end(1);
+    freeBytes += 10;
+  }
+  // The log preallocates a segment.
   freeBytes -= 600;
-  assertEquals(space.measureSpareBytes(), 400);
+  assertEquals(space.measureSpareBytes(), 400 + 2 * 10);
 });

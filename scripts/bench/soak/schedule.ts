@@ -37,8 +37,11 @@ interface ScheduledEvent {
 const SPIKE_MS = 6000;
 const DOWN_MS = 5000;
 const HEAL_MS_MAX = 300_000;
-/** Time without a change of leader after which the leaders count as settled. */
-const SETTLED_MS = 8000;
+/**
+ * Time without a change of leader after which the leaders count as settled. The balancer may take
+ * 9 s to return leaders to a node: it lets the node settle, and then waits for its next pass.
+ */
+const SETTLED_MS = 11_000;
 
 async function isTolerant({ http }: TestNode): Promise<boolean> {
   const signal = AbortSignal.timeout(5000);

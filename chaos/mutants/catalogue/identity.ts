@@ -78,6 +78,13 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     replacement: '{ kind: "leaveMember", nodeId, details: rest } as const',
   },
   {
+    name: "late-join-expels-its-successor",
+    breaks: "addresses-expel-nobody",
+    file: "src/node/cluster/displacement.ts",
+    target: "if (!await hasLostData(deps, member, claim)) {",
+    replacement: "if (name !== details.name || member.peer !== details.peer) {",
+  },
+  {
     name: "moved-member-keeps-its-old-address",
     breaks: "a member that takes a dead member's address is listed there",
     recipe: scenario("moved"),

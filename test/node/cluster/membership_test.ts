@@ -139,12 +139,20 @@ async function joinAsB(node, state, changes = {}) {
 }
 
 const ELSEWHERE = { details: { ...createDetails("b"), peer: "new:1" } };
+const respondAs = (nodeId) => () => ({ ok: true, identity: { nodeId } });
 
 Deno.test("a lost member is removed for a namesake at its address, or once it is dead", async () => {
   for (const [state, changes] of [[{}, {}], [{ isLost: true }, ELSEWHERE]]) {
-    const node = createMembership();
+    const node = createMembership({ respond: respondAs(E) });
     assertEquals(await joinAsB(node, state, changes), [NAME_TAKEN.detail, true]);
     assertEquals(node.lines, [["warn", { event: "member.data_lost", name: "b", nodeId: B }]]);
+  }
+});
+
+Deno.test("a namesake that does not respond at the member's address expels nobody", async () => {
+  const reason = "the name b belongs to a member at b:1 until that member is declared dead";
+  for (const respond of [respondAs(B), respondAs(D), () => {}]) {
+    assertEquals(await joinAsB(createMembership({ respond })), [reason, false]);
   }
 });
 

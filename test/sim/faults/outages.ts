@@ -21,7 +21,7 @@ export const FAILOVER_MS = 1500;
 /** Time to move the leaders off a node whose disk is slow or full, or that has lost some links. */
 const HANDOVER_MS = 3500;
 /** Time in which a node reconnects and catches up after its fault is healed. */
-const RECOVERY_MS = 1500;
+export const RECOVERY_MS = 1500;
 /** Time in which a node that has been cut off for long dials its peers again. */
 const RECONNECT_MS = DIAL_TIMEOUT_MS + BACKOFF_MS_MAX + 200;
 /**
@@ -86,6 +86,8 @@ export class Outages {
   readonly #untilMs = new Map<string, number>();
   /** Time since which a working node has had no working link, by its name. */
   readonly #isolatedFromMs = new Map<string, number>();
+  /** Last time that each node was low on disk space. */
+  readonly #lowOnSpaceMs = new Map<SimNode, number>();
   /** The working voters that were outside the connected core at the last sample. */
   #separated: readonly SimNode[] = [];
   /** Faults that were in effect at the last sample. */
@@ -142,6 +144,11 @@ export class Outages {
     return (this.#untilMs.get(name) ?? -Infinity) < sinceMs;
   }
 
+  /** Returns whether a node is low on disk space, or has been at any time since `sinceMs`. */
+  hasLackedSpace(node: SimNode, sinceMs: number): boolean {
+    return node.isLowOnSpace || (this.#lowOnSpaceMs.get(node) ?? -Infinity) >= sinceMs;
+  }
+
   /** Applies the rules to the current state. Must be called more often than faults come and go. */
   sample(): void {
     const { network, nodes, injector } = this.#scene;
@@ -165,6 +172,7 @@ export class Outages {
     };
     const working: SimNode[] = [];
     for (const node of nodes) {
+      if (node.isLowOnSpace) this.#lowOnSpaceMs.set(node, nowMs);
       const fault = this.#findFault(node);
       if (fault === undefined) working.push(node);
       else affect(node);

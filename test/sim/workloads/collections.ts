@@ -93,7 +93,7 @@ export class Collection {
         `${words[0]} at ${node.name}, after ${repliedMs - sentMs} ms: ${reply}`;
       requireThat(
         "a failover loses no reply",
-        !isEarly || this.#lacksSpace() || sentMs < this.#untidyUntilMs,
+        !isEarly || this.#lacksSpace(sentMs) || sentMs < this.#untidyUntilMs,
         describe,
       );
       return failure === "none";
@@ -102,17 +102,18 @@ export class Collection {
   }
 
   /**
-   * Returns whether the partition needs a voter without disk space, and so rejects a retry at once.
-   * That voter may have lost its vote since the rejection, but not yet its replica.
+   * Returns whether the partition has needed a voter without disk space, and so rejected a retry at
+   * once. That voter may have freed space or lost its vote since, but it still has its replica.
    */
-  #lacksSpace(): boolean {
-    const { prober, truth } = this.#host.checks;
+  #lacksSpace(sinceMs: number): boolean {
+    const { checks: { prober, truth }, outages } = this.#host;
     const partition = prober.findPartition(this.key);
-    const isShort = ({ isLowOnSpace, process }: SimNode) =>
-      isLowOnSpace && process?.running?.node.hosting.get(partition) !== undefined;
+    const isShort = (node: SimNode) =>
+      outages.hasLackedSpace(node, sinceMs) &&
+      node.process?.running?.node.hosting.get(partition) !== undefined;
     const voters = truth.listVoterSets(partition).flat();
     return truth.cluster.nodes.some(isShort) &&
-      voters.some(({ node }) => !isHealthy(node) || node.isLowOnSpace);
+      voters.some(({ node }) => !isHealthy(node) || isShort(node));
   }
 
   #draw(): string[] {

@@ -4,7 +4,7 @@
 // succeed.
 
 import type { LimitOverrides } from "../../limits/ranges.ts";
-import { FAILOVER_MS, Outages, type OutageScene } from "../../faults/outages.ts";
+import { FAILOVER_MS, Outages, type OutageScene, RECOVERY_MS } from "../../faults/outages.ts";
 import { countExcuse, countLoad, countWaiver } from "../../checks/tally.ts";
 import type { FailedRequest } from "./environment.ts";
 import { VALUE_DAMAGED } from "./redis/failures.ts";
@@ -164,8 +164,11 @@ export class Excuses {
     const isTooSlow = hasWaited && this.outages.knowsCutOff(node?.name, sentMs);
     const isAffected = sentMs <= this.outages.untilMs(node?.name, keys) && !isTooSlow;
     if (isAffected && TRANSIENT.test(message)) return "a fault";
-    const isNewsLate = sentMs <= this.outages.untilMs(node?.name, keys) + GOSSIP_MS;
-    if (isNewsLate && message.includes("a follower's disk is almost full")) return "late gossip";
+    const newsMs = sentMs - GOSSIP_MS;
+    const isNewsLate = message.includes("a follower's disk is almost full") &&
+      newsMs <= this.outages.untilMs(node?.name, keys) &&
+      this.#scene.nodes.some((one) => this.outages.hasLackedSpace(one, newsMs - RECOVERY_MS));
+    if (isNewsLate) return "late gossip";
     return this.#findDisturbance(message, sentMs, cursorAgeMs);
   }
 

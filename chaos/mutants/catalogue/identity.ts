@@ -81,8 +81,8 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "late-join-expels-its-successor",
     breaks: "addresses-expel-nobody",
     file: "src/node/cluster/displacement.ts",
-    target: "if (!await hasLostData(deps, member, claim)) {",
-    replacement: "if (name !== details.name || member.peer !== details.peer) {",
+    target: "namesake !== undefined && namesake !== nodeId",
+    replacement: "namesake === nodeId && namesake !== nodeId",
   },
   {
     name: "moved-member-keeps-its-old-address",

@@ -23,6 +23,8 @@ export type ControlRequest =
     readonly passedOn?: true;
     /** Whether `details.zone` comes from an `assignedZone`, and so outlasts the node's restarts. */
     readonly isZoneAssigned?: true;
+    /** The last `namesake` that the node has received, or "". Releases before 0.6.0 omit it. */
+    readonly namesake?: NodeId;
   }
   /** Instructs a new node to join the given cluster, or gives a member a newer map. */
   | { readonly ask: "adopt"; readonly clusterId: string; readonly map: string }
@@ -54,7 +56,9 @@ export interface ControlResponse {
   readonly clusterId?: string;
   /** The cluster map, encoded by `partition/map_codec.ts`. */
   readonly map?: string;
-  /** Zone that an operator gave to the member whose name a rejected join request uses. */
+  /** The member whose name a rejected join request uses. */
+  readonly namesake?: NodeId;
+  /** Zone that an operator gave to that member. */
   readonly assignedZone?: string;
 }
 

@@ -429,6 +429,7 @@ export type WireControlRequest =
     details: WireMemberDetails;
     passedOn?: true;
     isZoneAssigned?: true;
+    namesake?: string;
   }
   | { ask: "adopt"; clusterId: string; map: string }
   | { ask: "moved"; nodeId: string; details: WireMemberDetails; passedOn?: true }
@@ -447,6 +448,7 @@ export interface WireControlResponse {
   };
   clusterId?: string;
   map?: string;
+  namesake?: string;
   assignedZone?: string;
 }
 

@@ -139,21 +139,40 @@ async function joinAsB(node, state, changes = {}) {
 }
 
 const ELSEWHERE = { details: { ...createDetails("b"), peer: "new:1" } };
-const respondAs = (nodeId) => () => ({ ok: true, identity: { nodeId } });
 
 Deno.test("a lost member is removed for a namesake at its address, or once it is dead", async () => {
-  for (const [state, changes] of [[{}, {}], [{ isLost: true }, ELSEWHERE]]) {
-    const node = createMembership({ respond: respondAs(E) });
+  const rows = [[{}, { namesake: B }], [{}, {}], [{ isLost: true }, {
+    ...ELSEWHERE,
+    namesake: "",
+  }]];
+  for (const [state, changes] of rows) {
+    const node = createMembership();
     assertEquals(await joinAsB(node, state, changes), [NAME_TAKEN.detail, true]);
     assertEquals(node.lines, [["warn", { event: "member.data_lost", name: "b", nodeId: B }]]);
   }
 });
 
-Deno.test("a namesake that does not respond at the member's address expels nobody", async () => {
-  const reason = "the name b belongs to a member at b:1 until that member is declared dead";
-  for (const respond of [respondAs(B), respondAs(D), () => {}]) {
-    assertEquals(await joinAsB(createMembership({ respond })), [reason, false]);
+Deno.test("a join that may be older than the member at its address expels nobody", async () => {
+  for (const namesake of ["", D]) {
+    const node = createMembership();
+    assertEquals(await joinAsB(node, { leader: C }, { namesake }), [NAME_TAKEN.detail, false]);
+    // A leader of an earlier release would trust the request.
+    assertEquals(node.calls, []);
   }
+});
+
+Deno.test("a wiped node displaces its former self, although responses are lost", async () => {
+  const seed = createMembership();
+  seed.state.result = NAME_TAKEN;
+  let count = 0;
+  const respond = async (_address, request) => {
+    const response = await seed.ask({ ...request, nodeId: E, details: createDetails("b") });
+    const isLeaving = seed.proposed.some(({ kind }) => kind === "leaveMember");
+    return isLeaving ? createMapResponse() : count++ % 2 === 0 ? undefined : response;
+  };
+  const node = createMembership({ ...NEW, respond });
+  await node.scheduler.settle(node.membership.join(["a:1"]), 10_000);
+  assertEquals(seed.proposed.at(-1), { kind: "leaveMember", nodeId: B });
 });
 
 Deno.test("no member is removed if it is connected, leaving or not the cause of the conflict", async () => {

@@ -116,8 +116,11 @@ export class DeadlineWorkload implements BurstWorkload {
     }
     const sentMs = Date.now();
     const isOverdue = await this.#hasPassed(deadline) === false && sentMs >= findLimitMs();
-    // A key expires through a log entry, which a majority of the disks must store.
-    if (isOverdue && !checks.truth.hasMajority(partition, ({ hasDiskFault }) => !hasDiskFault)) {
+    // A key expires through a log entry, which a majority of the disks must store. Full disks alone
+    // must not prevent that, but a full follower cannot always catch up to replace a faulty one.
+    const hasFaultyDisk = checks.truth.cluster.nodes.some(({ hasDiskFault }) => hasDiskFault);
+    const canStore = (one: SimNode) => !one.hasDiskFault && !(hasFaultyDisk && one.isShortOfSpace);
+    if (isOverdue && !checks.truth.hasMajority(partition, canStore)) {
       return countWaiver("a late deadline (most disks of its partition are faulty)");
     }
     check("late", isOverdue);

@@ -55,7 +55,7 @@ export const CLIENT_HOST = "user";
 /** Memory limit of the nodes in a run that fills their memory. Their data never reaches it. */
 export const MEMORY_MAX_BYTES = 1024 ** 3;
 /** Memory of a full node. It exceeds the limit, because garbage in open pages does not count. */
-const FULL_BYTES = 1.01 * MEMORY_MAX_BYTES;
+const FULL_BYTES = Math.ceil(1.01 * MEMORY_MAX_BYTES);
 /** The documented error of a deadline beside a clock that drifts by a tenth. */
 const DRIFT_LEAD_MS = 100;
 /**

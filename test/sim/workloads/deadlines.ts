@@ -5,6 +5,7 @@
 import { coordinationPrefix } from "../../../src/base/lock_keys.ts";
 import { formatSortableTime } from "../../../src/client/coordination/delayed_messages.ts";
 import type { SimNode } from "../world/sim_node.ts";
+import { isHealthy } from "../checks/ground_truth.ts";
 import { LEASE_EXTENSION_MS_MAX } from "../checks/leases.ts";
 import { countWaiver } from "../checks/tally.ts";
 import {
@@ -117,9 +118,11 @@ export class DeadlineWorkload implements BurstWorkload {
     const sentMs = Date.now();
     const isOverdue = await this.#hasPassed(deadline) === false && sentMs >= findLimitMs();
     // A key expires through a log entry, which a majority of the disks must store. Full disks alone
-    // must not prevent that, but a full follower cannot always catch up to replace a faulty one.
-    const hasFaultyDisk = checks.truth.cluster.nodes.some(({ hasDiskFault }) => hasDiskFault);
-    const canStore = (one: SimNode) => !one.hasDiskFault && !(hasFaultyDisk && one.isShortOfSpace);
+    // must not prevent that, but a full follower cannot always catch up to replace a failed voter.
+    const isWhole = checks.truth.listVoterSets(partition).flat().every(({ node }) =>
+      isHealthy(node)
+    );
+    const canStore = (one: SimNode) => !one.hasDiskFault && (isWhole || !one.isShortOfSpace);
     if (isOverdue && !checks.truth.hasMajority(partition, canStore)) {
       return countWaiver("a late deadline (most disks of its partition are faulty)");
     }

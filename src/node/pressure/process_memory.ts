@@ -9,7 +9,8 @@
 //
 // Empty heap space, the allocator's free memory and the pages of the executable are not in use.
 // They and garbage may take the process above its limit, into the headroom that deployments leave.
-// A collection is forced only there, or when the estimate looks outdated while memory is short.
+// A collection is forced only there. Unlike V8's incremental collections, a forced one pauses the
+// node, and discards the optimized code that depends on the hidden classes of short-lived objects.
 
 import {
   MEMORY_RESIDENT_RATIO_MAX,
@@ -244,7 +245,8 @@ export class ProcessMemory {
     if (this.#pressingBytes < MEMORY_SHORT_SHARE * maxBytes) return false;
     const sinceMs = nowMs - this.#collectedMs;
     const knownBytes = this.#knownBytes;
-    if (this.#recentBytes >= knownBytes && sinceMs >= PERIOD_MS) return true;
+    const mayHideExcess = this.#recentBytes >= knownBytes && this.#usedBytes >= maxBytes;
+    if (mayHideExcess && sinceMs >= PERIOD_MS) return true;
     // So near to the end of its container, a node cannot count on the accounts to explain a growth.
     const isAtPeak = this.#residentBytes >= PEAK_SHARE * maxBytes;
     if (isAtPeak && this.#hasNewGarbage && sinceMs >= COLLECT_INTERVAL_MS) return true;

@@ -242,11 +242,10 @@ export class ProcessMemory {
 
   #isCollectionDue(nowMs: number): boolean {
     const maxBytes = this.#maxBytes;
-    if (this.#pressingBytes < MEMORY_SHORT_SHARE * maxBytes) return false;
+    if (this.#pressingBytes < maxBytes) return false;
     const sinceMs = nowMs - this.#collectedMs;
     const knownBytes = this.#knownBytes;
-    const mayHideExcess = this.#recentBytes >= knownBytes && this.#usedBytes >= maxBytes;
-    if (mayHideExcess && sinceMs >= PERIOD_MS) return true;
+    if (this.#recentBytes >= knownBytes && sinceMs >= PERIOD_MS) return true;
     // So near to the end of its container, a node cannot count on the accounts to explain a growth.
     const isAtPeak = this.#residentBytes >= PEAK_SHARE * maxBytes;
     if (isAtPeak && this.#hasNewGarbage && sinceMs >= COLLECT_INTERVAL_MS) return true;

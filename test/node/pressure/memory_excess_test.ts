@@ -224,6 +224,14 @@ Deno.test("a full cache forces no collection for garbage that V8 soon frees by i
   assertEquals(node.collections.quick, quick);
 });
 
+Deno.test("a cache makes room for freed pages that a trim cannot return", () => {
+  const node = new NodeModel({ hasCaches: true, live: 800 });
+  node.runCache(5000);
+  Object.assign(node.unused, { executable: 40, emptyHeap: 100, freed: 230 });
+  node.runCache(10_000);
+  assertEquals(node.run(100), ["ok"]);
+});
+
 Deno.test("a cache makes room for an overhead that lasts", () => {
   const node = new NodeModel({ hasCaches: true, live: 800 });
   node.overhead = 700;

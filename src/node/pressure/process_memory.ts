@@ -9,8 +9,7 @@
 //
 // Empty heap space, the allocator's free memory and the pages of the executable are not in use.
 // They and garbage may take the process above its limit, into the headroom that deployments leave.
-// A collection is forced only there. Unlike V8's incremental collections, a forced one pauses the
-// node, and discards the optimized code that depends on the hidden classes of short-lived objects.
+// A collection is forced only there, or when the estimate looks outdated while memory is short.
 
 import {
   MEMORY_RESIDENT_RATIO_MAX,
@@ -242,7 +241,7 @@ export class ProcessMemory {
 
   #isCollectionDue(nowMs: number): boolean {
     const maxBytes = this.#maxBytes;
-    if (this.#pressingBytes < maxBytes) return false;
+    if (this.#pressingBytes < MEMORY_SHORT_SHARE * maxBytes) return false;
     const sinceMs = nowMs - this.#collectedMs;
     const knownBytes = this.#knownBytes;
     if (this.#recentBytes >= knownBytes && sinceMs >= PERIOD_MS) return true;

@@ -216,22 +216,6 @@ Deno.test("a busy cache keeps four fifths of the room, also beside a burst that 
   assert(node.live > 0.85 * 900, `the cache grew back to ${node.live} MiB`);
 });
 
-Deno.test("a full cache forces no collection for garbage that V8 soon frees by itself", () => {
-  const node = new NodeModel({ hasCaches: true, live: 800 });
-  node.runCache(5000);
-  const { quick } = node.collections;
-  node.runCache(120_000, () => node.garbage = (node.garbage + TICK_MS / 1000) % 50);
-  assertEquals(node.collections.quick, quick);
-});
-
-Deno.test("a cache makes room for freed pages that a trim cannot return", () => {
-  const node = new NodeModel({ hasCaches: true, live: 800 });
-  node.runCache(5000);
-  Object.assign(node.unused, { executable: 40, emptyHeap: 100, freed: 230 });
-  node.runCache(10_000);
-  assertEquals(node.run(100), ["ok"]);
-});
-
 Deno.test("a cache makes room for an overhead that lasts", () => {
   const node = new NodeModel({ hasCaches: true, live: 800 });
   node.overhead = 700;

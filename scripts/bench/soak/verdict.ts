@@ -123,7 +123,7 @@ export function measureDrifts(record: SoakRecord): Drift[] {
   ];
 }
 
-/** Returns what was not steady. A figure that could not be measured counts too. */
+/** Describes the violations. A figure that could not be measured counts too. */
 export function judgeSteadiness(record: SoakRecord): string[] {
   const grown = measureDrifts(record).filter(({ first, last, isControl }) =>
     !isControl && !(last <= first * (1 + GROWTH_MAX))

@@ -27,7 +27,7 @@ interface LogPacerDeps {
   readonly space: Pick<SnapshotSpace, "beginCount" | "neededBytes">;
 }
 
-/** What the WAL may write until the snapshots in progress are complete. */
+/** The bytes that the WAL may write until the snapshots in progress are complete. */
 interface Allowance {
   readonly beginCount: number;
   /** Bytes that the WAL had written, and that the snapshots needed, when the last of them began. */

@@ -1,5 +1,5 @@
 // The client with which the checks send their own requests. It retries, because the checks ask
-// whether the cluster gets there at all.
+// whether a request eventually succeeds.
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import type { Topology } from "../../../src/node/topology.ts";
@@ -40,7 +40,7 @@ export class Prober {
     return this.#tags.get(partition)!;
   }
 
-  /** Sends a request until it is decided or the patience ends. Returns the last attempt. */
+  /** Sends a request until it is decided or the retries time out. Returns the last attempt. */
   async insist(node: SimNode, call: Omit<HttpCall, "headers">): Promise<Attempt> {
     const endMs = this.#scheduler.nowMs + PATIENCE_MS;
     for (;; await this.#http.pause(RETRY_MS)) {

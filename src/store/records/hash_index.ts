@@ -91,6 +91,8 @@ export class HashIndex {
    * Whether this table is the sole owner of each segment. Only owned segments are written in place.
    */
   #owned: boolean[] = [true];
+  /** Total length of the segments. */
+  #wordCount = this.#segments[0].length;
   /** Segment number for each value of the high hash bits. */
   #directory = new Uint32Array(1);
   #depth = 0;
@@ -105,6 +107,7 @@ export class HashIndex {
     copy.#segments = this.#segments.slice();
     copy.#owned = new Array(this.#segments.length).fill(false);
     this.#owned = copy.#owned.slice();
+    copy.#wordCount = this.#wordCount;
     copy.#directory = this.#directory.slice();
     copy.#depth = this.#depth;
     return copy;
@@ -120,6 +123,7 @@ export class HashIndex {
     const entries = Math.min(HASH_SEGMENT_ENTRIES_MAX, entriesFor(count / 2 ** depth));
     const before = this.#segments;
     this.#segments = new Array(2 ** depth).fill(newSegment(entries, depth));
+    this.#wordCount = 2 ** depth * this.#segments[0].length;
     this.#owned = new Array(2 ** depth).fill(false);
     this.#directory = Uint32Array.from({ length: 2 ** depth }, (_, i) => i);
     this.#depth = depth;
@@ -139,9 +143,7 @@ export class HashIndex {
 
   /** Memory used, including shared segments. */
   get sizeBytes(): number {
-    let words = this.#directory.length;
-    for (const segment of this.#segments) words += segment.length;
-    return words * 4;
+    return (this.#directory.length + this.#wordCount) * 4;
   }
 
   #segmentOf(hash: number): number {
@@ -270,6 +272,7 @@ export class HashIndex {
       if (words[i + 1] !== 0) insertIntoSegment(resized, words[i], words[i + 1] - 1);
     }
     this.#segments[segment] = resized;
+    this.#wordCount += resized.length - words.length;
   }
 
   /** Splits a full segment in two by the next hash bit. */
@@ -301,6 +304,7 @@ export class HashIndex {
     }
     this.#segments[segment] = low;
     this.#segments.push(high);
+    this.#wordCount += low.length + high.length - words.length;
     this.#owned.push(true);
     // The segment's directory entries are contiguous. Their upper half now points to the new
     // segment.

@@ -69,3 +69,16 @@ Deno.test("a slot that cannot be separated from a full segment is reported as a 
   index.shrink(0);
   assertEquals([has(index, hashOf(200), 200), index.mayMiss(0)], [true, true]);
 });
+
+Deno.test("an index reports the memory that it gains and gives back", () => {
+  const index = filled(5000);
+  const fullBytes = index.sizeBytes;
+  assert(fullBytes > 8 * 5000 && fullBytes < 24 * 5000, `${fullBytes} bytes`);
+  const clone = index.clone(matches);
+  for (let slot = 0; slot < 5000; slot++) {
+    index.remove(spread(slot), slot);
+    index.shrink(spread(slot));
+  }
+  assert(index.sizeBytes > 0 && index.sizeBytes < fullBytes / 8, `${index.sizeBytes} bytes`);
+  assertEquals(clone.sizeBytes, fullBytes);
+});

@@ -247,28 +247,32 @@ Deno.test("two writers share a prefix, and one whose generation is deleted start
   assertEquals(await restoredValue(folder.path), "second");
 });
 
-Deno.test("a backup goes on taking cuts while it catches up with one", async () => {
-  using folder = new Folder();
-  await using source = new LoopbackCluster("source");
-  await using agent = startAgent(source, folder.path);
-  await agent.says(/is restorable from/);
-  const countCuts = () => source.asked.filter((path) => path === "/cluster/moment").length;
-  const before = countCuts();
-  const caughtUp = Promise.withResolvers();
-  source.delay = (path) => {
-    // The next cut needs a change, or there is nothing to catch up with.
-    if (path === "/cluster/moment" && countCuts() === before + 1) {
-      return good(source, "put", "a", "early");
-    }
-    return path.includes("/changes") && countCuts() > before ? caughtUp.promise : undefined;
-  };
-  await until("further cuts are taken", 30_000, () => countCuts() > before + 2)
-    .finally(caughtUp.resolve);
-  await good(source, "put", "a", "late");
-  assertEquals((await agent.stop()).code, 0);
-  await good(source, "verify", folder.path);
-  assertEquals(await restoredValue(folder.path), "late");
-});
+for (const [when, cutCount] of [["catches up with one", 1], ["polls for changes", 0]] as const) {
+  Deno.test(`a backup goes on taking cuts while it ${when}`, async () => {
+    using folder = new Folder();
+    await using source = new LoopbackCluster("source");
+    await using agent = startAgent(source, folder.path);
+    await agent.says(/is restorable from/);
+    const countCuts = () => source.asked.filter((path) => path === "/cluster/moment").length;
+    const before = countCuts();
+    const caughtUp = Promise.withResolvers();
+    source.delay = (path) => {
+      // The next cut needs a change, or there is nothing to catch up with.
+      if (path === "/cluster/moment" && countCuts() === before + 1) {
+        return good(source, "put", "a", "early");
+      }
+      return path.includes("/changes") && countCuts() >= before + cutCount
+        ? caughtUp.promise
+        : undefined;
+    };
+    await until("further cuts are taken", 30_000, () => countCuts() > before + 2)
+      .finally(caughtUp.resolve);
+    await good(source, "put", "a", "late");
+    assertEquals((await agent.stop()).code, 0);
+    await good(source, "verify", folder.path);
+    assertEquals(await restoredValue(folder.path), "late");
+  });
+}
 
 Deno.test("a cluster that takes over the addresses gets generations of its own", async () => {
   using folder = new Folder();

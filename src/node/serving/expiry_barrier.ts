@@ -3,6 +3,7 @@
 // pause. A read of such an overdue key waits while the leader logs the time.
 
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import type { ReadOutcome } from "../../replica/reads.ts";
 import type { Key, Store } from "../../store/mod.ts";
 import type { PartitionTime } from "./partition_time.ts";
 import type { Proposer } from "./proposer.ts";
@@ -10,6 +11,8 @@ import { type ReadScope, scopeKey } from "./read_scope.ts";
 
 /** Longest wait. A leader that cannot commit, because its disks hang, must still serve reads. */
 const WAIT_MS_MAX = 2000;
+/** Time without a commit that shows this. A read that has less time fails. */
+const STALL_MS_MIN = 250;
 /** Delay after a rejected proposal, for example during a consistent cut. */
 const RETRY_MS = 10;
 /** Number of due keys that a read of ranges examines. If there are more, it waits. */
@@ -28,6 +31,8 @@ export class ExpiryBarrier {
   readonly #waiting = new Map<() => void, TimerHandle>();
   /** Whether a `time` proposal is in flight, or about to be repeated. */
   #isLogging = false;
+  /** Time since which this leader has tried in vain to log the time. */
+  #stalledSinceMs: number | undefined;
 
   constructor(deps: ExpiryBarrierDeps) {
     this.#deps = deps;
@@ -61,18 +66,24 @@ export class ExpiryBarrier {
   }
 
   /**
-   * Calls `resume` once the state has reached the current time, or the wait has taken too long.
-   * `mayRead` is false if this replica does not lead, so that the read must go to the leader.
+   * Calls `resume` with `ready` once the state has reached the current time, or the leader has
+   * proved unable to commit. It gets `timeout` if the deadline comes before both.
    */
-  wait(deadlineMs: number, resume: (mayRead: boolean) => void): void {
+  wait(deadlineMs: number, resume: (outcome: ReadOutcome) => void): void {
     const { clock, time } = this.#deps;
-    if (!time.isLeading) return resume(false);
-    const release = () => {
+    if (!time.isLeading) return resume("not-leader");
+    const release = (outcome: ReadOutcome = "ready") => {
       this.#waiting.get(release)?.cancel();
-      if (this.#waiting.delete(release)) resume(time.isLeading);
+      if (this.#waiting.delete(release)) resume(time.isLeading ? outcome : "not-leader");
     };
-    const waitMs = Math.min(WAIT_MS_MAX, Math.max(0, deadlineMs - clock.monotonicMs()) / 2);
-    this.#waiting.set(release, clock.setTimer(waitMs, release));
+    const nowMs = clock.monotonicMs();
+    const leftMs = Math.max(0, deadlineMs - nowMs);
+    const untilStallMs = (this.#stalledSinceMs ??= nowMs) + STALL_MS_MIN - nowMs;
+    const waitMs = Math.max(Math.min(WAIT_MS_MAX, leftMs / 2), untilStallMs);
+    const timer = waitMs > leftMs
+      ? clock.setTimer(leftMs, () => release("timeout"))
+      : clock.setTimer(waitMs, () => release());
+    this.#waiting.set(release, timer);
     if (!this.#isLogging) this.#logTime();
   }
 
@@ -82,8 +93,12 @@ export class ExpiryBarrier {
     const covered = [...this.#waiting.keys()];
     this.#isLogging = covered.length > 0;
     if (!this.#isLogging) return;
+    this.#stalledSinceMs ??= clock.monotonicMs();
     proposer.proposeOwn({ kind: "time" }, (result) => {
-      if (result !== undefined || !time.isLeading) { for (const release of covered) release(); }
+      if (result !== undefined || !time.isLeading) {
+        this.#stalledSinceMs = undefined;
+        for (const release of covered) release();
+      }
       if (result !== undefined) this.#logTime();
       else clock.setTimer(RETRY_MS, () => this.#logTime());
     });

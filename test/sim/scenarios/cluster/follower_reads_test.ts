@@ -171,3 +171,24 @@ Deno.test("a leader that cannot commit still serves a read of an overdue key", (
     await cluster.run(300);
     assertEquals((await read(cluster, leader, "k", 500)).ok, true);
   }));
+
+Deno.test("a read whose time is shorter than a commit fails rather than return an overdue key", () =>
+  withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const { leader } = findRoles(cluster);
+    await put(cluster, leader, "k?ttl=0.2", "v");
+    for (const host of cluster.nodes) host.slowSyncs(100, 5000);
+    await cluster.run(210);
+    const { ok, outcome } = await read(cluster, leader, "k", 20);
+    assertEquals({ ok, outcome }, { ok: false, outcome: "none" });
+  }));
+
+Deno.test("a leader that has been unable to commit also serves short reads of an overdue key", () =>
+  withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const { leader } = findRoles(cluster);
+    await put(cluster, leader, "k?ttl=0.2", "v");
+    for (const host of cluster.nodes) host.slowSyncs(5000, 5000);
+    await cluster.run(300);
+    await read(cluster, leader, "k", 20);
+    await cluster.run(300);
+    assertEquals((await read(cluster, leader, "k", 20)).ok, true);
+  }));

@@ -11,6 +11,7 @@ import { Incarnation, type Scheduler, SIMULATION_EPOCH_MS } from "../../world/cl
 import type { Fault } from "../../faults/faults.ts";
 import { HttpClient } from "../../workloads/http_client.ts";
 import type { Invariants } from "../../checks/invariants.ts";
+import { countWaiver } from "../../checks/tally.ts";
 import type { SimNetwork } from "../../world/network.ts";
 import type { SeededRandom } from "../../world/random.ts";
 import type { SimNode } from "../../world/sim_node.ts";
@@ -152,11 +153,16 @@ export class ClockWorkload {
     const [sentMs, moveCount] = [scheduler.nowMs, this.#moves.length];
     const disturbances = this.#describeDisturbances();
     const knewTime = this.#knowsTime();
+    const { elections } = this.#host.invariants;
     if (!this.#isPrompt() || !await this.#write(item)) return;
     const writtenMs = scheduler.nowMs;
     const isExact = knewTime && this.#knowsTime();
     // A node needs the pings of its peers to learn of a move.
     if (this.#moves.length > moveCount || moveCount > 0 && !isExact) return;
+    // A new leader follows an earlier jump forward, unless the message is stored already.
+    const isTimeOutdated = kind === "due" && this.#host.invariants.elections > elections &&
+      this.#moves.some(({ byMs }) => byMs > 0);
+    if (isTimeOutdated) return countWaiver("a due time (an election followed a jump forward)");
     const sumSinceMs = (counts: (move: ClockMove) => boolean) =>
       kind === "lock" ? 0 : sumMs(this.#moves.slice(moveCount), counts);
     const findEarliestMs = () =>

@@ -274,6 +274,25 @@ for (const [when, cutCount] of [["catches up with one", 1], ["polls for changes"
   });
 }
 
+Deno.test("a backup goes on polling the other partitions while one is unavailable", async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  await using agent = startAgent(source, folder.path);
+  await agent.says(/is restorable from/);
+  const count = (part: string) => source.asked.filter((path) => path.includes(part)).length;
+  source.cut = (path) => path.includes("/8/changes") ? 0 : undefined;
+  const pollTimes = (times: number, before = count("/7/changes")) =>
+    until("the polls go on", 30_000, () => count("/7/changes") > before + times);
+  await pollTimes(3);
+  const healed = Promise.withResolvers();
+  source.delay = (path) => path === "/cluster/moment" ? healed.promise : undefined;
+  await pollTimes(8).finally(healed.resolve);
+  source.cut = () => undefined;
+  await good(source, "put", "a", "late");
+  assertEquals((await agent.stop()).code, 0);
+  assertEquals(await restoredValue(folder.path), "late");
+});
+
 Deno.test("a cluster that takes over the addresses gets generations of its own", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");

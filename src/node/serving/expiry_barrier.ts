@@ -31,8 +31,8 @@ export class ExpiryBarrier {
   readonly #waiting = new Map<() => void, TimerHandle>();
   /** Whether a `time` proposal is in flight, or about to be repeated. */
   #isLogging = false;
-  /** Time since which this leader has tried in vain to log the time. */
-  #stalledSinceMs: number | undefined;
+  /** The state's time when a read last waited, and since when reads have waited for it to move. */
+  #stall = { stateMs: -1, sinceMs: 0 };
 
   constructor(deps: ExpiryBarrierDeps) {
     this.#deps = deps;
@@ -70,7 +70,7 @@ export class ExpiryBarrier {
    * proved unable to commit. It gets `timeout` if the deadline comes before both.
    */
   wait(deadlineMs: number, resume: (outcome: ReadOutcome) => void): void {
-    const { clock, time } = this.#deps;
+    const { clock, store, time } = this.#deps;
     if (!time.isLeading) return resume("not-leader");
     const release = (outcome: ReadOutcome = "ready") => {
       this.#waiting.get(release)?.cancel();
@@ -78,7 +78,10 @@ export class ExpiryBarrier {
     };
     const nowMs = clock.monotonicMs();
     const leftMs = Math.max(0, deadlineMs - nowMs);
-    const untilStallMs = (this.#stalledSinceMs ??= nowMs) + STALL_MS_MIN - nowMs;
+    if (this.#stall.stateMs !== store.timeMs) {
+      this.#stall = { stateMs: store.timeMs, sinceMs: nowMs };
+    }
+    const untilStallMs = this.#stall.sinceMs + STALL_MS_MIN - nowMs;
     const waitMs = Math.max(Math.min(WAIT_MS_MAX, leftMs / 2), untilStallMs);
     const timer = waitMs > leftMs
       ? clock.setTimer(leftMs, () => release("timeout"))
@@ -93,12 +96,8 @@ export class ExpiryBarrier {
     const covered = [...this.#waiting.keys()];
     this.#isLogging = covered.length > 0;
     if (!this.#isLogging) return;
-    this.#stalledSinceMs ??= clock.monotonicMs();
     proposer.proposeOwn({ kind: "time" }, (result) => {
-      if (result !== undefined || !time.isLeading) {
-        this.#stalledSinceMs = undefined;
-        for (const release of covered) release();
-      }
+      if (result !== undefined || !time.isLeading) { for (const release of covered) release(); }
       if (result !== undefined) this.#logTime();
       else clock.setTimer(RETRY_MS, () => this.#logTime());
     });

@@ -175,6 +175,12 @@ Deno.test("a leader that cannot commit still serves a read of an overdue key", (
 Deno.test("a read whose time is shorter than a commit fails rather than return an overdue key", () =>
   withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { leader } = findRoles(cluster);
+    // An earlier stall must not count.
+    await put(cluster, leader, "earlier?ttl=0.2", "v");
+    for (const host of cluster.nodes) host.slowSyncs(6000, 1000);
+    await cluster.run(300);
+    await read(cluster, leader, "earlier", 500);
+    await cluster.run(20_000);
     await put(cluster, leader, "k?ttl=0.2", "v");
     for (const host of cluster.nodes) host.slowSyncs(100, 5000);
     await cluster.run(210);

@@ -11,6 +11,8 @@ import { isHealthy } from "./ground_truth.ts";
 const STORE_MS = 500;
 /** Time in which a healthy node applies its log after a start. */
 const REPLAY_MS = 200;
+/** Time for which a starting node may look for a duplicate of itself, before it takes any map. */
+const PROBE_MS = 2000;
 
 /** A map that a process had, which has been healthy since. */
 interface Sighting {
@@ -61,7 +63,8 @@ export class MemberCheck {
         continue;
       }
       const storedEpoch = this.#storedEpochs.get(disk) ?? 0;
-      if (epoch < storedEpoch && nowMs - last.atMs >= REPLAY_MS) {
+      const startMs = epoch === 0 ? PROBE_MS + REPLAY_MS : REPLAY_MS;
+      if (epoch < storedEpoch && nowMs - last.atMs >= startMs) {
         return `${name} has the map of epoch ${epoch}, but had ${storedEpoch} before its restart`;
       }
       if (nowMs - last.atMs < STORE_MS) continue;

@@ -25,3 +25,9 @@ export function bestTransferee(
   }
   return best?.id;
 }
+
+/** Returns whether the follower has stored every entry that the leader has committed. */
+export function holdsCommittedEntries(leader: RawNode, replicaId: ReplicaId): boolean {
+  const follower = leader.status().progress.find(({ id }) => id === replicaId);
+  return follower !== undefined && follower.match >= leader.committed;
+}

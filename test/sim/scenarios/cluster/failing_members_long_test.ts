@@ -2,12 +2,16 @@
 // that can take a write (invariant: only-working-voters-count).
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import {
+  FOLLOWER_DISK_FREE_BYTES_MIN,
+  LEADER_DISK_FREE_BYTES_MIN,
+} from "../../../../src/base/limits.ts";
 import { ReplicaManager } from "../../../../src/node/hosting/replica_manager.ts";
 import { SnapshotTransfers } from "../../../../src/node/hosting/snapshot_transfers.ts";
 import { LeaderDiscovery } from "../../../../src/node/routing/leader_discovery.ts";
 import { SnapshotStore } from "../../../../src/snapshot/mod.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
-import { fetchJson, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
+import { fetchJson, findKey, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
 
 const DEAD_AFTER_MS = 10_000;
 const OPTIONS = { nodes: 4, partitions: 2, deadAfterMs: DEAD_AFTER_MS };
@@ -145,6 +149,24 @@ Deno.test("no node is stoppable beside a voter that has run out of space", async
     full.freeSpace();
     await cluster.run(5000);
     assertEquals(await describe(), [1, undefined, true]);
+  });
+});
+
+Deno.test("a leader that is low on space pauses no deletes for a follower whose disk hangs", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 3, seed: 1 }, async (cluster) => {
+    const [hung, ...low] = cluster.nodes.toReversed();
+    hung.slowSyncs(3_600_000, 3_600_000);
+    for (const node of low) {
+      node.limitSpace((LEADER_DISK_FREE_BYTES_MIN + FOLLOWER_DISK_FREE_BYTES_MIN) / 2);
+    }
+    await cluster.run(6000);
+    for (let i = 0; i < 100; i++) {
+      const sentMs = cluster.scheduler.nowMs;
+      const path = `/key/${findKey(cluster, 1)}`;
+      assertEquals((await cluster.fetch(low[1], path, { method: "DELETE" })).status, 404);
+      assert(cluster.scheduler.nowMs - sentMs < 200, `delete ${i} waited for a transfer`);
+      await cluster.run(100);
+    }
   });
 });
 

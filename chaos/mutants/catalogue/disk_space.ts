@@ -274,4 +274,25 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     target: "wal.releasePreallocated();",
     replacement: "void wal;",
   },
+  {
+    name: "removed-replica-keeps-a-full-disk-full",
+    breaks: "snapshot-leaves-log-room",
+    file: "src/node/hosting/replica_manager.ts",
+    target: "if (wal.isExhausted) store.removeGroup(partition);",
+    replacement: "",
+  },
+  {
+    name: "full-leader-pauses-without-a-handover",
+    breaks: "a leader without disk space hands over as soon as a follower can lead",
+    file: "src/node/cluster/maintenance.ts",
+    target: "if (started.length > 0) this.#nextHandoverMs",
+    replacement: "if (started.length >= 0) this.#nextHandoverMs",
+  },
+  {
+    name: "full-node-awaits-its-map-from-the-log",
+    breaks: "a node without disk space learns that its replicas have moved",
+    file: "src/node/cluster/membership.ts",
+    target: "if (this.#deps.wal.isExhausted) return false;",
+    replacement: "",
+  },
 ];

@@ -5,6 +5,7 @@
 import { utf8Bytes } from "../../base/bytes.ts";
 import { type LogIndex, META_PARTITION, type NodeId } from "../../base/ids.ts";
 import { sleep } from "../../base/sleep.ts";
+import type { Wal } from "../../wal/mod.ts";
 import type { Address } from "../../platform/ports.ts";
 import {
   decodeMap,
@@ -26,6 +27,7 @@ export interface MembershipDeps extends DisplacementDeps {
   readonly details: MemberDetails;
   readonly metadata: NodeMetadataStore;
   readonly liveness: Liveness;
+  readonly wal: Pick<Wal, "isExhausted">;
   /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
 }

@@ -55,6 +55,7 @@ function createMembership(
     metadata: createMetadata({ nodeId: A, clusterId, bootNonce: 7 }),
     topology: createTopology(map ?? undefined),
     stopping: { aborted: false },
+    wal: { isExhausted: false },
     hosting: { meta: () => state.meta, mapWasAt() {} },
     leaders: { metaLeader: () => state.leader },
     nodeId: A,

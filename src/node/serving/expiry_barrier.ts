@@ -11,7 +11,7 @@ import { type ReadScope, scopeKey } from "./read_scope.ts";
 
 /** Longest wait. A leader that cannot commit, because its disks hang, must still serve reads. */
 const WAIT_MS_MAX = 2000;
-/** Time without a commit that shows this. A read that has less time fails. */
+/** Time without a commit after which the leader counts as stalled. A read with less time fails. */
 const STALL_MS_MIN = 250;
 /** Delay after a rejected proposal, for example during a consistent cut. */
 const RETRY_MS = 10;

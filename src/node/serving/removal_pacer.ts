@@ -7,6 +7,7 @@
 //
 // A continuous backup also needs a consistent cut every second, which fails while the batches of
 // many partitions queue for the CPU. While cuts are taken, the leader pauses after a slow batch.
+// That cannot protect a cut from the first slow batches, so expiry also uses smaller ones.
 
 import { CUT_LAG_MS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -33,6 +34,8 @@ const PROMPT_BATCH_SHARE = 1 / 8;
 const PROMPT_BATCH_MS_MIN = 20;
 /** Pause after a slower batch, as a multiple of its excess. */
 const SLOW_BATCH_FACTOR = 10;
+/** Fraction of its usual keys that a batch removes while cuts are taken, besides earned ones. */
+const SMALL_BATCH_SHARE = 1 / 4;
 
 export class RemovalPacer {
   readonly #clock: Clock;
@@ -48,6 +51,8 @@ export class RemovalPacer {
   #pause = { untilMs: -Infinity, untilSize: 0 };
   #yieldsToCutsUntilMs = -Infinity;
   #burst = { untilMs: -Infinity, keyCount: 0 };
+  /** Whether the last batch was full, and the store's size after it if no key had been created. */
+  #last = { isFull: false, size: 0 };
 
   constructor(
     clock: Clock,
@@ -77,18 +82,29 @@ export class RemovalPacer {
     this.#reportedUntilMs = this.#clock.monotonicMs() + REPORT_MS;
   }
 
+  /** Returns the number of keys for the batch that the leader is about to propose. */
+  sizeBatch(keysMax: number): number {
+    const { size } = this.#store;
+    const earnedCount = this.#last.isFull ? Math.max(0, size - this.#last.size) : 0;
+    const smallCount = Math.ceil(SMALL_BATCH_SHARE * keysMax) + earnedCount;
+    const keyCount = this.#areCutsTaken ? Math.min(keysMax, smallCount) : keysMax;
+    this.#last = { isFull: false, size: size - keyCount };
+    return keyCount;
+  }
+
   /** Records that the leader has applied a full batch that it proposed at `proposedMs`. */
   noteBatch(keyCount: number, proposedMs: number): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#burst.untilMs) this.#burst = { untilMs: nowMs + BURST_MS, keyCount: 0 };
     this.#burst.keyCount += keyCount;
+    this.#last.isFull = true;
     const untilMs = nowMs + keyCount * PAUSE_MS_PER_KEY;
     // Keys that were created while this batch was in flight count towards the next one.
     const { size } = this.#store;
     const untilSize = Math.min(Math.max(this.#pause.untilSize, size), size + keyCount);
     this.#pause = { untilMs, untilSize };
-    const { raisedMs, durationMs } = this.#barrier.latest;
-    if (nowMs >= raisedMs + CUT_LAG_MS_MAX) return;
+    if (!this.#areCutsTaken) return;
+    const { durationMs } = this.#barrier.latest;
     const promptMs = Math.max(PROMPT_BATCH_MS_MIN, PROMPT_BATCH_SHARE * durationMs);
     this.#yieldsToCutsUntilMs = nowMs + SLOW_BATCH_FACTOR * (nowMs - proposedMs - promptMs);
   }
@@ -99,6 +115,10 @@ export class RemovalPacer {
     if (nowMs < this.#burst.untilMs && this.#burst.keyCount >= BURST_KEYS_MAX) return true;
     return nowMs < this.#pause.untilMs && this.#store.size < this.#pause.untilSize &&
       (nowMs < this.#reportedUntilMs || nowMs < this.#yieldsToCutsUntilMs || this.hasLaggingReader);
+  }
+
+  get #areCutsTaken(): boolean {
+    return this.#clock.monotonicMs() < this.#barrier.latest.raisedMs + CUT_LAG_MS_MAX;
   }
 
   #advance(): readonly (WatchPosition | undefined)[] {

@@ -23,3 +23,30 @@ Deno.test("slow batches keep up with new keys while cuts are taken", () => {
   }
   assert(store.size <= backlog + batchKeys, `${store.size} keys remain`);
 });
+
+/** Returns the sizes of a mass expiry's batches, during each of which `createdCount` keys appear. */
+function listBatchSizes(raisedMs, createdCount) {
+  const store = { size: 0, measureHistoryLag: () => 0 };
+  const pacer = new RemovalPacer(new VirtualClock(), store, {
+    latest: { raisedMs, durationMs: 0 },
+  });
+  store.size = 100_000;
+  return Array.from({ length: 20 }, () => {
+    const keyCount = pacer.sizeBatch(1000);
+    store.size += createdCount - keyCount;
+    pacer.noteBatch(keyCount, 0);
+    return keyCount;
+  });
+}
+
+Deno.test("a mass expiry uses smaller batches from its start, but only while cuts are taken", () => {
+  assert(listBatchSizes(Infinity, 0).every((keyCount) => keyCount > 0 && keyCount < 1000));
+  assert(listBatchSizes(-Infinity, 0).every((keyCount) => keyCount === 1000));
+});
+
+Deno.test("smaller batches keep up with as many new keys as full batches", () => {
+  for (const createdCount of [100, 600, 1000]) {
+    const sizes = listBatchSizes(Infinity, createdCount).slice(1);
+    assert(sizes.every((keyCount) => keyCount >= createdCount && keyCount <= 1000), `${sizes}`);
+  }
+});

@@ -162,6 +162,22 @@ Deno.test("Wal discards a segment whose preallocation ran out of space and keeps
   }
 });
 
+Deno.test("preallocation leaves the space that queued records need", async () => {
+  const [segmentSizeBytes, freeBytesMin] = [64 * 1024, 256 * 1024];
+  const rig = new WalRig("queued records", { syncDelayMs: () => 1 });
+  const { wal } = await rig.open({ segmentSizeBytes, freeBytesMin });
+  wal.createGroup(1, 1);
+  wal.append({ group: 1, entries: entriesFrom(1, 1, 1) }, () => {});
+  await rig.settle(wal, 3000);
+  // The disk has room for another segment, or for the records, but not for both.
+  rig.disk.quotaBytes = rig.disk.usedBytes() + freeBytesMin / 2 + segmentSizeBytes + 8192;
+  let isDurable = false;
+  wal.append({ group: 1, entries: entriesFrom(2, 120, 1, 1000) }, () => isDurable = true);
+  await rig.settle(wal, 3000);
+  assert(isDurable);
+  assert(rig.disk.freeBytes() >= freeBytesMin / 2, `${rig.disk.freeBytes()} bytes are free`);
+});
+
 Deno.test("a batch sync that fails with a full disk terminates the process", async () => {
   const rig = new WalRig("batch sync without room");
   const { wal } = await rig.open();

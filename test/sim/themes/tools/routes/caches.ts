@@ -17,6 +17,8 @@ const RULES = [
 const PAGE_BYTES = 12 * 1024;
 /** Number of pages that more than fill the memory of the source. */
 const PAGES = 100;
+/** Number of pages after which the client stops, because its durable keys would fill the source. */
+const PAGES_MAX = 4 * PAGES;
 /** Messages that tell the operator to reduce the writes. A shortage trims the history of changes. */
 const TOO_FAST = /keeps changing faster/;
 const SHORT_HISTORY = /history does not reach back/;
@@ -47,7 +49,7 @@ class CacheClient {
     const { random, source } = this.#scene;
     const removalAt = this.#count + random.int(20);
     this.#running = (async () => {
-      while (!this.#isStopped || this.removedMs === Infinity) {
+      while (!this.#isStopped && this.#count < PAGES_MAX || this.removedMs === Infinity) {
         if (this.#count >= removalAt && this.removedMs === Infinity) {
           await withClient(source, (kv) => kv.admin.setCache("cart/", null));
           this.removedMs = Date.now();

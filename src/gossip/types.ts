@@ -39,7 +39,10 @@ export interface Update {
    * SWIM incarnation number. Only the node itself raises it, on restart or to refute a suspicion.
    */
   readonly incarnation: number;
-  /** Version of `epoch` and `load` within an incarnation. Only the node itself raises it. */
+  /**
+   * Version of `epoch` and `load` within an incarnation, or 0 if the node has not published them
+   * since its start. Only the node itself raises it.
+   */
   readonly version: number;
   /** Epoch of the newest map that the node knows. */
   readonly epoch: LogIndex;

@@ -21,6 +21,8 @@ const PERIOD_MS = 1000;
 const LAG_SHARE_MAX = 1 / 3;
 /** Longest pause after a batch, for each of its keys. */
 const PAUSE_MS_PER_KEY = 0.5;
+/** Most earned removals that outlast a batch. Creations during a late wake-up must not be lost. */
+const EARNED_KEYS_MAX = 2000;
 /** Time for which a leader believes a follower that has reported a lagging reader. */
 const REPORT_MS = 250;
 /** Most removals in one interval of the followers' reports, which must arrive in time. */
@@ -39,24 +41,23 @@ const SMALL_BATCH_SHARE = 1 / 4;
 
 export class RemovalPacer {
   readonly #clock: Clock;
-  readonly #store: Pick<Store, "measureHistoryLag" | "size">;
+  readonly #store: Pick<Store, "measureHistoryLag" | "createdCount">;
   readonly #barrier: Pick<WriteBarrier, "latest">;
   /** The oldest position that was read in the current period, and in the one before it. */
   #oldest: [WatchPosition | undefined, WatchPosition | undefined] = [undefined, undefined];
   #period = 0;
   #reportedUntilMs = -Infinity;
-  /**
-   * The pause after the last full batch ends at this time, or when the store has this many keys.
-   */
-  #pause = { untilMs: -Infinity, untilSize: 0 };
+  /** The pause after the last full batch ends at this time, or once as many keys are earned. */
+  #pause = { untilMs: -Infinity, keyCount: 0 };
+  /** The store's `createdCount` up to which the earned removals are spent or forfeited. */
+  #spentCount = 0;
   #yieldsToCutsUntilMs = -Infinity;
   #burst = { untilMs: -Infinity, keyCount: 0 };
-  /** Whether the last batch was full, and the store's size after it if no key had been created. */
-  #last = { isFull: false, size: 0 };
+  #wasLastBatchFull = false;
 
   constructor(
     clock: Clock,
-    store: Pick<Store, "measureHistoryLag" | "size">,
+    store: Pick<Store, "measureHistoryLag" | "createdCount">,
     barrier: Pick<WriteBarrier, "latest">,
   ) {
     this.#barrier = barrier;
@@ -84,12 +85,11 @@ export class RemovalPacer {
 
   /** Returns the number of keys for the batch that the leader is about to propose. */
   sizeBatch(keysMax: number): number {
-    const { size } = this.#store;
-    const earnedCount = this.#last.isFull ? Math.max(0, size - this.#last.size) : 0;
-    const smallCount = Math.ceil(SMALL_BATCH_SHARE * keysMax) + earnedCount;
-    const keyCount = this.#areCutsTaken ? Math.min(keysMax, smallCount) : keysMax;
-    this.#last = { isFull: false, size: size - keyCount };
-    return keyCount;
+    // Keys that were created while no backlog existed earn nothing.
+    if (!this.#wasLastBatchFull) this.#spentCount = this.#store.createdCount;
+    this.#wasLastBatchFull = false;
+    const smallCount = Math.ceil(SMALL_BATCH_SHARE * keysMax) + this.#earnedCount;
+    return this.#areCutsTaken ? Math.min(keysMax, smallCount) : keysMax;
   }
 
   /** Records that the leader has applied a full batch that it proposed at `proposedMs`. */
@@ -97,12 +97,10 @@ export class RemovalPacer {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#burst.untilMs) this.#burst = { untilMs: nowMs + BURST_MS, keyCount: 0 };
     this.#burst.keyCount += keyCount;
-    this.#last.isFull = true;
-    const untilMs = nowMs + keyCount * PAUSE_MS_PER_KEY;
-    // Keys that were created while this batch was in flight count towards the next one.
-    const { size } = this.#store;
-    const untilSize = Math.min(Math.max(this.#pause.untilSize, size), size + keyCount);
-    this.#pause = { untilMs, untilSize };
+    this.#wasLastBatchFull = true;
+    this.#pause = { untilMs: nowMs + keyCount * PAUSE_MS_PER_KEY, keyCount };
+    const keptCount = Math.min(Math.max(0, this.#earnedCount - keyCount), EARNED_KEYS_MAX);
+    this.#spentCount = this.#store.createdCount - keptCount;
     if (!this.#areCutsTaken) return;
     const { durationMs } = this.#barrier.latest;
     const promptMs = Math.max(PROMPT_BATCH_MS_MIN, PROMPT_BATCH_SHARE * durationMs);
@@ -113,8 +111,12 @@ export class RemovalPacer {
   get isPaused(): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#burst.untilMs && this.#burst.keyCount >= BURST_KEYS_MAX) return true;
-    return nowMs < this.#pause.untilMs && this.#store.size < this.#pause.untilSize &&
+    return nowMs < this.#pause.untilMs && this.#earnedCount < this.#pause.keyCount &&
       (nowMs < this.#reportedUntilMs || nowMs < this.#yieldsToCutsUntilMs || this.hasLaggingReader);
+  }
+
+  get #earnedCount(): number {
+    return Math.max(0, this.#store.createdCount - this.#spentCount);
   }
 
   get #areCutsTaken(): boolean {

@@ -1,52 +1,54 @@
-// Tests that the pauses of a mass expiry cannot make its backlog grow.
+// Tests that the pauses and the smaller batches of a mass expiry cannot make its backlog grow.
 
 import { assert } from "@std/assert";
 import { RemovalPacer } from "../../../src/node/serving/removal_pacer.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
-Deno.test("slow batches keep up with new keys while cuts are taken", () => {
-  const [batchKeys, batchMs, keysPerMs, backlog] = [1000, 70, 5, 10_000];
+const KEYS_MAX = 1000;
+
+/**
+ * Reaps a backlog in 2,000 batches, while keys are created that expire at once. Returns the sizes
+ * of the batches and the remaining backlog.
+ */
+function reap({ backlog, batchMs, keysPerMs, areCutsTaken = true }) {
   const clock = new VirtualClock();
-  const store = { size: backlog, measureHistoryLag: () => 0 };
-  const barrier = { latest: { raisedMs: Infinity, durationMs: 100 } };
-  const pacer = new RemovalPacer(clock, store, barrier);
+  const store = { createdCount: 1_000_000, measureHistoryLag: () => 0 };
+  const latest = { raisedMs: areCutsTaken ? Infinity : -Infinity, durationMs: 100 };
+  const pacer = new RemovalPacer(clock, store, { latest });
   const pass = (durationMs) => {
     clock.nowMs += durationMs;
-    store.size += keysPerMs * durationMs;
+    store.createdCount += keysPerMs * durationMs;
+    backlog += keysPerMs * durationMs;
   };
-  for (let batch = 0; batch < 200; batch++) {
+  const sizes = Array.from({ length: 2000 }, () => {
     while (pacer.isPaused) pass(50);
-    const proposedMs = clock.monotonicMs();
+    const [proposedMs, limit] = [clock.monotonicMs(), pacer.sizeBatch(KEYS_MAX)];
+    const keyCount = Math.min(limit, backlog);
     pass(batchMs);
-    store.size -= batchKeys;
-    pacer.noteBatch(batchKeys, proposedMs);
-  }
-  assert(store.size <= backlog + batchKeys, `${store.size} keys remain`);
-});
-
-/** Returns the sizes of a mass expiry's batches, during each of which `createdCount` keys appear. */
-function listBatchSizes(raisedMs, createdCount) {
-  const store = { size: 0, measureHistoryLag: () => 0 };
-  const pacer = new RemovalPacer(new VirtualClock(), store, {
-    latest: { raisedMs, durationMs: 0 },
+    backlog -= keyCount;
+    if (keyCount === limit) pacer.noteBatch(limit, proposedMs);
+    return limit;
   });
-  store.size = 100_000;
-  return Array.from({ length: 20 }, () => {
-    const keyCount = pacer.sizeBatch(1000);
-    store.size += createdCount - keyCount;
-    pacer.noteBatch(keyCount, 0);
-    return keyCount;
-  });
+  return { sizes, backlog };
 }
 
-Deno.test("a mass expiry uses smaller batches from its start, but only while cuts are taken", () => {
-  assert(listBatchSizes(Infinity, 0).every((keyCount) => keyCount > 0 && keyCount < 1000));
-  assert(listBatchSizes(-Infinity, 0).every((keyCount) => keyCount === 1000));
+Deno.test("slow batches keep up with new keys while cuts are taken", () => {
+  for (const batchMs of [50, 70, 100, 200]) {
+    for (const share of [0.2, 0.5, 0.7, 0.9]) {
+      for (const initial of [0, 20_000]) {
+        const keysPerMs = share * KEYS_MAX / batchMs;
+        const { backlog } = reap({ backlog: initial, batchMs, keysPerMs });
+        assert(
+          backlog <= initial + 3 * KEYS_MAX,
+          `${batchMs} ms, ${share}: ${backlog} keys remain`,
+        );
+      }
+    }
+  }
 });
 
-Deno.test("smaller batches keep up with as many new keys as full batches", () => {
-  for (const createdCount of [100, 600, 1000]) {
-    const sizes = listBatchSizes(Infinity, createdCount).slice(1);
-    assert(sizes.every((keyCount) => keyCount >= createdCount && keyCount <= 1000), `${sizes}`);
-  }
+Deno.test("a mass expiry uses smaller batches from its start, but only while cuts are taken", () => {
+  const expiry = { backlog: 10_000_000, batchMs: 10, keysPerMs: 0 };
+  assert(reap(expiry).sizes.every((size) => size > 0 && size < KEYS_MAX));
+  assert(reap({ ...expiry, areCutsTaken: false }).sizes.every((size) => size === KEYS_MAX));
 });

@@ -162,6 +162,11 @@ export class ClusterClock {
     return this.#slewed.restartCount;
   }
 
+  /** Number that changes while `measureMs` slows down, to make up for a gain during a gap. */
+  get repayCount(): number {
+    return this.#slewed.repayCount;
+  }
+
   /** Returns the current time. The bounds differ only if two clocks disagree and may be right. */
   read(): TimeBounds {
     const clocksMs = this.#readClocks().sort((a, b) => a - b);

@@ -27,7 +27,14 @@ import {
 interface PartitionTimeDeps {
   readonly clusterClock: Pick<
     ClusterClock,
-    "read" | "elapsedMs" | "measureMs" | "isTied" | "restartCount" | "jumps" | "listMemberClocks"
+    | "read"
+    | "elapsedMs"
+    | "measureMs"
+    | "isTied"
+    | "restartCount"
+    | "repayCount"
+    | "jumps"
+    | "listMemberClocks"
   >;
   readonly store: Pick<
     Store,
@@ -49,6 +56,8 @@ interface LeaderClock {
   isInDoubt: boolean;
   /** The cluster clock's `restartCount` when the leader last compared clocks. */
   restartCount: number;
+  /** Its `repayCount` at that comparison. */
+  repayCount: number;
   /** The `changeCount` of the clock's jumps at that comparison. */
   changeCount: number;
   /**
@@ -85,6 +94,7 @@ export class PartitionTime {
       origin: undefined,
       isInDoubt: true,
       restartCount: 0,
+      repayCount: 0,
       changeCount: -1,
       wasSettled: false,
       isOffsetStale: false,
@@ -171,8 +181,11 @@ export class PartitionTime {
     const hasGap = leader.restartCount !== clusterClock.restartCount;
     const isInDoubt = leader.isInDoubt || clusterClock.isTied || hasGap || this.#mayFollowLate;
     const hasChanged = wall !== undefined && leader.changeCount !== clusterClock.jumps.changeCount;
-    if (!isInDoubt && !hasChanged && !leader.isOffsetStale) return undefined;
+    // A repayment changes only the offset. Logged as a lag, it would be undone by the catch-up.
+    const hasRepaid = leader.repayCount !== clusterClock.repayCount;
+    if (!isInDoubt && !hasChanged && !hasRepaid && !leader.isOffsetStale) return undefined;
     leader.restartCount = clusterClock.restartCount;
+    leader.repayCount = clusterClock.repayCount;
     const timeMs = this.stampMs();
     const aheadMs = this.#chooseAheadMs(timeMs);
     const reference = this.#readReference(aheadMs);

@@ -148,6 +148,7 @@ function createPartition({ level = NEWEST_LEVEL, verifier } = {}) {
     elapsedMs: () => clock.nowMs,
     measureMs: (startMs) => clock.nowMs - startMs,
     restartCount: 0,
+    repayCount: 0,
     jumps: { changeCount: 0, isSettled: true, errorMsMax: 100 },
     listMemberClocks: () => [{ id: 1, timeMs: clock.nowMs }],
   };

@@ -14,6 +14,7 @@ function createTime() {
     elapsedMs: () => clock.monotonicMs(),
     measureMs: (startMs) => clock.monotonicMs() - startMs,
     restartCount: 0,
+    repayCount: 0,
   };
   const time = new PartitionTime({ store, clusterClock });
   return { clock, store, wall, time };

@@ -353,3 +353,27 @@ for (const [ttl, termMs, lateMsMax] of [[40, 18_000, 2 * 5000], [6, 1500, 6000]]
       assert(scene.wallMs >= endMs, "the lock has ended early");
     }));
 }
+
+Deno.test("deadlines are exact once an only replica has made up for its drift while cut off", () =>
+  withScene({}, async (scene) => {
+    const { cluster } = scene;
+    await cluster.post(scene.leader, "/cluster/replicas", { copies: 1, force: true });
+    await scene.run(4000);
+    await cluster.waitForMoves(30_000);
+    const { leader } = scene;
+    await scene.call("SET", "running", 1, "PXAT", scene.wallMs + HOUR_MS);
+    const endMs = scene.wallMs + 35_000;
+    await scene.call("SET", "relative", 1, "PX", 35_000);
+    const others = cluster.nodes.filter((node) => node !== leader).map(({ name }) => name);
+    cluster.network.partition([leader.name], others);
+    leader.setRate(1.1);
+    await scene.run(20_000);
+    leader.setRate(1);
+    cluster.network.healAll();
+    while (scene.wallMs < endMs - 3000) {
+      await scene.run(200);
+      await scene.call("SET", "busy", 1);
+    }
+    await scene.call("SET", "absolute", 1, "PXAT", endMs);
+    await scene.assertLife(["relative", "absolute"], endMs - scene.wallMs);
+  }));

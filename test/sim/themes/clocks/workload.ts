@@ -142,7 +142,9 @@ export class ClockWorkload {
 
   /** Returns a text that changes with each event which may leave partition time behind. */
   #describeDisturbances(): string {
-    const gaps = this.#listClocks().map(({ restartCount }) => restartCount);
+    const gaps = this.#listClocks().map(({ restartCount, repayCount }) =>
+      restartCount + repayCount
+    );
     return `${this.#host.invariants.elections} ${this.#hastyMoveCount} ${gaps}`;
   }
 

@@ -15,7 +15,7 @@ function createReaper(dueMs: number | undefined, asleep = false) {
     proposedMs.push(clock.monotonicMs());
     pending.push(done);
   };
-  const pacer = { isPaused: false, noteBatch: () => {} };
+  const pacer = { isPaused: false, sizeBatch: (keysMax) => keysMax, noteBatch: () => {} };
   const deps = { clock, time, store, pacer, replica: { asleep }, proposer: { proposeOwn } };
   return {
     reaper: new TtlReaper(deps as never),

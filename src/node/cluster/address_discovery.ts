@@ -154,15 +154,21 @@ async function announceByCalls(
   seeds: readonly Address[],
   isAnnounced: () => boolean,
 ): Promise<void> {
-  const { clock, details, topology } = deps;
+  const { clock, details, topology, transport } = deps;
   const { nodeId } = deps.metadata.record;
   for (let i = 0;; i++) {
     await sleep(clock, ANNOUNCE_INTERVAL_MS);
     if (isAnnounced() || deps.stopping.aborted) return;
     if (hearsMetaLeader(deps) || topology.member(nodeId) === undefined) continue;
+    // The other contacts may have moved too, but these members are known to answer.
+    const mute = topology.map.members
+      .filter((member) => transport.isUp(member.nodeId) && !transport.isInboundUp(member.nodeId));
+    const contacts = new Set(pickContacts(deps, seeds, i));
+    if (mute.length > 0) contacts.add(mute[i % mute.length].peer);
     await Promise.all(
-      pickContacts(deps, seeds, i)
-        .map((peer) => sendControlRequest(deps.transport, peer, { ask: "moved", nodeId, details })),
+      [...contacts].map((peer) =>
+        sendControlRequest(transport, peer, { ask: "moved", nodeId, details })
+      ),
     );
   }
 }

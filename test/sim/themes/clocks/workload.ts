@@ -6,8 +6,10 @@
 
 import { EARLY_EXPIRY_MS_MAX } from "../../../../src/base/clock_error.ts";
 import { formatSortableTime } from "../../../../src/client/coordination/delayed_messages.ts";
+import type { Store } from "../../../../src/store/mod.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation, type Scheduler, SIMULATION_EPOCH_MS } from "../../world/clock.ts";
+import { replicasOf } from "../../world/cluster_state.ts";
 import type { Fault } from "../../faults/faults.ts";
 import { HttpClient } from "../../workloads/http_client.ts";
 import type { Invariants } from "../../checks/invariants.ts";
@@ -140,6 +142,15 @@ export class ClockWorkload {
     return this.#listClocks().every(({ jumps }) => jumps.errorMsMax <= errorMsMax);
   }
 
+  /** Returns the logged lag of each running replica's store. */
+  #measureLagsMs(): Map<Store, number> {
+    const stores = replicasOf(this.#host.nodes)
+      .flatMap((hosted) => hosted.kind === "data" ? [hosted.machine.store] : []);
+    return new Map(
+      stores.map((store) => [store, Math.max(store.clockLagMs, store.wall?.behindMs ?? 0)]),
+    );
+  }
+
   /** Returns a text that changes with each event which may leave partition time behind. */
   #describeDisturbances(): string {
     const gaps = this.#listClocks().map(({ restartCount, repayCount }) =>
@@ -156,15 +167,19 @@ export class ClockWorkload {
     const disturbances = this.#describeDisturbances();
     const knewTime = this.#knowsTime();
     const { elections } = this.#host.invariants;
+    const lagsMs = this.#measureLagsMs();
     if (!this.#isPrompt() || !await this.#write(item)) return;
     const writtenMs = scheduler.nowMs;
     const isExact = knewTime && this.#knowsTime();
     // A node needs the pings of its peers to learn of a move.
     if (this.#moves.length > moveCount || moveCount > 0 && !isExact) return;
-    // A new leader follows an earlier jump forward, unless the message is stored already.
-    const isTimeOutdated = kind === "due" && this.#host.invariants.elections > elections &&
-      this.#moves.some(({ byMs }) => byMs > 0);
-    if (isTimeOutdated) return countWaiver("a due time (an election followed a jump forward)");
+    // A leader follows an earlier jump forward when it is elected or makes up a lag, unless the
+    // message is stored already.
+    const hasFollowed = this.#host.invariants.elections > elections ||
+      this.#measureLagsMs().entries().some(([store, lagMs]) => lagMs < (lagsMs.get(store) ?? 0));
+    if (kind === "due" && hasFollowed && this.#moves.some(({ byMs }) => byMs > 0)) {
+      return countWaiver("a due time (its partition followed an earlier jump forward)");
+    }
     const sumSinceMs = (counts: (move: ClockMove) => boolean) =>
       kind === "lock" ? 0 : sumMs(this.#moves.slice(moveCount), counts);
     const findEarliestMs = () =>

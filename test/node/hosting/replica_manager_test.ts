@@ -53,6 +53,7 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
   const scheduler = new CallLog().spies("add", "wake", "remove", "schedule");
   const disk = new SimDisk().mount();
   const manager = new ReplicaManager({
+    isSuspended: () => false,
     ledger: new MemoryLedger(),
     platform: { clock: new VirtualClock(), random: new SeededRandom(1), log, disk },
     store: { latest() {}, find() {}, removeLeftovers() {}, ...calls.spies("removeGroup") },

@@ -288,6 +288,29 @@ Deno.test("a short follower keeps its room while another voter is moved", async 
   });
 });
 
+Deno.test("a move to a node that runs short rejects no write of an only replica", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    await cluster.post(cluster.nodes[0], "/cluster/replicas", { copies: 1, force: true });
+    await cluster.run(4000);
+    await cluster.waitForMoves(30_000);
+    const [leader, target] = sortByRole(cluster);
+    await write(cluster, leader, 2, (i) => `data/${i}`);
+    target.slowSyncs(3000, 6000);
+    const move = { from: leader.name, to: target.name };
+    const response = await cluster.post(leader, "/cluster/partitions/1/move", move);
+    assert(response.json.accepted, JSON.stringify(response));
+    target.limitSpace(100 * MiB);
+    await cluster.run(2 * GOSSIP_MS);
+    const before = freeMiB(target);
+    assertEquals(await write(cluster, leader, 8, (i) => `data/more${i}`), ["ok"]);
+    assert(freeMiB(target) > before - 1, `${freeMiB(target)} of ${before} MiB`);
+
+    target.limitSpace(1024 * MiB);
+    await cluster.waitForMoves(30_000);
+    assertEquals(sortByRole(cluster)[0].name, target.name);
+  });
+});
+
 Deno.test("the space that a snapshot borrows makes no write fail", async () => {
   const volume = { bytesPerSecond: 10 * MiB };
   await withIdleCluster({ nodes: 1, partitions: 1, volume }, async (cluster) => {

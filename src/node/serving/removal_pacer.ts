@@ -3,7 +3,7 @@
 //
 // Every replica remembers the oldest position that was read in the last second or two. While a
 // third of the history lies after that position, the leader pauses between full batches. The pause
-// is bounded, and every created key earns one removal, so no reader can make a backlog grow.
+// is bounded, and every added key earns one removal, so no reader can make a backlog grow.
 //
 // A continuous backup also needs a consistent cut every second, which fails while the batches of
 // many partitions queue for the CPU. While cuts are taken, the leader pauses after a slow batch.
@@ -39,9 +39,18 @@ const SLOW_BATCH_FACTOR = 10;
 /** Fraction of its usual keys that a batch removes while cuts are taken, besides earned ones. */
 const SMALL_BATCH_SHARE = 1 / 4;
 
+/**
+ * The keys that a partition has gained, not counting the removal of its backlog. Those with a TTL
+ * are also counted alone, because deletions of other keys would hide them.
+ */
+interface Gains {
+  readonly keyCount: number;
+  readonly expiringCount: number;
+}
+
 export class RemovalPacer {
   readonly #clock: Clock;
-  readonly #store: Pick<Store, "measureHistoryLag" | "createdCount">;
+  readonly #store: Pick<Store, "measureHistoryLag" | "size" | "expiryCounts">;
   readonly #barrier: Pick<WriteBarrier, "latest">;
   /** The oldest position that was read in the current period, and in the one before it. */
   #oldest: [WatchPosition | undefined, WatchPosition | undefined] = [undefined, undefined];
@@ -49,15 +58,17 @@ export class RemovalPacer {
   #reportedUntilMs = -Infinity;
   /** The pause after the last full batch ends at this time, or once as many keys are earned. */
   #pause = { untilMs: -Infinity, keyCount: 0 };
-  /** The store's `createdCount` up to which the earned removals are spent or forfeited. */
-  #spentCount = 0;
+  /** Number of keys that the full batches have removed. */
+  #removedCount = 0;
+  /** The gains up to which the earned removals are spent or forfeited. */
+  #spent: Gains = { keyCount: 0, expiringCount: 0 };
   #yieldsToCutsUntilMs = -Infinity;
   #burst = { untilMs: -Infinity, keyCount: 0 };
   #wasLastBatchFull = false;
 
   constructor(
     clock: Clock,
-    store: Pick<Store, "measureHistoryLag" | "createdCount">,
+    store: Pick<Store, "measureHistoryLag" | "size" | "expiryCounts">,
     barrier: Pick<WriteBarrier, "latest">,
   ) {
     this.#barrier = barrier;
@@ -86,7 +97,7 @@ export class RemovalPacer {
   /** Returns the number of keys for the batch that the leader is about to propose. */
   sizeBatch(keysMax: number): number {
     // Keys that were created while no backlog existed earn nothing.
-    if (!this.#wasLastBatchFull) this.#spentCount = this.#store.createdCount;
+    if (!this.#wasLastBatchFull) this.#spent = this.#measureGains();
     this.#wasLastBatchFull = false;
     const smallCount = Math.ceil(SMALL_BATCH_SHARE * keysMax) + this.#earnedCount;
     return this.#areCutsTaken ? Math.min(keysMax, smallCount) : keysMax;
@@ -99,8 +110,13 @@ export class RemovalPacer {
     this.#burst.keyCount += keyCount;
     this.#wasLastBatchFull = true;
     this.#pause = { untilMs: nowMs + keyCount * PAUSE_MS_PER_KEY, keyCount };
+    this.#removedCount += keyCount;
     const keptCount = Math.min(Math.max(0, this.#earnedCount - keyCount), EARNED_KEYS_MAX);
-    this.#spentCount = this.#store.createdCount - keptCount;
+    const gains = this.#measureGains();
+    this.#spent = {
+      keyCount: gains.keyCount - keptCount,
+      expiringCount: gains.expiringCount - keptCount,
+    };
     if (!this.#areCutsTaken) return;
     const { durationMs } = this.#barrier.latest;
     const promptMs = Math.max(PROMPT_BATCH_MS_MIN, PROMPT_BATCH_SHARE * durationMs);
@@ -116,7 +132,13 @@ export class RemovalPacer {
   }
 
   get #earnedCount(): number {
-    return Math.max(0, this.#store.createdCount - this.#spentCount);
+    const { keyCount, expiringCount } = this.#measureGains();
+    return Math.max(0, keyCount - this.#spent.keyCount, expiringCount - this.#spent.expiringCount);
+  }
+
+  #measureGains(): Gains {
+    const { size, expiryCounts: { expiringKeys, expiredKeys } } = this.#store;
+    return { keyCount: size + this.#removedCount, expiringCount: expiringKeys + expiredKeys };
   }
 
   get #areCutsTaken(): boolean {

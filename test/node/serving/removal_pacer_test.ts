@@ -10,26 +10,29 @@ const KEYS_MAX = 1000;
  * Reaps a backlog in 2,000 batches, while keys are created that expire at once. Returns the sizes
  * of the batches and the remaining backlog.
  */
-function reap({ backlog, batchMs, keysPerMs, areCutsTaken = true }) {
+function reap({ backlog, batchMs, keysPerMs, deletesPerMs = 0, areCutsTaken = true }) {
   const clock = new VirtualClock();
-  const store = { createdCount: 1_000_000, measureHistoryLag: () => 0 };
+  const expiryCounts = { expiringKeys: backlog, expiredKeys: 0 };
+  const store = { size: 100_000_000, expiryCounts, measureHistoryLag: () => 0 };
   const latest = { raisedMs: areCutsTaken ? Infinity : -Infinity, durationMs: 100 };
   const pacer = new RemovalPacer(clock, store, { latest });
   const pass = (durationMs) => {
     clock.nowMs += durationMs;
-    store.createdCount += keysPerMs * durationMs;
-    backlog += keysPerMs * durationMs;
+    store.size += (keysPerMs - deletesPerMs) * durationMs;
+    expiryCounts.expiringKeys += keysPerMs * durationMs;
   };
   const sizes = Array.from({ length: 2000 }, () => {
     while (pacer.isPaused) pass(50);
     const [proposedMs, limit] = [clock.monotonicMs(), pacer.sizeBatch(KEYS_MAX)];
-    const keyCount = Math.min(limit, backlog);
+    const keyCount = Math.min(limit, expiryCounts.expiringKeys);
     pass(batchMs);
-    backlog -= keyCount;
+    store.size -= keyCount;
+    expiryCounts.expiringKeys -= keyCount;
+    expiryCounts.expiredKeys += keyCount;
     if (keyCount === limit) pacer.noteBatch(limit, proposedMs);
     return limit;
   });
-  return { sizes, backlog };
+  return { sizes, backlog: expiryCounts.expiringKeys };
 }
 
 Deno.test("slow batches keep up with new keys while cuts are taken", () => {
@@ -45,6 +48,11 @@ Deno.test("slow batches keep up with new keys while cuts are taken", () => {
       }
     }
   }
+});
+
+Deno.test("deletions of other keys do not let the backlog grow", () => {
+  const { backlog } = reap({ backlog: 0, batchMs: 100, keysPerMs: 3, deletesPerMs: 3 });
+  assert(backlog <= 3 * KEYS_MAX, `${backlog} keys remain`);
 });
 
 Deno.test("a mass expiry uses smaller batches from its start, but only while cuts are taken", () => {

@@ -179,8 +179,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: RECOVERS,
     recipe: byShortDisk("moved"),
     file: "src/node/cluster/disk_shortage.ts",
-    target: "    return this.#hasMajority(entry);",
-    replacement: "    return entry.move === undefined && this.#hasMajority(entry);",
+    target: "return !replacesInPlace(entry.move, this.#deps.nodeId) &&",
+    replacement: "return entry.move === undefined &&",
   },
   {
     name: "one-reserve-rejects-all-growth",

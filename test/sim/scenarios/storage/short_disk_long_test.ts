@@ -311,6 +311,25 @@ Deno.test("a move to a node that runs short rejects no write of an only replica"
   });
 });
 
+Deno.test("a dead voter is replaced on a node that is close to being short", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [leader, dead] = sortByRole(cluster);
+    await write(cluster, leader, 2, (i) => `data/${i}`);
+    const spare = cluster.join("spare");
+    await cluster.until("the spare is ready", 20_000, () => isReady(spare));
+    await cluster.waitForMoves(30_000);
+    spare.limitSpace(145 * MiB);
+    await cluster.run(GOSSIP_MS);
+    dead.crash();
+    const move = { from: dead.name, to: "spare" };
+    const response = await cluster.post(leader, "/cluster/partitions/1/move", move);
+    assert(response.json.accepted, JSON.stringify(response));
+    await cluster.run(1000);
+    await cluster.waitForMoves(20_000);
+    assert(cluster.replicas([spare]).some(({ kind }) => kind === "data"));
+  });
+});
+
 Deno.test("the space that a snapshot borrows makes no write fail", async () => {
   const volume = { bytesPerSecond: 10 * MiB };
   await withIdleCluster({ nodes: 1, partitions: 1, volume }, async (cluster) => {

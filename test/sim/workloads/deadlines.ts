@@ -4,6 +4,7 @@
 
 import { coordinationPrefix } from "../../../src/base/lock_keys.ts";
 import { formatSortableTime } from "../../../src/client/coordination/delayed_messages.ts";
+import { replicasOf } from "../world/cluster_state.ts";
 import type { SimNode } from "../world/sim_node.ts";
 import { isHealthy } from "../checks/ground_truth.ts";
 import { LEASE_EXTENSION_MS_MAX } from "../checks/leases.ts";
@@ -32,6 +33,12 @@ const JSON_BODY = { "content-type": "application/json" };
 
 const KINDS = ["relative", "absolute", "lock", "queue"] as const;
 
+interface QueueTime {
+  readonly timeMs: number;
+  /** The queue's time minus the wall clock. Old feature levels omit it. */
+  readonly aheadMs?: number;
+}
+
 /** A deadline that has been set. */
 interface Deadline {
   readonly kind: typeof KINDS[number];
@@ -41,6 +48,8 @@ interface Deadline {
   readonly key: string;
   /** Time of the queue's clock at which its message is due. */
   dueMs?: number;
+  /** Whether the queue's clock made up a lag before the message was stored. */
+  isOutdated?: boolean;
 }
 
 export class DeadlineWorkload implements BurstWorkload {
@@ -90,6 +99,10 @@ export class DeadlineWorkload implements BurstWorkload {
       const isShortened = how === "early" && kind === "relative" &&
         clockOffsetMs > this.#bootOffsetMs;
       if (isShortened && isWrong) return countWaiver("a relative TTL (all clocks jumped forward)");
+      // Only a stored message holds a lag back, as `guarantees.md` states.
+      if (how === "early" && deadline.isOutdated && isWrong) {
+        return countWaiver("a due time (its partition followed an earlier jump forward)");
+      }
       const describe = () =>
         `${key} at ${Math.round(Date.now() - earliestMs)} ms after its deadline`;
       requireThat(`no deadline is ${how}`, !isWrong, describe);
@@ -146,11 +159,13 @@ export class DeadlineWorkload implements BurstWorkload {
     }
     if (kind === "queue") {
       // The SDK stores a delayed message in this way.
-      const timeMs = await this.#readQueueTime(node, deadline);
-      if (timeMs === undefined) return false;
-      deadline.dueMs = timeMs + ttlMs;
+      const time = await this.#readQueueTime(node, deadline);
+      if (time === undefined) return false;
+      deadline.dueMs = time.timeMs + ttlMs;
       const path = `/key/${encodeURIComponent(`${key}${formatSortableTime(deadline.dueMs)}/id`)}`;
-      return await this.#send(node, key, "PUT", path, {}) !== undefined;
+      if (await this.#send(node, key, "PUT", path, {}) === undefined) return false;
+      deadline.isOutdated = this.#hasMadeUp(key, -(time.aheadMs ?? 0));
+      return true;
     }
     const expiry = kind === "relative"
       ? ["PX", ttlMs]
@@ -159,14 +174,25 @@ export class DeadlineWorkload implements BurstWorkload {
     return (await connection?.send(["SET", key, "v", ...expiry], [key]))?.reply === "OK";
   }
 
+  /** Returns whether all clocks have jumped forward, and the key's leader has ended `lagMs`. */
+  #hasMadeUp(key: string, lagMs: number): boolean {
+    const { checks: { prober, truth }, clockOffsetMs } = this.#host;
+    const partition = prober.findPartition(key);
+    return lagMs > 0 && clockOffsetMs > this.#bootOffsetMs &&
+      replicasOf(truth.cluster.nodes).some((hosted) =>
+        hosted.kind === "data" && hosted.partition === partition && hosted.replica.isLeader &&
+        hosted.machine.store.wall?.behindMs === 0
+      );
+  }
+
   /** Returns whether the cluster treats the deadline as passed, or undefined if a request fails. */
   async #hasPassed(deadline: Deadline): Promise<boolean | undefined> {
     const { kind, name, key, dueMs } = deadline;
     const node = this.#host.pickNode();
     if (node === undefined) return undefined;
     if (kind === "queue") {
-      const timeMs = await this.#readQueueTime(node, deadline);
-      return timeMs === undefined ? undefined : timeMs >= dueMs!;
+      const time = await this.#readQueueTime(node, deadline);
+      return time && time.timeMs >= dueMs!;
     }
     const response = kind === "lock"
       ? await this.#send(node, key, "POST", "/lock/holder", { name })
@@ -174,9 +200,9 @@ export class DeadlineWorkload implements BurstWorkload {
     return response && response.status === 404;
   }
 
-  async #readQueueTime(node: SimNode, { name, key }: Deadline): Promise<number | undefined> {
+  async #readQueueTime(node: SimNode, { name, key }: Deadline): Promise<QueueTime | undefined> {
     const response = await this.#send(node, key, "POST", "/queue/time", { name });
-    return response && JSON.parse(response.body).timeMs;
+    return response && JSON.parse(response.body);
   }
 
   async #send(node: SimNode, key: string, method: string, path: string, document?: object) {

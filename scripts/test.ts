@@ -1,4 +1,4 @@
-// Test runner behind `deno task test` and `deno task test:long`. It runs test files in child
+// Test runner behind `deno task test`, `test:long` and `test:meta`. It runs test files in child
 // processes, several at a time, and prints one line of totals. Every file has a time limit, and so
 // has the whole run.
 
@@ -25,8 +25,10 @@ const HELP = `Usage: deno task test [options] [FILTER…]
 Runs the *_test.ts files under test, checker, src and chaos. By default it runs the short suite,
 which needs nothing but Node. With filters it runs every file whose path contains one of them.
 
-  --long        run only the files that the short suite leaves out (deno task test:long)
-  --all         run both suites
+  --long        run the long suite (deno task test:long)
+  --meta        run the tests of the tests (deno task test:meta)
+  --all         run all three suites
+  --also TEXT   add every file whose path contains TEXT, from any suite
   --gate        run only the fast tests of deno task ok
   --new-seed    draw a new seed for the random tests, instead of the fixed one
   --jobs N      number of CPU-bound files that run concurrently   [2]
@@ -57,6 +59,7 @@ interface Options {
   readonly list: boolean;
   readonly jobs: number;
   readonly filters: readonly string[];
+  readonly also: string | undefined;
   readonly seed: number;
 }
 
@@ -77,7 +80,9 @@ function readOptions(args: string[]): Options | undefined {
     options: {
       gate: { type: "boolean", default: false },
       long: { type: "boolean", default: false },
+      meta: { type: "boolean", default: false },
       all: { type: "boolean", default: false },
+      also: { type: "string" },
       "new-seed": { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       jobs: { type: "string", default: "2" },
@@ -89,17 +94,18 @@ function readOptions(args: string[]): Options | undefined {
   if (!Number.isInteger(jobs) || jobs < 1 || jobs > 64) {
     throw new Error(`--jobs must be an integer from 1 to 64: got ${values.jobs}`);
   }
-  const chosen = (["gate", "long", "all"] as const).filter((name) => values[name]);
+  const chosen = (["gate", "long", "meta", "all"] as const).filter((name) => values[name]);
   if (chosen.length > 1) throw new Error(`Cannot combine --${chosen.join(" and --")}`);
   const selection = chosen.at(0) ?? (positionals.length > 0 ? "all" : "short");
   const seed = chooseRunSeed(values["new-seed"], Deno.env.get(SEED_VARIABLE));
-  return { selection, list: values.list, jobs, filters: positionals, seed };
+  return { selection, list: values.list, jobs, filters: positionals, also: values.also, seed };
 }
 
-function selectFiles(root: URL, options: Options): TestFile[] {
+function selectFiles(root: URL, { selection, filters, also }: Options): TestFile[] {
+  const matches = ({ path }: TestFile) =>
+    filters.length === 0 || filters.some((filter) => path.includes(filter));
   return findTestFiles(root).filter((file) =>
-    isSelected(file, options.selection) &&
-    (options.filters.length === 0 || options.filters.some((filter) => file.path.includes(filter)))
+    isSelected(file, selection) && matches(file) || also !== undefined && file.path.includes(also)
   );
 }
 

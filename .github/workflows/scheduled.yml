@@ -1,4 +1,5 @@
 # The checks whose result does not depend on a change alone: new seeds, and data from the network.
+# The long suite and the tests of the tests also run here.
 name: Scheduled
 
 on:
@@ -39,3 +40,34 @@ jobs:
           path: |
             out/test/*.log
             out/sim
+
+  suite:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-latest
+    # `.ci/run` installs Debian's packages, and some tests make namespaces and loop devices.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: long
+            task: test:long
+          - name: meta
+            task: test:meta
+          - name: mutants
+            task: mutants --stored --no-shrink
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build earlier releases.
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+      - run: bash .ci/run ${{ matrix.task }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.name }}-logs
+          path: out/test/*.log

@@ -5,7 +5,8 @@
 // - A file `*_long_test.ts` is in the long suite, and gets a process of its own. It takes many
 //   seconds, or needs another program, the network, the git history or data outside the repository.
 //
-// Any other file is a fast test that shares its process with others. `EXCEPTIONS` tunes the rest.
+// Any other file is a fast test that shares its process with others. `META_FILES` lists the tests of
+// the tests, which form a third suite, and `EXCEPTIONS` tunes the rest.
 
 /** How a test file runs. */
 export interface Suite {
@@ -13,6 +14,8 @@ export interface Suite {
   readonly path: string;
   /** Whether `deno task test` leaves the file to `deno task test:long`. */
   readonly isLong: boolean;
+  /** Whether `deno task test:long` leaves the file to `deno task test:meta`. */
+  readonly isMeta: boolean;
   /** Whether `deno task ok` runs the file. Such files are fast and start no processes. */
   readonly gate: boolean;
   /** Whether the file waits for real processes, and may therefore be retried after a failure. */
@@ -35,10 +38,29 @@ export interface TestFile {
 }
 
 /** The set of files that a run covers. The gate is a subset of the short suite. */
-export type Selection = "gate" | "short" | "long" | "all";
+export type Selection = "gate" | "short" | "long" | "meta" | "all";
 
 /** Folders that are searched for `*_test.ts`. */
 export const TEST_ROOTS: readonly string[] = ["test", "checker", "src", "chaos"];
+
+/** Long files that judge the tests and their tools instead of Pontoon. They run daily. */
+export const META_FILES: readonly string[] = [
+  "test/mutants/catalogue_types_long_test.ts",
+  "test/mutants/kills_long_test.ts",
+  "test/mutants/own_tests_long_test.ts",
+  "test/sim/reach/reach_long_test.ts",
+  "test/sim/scenarios/storage/batch_long_test.ts",
+  "test/e2e/soak_long_test.ts",
+  "test/e2e/api_mutant_long_test.ts",
+  // The chaos runner against other databases. `.ci/run` adds these files if chaos/ has changed.
+  "test/chaos/e2e/external_systems_long_test.ts",
+  "test/chaos/e2e/maelstrom_long_test.ts",
+  "test/chaos/e2e/maelstrom_python_long_test.ts",
+  "test/chaos/e2e/nats_long_test.ts",
+  "test/chaos/e2e/planted_bugs_long_test.ts",
+  "test/chaos/e2e/power_cut_long_test.ts",
+  "test/chaos/e2e/program_long_test.ts",
+];
 
 /** Files with a time limit up to this value are grouped into larger shared processes. */
 export const QUICK_TIMEOUT_MS = 120_000;
@@ -56,6 +78,7 @@ const HEAVY = { gate: false, shares: false, timeoutMs: SLOW_TIMEOUT_MS } as cons
  * wins. Files start in the order of this table, so the slowest come first.
  */
 export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
+  "test/sim/fixed_seeds": { timeoutMs: 2_400_000 },
   "test/scripts/e2e/npm_package_long_test.ts": { ...PATIENT, timeoutMs: 1_800_000 },
   "test/e2e/soak_long_test.ts": { timeoutMs: 900_000 },
   "test/local/e2e": PATIENT,
@@ -99,6 +122,7 @@ export function findSuite(path: string): Suite {
   return {
     path: exception,
     isLong,
+    isMeta: META_FILES.includes(path),
     gate: isFast,
     startsProcesses,
     alone: startsProcesses,
@@ -110,7 +134,8 @@ export function findSuite(path: string): Suite {
 
 /** Returns whether `selection` includes the file. */
 export function isSelected({ suite }: TestFile, selection: Selection): boolean {
-  return { gate: suite.gate, short: !suite.isLong, long: suite.isLong, all: true }[selection];
+  const { gate, isLong, isMeta } = suite;
+  return { gate, short: !isLong, long: isLong && !isMeta, meta: isMeta, all: true }[selection];
 }
 
 function* walk(root: URL, path: string): Generator<string> {

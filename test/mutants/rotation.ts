@@ -1,4 +1,4 @@
-// Selects the mutants and campaigns that one run of the long suite verifies. All of them would take
+// Selects the mutants and campaigns that one run of `test:meta` verifies. All of them would take
 // half an hour, so each version has its own sample.
 
 import { createHash } from "node:crypto";

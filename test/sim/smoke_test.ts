@@ -1,5 +1,5 @@
-// Runs a fresh seed of one theme, for the short suite. `themes_long_test.ts` runs the others.
+// Runs the test run's seed for the short suite, under a theme in which every seed is short.
 
-import { runThemes, SMOKE_THEMES } from "./themes/theme_seeds.ts";
+import { runThemes } from "./themes/theme_seeds.ts";
 
-Deno.test("a random seed violates no invariant", (t) => runThemes(t, SMOKE_THEMES));
+Deno.test("a random seed violates no invariant", (t) => runThemes(t, ["sustained-load"]));

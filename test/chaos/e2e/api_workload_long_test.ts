@@ -1,8 +1,7 @@
 // Runs the whole-API workload against real Pontoon processes.
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import type { RunOptions } from "../../../chaos/options.ts";
-import type { Valid } from "../../../chaos/check/verdict.ts";
 import { runEnough } from "../run_enough.ts";
 
 const OPTIONS: RunOptions = {
@@ -13,21 +12,4 @@ const OPTIONS: RunOptions = {
 Deno.test("all frontends together are linearizable while nodes crash", async () => {
   const { valid, reason } = await runEnough({ ...OPTIONS, nemeses: ["kill-one"] });
   assertEquals([valid, reason], [true, "linearizable across all frontends"]);
-});
-
-Deno.test("a bug in the Redis frontend is found and named", async () => {
-  const mutant = "kept-structure-of-another-revision";
-  // A busy machine completes fewer requests, and a short history can miss the bug.
-  let { valid, reason } = { valid: "unknown" as Valid, reason: "" };
-  for (let seed = 1; seed <= 6 && valid !== false; seed++) {
-    ({ valid, reason } = await runEnough({
-      ...OPTIONS,
-      mutant,
-      seed,
-      rate: 800,
-      timeLimitMs: 12_000,
-    }));
-  }
-  assertEquals(valid, false, reason);
-  assertMatch(reason, /^(Stale read|Lost write|Wrong result|Dirty read): /);
 });

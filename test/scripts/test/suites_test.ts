@@ -7,6 +7,7 @@ import {
   findSuite,
   findTestFiles,
   isSelected,
+  META_FILES,
   TEST_ROOTS,
 } from "../../../scripts/test/suites.ts";
 
@@ -21,19 +22,21 @@ function listSources(selects) {
 Deno.test("the folder says whether a file runs alone, and the name says which suite has it", () => {
   const describe = (path) => {
     const file = { path, suite: findSuite(path) };
-    const selections = ["gate", "short", "long"].filter((name) => isSelected(file, name));
+    const selections = ["gate", "short", "long", "meta"].filter((name) => isSelected(file, name));
     return [...selections, ...file.suite.alone ? ["alone"] : []].join();
   };
   assertEquals(describe("test/new/a_test.ts"), "gate,short");
   assertEquals(describe("test/new/a_long_test.ts"), "long");
   assertEquals(describe("test/new/e2e/a_test.ts"), "short,alone");
   assertEquals(describe("test/new/e2e/a_long_test.ts"), "long,alone");
+  assertEquals(describe("test/mutants/kills_long_test.ts"), "meta");
   assertEquals(describe("test/redis/a_test.ts"), "short");
   assertEquals(describe("test/redistribution/a_test.ts"), "gate,short");
 });
 
 Deno.test("every exception names a path that exists", () => {
-  assertEquals(Object.keys(EXCEPTIONS).filter((path) => !existsSync(new URL(path, ROOT))), []);
+  const paths = [...Object.keys(EXCEPTIONS), ...META_FILES];
+  assertEquals(paths.filter((path) => !existsSync(new URL(path, ROOT))), []);
 });
 
 Deno.test("no file of the short suite needs an optional program", () => {

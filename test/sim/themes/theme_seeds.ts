@@ -6,12 +6,9 @@ import { RunProcess } from "../cli/run_process.ts";
 import { drawSchedule } from "../schedule.ts";
 import type { ThemeName } from "./table.ts";
 
-/** The themes of the short suite. The others take too long for some seeds. */
-export const SMOKE_THEMES: readonly ThemeName[] = ["sustained-load"];
-
-/** Asserts that no invariant is violated, with the seed that is `offset` after the run's. */
-export async function runThemes(t: Deno.TestContext, themes: readonly ThemeName[], offset = 0) {
-  const seed = testSeed() + offset;
+/** Asserts that no invariant is violated. */
+export async function runThemes(t: Deno.TestContext, themes: readonly ThemeName[]) {
+  const seed = testSeed();
   // A child process can shrink limits.
   const process = new RunProcess();
   try {

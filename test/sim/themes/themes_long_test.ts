@@ -1,12 +1,11 @@
-// Runs fresh seeds of every theme, for the long suite. `deno task sim` runs campaigns.
+// Runs the test run's seed under each theme that the long suite's fixed seeds do not draw.
 
-import { runThemes, SMOKE_THEMES } from "./theme_seeds.ts";
+import { FIXED_SEEDS } from "../fixed_seeds/seeds.ts";
+import { drawSchedule } from "../schedule.ts";
 import { ALL_THEMES, measureShare } from "./table.ts";
+import { runThemes } from "./theme_seeds.ts";
 
-Deno.test("random seeds of every theme violate no invariant", async (t) => {
-  const mixed = ALL_THEMES.filter((theme) => measureShare(theme) > 0);
-  await runThemes(t, mixed.filter((theme) => !SMOKE_THEMES.includes(theme)));
-  for (const offset of [1, 2]) {
-    await runThemes(t, ["general", "api-model", "sustained-load"], offset);
-  }
+Deno.test("a seed of every rare theme violates no invariant", async (t) => {
+  const drawn = new Set(FIXED_SEEDS.map((seed) => drawSchedule(seed).theme));
+  await runThemes(t, ALL_THEMES.filter((theme) => measureShare(theme) > 0 && !drawn.has(theme)));
 });

@@ -29,7 +29,7 @@ export interface Mutant extends Edit {
  * Returns a builder of recipes that run one test of `file`, selected by a word unique to its name.
  */
 export function killedBy(file: string): (word: string) => string {
-  return (word) => `deno test -A --filter ${word} ${file}`;
+  return (word) => `deno test -A --no-check --filter ${word} ${file}`;
 }
 
 /** Returns whether the mutant is detected by a dedicated test instead of by the simulator. */

@@ -40,6 +40,11 @@ Deno.test("every mutant has a stored kill, a dedicated test or an entry in open.
   assertEquals(gone, [], "entries for mutants that no longer exist");
 });
 
+Deno.test("no dedicated test is type-checked, which could fail it without its mutant", () => {
+  const checked = MUTANTS.filter((one) => hasOwnTest(one) && !one.recipe!.includes(" --no-check "));
+  assertEquals(checked.map(({ name }) => name), [], "add --no-check to the recipes");
+});
+
 Deno.test("the filter of every dedicated test occurs in its test file", () => {
   for (const { name, recipe } of MUTANTS.filter(hasOwnTest)) {
     const [, filter, file] = /--filter (.+) (\S+)$/.exec(recipe!) ?? [];

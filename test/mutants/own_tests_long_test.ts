@@ -39,7 +39,7 @@ Deno.test("mutants with a dedicated test are killed by it", async (t) => {
         tree.switchTo(mutant);
         const [operation, ...words] = commandOf(mutant);
         const { code, stdout } = await new Deno.Command(Deno.execPath(), {
-          args: [operation, "--no-check", "--fail-fast", ...words],
+          args: [operation, "--fail-fast", ...words],
           cwd: tree.folder,
           env: { NO_COLOR: "1" },
           signal: AbortSignal.timeout(TIMEOUT_MS),

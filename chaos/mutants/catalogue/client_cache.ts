@@ -31,7 +31,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "poll-ends-before-what-is-committed",
     breaks: FRESH,
-    recipe: "deno test -A test/http/watch_poll_test.ts",
+    recipe: "deno test -A --no-check test/http/watch_poll_test.ts",
     file: "src/http/watch/watch_route.ts",
     target: "ranges.push({ ...start, until: start.appliedIndex });",
     replacement:
@@ -41,7 +41,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     name: "age-by-the-monotonic-clock",
     breaks: FRESH,
     seenIn: "a machine that was suspended for an hour",
-    recipe: "deno test -A --filter clock test/client/cache_test.ts",
+    recipe: "deno test -A --no-check --filter clock test/client/cache_test.ts",
     file: "src/client/cache/cache_state.ts",
     target: "return Math.max(this.#monotonicMs() - monotonicMs, this.#wallMs() - wallMs);",
     replacement: "return this.#monotonicMs() - monotonicMs + 0 * wallMs;",
@@ -50,7 +50,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     name: "age-from-the-answer-on",
     breaks: FRESH,
     seenIn: "responses that were delayed in transit",
-    recipe: "deno test -A --filter age test/client/cache_test.ts",
+    recipe: "deno test -A --no-check --filter age test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
     target: "contents.known.set(Number(partition), { appliedIndex, since });",
     replacement:
@@ -59,7 +59,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "partition-without-leader-called-read",
     breaks: FRESH,
-    recipe: "deno test -A --filter lacks test/client/cache_test.ts",
+    recipe: "deno test -A --no-check --filter lacks test/client/cache_test.ts",
     file: "src/http/watch/watch_poll.ts",
     target: "positions.filter((_, i) => ranges[i]!.until !== undefined)",
     replacement: "positions.filter((_, i) => ranges[i] !== undefined)",
@@ -67,7 +67,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "copy-lacks-what-its-client-wrote",
     breaks: "a client reads its own writes",
-    recipe: "deno test -A --filter reflects test/client/cache_test.ts",
+    recipe: "deno test -A --no-check --filter reflects test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
     target: "if (known.appliedIndex < this.#deps.caller.appliedAt(partition)) return false;",
     replacement: "",
@@ -76,7 +76,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     name: "copied-keys-outlive-their-end",
     breaks: "an expired key is absent",
     seenIn: "a lock that wrongly appears held or free",
-    recipe: "deno test -A --filter age test/client/cache_test.ts",
+    recipe: "deno test -A --no-check --filter age test/client/cache_test.ts",
     file: "src/client/cache/cache_state.ts",
     target: "if (leftMs !== undefined && leftMs <= 0) return undefined;",
     replacement: "",
@@ -85,7 +85,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     name: "copy-keeps-what-has-changed-since",
     breaks: EQUAL,
     seenIn: "a read response that arrives after the poll that reported the change",
-    recipe: "deno test -A --filter meantime test/client/cache_test.ts",
+    recipe: "deno test -A --no-check --filter meantime test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
     target: "if (known === undefined || appliedIndex < known.appliedIndex) return;",
     replacement: "if (known === undefined || appliedIndex < 0) return;",
@@ -93,7 +93,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "copy-is-empty-while-it-is-made-anew",
     breaks: "a cache serves reads without a staleness bound even while disconnected",
-    recipe: "deno test -A --filter contents test/client/cache_test.ts",
+    recipe: "deno test -A --no-check --filter contents test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
     target: "this.#contents = await this.#load(signal);",
     replacement:
@@ -102,7 +102,8 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "joint-page-of-a-leader-that-may-be-deposed",
     breaks: "a read sees every write committed before it started",
-    recipe: "deno test -A --filter individually test/node/routing/multi_partition_scan_test.ts",
+    recipe:
+      "deno test -A --no-check --filter individually test/node/routing/multi_partition_scan_test.ts",
     file: "src/node/routing/multi_partition_scan.ts",
     target: "if (isConfirmed) ready.push(replica);",
     replacement: "if (isConfirmed || replica.replica.serving) ready.push(replica);",
@@ -110,7 +111,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "joint-page-ends-at-a-locked-key-for-good",
     breaks: "a scan returns every key that exists throughout",
-    recipe: "deno test -A test/node/routing/multi_partition_scan_test.ts",
+    recipe: "deno test -A --no-check test/node/routing/multi_partition_scan_test.ts",
     file: "src/store/multi_partition_page.ts",
     target: "const isWhole = head === undefined && locked === undefined;",
     replacement: "const isWhole = head === undefined;",

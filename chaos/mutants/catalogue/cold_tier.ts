@@ -2,7 +2,7 @@
 
 import type { Mutant } from "../types.ts";
 
-const TIERING = "deno test -A test/store/cold/tiering_long_test.ts";
+const TIERING = "deno test -A --no-check test/store/cold/tiering_long_test.ts";
 const RECORDS = { recipe: TIERING, file: "src/store/records/records.ts" };
 
 export const COLD_TIER_MUTANTS: readonly Mutant[] = [

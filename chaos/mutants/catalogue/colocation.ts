@@ -3,11 +3,11 @@
 import type { Mutant } from "../types.ts";
 
 const COLOCATION = {
-  recipe: "deno test -A test/sim/scenarios/txn/colocation_test.ts",
+  recipe: "deno test -A --no-check test/sim/scenarios/txn/colocation_test.ts",
   file: "src/node/txn/txn_colocation.ts",
 };
 const PLACEMENT = {
-  recipe: "deno test -A test/sim/scenarios/cluster/leader_placement_long_test.ts",
+  recipe: "deno test -A --no-check test/sim/scenarios/cluster/leader_placement_long_test.ts",
   breaks: "the leader placement changes rarely",
 };
 
@@ -61,7 +61,7 @@ export const COLOCATION_MUTANTS: readonly Mutant[] = [
   {
     name: "batch-repeated-without-proof",
     breaks: "a transaction without an idempotency key is applied at most once",
-    recipe: "deno test -A --filter forgotten test/node/txn/txn_batches_test.ts",
+    recipe: "deno test -A --no-check --filter forgotten test/node/txn/txn_batches_test.ts",
     file: "src/node/txn/txn_attempts.ts",
     target: 'results.some((result) => result?.kind === "never")',
     replacement: "results.length > 0",
@@ -69,7 +69,7 @@ export const COLOCATION_MUTANTS: readonly Mutant[] = [
   {
     name: "aborted-batch-is-not-recalled",
     breaks: "a failure spares the transactions that use none of the node's partitions",
-    recipe: "deno test -A --filter outwaits test/sim/scenarios/txn/pool_long_test.ts",
+    recipe: "deno test -A --no-check --filter outwaits test/sim/scenarios/txn/pool_long_test.ts",
     file: "src/store/txn/commit_results.ts",
     target: "this.#aborts.has(formatAttempt(attempt))",
     replacement: 'this.#aborts.has("")',

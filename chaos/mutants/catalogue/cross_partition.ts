@@ -2,15 +2,15 @@
 
 import type { Mutant } from "../types.ts";
 
-const VOTES = "deno test -A test/store/participant_test.ts";
-const BINDING = "deno test -A test/store/binding_votes_test.ts";
-const PARTICIPANT = "deno test -A test/node/serving/txn_participant_test.ts";
-const COORDINATOR = "deno test -A test/node/txn/txn_coordinator_test.ts";
-const OPTIMISTIC_READ = "deno test -A test/node/txn/optimistic_read_test.ts";
-const CONSISTENT_CUT = "deno test -A test/node/cuts/consistent_cut_test.ts";
-const KEPT = "deno test -A test/node/serving/pinned_views_test.ts";
-const PARTITION = "deno test -A test/node/serving/data_partition_test.ts";
-const WRITE_BARRIER = "deno test -A test/node/serving/write_barrier_test.ts";
+const VOTES = "deno test -A --no-check test/store/participant_test.ts";
+const BINDING = "deno test -A --no-check test/store/binding_votes_test.ts";
+const PARTICIPANT = "deno test -A --no-check test/node/serving/txn_participant_test.ts";
+const COORDINATOR = "deno test -A --no-check test/node/txn/txn_coordinator_test.ts";
+const OPTIMISTIC_READ = "deno test -A --no-check test/node/txn/optimistic_read_test.ts";
+const CONSISTENT_CUT = "deno test -A --no-check test/node/cuts/consistent_cut_test.ts";
+const KEPT = "deno test -A --no-check test/node/serving/pinned_views_test.ts";
+const PARTITION = "deno test -A --no-check test/node/serving/data_partition_test.ts";
+const WRITE_BARRIER = "deno test -A --no-check test/node/serving/write_barrier_test.ts";
 
 export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
@@ -115,7 +115,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "ttl-starts-at-prepare",
     breaks: "a key never expires early",
-    recipe: "deno test -A test/store/batch_votes_test.ts",
+    recipe: "deno test -A --no-check test/store/batch_votes_test.ts",
     file: "src/store/txn/participant.ts",
     target: "level >= Level.Reservations ? nowMs - timeMs : 0",
     replacement: "0 * nowMs",
@@ -123,7 +123,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "recovered-commit-loses-results",
     breaks: "a committed transaction returns its results",
-    recipe: "deno test -A test/sim/scenarios/txn/commit_results_long_test.ts",
+    recipe: "deno test -A --no-check test/sim/scenarios/txn/commit_results_long_test.ts",
     file: "src/node/txn/txn_recovery.ts",
     target: '    if (decided !== "committed") return;\n',
     replacement: "",

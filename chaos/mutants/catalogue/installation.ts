@@ -2,13 +2,13 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
-const soak = "deno test -A test/scripts/soak_verdict_test.ts";
+const soak = "deno test -A --no-check test/scripts/soak_verdict_test.ts";
 
 export const INSTALLATION_MUTANTS: readonly Mutant[] = [
   {
     name: "deno-without-working-tls-is-accepted",
     breaks: "TLS works on every Deno that the version check accepts",
-    recipe: "deno test -A test/base/deno_version_test.ts",
+    recipe: "deno test -A --no-check test/base/deno_version_test.ts",
     file: "src/base/deno_version.ts",
     target: 'version.split(".", 3)',
     replacement: 'version.split(".", 2)',
@@ -33,7 +33,7 @@ export const INSTALLATION_MUTANTS: readonly Mutant[] = [
   {
     name: "growth-passes-a-rejected-request",
     breaks: "bench growth fails a request that only a larger cluster rejects",
-    recipe: "deno test -A test/scripts/growth_verdict_test.ts",
+    recipe: "deno test -A --no-check test/scripts/growth_verdict_test.ts",
     file: "scripts/bench/growth/complexity.ts",
     target: 'return "rejected at a larger size";',
     replacement: "return undefined;",

@@ -2,8 +2,8 @@
 
 import type { Mutant } from "../types.ts";
 
-const LEASES = "deno test -A test/store/leases_test.ts";
-const CLEARINGS = "deno test -A test/store/range_deletions_test.ts";
+const LEASES = "deno test -A --no-check test/store/leases_test.ts";
+const CLEARINGS = "deno test -A --no-check test/store/range_deletions_test.ts";
 
 export const LEASE_MUTANTS: readonly Mutant[] = [
   {

@@ -4,7 +4,7 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const relayTest = killedBy("test/transport/relay_test.ts");
 const availabilityTest = killedBy("test/sim/scenarios/partial/availability_long_test.ts");
-const SCENARIO = "deno test -A test/sim/scenarios/partial/scenario_long_test.ts";
+const SCENARIO = "deno test -A --no-check test/sim/scenarios/partial/scenario_long_test.ts";
 
 export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
@@ -66,7 +66,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "counts-on-a-stalled-disk",
     breaks: "stopping nodes that the check allows leaves every group writable",
-    recipe: "deno test -A test/node/report/tolerance_test.ts",
+    recipe: "deno test -A --no-check test/node/report/tolerance_test.ts",
     file: "src/node/report/tolerance.ts",
     target: "!findReportedFault(reports, ref.nodeId) &&",
     replacement: "",

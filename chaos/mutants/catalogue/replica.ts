@@ -29,7 +29,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     file: "src/replica/create_raw_node.ts",
     target: "appliesUnstable: true,",
     replacement: "appliesUnstable: false,",
-    recipe: "deno test -A --filter late test/sim/scenarios/storage/slow_disk_long_test.ts",
+    recipe:
+      "deno test -A --no-check --filter late test/sim/scenarios/storage/slow_disk_long_test.ts",
   },
   {
     name: "non-deterministic-apply",

@@ -3,7 +3,7 @@
 import type { Mutant } from "../types.ts";
 
 const QUEUE = {
-  recipe: "deno test -A test/sim/scenarios/txn/reservations_long_test.ts",
+  recipe: "deno test -A --no-check test/sim/scenarios/txn/reservations_long_test.ts",
   file: "src/node/serving/reservations.ts",
 };
 

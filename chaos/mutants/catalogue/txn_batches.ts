@@ -3,15 +3,15 @@
 import type { Mutant } from "../types.ts";
 
 const VOTES = {
-  recipe: "deno test -A test/store/batch_votes_test.ts",
+  recipe: "deno test -A --no-check test/store/batch_votes_test.ts",
   file: "src/store/txn/batch.ts",
 };
 const QUEUE = {
-  recipe: "deno test -A test/node/serving/txn_lock_queue_test.ts",
+  recipe: "deno test -A --no-check test/node/serving/txn_lock_queue_test.ts",
   file: "src/node/serving/txn_lock_queue.ts",
 };
 const BATCHES = {
-  recipe: "deno test -A test/node/txn/txn_batches_test.ts",
+  recipe: "deno test -A --no-check test/node/txn/txn_batches_test.ts",
   file: "src/node/txn/txn_batches.ts",
 };
 
@@ -138,7 +138,7 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
   {
     ...BATCHES,
     name: "waiting-transaction-overtaken",
-    recipe: "deno test -A test/node/txn/txn_combiner_test.ts",
+    recipe: "deno test -A --no-check test/node/txn/txn_combiner_test.ts",
     breaks: "transactions neither deadlock nor starve",
     file: "src/node/txn/txn_combiner.ts",
     target: " && !this.#requested.blocksAny(accesses);",

@@ -281,13 +281,10 @@ export interface Membership {
   settled(timeoutMs: number): Promise<void>;
   /** Drains a member, waits until it has no replicas, and reactivates it. */
   drain(member: SystemNode, timeoutMs: number): Promise<void>;
-  /**
-   * Transfers the leadership of a random partition. Returns a description of the request and
-   * result.
-   */
-  transfer(random: Random): Promise<string>;
-  /** Moves a random replica to another node. Returns a description, as `transfer` does. */
-  move(random: Random): Promise<string>;
+  /** Transfers the leadership of a random partition, and reports whether the leader changed. */
+  transfer(random: Random): Promise<FaultEffect>;
+  /** Moves a random replica to another node, and reports whether that node got a replica. */
+  move(random: Random): Promise<FaultEffect>;
 }
 
 /** Context in which a nemesis runs. */
@@ -332,6 +329,7 @@ export interface Pace {
 /** An active fault. */
 export interface ActiveFault {
   readonly targets: readonly string[];
+  readonly sides?: Fault["sides"];
   readonly detail: string;
   /** True if the fault has taken effect only if no target answers a call while it lasts. */
   readonly stopsTargets?: boolean;
@@ -358,6 +356,7 @@ export interface Deposed {
 }
 
 export interface FaultEffect {
+  /** True only if the fault was observed to happen (see `nemeses/evidence.ts`). */
   readonly bit: boolean;
   readonly detail: string;
 }
@@ -392,6 +391,8 @@ export interface Fault {
   /** Name of the nemesis. */
   readonly kind: string;
   readonly targets: readonly string[];
+  /** For a partition that splits the nodes into groups, those groups. */
+  readonly sides?: readonly (readonly string[])[] | undefined;
   readonly atMs: number;
   /** Time at which the fault was healed, or Infinity while it is active. */
   readonly untilMs: number;

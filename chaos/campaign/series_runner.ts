@@ -34,6 +34,7 @@ export interface SeriesHooks {
 const OPTIONAL_FAULTS = {
   votes: { title: "Power cuts after a vote", nemeses: ["power-cut-voter"] },
   clocks: { title: "Clock faults", nemeses: ["clock-jump"] },
+  tears: { title: "Torn writes", nemeses: ["torn-write"] },
   power: {
     title: "Power cuts",
     nemeses: ["power-cut-failover", "power-cut-comeback", "power-cut-all", "power-cut-voter"],
@@ -104,8 +105,8 @@ function hasSymptom({ problem, gates }: RunResults): boolean {
 
 /**
  * Returns the group of optional faults that an inconclusive run has shown to be impossible: the
- * system does not start under libfaketime, or two runs saw neither its clock nor its elections.
- * A power cut without an effect is different, because the system has not used its disk.
+ * system does not start under libfaketime, or two runs saw no wrong clock, no election or no
+ * append to tear. A power cut without an effect is different, because the system has not used its disk.
  */
 function findImpossibleFaults(results: RunResults, isRepeat: boolean): OptionalFaults | undefined {
   const [group] = listOptionalFaults(results.options);

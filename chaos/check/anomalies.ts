@@ -8,6 +8,7 @@ import {
   type Operation,
   type Verdict,
 } from "../../checker/mod.ts";
+import { formatSides } from "../base/sides.ts";
 import { type CheckResult, isViolation } from "./check.ts";
 import { shortInput, shortOutput } from "../report/format_call.ts";
 import type { Fault } from "../types.ts";
@@ -219,12 +220,13 @@ function describeCounterexample(
   };
 }
 
-function describeFault({ kind, targets }: Fault): string {
+function describeFault({ kind, targets, sides, bit }: Fault): string {
   const nodes = targets.join(", ");
-  if (kind === "partition-leader") return "a leader partition";
-  if (kind.startsWith("partition")) return "a partition";
+  const split = sides === undefined ? "" : ` (${formatSides(sides)})`;
+  if (kind === "partition-leader") return `a leader partition${split}`;
+  if (kind.startsWith("partition")) return `a partition${split}`;
   if (kind.startsWith("kill")) return `a crash of ${nodes}`;
-  if (kind === "torn-write") return `a torn write and a crash of ${nodes}`;
+  if (kind === "torn-write") return `${bit ? "a torn write and " : ""}a crash of ${nodes}`;
   if (kind === "power-cut-voter") return "a power cut of the voters";
   if (kind.startsWith("power-cut")) return `a power cut of ${nodes}`;
   if (kind.startsWith("pause")) return `a pause of ${nodes}`;

@@ -3,6 +3,7 @@
 
 import { escapeControls } from "../../checker/mod.ts";
 import { stripVTControlCharacters } from "node:util";
+import { labelTargets } from "../base/sides.ts";
 import { counted, number } from "../base/numbers.ts";
 import type { RunView } from "../run/run.ts";
 
@@ -56,7 +57,7 @@ export function recentRate(view: RunView): number {
 
 export function faultText({ faults }: Pick<RunView, "faults">): string {
   const active = faults.filter(({ untilMs }) => untilMs === Infinity);
-  return active.map(({ kind, targets }) => `${kind} ${targets.join(",")}`).join("; ");
+  return active.map((fault) => `${fault.kind} ${labelTargets(fault).join(",")}`).join("; ");
 }
 
 /** Describes the leader. Empty if none was ever seen, since not every system reports one. */

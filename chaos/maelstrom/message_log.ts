@@ -1,6 +1,7 @@
 // Bounded log of the messages between Maelstrom nodes, clients and services. It is exported as
 // NDJSON and as an SVG sequence diagram.
 
+import { labelTargets } from "../base/sides.ts";
 import { type DiagramMark, renderDiagram } from "../report/diagram.ts";
 import type { ReportContext } from "../types.ts";
 import { asObject, type Fields, parseJson } from "./json.ts";
@@ -75,14 +76,18 @@ export class MessageLog {
       label: formatLabel(type, asObject(asObject(parseJson(text))?.body) ?? {}),
     }));
     const endMs = Math.max(0, ...messages.map(({ sentMs, deliveredMs }) => deliveredMs ?? sentMs));
-    const marks = faults.flatMap(({ kind, targets, atMs, untilMs }): DiagramMark[] => {
+    const marks = faults.flatMap((fault): DiagramMark[] => {
+      const { kind, atMs, untilMs } = fault;
       const mark = (ms: number, label: string): DiagramMark => ({
         atMs: ms - this.#startedMs,
         node: undefined,
         kind: "fault",
         label,
       });
-      return [mark(atMs, `${kind} ${targets.join(" ")}`), mark(untilMs, `end of ${kind}`)];
+      return [
+        mark(atMs, `${kind} ${labelTargets(fault).join(" ")}`),
+        mark(untilMs, `end of ${kind}`),
+      ];
     });
     const names = new Set(messages.flatMap(({ from, to }) => [from, to]));
     return renderDiagram({

@@ -13,6 +13,7 @@ import type {
   SystemNode,
 } from "../types.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
+import { combineEffects } from "./evidence.ts";
 import { between as linksBetween, injectLinkFault } from "./network_partitions.ts";
 import { CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
@@ -54,8 +55,14 @@ async function injectMachineFault(
   };
 }
 
-function describeClockError({ wallErrorMs }: MachineCounters): string | undefined {
-  const off = Math.abs(wallErrorMs) >= CLOCK_ERROR_MS_MIN;
+/** Describes an error of the clock, unless the clock had that error before the fault. */
+function describeClockError(
+  { wallErrorMs }: MachineCounters,
+  before: MachineCounters,
+): string | undefined {
+  const off = [0, before.wallErrorMs].every((ms) =>
+    Math.abs(wallErrorMs - ms) >= CLOCK_ERROR_MS_MIN
+  );
   return off ? `a clock is off by ${(wallErrorMs / 1000).toFixed(2)} s` : undefined;
 }
 
@@ -130,6 +137,7 @@ export const CLOCK_REWIND: Nemesis = {
     return {
       ...jump,
       deposed,
+      verify: async () => combineEffects(await cut.verify(), await jump.verify()),
       async heal() {
         await cut.heal();
         await jump.heal();

@@ -3,6 +3,7 @@
 
 import { pick } from "../base/random.ts";
 import type { ActiveFault, FaultOutline, Nemesis, NemesisContext, SystemNode } from "../types.ts";
+import { killNodes } from "./evidence.ts";
 import { choose, findLeader } from "./targets.ts";
 
 function describeError(cause: unknown): string {
@@ -42,8 +43,10 @@ async function inject(arena: NemesisContext, outline: FaultOutline): Promise<Act
     return withoutEffect(`inject failed: ${describeError(cause)}`);
   }
   if (evidence === false) return withoutEffect("inject reported no effect");
+  // Only the system can observe its own fault, so a step that completes is the evidence.
+  let bit = true;
   if (steps.includes("whileStopped")) {
-    await system.kill(node);
+    ({ bit } = await killNodes(system, [node]));
     try {
       await complete("whileStopped");
     } finally {
@@ -52,7 +55,7 @@ async function inject(arena: NemesisContext, outline: FaultOutline): Promise<Act
   }
   return {
     ...fault,
-    verify: () => ({ bit: true, detail: typeof evidence === "string" ? evidence : "" }),
+    verify: () => ({ bit, detail: typeof evidence === "string" ? evidence : "" }),
     heal: async () => void await complete("heal"),
   };
 }

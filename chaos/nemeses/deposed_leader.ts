@@ -2,6 +2,7 @@
 
 import { sleepUnlessAborted } from "../base/sleep.ts";
 import type { Nemesis } from "../types.ts";
+import { combineEffects, killNodes, pauseNodes } from "./evidence.ts";
 import { between, injectLinkFault } from "./network_partitions.ts";
 import { findLeader, nodeNames } from "./targets.ts";
 
@@ -24,14 +25,16 @@ export const PAUSE_FAILOVER: Nemesis = {
     const { node } = deposed;
     const others = nodeNames(system.nodes).filter((name) => name !== node.name);
     if (others.length === 0) return undefined;
-    await system.pause(node);
+    const effect = await pauseNodes(system, [node]);
     const links = between([node.name], others);
     const cut = await injectLinkFault(arena, links, { kind: "blackhole" }, "leader");
     return {
       targets: [node.name],
       detail: "the leader is paused and isolated",
       deposed,
-      verify: () => ({ bit: true, detail: "" }),
+      stopsTargets: true,
+      // The cut need not carry traffic before the leader resumes.
+      verify: () => effect,
       async heal() {
         system.resume(node);
         await sleepUnlessAborted(RESUMED_MS, stopped);
@@ -57,7 +60,7 @@ export const RESTART_FAILOVER: Nemesis = {
     const deposed = await findLeader(arena);
     const followers = system.nodes.filter((node) => node !== deposed.node);
     const [leader, names] = [deposed.node.name, nodeNames(followers)];
-    const crash = () => Promise.all(followers.map((node) => system.kill(node)));
+    const crash = () => killNodes(system, followers);
     const restart = () => Promise.all(followers.map((node) => system.restart(node)));
     const cut = await injectLinkFault(
       arena,
@@ -66,11 +69,12 @@ export const RESTART_FAILOVER: Nemesis = {
       `${leader} is isolated, and ${names.join(", ")} crash twice`,
     );
     if (cut === undefined) return undefined;
-    await crash();
+    const crashed = await crash();
     await restart();
     return {
       ...cut,
       deposed,
+      verify: async () => combineEffects(crashed, await cut.verify()),
       async heal() {
         if (!arena.stopped()) await crash();
         await cut.heal();

@@ -1,7 +1,7 @@
 // Reconfiguration nemeses: membership changes, leadership transfers and replica moves under load.
 
 import { pick } from "../base/random.ts";
-import type { Nemesis } from "../types.ts";
+import type { FaultEffect, Nemesis } from "../types.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
 
 const CHANGE_TIMEOUT_MS = 60_000;
@@ -35,9 +35,8 @@ const MEMBERSHIP: Nemesis = {
   },
 };
 
-/** Returns the transfers and moves that the cluster accepted, by matching their descriptions. */
-function accepted(done: readonly string[]): readonly string[] {
-  return done.filter((one) => /^(leadership|replica) /.test(one) && !one.endsWith("rejected"));
+function listRequests(done: readonly FaultEffect[]): string {
+  return done.map(({ detail }) => detail).join("; ");
 }
 
 const TRANSFER: Nemesis = {
@@ -48,16 +47,16 @@ const TRANSFER: Nemesis = {
   pace: { quietMs: [300, 1000], faultMs: [0, 300] },
   async inject({ system, random, stopped }) {
     const membership = system.membership!;
-    const done: string[] = [];
+    const done: FaultEffect[] = [];
     for (let i = 0; i < TRANSFERS && !stopped(); i++) {
       done.push(await membership.transfer(random));
       await sleepUnlessAborted(TRANSFER_GAP_MS * random(), stopped);
     }
-    const count = accepted(done).length;
+    const count = done.filter(({ bit }) => bit).length;
     return {
       targets: ["leaders"],
-      detail: done.join("; "),
-      verify: () => ({ bit: count > 0, detail: `${count} accepted` }),
+      detail: listRequests(done),
+      verify: () => ({ bit: count > 0, detail: `${count} leaders changed` }),
       heal: () => {},
     };
   },
@@ -75,7 +74,7 @@ const MOVE: Nemesis = {
     // If every node holds every partition, a move needs an additional node.
     const guest = system.nodes.length <= REPLICATION ? membership.spares[0] : undefined;
     if (guest !== undefined) await membership.join(guest, CHANGE_TIMEOUT_MS);
-    const done: string[] = [];
+    const done: FaultEffect[] = [];
     for (let i = 0; i < MOVES && !stopped(); i++) {
       await membership.settled(CHANGE_TIMEOUT_MS);
       done.push(await membership.move(random));
@@ -83,11 +82,11 @@ const MOVE: Nemesis = {
     await membership.settled(CHANGE_TIMEOUT_MS);
     const drained = pick(random, system.nodes);
     await membership.drain(drained, CHANGE_TIMEOUT_MS);
-    const count = accepted(done).length;
+    const count = done.filter(({ bit }) => bit).length;
     return {
       targets: [...(guest === undefined ? [] : [guest.name]), drained.name],
-      detail: `${done.join("; ")}; ${drained.name} drained`,
-      verify: () => ({ bit: count > 0, detail: `${count} moves accepted` }),
+      detail: `${listRequests(done)}; ${drained.name} drained`,
+      verify: () => ({ bit: count > 0, detail: `${count} moves began` }),
       async heal() {
         await membership.settled(CHANGE_TIMEOUT_MS);
         // Remove a node, so that the next injection has a spare again.

@@ -2,6 +2,7 @@
 // to the directed links to cut.
 
 import { pick, seededRandom, shuffled } from "../base/random.ts";
+import { findSides, formatSides } from "../base/sides.ts";
 import { sleep } from "../base/sleep.ts";
 import type {
   ActiveFault,
@@ -35,7 +36,7 @@ export function between(left: readonly string[], right: readonly string[]): Link
 }
 
 function apart(left: readonly string[], right: readonly string[]): Cut {
-  return { links: between(left, right), detail: `${left.join(" ")} | ${right.join(" ")}` };
+  return { links: between(left, right), detail: formatSides([left, right]) };
 }
 
 function isolate(name: string, { names }: Shaped): Cut {
@@ -119,6 +120,7 @@ export async function injectLinkFault(
   await controls.set(links, effect);
   return {
     targets: [...new Set(links.map(({ from, to }) => `${from}>${to}`))],
+    sides: effect.kind === "blackhole" ? findSides(nodeNames(system.nodes), links) : undefined,
     detail,
     async verify() {
       const now = await controls.counters(links);

@@ -6,6 +6,7 @@ import { pick } from "../base/random.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import type { LoadResult, LoadStep } from "../loads/spike_worker.ts";
 import type { ActiveFault, Goodput, Nemesis, NemesisContext } from "../types.ts";
+import { pauseNodes } from "./evidence.ts";
 import { choose, nodeNames } from "./targets.ts";
 
 /** The normal load and the spike, as multiples of the measured capacity. */
@@ -142,8 +143,11 @@ const CPU_STARVE: Nemesis = {
       while (!isHealed) {
         try {
           const pausedMs = performance.now();
-          await Promise.all([system.pause(node!), sleep(STARVE.stoppedMs)]);
-          stoppedMs += performance.now() - pausedMs;
+          const [{ bit }] = await Promise.all([
+            pauseNodes(system, [node!]),
+            sleep(STARVE.stoppedMs),
+          ]);
+          if (bit) stoppedMs += performance.now() - pausedMs;
         } finally {
           system.resume(node!);
         }

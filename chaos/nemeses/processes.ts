@@ -2,8 +2,9 @@
 // the page cache; see `power.ts` for faults that lose them.
 
 import { pick, shuffled } from "../base/random.ts";
-import type { ActiveFault, Nemesis, NemesisContext, SystemNode } from "../types.ts";
+import type { ActiveFault, FaultEffect, Nemesis, NemesisContext, SystemNode } from "../types.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
+import { killNodes, pauseNodes } from "./evidence.ts";
 import { type Choice, CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
 const TERMINATE_TIMEOUT_MS = 15_000;
@@ -26,18 +27,13 @@ function killed(
   arena: NemesisContext,
   choice: string,
   targets: readonly SystemNode[],
+  effect: FaultEffect,
 ): ActiveFault {
   return {
     targets: nodeNames(targets),
     detail: choice,
     stopsTargets: true,
-    verify: () => {
-      const gone = targets.filter(({ running }) => !running);
-      return {
-        bit: gone.length === targets.length,
-        detail: `${gone.length} processes were killed`,
-      };
-    },
+    verify: () => effect,
     async heal() {
       await restartAll(arena, targets);
       if (arena.stopped() || arena.random() < AGAIN_AT_ONCE) return;
@@ -50,13 +46,13 @@ function paused(
   { system }: NemesisContext,
   choice: string,
   targets: readonly SystemNode[],
+  effect: FaultEffect,
 ): ActiveFault {
   return {
     targets: nodeNames(targets),
     detail: choice,
     stopsTargets: true,
-    // `pause` has already confirmed with the kernel that each process is stopped.
-    verify: () => ({ bit: true, detail: `${targets.length} processes are stopped` }),
+    verify: () => effect,
     heal: () => {
       for (const node of targets) system.resume(node);
     },
@@ -66,15 +62,13 @@ function paused(
 async function kill(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
   const deposed = choice === "leader" ? await findLeader(arena) : undefined;
   const targets = deposed ? [deposed.node] : await choose(arena, choice);
-  await Promise.all(targets.map((node) => arena.system.kill(node)));
-  return { ...killed(arena, choice, targets), deposed };
+  return { ...killed(arena, choice, targets, await killNodes(arena.system, targets)), deposed };
 }
 
 async function pause(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
   const deposed = choice === "leader" ? await findLeader(arena) : undefined;
   const targets = deposed ? [deposed.node] : await choose(arena, choice);
-  await Promise.all(targets.map((node) => arena.system.pause(node)));
-  return { ...paused(arena, choice, targets), deposed };
+  return { ...paused(arena, choice, targets, await pauseNodes(arena.system, targets)), deposed };
 }
 
 const KILL: Nemesis = {
@@ -123,7 +117,10 @@ const RESTART: Nemesis = {
     const codes: number[] = [];
     for (const node of targets) {
       if (codes.length > 0 && arena.stopped()) break;
-      codes.push(await system.terminate(node, TERMINATE_TIMEOUT_MS));
+      // A node that had already exited has not shut down now, whatever its last exit code.
+      const wasRunning = node.running;
+      const code = await system.terminate(node, TERMINATE_TIMEOUT_MS);
+      codes.push(wasRunning ? code : -1);
       await system.restart(node);
       await system.ready(READY_TIMEOUT_MS);
     }
@@ -151,11 +148,16 @@ const SWIZZLE: Nemesis = {
     const pauses = random() < 0.5;
     const count = 2 + Math.floor(random() * (system.nodes.length - 1));
     const targets = shuffled(random, system.nodes).slice(0, count);
+    const effects: FaultEffect[] = [];
     for (const node of targets) {
-      await (pauses ? system.pause(node) : system.kill(node));
+      effects.push(await (pauses ? pauseNodes : killNodes)(system, [node]));
       await sleepUnlessAborted(random() * STAGGER_MS, stopped);
     }
-    const made = pauses ? paused(arena, "pause", targets) : killed(arena, "kill", targets);
+    const hits = effects.filter(({ bit }) => bit).length;
+    const effect = { bit: hits > 0, detail: `${hits} processes were stopped` };
+    const made = pauses
+      ? paused(arena, "pause", targets, effect)
+      : killed(arena, "kill", targets, effect);
     return {
       ...made,
       async heal() {

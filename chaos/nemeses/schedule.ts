@@ -133,12 +133,13 @@ class Schedule {
     const atMs = performance.now();
     const fault = await nemesis.inject(arena);
     if (fault === undefined) return false;
-    const { targets, deposed, clocks, goodput, holdsClients } = fault;
+    const { targets, sides, deposed, clocks, goodput, holdsClients } = fault;
     const place = this.faults.length;
     const fixed = {
       kind: nemesis.name,
       targets,
       atMs,
+      ...sides && { sides },
       ...clocks && { clocks },
       ...goodput && { goodput },
       ...holdsClients && { holdsClients },

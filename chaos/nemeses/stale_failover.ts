@@ -33,17 +33,23 @@ export const STALE_FAILOVER: Nemesis = {
     );
     if (fault === undefined) return undefined;
     let isHealed = false;
+    let hasSwapped = false;
     const swap = async () => {
       await sleepUnlessAborted(BEHIND_MS, () => isHealed);
       if (isHealed) return;
       await controls!.set(leaderLinks, { kind: "blackhole" });
       await controls!.set(followerLinks, undefined);
+      hasSwapped = true;
     };
     // If the links cannot be controlled, `heal` reports it.
     const swapping = swap().catch(() => {});
     return {
       ...fault,
+      // The sides change halfway.
+      sides: undefined,
       deposed,
+      verify: () =>
+        hasSwapped ? fault.verify() : { bit: false, detail: `${leader} was not isolated` },
       async heal() {
         isHealed = true;
         await swapping;

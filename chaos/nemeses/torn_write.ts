@@ -145,7 +145,7 @@ async function inject(arena: NemesisContext): Promise<ActiveFault> {
     }
   }
   const tear = torn ?? "no lone append was found to tear";
-  const verify = () => ({ bit: true, detail: "" });
+  const verify = () => ({ bit: torn !== undefined, detail: "" });
   // The recovery check judges a node that does not come back.
   const isReady = await system.ready(findPatienceMs(arena)).then(() => true, () => false);
   if (!isReady) return { targets: [witness.name], detail: tear, verify, heal() {} };

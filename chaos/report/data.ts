@@ -1,6 +1,7 @@
 // Precomputes the data for a report page, so that the page's scripts need no knowledge of models or
 // systems. Calls are stored by column to keep the JSON small.
 
+import { labelTargets } from "../base/sides.ts";
 import { nemesesText } from "../options.ts";
 import type { RunRecord, RunResults } from "../check/run_record.ts";
 import type { Statistic } from "../types.ts";
@@ -205,9 +206,11 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
     kinds,
     clients: options.concurrency,
     calls: toColumns({ ...record, nodes }, kinds),
-    faults: faults.map(({ kind, targets, atMs, untilMs, bit, detail }) => ({
+    faults: faults.map(({ kind, targets, sides, atMs, untilMs, bit, detail }) => ({
       kind,
-      targets: targets.map((target) => target.replace(/^(\w+)>(\w+)$/, "$1→$2")),
+      targets: labelTargets({ targets, sides }).map((target) =>
+        target.replace(/^(\w+)>(\w+)$/, "$1→$2")
+      ),
       from: tenth(atMs),
       to: tenth(untilMs),
       bit,

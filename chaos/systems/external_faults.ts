@@ -158,10 +158,10 @@ class OutsideMachines implements Machines {
     this.#full.set(node.name, noSpaceResponses);
     const none = { noSpaceErrors: noSpaceResponses, delayedSyncs: 0, failedSyncs: 0 };
     try {
-      return {
-        ...none,
-        wallErrorMs: await this.#clock(this.#cluster.own(node).place) - Date.now(),
-      };
+      const askedMs = Date.now();
+      const shownMs = await this.#clock(this.#cluster.own(node).place);
+      // A correct clock shows some time between the request and its response, however slow that is.
+      return { ...none, wallErrorMs: shownMs - Math.min(Math.max(shownMs, askedMs), Date.now()) };
     } catch {
       return { ...none, wallErrorMs: 0 };
     }

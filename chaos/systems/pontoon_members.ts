@@ -2,13 +2,15 @@
 
 import { unsyncedDirectory } from "../faulty/undo_journal.ts";
 import { pick } from "../base/random.ts";
-import type { Membership, Random, SystemNode } from "../types.ts";
+import type { FaultEffect, Membership, Random, SystemNode } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { type Cluster, type ClusterNode, respondsOk } from "./cluster.ts";
 import { type ClusterView, clusterView, postAdminRequest } from "./pontoon_api.ts";
 
 /** Replication factor, if the cluster has enough nodes. */
 const REPLICATION = 3;
+/** Time in which an accepted transfer or move must show in a member's view. */
+const EFFECT_TIMEOUT_MS = 3000;
 
 async function viewOrNothing(http: string): Promise<ClusterView | undefined> {
   try {
@@ -41,10 +43,6 @@ export function toleratesFailure(view: ClusterView, living: readonly SystemNode[
 
 function nodeIdOf(view: ClusterView | undefined, { name }: SystemNode): string | undefined {
   return view?.members.find((member) => member.name === name)?.nodeId;
-}
-
-function describeRequest(what: string, accepted: boolean): string {
-  return accepted ? what : `${what}, rejected`;
 }
 
 export class PontoonMembership implements Membership {
@@ -139,7 +137,7 @@ export class PontoonMembership implements Membership {
     await change("activate");
   }
 
-  async transfer(random: Random): Promise<string> {
+  async transfer(random: Random): Promise<FaultEffect> {
     const view = await this.#anyView([]);
     const partition = view && pick(random, view.partitions);
     const to = this.#cluster.nodes.filter((node) => {
@@ -147,28 +145,54 @@ export class PontoonMembership implements Membership {
       return nodeId !== undefined && nodeId !== partition?.leaderNodeId &&
         partition?.replicas.some((one) => one.nodeId === nodeId && one.role === "voter");
     });
-    if (partition === undefined || to.length === 0) return "no other voter is available";
-    const target = pick(random, to).name;
-    const body = { partition: partition.partition, to: target };
-    const accepted = await this.#postToAnyNode("/cluster/transfer", body);
-    return describeRequest(`leadership of partition ${partition.partition} to ${target}`, accepted);
+    if (partition === undefined || to.length === 0) {
+      return { bit: false, detail: "no other voter is available" };
+    }
+    const target = pick(random, to);
+    return await this.#changePartition(
+      `leadership of partition ${partition.partition} to ${target.name}`,
+      "/cluster/transfer",
+      { partition: partition.partition, to: target.name },
+      (now) => now.partition === partition.partition && now.leaderNodeId === nodeIdOf(view, target),
+    );
   }
 
-  async move(random: Random): Promise<string> {
+  async move(random: Random): Promise<FaultEffect> {
     const view = await this.#anyView([]);
     const partitions = view?.partitions.filter(({ partition }) => partition !== 0) ?? [];
-    if (partitions.length === 0) return "there is no partition to move";
+    if (partitions.length === 0) return { bit: false, detail: "there is no partition to move" };
     const { partition, replicas } = pick(random, partitions);
     const has = (node: ClusterNode) =>
       replicas.some(({ nodeId }) => nodeId === nodeIdOf(view, node));
     const from = this.#cluster.nodes.filter(has);
     const to = this.#cluster.nodes.filter((node) => !has(node));
-    if (from.length === 0 || to.length === 0) return "every node has a replica";
-    const body = { from: pick(random, from).name, to: pick(random, to).name };
-    const accepted = await this.#postToAnyNode(`/cluster/partitions/${partition}/move`, body);
-    return describeRequest(
-      `replica of partition ${partition} from ${body.from} to ${body.to}`,
-      accepted,
+    if (from.length === 0 || to.length === 0) {
+      return { bit: false, detail: "every node has a replica" };
+    }
+    const [source, target] = [pick(random, from), pick(random, to)];
+    return await this.#changePartition(
+      `replica of partition ${partition} from ${source.name} to ${target.name}`,
+      `/cluster/partitions/${partition}/move`,
+      { from: source.name, to: target.name },
+      (now) =>
+        now.partition === partition &&
+        now.replicas.some(({ nodeId }) => nodeId === nodeIdOf(view, target)),
+    );
+  }
+
+  /** Requests a change, and waits until `showsChange` holds for a partition. */
+  async #changePartition(
+    what: string,
+    path: string,
+    body: unknown,
+    showsChange: (partition: ClusterView["partitions"][number]) => boolean,
+  ): Promise<FaultEffect> {
+    if (!await this.#postToAnyNode(path, body)) return { bit: false, detail: `${what}, rejected` };
+    return await until(what, EFFECT_TIMEOUT_MS, async () => {
+      return (await this.#anyView([]))?.partitions.some(showsChange);
+    }).then(
+      () => ({ bit: true, detail: what }),
+      () => ({ bit: false, detail: `${what}, not seen` }),
     );
   }
 

@@ -36,7 +36,7 @@ Deno.test("a spike shows nothing if the run ends, or the normal load is not serv
 });
 
 Deno.test("cpu-starve stops a node again and again, and leaves it running", async () => {
-  const node = { name: "n1" };
+  const node = { name: "n1", running: true };
   let [isPaused, pauses] = [false, 0];
   const system = {
     ...{ nodes: [node], leader: () => node },

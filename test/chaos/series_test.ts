@@ -160,6 +160,14 @@ Deno.test("a torn write needs no root, and is omitted with the power cuts", asyn
   assertStringIncludes(output, "add --omit power-cut");
 });
 
+Deno.test("a series says that it tested no torn write, if two attempts find no append", async () => {
+  const { valid, output } = await series(({ nemeses }) =>
+    nemeses.includes("torn-write") ? { valid: "unknown", reason: "no lone append" } : {}
+  );
+  assertEquals(valid, true);
+  assertStringIncludes(output, "Torn writes were not tested: no lone append");
+});
+
 Deno.test("a series uses clock faults only where they work, and says so", async () => {
   const isClocks = ({ nemeses }: RunOptions) => nemeses.includes("clock-jump");
   const skipped = await series(() => ({}), "--system", "cmd:./go-store {port}");

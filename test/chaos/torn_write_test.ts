@@ -1,6 +1,6 @@
 // Tests that `torn-write` leaves only states that a crash can leave, and takes only unheard bytes.
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { applyTear, findTear, readImage } from "../../chaos/disks/appends.ts";
 import { TORN_WRITE } from "../../chaos/nemeses/torn_write.ts";
 
@@ -93,6 +93,9 @@ Deno.test("an append stays whole if a reply to it may have reached another node"
   );
   assertEquals([torn.length, unproxied.length, bypassed.length], [1024, 2000, 2000]);
   assertStringIncludes(torn.fault.detail, "n2 lost the last 976 bytes of an append to log");
-  assert(!overlapped.fault.verify().bit);
+  assertEquals(
+    [torn, unproxied, bypassed, overlapped].map(({ fault }) => fault.verify().bit),
+    [true, false, false, false],
+  );
   assertStringIncludes(overlapped.fault.detail, "--schedule sequential");
 });

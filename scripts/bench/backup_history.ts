@@ -17,7 +17,7 @@ import {
 import { BytesWriter } from "../../src/base/codec.ts";
 import { BackupWriter } from "../../src/cli/backup/file.ts";
 import type { WatchEvent } from "../../src/store/types.ts";
-import { WHOLE_REVISION } from "../../src/store/watch_history.ts";
+import { WHOLE_REVISION } from "../../src/store/watch_position.ts";
 import { cpuMs, peakResidentBytes, TestCluster } from "../support/cluster.ts";
 import { readFlags } from "./support/flags.ts";
 import { printTable } from "./support/report.ts";

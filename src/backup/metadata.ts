@@ -6,7 +6,7 @@
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
 import { CACHE_POLICIES, type CacheRule } from "../base/cache_rules.ts";
 import { CodecError } from "../base/codec.ts";
-import type { WatchPosition } from "../store/watch_history.ts";
+import type { WatchPosition } from "../store/watch_position.ts";
 import type { Content, ContentPart } from "./content_hash.ts";
 
 /** Format version, which covers the framing, the binary payloads and the JSON blocks. */

@@ -41,7 +41,8 @@
 // Level `RevisionFloor` appends the revision offset to the header, and level `Tiering` a u8 that is
 // 1 if the partition is marked as tiered. Level `Reservations` appends the clock lag in ms and the
 // latest expiry that it protects. Level `Unattended` appends the eviction fence, and level
-// `Progress` the relation to the wall clock (`WALL_STATE` in `entries/bodies.ts`).
+// `Progress` the relation to the wall clock (`WALL_STATE` in `entries/bodies.ts`). Level
+// `OneServer` appends the keys that the watch history has dropped (`dropped_keys.ts`).
 //
 // The bytes do not depend on which records are cold. A checkpoint is local to a replica: it starts
 // with the cold index (`cold/index_codec.ts`), and its record items are only the hot records.

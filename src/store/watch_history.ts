@@ -6,31 +6,24 @@
 // tombstones in the record heap, and pins their pages.
 
 import type { Revision } from "../base/ids.ts";
-import { Level } from "../base/levels.ts";
+import { Feature, Level } from "../base/levels.ts";
 import {
   HISTORY_BYTES_MAX,
   HISTORY_EVENT_BYTES_MAX,
   HISTORY_EVENTS_MAX,
   WATCH_EXAMINED_MAX,
 } from "../base/limits.ts";
+import { DroppedKeys } from "./dropped_keys.ts";
 import type { RecordAddress, RecordHeap } from "./records/record_heap.ts";
 import { CowUint32Array } from "./records/cow_uint32_array.ts";
 import type { Key, WatchEvent, WatchFilter } from "./types.ts";
 import { storedLength } from "./value.ts";
+import { isAfter, type WatchPosition, WHOLE_REVISION } from "./watch_position.ts";
 
 /** Fixed cost of an event, in addition to its key and value. */
 const EVENT_OVERHEAD_BYTES = 64;
-
-/**
- * Position in the history. A watcher at this position has seen all changes up to and including it.
- */
-export interface WatchPosition {
-  readonly revision: Revision;
-  readonly subIndex: number;
-}
-
-/** Sub-index that sorts after every change of a revision. */
-export const WHOLE_REVISION = 0xffffffff;
+/** Share of the history's capacity after which watchers get a new cursor. */
+const REFRESH_SHARE = 1 / 4;
 
 /** Limits of one read of the history. */
 export interface HistoryBounds {
@@ -70,6 +63,11 @@ export class WatchHistory {
   #oversizeBytes = 0;
   #floorRevision: Revision = 0;
   #floorSubIndex = 0;
+  #refreshRevision: Revision = 0;
+  /** Share of the capacity that the events after `#refreshRevision` take, or a little more. */
+  #shareSinceRefresh = 0;
+  /** Summary of the events up to the floor. A snapshot's decoder replaces it. */
+  droppedKeys = new DroppedKeys();
 
   /** @param heap the heap that contains the records passed to `append` */
   constructor(heap: RecordHeap, ring = new CowUint32Array()) {
@@ -86,7 +84,7 @@ export class WatchHistory {
     return this.#sizeBytes;
   }
 
-  /** Position of the newest dropped event. A watcher before this position has missed a change. */
+  /** Position of the newest dropped event. */
   get floor(): WatchPosition {
     return { revision: this.#floorRevision, subIndex: this.#floorSubIndex };
   }
@@ -94,6 +92,14 @@ export class WatchHistory {
   /** Revision of `floor`. */
   get floorRevision(): Revision {
     return this.#floorRevision;
+  }
+
+  /**
+   * Revision before which a cursor is due for a refresh (invariant: fresh-cursors). It is not
+   * replicated.
+   */
+  get refreshRevision(): Revision {
+    return this.#refreshRevision;
   }
 
   /**
@@ -108,6 +114,7 @@ export class WatchHistory {
     copy.#oversizeBytes = this.#oversizeBytes;
     copy.#floorRevision = this.#floorRevision;
     copy.#floorSubIndex = this.#floorSubIndex;
+    copy.droppedKeys = this.droppedKeys.clone();
     return copy;
   }
 
@@ -119,24 +126,29 @@ export class WatchHistory {
 
   /** Appends the change at `address`, and drops the oldest events beyond the limits of `level`. */
   append(address: RecordAddress, subIndex: number, level: number): void {
-    if (this.#count === HISTORY_EVENTS_MAX) this.#dropFirst();
+    if (this.#count === HISTORY_EVENTS_MAX) this.#dropFirst(level);
     const at = 2 * ((this.#first + this.#count) % HISTORY_EVENTS_MAX);
     this.#ring.set(at, address);
     this.#ring.set(at + 1, subIndex);
     this.#heap.pin(address);
     this.#count++;
-    this.#account(address, 1);
+    const sizeBytes = this.#account(address, 1);
+    this.#shareSinceRefresh += Math.max(1 / HISTORY_EVENTS_MAX, sizeBytes / HISTORY_BYTES_MAX);
+    if (this.#shareSinceRefresh >= REFRESH_SHARE) {
+      this.#shareSinceRefresh = 0;
+      this.#refreshRevision = this.#revisionOf(this.#count - 1);
+    }
     while (this.#sizeBytes > HISTORY_BYTES_MAX && this.#count > 1) {
       const countedBytes = this.#sizeBytes - this.#oversizeBytes;
       if (level >= Level.Unattended && countedBytes <= HISTORY_BYTES_MAX) return;
-      this.#dropFirst();
+      this.#dropFirst(level);
     }
   }
 
   /** Drops up to `limit` of the oldest events, until the rest take at most `sizeBytes`. */
-  trim(sizeBytes: number, limit: number): void {
+  trim(sizeBytes: number, limit: number, level: number): void {
     for (let i = 0; i < limit && this.#count > 0 && this.#sizeBytes > sizeBytes; i++) {
-      this.#dropFirst();
+      this.#dropFirst(level);
     }
     if (this.#count > 0) return;
     // A ring that has wrapped around takes 512 KiB even when empty, so it is released.
@@ -144,21 +156,28 @@ export class WatchHistory {
     this.#first = 0;
   }
 
-  /** Adds the size of the event at `address` to the totals, or subtracts it. */
-  #account(address: RecordAddress, sign: 1 | -1): void {
+  /** Adds the size of the event at `address` to the totals, or subtracts it. Returns the size. */
+  #account(address: RecordAddress, sign: 1 | -1): number {
     const page = this.#heap.pageOf(address);
     const at = this.#heap.offsetOf(address);
     const value = page.removal(at) === undefined ? page.storedLength(page.valueAt(at)) : 0;
     const sizeBytes = EVENT_OVERHEAD_BYTES + page.keyLength(at) + value;
     this.#sizeBytes += sign * sizeBytes;
-    if (sizeBytes <= HISTORY_EVENT_BYTES_MAX) return;
-    this.#oversizeBytes += sign * (sizeBytes - HISTORY_EVENT_BYTES_MAX);
+    this.#oversizeBytes += sign * Math.max(0, sizeBytes - HISTORY_EVENT_BYTES_MAX);
+    return sizeBytes;
   }
 
-  #dropFirst(): void {
+  #dropFirst(level: number): void {
     const address = this.#addressAt(0);
+    const previous = this.floor;
     this.#floorRevision = this.#revisionOf(0);
     this.#floorSubIndex = this.#subIndexOf(0);
+    if (level >= Feature.droppedKeys) {
+      const page = this.#heap.pageOf(address);
+      const at = this.#heap.offsetOf(address);
+      const keyAt = page.keyAt(at);
+      this.droppedKeys.add(page.bytes, keyAt, keyAt + page.keyLength(at), this.floor, previous);
+    }
     this.#account(address, -1);
     this.#first = (this.#first + 1) % HISTORY_EVENTS_MAX;
     this.#count--;
@@ -214,18 +233,16 @@ export class WatchHistory {
 
   /**
    * Returns the events after `position` that match `filter`, oldest first and within `bounds`.
-   * Returns undefined if any event after `position` was dropped, whether or not it matched.
+   * Returns undefined if such an event may have been dropped (invariant: dropped-keys).
    */
   read(
     position: WatchPosition,
     filter: WatchFilter,
     bounds: HistoryBounds,
   ): HistoryBatch | undefined {
-    const { revision, subIndex } = position;
-    if (
-      revision < this.#floorRevision ||
-      (revision === this.#floorRevision && subIndex < this.#floorSubIndex)
-    ) return undefined;
+    if (isAfter(this.floor, position) && this.droppedKeys.mayMatch(filter, position)) {
+      return undefined;
+    }
     const events: WatchEvent[] = [];
     let examined = 0;
     let sizeBytes = 0;

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { ChangeFeed } from "../../src/cli/follow/change_feed.ts";
-import { WHOLE_REVISION } from "../../src/store/watch_history.ts";
+import { WHOLE_REVISION } from "../../src/store/watch_position.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import { testSeed } from "../support/seed.ts";
 

@@ -7,7 +7,12 @@ import { Api, assertProblem, rawRequest, readResponse } from "./harness.ts";
 
 Deno.test("a node rejects a watch at its limit, and accepts one again after another ends", async () => {
   const api = new Api();
-  const idle = { result: new Promise<never>(() => {}), seen: () => undefined, cancel: () => {} };
+  const idle = {
+    result: new Promise<never>(() => {}),
+    seen: () => undefined,
+    refreshRevision: () => 0,
+    cancel: () => {},
+  };
   api.node.events = () => idle;
   const route = new WatchRoute(api.routeParts());
   const request = rawRequest("GET", "/watch?key=a");

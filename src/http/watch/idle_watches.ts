@@ -8,13 +8,13 @@
 //
 // Invariant: no change up to a reader's position matches an idle watch after its own position.
 
-import type { PartitionId } from "../../base/ids.ts";
+import type { PartitionId, Revision } from "../../base/ids.ts";
 import { isFullBatch } from "../../node/routing/watch_source.ts";
 import type { NodeService, PendingEvents } from "../../node/service.ts";
 import { FilterIndex } from "../../node/serving/filter_index.ts";
-import { findPositionBefore, isAfter } from "../../node/serving/watch_hub.ts";
+import { findPositionBefore } from "../../node/serving/watch_hub.ts";
 import type { Clock } from "../../platform/ports.ts";
-import type { WatchPosition } from "../../store/mod.ts";
+import { isAfter, type WatchPosition } from "../../store/mod.ts";
 import type { WatchEvent, WatchFilter } from "../../store/types.ts";
 
 /** Time for which a reader may find no replica. It outlasts a failover. */
@@ -34,11 +34,16 @@ export interface Sleeper {
    * matches the watch. An entry may be halfway applied during the call.
    */
   wake(partition: PartitionId, position: WatchPosition): void;
+  /** Reports that the watch's cursor is due for a refresh (invariant: fresh-cursors). */
+  noteRefreshDue(): void;
 }
 
 interface Reader {
   position: WatchPosition;
   pending?: PendingEvents;
+  /** The `refreshRevision` of the last response, and the last one that the watches know. */
+  refreshRevision?: Revision;
+  reportedRevision: Revision;
 }
 
 function findReached({ pending, position }: Reader): WatchPosition {
@@ -66,7 +71,7 @@ export class IdleWatches {
       : !isAfter(findReached(reader), position);
     if (!mayAdopt) return false;
     this.#sleepers.add(sleeper);
-    if (reader === undefined) void this.#run(partition, { position });
+    if (reader === undefined) void this.#run(partition, { position, reportedRevision: 0 });
     return true;
   }
 
@@ -74,6 +79,18 @@ export class IdleWatches {
   findPosition(partition: PartitionId): WatchPosition | undefined {
     const reader = this.#readers.get(partition);
     return reader && findReached(reader);
+  }
+
+  /** Tells the watches if their cursors are due for a refresh. Call it before their own ticks. */
+  tick(): void {
+    let isDue = false;
+    for (const reader of this.#readers.values()) {
+      const revision = reader.pending?.refreshRevision() || reader.refreshRevision || 0;
+      if (revision <= reader.reportedRevision) continue;
+      reader.reportedRevision = Math.min(revision, findReached(reader).revision);
+      isDue = true;
+    }
+    if (isDue) { for (const sleeper of this.#sleepers.listAll()) sleeper.noteRefreshDue(); }
   }
 
   /** Forgets a watch that has ended. */
@@ -126,6 +143,7 @@ export class IdleWatches {
       }
       response.events.forEach(observe);
       reader.position = response.position;
+      reader.refreshRevision = response.refreshRevision;
       failingSinceMs = Infinity;
       if (isFullBatch(response) && nowMs - fullMs < LAGGING_MS_MAX) return;
       fullMs = isFullBatch(response) ? nowMs : -Infinity;

@@ -11,8 +11,7 @@
 
 import { CUT_LAG_MS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
-import type { Store, WatchPosition } from "../../store/mod.ts";
-import { isAfter } from "./watch_hub.ts";
+import { isAfter, type Store, type WatchPosition } from "../../store/mod.ts";
 import type { WriteBarrier } from "./write_barrier.ts";
 
 /** Length of the two periods whose reads are remembered. */

@@ -13,7 +13,7 @@ import {
   PAST_VERSIONS_BYTES_MAX,
   PAST_VERSIONS_PER_RUN_MAX,
 } from "../../base/limits.ts";
-import type { WatchPosition } from "../watch_history.ts";
+import type { WatchPosition } from "../watch_position.ts";
 import type { RecordAddress } from "../records/record_heap.ts";
 import type { Records } from "../records/records.ts";
 import type { Key } from "../types.ts";

@@ -384,7 +384,7 @@ Deno.test("Ctrl-C records the last changes even if followers lag", async () => {
   node.events = (partition, position, ...rest) => {
     if (performance.now() >= behindUntilMs) return events(partition, position, ...rest);
     const result = Promise.resolve({ ok: true, partition, timeMs: 0, events: [], position });
-    return { result, seen: () => undefined, cancel: () => {} };
+    return { result, seen: () => undefined, refreshRevision: () => 0, cancel: () => {} };
   };
   const code = await followed(source, file, async () => {
     behindUntilMs = performance.now() + 1800;

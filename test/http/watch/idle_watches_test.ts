@@ -13,7 +13,7 @@ function setUp() {
   const events = (...args) => {
     observe = args.at(-1);
     const result = new Promise((done) => resolve = done);
-    return { result, seen: () => undefined, cancel: () => {} };
+    return { result, seen: () => undefined, refreshRevision: () => 0, cancel: () => {} };
   };
   const idle = new IdleWatches({ events }, clock);
   const woken = [];

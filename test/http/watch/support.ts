@@ -18,7 +18,12 @@ export function pendingHistory() {
     const { promise, resolve, reject } = Promise.withResolvers();
     const read = { partition, position, filter, waits, resolve, reject, cancelCount: 0 };
     reads.push(read);
-    return { result: promise, seen: () => read.seen, cancel: () => read.cancelCount++ };
+    return {
+      result: promise,
+      seen: () => read.seen,
+      refreshRevision: () => read.refreshRevision ?? 0,
+      cancel: () => read.cancelCount++,
+    };
   };
   return { reads, events };
 }

@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { seededRandom } from "../../../scripts/support/seeded_random.ts";
 import { failure } from "../../../src/node/api/errors.ts";
 import { RemoteFeeds } from "../../../src/node/routing/remote_feeds.ts";
-import { isAfter } from "../../../src/node/serving/watch_hub.ts";
+import { isAfter } from "../../../src/store/watch_position.ts";
 import { COLLECTION_MARKER, WHOLE_REVISION } from "../../../src/store/mod.ts";
 import { testSeed } from "../../support/seed.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

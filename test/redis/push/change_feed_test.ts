@@ -22,7 +22,12 @@ Deno.test("the change feed retries after a delay, reports gaps, and stops with i
   service.events = () => {
     polls++;
     const result = new Promise<never>((resolve) => respond = resolve as typeof respond);
-    return { result, seen: () => undefined, cancel: () => void cancellations++ };
+    return {
+      result,
+      seen: () => undefined,
+      refreshRevision: () => 0,
+      cancel: () => void cancellations++,
+    };
   };
   service.nextFailure = failureOf("no-leader");
   // The listeners do not wait for the partition. They learn that it has started late.

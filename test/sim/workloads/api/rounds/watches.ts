@@ -1,9 +1,11 @@
 // Checks that watches deliver each change exactly once, in order and with its value, and that a
 // cache reflects its client's writes. All rounds share one client, and so share its streams. A
 // watch that is behind when its round ends stays open, and must catch up on the healed cluster.
+// A watch of keys that nobody writes must resume from any cursor, however short the history is.
 
 import { assert, assertEquals } from "@std/assert";
-import type { Kv } from "../../../../../src/client/mod.ts";
+import { Feature } from "../../../../../src/base/levels.ts";
+import { type Kv, PontoonError } from "../../../../../src/client/mod.ts";
 import type { KvWatch, WatchSelector } from "../../../../../src/client/types.ts";
 import { connectSdk, type Environment, TIMEOUT_MS } from "../environment.ts";
 import type { Scenario } from "../scenario.ts";
@@ -18,6 +20,8 @@ import {
 
 const WRITES = 6;
 const STALENESS_MS = 60;
+/** Keys that no workload writes. */
+const UNWRITTEN = { prefix: "~unwritten/" };
 
 type Change = readonly [key: string, type: string, revision: number, value?: unknown];
 
@@ -140,12 +144,27 @@ async function checkCache(
   );
 }
 
+/** Polls the unwritten keys after an old cursor (invariant: dropped-keys). */
+async function checkResumption(kv: Kv, after: string): Promise<void> {
+  const { changes } = await kv.changes(UNWRITTEN, { after }).catch((error) => {
+    const isGone = error instanceof PontoonError && error.code === "history-gone";
+    assert(!isGone, "a watch that had missed nothing could not resume");
+    throw error;
+  });
+  assertEquals(changes, []);
+}
+
 export function createWatchScenario(env: Environment): Scenario {
   let shared: Promise<Kv | undefined> | undefined;
+  let oldestCursor: string | undefined;
   const behind: { readonly consumer: Consumer; readonly mayHaveMore: boolean }[] = [];
   const rounds = inRounds(env, "watch", async (round) => {
     const kv = await (shared ??= connectSdk(env));
     if (kv === undefined) return void (shared = undefined);
+    if (oldestCursor !== undefined) await checkResumption(kv, oldestCursor);
+    else if (env.featureLevel() >= Feature.droppedKeys) {
+      oldestCursor = (await kv.changes(UNWRITTEN)).cursor;
+    }
     const prefix = env.random.pick([`${round.name}/`, `{${round.name}}`]);
     const keys = ["a", "ab", "b"].map((name) => prefix + name);
     const changes: Change[] = [];

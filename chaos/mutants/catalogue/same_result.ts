@@ -102,7 +102,7 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     name: "blocking-command-overtakes-a-failed-command",
     breaks: "connection-order",
     recipe: inOutage("successor"),
-    file: "src/redis/blocking/blocking_call.ts",
+    file: "src/redis/blocking/attempt.ts",
     target: "listPartitions(call, edit.keys)",
     replacement: "listPartitions(call, [])",
   },

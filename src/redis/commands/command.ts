@@ -22,16 +22,18 @@ export interface BlockingCall extends Waiter {
   readonly timeoutMs: number;
   /** Whether the command stays blocked if a key receives a value of another type. */
   readonly ignoresOtherTypes: boolean;
+  /** Whether the reply has the data of all keys, and not only of the first key with any. */
+  readonly servesAllKeys?: boolean;
   /**
    * Returns the arguments with which a retry resumes at the current position. If omitted, they do
    * not change.
    */
   words?(): readonly string[];
   /**
-   * Builds one attempt on keys of one partition. Its reply is null or `NULL_ARRAY` if no data is
-   * available.
+   * Builds one attempt on some of the keys. Its reply is null or `NULL_ARRAY` if no data is
+   * available. `hasWaited` is true if the client has already been blocked.
    */
-  edit(keys: readonly Key[]): CollectionAccess;
+  edit(keys: readonly Key[], hasWaited?: boolean): CollectionAccess;
 }
 
 /** A client, with the type of the commands that it queues. */

@@ -83,7 +83,8 @@ function withKeyPrefix(command: Command, database: number): Command {
       return {
         ...given,
         keys: given.keys.map(there),
-        edit: (keys: readonly Key[]) => edit(given.edit(keys.map(back))),
+        edit: (keys: readonly Key[], hasWaited?: boolean) =>
+          edit(given.edit(keys.map(back), hasWaited)),
       };
     }),
   };

@@ -69,20 +69,18 @@ function blockingCall({ words }: Call): BlockingCall {
   const options = parseXreadArguments(words);
   const { consumer } = options;
   const starts: Starts = new Map();
-  const tried = new Set<Key>();
   return {
     keys: [...new Set(options.streams.map(({ key }) => key))],
     timeoutMs: options.timeoutMs ?? Infinity,
     ignoresOtherTypes: consumer === undefined,
+    servesAllKeys: true,
     queue: consumer && `group ${consumer.groupName}`,
     needsKeys: consumer !== undefined,
     // Substitute the resolved start IDs, because `$` would refer to a later ID on a retry.
     words: () =>
       words.map((word, i) => starts.get(i + options.streams.length - words.length) ?? word),
-    edit: (keys) => {
+    edit: (keys, hasWaited = false) => {
       const own = new Set(keys);
-      const hasWaited = tried.isSupersetOf(own);
-      for (const key of keys) tried.add(key);
       const run = consumer === undefined
         ? read(options, own, starts)
         : readForGroup(options, consumer, own, hasWaited);

@@ -39,7 +39,8 @@ Deno.test("a missing group is reported differently once the client has waited fo
     "blockingCall",
     "XREADGROUP GROUP g c BLOCK 0 STREAMS a b > >",
   );
-  const attempt = (key) => collections.reply(() => blocked.edit([key]).run(collections, 0));
+  const attempt = (key, i) =>
+    collections.reply(() => blocked.edit([key], i % 2 === 1).run(collections, 0));
   assertEquals([..."aabb"].map(attempt), [
     "error: NOGROUP No such key 'a' or consumer group 'g' in XREADGROUP with GROUP option",
     "error: NOGROUP the consumer group this client was blocked on no longer exists",

@@ -45,9 +45,7 @@ interface Pipeline {
 
 /** These replies contain idle times or timestamps. */
 const TIMED = /^(xpending X g\|h I|xinfo stream X full)/;
-/** A blocking read of several streams returns the entries of one partition. */
-const PER_PARTITION = / block .* streams X X /;
-const TEMPLATES = REQUESTS_BY_FAMILY.filter((one) => !TIMED.test(one) && !PER_PARTITION.test(one));
+const TEMPLATES = REQUESTS_BY_FAMILY.filter((one) => !TIMED.test(one));
 
 function sorted(reply: unknown): unknown {
   return Array.isArray(reply) ? reply.map((one) => JSON.stringify(sorted(one))).sort() : reply;

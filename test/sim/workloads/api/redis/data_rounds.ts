@@ -171,6 +171,38 @@ export async function checkBlocking(round: Round): Promise<void> {
   await writer.call(`DEL ${name} ${name}-done`);
 }
 
+/**
+ * Checks that a blocking read returns the entries of all its streams, each once. A fault or a shrunk
+ * limit may divide them among several calls.
+ */
+export async function checkBlockingStreams(round: Round): Promise<void> {
+  const { name, isHealed, env: { random, keepsCommandsWhole } } = round;
+  const keys = ["a", "b", "c"].map((suffix) => name + suffix);
+  const session = await round.connect({ resp: 2 });
+  for (const key of keys) {
+    await session.expect([`XGROUP CREATE ${key} g 0 MKSTREAM`, "OK"], [
+      `XADD ${key} 1-1 f v`,
+      "1-1",
+    ]);
+  }
+  const inGroup = random.chance(0.5);
+  const received: string[] = [];
+  while (received.length < keys.length) {
+    const ids = keys.map((key) => inGroup ? ">" : received.includes(key) ? "1-1" : "0");
+    const command = inGroup ? "XREADGROUP GROUP g c" : "XREAD";
+    const request = `${command} BLOCK 50 STREAMS ${keys.join(" ")} ${ids.join(" ")}`;
+    const reply = await session.call<[string, unknown][] | null>(request);
+    assert(reply !== null, "a blocking read timed out although a stream had an entry");
+    for (const [key, entries] of reply) {
+      assertEquals(entries, [["1-1", ["f", "v"]]]);
+      received.push(key);
+    }
+    if (isHealed && keepsCommandsWhole) assertEquals(received, keys, request);
+  }
+  assertEquals(received.sort(), keys);
+  await session.call(`DEL ${keys.join(" ")}`);
+}
+
 /** Adds to two HyperLogLogs from several connections at once. No addition may be lost. */
 export async function checkHyperLogLogs(round: Round): Promise<void> {
   const { name } = round;

@@ -5,6 +5,7 @@ import type { Scenario } from "../scenario.ts";
 import {
   checkBatchedReads,
   checkBlocking,
+  checkBlockingStreams,
   checkHyperLogLogs,
   checkLongPipeline,
   checkScan,
@@ -38,7 +39,7 @@ const CHECKS = {
   pipeline: checkLongPipeline,
   "batched-reads": checkBatchedReads,
   scan: checkScan,
-  blocking: checkBlocking,
+  blocking: (round: Round) => checkBlockingStreams(round).then(() => checkBlocking(round)),
   pubsub: checkPubSub,
   notifications: checkNotifications,
   tracking: checkTracking,

@@ -152,6 +152,8 @@ export interface System {
   readonly machines: Machines | undefined;
   /** Membership changes, if supported. */
   readonly membership: Membership | undefined;
+  /** The machines of the nodes, if they do not run on the runner's. */
+  readonly hosts?: Hosts | undefined;
   /** Unexpected node exits so far. */
   readonly ends: readonly NodeExit[];
   /** Starts all nodes and waits until they are ready. */
@@ -195,6 +197,21 @@ export interface System {
   figures?(calls: number): readonly Statistic[];
   /** Returns additional report files, by name. Called after `stop`. */
   files?(context: ReportContext): Readonly<Record<string, string>>;
+}
+
+/** The machines of `--hosts`. */
+export interface Hosts {
+  /** Returns why the hosts rule out a class of faults, if they do. */
+  explainLack(ability: Ability): string | undefined;
+  findLoss(): HostLoss | undefined;
+}
+
+/** A host that the runner can no longer reach. It ends the run, and is no fault of the system. */
+export interface HostLoss {
+  readonly node: string;
+  /** Time at which the host was last heard, on the runner's `performance.now()` clock. */
+  readonly atMs: number;
+  readonly reason: string;
 }
 
 /** A `DeclaredFault` without its code, which may live in another process. */

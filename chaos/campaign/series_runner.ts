@@ -185,9 +185,9 @@ export async function runSeries(
     const missing = command.unsupportedFaults?.(net) ?? [];
     if (missing.length === 0) return;
     print(
-      `Faults left out, because this system with --net ${net} does not support them: ${
-        missing.join(", ")
-      }`,
+      `Faults left out, because this system with ${
+        net === "hosts" ? "--hosts" : `--net ${net}`
+      } does not support them: ${missing.join(", ")}`,
     );
   };
   const start = () => {
@@ -207,8 +207,8 @@ export async function runSeries(
   announce();
   let verdict: Valid | undefined;
   while (verdict === undefined && (started < runs.length || running.size > 0)) {
-    // The first run finds out whether the system works at all. A runner has one namespace network.
-    const jobs = done.length === 0 || runs[0]!.net === "netns" ? 1 : command.jobs ?? 1;
+    // The first run finds out whether the system works at all. Only the proxy gives each run its own network.
+    const jobs = done.length === 0 || runs[0]!.net !== "proxy" ? 1 : command.jobs ?? 1;
     while (started < runs.length && running.size < jobs) start();
     const [options, results] = await Promise.race(running.values());
     running.delete(options);

@@ -103,7 +103,7 @@ async function freeNet(): Promise<string> {
 }
 
 /**
- * Creates a bridge and one namespace for each of `names`. `NetnsLinks` injects faults by adding
+ * Creates a bridge and one namespace for each of `names`. `PacketLinks` injects faults by adding
  * nftables rules to the bridge.
  */
 export async function createNetwork(names: readonly string[]): Promise<Network> {

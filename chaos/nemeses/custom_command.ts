@@ -2,7 +2,8 @@
 // and the second heals it.
 
 import { split } from "../systems/network_layout.ts";
-import { programFile, userFolder } from "../systems/program/command.ts";
+import { userFolder } from "../systems/program/command.ts";
+import { programFile } from "../systems/program/program_file.ts";
 import { CommandLineError, type CommandWords, shellSplit } from "../systems/program/shell_split.ts";
 import type { ActiveFault, Nemesis, System, SystemNode } from "../types.ts";
 import { choose } from "./targets.ts";

@@ -81,14 +81,17 @@ export async function conclude(
     bit: fault.bit && !(bypass !== undefined && fault.kind.startsWith("partition")),
     untilMs: Math.min(fault.untilMs, elapsedMs),
   }));
-  const evidence = { ...snapshot, faults, isComplete: recovered?.isComplete ?? false };
-  const isTooLong = log.interrupted() && calls.length > INTERRUPTED_CALLS_MAX;
+  const hostLoss = log.hosts?.findLoss()?.reason;
+  // The final reads may have missed what only the lost host had.
+  const isComplete = hostLoss === undefined && recovered?.isComplete === true;
+  const evidence = { ...snapshot, faults, isComplete };
+  const isTooLong = log.cancelled() && calls.length > INTERRUPTED_CALLS_MAX;
   const checked = await checkRunInWorker(
     run,
     isTooLong ? { ...evidence, calls: [] } : evidence,
     prepared?.settings.promisesApplied ?? false,
     options.workload,
-    log.interrupted,
+    log.cancelled,
   );
   const logs = readNodeLogs(logFolder);
   const elections = log.observer?.elections ?? [];
@@ -98,6 +101,7 @@ export async function conclude(
   const verdict = judgeRun({
     ...{ options, nodes, calls, faults, elections, logs, checked, bypass, interrupted, problem },
     called: listCalled(options, system?.nodes ?? []),
+    hostLoss,
     kinds: workload.kinds,
     parts: run.parts ?? [],
     exits: (stopped?.exits ?? []).slice(prepared?.probeExits)

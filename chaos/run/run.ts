@@ -81,6 +81,7 @@ async function execute(log: RunLog, hooks: RunHooks): Promise<Execution> {
     const root = checkout && `${checkout.folder}/`;
     const system = await createRunSystem(options, `${hooks.out}/nodes`, root, hooks.signal);
     execution.system = system;
+    log.hosts = system.hosts;
     try {
       await runPhases(log, system, hooks, execution);
     } finally {
@@ -108,7 +109,7 @@ export async function run(options: RunOptions, hooks: RunHooks): Promise<RunReco
   log.phase = "checking";
   const lastWords = `chaos: the history is too long for a report in time: ${log.history.path}`;
   using _watchdog = log.calls.length > INTERRUPTED_CALLS_MAX
-    ? await startWatchdog(lastWords, log.interrupted)
+    ? await startWatchdog(lastWords, log.cancelled)
     : undefined;
   const record = await conclude(log, execution, `${hooks.out}/nodes`);
   log.phase = "writing the report";

@@ -3,7 +3,7 @@
 
 import type { LeaderObserver } from "../base/leader_observer.ts";
 import { runName, type RunOptions } from "../options.ts";
-import type { Fault } from "../types.ts";
+import type { Fault, HostLoss, Hosts } from "../types.ts";
 import { Recorder } from "../workloads/recorder.ts";
 import type { RecordedCall, RecordedRun } from "../workloads/types.ts";
 import { HistoryFile } from "./history_file.ts";
@@ -23,6 +23,13 @@ export interface RunView {
   readonly elections: number;
 }
 
+/** Returns a lost host as a fault, because the checks must not take its time for a healthy one. */
+function listLossFaults(loss: HostLoss | undefined): Fault[] {
+  if (loss === undefined) return [];
+  const { node, atMs, reason: detail } = loss;
+  return [{ kind: "lost-host", targets: [node], atMs, untilMs: Infinity, bit: true, detail }];
+}
+
 export class RunLog implements RunView {
   readonly name: string;
   readonly startedAt: string = new Date().toISOString();
@@ -31,7 +38,9 @@ export class RunLog implements RunView {
   /** The faults so far, with times on the clock `performance.now()`. */
   readonly faults: Fault[] = [];
   readonly versions: Record<string, string> = {};
-  /** Returns whether the user or the series has ended the run. */
+  /** Returns whether the user or the series has ended the run, and so waits for its report. */
+  readonly cancelled: () => boolean;
+  /** Returns whether the user, the series or the loss of a host has ended the run. */
   readonly interrupted: () => boolean;
   /** The run's options. Feature detection may replace the workload and the rate. */
   options: RunOptions;
@@ -40,13 +49,15 @@ export class RunLog implements RunView {
   drivenMs: number | undefined;
   /** Position in the history at which the final reads start. */
   finalFrom = Infinity;
+  hosts: Hosts | undefined;
   #originMs = performance.now();
   #observer: LeaderObserver | undefined;
 
   constructor(options: RunOptions, out: string, signal: AbortSignal | undefined) {
     this.options = options;
     this.name = runName(options);
-    this.interrupted = () => signal?.aborted === true;
+    this.cancelled = () => signal?.aborted === true;
+    this.interrupted = () => this.cancelled() || this.hosts?.findLoss() !== undefined;
     this.history = new HistoryFile(`${out}/history.ndjson`);
     this.recorder = new Recorder(this.now, (line) => this.history.write(line));
   }
@@ -97,7 +108,7 @@ export class RunLog implements RunView {
   snapshot(): RecordedRun {
     return {
       calls: this.calls,
-      faults: this.faults.map((fault) => ({
+      faults: [...this.faults, ...listLossFaults(this.hosts?.findLoss())].map((fault) => ({
         ...fault,
         atMs: fault.atMs - this.#originMs,
         untilMs: fault.untilMs - this.#originMs,

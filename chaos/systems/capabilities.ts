@@ -1,7 +1,8 @@
 // Static capabilities of each system: the features it offers and the faults it supports. They are
 // needed to plan runs before a system is created.
 
-import type { Ability, Feature } from "../types.ts";
+import { findHostObstacle } from "../hosts/abilities.ts";
+import type { Ability, Feature, Links } from "../types.ts";
 import type { ExternalSystem } from "./external/external_system.ts";
 
 export interface Capabilities {
@@ -87,12 +88,13 @@ export function externalCapabilities(
 /** Returns the faults that a system supports with the given link mechanism. */
 export function supportedFaults(
   { suffers, isLinked }: Capabilities,
-  net: "proxy" | "netns",
+  net: Links["net"],
 ): Ability[] {
   if (!isLinked) return [...suffers];
-  return net === "proxy"
-    ? [...suffers, "links", "slow-links"]
-    : [...suffers.filter((ability) => ability !== "frames"), "links", "packet-loss"];
+  if (net === "proxy") return [...suffers, "links", "slow-links"];
+  const isKept = (ability: Ability) =>
+    net === "hosts" ? findHostObstacle(ability) === undefined : ability !== "frames";
+  return [...suffers.filter(isKept), "links", "packet-loss"];
 }
 
 /** Returns whether a value of `--system` is the path of a module. */

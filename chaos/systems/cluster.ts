@@ -1,4 +1,4 @@
-// Generic `System` whose nodes are local processes. It starts, signals and supervises them and
+// Generic `System` whose nodes are processes. It starts, signals and supervises them and
 // tracks membership. A `SystemKind` supplies the system-specific commands and status queries.
 
 import { findDirectConnection } from "../check/bypass.ts";
@@ -16,6 +16,7 @@ import type {
   SystemNode,
   TtlBehaviour,
 } from "../types.ts";
+import { run } from "../../scripts/support/run.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { type Command, type NodeControl, NodeProcess } from "./node_process.ts";
 import { ManagedNode } from "./managed_node.ts";
@@ -49,7 +50,9 @@ export interface SystemKind {
    * Reads a node's wall clock. Default: `wallMs` in the `readyPath` response, or its `Date` header.
    */
   clock?(place: NodeLocation): Promise<number>;
-  versions(): Promise<Record<string, string>>;
+  /** @param run runs a program where the nodes run, and returns its output */
+  versions(run: (command: Command) => Promise<string>): Promise<Record<string, string>>;
+  readonly hosts?: System["hosts"];
   /** Releases resources after all nodes have been stopped. */
   close?(): Promise<void>;
   /** The faults that the system declares for itself. */
@@ -128,6 +131,7 @@ export class Cluster implements System {
   readonly leases: TtlBehaviour | undefined;
   readonly machines: Machines | undefined;
   readonly membership: Membership | undefined;
+  readonly hosts: System["hosts"];
   readonly layout: Layout;
   readonly ends: NodeExit[] = [];
   readonly readReplicas: readonly ClusterNode[];
@@ -144,6 +148,7 @@ export class Cluster implements System {
     this.#options = options;
     this.name = kind.name;
     this.leases = kind.leases;
+    this.hosts = kind.hosts;
     this.layout = layout;
     this.features = new Set(kind.features);
     const linked: Ability[] = layout.links.length > 0
@@ -315,7 +320,7 @@ export class Cluster implements System {
   }
 
   versions(): Promise<Readonly<Record<string, string>>> {
-    return this.#options.kind.versions();
+    return this.#options.kind.versions(({ program, args }) => run(program, args));
   }
 
   async retire(given: SystemNode): Promise<void> {

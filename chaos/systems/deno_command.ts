@@ -11,15 +11,27 @@ export function localPath(relative: string, base: string): string {
 /** Root directory of this repository, with a trailing slash. */
 export const ROOT = localPath("../../", import.meta.url);
 
+/** A command that runs one of the runner's own programs, and so can run a bundle of it instead. */
+export interface DenoCommand extends Command {
+  readonly script: string;
+  readonly config: string;
+  readonly root: string;
+}
+
+export function isDenoCommand(command: Command): command is DenoCommand {
+  return "script" in command;
+}
+
 /** Returns the command that runs `script` with the `deno.json` in `root`. */
 export function denoCommand(
   denoFlags: readonly string[],
   script: string,
   args: readonly string[],
   root = ROOT,
-): Command {
+): DenoCommand {
   const config = `${root}deno.json`;
   return {
+    ...{ script, config, root },
     program: Deno.execPath(),
     args: ["run", "--quiet", "--no-prompt", "--config", config, ...denoFlags, script, ...args],
   };

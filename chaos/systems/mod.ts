@@ -3,11 +3,13 @@
 import { resolve } from "node:path";
 import { findPowerObstacle } from "../disks/loop_disks.ts";
 import { keepPreparedFiles } from "../disks/prepared_files.ts";
+import { placeOnHosts } from "../hosts/placement.ts";
+import { createBridgeFilter } from "../links/bridge_filter.ts";
 import { createNetwork, namespaceName, netnsUnavailableReason } from "../links/netns.ts";
-import { NetnsLinks } from "../links/netns_links.ts";
+import { PacketLinks } from "../links/packet_links.ts";
 import { DEFAULTS, type MaelstromOptions } from "../maelstrom/options.ts";
 import { MAELSTROM_PREFIX, MaelstromSystem } from "../maelstrom/system.ts";
-import type { System } from "../types.ts";
+import type { Links, System } from "../types.ts";
 import { Cluster, type SystemKind } from "./cluster.ts";
 import { denoKv } from "./deno_kv.ts";
 import { externalKind } from "./external/external_system.ts";
@@ -16,11 +18,11 @@ import {
   COMMAND_PREFIX,
   parseProgramCommand,
   program,
-  programFile,
   programLinks,
   type ProgramOptions,
   userFolder,
 } from "./program/command.ts";
+import { programFile } from "./program/program_file.ts";
 import {
   allLinks,
   type Layout,
@@ -76,7 +78,9 @@ export interface SystemOptions {
   /** Directory for data and logs. It is created if necessary. */
   readonly dir: string;
   /** Mechanism for link faults. Default: "none". */
-  readonly net?: "none" | "proxy" | "netns";
+  readonly net?: "none" | Links["net"];
+  /** With the net "hosts", the machine of each node, by its name for `ssh`. */
+  readonly hosts?: readonly string[] | undefined;
   /** Enables clock and disk fault injection, where supported. Default: false. */
   readonly faulty?: boolean;
   readonly seed: number;
@@ -101,6 +105,9 @@ export interface SystemOptions {
   /** Ends the loading of a module. */
   readonly signal?: AbortSignal | undefined;
 }
+
+/** Options that rule out the setup for the faults which hosts cannot suffer. */
+const PLAIN_MACHINES = { spares: 0, faulty: false, mayCutPower: false, mayDamage: false } as const;
 
 interface PlacedKind {
   readonly kind: SystemKind;
@@ -139,6 +146,7 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
     options;
   const { consistency, settings, signal } = options;
   const names = namesOf(nodes);
+  const isRemote = options.net === "hosts";
   const plainly = (kind: SystemKind) => (layout: Layout) => ({ kind, layout });
   /** Adds the faults that are injected from outside an unmodified program. */
   const onMachines =
@@ -177,7 +185,7 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
   }
   const foreign = EXTERNAL_SYSTEMS.find((one) => one.name === name);
   const builtIn = BUILT_IN_MODULES.find((one) => one.name === name);
-  const blocker = (foreign ?? builtIn)?.obstacle();
+  const blocker = isRemote ? undefined : (foreign ?? builtIn)?.obstacle();
   if (blocker !== undefined) throw new Error(`Cannot use the system ${name}: ${blocker}`);
   if (foreign !== undefined) {
     const kind = onMachines(
@@ -190,7 +198,13 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
     const path = builtIn?.path ?? name;
     const description = await describeModule(path, signal);
     const kind = onMachines(async (plain) => {
-      const made = await moduleKind(path, plain, { description, consistency, settings, signal });
+      const made = await moduleKind(path, plain, {
+        description,
+        consistency,
+        settings,
+        signal,
+        isRemote,
+      });
       const versions = () => Promise.resolve(builtIn?.versions() ?? {});
       return { ...made, kind: { ...made.kind, name, versions } };
     }, CAPABILITIES.module);
@@ -200,7 +214,7 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
   if (name.startsWith(COMMAND_PREFIX)) {
     const given = { ...options.program, command: name.slice(COMMAND_PREFIX.length) };
     return {
-      kind: onMachines(plainly(program(given)), CAPABILITIES.program),
+      kind: onMachines(plainly(program(given, isRemote)), CAPABILITIES.program),
       names,
       nodes,
       shape: programLinks(given),
@@ -216,6 +230,12 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
     nodes,
     shape: { peersByHttp: true },
   };
+}
+
+/** Returns whether the nodes of the system `name` can run on hosts. */
+export function runsOnHosts(name: string): boolean {
+  return name.startsWith(COMMAND_PREFIX) || isModulePath(name) ||
+    ["pontoon", "etcd", ...BUGGY_SYSTEMS].includes(name);
 }
 
 /** Returns why the clocks of the system `name` cannot be skewed, if that is known in advance. */
@@ -253,7 +273,13 @@ export async function createSystem(options: SystemOptions): Promise<System> {
     const command = options.name.slice(MAELSTROM_PREFIX.length);
     return new MaelstromSystem(command, ids, dir, seed, maelstrom, mayKill);
   }
-  const { kind, names, nodes, shape, advertisesAddresses } = await resolveSystem(options);
+  const { kind, names, nodes, shape, advertisesAddresses } = await resolveSystem(
+    net === "hosts" ? { ...options, ...PLAIN_MACHINES } : options,
+  );
+  if (net === "hosts") {
+    const placement = { destinations: options.hosts!, names, dir, shape, signal: options.signal };
+    return new Cluster({ ...await placeOnHosts(placement, kind), nodes, seed });
+  }
   if (net === "proxy" && advertisesAddresses) {
     throw new Error(
       `Cannot proxy the links of ${options.name} because its nodes announce their own addresses: ` +
@@ -266,13 +292,14 @@ export async function createSystem(options: SystemOptions): Promise<System> {
   }
   const blocker = netnsUnavailableReason();
   if (blocker !== undefined) throw new Error(`Cannot use --net netns: ${blocker}`);
-  const { addresses, hostAddress, tag } = await createNetwork(names);
+  const network = await createNetwork(names);
+  const { addresses, tag } = network;
   return new Cluster({
     ...await kind(networkLayout(names, dir, { ...shape, addresses })),
     nodes,
     readReplicas,
     seed,
-    links: await NetnsLinks.start({ addresses, hostAddress, tag }, allLinks(names)),
+    links: await PacketLinks.start("netns", allLinks(names), createBridgeFilter(network)),
     wrap: ({ program, args, ...rest }, { name }) => ({
       program: "ip",
       args: ["netns", "exec", namespaceName(tag, names.indexOf(name)), program, ...args],

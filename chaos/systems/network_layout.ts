@@ -131,11 +131,17 @@ const HTTP_PORT = 7001;
 const PEER_PORT = 8001;
 const FIRST_EXTRA_PORT = 9001;
 
-/** Returns a layout in which each node has its own IP address. */
+/**
+ * Returns a layout in which each node has its own IP address. The logs are in `dir`, and so are the
+ * data directories, unless `locateData` places them.
+ */
 export function networkLayout(
   names: readonly string[],
   dir: string,
-  network: LinkShape & { readonly addresses: ReadonlyMap<string, string> },
+  network: LinkShape & {
+    readonly addresses: ReadonlyMap<string, string>;
+    readonly locateData?: (name: string) => string;
+  },
 ): Layout {
   const locations = names.map((name) => {
     const address = network.addresses.get(name)!;
@@ -150,7 +156,7 @@ export function networkLayout(
       ports: Object.fromEntries(
         (network.ports ?? []).map((port, i) => [port, FIRST_EXTRA_PORT + i]),
       ),
-      dataDir: `${dir}/${name}`,
+      dataDir: network.locateData?.(name) ?? `${dir}/${name}`,
       logFile: `${dir}/${name}.log`,
     };
   });

@@ -54,7 +54,7 @@ function nodeArgs(
   return [
     ...["--name", name, "--data", dataDir, "--http", http, "--peer", peer, "--lifeline", "stdin"],
     ...["--advertise-http", clientHttp],
-    // Non-loopback addresses belong to the runner's private network, so `--insecure` is safe.
+    // Other addresses are on the runner's own network, or on the test network of `--hosts`.
     ...(http.startsWith("127.") ? [] : ["--insecure"]),
     ...(overrides.length > 0 ? ["--dial-override", overrides.join(",")] : []),
     ...(joining

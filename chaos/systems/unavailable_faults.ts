@@ -50,6 +50,8 @@ function explainLack(ability: Ability, { nodes, links }: System): string {
 export function explainUnavailable({ name, needs }: Nemesis, system: System): Error {
   const lacking = needs.find((need) => !system.abilities.has(need))!;
   return new Error(
-    `Cannot run the nemesis ${name} on ${system.name}: ${explainLack(lacking, system)}`,
+    `Cannot run the nemesis ${name} on ${system.name}: ${
+      system.hosts?.explainLack(lacking) ?? explainLack(lacking, system)
+    }`,
   );
 }

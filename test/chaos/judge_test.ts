@@ -88,6 +88,18 @@ const TABLE = [
   ["an interruption", { interrupted: true, problem: "broken pipe" }, "unknown", /interrupted/],
   ["a violation beside an error", { violations: [LOST], problem: "no port" }, false, /^Lost write/],
   ["a violation that only online checking saw", { wasViolatedOnline: true }, "unknown", /online/],
+  [
+    "lasting refusals beside a lost host",
+    { ...history(30, degraded(20, REFUSED)), interrupted: true, hostLoss: "b is lost" },
+    "unknown",
+    /^b is lost$/,
+  ],
+  [
+    "a wrong history beside a lost host",
+    { checked: { ...SOUND.checked, violations: [LOST] }, interrupted: true, hostLoss: "b is lost" },
+    false,
+    /^Lost write/,
+  ],
   ["a panic", { exits: [exit(4, "panic")] }, "unknown", /exited unexpectedly.*panic/],
   [
     "a panic in a run that saw little",

@@ -24,6 +24,8 @@ const PROGRAMS = {
   promtool: { program: "promtool", apt: "prometheus" },
   python3: { program: "python3", apt: "python3" },
   "redis-server": { program: "redis-server", apt: "redis-server" },
+  ssh: { program: "ssh", apt: "openssh-client" },
+  sshd: { program: "sshd", apt: "openssh-server" },
   "systemd-analyze": { program: "systemd-analyze", apt: "systemd" },
   tc: { program: "tc", apt: "iproute2" },
 } as const;

@@ -30,12 +30,6 @@ async function status(
   return [{ partition: "1", term: Number(raftTerm ?? 0), leader: memberNames.get(leader ?? "") }];
 }
 
-function versionText(): string {
-  const { stdout } = new Deno.Command("etcd", { args: ["--version"], stdout: "piped" })
-    .outputSync();
-  return /etcd Version: (\S+)/.exec(new TextDecoder().decode(stdout))?.[1] ?? "unknown";
-}
-
 export const etcd: ExternalSystem = {
   name: "etcd",
   features: ["kv", "conditions", "txn", "ttl", "watch"],
@@ -69,7 +63,13 @@ export const etcd: ExternalSystem = {
         ],
       }),
       status: (place) => status(place, memberNames),
-      versions: () => Promise.resolve({ etcd: versionText(), deno: Deno.version.deno }),
+      async versions(run) {
+        const said = await run({ program: "etcd", args: ["--version"] });
+        return {
+          etcd: /etcd Version: (\S+)/.exec(said)?.[1] ?? "unknown",
+          deno: Deno.version.deno,
+        };
+      },
     };
   },
 };

@@ -108,7 +108,7 @@ export function externalKind(
       status: (place) => own.status(plainly(place), plain),
       ...own.examine && { examine: (place: NodeLocation) => own.examine!(plainly(place), plain) },
       ...own.clock && { clock: (place: NodeLocation) => own.clock!(plainly(place)) },
-      versions: () => own.versions(),
+      versions: own.versions,
       close: () => reaping.close(),
     },
     // Readiness probes go to the node's gateway.

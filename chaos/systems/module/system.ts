@@ -12,7 +12,8 @@ import type { SystemKind } from "../cluster.ts";
 import { withGateways } from "../gateways.ts";
 import { type Layout, split } from "../network_layout.ts";
 import type { Command } from "../node_process.ts";
-import { LeaderTracker, programFile, userFolder } from "../program/command.ts";
+import { LeaderTracker, userFolder } from "../program/command.ts";
+import { programFile } from "../program/program_file.ts";
 import { ReaperClient } from "../program/reaper_client.ts";
 import { describeNode } from "./declarations.ts";
 import type { HostRequest } from "./host.ts";
@@ -94,6 +95,8 @@ export async function describeModule(
 
 export interface ModuleOptions extends Pick<NodeInfo, "consistency" | "settings"> {
   readonly description: ModuleDescription;
+  /** True if the nodes run on hosts, which have the program. Default: false. */
+  readonly isRemote?: boolean;
   /** Ends the loading of the module. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -114,7 +117,7 @@ async function requestFaultStep(gateway: string, fault: string, step: string): P
 export async function moduleKind(
   system: string,
   plain: Layout,
-  { description: { interfaces, faults }, signal, ...given }: ModuleOptions,
+  { description: { interfaces, faults }, signal, isRemote, ...given }: ModuleOptions,
 ): Promise<{ readonly kind: SystemKind; readonly layout: Layout }> {
   const nodes = plain.locations.map((place) => ({ ...describeNode(place, plain), ...given }));
   for (const { dataDir } of nodes) Deno.mkdirSync(dataDir, { recursive: true });
@@ -143,7 +146,7 @@ export async function moduleKind(
       command(place) {
         const words = commands[findIndex(place.name)] as unknown[];
         const [program, ...args] = words.map(String);
-        return { program: programFile(program!, folder), args, folder };
+        return { program: isRemote ? program! : programFile(program!, folder), args, folder };
       },
       faults: {
         outlines: faults,

@@ -1,13 +1,12 @@
 // Implements `--system cmd:…`: a user's program as a system under test, defined by a command line
 // with placeholders and by optional readiness and leader endpoints.
 
-import { existsSync, statSync } from "node:fs";
-import { resolve } from "node:path";
 import { ContractError } from "../api_probe.ts";
 import type { PartitionStatus } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
 import type { Command } from "../node_process.ts";
 import type { Layout, LinkShape, NodeLocation } from "../network_layout.ts";
+import { programFile } from "./program_file.ts";
 import { ReaperClient } from "./reaper_client.ts";
 import { CommandLineError, type CommandWords, shellSplit } from "./shell_split.ts";
 import { CAPABILITIES } from "../capabilities.ts";
@@ -88,42 +87,26 @@ export function parseProgramCommand(command: string, wantsPort: boolean): Comman
   return parsed;
 }
 
-/** Resolves a program name to an executable file, as the user's shell would. */
-export function programFile(word: string, folder: string): string {
-  const candidates = word.includes("/")
-    ? [resolve(folder, word)]
-    : (Deno.env.get("PATH") ?? "").split(":").filter((part) => part !== "")
-      .map((part) => resolve(folder, part, word));
-  const found = candidates.find((path) => existsSync(path) && statSync(path).isFile());
-  if (found === undefined) {
-    throw new Error(
-      `Cannot find the program ${word} ${word.includes("/") ? `in ${folder}` : "on the PATH"}`,
-    );
-  }
-  if ((statSync(found).mode & 0o111) === 0) {
-    throw new Error(
-      `Cannot run ${word}: it is not executable (chmod +x, or name its interpreter first)`,
-    );
-  }
-  // Keep the path as given, like a shell, because some programs inspect their own name.
-  return word.includes("/") ? resolve(folder, word) : found;
-}
-
 /** Returns the command of one node, with the placeholders expanded. */
-export function programCommand(words: CommandWords, place: NodeLocation, layout: Layout): Command {
+function fillCommand(words: CommandWords, place: NodeLocation, layout: Layout): Command {
   const fill = (text: string) =>
     text.replace(
       PLACEHOLDER,
       (_, name, port) => PLACEHOLDERS[name as keyof typeof PLACEHOLDERS](place, layout, port),
     );
-  const folder = userFolder();
   const [program, ...args] = words.words.map(fill);
   return {
-    program: programFile(program!, folder),
+    program: program!,
     args,
     env: Object.fromEntries(Object.entries(words.env).map(([name, value]) => [name, fill(value)])),
-    folder,
+    folder: userFolder(),
   };
+}
+
+/** Returns the command of a node on this machine. Throws if its program is missing. */
+export function programCommand(words: CommandWords, place: NodeLocation, layout: Layout): Command {
+  const command = fillCommand(words, place, layout);
+  return { ...command, program: programFile(command.program, userFolder()) };
 }
 
 /** Returns the link shape: peers connect to the HTTP port unless the command uses `{peer-port}`. */
@@ -132,7 +115,8 @@ export function programLinks({ command }: ProgramOptions): LinkShape {
   return { peersByHttp: !command.includes("{peer-port}"), ports: [...new Set(ports)] };
 }
 
-export function program(options: ProgramOptions): SystemKind {
+/** @param isRemote true if the nodes run on hosts, which have the program and the data */
+export function program(options: ProgramOptions, isRemote = false): SystemKind {
   const words = parseProgramCommand(options.command, true);
   const reaping = new ReaperClient();
   const leaders = new LeaderTracker(options.leader);
@@ -144,6 +128,7 @@ export function program(options: ProgramOptions): SystemKind {
       ? { readyPath: "/", anyResponse: true }
       : { readyPath: options.ready }),
     command: (place, layout) => {
+      if (isRemote) return fillCommand(words, place, layout);
       Deno.mkdirSync(place.dataDir, { recursive: true });
       return programCommand(words, place, layout);
     },
@@ -268,9 +253,16 @@ export function parseLeaderResponse(
 function nodeNamed(text: string, layout: Layout): string | undefined {
   const address = text.replace(/^https?:\/\//, "").replace(/\/.*$/, "");
   const port = portOf(address);
-  return layout.locations.find(({ name, http, clientHttp, peer, peerListen }) =>
-    name === text || name.slice(1) === text ||
-    [http, clientHttp, peer, peerListen].some((own) => own === address || portOf(own) === port) ||
-    layout.links.some((link) => link.to === name && portOf(link.listen) === port)
-  )?.name;
+  const listAddresses = ({ name, http, clientHttp, peer, peerListen }: NodeLocation) => [
+    ...[http, clientHttp, peer, peerListen],
+    ...layout.links.filter(({ to }) => to === name).map(({ listen }) => listen),
+  ];
+  const named = layout.locations.find((place) =>
+    place.name === text || place.name.slice(1) === text || listAddresses(place).includes(address)
+  );
+  // Nodes with addresses of their own share their ports, so a port alone may name several.
+  const byPort = layout.locations.filter((place) =>
+    listAddresses(place).map(portOf).includes(port)
+  );
+  return (named ?? (byPort.length === 1 ? byPort[0] : undefined))?.name;
 }

@@ -61,7 +61,7 @@ export interface LinkCounters {
 
 /** Fault injection on the links of a running system. Each link has at most one effect at a time. */
 export interface Links {
-  readonly net: "proxy" | "netns";
+  readonly net: "proxy" | "netns" | "hosts";
   readonly all: readonly Link[];
   /** Replaces the effect on `links` and resolves when it is active. Undefined heals the links. */
   set(links: readonly Link[], effect: LinkEffect | undefined): Promise<void>;

@@ -3,7 +3,8 @@
 //
 //     deno task chaos --system 'cmd:deno run -A test/chaos/planted/raft.ts {port} {name} {named-peers} {data} BUG'
 //
-// ELECTION_MS sets the least election timeout, and HIDES_LEADER=1 removes the route `/leader`.
+// ELECTION_MS sets the least election timeout, LISTEN_HOST the address to listen on, and
+// HIDES_LEADER=1 removes the route `/leader`.
 
 import {
   appendFileSync,
@@ -34,6 +35,7 @@ const BUGS = {
 
 const ELECTION_TIMEOUT_MS = Number(Deno.env.get("ELECTION_MS") ?? 400);
 const HEARTBEAT_MS = Math.min(100, ELECTION_TIMEOUT_MS / 5);
+const HOST = Deno.env.get("LISTEN_HOST") ?? "127.0.0.1";
 const HIDES_LEADER = Deno.env.has("HIDES_LEADER");
 const RPC_TIMEOUT_MS = 500;
 /** Nothing waits for a heartbeat, so its reply may come much later. */
@@ -340,4 +342,4 @@ setInterval(() => {
   notify();
   if (leader !== self && performance.now() > electionAtMs) campaign();
 }, HEARTBEAT_MS / 4);
-Deno.serve({ hostname: "127.0.0.1", port: Number(port), onError: () => respond(504) }, serve);
+Deno.serve({ hostname: HOST, port: Number(port), onError: () => respond(504) }, serve);

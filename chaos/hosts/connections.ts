@@ -1,0 +1,103 @@
+// Connects to the hosts of `--hosts` and checks them. The runs of a series or campaign share the
+// connections, so that each host is logged in to and set up once.
+
+import { randomUUID } from "node:crypto";
+import { isIPv4 } from "node:net";
+import { Host } from "./host.ts";
+import { probePort } from "./port_probe.ts";
+
+const connected = new Map<string, Host>();
+
+/** Runs `check` on all hosts at once. Rejects with a line for each host on which it fails. */
+export async function checkEach<Item extends Pick<Host, "destination">, Result>(
+  hosts: readonly Item[],
+  check: (host: Item, index: number) => Promise<Result>,
+): Promise<Result[]> {
+  const ends = await Promise.allSettled(hosts.map(check));
+  const problems = ends.flatMap((end, i) =>
+    end.status === "rejected"
+      ? [`Cannot use the host ${hosts[i]!.destination}: ${end.reason.message}`]
+      : []
+  );
+  if (problems.length > 0) throw new Error(problems.join("\n"));
+  return ends.map((end) => (end as PromiseFulfilledResult<Result>).value);
+}
+
+async function connect(destination: string, signal: AbortSignal | undefined): Promise<Host> {
+  const known = connected.get(destination);
+  // An agent gives up a runner that has stalled, as it may while it writes a large report.
+  if (await known?.call("finish").then(() => true, () => false)) return known!;
+  await known?.close();
+  const host = await Host.connect(destination, signal);
+  connected.set(destination, host);
+  return host;
+}
+
+/** Returns the hosts, with their agents running. Rejects with what each host lacks. */
+export async function connectHosts(
+  destinations: readonly string[],
+  signal?: AbortSignal,
+): Promise<Host[]> {
+  const wanted = destinations.map((destination) => ({ destination }));
+  const hosts = await checkEach(wanted, ({ destination }) => connect(destination, signal));
+  return await checkEach(hosts, (host) => {
+    const { address } = host.facts;
+    const first = hosts.find(({ facts }) => facts.address === address)!;
+    const problem = !isIPv4(address)
+      ? `ssh reached it at "${address}", but its node needs an IPv4 address (AddressFamily inet)`
+      : first !== host
+      ? `${first.destination} has the same address, ${address}, but each node needs its own`
+      : undefined;
+    return problem === undefined ? Promise.resolve(host) : Promise.reject(new Error(problem));
+  });
+}
+
+/** Ends all connections, and waits until the hosts have cleaned up. */
+export async function closeHosts(): Promise<void> {
+  await Promise.all([...connected.values()].map((host) => host.close()));
+  connected.clear();
+}
+
+/** Returns why the links between `hosts` cannot be cut, if they cannot. */
+export function findLinkObstacle(hosts: readonly Host[]): string | undefined {
+  const own = Deno.networkInterfaces().map(({ address }) => address);
+  const obstacles = hosts.flatMap(({ destination, facts: { address, filterObstacle } }) =>
+    own.includes(address)
+      ? [`${destination} is the runner's own machine, so a partition would cut the clients off too`]
+      : filterObstacle === undefined
+      ? []
+      : [`${destination} ${filterObstacle}`]
+  );
+  return obstacles.join("; ") || undefined;
+}
+
+/**
+ * Checks that the nodes' ports are free, that the runner reaches the first of them, and that the
+ * hosts reach them all.
+ *
+ * @returns for each host, the addresses from which its packets arrive at the others
+ */
+export async function checkPorts(
+  hosts: readonly Host[],
+  ports: readonly number[],
+): Promise<string[][]> {
+  const token = randomUUID();
+  const explain = (what: string) => (cause: Error): never => {
+    throw new Error(`${what} (${cause.message}): check its firewall and routes`);
+  };
+  await checkEach(hosts, (host) => host.call("listen", host.facts.address, ports, token));
+  const sources = await checkEach(hosts, async (host) => {
+    const { address } = host.facts;
+    await probePort(address, ports[0]!, token)
+      .catch(explain(`the runner cannot reach it at ${address}:${ports[0]}`));
+    const seen = hosts.filter((other) => other !== host).flatMap(({ destination, facts }) =>
+      ports.map((port) =>
+        host.call("probe", facts.address, port, token)
+          .catch(explain(`it cannot reach ${destination} at ${facts.address}:${port}`))
+      )
+    );
+    return [...new Set([address, ...await Promise.all(seen)])];
+  });
+  await checkEach(hosts, (host) => host.call("listen", "", [], ""));
+  return sources;
+}

@@ -1,0 +1,44 @@
+// Parses `--hosts`, and rejects the flags that cannot go with it.
+
+import { UsageError } from "../base/flag_values.ts";
+import { runsOnHosts } from "../systems/mod.ts";
+
+/** A name for `ssh`: `HOST`, `USER@HOST` or `ssh://USER@HOST:PORT`. It cannot pass for an option. */
+const DESTINATION = /^\w[\w.@:/+-]*$/;
+
+interface Flags {
+  readonly hosts?: string | undefined;
+  readonly net?: string | undefined;
+  readonly "read-replicas"?: string | undefined;
+}
+
+/**
+ * Returns the hosts, or undefined if the nodes run on this machine.
+ *
+ * @param nodes the number of nodes, if the command line gives one
+ * @throws UsageError
+ */
+export function parseHosts(
+  flags: Flags,
+  system: string,
+  nodes: number | undefined,
+): string[] | undefined {
+  if (flags.hosts === undefined) return undefined;
+  const hosts = flags.hosts.split(",").map((host) => host.trim());
+  if (!hosts.every((host) => DESTINATION.test(host)) || new Set(hosts).size < hosts.length) {
+    throw new UsageError(
+      `--hosts must list different machines as ssh names them, such as a,root@b: got ${flags.hosts}`,
+    );
+  }
+  if (!runsOnHosts(system)) {
+    throw new UsageError(
+      `--hosts requires pontoon, etcd, a cmd: system or a module: got ${system}`,
+    );
+  }
+  if (nodes !== undefined && nodes !== hosts.length) {
+    throw new UsageError(`--nodes must be ${hosts.length}, one for each of --hosts: got ${nodes}`);
+  }
+  const excluded = (["net", "read-replicas"] as const).find((flag) => flags[flag] !== undefined);
+  if (excluded !== undefined) throw new UsageError(`--${excluded} cannot be used with --hosts`);
+  return hosts;
+}

@@ -1,0 +1,72 @@
+// Implements `NodeControl` for a node on a host, so that the nemeses treat it as any other node. The
+// node's log arrives while it runs, and so survives the loss of its host.
+
+import { Buffer } from "node:buffer";
+import { appendFileSync } from "node:fs";
+import type { Command, NodeControl } from "../systems/node_process.ts";
+import type { Host } from "./host.ts";
+
+export class RemoteProcess implements NodeControl {
+  lastWords = "";
+  readonly #host: Host;
+  readonly #onOwnEnd: (code: number) => void;
+  /** The command of the current process. It tells that process from its successor. */
+  #started: Command | undefined;
+
+  constructor(host: Host, logFile: string, onOwnEnd: (code: number) => void) {
+    this.#host = host;
+    this.#onOwnEnd = onOwnEnd;
+    appendFileSync(logFile, "");
+    host.onNodeEvent = (event) => {
+      if (event.kind === "log") appendFileSync(logFile, Buffer.from(event.data, "base64"));
+      else this.#onExit(event.code, event.lastWords);
+    };
+  }
+
+  get running(): boolean {
+    return this.#started !== undefined && this.#host.loss === undefined;
+  }
+
+  start(command: Command): void {
+    if (this.running) return;
+    this.#started = { ...command };
+    this.#host.call("start", command).catch((cause) => {
+      if (this.#host.loss === undefined) this.#onExit(-1, cause.message);
+    });
+  }
+
+  async kill(): Promise<void> {
+    await this.#awaitEnd(this.#host.call("kill")).catch((cause) => {
+      // A lost host stops its node by itself.
+      if (this.#host.loss === undefined) throw cause;
+    });
+  }
+
+  terminate(timeoutMs: number): Promise<number> {
+    return this.#awaitEnd(this.#host.call("terminate", timeoutMs));
+  }
+
+  pause(): Promise<void> {
+    return this.#host.call("pause");
+  }
+
+  resume(): void {
+    // The call fails only if the host is lost, which ends the run.
+    this.#host.call("resume").catch(() => {});
+  }
+
+  async #awaitEnd<Result>(ending: Promise<Result>): Promise<Result> {
+    const started = this.#started;
+    try {
+      return await ending;
+    } finally {
+      if (this.#started === started) this.#started = undefined;
+    }
+  }
+
+  #onExit(code: number, lastWords: string): void {
+    this.#started = undefined;
+    this.lastWords = lastWords;
+    this.#onOwnEnd(code);
+  }
+}

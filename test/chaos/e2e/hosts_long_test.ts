@@ -1,0 +1,175 @@
+// Tests `--hosts` through real SSH connections, on the machines of `ssh_hosts.ts`.
+
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { netnsUnavailableReason } from "../../../chaos/links/netns.ts";
+import { shellQuote } from "../../../chaos/options.ts";
+import { until } from "../../../scripts/support/wait.ts";
+import { lacks } from "../../support/needs.ts";
+import { SshHosts } from "../ssh_hosts.ts";
+
+const NO_ROOT = netnsUnavailableReason();
+if (NO_ROOT !== undefined) console.log(`skipped: ${NO_ROOT}`);
+const LACKS = NO_ROOT !== undefined || ["ssh", "sshd", "nft", "pgrep", "etcd"].some(lacks);
+const CLEAN_UP_TIMEOUT_MS = 30_000;
+const FAULT_TIMEOUT_MS = 120_000;
+
+const AWKWARD = ["a b", "$(touch /var/tmp/x)", "`id`; exit", 'it\'s "so"\\', "*", "~", "", "é\n|&"];
+/** Logs its arguments and a variable, and then runs the planted Raft store. */
+const START = `#!/bin/sh
+printf '<%s>' "$NOTE" "$@"; echo
+LISTEN_HOST=$1; shift; export LISTEN_HOST; exec deno run -A "$@"`;
+
+function test(name, body, withoutDeno = []) {
+  Deno.test(name, { ignore: LACKS }, async () => {
+    await using net = await SshHosts.start(withoutDeno);
+    Deno.copyFileSync(new URL("../planted/raft.ts", import.meta.url), `${net.work}/raft.ts`);
+    Deno.writeTextFileSync(`${net.work}/start`, START, { mode: 0o755 });
+    await body(net);
+  });
+}
+
+function store(...words) {
+  const command = `./start {host} raft.ts {port} {name} {named-peers} {data}`;
+  return ["--system", `cmd:NOTE='$HOME;' ${command} ${words.map(shellQuote).join(" ")}`];
+}
+
+const flags = (text) => `${text} --rate 60 --seed 1`.split(" ");
+
+/** Starts a run, and returns once `b` has a rule that drops packets and a paused node. */
+async function startFaults(net) {
+  const faults = "partition-shattered+pause-all --fault-duration 5m --time-limit 5m";
+  const chaos = net.chaos(...store("none"), ...flags(`--hosts a,b,c --nemesis ${faults}`));
+  await until("b suffers both faults", FAULT_TIMEOUT_MS, async () => {
+    const said = await net.hosts.b.shell("nft list ruleset; ps -eo stat=");
+    return said.includes(" drop") && /^T/m.test(said);
+  }).catch((cause) => Promise.reject(new Error(`${cause.message}: ${chaos.output}`)));
+  return chaos;
+}
+
+async function awaitCleanUp(net) {
+  let left;
+  await until("nothing is left", CLEAN_UP_TIMEOUT_MS, async () => {
+    return (left = await net.listLeftovers()).length === 0;
+  }).catch(() => assertEquals(left, []));
+}
+
+for (const [system, logged] of [["pontoon", "node.started"], ["etcd", '"level"']]) {
+  test(`${system} holds under kills, pauses and partitions, which spare all else`, async (net) => {
+    await net.hosts.a.shell("nft add table inet other; setsid -f sleep 900 >/dev/null 2>&1");
+    const before = await net.listLeftovers();
+    const chaos = net.chaos(...flags(
+      `--system ${system} --hosts a,b,c --nemesis partition-leader+kill-leader+pause-leader ` +
+        "--schedule sequential --time-limit 5s --recovery-time 15s",
+    ));
+    assertEquals(await chaos.code, 0, chaos.output);
+    assertMatch(chaos.output, /Left out, because the runner never sets a host's clock: clock-jump/);
+    const { faults, command } = JSON.parse(chaos.read("results.json"));
+    assertEquals(new Set(faults.filter(({ bit }) => bit).map(({ kind }) => kind)).size, 3);
+    assertStringIncludes(command, "--hosts a,b,c");
+    assertMatch(chaos.read("index.html"), /<td>n\d \| n\d n\d<\/td>/);
+    for (const node of ["n1", "n2", "n3"]) {
+      assertStringIncludes(chaos.read(`nodes/${node}.log`), logged);
+    }
+    const withoutStates = (lines) => lines.map((line) => line.replace(/ [A-Z]\S* +/, " "));
+    assertEquals(withoutStates(await net.listLeftovers()), withoutStates(before));
+  }, system === "etcd" ? ["b"] : []);
+}
+
+test("a planted stale read is found, and arguments stay text", async (net) => {
+  const chaos = net.chaos(
+    ...store("deposed-read", ...AWKWARD),
+    ...flags("--hosts a,b,c --nemesis partition-leader --time-limit 60s --concurrency 18"),
+  );
+  assertEquals(await chaos.code, 1, chaos.output);
+  assertMatch(chaos.output, /Stale read: .* a leader partition \(n\d \| n\d n\d\)/);
+  const log = chaos.read("nodes/n3.log");
+  assert(log.startsWith("<$HOME;>"), log);
+  assertStringIncludes(log, AWKWARD.map((word) => `<${word}>`).join(""));
+  assertEquals(await net.listLeftovers(), []);
+});
+
+const MODULE = `
+import { writeFileSync } from "node:fs";
+export default {
+  faults: { wipe: { whileStopped() {} } },
+  command({ name, host, port, dataDir, peers }) {
+    writeFileSync(dataDir + "/greeting", "written for " + name + " in " + dataDir);
+    const named = peers.map((peer) => peer.name + "=" + peer.address).join();
+    const script = 'cat "$6/greeting"; id -un; exec ./start "$@"';
+    return ["sh", "-c", script, "./start", host, "raft.ts", port, name, named, dataDir];
+  },
+  connect({ host, port }) {
+    const send = async (key, init) => {
+      const response = await fetch("http://" + host + ":" + port + "/key/" + key, init);
+      const text = await response.text();
+      if (response.status >= 500) throw Object.assign(new Error(text), { notApplied: response.status === 503 });
+      return response.status === 404 ? undefined : JSON.parse(text).value;
+    };
+    return {
+      get: (key) => send(key),
+      put: (key, value) => send(key, { method: "PUT", body: JSON.stringify(value) }),
+    };
+  },
+};`;
+
+test("a module runs with its files as a user who may not run nft, without partitions", async (net) => {
+  Deno.writeTextFileSync(`${net.work}/system.js`, MODULE);
+  const chaos = net.chaos(...flags(
+    "--system ./system.js --hosts guest@a,guest@b,c --nemesis all --time-limit 5s",
+  ));
+  assertEquals(await chaos.code, 0, chaos.output);
+  assertMatch(chaos.output, /because guest@a does not let this user run nft .*: partition, loss/);
+  assertMatch(chaos.output, /host's disk: power-cut, .*wipe/);
+  assertMatch(chaos.read("nodes/n2.log"), /^written for n2 in \/var\/tmp\/\S+\/n2guest\n/);
+  assertEquals(await net.listLeftovers(), []);
+});
+
+test("each host's obstacle is named before any node starts", async (net) => {
+  const refuse = async (args, ...patterns) => {
+    const chaos = net.chaos(...args);
+    assertEquals(await chaos.code, 2, chaos.output);
+    for (const pattern of patterns) assertMatch(chaos.output, pattern);
+  };
+  await refuse(
+    flags("--hosts stranger,sshd@b,c"),
+    /host stranger: Host key verification failed/,
+    /host sshd@b: /,
+  );
+  await refuse(flags("--hosts a,guest@a"), /host guest@a: a has the same address/);
+  await refuse(
+    ["--system", "cmd:absent {port}", ...flags("--hosts a,b --nemesis kill")],
+    /host a: Cannot find the program absent on the PATH\n.*host b: Cannot find/,
+  );
+  await net.hosts.b.shell(`nft 'add table inet wall; add chain inet wall in {
+    type filter hook input priority 0; tcp dport 7001 ip saddr != 10.214.0.1 reject with tcp reset; }'`);
+  await refuse(
+    [...store(), ...flags("--hosts a,b --nemesis kill")],
+    /host a: it cannot reach b at/,
+  );
+  assertEquals(await net.listLeftovers(), ["b: table inet wall"]);
+});
+
+test("no rule, process or folder is left after SIGKILL of the runner", async (net) => {
+  const chaos = await startFaults(net);
+  await chaos.signal("SIGKILL");
+  await awaitCleanUp(net);
+  await chaos.code;
+});
+
+test("a host cleans up after SIGKILL of its agent, and the run is unknown", async (net) => {
+  const chaos = await startFaults(net);
+  const pid = await net.hosts.a.shell("exec pgrep --full 'agent.js serve'");
+  await net.hosts.a.shell(`kill -KILL ${pid}`);
+  assertEquals(await chaos.code, 2, chaos.output);
+  assertMatch(chaos.output, /^unknown: .*the runner lost the host a/m);
+  await awaitCleanUp(net);
+});
+
+test("a host that falls silent heals and stops its node, and is no violation", async (net) => {
+  const chaos = await startFaults(net);
+  await net.runner.shell("ip link set to-b nomaster");
+  const [code] = await Promise.all([chaos.code, awaitCleanUp(net)]);
+  assertEquals(code, 2, chaos.output);
+  assertMatch(chaos.output, /^unknown: .*the runner lost the host b: it did not answer/m);
+  assertStringIncludes(chaos.read("nodes/n2.log"), "<raft.ts>");
+});

@@ -9,12 +9,15 @@ import {
   deterministic,
   preprocessHistory,
 } from "../models/model.ts";
+import { takesInit } from "../models/registry.ts";
 import { formatCounts, summarizeAnomalies } from "../verdict/anomalies.ts";
 import { buildRows } from "../verdict/rows.ts";
 import type { Verdict } from "../verdict/types.ts";
 
 /** Maximum number of counterexample operations printed as text. */
 const LISTED_MAX = 60;
+const INIT_HINT =
+  "No write had completed by then. If the system started with data, pass it as --init.";
 const COUNTER_NOTE =
   "Only bounds were checked: a read between them passes, even if no order of the additions gives it.";
 
@@ -41,6 +44,7 @@ export function reportText(
   if (summary !== undefined) {
     const counts = formatCounts(summary);
     lines.push(`  ${summary.headline}`, ...counts === undefined ? [] : [`  ${counts}`]);
+    if (summary.mayBeInitial && takesInit(model.name)) lines.push(`  ${INIT_HINT}`);
   }
   if (history.nilReadCount > 0) lines.push(`  ${nilNote(history)}`);
   const blank = history.nil === "absent" ? history.operations.filter(isBlankRead) : [];

@@ -40,6 +40,11 @@ const FACTORIES: Readonly<Record<string, Factory>> = {
 
 export const MODEL_NAMES: readonly string[] = Object.keys(FACTORIES);
 
+/** Returns whether the built-in model `name` accepts an initial value. */
+export function takesInit(name: string): boolean {
+  return FACTORIES[name]?.length === 1;
+}
+
 /**
  * Creates the built-in model that `reference` names.
  *

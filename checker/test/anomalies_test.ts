@@ -71,6 +71,27 @@ for (const [anomaly, model, calls] of CASES) {
   });
 }
 
+Deno.test("a value that nobody had written yet suggests --init, and blames no later write", () => {
+  const cell = (f, value) => ({ f: "txn", value: [[f, "x", value]] });
+  for (
+    const [model, calls, isSuggested] of [
+      ["cas-register", [read(0), write(0, "fail")], true],
+      ["register", [read(0), write(1), write(0)], true],
+      ["kv", [get(5), put(5)], true],
+      ["multi-register", [[cell("read", null), [["read", "x", 3]]]], true],
+      ["fifo-queue", [dequeue(1)], true],
+      ["register", [write(1), read(0)], false],
+      ["register", [write(2, "fail"), read(2)], false],
+      ["mutex", [[{ f: "release" }]], false],
+    ] as const
+  ) {
+    const text = report(model, calls).lines.join("\n");
+    assertMatch(text, /^h: illegal/);
+    assertEquals(text.includes("--init"), isSuggested, text);
+    assert(!isSuggested || !text.includes("Dirty read"), text);
+  }
+});
+
 Deno.test("the report counts the anomalies of each type", () => {
   const { lines } = report("total-queue", [enqueue(1), enqueue(2), [{ f: "drain" }, [9]]]);
   assertEquals(lines[2], "Found: lost write (2), value never written (1)");

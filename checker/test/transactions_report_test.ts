@@ -2,7 +2,11 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { reportTransactions } from "../cli/transactions.ts";
-import { checkTransactions, type TransactionEvent } from "../transactions/mod.ts";
+import {
+  checkTransactions,
+  CONSISTENCY_MODELS,
+  type TransactionEvent,
+} from "../transactions/mod.ts";
 import { renderTransactionsPage } from "../transactions/page.ts";
 
 const SKEW: TransactionEvent[] = [
@@ -42,6 +46,19 @@ Deno.test("a cycle is reported as a dependency from each transaction to the next
       text: 'T2 read "<x>" as empty and missed the 1 that T1 appended',
     },
   ]);
+});
+
+Deno.test("a history in which no transaction completed is unknown in every model", () => {
+  for (const [model, f] of [["rw-register", "w"], ["list-append", "append"]]) {
+    const events = [1, 2, 3].flatMap((process) =>
+      ["invoke", process === 2 ? "fail" : "info"]
+        .map((type) => ({ process, type, value: [["r", "x", null], [f, "x", process]] }))
+    );
+    for (const consistency of CONSISTENCY_MODELS) {
+      const { verdict, proven } = checkTransactions(events, { model, consistency });
+      assertEquals([verdict, proven], ["unknown", false], `${model}, ${consistency}`);
+    }
+  }
 });
 
 Deno.test("the text report lists the models that are ruled out and those that remain", () => {

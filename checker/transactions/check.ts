@@ -25,7 +25,7 @@ import { checkExactly, PREPARATION_STEPS } from "./exact_check.ts";
 import { Findings } from "./findings.ts";
 import { type Graph, GraphBuilder } from "./graph.ts";
 import { ListAnalysis } from "./lists.ts";
-import { ColumnarHistory, FAIL, INFO } from "./columnar_history.ts";
+import { ColumnarHistory, FAIL, INFO, OK } from "./columnar_history.ts";
 import { RegisterAnalysis } from "./registers.ts";
 import { addTime } from "./realtime_order.ts";
 import type { TransactionInput, TransactionOptions, TransactionVerdict } from "./types.ts";
@@ -191,10 +191,18 @@ function buildVerdict(
 ): TransactionVerdict {
   const isForbidden = (type: AnomalyType) => forbids(consistency, type);
   const forbidden = findings.types.filter(isForbidden);
-  if (isEmpty && forbidden.length === 0) {
+  const count = (outcome: number) =>
+    record.outcome.items.subarray(0, record.length).reduce(
+      (sum, each) => sum + (each === outcome ? 1 : 0),
+      0,
+    );
+  const hasResults = count(OK) > 0;
+  if ((isEmpty || !hasResults) && forbidden.length === 0) {
     findings.remarks.push({
       type: "empty-transaction-graph",
-      text: "No transaction depends on another, so their order cannot be checked.",
+      text: hasResults
+        ? "No transaction depends on another, so their order cannot be checked."
+        : "No transaction completed, so there is nothing to check.",
     });
   }
   const isUnchecked = !FULLY_CHECKED_MODELS.has(consistency) && !isProven;
@@ -215,14 +223,9 @@ function buildVerdict(
     !sessionless.has(model) &&
     isWithin(timeOrderOf(model), order)
   );
-  const count = (outcome: number) =>
-    record.outcome.items.subarray(0, record.length).reduce(
-      (sum, each) => sum + (each === outcome ? 1 : 0),
-      0,
-    );
   const verdict = forbidden.length > 0
     ? "illegal"
-    : isEmpty || isUnchecked || undecided.has(consistency) && !isProven
+    : isEmpty || !hasResults || isUnchecked || undecided.has(consistency) && !isProven
     ? "unknown"
     : "legal";
   return {

@@ -15,6 +15,8 @@ export interface AnomalySummary {
   readonly operations: readonly number[];
   /** Number of anomalies of each type in the whole history. Empty if they cannot be counted. */
   readonly counts: Readonly<Record<string, number>>;
+  /** True if the anomaly precedes every completed write, so another initial state may explain it. */
+  readonly mayBeInitial: boolean;
 }
 
 interface Named {
@@ -47,7 +49,12 @@ export function summarizeAnomalies(
 ): AnomalySummary {
   const blocked = history[counterexample.blocked];
   if (blocked === undefined) {
-    return { headline: counterexample.explanation, operations: [], counts: {} };
+    return {
+      headline: counterexample.explanation,
+      operations: [],
+      counts: {},
+      mayBeInitial: false,
+    };
   }
   const own = history.filter((one) => model.partition?.(one) === model.partition?.(blocked));
   const all = model.brokenInvariant !== undefined
@@ -60,7 +67,14 @@ export function summarizeAnomalies(
     { ...nameBlocked(model, own, blocked, counterexample), operations: [blocked] };
   const counts: Record<string, number> = {};
   for (const { type } of all) counts[type] = (counts[type] ?? 0) + 1;
+  const witness = first.operations.at(-1)!;
+  const isUnwritten = first.type === "value never written" ||
+    first.operations.length === 1 && counterexample.operations.length === 1;
+  const followsWrite = own.some((one) =>
+    isKnown(one) && one.return! < witness.call && model.observes?.(one) !== true
+  );
   return {
+    mayBeInitial: isUnwritten && !followsWrite,
     headline: `${first.type[0]!.toUpperCase()}${first.type.slice(1)}: ${first.text}.`,
     operations: first.operations.map((one) => history.indexOf(one)).filter((id) => id >= 0),
     counts,

@@ -267,22 +267,26 @@ function findFracturedReads(accesses: readonly Access[]): RegisterAnomaly[] {
 /** Explains a read whose value no write to its key can have supplied. */
 function explainUnwritten(
   read: Access,
-  later?: Access,
-  rejected?: Access,
-  elsewhere?: readonly Access[],
+  rejectedWrites: readonly Access[] = [],
+  writesToAnyKey: readonly Access[] = [],
 ): RegisterAnomaly {
-  if (later === undefined && rejected === undefined && elsewhere?.length === 1) {
+  // A write that began after the read had ended explains nothing.
+  const hadBegun = ({ operation }: Access) => operation.call <= endOf(read);
+  const rejected = rejectedWrites.find(hadBegun);
+  const writes = writesToAnyKey.filter(hadBegun);
+  const own = writes.find(({ key }) => key === read.key);
+  if (own === undefined && rejected === undefined && writes.length === 1) {
     return {
       type: "misdirected read",
-      text: `${formatRead(read)}, a value that was written only to the key ${elsewhere[0]!.key}`,
-      operations: [elsewhere[0]!.operation, read.operation],
+      text: `${formatRead(read)}, a value that was written only to the key ${writes[0]!.key}`,
+      operations: [writes[0]!.operation, read.operation],
     };
   }
-  if (later !== undefined) {
+  if (own !== undefined) {
     return {
       type: "dirty read",
-      text: `${formatRead(read)}, before ${later.label} could have taken effect`,
-      operations: [later.operation, read.operation],
+      text: `${formatRead(read)}, before ${own.label} could have taken effect`,
+      operations: [own.operation, read.operation],
     };
   }
   return rejected === undefined
@@ -408,14 +412,7 @@ function classifyKey(
     const { operation } = read;
     if (read.kind === "read" && findWrittenBy(read) === undefined) {
       const value = identify(read.value);
-      findings.push(
-        explainUnwritten(
-          read,
-          writesOf.get(value)?.[0],
-          rejectedOf.get(value)?.[0],
-          everyWriteOf.get(value),
-        ),
-      );
+      findings.push(explainUnwritten(read, rejectedOf.get(value), everyWriteOf.get(value)));
     }
     if (read.kind === "condition" && findWrittenBy(read) === undefined) {
       findings.push({

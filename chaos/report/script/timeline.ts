@@ -164,6 +164,10 @@ export function drawCalls(
   const names = ["ok", "fail", "info"];
   // When zoomed out, draw one call per pixel, lane and outcome, so that rare outcomes stay visible.
   const lastPixel = new Int32Array(3 * data.clients).fill(-1);
+  const labels = Array.from(
+    { length: data.clients },
+    (): { call: number; from: number; to: number }[] => [],
+  );
   for (let i = 0; i < at.length; i++) {
     const endMs = took[i] === null ? data.durationMs : at[i]! + took[i]!;
     if (endMs < view.from || at[i]! > view.to || !shows(i)) continue;
@@ -178,19 +182,21 @@ export function drawCalls(
     context.globalAlpha = outcome[i] === 0 ? 0.72 : 0.9;
     if (took[i] === null) context.globalAlpha = 0.4;
     context.fillRect(from, y, long > 4 ? long - 0.8 : long, row - 4);
-    if (long > 60 && row >= 13 && text.length > 0) {
-      context.globalAlpha = 1;
-      context.save();
-      context.beginPath();
-      context.rect(Math.max(from, left), y, long - 4, row - 4);
-      context.clip();
-      context.fillStyle = colours.panel;
-      context.font = "11px system-ui, sans-serif";
-      context.fillText(text[i], Math.max(from, left) + 4, y + (row - 4) / 2 + 0.5);
-      context.restore();
-    }
+    if (long < 8 || row < 13 || text.length === 0) continue;
+    // A client leaves slow calls open, so its bars overlap. A label ends where the next bar starts.
+    const previous = labels[lane]!.at(-1);
+    if (previous !== undefined) previous.to = Math.min(previous.to, from);
+    labels[lane]!.push({ call: i, from: Math.max(from, left), to: Math.min(from + long, right) });
   }
   context.globalAlpha = 1;
+  context.fillStyle = colours.panel;
+  context.font = "11px system-ui, sans-serif";
+  for (const { call, from, to } of labels.flat()) {
+    if (to - from < 60) continue;
+    let label = text[call]!;
+    while (context.measureText(label).width > to - from - 8) label = `${label.slice(0, -2)}…`;
+    context.fillText(label, from + 4, top + client[call]! * row + row / 2 + 0.5);
+  }
   context.strokeStyle = colours.violated;
   context.lineWidth = 2;
   for (const call of data.marks) {

@@ -170,6 +170,30 @@ Deno.test({
 });
 
 Deno.test({
+  name: "the labels of a client's overlapping calls do not overlap",
+  ...browserTest,
+  async fn() {
+    const record = await recordOf(false);
+    const calls = record.calls.filter((_, i) => i % 40 === 0)
+      .map((call) => ({ ...call, doneMs: call.atMs + 3000 }));
+    await withPage(reportFiles({ ...record, calls })["index.html"]!, async (page) => {
+      const labels = await evaluate<[number, number][]>(
+        page,
+        `(() => {
+          const [context, labels] = [document.getElementById("calls").getContext("2d"), []];
+          context.fillText = (text, x) =>
+            text.startsWith("put") && labels.push([x, x + context.measureText(text).width]);
+          pontoonReport.draw();
+          return labels;
+        })()`,
+      );
+      assert(labels.length > 5);
+      labels.slice(1).forEach(([from], i) => assert(from >= labels[i][1], `label ${i + 1}`));
+    });
+  },
+});
+
+Deno.test({
   name: "a report zooms on drag, shows tooltips and filters by operation kind",
   ...browserTest,
   async fn() {

@@ -1,5 +1,5 @@
-// Recovery check: after the last fault is healed, every node must serve a write and a read. The
-// requests use dedicated keys and are not part of the history.
+// Probes of the nodes' service: a node that served a write and a read must do so again after the last
+// heal. The requests use dedicated keys and are not part of the history.
 
 import { sleep } from "../base/sleep.ts";
 import type { SystemNode } from "../types.ts";
@@ -54,6 +54,20 @@ export async function probeService(
     return [];
   };
   return (await Promise.all(nodes.map(probe))).flat();
+}
+
+/**
+ * Returns the nodes that serve side by side, or none if only one does. It takes two rounds, because
+ * the primary may change during the first.
+ */
+export async function probeSideBySide(nodes: readonly SystemNode[]): Promise<string[]> {
+  let serving = nodes;
+  for (let round = 0; round < 2; round++) {
+    const refusals = await probeService(serving, Infinity, 0, () => true);
+    serving = serving.filter(({ name }) => !refusals.some(({ node }) => node === name));
+    if (serving.length < 2) return [];
+  }
+  return serving.map(({ name }) => name);
 }
 
 /** Describes the nodes that did not serve within `timeoutMs` of the last heal. */

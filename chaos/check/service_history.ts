@@ -25,20 +25,52 @@ function nameKind({ kind, workload }: RecordedCall): string {
 }
 
 /**
- * Returns the calls of each kind that several nodes served before the first fault. A kind that only
- * one node served may be a primary's, and another node may have become the primary since.
+ * Returns the periods, as positions in the history, in which a node served the calls of `own` without
+ * a failure. Each lasts from the end of its first call to the start of its last.
  */
-function listShared(calls: readonly RecordedCall[], faults: readonly Period[]): RecordedCall[][] {
-  return [...Map.groupBy(listBefore(calls, faults).filter(isServedByItsNode), nameKind).values()]
-    .filter((own) => own.some(({ node }) => node !== own[0]!.node));
+function listStreaks(own: readonly RecordedCall[]): { from: number; to: number }[] {
+  const streaks: { from: number; to: number }[] = [];
+  let isBroken = true;
+  for (const call of own) {
+    const isServed = isServedByItsNode(call);
+    if (isServed && isBroken) streaks.push({ from: call.return!, to: call.call });
+    if (isServed) streaks.at(-1)!.to = call.call;
+    isBroken = !isServed;
+  }
+  return streaks.filter(({ from, to }) => from < to);
 }
 
-/** Returns whether more than one node acknowledged a plain write before the first fault. */
-export function haveSeveralWritten(
+/** Returns whether two nodes served side by side. Two primaries in turn do not. */
+function areSideBySide(calls: readonly RecordedCall[]): boolean {
+  const streaks = [...Map.groupBy(withoutConflicts(calls), ({ node }) => node).values()]
+    .flatMap(listStreaks).sort((a, b) => a.from - b.from);
+  return streaks.some(({ from }, i) => i > 0 && from < streaks[i - 1]!.to);
+}
+
+/**
+ * Returns the served calls of each kind that nodes served side by side before the first fault. Any
+ * other kind may be a primary's, and another node may have become the primary since.
+ */
+function listShared(calls: readonly RecordedCall[], faults: readonly Period[]): RecordedCall[] {
+  const shared = [...Map.groupBy(listBefore(calls, faults), nameKind)]
+    .flatMap(([kind, own]) => areSideBySide(own) ? kind : []);
+  return calls.filter((call) => isServedByItsNode(call) && shared.includes(nameKind(call)));
+}
+
+/**
+ * Returns the nodes that must each accept a write after the faults: all that ever did, unless only
+ * one node at a time accepts writes.
+ *
+ * @param probed the nodes that accepted writes side by side before the clients started
+ */
+export function listWriters(
   calls: readonly RecordedCall[],
   faults: readonly Period[],
-): boolean {
-  return listShared(calls, faults).some(([call]) => ["write", "put"].includes(call!.kind));
+  probed: readonly string[],
+): string[] {
+  const writes = calls.filter(({ kind }) => kind === "write" || kind === "put");
+  const served = probed.length > 0 ? writes.filter(isServedByItsNode) : listShared(writes, faults);
+  return [...new Set([...probed, ...served.map(({ node }) => node)])];
 }
 
 /** Returns the names of the members that are certain to get calls: either all, or none. */
@@ -109,7 +141,7 @@ export function findMissingService(history: ServiceHistory): CoverageCheck[] {
     const missing = describeMissing(`operations of kind ${kind} succeeded`, own);
     return [{ ...missing, ...first!.workload && { workload: first!.workload } }];
   });
-  const shared = listShared(calls, faults).flat();
+  const shared = listShared(calls, faults);
   const missingNodes = called.flatMap((name) => {
     const served = new Set(shared.filter(({ node }) => node === name).map(nameKind));
     const own = later.filter(({ node }) => node === name);

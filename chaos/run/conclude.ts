@@ -116,9 +116,6 @@ export async function conclude(
     waived: [
       ...run.parts?.map((part) => part.run.waived?.(selectPart(evidence, part))) ??
         [run.waived?.(evidence)],
-      prepared?.doAllServe() === false
-        ? { "recovery of nodes that never served": nodes.length - 1 }
-        : undefined,
       recovered?.waived,
     ].filter((waivers) => waivers !== undefined),
   });

@@ -131,6 +131,7 @@ async function injectFaults(
     stopped,
     onFault: (fault, place) => {
       log.faults[place] = fault;
+      run.setAside?.();
       log.recorder.fault(fault, fault.untilMs === Infinity ? "start" : "heal");
     },
   });
@@ -150,15 +151,15 @@ function choosePauseMs({ log, options, patience }: Prepared): number {
   return last === undefined || wasUnderLoad(last, faults, calls) ? 0 : patience.recoveryMs;
 }
 
-/** Waits until every node has served since `sinceMs`. A fault on a node that is out is wasted. */
+/** Waits until the nodes that served have done so since `sinceMs`, or a fault on one is wasted. */
 async function awaitAllNodes(
-  { log: { calls }, options, system, doAllServe }: Prepared,
+  { log: { calls }, options, listServing }: Prepared,
   sinceMs: number,
   stopped: () => boolean,
 ): Promise<void> {
-  if (!doAllServe()) return;
+  const called = listCalled(options, listServing());
   const haveServed = () => {
-    const waiting = new Set(listCalled(options, system.nodes));
+    const waiting = new Set(called);
     for (let i = calls.length - 1; i >= 0 && calls[i]!.atMs >= sinceMs; i--) {
       const { node, outcome } = calls[i]!;
       if (outcome?.type === "ok") waiting.delete(node);

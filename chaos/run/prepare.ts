@@ -3,8 +3,8 @@
 import { LeaderObserver } from "../base/leader_observer.ts";
 import { seededRandom } from "../base/random.ts";
 import type { PartialCheck } from "../check/check_thread.ts";
-import { probeService } from "../check/recovery.ts";
-import { haveSeveralWritten } from "../check/service_history.ts";
+import { probeSideBySide } from "../check/recovery.ts";
+import { listWriters } from "../check/service_history.ts";
 import { ColdData, TIERING_FLAGS } from "../loads/cold_data.ts";
 import { ReadReplicaLoad } from "../loads/read_replicas.ts";
 import { DEFAULTS } from "../maelstrom/options.ts";
@@ -15,7 +15,7 @@ import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
 import { findTraits, type Traits } from "../systems/capabilities.ts";
 import { createSystem } from "../systems/mod.ts";
 import { explainUnavailable } from "../systems/unavailable_faults.ts";
-import type { Feature, Nemesis, System } from "../types.ts";
+import type { Feature, Nemesis, System, SystemNode } from "../types.ts";
 import { Clients } from "../workloads/clients.ts";
 import { findWorkload, missingFeatures, type WorkloadVariant } from "../workloads/mod.ts";
 import type { WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
@@ -52,11 +52,8 @@ export interface Prepared {
   /** Names of the nodes to which the clients send only reads. The nemeses change it. */
   readonly readOnly: Set<string>;
   readonly bypass: BypassWatch;
-  /**
-   * Returns false if only the leader serves, as in some systems. The history can refute that, since
-   * followers may have been slow to start.
-   */
-  readonly doAllServe: () => boolean;
+  /** Returns the members that must each serve writes and reads. With none, one primary is enough. */
+  readonly listServing: () => readonly SystemNode[];
   /** Number of node exits that feature detection provoked, which do not count against the run. */
   readonly probeExits: number;
   readonly coldData: ColdData | undefined;
@@ -67,8 +64,6 @@ export interface Prepared {
 
 /** Time in which every node must be ready again, after a probe or a fault has stopped it. */
 export const READY_TIMEOUT_MS = 40_000;
-/** Time in which the nodes that serve at all have done so, before the first fault. */
-const BASELINE_TIMEOUT_MS = 1000;
 /** Features that are probed in every run, because the workloads adapt to the result. */
 const BASIC_FEATURES: readonly Feature[] = ["kv", "conditions", "txn", "steps"];
 /** The lowest snapshot threshold that a node accepts, so that lagging nodes soon need a snapshot. */
@@ -163,12 +158,6 @@ async function offerFeatures(
   return Boolean(chosen);
 }
 
-/** Returns false if only one node of several serves, as the primary does in some systems. */
-async function probeWhetherAllServe({ interrupted }: RunLog, { nodes }: System): Promise<boolean> {
-  const refusals = await probeService(nodes, nodes.length, BASELINE_TIMEOUT_MS, interrupted);
-  return refusals.length === 0 || nodes.length - refusals.length > 1;
-}
-
 /** Starts `system` and sets up its test. Returns undefined if the run is interrupted first. */
 export async function prepare(
   log: RunLog,
@@ -194,9 +183,14 @@ export async function prepare(
   const { tellsNew, repeats } = features.has("messages")
     ? { tellsNew: true, repeats: false }
     : await probeApi(system, needs, String(seed));
-  const haveAllServed = features.has("messages") || traits.servesFromMajority ||
-    await probeWhetherAllServe(log, system);
-  const doAllServe = () => haveAllServed || haveSeveralWritten(log.calls, log.snapshot().faults);
+  const isSymmetric = features.has("messages") || traits.servesFromMajority ||
+    system.nodes.length === 1;
+  const probed = isSymmetric ? [] : await probeSideBySide(system.nodes);
+  const listServing = () => {
+    if (isSymmetric) return system.nodes;
+    const names = listWriters(log.calls, log.snapshot().faults, probed);
+    return system.nodes.filter(({ name }) => names.includes(name));
+  };
 
   const nodes = () => system.nodes;
   const coldData = options.tiering ? new ColdData(nodes, seededRandom(seed + 4)) : undefined;
@@ -239,7 +233,7 @@ export async function prepare(
   const watched = observer.watch(() => isClosed);
   return {
     ...{ log, options, system, traits, nemeses, variant, workload, settings, run, clients },
-    ...{ readOnly, bypass, doAllServe, probeExits, coldData },
+    ...{ readOnly, bypass, listServing, probeExits, coldData },
     nodes: system.nodes.map(({ name }) => name),
     patience: new Patience(options, traits, startMs, log.faults),
     readReplicas: options.readReplicas

@@ -1,10 +1,14 @@
-// Third phase of a run: checks that the system serves again after the last heal, and performs the
-// final reads.
+// Third phase of a run: checks that the system has recovered after the last heal. Each step gets the
+// same time, `Patience.recoveryMs`:
+//
+// 1. Every node that served must serve again, and so must every kind of operation.
+// 2. The final reads cover every key, including those that were set aside around the faults.
+// 3. Every key is written again, through any node that accepts the write.
 
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { classify } from "../check/anomalies.ts";
 import { checkPartCounts, describeOutages, measureOutages } from "../check/coverage_checks.ts";
-import { describeRefusals, findPortClash, probeService } from "../check/recovery.ts";
+import { describeRefusals, findPortClash, probeService, type Refusal } from "../check/recovery.ts";
 import { findMissingService, listCalled } from "../check/service_history.ts";
 import { countWindowCalls, isTimeout, measureSuccessRate } from "../check/success_rate.ts";
 import { shortInput } from "../report/format_call.ts";
@@ -29,13 +33,12 @@ const PROBE_TIMEOUT_MS = 5000;
 const OUTAGE_SHARE = 0.5;
 /** Limits of the search for outdated reads, which are repeated on every node after a pause. */
 const CONFIRM = { callsMax: 50_000, readsMax: 60, pauseMs: 500 };
+/** Least time for which a refused call is retried once other keys are known to be served. */
+const LAST_CHANCE_MS = 1000;
 const FINAL_READS = "the final reads succeed";
-/** Time for which a final read is retried, beyond the time that the system gets to recover. */
-const FINAL_READS_MARGIN_MS = 10_000;
+const FINAL_WRITES = "every key is written again";
 /** Number of windows of calls in which a slow client must see the success rate come back. */
 const WINDOWS_MIN = 4;
-/** Time allowed for nodes to converge after the last fault, as in Maelstrom. */
-const SETTLE_TIMEOUT_MS = 10_000;
 const SETTLE_PAUSE_MS = 200;
 
 export async function recover(prepared: Prepared, { isViolated }: Driven): Promise<Recovered> {
@@ -43,6 +46,8 @@ export async function recover(prepared: Prepared, { isViolated }: Driven): Promi
   log.phase = "healing";
   const waived: Record<string, number> = {
     "recovery of a node with damaged files": await retireDamagedNodes(prepared),
+    "recovery of nodes that did not serve side by side": system.nodes.length -
+      Math.max(1, prepared.listServing().length),
   };
   const endEarly = (violations: readonly Violation[]) => ({
     isComplete: false,
@@ -62,7 +67,7 @@ export async function recover(prepared: Prepared, { isViolated }: Driven): Promi
   try {
     await readUntilSettled(prepared);
   } catch (cause) {
-    return endEarly([await proveUnreadable(prepared, cause)]);
+    return endEarly([await proveUnserved(prepared, cause, "unreadable data")]);
   }
   await confirmOutdatedReads(prepared);
   if (options.leadsInTurn) {
@@ -71,7 +76,8 @@ export async function recover(prepared: Prepared, { isViolated }: Driven): Promi
   await coldData?.finish();
   await readReplicas?.finish();
   await run.finish?.();
-  return { isComplete: !log.interrupted(), violations: [], waived };
+  const violations = await writeEveryKey(prepared);
+  return { isComplete: !log.interrupted(), violations, waived };
 }
 
 /** Returns the nodes whose files a nemesis has damaged, and which may therefore refuse to run. */
@@ -83,28 +89,37 @@ export function listDamagedNodes({ log, system, nemeses }: Prepared): string[] {
 
 /** Removes the nodes that do not serve after damage to their files, and returns their number. */
 async function retireDamagedNodes(prepared: Prepared): Promise<number> {
-  const { log, system, doAllServe } = prepared;
+  const { log, system, listServing } = prepared;
   const names = listDamagedNodes(prepared);
   const damaged = system.nodes.filter(({ name }) => names.includes(name));
   const refusals = await probeService(damaged, Infinity, PROBE_TIMEOUT_MS, log.interrupted);
   for (const node of damaged) {
     const refuses = refusals.some((refusal) => refusal.node === node.name);
-    if (refuses && (doAllServe() || await system.leader() !== node)) await system.retire?.(node);
+    const isSpare = async () => listServing().length > 0 || await system.leader() !== node;
+    if (refuses && await isSpare()) await system.retire?.(node);
   }
   return refusals.length;
 }
 
-/** Returns a violation for each node that does not serve soon after the last heal. */
-async function checkEveryNodeServes(
-  { log, system, patience, doAllServe }: Prepared,
-): Promise<Violation[]> {
+/** Returns the failures of the nodes that must serve, unless they do so within `timeoutMs`. */
+async function findRefusals(
+  { log, system, listServing }: Prepared,
+  timeoutMs: number,
+): Promise<Refusal[]> {
   if (system.features.has("messages")) return [];
+  const serving = listServing();
+  const [nodes, enough] = serving.length > 0 ? [serving, serving.length] : [system.nodes, 1];
+  const refusals = await probeService(nodes, enough, timeoutMs, log.interrupted);
+  return nodes.length - refusals.length >= enough || log.interrupted() ? [] : refusals;
+}
+
+/** Returns a violation for each node that must serve, and does not soon after the last heal. */
+async function checkEveryNodeServes(prepared: Prepared): Promise<Violation[]> {
+  const { log, system, patience } = prepared;
   const { nodes } = system;
   const healedMs = Math.max(log.originMs, ...log.faults.map(({ untilMs }) => untilMs));
   const timeoutMs = Math.max(PROBE_TIMEOUT_MS, healedMs + patience.recoveryMs - performance.now());
-  const enough = doAllServe() ? nodes.length : 1;
-  const refusals = await probeService(nodes, enough, timeoutMs, log.interrupted);
-  if (nodes.length - refusals.length >= enough || log.interrupted()) return [];
+  const refusals = await findRefusals(prepared, timeoutMs);
   const hasExited = ({ node }: { node: string }) => system.ends.some((end) => end.node === node);
   const exited = refusals.filter(hasExited).map(({ node }) => node);
   const clash = findPortClash(nodes.filter(({ name }) => exited.includes(name)));
@@ -175,7 +190,7 @@ async function driveWhile(
   }
 }
 
-/** Performs the final reads, and repeats them for a limited time until the nodes have converged. */
+/** Performs the final reads, and repeats them until the nodes have converged or the time is up. */
 async function readUntilSettled({ log, patience, run, clients }: Prepared): Promise<void> {
   log.phase = "final reads";
   log.finalFrom = log.recorder.position;
@@ -186,35 +201,53 @@ async function readUntilSettled({ log, patience, run, clients }: Prepared): Prom
     const reads = run.after().map((call) =>
       round === 0 ? call : Object.assign(call, { first: (call.first ?? 0) + round })
     );
-    await clients.read(reads, FINAL_READS, patience.recoveryMs + FINAL_READS_MARGIN_MS);
+    await clients.decideAll(reads, FINAL_READS, patience.recoveryMs);
     if (run.settled?.(log.snapshot()) !== false) return;
-    settleByMs ??= log.now() + SETTLE_TIMEOUT_MS;
+    settleByMs ??= log.now() + patience.recoveryMs;
     await sleep(SETTLE_PAUSE_MS);
     if (log.now() > settleByMs || log.interrupted()) return;
   }
 }
 
+/** Ends the history, and writes every key again. Returns a violation if a key refuses for good. */
+async function writeEveryKey(prepared: Prepared): Promise<Violation[]> {
+  const { log, patience, run, clients } = prepared;
+  log.phase = "final writes";
+  const writes = run.finalWrites?.() ?? [];
+  log.recorder.close();
+  try {
+    await clients.decideAll(writes, FINAL_WRITES, patience.recoveryMs);
+    return [];
+  } catch (cause) {
+    return [await proveUnserved(prepared, cause, "no recovery")];
+  }
+}
+
 /**
- * Returns the violation behind a failure of the final reads: one read was refused for longer than a
- * recovery may take, and still is while other keys are served. Otherwise throws `cause`.
+ * Returns the violation behind a failure of the final reads or writes: one call was refused for
+ * longer than a recovery may take, and still is while other keys are served. Otherwise throws `cause`.
  */
-async function proveUnreadable(prepared: Prepared, cause: unknown): Promise<Violation> {
-  const { log, system: { nodes, features }, patience, clients, doAllServe } = prepared;
-  if (!(cause instanceof UnservedCallError) || features.has("messages")) throw cause;
+async function proveUnserved(
+  prepared: Prepared,
+  cause: unknown,
+  anomaly: string,
+): Promise<Violation> {
+  const { log, system, patience, clients, listServing } = prepared;
+  if (!(cause instanceof UnservedCallError) || system.features.has("messages")) throw cause;
   const { call, failingMs, lastError } = cause;
-  const isAskedOfFollower = call.at !== undefined && !doAllServe();
-  if (failingMs < patience.recoveryMs || isTimeout(lastError) || isAskedOfFollower) throw cause;
-  const enough = doAllServe() ? nodes.length : 1;
-  const refusals = await probeService(nodes, enough, PROBE_TIMEOUT_MS, log.interrupted);
-  if (nodes.length - refusals.length < enough) throw cause;
-  const isServed = await clients.read([call], FINAL_READS, PROBE_TIMEOUT_MS)
-    .then(() => true, () => false);
-  if (isServed) throw cause;
+  const isAskedOfFollower = call.at !== undefined &&
+    !listServing().includes(system.nodes[call.at]!);
+  if (isTimeout(lastError) || isAskedOfFollower) throw cause;
+  if ((await findRefusals(prepared, PROBE_TIMEOUT_MS)).length > 0) throw cause;
+  // The call has shared its time with the calls before it.
+  const restMs = Math.max(LAST_CHANCE_MS, patience.recoveryMs - failingMs);
+  if (await clients.decide([call], "", restMs).then(() => true, () => false)) throw cause;
+  const seconds = Math.round((failingMs + restMs) / 1000);
   return {
-    anomaly: "unreadable data",
-    message: `${shortInput(call.input)} kept failing for ${Math.round(failingMs / 1000)} s ` +
-      `(${lastError}), although the faults had ended and other keys were served`,
-    calls: [log.calls.at(-1)!.call],
+    anomaly,
+    message: `${shortInput(call.input)} kept failing for ${seconds} s (${lastError}), although ` +
+      "the faults had ended and other keys were served",
+    calls: log.calls.filter(({ input }) => input === call.input).slice(-1).map(({ call }) => call),
   };
 }
 
@@ -224,7 +257,7 @@ function readUnderEachLeader({ log, system, patience, run, clients }: Prepared):
     stopped: log.interrupted,
     read: (first) => {
       const reads = run.after().map((call) => ({ ...call, first }));
-      return clients.read(reads, FINAL_READS, patience.recoveryMs + FINAL_READS_MARGIN_MS);
+      return clients.decideAll(reads, FINAL_READS, patience.recoveryMs);
     },
     onPause: (fault) => log.faults.push(fault),
   });
@@ -237,7 +270,7 @@ async function collectEvidence(prepared: Prepared): Promise<void> {
   try {
     await system.ready(Math.max(PROBE_TIMEOUT_MS, patience.electionMs));
     log.finalFrom = log.recorder.position;
-    await clients.read(run.after(), FINAL_READS, PROBE_TIMEOUT_MS);
+    await clients.decideAll(run.after(), FINAL_READS, PROBE_TIMEOUT_MS);
     await confirmOutdatedReads(prepared);
   } catch {
     // The violation is named by the evidence so far.
@@ -245,7 +278,8 @@ async function collectEvidence(prepared: Prepared): Promise<void> {
 }
 
 /** Repeats the reads that missed a write on every node. The write is lost if all miss it again. */
-async function confirmOutdatedReads({ log, run, clients, doAllServe }: Prepared): Promise<void> {
+async function confirmOutdatedReads(prepared: Prepared): Promise<void> {
+  const { log, system, run, clients, listServing } = prepared;
   if (log.calls.length > CONFIRM.callsMax) return;
   const suspects = (run.parts ?? [{ name: undefined, run }]).flatMap(({ name, run }) => {
     if (run.model === undefined) return [];
@@ -257,6 +291,8 @@ async function confirmOutdatedReads({ log, run, clients, doAllServe }: Prepared)
   if (reads.length === 0) return;
   await sleepUnlessAborted(CONFIRM.pauseMs, log.interrupted);
   // If only the leader serves, its reads are the final ones.
-  const routed = doAllServe() ? reads : reads.map(({ at, ...call }) => ({ ...call, first: at }));
-  await clients.read(routed, "the repeated reads succeed", PROBE_TIMEOUT_MS).catch(() => {});
+  const routed = listServing().length === system.nodes.length
+    ? reads
+    : reads.map(({ at, ...call }) => ({ ...call, first: at }));
+  await clients.decideAll(routed, "the repeated reads succeed", PROBE_TIMEOUT_MS).catch(() => {});
 }

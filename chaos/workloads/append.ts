@@ -8,7 +8,7 @@ import { appendKv } from "../../checker/mod.ts";
 import { draw } from "../base/random.ts";
 import { sleep } from "../base/sleep.ts";
 import type { Random } from "../types.ts";
-import { appliedPosition, kvRequest, requestCall, undecided } from "./kv_calls.ts";
+import { appliedPosition, kvRequest, overwrite, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
 /** Appends after which a new list is started, to keep values and model states small. */
@@ -95,13 +95,21 @@ class AppendRun implements WorkloadRun {
     return append(key, `${++this.#lastElement} `, repeatAfterMs);
   }
 
-  after(): readonly Call[] {
+  #listKeys(): string[] {
     return this.#appends.flatMap((appends, list) =>
       Array.from(
         { length: 1 + Math.floor(appends / ELEMENTS_MAX) },
-        (_, generation) => get(`a${list}.${generation}`, 50),
+        (_, generation) => `a${list}.${generation}`,
       )
     );
+  }
+
+  after(): readonly Call[] {
+    return this.#listKeys().map((key) => get(key, 50));
+  }
+
+  finalWrites(): readonly Call[] {
+    return this.#listKeys().map(overwrite);
   }
 }
 

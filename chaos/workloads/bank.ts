@@ -5,6 +5,7 @@
 import type { TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
+import { overwrite } from "./kv_calls.ts";
 import { SdkClients } from "./sdk_calls.ts";
 import { type GroupTxn, isTagged, keyIn, kvTxnByGroup, txnCall } from "./txn_calls.ts";
 import type {
@@ -149,6 +150,10 @@ class BankRun implements WorkloadRun {
 
   after(): readonly Call[] {
     return this.#banks.map((bank) => this.#call("read", readAll(bank), this.#sdk === undefined));
+  }
+
+  finalWrites(): readonly Call[] {
+    return this.#banks.flatMap(accounts).map(overwrite);
   }
 
   async close(): Promise<void> {

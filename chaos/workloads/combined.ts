@@ -103,6 +103,14 @@ class CombinedRun implements WorkloadRun {
     return this.parts.flatMap((part) => this.#tagAll(part, part.run.after()));
   }
 
+  setAside(): void {
+    for (const { run } of this.parts) run.setAside?.();
+  }
+
+  finalWrites(): readonly Call[] {
+    return this.parts.flatMap((part) => this.#tagAll(part, part.run.finalWrites?.() ?? []));
+  }
+
   settled(evidence: RecordedRun): boolean {
     return this.parts.every(({ name, run }) => {
       const calls = evidence.calls.filter(({ workload }) => workload === name);

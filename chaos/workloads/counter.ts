@@ -43,6 +43,10 @@ class CounterRun implements WorkloadRun {
     );
   }
 
+  finalWrites(): readonly Call[] {
+    return this.#counters.map((counter) => addition(counter, 1));
+  }
+
   conclude({ calls, finalFrom }: RecordedRun): Conclusion {
     const added = calls.filter(({ kind, outcome }) => kind === "add" && outcome?.type === "ok");
     return {

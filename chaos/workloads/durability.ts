@@ -4,7 +4,7 @@
 
 import { type Json, kv } from "../../checker/mod.ts";
 import { draw, shuffled } from "../base/random.ts";
-import { kvRequest, requestCall, undecided } from "./kv_calls.ts";
+import { kvRequest, overwrite, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
 /** Number of newest keys, which get half of the reads because a failover loses the last writes. */
@@ -95,6 +95,7 @@ function start({ random }: WorkloadSettings): WorkloadRun {
         ...read(key),
         first,
       })),
+    finalWrites: () => [...keys, ...aimed].map(overwrite),
   };
 }
 

@@ -119,3 +119,8 @@ export function kvCall(input: KvInput, options: KvCallOptions = {}): Call {
     attemptsMax,
   );
 }
+
+/** Builds a write that shows only that `key` still accepts writes. */
+export function overwrite(key: string): Call {
+  return kvCall({ f: "put", key, value: 0 }, { tellsNew: false });
+}

@@ -9,7 +9,7 @@
 import type { Json, TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import { draw } from "../base/random.ts";
 import type { Random } from "../types.ts";
-import { appliedPosition, undecided } from "./kv_calls.ts";
+import { appliedPosition, overwrite, undecided } from "./kv_calls.ts";
 import { checkEmulatedAppends, type ListStep, listTransactions } from "./list_append_checker.ts";
 import { Rotation } from "./key_rotation.ts";
 import { SdkClients } from "./sdk_calls.ts";
@@ -33,6 +33,10 @@ const APPENDS_MAX = 120;
 const ATTEMPTS_MAX = 4;
 /** Maximum number of read-modify-write rounds in one call. */
 const ROUNDS_MAX = 6;
+
+function listKeys(group: string): string[] {
+  return Array.from({ length: KEYS }, (_, i) => keyIn(group, `l${i}`));
+}
 
 /** Applies `steps` to `lists`, modifying them, and returns the steps with the reads filled in. */
 function completeSteps(
@@ -146,10 +150,7 @@ class ListAppendRun implements WorkloadRun {
   }
 
   #readAll(group: string, readsMax?: number): Call {
-    const steps = Array.from(
-      { length: KEYS },
-      (_, i): ListStep => ["r", keyIn(group, `l${i}`), null],
-    );
+    const steps = listKeys(group).map((key): ListStep => ["r", key, null]);
     return this.#call(group, steps, false, readsMax);
   }
 
@@ -163,6 +164,11 @@ class ListAppendRun implements WorkloadRun {
 
   after(): readonly Call[] {
     return Array.from({ length: this.#groups.begun }, (_, i) => this.#readAll(`${GROUP}${i}`, 50));
+  }
+
+  finalWrites(): readonly Call[] {
+    return Array.from({ length: this.#groups.begun }, (_, i) => listKeys(`${GROUP}${i}`)).flat()
+      .map(overwrite);
   }
 
   violations({ calls }: RecordedRun): readonly Violation[] {

@@ -138,6 +138,10 @@ class LockRun implements WorkloadRun {
       : this.#locks.map((lock) => reading(counterOf(lock), LAST_ATTEMPTS_MAX));
   }
 
+  finalWrites(): readonly Call[] {
+    return this.#isPlain ? [] : this.#locks.map((lock) => addition(counterOf(lock), 1));
+  }
+
   waived({ calls, faults }: RecordedRun): Waivers {
     if (!faults.some(({ kind }) => kind.startsWith("clock-"))) return {};
     if (!faults.some(({ kind }) => kind === "clock-drift")) {

@@ -56,6 +56,11 @@ function start(
   const groups = new Rotation(1, WRITES_PER_KEY * keys, random);
   let lastValue = 0;
   const nameKey = (group: number, i: number) => `${prefix}${group}-${i}`;
+  const listGroups = () =>
+    Array.from(
+      { length: groups.begun },
+      (_, group) => Array.from({ length: keys }, (_, i) => nameKey(group, i)),
+    );
   const transact = (steps: readonly Step[]): Call => {
     const reads = steps.every(([f]) => f === "r");
     return requestCall(
@@ -91,17 +96,15 @@ function start(
           const key = nameKey(group.number, draw(random, keys));
           if (random() < 0.5) return [["r", key, null]];
           group.uses++;
+          if (write === "w") groups.noteWrite(group);
           const step: Step = [write, key, ++lastValue];
           return random() < READ_FIRST_CHANCE ? [["r", key, null], step] : [step];
         }),
       );
     },
-    after: () =>
-      Array.from(
-        { length: groups.begun },
-        (_, group) =>
-          transact(Array.from({ length: keys }, (_, i) => ["r", nameKey(group, i), null])),
-      ),
+    setAside: () => void groups.setAside(),
+    after: () => listGroups().map((own) => transact(own.map((key) => ["r", key, null]))),
+    finalWrites: () => listGroups().flat().map((key) => transact([[write, key, ++lastValue]])),
     ...withLostWriteCheck({ conclude }, () => (_call, output) => output as unknown as Step[]),
   };
 }

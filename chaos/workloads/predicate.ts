@@ -5,6 +5,7 @@
 import type { AnyModel } from "../../checker/mod.ts";
 import type { Random } from "../types.ts";
 import { Rotation } from "./key_rotation.ts";
+import { overwrite } from "./kv_calls.ts";
 import { SdkClients } from "./sdk_calls.ts";
 import { keyIn } from "./txn_calls.ts";
 import type {
@@ -53,6 +54,7 @@ class PredicateRun implements WorkloadRun {
   readonly #groups: Rotation;
   readonly #random: Random;
   readonly #persists: boolean;
+  readonly #ticketKeys = new Set<string>();
   #lastTicket = 0;
 
   constructor({ keys, random, hasIdempotency }: WorkloadSettings) {
@@ -73,6 +75,7 @@ class PredicateRun implements WorkloadRun {
 
   #call(input: Input): Call {
     const prefix = keyIn(input.group, "/");
+    if (input.f === "buy") this.#ticketKeys.add(prefix + input.value);
     const persists = input.f !== "read" && this.#persists && this.#random() < 0.5;
     return this.#sdk.call(input.f, input, persists, async (tx) => {
       const found = (await tx.list<number>(prefix)).map(({ value }) => value).sort((a, b) => a - b);
@@ -90,6 +93,10 @@ class PredicateRun implements WorkloadRun {
   after(): readonly Call[] {
     const length = this.#groups.begun;
     return Array.from({ length }, (_, i) => this.#call({ f: "read", group: `shop${i}` }));
+  }
+
+  finalWrites(): readonly Call[] {
+    return [...this.#ticketKeys].map(overwrite);
   }
 
   close(): Promise<void> {

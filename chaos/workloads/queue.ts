@@ -86,6 +86,10 @@ class QueueRun implements WorkloadRun {
     return this.#queues.map((queue) => finalRead(queue));
   }
 
+  finalWrites(): readonly Call[] {
+    return this.#queues.map((queue) => pushing(queue, "last"));
+  }
+
   conclude({ calls }: RecordedRun): Conclusion {
     const given = calls.filter(({ kind, outcome }) =>
       kind === "take" && outcome?.type === "ok" && outcome.output !== null

@@ -2,9 +2,10 @@
 // revision) and `kv` (adds deletes and all conditions). Each operation is one request.
 
 import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
-import { draw, pick } from "../base/random.ts";
+import { pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
-import { kvCall } from "./kv_calls.ts";
+import { Rotation, type Slot } from "./key_rotation.ts";
+import { kvCall, overwrite } from "./kv_calls.ts";
 import type {
   Call,
   KeyCalls,
@@ -31,30 +32,22 @@ type Choose = (
 const QUIET = 0.5;
 /** Probability of skipping the follow-up read after a read. Follow-ups matter most after writes. */
 const ENOUGH = 0.6;
-/** Number of final reads per key and node. */
+/** Number of final reads per active key and node. */
 const LAST_ROUNDS = 2;
-/** Maximum number of keys that are replaced in one run. */
-const RETIRED_MAX = 10;
+/** Share of the calls that read a key which was set aside during the last fault. */
+const SET_ASIDE_SHARE = 0.1;
 
 class KeyRun implements WorkloadRun {
   readonly model = kv();
   readonly #nodes: WorkloadSettings["nodes"];
   readonly #prefix: string;
-  readonly #keys: string[];
+  readonly #rotation: Rotation;
   /** Keys that the nemeses have written. */
   readonly #aimed: string[] = [];
-  /** Keys that had an outdated read. They are not overwritten, so that final reads can judge them. */
-  readonly #retired: string[] = [];
-  /** Keys that must be read before they are written again, because a call has failed. */
-  readonly #unverified = new Set<string>();
+  /** Keys that are no longer written, oldest first. */
+  readonly #setAside: string[] = [];
   /** Number of writes in flight, by key. An odd key is only read while it has one. */
   readonly #writing = new Map<string, number>();
-  /** For each acknowledged value, the last value that had been drawn by then. */
-  readonly #acknowledgedAt = new Map<number, number>();
-  /** The highest acknowledged value of each key, now and when each read was created. */
-  readonly #highest = new Map<string, number>();
-  readonly #highestAtCall = new WeakMap<Call, number>();
-  readonly #deleted = new Set<string>();
   readonly #random: Random;
   readonly #choose: Choose;
   readonly #kindOf: (input: KvInput) => string;
@@ -70,31 +63,51 @@ class KeyRun implements WorkloadRun {
   ) {
     this.#nodes = settings.nodes;
     this.#prefix = prefix;
-    this.#keys = Array.from({ length: settings.keys }, (_, i) => `${prefix}${i}`);
+    this.#rotation = new Rotation(settings.keys, Infinity, settings.random);
     this.#random = settings.random;
     this.#choose = choose;
     this.#kindOf = kindOf;
     this.#reportsNew = settings.tellsNew ?? true;
   }
 
+  #nameKey({ number }: Slot): string {
+    return `${this.#prefix}${number}`;
+  }
+
+  get #activeKeys(): string[] {
+    return this.#rotation.slots.map((slot) => this.#nameKey(slot));
+  }
+
+  /** The keys that were set aside at the start and the end of the last fault. */
+  get #recentKeys(): string[] {
+    return this.#setAside.slice(-2 * this.#rotation.slots.length);
+  }
+
   next(): Call {
-    const place = draw(this.#random, this.#keys.length);
-    const key = this.#keys[place]!;
-    const isBlocked = this.#unverified.has(key) || (this.#writing.get(key) ?? 0) > 0;
-    if (place % 2 === 1 && (this.#random() < QUIET || isBlocked)) return this.#read(key);
+    if (this.#setAside.length > 0 && this.#random() < SET_ASIDE_SHARE) {
+      return this.#read(pick(this.#random, this.#recentKeys));
+    }
+    const slot = this.#rotation.next();
+    const key = this.#nameKey(slot);
+    const isBlocked = (this.#writing.get(key) ?? 0) > 0;
+    if (slot.number % 2 === 1 && (this.#random() < QUIET || isBlocked)) return this.#read(key);
     const input = this.#choose(
       this.#random(),
       key,
       ++this.#lastValue,
       this.#revisions.get(key),
     );
-    if (input.f === "delete") this.#deleted.add(key);
+    if (input.f !== "get") this.#rotation.noteWrite(slot);
     this.#countWrite(input, 1);
     return kvCall(input, { kind: this.#kindOf(input), tellsNew: this.#reportsNew });
   }
 
   read(): Call {
-    return this.#read(pick(this.#random, this.#keys));
+    return this.#read(pick(this.#random, [...this.#activeKeys, ...this.#recentKeys]));
+  }
+
+  setAside(): void {
+    this.#setAside.push(...this.#rotation.setAside().map((slot) => this.#nameKey(slot)));
   }
 
   newKey(): KeyCalls {
@@ -114,29 +127,9 @@ class KeyRun implements WorkloadRun {
   saw(call: Call, outcome: Outcome): void {
     const input = call.input as unknown as KvInput;
     this.#countWrite(input, -1);
-    if (outcome.type !== "ok") {
-      for (const key of this.#keys) this.#unverified.add(key);
-      return;
-    }
-    const key = String(input.key);
-    const { status, revision, value } = outcome.output as KvOutput;
-    if (revision !== undefined && revision > 0) this.#revisions.set(key, revision);
-    if (input.f === "get") {
-      this.#unverified.delete(key);
-      const writtenBy = status === 404 && !this.#deleted.has(key)
-        ? 0
-        : this.#acknowledgedAt.get(value as number) ?? Infinity;
-      if (writtenBy < (this.#highestAtCall.get(call) ?? 0)) this.#retire(key);
-    } else if (typeof input.value === "number" && status !== 412) {
-      this.#acknowledgedAt.set(input.value, this.#lastValue);
-      this.#highest.set(key, Math.max(input.value, this.#highest.get(key) ?? 0));
-    }
-  }
-
-  #retire(key: string): void {
-    const place = this.#keys.indexOf(key);
-    if (place < 0 || this.#retired.length >= RETIRED_MAX) return;
-    this.#keys[place] = `${key.split(".")[0]}.${this.#retired.push(key)}`;
+    if (outcome.type !== "ok") return;
+    const { revision = 0 } = outcome.output as KvOutput;
+    if (revision > 0) this.#revisions.set(String(input.key), revision);
   }
 
   readBack({ input }: Call): Call | undefined {
@@ -146,16 +139,21 @@ class KeyRun implements WorkloadRun {
 
   #read(key: string): Call {
     const input: KvInput = { f: "get", key };
-    const call = kvCall(input, { kind: this.#kindOf(input) });
-    this.#highestAtCall.set(call, this.#highest.get(key) ?? 0);
-    return call;
+    return kvCall(input, { kind: this.#kindOf(input) });
   }
 
   after(): readonly Call[] {
-    return Array.from(
-      { length: LAST_ROUNDS * this.#nodes().length },
-      (_, first) => [...this.#keys, ...this.#retired].map((key) => ({ ...this.#read(key), first })),
-    ).flat().concat(this.#aimed.map((key, first) => ({ ...this.#read(key), first })));
+    const readEverywhere = (keys: readonly string[]) =>
+      this.#nodes().flatMap((_, first) => keys.map((key) => ({ ...this.#read(key), first })));
+    return [
+      ...Array.from({ length: LAST_ROUNDS }).flatMap(() => readEverywhere(this.#activeKeys)),
+      ...readEverywhere(this.#setAside),
+      ...this.#aimed.map((key, first) => ({ ...this.#read(key), first })),
+    ];
+  }
+
+  finalWrites(): readonly Call[] {
+    return [...this.#activeKeys, ...this.#setAside, ...this.#aimed].map(overwrite);
   }
 }
 

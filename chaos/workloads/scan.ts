@@ -8,7 +8,7 @@ import { type Json, kv, type KvInput, type Operation } from "../../checker/mod.t
 import { toOperations } from "./operations.ts";
 import { pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
-import { getRequest, kvCall, requestCall } from "./kv_calls.ts";
+import { getRequest, kvCall, overwrite, requestCall } from "./kv_calls.ts";
 import type {
   Call,
   Outcome,
@@ -113,6 +113,10 @@ class ScanRun implements WorkloadRun {
 
   after(): readonly Call[] {
     return this.#keys.map((key) => kvCall({ f: "get", key }, { attemptsMax: 50 }));
+  }
+
+  finalWrites(): readonly Call[] {
+    return this.#keys.map(overwrite);
   }
 
   operations(calls: readonly RecordedCall[]): Operation[] {

@@ -106,6 +106,12 @@ class SetRun implements WorkloadRun {
   after(): readonly Call[] {
     return this.#names.map((set) => read(set, 50));
   }
+
+  finalWrites(): readonly Call[] {
+    return this.#names.flatMap((set) =>
+      Array.from({ length: ELEMENTS }, (_, i) => onElement("add", set, i))
+    );
+  }
 }
 
 export const setWorkload: WorkloadDefinition = {

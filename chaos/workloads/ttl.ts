@@ -12,7 +12,7 @@ import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
 import { SEEN_WITHIN_MS } from "../base/leader_observer.ts";
 import { draw, pick } from "../base/random.ts";
 import type { Fault, Random, TtlBehaviour } from "../types.ts";
-import { kvCall } from "./kv_calls.ts";
+import { kvCall, overwrite } from "./kv_calls.ts";
 import type {
   Call,
   Outcome,
@@ -70,6 +70,7 @@ class TtlRun implements WorkloadRun {
   /** Keys that are currently being read. */
   readonly #leases: Lease[] = [];
   readonly #leasesMax: number;
+  readonly #keys: string[] = [];
   #lastValue = 0;
   #takes = 0;
 
@@ -97,6 +98,7 @@ class TtlRun implements WorkloadRun {
       const isLong = value % 5 === 0 && longCount < Math.min(LONG_LEASES_MAX, this.#leasesMax / 3);
       const ttlMs = pick(this.#random, isLong ? LONG_TTL_MS : this.#times.ttlMs);
       const key = `t${value}`;
+      this.#keys.push(key);
       this.#leases.push({
         key,
         ttlMs,
@@ -128,6 +130,10 @@ class TtlRun implements WorkloadRun {
     return this.#leases.map(({ key }) =>
       kvCall({ f: "get", key }, { kind: "read", attemptsMax: 50 })
     );
+  }
+
+  finalWrites(): readonly Call[] {
+    return this.#keys.map(overwrite);
   }
 
   violations(evidence: RecordedRun): readonly Violation[] {

@@ -5,7 +5,7 @@
 import type { Json, KvInput, TxnCompare, TxnStep } from "../../checker/mod.ts";
 import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
-import { kvCall } from "./kv_calls.ts";
+import { kvCall, overwrite } from "./kv_calls.ts";
 import { forGroup, isTagged, keyIn, kvTxnByGroup, txnCall } from "./txn_calls.ts";
 import { registerCycles } from "./rw_register_checker.ts";
 import { Rotation } from "./key_rotation.ts";
@@ -23,11 +23,12 @@ const KEYS = 4;
 /** Calls after which a group is replaced, so that the linearizability check usually finishes. */
 const CALLS_MAX = 60;
 
+function listKeys(group: string): string[] {
+  return Array.from({ length: KEYS }, (_, i) => keyIn(group, `k${i}`));
+}
+
 function readAll(group: string, persists: boolean): Call {
-  const then = Array.from(
-    { length: KEYS },
-    (_, i) => ({ kind: "get", key: keyIn(group, `k${i}`) } as const),
-  );
+  const then = listKeys(group).map((key) => ({ kind: "get", key } as const));
   return txnCall("read-all", { f: "txn", group, then }, persists);
 }
 
@@ -85,6 +86,7 @@ class TxnRun implements WorkloadRun {
   next(): Call {
     const place = this.#groups.next();
     place.uses++;
+    this.#groups.noteWrite(place);
     const group = `txn${place.number}`;
     const dice = this.#random();
     if (dice < 0.3) return this.#single(group);
@@ -136,8 +138,17 @@ class TxnRun implements WorkloadRun {
     return registerCycles(calls);
   }
 
+  setAside(): void {
+    this.#groups.setAside();
+  }
+
   after(): readonly Call[] {
     return Array.from({ length: this.#groups.begun }, (_, i) => readAll(`txn${i}`, true));
+  }
+
+  finalWrites(): readonly Call[] {
+    return Array.from({ length: this.#groups.begun }, (_, i) => listKeys(`txn${i}`)).flat()
+      .map(overwrite);
   }
 }
 

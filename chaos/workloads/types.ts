@@ -182,8 +182,15 @@ export interface WorkloadRun {
    * Returns a read to send to the next node right after `call` succeeds, to expose stale replicas.
    */
   readBack?(call: Call): Call | undefined;
+  /**
+   * Stops writing the keys that were just written, and leaves them to `after`. Called at the start
+   * and the end of each fault. A workload that overwrites nothing does not need it.
+   */
+  setAside?(): void;
   /** Returns the final reads, which run after the last heal. Each is retried until it succeeds. */
   after(): readonly Call[];
+  /** Returns a write of every key. These follow the final reads, and are not part of the history. */
+  finalWrites?(): readonly Call[];
   /**
    * Returns whether the final reads have converged. They are repeated, for a limited time, until
    * then.

@@ -12,7 +12,7 @@ import {
 } from "../../checker/mod.ts";
 import { pick, seededRandom } from "../base/random.ts";
 import type { Random } from "../types.ts";
-import { kvCall } from "./kv_calls.ts";
+import { kvCall, overwrite } from "./kv_calls.ts";
 import type {
   Call,
   Outcome,
@@ -80,6 +80,10 @@ class WatchRun implements WorkloadRun {
 
   after(): readonly Call[] {
     return this.#keys.map((key) => kvCall({ f: "get", key }, { attemptsMax: 50 }));
+  }
+
+  finalWrites(): readonly Call[] {
+    return this.#keys.map(overwrite);
   }
 
   async beside(stopped: () => boolean): Promise<void> {

@@ -14,8 +14,11 @@ import {
   openSync,
   readFileSync,
 } from "node:fs";
+import { SERVICE_BUGS, withServiceBug } from "../matrix/service_bugs.ts";
 
 const BUGS = {
+  ...SERVICE_BUGS,
+  "lost-write": "A restart drops the end of the log",
   "early-read": "A new leader serves reads before it has committed an entry of its term",
   "forgotten-vote": "The term is durable, but the vote is not",
   "old-term-commit": "A leader commits entries of earlier terms by counting their replicas",
@@ -96,7 +99,7 @@ const file = openSync(`${dataDir}/log`, "a");
 function recover() {
   const data = readFileSync(`${dataDir}/log`);
   const whole = data.subarray(0, data.lastIndexOf("\n") + 1);
-  for (const line of whole.toString().split("\n")) {
+  for (const line of whole.toString().split("\n").slice(0, has("lost-write") ? -10 : undefined)) {
     let record;
     try {
       record = JSON.parse(line);
@@ -342,4 +345,7 @@ setInterval(() => {
   notify();
   if (leader !== self && performance.now() > electionAtMs) campaign();
 }, HEARTBEAT_MS / 4);
-Deno.serve({ hostname: HOST, port: Number(port), onError: () => respond(504) }, serve);
+Deno.serve(
+  { hostname: HOST, port: Number(port), onError: () => respond(504) },
+  withServiceBug(serve, bug, { dataDir, isLast: [...peers.keys()].every((peer) => peer < self) }),
+);

@@ -1,0 +1,61 @@
+// Bugs of recovery that a store of any shape can have. They wrap the store's handler of client
+// requests, and all but `panic` begin with the node's first restart.
+
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { crc32 } from "node:zlib";
+
+export const SERVICE_BUGS = {
+  "stuck-key": "The key that was written last before a crash stays locked",
+  "stuck-range": "A quarter of the keys never accept a write again",
+  "unreadable-key": "The key that was written last before a crash cannot be read",
+  "read-only": "No write succeeds again",
+  "dead-node": "The last node never serves again",
+  "degraded": "Nineteen of twenty requests are refused",
+  "panic": "A node exits by itself",
+};
+
+export type Handler = (request: Request) => Response | Promise<Response>;
+
+/** Returns the share of a key, of `count`. */
+export function hashKey(key: string, count: number): number {
+  return crc32(key) % count;
+}
+
+/** Adds `bug` to `handler`, if it is a bug of this file. */
+export function withServiceBug(
+  handler: Handler,
+  bug: string,
+  { dataDir, isLast }: { dataDir: string; isLast: boolean },
+): Handler {
+  if (!(bug in SERVICE_BUGS)) return handler;
+  // The nodes agree on the last write before the first crash, as if they had replicated its lock.
+  const [writes, started] = [`${dataDir}/../writes`, `${dataDir}/started`];
+  const hasRestarted = existsSync(started);
+  appendFileSync(started, "");
+  appendFileSync(writes, hasRestarted ? "crash\n" : "");
+  const lastKey = readFileSync(writes, "utf8").split("\ncrash\n")[0].split("\n").at(-1);
+  let requests = 0;
+  const refuses = (key: string, isWrite: boolean) =>
+    ({
+      "stuck-key": isWrite && key === lastKey,
+      // The range spares the runner's own keys, so that only the workload's keys can reveal it.
+      "stuck-range": isWrite && /^r\d/.test(key) && hashKey(key, 4) === hashKey("r0", 4),
+      "unreadable-key": !isWrite && key === lastKey,
+      "read-only": isWrite,
+      "dead-node": isLast,
+      "degraded": requests % 20 !== 0,
+    })[bug];
+  return async (request) => {
+    const { pathname, search } = new URL(request.url);
+    if (!pathname.startsWith("/key/") || search !== "") return await handler(request);
+    const [key, isWrite] = [pathname.slice("/key/".length), request.method === "PUT"];
+    if (++requests === 25 && bug === "panic" && !hasRestarted) {
+      console.error("panic: assertion failed");
+      Deno.exit(101);
+    }
+    if (hasRestarted && refuses(key, isWrite)) return Response.json({ code: bug }, { status: 503 });
+    const response = await handler(request);
+    if (isWrite && response.ok && !hasRestarted) appendFileSync(writes, `${key}\n`);
+    return response;
+  };
+}

@@ -99,6 +99,16 @@ export {
 } from "./verdict/register_anomalies.ts";
 export { drawCycle, PICTURE_STYLE as CYCLE_STYLE } from "./transactions/cycle_svg.ts";
 export { describeSteps } from "./transactions/format.ts";
+export {
+  checkWorkload,
+  type HistoryEntry,
+  parseViolations,
+  resolveWorkloadModel,
+  type WorkloadChecks,
+  type WorkloadModel,
+  type WorkloadVerdict,
+  type WorkloadViolation,
+} from "./workload.ts";
 export { checkApplied } from "./applied_order.ts";
 export {
   type Anomaly,

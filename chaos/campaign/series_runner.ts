@@ -210,7 +210,11 @@ export async function runSeries(
     // The first run finds out whether the system works at all. Only the proxy gives each run its own network.
     const jobs = done.length === 0 || runs[0]!.net !== "proxy" ? 1 : command.jobs ?? 1;
     while (started < runs.length && running.size < jobs) start();
-    const [options, results] = await Promise.race(running.values());
+    const [options, results] = await Promise.race(running.values()).catch(async (cause) => {
+      cancel.abort();
+      await Promise.allSettled(running.values());
+      throw cause;
+    });
     running.delete(options);
     const isBypassed = results.gates.some(({ name }) => name === BYPASS_CHECK);
     const canSwitch = isBypassed && results.valid !== false && !results.interrupted &&

@@ -10,15 +10,10 @@ import {
   type Verdict,
 } from "../../checker/mod.ts";
 import { CheckThread, type Finding, type HistoryToCheck } from "./check_thread.ts";
+import { selectPart } from "../workloads/combined.ts";
 import { toOperations } from "../workloads/operations.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
-import type {
-  Conclusion,
-  RecordedRun,
-  Violation,
-  WorkloadPart,
-  WorkloadRun,
-} from "../workloads/types.ts";
+import type { Conclusion, RecordedRun, Violation, WorkloadRun } from "../workloads/types.ts";
 
 export interface CheckResult {
   readonly verdict: Verdict | undefined;
@@ -119,7 +114,7 @@ async function checkRunWith(
   });
   let conclusion: Conclusion | undefined;
   try {
-    conclusion = operations.length > 0 ? run.conclude?.(evidence) : undefined;
+    conclusion = operations.length > 0 ? await run.conclude?.(evidence) : undefined;
     violations = [...run.violations?.(evidence) ?? [], ...conclusion?.violations ?? []];
   } catch (cause) {
     return none(`the workload's checker failed: ${errorMessage(cause)}`);
@@ -186,9 +181,4 @@ export async function checkRunInWorker(
     thread?.close();
   }
   return results.length === 1 ? results[0]! : { ...results[0]!, others: results.slice(1) };
-}
-
-/** Returns the evidence of one workload of a combined run. */
-export function selectPart(evidence: RecordedRun, { name }: WorkloadPart): RecordedRun {
-  return { ...evidence, calls: evidence.calls.filter(({ workload }) => workload === name) };
 }

@@ -25,7 +25,7 @@ export interface Finding {
 export interface PartialCheck {
   readonly evidence: RecordedRun;
   /** The run's own settings, on which the workload's checks depend. */
-  readonly settings: Omit<WorkloadSettings, "nodes" | "random" | "now">;
+  readonly settings: Omit<WorkloadSettings, "nodes" | "random" | "now" | "interrupted">;
   readonly variant?: WorkloadVariant;
 }
 

@@ -2,9 +2,10 @@
 // builds the model from the workload's name.
 
 import { hasNamedAnomaly } from "./anomalies.ts";
-import { checkHistory, checkRun, isViolation, selectPart } from "./check.ts";
+import { checkHistory, checkRun, isViolation } from "./check.ts";
 import type { CheckRequest, CheckResponse } from "./check_thread.ts";
 import { seededRandom } from "../base/random.ts";
+import { selectPart } from "../workloads/combined.ts";
 import { findWorkload } from "../workloads/mod.ts";
 
 interface WorkerScope {

@@ -1,10 +1,10 @@
 // Online checking: periodically checks the partial history so that a run can stop at the first
 // violation. The verdict always comes from the final check of the complete history.
 
-import { selectPart } from "./check.ts";
 import { CheckThread, type PartialCheck } from "./check_thread.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
-import type { RecordedRun, WorkloadRun } from "../workloads/types.ts";
+import { selectPart } from "../workloads/combined.ts";
+import type { Conclusion, RecordedRun, WorkloadRun } from "../workloads/types.ts";
 
 const FIRST_CHECK_MS = 1000;
 /**
@@ -27,7 +27,8 @@ function failsPrefixChecks(run: WorkloadRun, evidence: RecordedRun): boolean {
   }
   if (run.hasPrefixChecks !== true) return false;
   try {
-    return (run.violations?.(evidence) ?? run.conclude?.(evidence).violations ?? []).length > 0;
+    const found = run.violations?.(evidence) ?? (run.conclude!(evidence) as Conclusion).violations;
+    return found.length > 0;
   } catch {
     // The final check reports the error, if it persists.
     return false;

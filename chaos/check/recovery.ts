@@ -4,12 +4,10 @@
 import { sleep } from "../base/sleep.ts";
 import type { SystemNode } from "../types.ts";
 import { kvRequest } from "../workloads/kv_calls.ts";
-import { Session } from "../workloads/session.ts";
+import { CLIENT_TIMEOUT_MS, SERVER_TIMEOUT_MS, Session } from "../workloads/session.ts";
 import type { Violation } from "../workloads/types.ts";
 
 const PAUSE_MS = 100;
-const SERVER_TIMEOUT_MS = 2000;
-const CLIENT_TIMEOUT_MS = 3000;
 
 /** A node's last failed probe. */
 export interface Refusal {

@@ -10,6 +10,12 @@ import type { Fault, Statistic } from "../types.ts";
 import type { Recorder } from "../workloads/recorder.ts";
 import type { RecordedCall, Waivers } from "../workloads/types.ts";
 
+export interface FinalReads {
+  /** Position in the history at which the final reads start. */
+  readonly finalFrom: number;
+  readonly isComplete: boolean;
+}
+
 /** Complete record of a run. Times are in milliseconds since the clients started. */
 export interface RunRecord {
   readonly name: string;
@@ -25,6 +31,7 @@ export interface RunRecord {
   readonly elections: readonly Election[];
   readonly spans: readonly LeaderSpan[];
   readonly snapshotsSent: number;
+  readonly finalReads?: FinalReads;
   readonly gates: readonly CoverageCheck[];
   readonly judgement: CheckResult;
   /** Additional statistics from the workload and the system. */
@@ -44,9 +51,11 @@ export interface RunRecord {
 }
 
 /** A history in the report's directory, and the checker's options for it. */
-export interface Recheck {
+export interface Recheck extends Partial<FinalReads> {
   readonly history: string;
-  readonly model: string;
+  /** A built-in model, or else the path of the user's workload. */
+  readonly model?: string;
+  readonly workload?: string;
   readonly consistency?: string;
 }
 

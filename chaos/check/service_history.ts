@@ -3,10 +3,10 @@
 
 import type { RunOptions } from "../options.ts";
 import type { Fault, SystemNode } from "../types.ts";
-import type { RecordedCall, WorkloadPart } from "../workloads/types.ts";
+import type { RecordedCall, Violation, WorkloadPart } from "../workloads/types.ts";
 import { withoutConflicts } from "./availability.ts";
 import type { CoverageCheck } from "./coverage_checks.ts";
-import { isSuccess } from "./success_rate.ts";
+import { isSuccess, isTimeout } from "./success_rate.ts";
 
 type Period = Pick<Fault, "atMs" | "untilMs">;
 
@@ -93,10 +93,14 @@ export function listAnswering(
   return nodes.filter((name) => served.some(({ node }) => node === name));
 }
 
-function describeMissing(what: string, calls: readonly RecordedCall[]): CoverageCheck {
-  const errors = calls.flatMap(({ outcome }) =>
+function listErrors(calls: readonly RecordedCall[]): string[] {
+  return calls.flatMap(({ outcome }) =>
     outcome === undefined || outcome.type === "ok" ? [] : outcome.error
   );
+}
+
+function describeMissing(what: string, calls: readonly RecordedCall[]): CoverageCheck {
+  const errors = listErrors(calls);
   const cause = errors.length === 0 ? "" : `; the last failed with: ${errors.at(-1)}`;
   return {
     name: `${what} again after the last heal`,
@@ -153,4 +157,25 @@ export function findMissingService(history: ServiceHistory): CoverageCheck[] {
       .map(([kind, same]) => describeMissing(`${name} served operations of kind ${kind}`, same));
   });
   return [...missingKinds, ...missingNodes];
+}
+
+/**
+ * Returns a violation for each node that served side by side with others, and has refused every call
+ * for `patienceMs` after the last heal. Timeouts prove nothing, because the machine may be busy.
+ */
+export function findDeadNodes(history: ServiceHistory, patienceMs: number): Violation[] {
+  const { calls, faults, called } = history;
+  const healedMs = Math.max(...faults.map(({ untilMs }) => untilMs));
+  const served = new Set(listShared(calls, faults).map(({ node }) => node));
+  return called.filter((name) => served.has(name)).flatMap((name) => {
+    const own = withoutConflicts(calls).filter(({ node, atMs }) =>
+      node === name && atMs >= healedMs
+    );
+    const refusals = listErrors(own).filter((error) => !isTimeout(error));
+    if (own.some(isSuccess) || 2 * refusals.length <= own.length) return [];
+    const watchedMs = own.at(-1)!.atMs - own[0]!.atMs;
+    const message = `${name} served no call (${refusals.at(-1)}), although there had been no ` +
+      `fault for ${Math.round(watchedMs / 1000)} s`;
+    return watchedMs < patienceMs ? [] : [{ anomaly: "no recovery", message, calls: [] }];
+  });
 }

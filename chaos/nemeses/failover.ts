@@ -21,8 +21,9 @@ const STALL_MS = 400;
 const OVERLAP_MS = 600;
 
 /** Returns whether a call is a write that took effect. */
-export function isAcknowledgedWrite({ kind, input, outcome }: RecordedCall): boolean {
+export function isAcknowledgedWrite({ kind, input, outcome, isRead }: RecordedCall): boolean {
   if (outcome?.type !== "ok") return false;
+  if (isRead !== undefined) return !isRead;
   const { f = "" } = input as { readonly f?: string };
   const { status = 200 } = (outcome.output ?? {}) as { readonly status?: number };
   return status < 300 && !kind.startsWith("read") &&

@@ -203,8 +203,9 @@ function clockOffsets(record: RunRecord): string {
 function bankTotals(record: RunRecord): string {
   const all = record.calls.flatMap(({ kind, input, outcome, doneMs }): Point[] => {
     const { group } = input as { readonly group?: string };
-    if (kind !== "read" || outcome?.type !== "ok" || !group?.startsWith("bank")) return [];
-    const { results = [] } = outcome.output as unknown as TxnOutput;
+    if (kind !== "read" || outcome?.type !== "ok" || !/^bank/.test(group ?? "")) return [];
+    const { results } = Object(outcome.output) as TxnOutput;
+    if (!Array.isArray(results)) return [];
     if (results.some(({ found, value }) => found === true && value === undefined)) return [];
     return [[doneMs!, results.reduce((sum, { value }) => sum + Number(value ?? 0), 0)]];
   });

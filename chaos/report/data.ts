@@ -2,7 +2,7 @@
 // systems. Calls are stored by column to keep the JSON small.
 
 import { labelTargets } from "../base/sides.ts";
-import { nemesesText } from "../options.ts";
+import { nemesesText, shortWorkloadName } from "../options.ts";
 import type { RunRecord, RunResults } from "../check/run_record.ts";
 import type { Statistic } from "../types.ts";
 import { buildCounterexampleTable, type CounterexampleTable } from "./counterexample.ts";
@@ -230,7 +230,9 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       "history.ndjson",
       "history.edn",
       ...options.workload.includes("+")
-        ? options.workload.split("+").map((workload) => `history-${workload}.edn`)
+        ? options.workload.split("+").map((workload) =>
+          `history-${shortWorkloadName(workload)}.edn`
+        )
         : [],
       "results.json",
       ...Object.keys(record.files),

@@ -7,8 +7,9 @@
 // repeats them under the string keys "type", "f" and "value". Jepsen's tools ignore those keys. The
 // checkers of those releases do not tell a string from a keyword, and take the later entry.
 
+import { isModulePath } from "../systems/capabilities.ts";
 import type { RecordedCall } from "../workloads/types.ts";
-import { Keyword, translateToJepsen } from "./jepsen.ts";
+import { type JepsenCall, Keyword, translateToJepsen } from "./jepsen.ts";
 
 /** Formats a value as EDN. */
 function edn(value: unknown): string {
@@ -59,9 +60,9 @@ function pairEvents(events: readonly Event[]): Map<Event, RecordedCall> {
   const calls = new Map<Event, RecordedCall>();
   const open = new Map<number | string, RecordedCall>();
   events.forEach((event, call) => {
-    const { process, type, input, kind, output, error } = event;
+    const { process, type, input, kind, output, error, workload } = event;
     if (process === "nemesis") return;
-    if (type === "invoke") open.set(process, { input, kind, call } as RecordedCall);
+    if (type === "invoke") open.set(process, { input, kind, call, workload } as RecordedCall);
     else Object.assign(open.get(process)!, { outcome: { type, output, error } });
     calls.set(event, open.get(process)!);
   });
@@ -83,11 +84,26 @@ function listReleasedFields({ type, output }: Event, { input }: RecordedCall): o
   };
 }
 
-/** Converts the lines of `history.ndjson` to EDN. */
-export function toEdn(lines: Iterable<string>): string {
+/** Translates a call of a user's workload, whose fields follow no convention that the runner knows. */
+function translatePlainly({ input, outcome }: RecordedCall): JepsenCall {
+  const { f, ...fields } = input as { readonly f: string };
+  return { f, invoked: fields, ...outcome?.type === "ok" && { completed: outcome.output } };
+}
+
+/**
+ * Converts the lines of `history.ndjson` to EDN.
+ *
+ * @param ofRun the workload of the events that name none
+ */
+export function toEdn(lines: Iterable<string>, ofRun = ""): string {
   const events = [...lines].filter((line) => line !== "").map((line): Event => JSON.parse(line));
   const calls = pairEvents(events);
-  const translate = translateToJepsen([...new Set(calls.values())]);
+  const isUsers = ({ workload = ofRun }: RecordedCall) => isModulePath(workload);
+  const translateBuiltIn = translateToJepsen(
+    [...new Set(calls.values())].filter((call) => !isUsers(call)),
+  );
+  const translate = (call: RecordedCall) =>
+    (isUsers(call) ? translatePlainly : translateBuiltIn)(call);
   return events.map((event, index) => {
     const { process, type, input, node, output, error, applied, partition, workload } = event;
     const call = calls.has(event) ? translate(calls.get(event)!) : undefined;
@@ -102,7 +118,9 @@ export function toEdn(lines: Iterable<string>): string {
       value: (type === "ok" && !answered ? completed : invoked) ?? null,
       ...{ input, node, output, error, answered, applied, partition, workload },
     };
-    const released = Object.entries(call ? listReleasedFields(event, calls.get(event)!) : {})
+    const released = Object.entries(
+      call && !isUsers(calls.get(event)!) ? listReleasedFields(event, calls.get(event)!) : {},
+    )
       .filter(([name, field]) => edn(field) !== edn(fields[name]));
     const entries = [
       ...formatEntries(fields, formatKey),

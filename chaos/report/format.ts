@@ -1,6 +1,7 @@
 // Text formatting for reports: the one-sentence verdict and lists.
 
 import { nemesesText, type RunOptions, shortSystemName } from "../options.ts";
+import { isModulePath } from "../systems/capabilities.ts";
 import type { Fault } from "../types.ts";
 import type { Valid } from "../check/verdict.ts";
 import type { RunRecord } from "../check/run_record.ts";
@@ -69,7 +70,8 @@ export function formatVerdict(record: RunRecord): string {
   if (valid === "unknown") return `This run of ${system} is inconclusive.`;
   const what = `${counted(done, "operation")} of ${listed(options.workload.split("+"))} by ` +
     `${counted(options.concurrency, "client")} in ${seconds(elapsedMs)}`;
-  const property = CHECKED_PROPERTIES[options.workload] ?? "linearizable";
+  const property = CHECKED_PROPERTIES[options.workload] ??
+    (isModulePath(options.workload) ? "correct" : "linearizable");
   if (valid === false) {
     return `${system} violated its guarantees: ${what}, ${
       faultsText(record)

@@ -2,9 +2,11 @@
 
 import type { RecordedCall } from "../workloads/types.ts";
 
+const FIELD_CHARACTERS_MAX = 24;
+
 /** Formats an input, for example `{"f":"put","key":"k1","value":3}` as `put k1 = 3`. */
 export function shortInput(input: unknown): string {
-  const { f, key, value, set, ifMatch, ifNoneMatch, ttl } = input as Record<string, unknown>;
+  const { f, key, value, set, ifMatch, ifNoneMatch, ttl, ...others } = Object(input);
   if (f === "txn") return "txn";
   const parts = [String(f)];
   if (set !== undefined) parts.push(String(set));
@@ -15,6 +17,10 @@ export function shortInput(input: unknown): string {
   if (ifMatch !== undefined) parts.push(`if @${ifMatch}`);
   if (ifNoneMatch !== undefined) parts.push("if absent");
   if (ttl !== undefined) parts.push(`for ${ttl} ms`);
+  for (const [name, field] of Object.entries(others)) {
+    const isShort = typeof field !== "object" && String(field).length <= FIELD_CHARACTERS_MAX;
+    if (isShort && name !== "group") parts.push(`${name}=${field}`);
+  }
   return parts.join(" ");
 }
 

@@ -2,7 +2,8 @@
 
 import { forbids } from "../../checker/mod.ts";
 import type { Recheck, RunRecord } from "../check/run_record.ts";
-import { shellQuote } from "../options.ts";
+import { type RunOptions, shellQuote, shortWorkloadName } from "../options.ts";
+import { isModulePath } from "../systems/capabilities.ts";
 import { parseModel } from "../workloads/weak_consistency.ts";
 
 /** The checker's model and the history's format, by workload. The other workloads have no model. */
@@ -23,12 +24,16 @@ const MODELS: Readonly<Record<string, readonly [model: string, format: "ndjson" 
   "lin-kv": ["cas-register", "edn"],
 };
 
-export function listRechecks({ options, calls }: Pick<RunRecord, "options" | "calls">): Recheck[] {
+export function listRechecks(
+  { options, calls, finalReads }: Pick<RunRecord, "options" | "calls" | "finalReads">,
+): Recheck[] {
   const workloads = options.workload.split("+");
   return workloads.flatMap((workload): Recheck[] => {
+    const stem = `history${workloads.length > 1 ? `-${shortWorkloadName(workload)}` : ""}`;
+    if (isModulePath(workload)) return [{ history: `${stem}.ndjson`, workload, ...finalReads }];
     const [model, format] = MODELS[workload] ?? [];
     if (model === undefined) return [];
-    const history = `history${workloads.length > 1 ? `-${workload}` : ""}.${format}`;
+    const history = `${stem}.${format}`;
     if (options.consistency === undefined) return [{ history, model }];
     // Only the transactional models take a consistency model.
     if (workload === "register") return [];
@@ -43,6 +48,7 @@ export function listRechecks({ options, calls }: Pick<RunRecord, "options" | "ca
 }
 
 /** Returns the command that checks the histories in `dir` again. */
-export function formatRecheckCommand(dir: string): string {
-  return `deno task check ${shellQuote(dir)}`;
+export function formatRecheckCommand(dir: string, { workload }: RunOptions): string {
+  const modules = workload.split("+").filter(isModulePath).map(shellQuote).join("+");
+  return `deno task check ${shellQuote(dir)}${modules === "" ? "" : ` --workload ${modules}`}`;
 }

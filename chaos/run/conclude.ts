@@ -2,7 +2,7 @@
 // system has been stopped by then. `judgeRun` decides the verdict from what is collected here.
 
 import { seededRandom } from "../base/random.ts";
-import { type CheckResult, checkRunInWorker, selectPart } from "../check/check.ts";
+import { type CheckResult, checkRunInWorker } from "../check/check.ts";
 import { listGoodputFigures } from "../check/goodput.ts";
 import { judgeRun } from "../check/judge.ts";
 import { readNodeLogs, snapshotsSent } from "../check/node_logs.ts";
@@ -10,6 +10,7 @@ import type { RunRecord } from "../check/run_record.ts";
 import { listCalled } from "../check/service_history.ts";
 import { formatCommand } from "../options.ts";
 import type { NodeExit, Statistic, System } from "../types.ts";
+import { selectPart } from "../workloads/combined.ts";
 import { findWorkload } from "../workloads/mod.ts";
 import type { RecordedCall, WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
 import type { Driven } from "./drive.ts";
@@ -128,6 +129,7 @@ export async function conclude(
     startedAt: log.startedAt,
     versions: log.versions,
     counts: log.counts,
+    finalReads: { finalFrom: log.finalFrom, isComplete: evidence.isComplete },
     spans: log.observer?.spans ?? [],
     snapshotsSent: snapshotsSent(logs),
     figures: [

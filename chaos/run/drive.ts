@@ -58,7 +58,7 @@ export async function drive(
   };
 
   log.phase = "preparing";
-  await clients.decide(run.before ?? [], "the setup calls succeed", SETUP_TIMEOUT_MS);
+  await clients.decide(await run.before ?? [], "the setup calls succeed", SETUP_TIMEOUT_MS);
   log.phase = "running";
   clock.start();
   const healed = injectFaults(prepared, clock, () => stopped() || areFaultsOver);

@@ -13,6 +13,7 @@ import { findNemeses, NEMESIS_NAMES, partitionBySupport, requiredSetup } from ".
 import type { RunOptions } from "../options.ts";
 import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
 import { findTraits, type Traits } from "../systems/capabilities.ts";
+import { BUILT_IN_MODULES } from "../systems/external/mod.ts";
 import { createSystem } from "../systems/mod.ts";
 import { explainUnavailable } from "../systems/unavailable_faults.ts";
 import type { Feature, Nemesis, System, SystemNode } from "../types.ts";
@@ -54,6 +55,8 @@ export interface Prepared {
   readonly bypass: BypassWatch;
   /** Returns the members that must each serve writes and reads. With none, one primary is enough. */
   readonly listServing: () => readonly SystemNode[];
+  /** False for Maelstrom systems and for a user's own workloads, which only the history can judge. */
+  readonly usesKeyApi: boolean;
   /** Number of node exits that feature detection provoked, which do not count against the run. */
   readonly probeExits: number;
   readonly coldData: ColdData | undefined;
@@ -180,12 +183,13 @@ export async function prepare(
   const workload = findWorkload(options.workload, variant);
   const needs = workload.needs
     .filter((need) => !(isProbed || hasChosen) || BASIC_FEATURES.includes(need));
-  const { tellsNew, repeats } = features.has("messages")
-    ? { tellsNew: true, repeats: false }
-    : await probeApi(system, needs, String(seed));
+  const usesKeyApi = !features.has("messages") && workload.needs.length > 0;
+  const { tellsNew, repeats } = usesKeyApi
+    ? await probeApi(system, needs, String(seed))
+    : { tellsNew: true, repeats: false };
   const isSymmetric = features.has("messages") || traits.servesFromMajority ||
     system.nodes.length === 1;
-  const probed = isSymmetric ? [] : await probeSideBySide(system.nodes);
+  const probed = isSymmetric || !usesKeyApi ? [] : await probeSideBySide(system.nodes);
   const listServing = () => {
     if (isSymmetric) return system.nodes;
     const names = listWriters(log.calls, log.snapshot().faults, probed);
@@ -203,6 +207,8 @@ export async function prepare(
     promisesApplied: features.has("applied"),
     hasIdempotency: repeats && features.has("idempotency"),
     hasSdk: features.has("frontends"),
+    hasClient: traits.source === "module" ||
+      BUILT_IN_MODULES.some(({ name }) => name === system.name),
     leases: system.leases,
     tellsNew,
     negativeBalances: options.negativeBalances,
@@ -210,7 +216,13 @@ export async function prepare(
   };
   const observer = new LeaderObserver(system, log.now);
   log.begin(observer);
-  const run = workload.start({ ...settings, nodes, random: seededRandom(seed), now: log.now });
+  const run = workload.start({
+    ...settings,
+    nodes,
+    random: seededRandom(seed),
+    now: log.now,
+    interrupted: log.interrupted,
+  });
   const readOnly = new Set<string>();
   const clients = new Clients(
     {
@@ -233,7 +245,7 @@ export async function prepare(
   const watched = observer.watch(() => isClosed);
   return {
     ...{ log, options, system, traits, nemeses, variant, workload, settings, run, clients },
-    ...{ readOnly, bypass, listServing, probeExits, coldData },
+    ...{ readOnly, bypass, listServing, usesKeyApi, probeExits, coldData },
     nodes: system.nodes.map(({ name }) => name),
     patience: new Patience(options, traits, startMs, log.faults),
     readReplicas: options.readReplicas

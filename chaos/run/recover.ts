@@ -103,10 +103,10 @@ async function retireDamagedNodes(prepared: Prepared): Promise<number> {
 
 /** Returns the failures of the nodes that must serve, unless they do so within `timeoutMs`. */
 async function findRefusals(
-  { log, system, listServing }: Prepared,
+  { log, system, listServing, usesKeyApi }: Prepared,
   timeoutMs: number,
 ): Promise<Refusal[]> {
-  if (system.features.has("messages")) return [];
+  if (!usesKeyApi) return [];
   const serving = listServing();
   const [nodes, enough] = serving.length > 0 ? [serving, serving.length] : [system.nodes, 1];
   const refusals = await probeService(nodes, enough, timeoutMs, log.interrupted);
@@ -198,7 +198,7 @@ async function readUntilSettled({ log, patience, run, clients }: Prepared): Prom
   for (let round = 0;; round++) {
     // Each round starts at another node, which may have what the last one missed. A workload knows
     // its calls by identity, so they are not copied.
-    const reads = run.after().map((call) =>
+    const reads = (await run.after(log.snapshot())).map((call) =>
       round === 0 ? call : Object.assign(call, { first: (call.first ?? 0) + round })
     );
     await clients.decideAll(reads, FINAL_READS, patience.recoveryMs);
@@ -213,7 +213,7 @@ async function readUntilSettled({ log, patience, run, clients }: Prepared): Prom
 async function writeEveryKey(prepared: Prepared): Promise<Violation[]> {
   const { log, patience, run, clients } = prepared;
   log.phase = "final writes";
-  const writes = run.finalWrites?.() ?? [];
+  const writes = await run.finalWrites?.(log.snapshot()) ?? [];
   log.recorder.close();
   try {
     await clients.decideAll(writes, FINAL_WRITES, patience.recoveryMs);
@@ -255,8 +255,8 @@ async function proveUnserved(
 function readUnderEachLeader({ log, system, patience, run, clients }: Prepared): Promise<number> {
   return leadInTurn(system, {
     stopped: log.interrupted,
-    read: (first) => {
-      const reads = run.after().map((call) => ({ ...call, first }));
+    read: async (first) => {
+      const reads = (await run.after(log.snapshot())).map((call) => ({ ...call, first }));
       return clients.decideAll(reads, FINAL_READS, patience.recoveryMs);
     },
     onPause: (fault) => log.faults.push(fault),
@@ -270,7 +270,7 @@ async function collectEvidence(prepared: Prepared): Promise<void> {
   try {
     await system.ready(Math.max(PROBE_TIMEOUT_MS, patience.electionMs));
     log.finalFrom = log.recorder.position;
-    await clients.decideAll(run.after(), FINAL_READS, PROBE_TIMEOUT_MS);
+    await clients.decideAll(await run.after(log.snapshot()), FINAL_READS, PROBE_TIMEOUT_MS);
     await confirmOutdatedReads(prepared);
   } catch {
     // The violation is named by the evidence so far.

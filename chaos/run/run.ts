@@ -100,7 +100,11 @@ async function execute(log: RunLog, hooks: RunHooks): Promise<Execution> {
   return execution;
 }
 
-/** Executes one run and writes its report to `hooks.out`. */
+/**
+ * Executes one run and writes its report to `hooks.out`.
+ *
+ * @throws WorkloadError if a user's workload has failed, which leaves no verdict
+ */
 export async function run(options: RunOptions, hooks: RunHooks): Promise<RunRecord> {
   resetDirectory(hooks.out);
   const log = new RunLog(options, hooks.out, hooks.signal);
@@ -112,6 +116,7 @@ export async function run(options: RunOptions, hooks: RunHooks): Promise<RunReco
     ? await startWatchdog(lastWords, log.cancelled)
     : undefined;
   const record = await conclude(log, execution, `${hooks.out}/nodes`);
+  await execution.prepared?.run.end?.();
   log.phase = "writing the report";
   writeReport(record, hooks.out);
   return record;

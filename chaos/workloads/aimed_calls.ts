@@ -2,6 +2,7 @@
 // of the history, and each runs as a new process.
 
 import { sleep } from "../base/sleep.ts";
+import { type Awaitable, mapAwaitable } from "../base/awaitable.ts";
 import type { AimedWrite, SystemNode } from "../types.ts";
 import type { Call, Outcome, WorkloadRun } from "./types.ts";
 
@@ -44,7 +45,7 @@ export class AimedCalls {
       read: async (reader) => {
         const outcome = await this.#send(read(), reader);
         if (outcome?.type !== "ok") return undefined;
-        return (outcome.output as { readonly status?: number }).status === 200;
+        return (outcome.output as { readonly status?: number } | null)?.status === 200;
       },
     };
   }
@@ -55,8 +56,8 @@ export class AimedCalls {
   }
 
   /** Resolves to undefined in place of an error, which `settle` reports. */
-  #send(call: Call, node: SystemNode): Promise<Outcome | undefined> {
-    const pending = this.#perform(call, node);
+  #send(call: Awaitable<Call>, node: SystemNode): Promise<Outcome | undefined> {
+    const pending = Promise.resolve(mapAwaitable(call, (ready) => this.#perform(ready, node)));
     this.#open.add(pending);
     return pending.then((outcome) => {
       this.#open.delete(pending);

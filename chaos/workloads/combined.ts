@@ -4,6 +4,7 @@
 // Races need concurrent calls on the same keys, which an even mix would make rare. Half of the calls
 // therefore go to one workload at a time, in short turns.
 
+import { type Awaitable, joinAwaitable, mapAwaitable } from "../base/awaitable.ts";
 import { pick } from "../base/random.ts";
 import type {
   Call,
@@ -27,9 +28,13 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   counter: 2,
 };
 
+/** Returns the evidence of one workload of a combined run. */
+export function selectPart(evidence: RecordedRun, { name }: WorkloadPart): RecordedRun {
+  return { ...evidence, calls: evidence.calls.filter(({ workload }) => workload === name) };
+}
+
 class CombinedRun implements WorkloadRun {
   readonly parts: readonly WorkloadPart[];
-  readonly before: readonly Call[];
   readonly newKey?: (isLarge: boolean) => KeyCalls;
   readonly #weighted: readonly WorkloadPart[];
   /** The workloads that get turns. */
@@ -47,14 +52,13 @@ class CombinedRun implements WorkloadRun {
     }));
     this.#favoured = this.parts;
     this.#weighted = this.parts.flatMap((part) => Array(WEIGHTS[part.name] ?? 1).fill(part));
-    this.before = this.parts.flatMap((part) => this.#tagAll(part, part.run.before ?? []));
     const writers = this.parts.filter(({ run }) => run.newKey !== undefined);
     // Only `durability` has large values.
     const writer = writers.find(({ name }) => name === "durability") ?? writers[0];
     if (writer === undefined) return;
     this.newKey = (isLarge) => {
       const { write, read } = writer.run.newKey!(isLarge);
-      return { write: this.#tag(writer, write), read: () => this.#tag(writer, read()) };
+      return { write: this.#tagLater(writer, write), read: () => this.#tagLater(writer, read()) };
     };
   }
 
@@ -64,8 +68,23 @@ class CombinedRun implements WorkloadRun {
     return tagged;
   }
 
-  #tagAll(part: WorkloadPart, calls: readonly Call[]): Call[] {
-    return calls.map((call) => this.#tag(part, call));
+  #tagLater(part: WorkloadPart, call: Awaitable<Call>): Awaitable<Call> {
+    return mapAwaitable(call, (ready) => this.#tag(part, ready));
+  }
+
+  /** Returns the calls that `list` returns for each part. */
+  #collect(
+    list: (part: WorkloadPart) => Awaitable<readonly Call[]> | undefined,
+  ): Awaitable<Call[]> {
+    return joinAwaitable(
+      this.parts.map((part) =>
+        mapAwaitable(list(part) ?? [], (calls) => calls.map((call) => this.#tag(part, call)))
+      ),
+    );
+  }
+
+  get before(): Awaitable<Call[]> {
+    return this.#collect(({ run }) => run.before);
   }
 
   favour(names: readonly string[]): void {
@@ -74,18 +93,18 @@ class CombinedRun implements WorkloadRun {
       : this.parts;
   }
 
-  next(client: number): Call {
+  next(client: number): Awaitable<Call> {
     const { random, now } = this.#settings;
     const part = random() < 0.5
       ? this.#favoured[Math.floor(now() / TURN_MS) % this.#favoured.length]!
       : pick(random, this.#weighted);
-    return this.#tag(part, part.run.next(client));
+    return this.#tagLater(part, part.run.next(client));
   }
 
-  read(): Call | undefined {
+  read(): Awaitable<Call> | undefined {
     const part = this.parts.find(({ run }) => run.read !== undefined);
     const call = part?.run.read?.();
-    return call && this.#tag(part!, call);
+    return call && this.#tagLater(part!, call);
   }
 
   saw(call: Call, outcome: Outcome): void {
@@ -99,23 +118,20 @@ class CombinedRun implements WorkloadRun {
     return read && this.#tag(part, read);
   }
 
-  after(): readonly Call[] {
-    return this.parts.flatMap((part) => this.#tagAll(part, part.run.after()));
+  after(evidence: RecordedRun): Awaitable<Call[]> {
+    return this.#collect((part) => part.run.after(selectPart(evidence, part)));
   }
 
   setAside(): void {
     for (const { run } of this.parts) run.setAside?.();
   }
 
-  finalWrites(): readonly Call[] {
-    return this.parts.flatMap((part) => this.#tagAll(part, part.run.finalWrites?.() ?? []));
+  finalWrites(evidence: RecordedRun): Awaitable<Call[]> {
+    return this.#collect((part) => part.run.finalWrites?.(selectPart(evidence, part)));
   }
 
   settled(evidence: RecordedRun): boolean {
-    return this.parts.every(({ name, run }) => {
-      const calls = evidence.calls.filter(({ workload }) => workload === name);
-      return run.settled?.({ ...evidence, calls }) !== false;
-    });
+    return this.parts.every((part) => part.run.settled?.(selectPart(evidence, part)) !== false);
   }
 
   async beside(stopped: () => boolean): Promise<void> {
@@ -128,6 +144,10 @@ class CombinedRun implements WorkloadRun {
 
   async close(): Promise<void> {
     await Promise.all(this.parts.map(({ run }) => run.close?.()));
+  }
+
+  async end(): Promise<void> {
+    await Promise.all(this.parts.map(({ run }) => run.end?.()));
   }
 
   files(): Readonly<Record<string, string>> {
@@ -143,6 +163,7 @@ export function combineWorkloads(definitions: readonly WorkloadDefinition[]): Wo
     needs: [...new Set(definitions.flatMap(({ needs }) => needs))],
     kinds: [],
     partitions: Math.max(...definitions.map(({ partitions = 1 }) => partitions)),
+    load: async () => void await Promise.all(definitions.map((one) => one.load?.())),
     start: (settings) => new CombinedRun(definitions, settings),
   };
 }

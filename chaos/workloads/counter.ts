@@ -1,99 +1,56 @@
 // The `counter` workload: increments and reads. An indeterminate increment may count once or not at
 // all. Every observed value must therefore lie between the sum acknowledged before the call started
 // and the sum attempted before it completed.
+//
+// It is written against the public interface, and is an example of a workload with a check function.
 
+import type { HistoryEntry, Workload, WorkloadViolation } from "../workload_module.ts";
 import { draw, pick } from "../base/random.ts";
-import type { Random } from "../types.ts";
-import { getRequest, postRequest, requestCall } from "./kv_calls.ts";
-import type {
-  Call,
-  Conclusion,
-  RecordedCall,
-  RecordedRun,
-  Violation,
-  WorkloadDefinition,
-  WorkloadRun,
-  WorkloadSettings,
-} from "./types.ts";
+import { expectStatus, startBuiltIn } from "./module/built_in.ts";
+import type { WorkloadDefinition } from "./types.ts";
 
 const BY_MAX = 5;
-const LAST_ATTEMPTS_MAX = 50;
 
-class CounterRun implements WorkloadRun {
-  readonly hasPrefixChecks = true;
-  readonly #counters: readonly string[];
-  readonly #random: Random;
-  readonly #nodes: WorkloadSettings["nodes"];
-
-  constructor({ keys, random, nodes }: WorkloadSettings) {
-    this.#nodes = nodes;
-    this.#counters = Array.from({ length: keys }, (_, i) => `counter${i}`);
-    this.#random = random;
-  }
-
-  next(): Call {
-    const counter = pick(this.#random, this.#counters);
-    if (this.#random() < 0.3) return reading(counter);
-    return addition(counter, 1 + draw(this.#random, BY_MAX));
-  }
-
-  after(): readonly Call[] {
-    return this.#counters.flatMap((counter) =>
-      this.#nodes().map((_, first) => ({ ...reading(counter, LAST_ATTEMPTS_MAX), first }))
-    );
-  }
-
-  finalWrites(): readonly Call[] {
-    return this.#counters.map((counter) => addition(counter, 1));
-  }
-
-  conclude({ calls, finalFrom }: RecordedRun): Conclusion {
-    const added = calls.filter(({ kind, outcome }) => kind === "add" && outcome?.type === "ok");
-    return {
-      violations: this.#counters.flatMap((counter) => findMiscounts(calls, counter, finalFrom)),
-      holds: "no addition was lost or counted twice",
-      figures: [{
-        label: "additions",
-        value: added.length.toLocaleString("en"),
-        note: "acknowledged",
-      }],
-    };
-  }
-}
-
-interface Input {
-  /** Name of the counter. Absent in calls that do not operate on a counter. */
-  readonly counter?: string;
+export interface CounterOp {
+  readonly f: "add" | "read";
+  readonly counter: string;
   /** Amount of an increment. */
   readonly by?: number;
 }
 
-function inputOf({ input }: RecordedCall): Input {
-  return input as unknown as Input;
+/** A call and the value that it returned, which is null for an increment on some systems. */
+type Entry = HistoryEntry<CounterOp, number | null>;
+
+function listCounters(history: readonly Entry[]): string[] {
+  return [...new Set(history.map(({ input }) => input.counter))];
 }
 
-/** Builds an increment. If `attemptsMax` allows retries, it uses an idempotency key. */
-export function addition(counter: string, by: number, attemptsMax?: number): Call {
-  return requestCall(
-    "add",
-    { f: "add", counter, by },
-    postRequest(`/key/${encodeURIComponent(counter)}/increment`, { by }),
-    // Not every system returns the new value.
-    ({ body: { value } }) => value === undefined ? null : Number(value),
-    attemptsMax,
-  );
-}
-
-/** Builds a read of the counter. */
-export function reading(counter: string, attemptsMax?: number): Call {
-  return requestCall(
-    "read",
-    { f: "read", counter },
-    getRequest(`/key/${encodeURIComponent(counter)}`, [200, 404]),
-    ({ status, body }) => status === 404 ? 0 : Number(body.value),
-    attemptsMax,
-  );
-}
+const counters: Workload<CounterOp, number | null> = {
+  kinds: ["add", "read"],
+  reads: ["read"],
+  *generate({ keys, random }) {
+    const names = Array.from({ length: keys }, (_, i) => `counter${i}`);
+    for (;;) {
+      const counter = pick(random, names);
+      yield random() < 0.3
+        ? { f: "read", counter }
+        : { f: "add", counter, by: 1 + draw(random, BY_MAX) };
+    }
+  },
+  async perform({ f, counter, by }, node) {
+    const path = `/key/${encodeURIComponent(counter)}`;
+    if (f === "read") {
+      const response = expectStatus(await node.request("GET", path), path, [200, 404]);
+      return response.status === 404 ? 0 : Number(response.json().value);
+    }
+    const response = await node.request("POST", `${path}/increment`, { json: { by } });
+    const value = expectStatus(response, path, [200]).json()?.value;
+    return value === undefined ? null : Number(value);
+  },
+  finalReads: (history) => listCounters(history).map((counter) => ({ f: "read", counter })),
+  finalWrites: (history) => listCounters(history).map((counter) => ({ f: "add", counter, by: 1 })),
+  check: (history) => listCounters(history).flatMap((counter) => findMiscounts(history, counter)),
+};
 
 /** A counter value and the call that observed it. */
 interface Seen {
@@ -108,50 +65,40 @@ interface Beginning {
 }
 
 /**
- * Checks the results of {@linkcode addition} and {@linkcode reading} calls on one counter: values
- * must be within bounds, must not decrease, and must differ between increments. An increment is
- * lost only if all reads from the position `finalFrom` on miss it.
+ * Checks the calls on one counter: values must be within bounds, must not decrease, and must differ
+ * between increments. An increment is lost only if all final reads miss it.
  */
-export function findMiscounts(
-  calls: readonly RecordedCall[],
-  counter: string,
-  finalFrom = Infinity,
-): Violation[] {
-  const own = calls.filter((call) =>
-    inputOf(call).counter === counter && call.outcome?.type !== "fail"
-  );
-  const lastReads = own.filter(({ call, outcome }) => call >= finalFrom && outcome?.type === "ok");
-  const acknowledged = own.filter(({ outcome }) => outcome?.type === "ok")
-    .reduce((sum, call) => sum + (inputOf(call).by ?? 0), 0);
+export function findMiscounts(history: readonly Entry[], counter: string): WorkloadViolation[] {
+  const own = history.filter(({ input, type }) => input.counter === counter && type !== "fail");
+  const lastReads = own.filter(({ isFinal, type }) => isFinal && type === "ok");
+  const acknowledged = own.filter(({ type }) => type === "ok")
+    .reduce((sum, { input }) => sum + (input.by ?? 0), 0);
   const isLost = lastReads.length > 0 &&
-    lastReads.every(({ outcome }) =>
-      outcome?.type === "ok" && Number(outcome.output) < acknowledged
-    );
-  const isRetried = own.some((call) => inputOf(call).by !== undefined && call.attempts > 1);
+    lastReads.every(({ output }) => Number(output) < acknowledged);
+  const isRetried = own.some(({ input, attempts = 1 }) => input.by !== undefined && attempts > 1);
   const instants = own.flatMap((call) => [
     { at: call.call, call, isEnd: false },
-    ...(call.return === undefined ? [] : [{ at: call.return, call, isEnd: true }]),
+    ...(call.type !== "ok" ? [] : [{ at: call.return!, call, isEnd: true }]),
   ]).sort((a, b) => a.at - b.at);
-  const violations: Violation[] = [];
-  const beginnings = new Map<RecordedCall, Beginning>();
-  const sums = new Map<number, number>();
+  const violations: WorkloadViolation[] = [];
+  const beginnings = new Map<Entry, Beginning>();
+  const sums = new Map<number, Entry>();
   let surely = 0;
   let perhaps = 0;
   let highest: Seen | undefined;
   for (const { call, isEnd } of instants) {
-    const { by = 0 } = inputOf(call);
+    const { by = 0 } = call.input;
     if (!isEnd) {
       perhaps += by;
       beginnings.set(call, { surely: surely + by, highest });
       continue;
     }
-    if (call.outcome?.type !== "ok") continue;
     surely += by;
-    const value = call.outcome.output;
+    const value = call.output;
     if (typeof value !== "number") continue;
     const before = beginnings.get(call)!;
     const twin = by === 0 ? undefined : sums.get(value);
-    if (by > 0) sums.set(value, call.call);
+    if (by > 0) sums.set(value, call);
     if (!(value >= before.surely && value <= perhaps)) {
       const message =
         `${counter}: the value ${value} is outside the possible range ${before.surely} to ${perhaps}`;
@@ -160,15 +107,15 @@ export function findMiscounts(
         : isLost
         ? "lost write"
         : "stale read";
-      violations.push({ anomaly, message, calls: [call.call] });
+      violations.push({ anomaly, message, operations: [call] });
     } else if (before.highest !== undefined && value < before.highest.value) {
       const message = `${counter} decreased from ${before.highest.value} to ${value}`;
-      violations.push({ anomaly: "stale read", message, calls: [before.highest.call, call.call] });
+      violations.push({ anomaly: "stale read", message, operations: [before.highest, call] });
     } else if (twin !== undefined) {
       violations.push({
         anomaly: "lost update",
         message: `${counter}: two additions returned the same sum ${value}`,
-        calls: [twin, call.call],
+        operations: [twin, call],
       });
     }
     if (highest === undefined || value > highest.value) highest = { value, call: call.call };
@@ -180,6 +127,6 @@ export const counterWorkload: WorkloadDefinition = {
   name: "counter",
   summary: "increments without retries, and reads",
   needs: ["sums"],
-  kinds: ["add", "read"],
-  start: (settings) => new CounterRun(settings),
+  kinds: counters.kinds,
+  start: (settings) => startBuiltIn(counters, settings, "no addition was lost or counted twice"),
 };

@@ -6,12 +6,13 @@
 //
 // The `mutex` workload needs only locks. It checks the holders and the order of their tokens.
 
-import type { Json } from "../../checker/mod.ts";
+import { type Json, parseViolations } from "../../checker/mod.ts";
 import { draw, pick } from "../base/random.ts";
 import type { Random } from "../types.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
-import { addition, findMiscounts, reading } from "./counter.ts";
-import { postRequest, undecided } from "./kv_calls.ts";
+import { type CounterOp, findMiscounts } from "./counter.ts";
+import { getRequest, postRequest, requestCall, undecided } from "./kv_calls.ts";
+import { toHistory } from "./module/calls.ts";
 import type { Request, Session } from "./session.ts";
 import type {
   Call,
@@ -79,7 +80,7 @@ class LockRun implements WorkloadRun {
       return this.#hold(this.#lasting, LASTING_TTL_MS, 0, [], false);
     }
     const lock = pick(this.#random, this.#locks);
-    if (!this.#isPlain && this.#random() < 0.3) return addition(counterOf(lock), 1, ATTEMPTS_MAX);
+    if (!this.#isPlain && this.#random() < 0.3) return addition(counterOf(lock));
     const ttlMs = pick(this.#random, TTL_MS);
     const pauses = Array.from(
       { length: 1 + draw(this.#random, 3) },
@@ -133,13 +134,11 @@ class LockRun implements WorkloadRun {
   }
 
   after(): readonly Call[] {
-    return this.#isPlain
-      ? []
-      : this.#locks.map((lock) => reading(counterOf(lock), LAST_ATTEMPTS_MAX));
+    return this.#isPlain ? [] : this.#locks.map((lock) => reading(counterOf(lock)));
   }
 
   finalWrites(): readonly Call[] {
-    return this.#isPlain ? [] : this.#locks.map((lock) => addition(counterOf(lock), 1));
+    return this.#isPlain ? [] : this.#locks.map((lock) => addition(counterOf(lock)));
   }
 
   waived({ calls, faults }: RecordedRun): Waivers {
@@ -159,10 +158,11 @@ class LockRun implements WorkloadRun {
     const counted = evidence.calls.filter(({ kind, outcome }) =>
       kind === "add" && outcome?.type === "ok"
     );
+    const history = toHistory<CounterOp, number | null>(evidence.calls, evidence.finalFrom);
     const violations = this.#locks.flatMap((lock) => [
       ...findOldTokens(held, lock),
       ...findTwoHolders(held, lock, evidence),
-      ...findMiscounts(evidence.calls, counterOf(lock), evidence.finalFrom),
+      ...parseViolations(findMiscounts(history, counterOf(lock))),
     ]);
     // Several wrong wall clocks may shorten a TTL.
     if (!evidence.faults.some(({ kind }) => kind.startsWith("clock-"))) {
@@ -189,6 +189,27 @@ class LockRun implements WorkloadRun {
       ],
     };
   }
+}
+
+/** Builds an increment that is retried under an idempotency key. */
+function addition(counter: string): Call {
+  return requestCall(
+    "add",
+    { f: "add", counter, by: 1 },
+    postRequest(`/key/${encodeURIComponent(counter)}/increment`, { by: 1 }),
+    ({ body: { value } }) => value === undefined ? null : Number(value),
+    ATTEMPTS_MAX,
+  );
+}
+
+function reading(counter: string): Call {
+  return requestCall(
+    "read",
+    { f: "read", counter },
+    getRequest(`/key/${encodeURIComponent(counter)}`, [200, 404]),
+    ({ status, body }) => status === 404 ? 0 : Number(body.value),
+    LAST_ATTEMPTS_MAX,
+  );
 }
 
 function counterOf(lock: string): string {

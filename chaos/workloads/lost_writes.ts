@@ -8,7 +8,7 @@
 // the node that acknowledged the write had already returned or acknowledged that value.
 
 import type { Json } from "../../checker/mod.ts";
-import type { RecordedCall, RecordedRun, Violation, WorkloadRun } from "./types.ts";
+import type { Conclusion, RecordedCall, RecordedRun, Violation, WorkloadRun } from "./types.ts";
 
 /** A micro-operation of a transaction. A read of a list has an array as its value. */
 export type CompletedStep = readonly [f: "r" | "w" | "append", key: string, value: Json];
@@ -91,7 +91,7 @@ export function findLostWrites(
  * repeated for a while if they miss a write, since a weak model lets them lag.
  */
 export function withLostWriteCheck(
-  checks: Pick<WorkloadRun, "settled"> & Required<Pick<WorkloadRun, "conclude">>,
+  checks: Pick<WorkloadRun, "settled"> & { conclude(run: RecordedRun): Conclusion },
   toListSteps: (calls: readonly RecordedCall[]) => Parameters<typeof findLostWrites>[1],
 ): Required<Pick<WorkloadRun, "settled" | "conclude">> {
   const findLost = (run: RecordedRun) => findLostWrites(run, toListSteps(run.calls));

@@ -2,6 +2,7 @@
 
 import type { Feature, Workload } from "../types.ts";
 import { MAELSTROM_WORKLOADS } from "../maelstrom/workloads/mod.ts";
+import { isModulePath } from "../systems/capabilities.ts";
 import { apiWorkload } from "./api.ts";
 import { appendWorkload } from "./append.ts";
 import { bankWorkload } from "./bank.ts";
@@ -11,6 +12,7 @@ import { durabilityWorkload } from "./durability.ts";
 import { listAppendWorkload } from "./list_append.ts";
 import { casRegister, kvWorkload, register } from "./registers.ts";
 import { lockWorkload, mutexWorkload } from "./lock.ts";
+import { findUserWorkload } from "./module/user_workload.ts";
 import { findNativeWorkload } from "./native_transactions.ts";
 import { predicateWorkload } from "./predicate.ts";
 import { queueWorkload } from "./queue.ts";
@@ -80,11 +82,12 @@ export interface WorkloadVariant {
   readonly isNative?: boolean;
 }
 
-/** Returns the workload `name`, or the combination of several names that are joined by "+". */
+/** Returns a built-in workload or a module by its name, or a combination that "+" joins. */
 export function findWorkload(name: string, variant: WorkloadVariant = {}): WorkloadDefinition {
   if (name.includes("+")) {
     return combineWorkloads(name.split("+").map((part) => findWorkload(part, variant)));
   }
+  if (isModulePath(name)) return findUserWorkload(name);
   const { consistency, isNative } = variant;
   const native = isNative && findNativeWorkload(name, parseModel(consistency ?? ""));
   if (native) return native;

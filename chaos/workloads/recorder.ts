@@ -46,6 +46,7 @@ export class Recorder {
       ...call.workload && { workload: call.workload },
       kind: call.kind,
       input: call.input,
+      ...call.isRead !== undefined && { isRead: call.isRead },
       call: this.#sequence++,
       atMs: this.#now(),
       attempts: 0,

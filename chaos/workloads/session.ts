@@ -44,7 +44,12 @@ export interface Decided {
  */
 export const UNPOOLED_CLIENT = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
 
-const REFUSED: readonly number[] = [421, 429, 503];
+/** Default deadline of a request at the server, and time after which the client aborts it. */
+export const SERVER_TIMEOUT_MS = 2000;
+export const CLIENT_TIMEOUT_MS = 3000;
+
+/** Statuses with which a node says that it has not applied a request. */
+export const REFUSED: readonly number[] = [421, 429, 503];
 const PAUSE_MS = 40;
 const PAUSE_MS_MAX = 640;
 
@@ -195,7 +200,9 @@ function fieldsIn(text: string): Record<string, Json> | undefined {
 }
 
 /** Classifies a network error. Only a failure to connect proves that nothing was sent. */
-function networkError(cause: unknown): { readonly wasSent: boolean; readonly error: string } {
+export function networkError(
+  cause: unknown,
+): { readonly wasSent: boolean; readonly error: string } {
   const text = innermostOf(cause);
   return { wasSent: !text.includes("client error (Connect)"), error: briefly(cause, text) };
 }

@@ -4,13 +4,14 @@
 //
 // Each element is added and removed at most once, and exhausted sets are replaced. This keeps
 // histories with many indeterminate outcomes checkable.
+//
+// It is written against the public interface, and is an example of a workload with a model.
 
 import { type AnyModel, set } from "../../checker/mod.ts";
 import { draw } from "../base/random.ts";
-import { kvCall, requestCall } from "./kv_calls.ts";
-import { txnRequest } from "./txn_calls.ts";
-import type { Random } from "../types.ts";
-import type { Call, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
+import type { HistoryEntry, Workload } from "../workload_module.ts";
+import { expectStatus, startBuiltIn, toBuiltInCall } from "./module/built_in.ts";
+import type { WorkloadDefinition } from "./types.ts";
 
 /** Elements per set. A read names all of them, and a transaction is limited to 128 operations. */
 const ELEMENTS = 16;
@@ -26,98 +27,83 @@ function setsByName(): AnyModel {
   };
 }
 
-/** For each operation, the request on the element's key and the status that means true. */
-const REQUESTS = { add: ["put", 201], remove: ["delete", 200], contains: ["get", 200] } as const;
+/** For each operation, the method on the element's key, the status that means true, and the others. */
+const REQUESTS = {
+  add: ["PUT", 201, 200, 204],
+  remove: ["DELETE", 200, 404],
+  contains: ["GET", 200, 404],
+} as const;
 
-function onElement(f: keyof typeof REQUESTS, set: string, value: number): Call {
-  const [kind, yes] = REQUESTS[f];
-  const request = kvCall({ f: kind, key: `{${set}}e${value}`, ...(kind === "put" && { value }) });
-  return {
-    kind: f,
-    input: { f, set, value },
-    async perform(session) {
-      const outcome = await request.perform(session);
-      if (outcome.type !== "ok") return outcome;
-      return { ...outcome, output: (outcome.output as { status: number }).status === yes };
-    },
-  };
+interface SetOp {
+  readonly f: keyof typeof REQUESTS | "read";
+  readonly set: string;
+  readonly value?: number;
 }
 
-function read(set: string, attemptsMax?: number): Call {
-  const request = txnRequest({
-    f: "txn",
-    then: Array.from({ length: ELEMENTS }, (_, i) => ({ kind: "get", key: `{${set}}e${i}` })),
-  });
-  return requestCall("read", { f: "read", set }, request, ({ body }) => {
-    const results = body.results as readonly { revision: number }[];
-    return results.flatMap(({ revision }, element) => revision > 0 ? [element] : []);
-  }, attemptsMax);
+const ALL_ELEMENTS = Array.from({ length: ELEMENTS }, (_, i) => i);
+
+function listSets(history: readonly HistoryEntry<SetOp>[]): string[] {
+  return [...new Set(history.map(({ input }) => input.set))];
 }
 
-/** State of an active set. */
-interface ActiveSet {
-  readonly name: string;
-  added: number;
-  readonly removable: number[];
-  /** Read-only calls remaining before the set may be replaced. */
-  readsLeft: number;
-}
-
-class SetRun implements WorkloadRun {
-  readonly model: AnyModel = setsByName();
-  readonly #lives: ActiveSet[];
-  readonly #random: Random;
-  readonly #names: string[] = [];
-
-  constructor({ keys, random }: WorkloadSettings) {
-    this.#random = random;
-    this.#lives = Array.from({ length: keys }, () => this.#begin());
-  }
-
-  #begin(): ActiveSet {
-    const name = `set${this.#names.length}`;
-    this.#names.push(name);
-    return { name, added: 0, removable: [], readsLeft: READS_MAX };
-  }
-
-  next(): Call {
-    const at = draw(this.#random, this.#lives.length);
-    const life = this.#lives[at]!;
-    const dice = this.#random();
-    if (dice < 0.3 && life.added < ELEMENTS) {
-      life.removable.push(life.added);
-      return onElement("add", life.name, life.added++);
-    }
-    if (dice < 0.5 && life.removable.length > 0) {
-      const [element] = life.removable.splice(draw(this.#random, life.removable.length), 1);
-      return onElement("remove", life.name, element!);
-    }
-    if (--life.readsLeft < 0 && life.added === ELEMENTS) this.#lives[at] = this.#begin();
-    return dice < 0.7
-      ? onElement("contains", life.name, draw(this.#random, ELEMENTS))
-      : read(life.name);
-  }
-
-  readBack({ input }: Call): Call {
-    const { set, value } = input as { readonly set: string; readonly value?: number };
-    return value === undefined ? read(set) : onElement("contains", set, value);
-  }
-
-  after(): readonly Call[] {
-    return this.#names.map((set) => read(set, 50));
-  }
-
-  finalWrites(): readonly Call[] {
-    return this.#names.flatMap((set) =>
-      Array.from({ length: ELEMENTS }, (_, i) => onElement("add", set, i))
+const sets: Workload<SetOp, boolean | number[]> = {
+  kinds: ["add", "remove", "contains", "read"],
+  reads: ["contains", "read"],
+  model: setsByName(),
+  *generate({ keys, random }) {
+    let begun = 0;
+    // `readsLeft` counts the read-only calls that remain before the set may be replaced.
+    const begin = () => (
+      { set: `set${begun++}`, added: 0, removable: [] as number[], readsLeft: READS_MAX }
     );
-  }
-}
+    const active = Array.from({ length: keys }, begin);
+    for (;;) {
+      const at = draw(random, active.length);
+      const [own, dice] = [active[at]!, random()];
+      const { set, removable } = own;
+      if (dice < 0.3 && own.added < ELEMENTS) {
+        removable.push(own.added);
+        yield { f: "add", set, value: own.added++ };
+      } else if (dice < 0.5 && removable.length > 0) {
+        yield { f: "remove", set, value: removable.splice(draw(random, removable.length), 1)[0] };
+      } else {
+        if (--own.readsLeft < 0 && own.added === ELEMENTS) active[at] = begin();
+        yield dice < 0.7
+          ? { f: "contains", set, value: draw(random, ELEMENTS) }
+          : { f: "read", set };
+      }
+    }
+  },
+  async perform({ f, set, value }, node) {
+    if (f === "read") {
+      const then = ALL_ELEMENTS.map((element) => ({ op: "get", key: `{${set}}e${element}` }));
+      const response = await node.request("POST", "/txn", { json: { if: [], then, else: [] } });
+      const { results } = expectStatus(response, "/txn", [200]).json();
+      return ALL_ELEMENTS.filter((element) => results[element].revision > 0);
+    }
+    const [method, ...statuses] = REQUESTS[f];
+    const path = `/key/${encodeURIComponent(`{${set}}e${value}`)}`;
+    const response = await node.request(method, path, f === "add" ? { json: value } : {});
+    return expectStatus(response, path, statuses).status === statuses[0];
+  },
+  finalReads: (history) => listSets(history).map((set) => ({ f: "read", set })),
+  finalWrites: (history) =>
+    listSets(history).flatMap((set) => ALL_ELEMENTS.map((value) => ({ f: "add", set, value }))),
+};
 
 export const setWorkload: WorkloadDefinition = {
   name: "set",
   summary: "adds, removes and full reads of sets, with one key per element",
   needs: ["kv", "txn"],
-  kinds: ["add", "remove", "contains", "read"],
-  start: (settings) => new SetRun(settings),
+  kinds: sets.kinds,
+  start: (settings) => ({
+    ...startBuiltIn(sets, settings),
+    readBack({ input }) {
+      const { set, value } = input as unknown as SetOp;
+      return toBuiltInCall(
+        sets,
+        value === undefined ? { f: "read", set } : { f: "contains", set, value },
+      );
+    },
+  }),
 };

@@ -10,6 +10,7 @@ import type {
 } from "../../checker/mod.ts";
 import type { Fault, Random, Statistic, SystemNode, TtlBehaviour, Workload } from "../types.ts";
 import type { MaelstromOptions } from "../maelstrom/options.ts";
+import type { Awaitable } from "../base/awaitable.ts";
 import type { Election } from "../base/leader_observer.ts";
 import type { Session } from "./session.ts";
 
@@ -41,6 +42,8 @@ export interface Call {
   readonly kind: string;
   /** Input of the operation, in the format of the workload's model. */
   readonly input: Json;
+  /** Whether the call changes nothing, if its workload says so. Otherwise its kind tells. */
+  readonly isRead?: boolean;
   perform(session: Session): Promise<Outcome>;
 }
 
@@ -53,6 +56,7 @@ export interface RecordedCall {
   readonly workload?: string;
   readonly kind: string;
   readonly input: Json;
+  readonly isRead?: boolean;
   /** Position of the invocation in the history. It also identifies the call. */
   readonly call: number;
   readonly atMs: number;
@@ -84,6 +88,10 @@ export interface WorkloadSettings {
   readonly negativeBalances?: boolean | undefined;
   /** Options for Maelstrom systems. */
   readonly maelstrom?: MaelstromOptions;
+  /** True if the system is a module, whose client a user's workload can call. Default: false. */
+  readonly hasClient?: boolean;
+  /** Returns whether the user or the series has ended the run. */
+  readonly interrupted?: () => boolean;
   /** Returns the milliseconds since the start of the run. */
   now(): number;
 }
@@ -127,6 +135,9 @@ export interface Conclusion {
   /** Reason why the check was inconclusive, if it was. */
   readonly undecided?: string;
   readonly figures: readonly Statistic[];
+  /** The checker's verdict and its HTML page, if the workload has run the checker itself. */
+  readonly modelVerdict?: string;
+  readonly page?: string;
 }
 
 /** One of the workloads of a run. */
@@ -141,8 +152,8 @@ export type Waivers = Readonly<Record<string, number>>;
 
 /** The only write of a key, and its reads. */
 export interface KeyCalls {
-  readonly write: Call;
-  read(): Call;
+  readonly write: Awaitable<Call>;
+  read(): Awaitable<Call>;
 }
 
 /** State of a workload during one run: its call generator and its checks. */
@@ -153,7 +164,7 @@ export interface WorkloadRun {
   favour?(names: readonly string[]): void;
   /** True if a client must complete one call before it starts the next. */
   readonly isSerial?: boolean;
-  /** True if `violations` or `conclude` is cheap, and sound while calls are still in flight. */
+  /** True if `violations` or `conclude` is synchronous, cheap, and sound while calls are still in flight. */
   readonly hasPrefixChecks?: boolean;
   /** True if `conclude` needs only the evidence, so that a worker can call it during the run. */
   readonly isStateless?: boolean;
@@ -169,11 +180,11 @@ export interface WorkloadRun {
    */
   readonly decidedBeside?: { readonly timeoutMs: number; readonly holds: string };
   /** Setup calls, executed in order before the clients start. Each is retried until it succeeds. */
-  readonly before?: readonly Call[];
+  readonly before?: Awaitable<readonly Call[]>;
   /** Returns the next call for a client. */
-  next(client: number): Call;
+  next(client: number): Awaitable<Call>;
   /** Returns a read, for a client that only reads. Default: such a client calls `next`. */
-  read?(): Call | undefined;
+  read?(): Awaitable<Call> | undefined;
   /** Returns the calls on a key that nothing else writes, for a nemesis. `after` must read it. */
   newKey?(isLarge: boolean): KeyCalls;
   /** Called with the outcome of every call. */
@@ -188,9 +199,9 @@ export interface WorkloadRun {
    */
   setAside?(): void;
   /** Returns the final reads, which run after the last heal. Each is retried until it succeeds. */
-  after(): readonly Call[];
+  after(evidence: RecordedRun): Awaitable<readonly Call[]>;
   /** Returns a write of every key. These follow the final reads, and are not part of the history. */
-  finalWrites?(): readonly Call[];
+  finalWrites?(evidence: RecordedRun): Awaitable<readonly Call[]>;
   /**
    * Returns whether the final reads have converged. They are repeated, for a limited time, until
    * then.
@@ -212,7 +223,9 @@ export interface WorkloadRun {
   /** Returns violations that the model cannot detect. */
   violations?(evidence: RecordedRun): readonly Violation[];
   /** Checks the run, for a workload without a model. */
-  conclude?(evidence: RecordedRun): Conclusion;
+  conclude?(evidence: RecordedRun): Awaitable<Conclusion>;
+  /** Releases what the checks needed. Rejects if a user's module has failed during the run. */
+  end?(): Promise<void>;
 }
 
 export interface WorkloadDefinition extends Workload {

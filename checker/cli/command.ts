@@ -1,6 +1,7 @@
 // The `check` command. Reads histories, prints a verdict for each, and sets the exit code.
 
 import { writeFileSync } from "node:fs";
+import { basename } from "node:path";
 import { escapeControls } from "../escape.ts";
 import { HistoryError, isKnown } from "../history/types.ts";
 import { modelNamed } from "../models/registry.ts";
@@ -12,8 +13,9 @@ import { readHistoryFile } from "./files.ts";
 import { type CliOptions, parseArguments, USAGE, UsageError } from "./options.ts";
 import { ProgressBar } from "./progress.ts";
 import { reportJson, reportText } from "./report.ts";
-import { readRunFolder, type RecordedRun } from "./run_folder.ts";
+import { type ModuleHistory, readRunFolder, type RecordedRun } from "./run_folder.ts";
 import { checkTransactionsFile } from "./transactions.ts";
+import { checkWorkloadFile } from "./workload.ts";
 
 const EXIT_LINEARIZABLE = 0;
 const EXIT_ILLEGAL = 1;
@@ -42,6 +44,9 @@ export async function main(args: readonly string[], name = "check"): Promise<num
   try {
     const runs = findRuns(args);
     if (runs !== undefined) return await checkRuns(runs, args);
+    if (args.some((argument) => /^--workload\b/.test(argument))) {
+      throw new UsageError("--workload needs the folder of a chaos run, and no --model");
+    }
     options = parseArguments(args);
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
@@ -72,7 +77,7 @@ async function checkRuns(
   args: readonly string[],
 ): Promise<number> {
   let worst = EXIT_LINEARIZABLE;
-  for (const [folder, { histories, valid, reason }] of runs) {
+  for (const [folder, { histories, moduleHistories, valid, reason }] of runs) {
     let code = EXIT_LINEARIZABLE;
     for (const history of histories) {
       const options = parseArguments([...history.args, ...args]) as CliOptions;
@@ -80,7 +85,14 @@ async function checkRuns(
       const html = code === EXIT_ILLEGAL ? undefined : options.html;
       code = worse(code, await checkFile(history.path, { ...options, html }));
     }
-    if (code === EXIT_LINEARIZABLE && (valid !== true || histories.length === 0)) {
+    for (const history of moduleHistories) {
+      const options = parseArguments(["--model=kv", ...args]) as CliOptions;
+      const html = code === EXIT_ILLEGAL ? undefined : options.html;
+      const isAlone = moduleHistories.length === 1;
+      code = worse(code, await checkModuleHistory(history, isAlone, { ...options, html }));
+    }
+    const isUnchecked = histories.length + moduleHistories.length === 0;
+    if (code === EXIT_LINEARIZABLE && (valid !== true || isUnchecked)) {
       const note = valid === true
         ? "no model of the checker applies to this run, which held"
         : `the run ${valid === false ? "found a violation" : "was inconclusive"} by checks that ` +
@@ -91,6 +103,27 @@ async function checkRuns(
     worst = worse(worst, code);
   }
   return worst;
+}
+
+/** Checks a history with its module. Of several modules, that is the one with the same file name. */
+async function checkModuleHistory(
+  history: ModuleHistory,
+  isAlone: boolean,
+  options: CliOptions,
+): Promise<number> {
+  const { path, workload } = history;
+  const file = options.workloads?.find((one) => isAlone || basename(one) === basename(workload));
+  if (file === undefined) {
+    console.error(
+      escapeControls(`${path}: to check it, pass --workload with the module ${workload}`),
+    );
+    return EXIT_UNKNOWN;
+  }
+  try {
+    return exitCode({ verdict: await checkWorkloadFile(history, file, options) });
+  } catch (error) {
+    return reportError(path, error);
+  }
 }
 
 /** Returns the more severe exit code: errors outrank `illegal`, which outranks `unknown`. */
@@ -145,19 +178,24 @@ async function checkFile(file: string, options: CliOptions): Promise<number> {
     return exitCode(verdict);
   } catch (error) {
     bar.clear();
-    if (
-      error instanceof HistoryError || error instanceof TypeError ||
-      FILE_ERRORS.has((error as { readonly code?: unknown } | null)?.code)
-    ) {
-      console.error(escapeControls(`${file}: ${(error as Error).message}`));
-      return EXIT_USAGE;
-    }
-    console.error(
-      `${escapeControls(file)}: internal error in the checker, so there is no verdict:`,
-      error,
-    );
-    return EXIT_FAILED;
+    return reportError(file, error);
   }
+}
+
+/** Prints why `file` could not be checked, and returns the exit code. */
+function reportError(file: string, error: unknown): number {
+  if (
+    error instanceof HistoryError || error instanceof TypeError ||
+    FILE_ERRORS.has((error as { readonly code?: unknown } | null)?.code)
+  ) {
+    console.error(escapeControls(`${file}: ${(error as Error).message}`));
+    return EXIT_USAGE;
+  }
+  console.error(
+    `${escapeControls(file)}: internal error in the checker, so there is no verdict:`,
+    error,
+  );
+  return EXIT_FAILED;
 }
 
 function exitCode({ verdict }: Pick<Verdict | TransactionVerdict, "verdict">): number {

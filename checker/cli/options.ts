@@ -26,6 +26,7 @@ The folder of a chaos run needs no --model.
   --model M           ${MODEL_NAMES.join(", ")};
                       with an initial value: 'cas-register(init=0)';
                       for transactions: ${TRANSACTION_MODELS.join(", ")}
+  --workload FILE     the module of a chaos run's own workload; join several with +
   --init JSON         initial value
   --format F          ${FORMATS.join(", ")} (default: detected)
   --fail MEANING      meaning of a failed operation: did-not-happen, or not-equal (a failed cas
@@ -55,6 +56,8 @@ Exit code: 0 linearizable or legal, 1 illegal, 2 unknown, 64 usage or bad input,
 export interface CliOptions {
   readonly files: readonly string[];
   readonly model: ModelReference;
+  /** Paths of the modules that check the histories of a chaos run's own workloads. */
+  readonly workloads?: readonly string[];
   readonly format?: Format;
   readonly fail?: FailMeaning;
   readonly nil?: NilMeaning;
@@ -75,6 +78,7 @@ export class UsageError extends Error {
 
 const OPTIONS: Readonly<Record<string, { type: "string" | "boolean" }>> = {
   "model": { type: "string" },
+  "workload": { type: "string" },
   "init": { type: "string" },
   "format": { type: "string" },
   "fail": { type: "string" },
@@ -149,6 +153,7 @@ function build(files: readonly string[], named: ReadonlyMap<string, string>): Cl
       ? modelFrom(named.get("model"), named.get("init"))
       : { name: transactions.model },
     ...(transactions === undefined ? {} : { transactions }),
+    ...(named.has("workload") ? { workloads: named.get("workload")!.split("+") } : {}),
     ...(format === undefined ? {} : { format: format as Format }),
     ...(fail === undefined ? {} : { fail }),
     ...(nil === undefined ? {} : { nil }),

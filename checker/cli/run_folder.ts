@@ -3,9 +3,20 @@
 
 import { readFileSync } from "node:fs";
 
+/** The history of a user's workload. */
+export interface ModuleHistory {
+  readonly path: string;
+  /** The module's path, as the run named it. It is never loaded unless the user names it too. */
+  readonly workload: string;
+  /** Position at which the final reads start, if they did. */
+  readonly finalFrom: number | undefined;
+  readonly isComplete: boolean;
+}
+
 export interface RecordedRun {
   /** The path of each history, and the options with which to check it. */
   readonly histories: readonly { readonly path: string; readonly args: readonly string[] }[];
+  readonly moduleHistories: readonly ModuleHistory[];
   /** The run's own verdict, which also rests on what no history shows. */
   readonly valid: unknown;
   readonly reason: string;
@@ -20,11 +31,20 @@ export function readRunFolder(folder: string): RecordedRun | undefined {
     return undefined;
   }
   if (!Array.isArray(results.recheck)) return undefined;
-  const histories = results.recheck.map(Object)
+  const all = results.recheck.map(Object)
     .filter(({ history }) => /^history[\w.-]*$/.test(history))
-    .map(({ history, model, consistency }) => ({
-      path: `${folder.replace(/\/+$/, "")}/${history}`,
+    .map((entry) => ({ ...entry, path: `${folder.replace(/\/+$/, "")}/${entry.history}` }));
+  const histories = all.filter(({ workload }) => workload === undefined)
+    .map(({ path, model, consistency }) => ({
+      path,
       args: [`--model=${model}`, ...consistency ? [`--consistency=${consistency}`] : []],
     }));
-  return { histories, valid: results.valid, reason: String(results.reason) };
+  const moduleHistories = all.filter(({ workload }) => workload !== undefined)
+    .map(({ path, workload, finalFrom, isComplete }) => ({
+      path,
+      workload: String(workload),
+      finalFrom: finalFrom ?? undefined,
+      isComplete: isComplete === true,
+    }));
+  return { histories, moduleHistories, valid: results.valid, reason: String(results.reason) };
 }

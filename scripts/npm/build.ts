@@ -1,6 +1,6 @@
 // `deno task build:package`: builds the modules of the `pontoon` npm package. `out/client` is the
 // SDK. `out/local` adds `openLocal()` and the bundled node that it starts. `out/checker` is the
-// checker.
+// checker, and `out/workload` has the types of a chaos workload.
 
 import { buildChecker } from "../build_checker.ts";
 import { buildClient } from "../build_client.ts";
@@ -41,3 +41,13 @@ const types = Deno.readTextFileSync(`${ROOT}src/local/types.ts`).replaceAll(SDK_
 const sdkTypes = Deno.readTextFileSync(`${ROOT}out/client/mod.d.ts`);
 Deno.writeTextFileSync(`${OUT}/mod.d.cts`, sdkTypes + types.replace(/^import .*$/m, ""));
 Deno.writeTextFileSync(`${OUT}/mod.d.ts`, `${types}\nexport * from "${SDK_BUILT}";\n`);
+
+// The file has only types, so it is its own declaration.
+const workloadTypes = Deno.readTextFileSync(`${ROOT}chaos/workload_module.ts`)
+  .replace("../checker/mod.ts", "../checker/types/mod.js");
+Deno.mkdirSync(`${ROOT}out/workload`, { recursive: true });
+Deno.writeTextFileSync(`${ROOT}out/workload/mod.d.ts`, workloadTypes);
+Deno.writeTextFileSync(
+  `${ROOT}out/workload/mod.js`,
+  '// @ts-self-types="./mod.d.ts"\nexport {};\n',
+);

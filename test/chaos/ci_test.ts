@@ -6,7 +6,14 @@ import { junitXml, summaryTable } from "../../chaos/report/ci.ts";
 const runs = [[true, ""], [false, "a <b> & \0 | c"], ["unknown", "nothing\nbit"]].map(
   ([valid, reason], i) => ({
     dir: `reports/${i}`,
-    results: { name: `run ${i}`, valid, reason, elapsedMs: 1500, command: "deno task chaos" },
+    results: {
+      name: `run ${i}`,
+      valid,
+      reason,
+      elapsedMs: 1500,
+      command: "deno task chaos",
+      options: { workload: "register" },
+    },
   }),
 );
 

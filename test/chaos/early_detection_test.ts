@@ -91,6 +91,18 @@ Deno.test("an odd register is only read while a write to it is in flight", () =>
   assertEquals(drawWrites().length, 1);
 });
 
+Deno.test("the key that was written last before a fault is only read from then on", () => {
+  const run = start("register");
+  const drawWrites = () =>
+    Array.from({ length: 50 }, () => run.next(0)).filter(({ kind }) => kind === "write")
+      .map(({ input }) => input.key);
+  const listKeys = (calls) => calls.map(({ input }) => input.key);
+  const last = drawWrites().at(-1);
+  run.setAside();
+  assert(!drawWrites().includes(last));
+  assert(listKeys(run.finalWrites()).includes(last));
+});
+
 Deno.test("a second grant of the lock that nobody releases ends a run at once", async () => {
   const run = start("register+mutex");
   const { input } = Array.from({ length: 500 }, () => run.next(0))

@@ -28,8 +28,8 @@ const exit = (atS, reason) => ({ node: "n1", atMs: 1000 * atS, code: 1, reason }
 const degraded = (count, failure) => (s, i) => s < 2 || i % count === 0 ? OK : failure;
 
 /** Spreads the calls over three nodes and two kinds. Those that `fails` selects fail after 2 s. */
-function spread(fails, failure = REFUSED) {
-  const { calls, ...rest } = history(9);
+function spread(fails, failure = REFUSED, endS = 9) {
+  const { calls, ...rest } = history(endS);
   const vary = (call, i) => ({ ...call, node: `n${1 + i % 3}`, kind: i % 7 ? "read" : "write" });
   const fail = (call) => call.atMs >= 2000 && fails(call) ? { ...call, outcome: failure } : call;
   const nodes = ["n1", "n2", "n3"];
@@ -48,6 +48,11 @@ FAILOVER.calls = FAILOVER.calls.map((call) =>
   call.atMs < 2000 && call.kind === "write" && call.node !== "n1"
     ? { ...call, outcome: REFUSED }
     : call
+);
+/** The primary hands over from n1 to n2 before the fault. */
+const HANDOVER = spread(() => false, REFUSED, 30);
+HANDOVER.calls = HANDOVER.calls.map((call) =>
+  call.node === (call.atMs < 1000 ? "n1" : "n2") ? call : { ...call, outcome: REFUSED }
 );
 const RARELY_CALLED = spread(({ node }) => node === "n3");
 RARELY_CALLED.calls = RARELY_CALLED.calls.filter(({ node }, i) => node !== "n3" || i % 10 === 0);
@@ -143,6 +148,19 @@ const TABLE = [
     true,
   ],
   ["a primary that has moved", FAILOVER, true],
+  ["a primary that moved before the fault", HANDOVER, true],
+  [
+    "a node that refuses every call for the whole recovery time",
+    spread(({ node }) => node === "n3", REFUSED, 30),
+    false,
+    /^No recovery: n3 served no call/,
+  ],
+  [
+    "a node whose calls all time out",
+    spread(({ node }) => node === "n3", TIMED_OUT, 30),
+    "unknown",
+    /success rate|n3 served again/,
+  ],
   ["a setup call that is not repeated", { calls: [SETUP, ...SOUND.calls] }, true],
   ["no call after the last heal", history(3), "unknown", /success rate/],
   [

@@ -9,6 +9,7 @@ import { seededRandom } from "../../chaos/base/random.ts";
 import type { Fault } from "../../chaos/types.ts";
 import { findMiscounts } from "../../chaos/workloads/counter.ts";
 import { findWorkload } from "../../chaos/workloads/mod.ts";
+import { toHistory } from "../../chaos/workloads/module/calls.ts";
 import { checkQueue } from "../../chaos/workloads/queue.ts";
 import { checkPage } from "../../chaos/workloads/scan.ts";
 import type {
@@ -475,7 +476,7 @@ Deno.test("counter: lost and double-counted increments are violations, indetermi
     outcome: { type: "ok", output },
   });
   const violations = (...calls: unknown[]) =>
-    findMiscounts(calls as never, "c").map(({ message }) => message);
+    findMiscounts(toHistory(calls as never), "c").map(({ message }) => message);
   const added = [add(1, 2, 3), add(3, 4, 2, "info"), add(5, 6, 1, "fail")];
   assertEquals(violations(...added, read(7, 8, 3)), []);
   assertEquals(violations(...added, read(7, 8, 5)), []);

@@ -49,7 +49,11 @@ async function handle(
   const { pathname, search } = new URL(request.url);
   const { method, headers } = request;
   if (pathname === "/leader") return respond(200, { leader: await client.leader?.() ?? null });
-  if (pathname === "/health/ready") return await client.get("ready").then(() => respond(200));
+  if (pathname === "/health/ready") {
+    // A client that only a user's workload calls may lack `get`. It is ready once it has connected.
+    await client.get?.("ready");
+    return respond(200);
+  }
   const [, key, action] = /^\/key\/([^/]+)(\/increment)?$/.exec(pathname) ?? [];
   if (interfaces.has("runTransaction") && pathname === "/steps") {
     return await handleSteps(client, request, log);

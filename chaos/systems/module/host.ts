@@ -103,11 +103,13 @@ async function execute(url: string, request: HostRequest): Promise<void> {
     isListening: () => isListening(node),
     serves: async () => (await api(new Request(`http://gateway${READY_PATH}`))).ok,
   })));
-  gateways.forEach(({ listen, node, api }, index) => {
+  gateways.forEach(({ listen, node, route, api }, index) => {
     const [hostname, port] = listen.split(":") as [string, string];
     Deno.serve({ hostname, port: Number(port), onListen: () => {} }, async (request) => {
       const { pathname } = new URL(request.url);
       if (pathname.startsWith("/fault/")) return performFaultStep(system.faults!, pathname, node);
+      // A user's workload connects clients of its own.
+      if (pathname === "/module") return Response.json({ url, node: { ...node, ...route } });
       const response = await api(request);
       if (pathname !== READY_PATH) return response;
       return await readiness.isReady(index, response.ok) ? Response.json({}) : response;

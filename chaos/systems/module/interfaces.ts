@@ -74,7 +74,7 @@ export class Interfaces {
   async detect(client: Client): Promise<string[]> {
     const untried = (Object.keys(TRIALS) as (keyof typeof TRIALS)[])
       .filter((name) => !this.#isDeclared && !this.has(name) && typeof client[name] === "function");
-    if (untried.length > 0) await client.get(TRIAL_KEY);
+    if (untried.length > 0) await client.get?.(TRIAL_KEY);
     for (const name of untried) if (await passesTrial(client, name)) this.#names.add(name);
     return untried.filter((name) => !this.has(name));
   }

@@ -3,7 +3,7 @@
 
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { pathToFileURL } from "node:url";
+import { hostCommand } from "../../base/host_command.ts";
 import type { Interface, NodeInfo } from "../../system_module.ts";
 import type { FaultOutline } from "../../types.ts";
 import { UNPOOLED_CLIENT } from "../../workloads/session.ts";
@@ -11,29 +11,16 @@ import { CAPABILITIES } from "../capabilities.ts";
 import type { SystemKind } from "../cluster.ts";
 import { withGateways } from "../gateways.ts";
 import { type Layout, split } from "../network_layout.ts";
-import type { Command } from "../node_process.ts";
 import { LeaderTracker, userFolder } from "../program/command.ts";
 import { programFile } from "../program/program_file.ts";
 import { ReaperClient } from "../program/reaper_client.ts";
 import { describeNode } from "./declarations.ts";
 import type { HostRequest } from "./host.ts";
 
-const HOST = new URL("./host.ts", import.meta.url).href;
+const HOST = new URL("./host.ts", import.meta.url);
 /** Time allowed for loading the module, which may download its dependencies. */
 const LOAD_TIMEOUT_MS = 120_000;
 const FAULT_STEP_TIMEOUT_MS = 60_000;
-
-/** Builds the host's command. `deno eval` finds its configuration from the working directory. */
-function hostCommand(file: string, request: HostRequest): Command {
-  return {
-    program: Deno.execPath(),
-    args: [
-      ...["eval", "--quiet", "--no-lock", `import ${JSON.stringify(HOST)}`],
-      ...[pathToFileURL(file).href, JSON.stringify(request)],
-    ],
-    folder: dirname(file),
-  };
-}
 
 async function queryModule(
   system: string,
@@ -44,7 +31,7 @@ async function queryModule(
   if (!existsSync(file)) throw new Error(`Cannot find the module ${file}`);
   const out = Deno.makeTempFileSync();
   try {
-    const { program, args, folder } = hostCommand(file, request(out));
+    const { program, args, folder } = hostCommand(HOST, file, JSON.stringify(request(out)));
     const timeout = AbortSignal.timeout(LOAD_TIMEOUT_MS);
     const { success, stderr } = await new Deno.Command(program, {
       args: [...args],
@@ -142,7 +129,11 @@ export async function moduleKind(
         .filter((feature) => feature !== "steps" || interfaces.includes("runTransaction")),
       abilities: ["processes"],
       readyPath: "/health/ready",
-      companion: hostCommand(file, { do: "serve", gateways }),
+      companion: hostCommand(
+        HOST,
+        file,
+        JSON.stringify({ do: "serve", gateways } satisfies HostRequest),
+      ),
       command(place) {
         const words = commands[findIndex(place.name)] as unknown[];
         const [program, ...args] = words.map(String);

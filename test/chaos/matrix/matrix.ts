@@ -18,7 +18,7 @@ const BUGS = {
   "read-only": /^No recovery: n\d served no write/,
   "dead-node": /^No recovery: n\d served no/,
   "degraded": /^No recovery|success rate/,
-  "panic": /panic: assertion failed/,
+  "panic": /exit code 101/,
 };
 const OF_ANY_SHAPE = [
   ...["correct", "lost-write", "stuck-key", "stuck-range", "unreadable-key", "read-only"],
@@ -59,6 +59,7 @@ function listFlags(shape, variant) {
   return [
     ...["--system", `cmd:${program} {port} {name} ${words}`],
     ...`${SHAPES[shape][0]} ${PACE}`.split(" "),
+    ...variant === "slow-start" ? ["--fault-interval", "3s", "--time-limit", "8s"] : [],
     ...variant === "slow-repair" ? ["--recovery-time", "40s"] : [],
   ];
 }

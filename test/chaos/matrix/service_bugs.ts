@@ -21,6 +21,11 @@ export function hashKey(key: string, count: number): number {
   return crc32(key) % count;
 }
 
+/** The bugs of single keys spare the keys of the runner's probes, which would find them too easily. */
+function isOfWorkload(key: string): boolean {
+  return /^r\d/.test(key);
+}
+
 /** Adds `bug` to `handler`, if it is a bug of this file. */
 export function withServiceBug(
   handler: Handler,
@@ -38,8 +43,7 @@ export function withServiceBug(
   const refuses = (key: string, isWrite: boolean) =>
     ({
       "stuck-key": isWrite && key === lastKey,
-      // The range spares the runner's own keys, so that only the workload's keys can reveal it.
-      "stuck-range": isWrite && /^r\d/.test(key) && hashKey(key, 4) === hashKey("r0", 4),
+      "stuck-range": isWrite && isOfWorkload(key) && hashKey(key, 4) === hashKey("r0", 4),
       "unreadable-key": !isWrite && key === lastKey,
       "read-only": isWrite,
       "dead-node": isLast,
@@ -55,7 +59,9 @@ export function withServiceBug(
     }
     if (hasRestarted && refuses(key, isWrite)) return Response.json({ code: bug }, { status: 503 });
     const response = await handler(request);
-    if (isWrite && response.ok && !hasRestarted) appendFileSync(writes, `${key}\n`);
+    if (isWrite && response.ok && !hasRestarted && isOfWorkload(key)) {
+      appendFileSync(writes, `${key}\n`);
+    }
     return response;
   };
 }

@@ -12,8 +12,9 @@
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { type Handler, hashKey, withServiceBug } from "./service_bugs.ts";
 
-/** Delay of a lazy log, and lifetime of a cached response. */
-const LAG_MS = 700;
+/** Number of entries that a buffered log keeps in memory. */
+const BUFFERED_ENTRIES = 3;
+const CACHE_MS = 700;
 const GOSSIP_MS = 100;
 /** Longer than the runner's default recovery limit. */
 const SLOW_REPAIR_MS = 25_000;
@@ -32,6 +33,7 @@ const client = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
 
 type Entry = readonly [key: string, value: unknown, stamp: number];
 const entries = new Map<string, Entry>();
+const buffer: string[] = [];
 
 const respond = (status: number, body: unknown = {}) => Response.json(body, { status });
 const parseKey = ({ url }: Request) => new URL(url).pathname.slice("/key/".length);
@@ -47,9 +49,9 @@ function replayLog() {
 
 function save(entry: Entry) {
   entries.set(entry[0], entry);
-  const append = () => appendFileSync(logFile, `${JSON.stringify(entry)}\n`);
-  if (variant === "lost-write") setTimeout(append, LAG_MS);
-  else append();
+  buffer.push(`${JSON.stringify(entry)}\n`);
+  const kept = variant === "lost-write" ? BUFFERED_ENTRIES : 0;
+  if (buffer.length > kept) appendFileSync(logFile, buffer.shift());
 }
 
 function serveLocally(key: string, body: string): Response {
@@ -127,7 +129,7 @@ function withCache(handler: Handler): Handler {
     if (request.method !== "GET") return await handler(request);
     if (!cache.has(request.url)) {
       cache.set(request.url, await handler(request));
-      setTimeout(() => cache.delete(request.url), LAG_MS);
+      setTimeout(() => cache.delete(request.url), CACHE_MS);
     }
     return cache.get(request.url).clone();
   };

@@ -14,10 +14,8 @@ import {
   openSync,
   readFileSync,
 } from "node:fs";
-import { SERVICE_BUGS, withServiceBug } from "../matrix/service_bugs.ts";
 
 const BUGS = {
-  ...SERVICE_BUGS,
   "lost-write": "A restart drops the end of the log",
   "early-read": "A new leader serves reads before it has committed an entry of its term",
   "forgotten-vote": "The term is durable, but the vote is not",
@@ -76,7 +74,11 @@ interface Progress {
 }
 
 const [port, self, namedPeers, dataDir, bug = "none"] = Deno.args;
-if (bug !== "none" && !(bug in BUGS)) throw new Error(`Unknown bug ${bug}`);
+// A copy of this file alone runs with every bug but those of the matrix.
+const matrix = bug === "none" || bug in BUGS
+  ? undefined
+  : await import("../matrix/service_bugs.ts");
+if (matrix && !(bug in matrix.SERVICE_BUGS)) throw new Error(`Unknown bug ${bug}`);
 const has = (name: keyof typeof BUGS) => bug === name;
 /** Delay of a lazy sync. No power cut can follow a vote as closely as it can follow a reply. */
 const lazySyncMs = has("unsynced-vote") ? 1000 : has("late-sync") ? 0 : 30;
@@ -345,7 +347,8 @@ setInterval(() => {
   notify();
   if (leader !== self && performance.now() > electionAtMs) campaign();
 }, HEARTBEAT_MS / 4);
+const isLast = [...peers.keys()].every((peer) => peer < self);
 Deno.serve(
   { hostname: HOST, port: Number(port), onError: () => respond(504) },
-  withServiceBug(serve, bug, { dataDir, isLast: [...peers.keys()].every((peer) => peer < self) }),
+  matrix?.withServiceBug(serve, bug, { dataDir, isLast }) ?? serve,
 );

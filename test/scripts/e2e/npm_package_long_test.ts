@@ -6,6 +6,7 @@ import { pathToFileURL } from "node:url";
 import { BUILT_VARIABLE } from "../../../scripts/support/node_script.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
+import { pageFile } from "../../support/pages.ts";
 import { freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
 
 /** An installation builds the package, at a low priority beside the other tests. */
@@ -102,6 +103,23 @@ for (const origin of ["git URL", "tarball"]) {
   });
 }
 
+/** Runs the tutorial's workload, which must find its bug. */
+async function testOwnWorkload(folder) {
+  for (const file of ["booking.ts", "fixed.ts"]) {
+    Deno.writeTextFileSync(`${folder}/${file}`, pageFile("docs/tutorials/own-workload.md", file));
+  }
+  await run(folder, Deno.execPath(), "check", "fixed.ts");
+  for (
+    const command of [
+      "chaos --nemesis none --time-limit 3s --seed 1",
+      "check reports/pontoon-booking.ts-none-1",
+    ]
+  ) {
+    const script = `npx --no-install pontoon ${command} --workload ./booking.ts; test $? = 1`;
+    assertStringIncludes(await run(folder, "sh", "-c", script), "Double booking: seat ");
+  }
+}
+
 async function testPackage(origin) {
   const parent = Deno.makeTempDirSync({ prefix: "pontoon npm-" });
   let cluster;
@@ -138,6 +156,7 @@ async function testPackage(origin) {
       Deno.writeTextFileSync(`${folder}/jsdom.test.cjs`, JSDOM_TEST);
       await run(folder, "npx", "--no-install", "jest", "--runInBand", "--no-cache");
     }
+    if (origin === "git URL") await testOwnWorkload(folder);
     const forBrowsers = 'console.log("openLocal" in await import("pontoon"))';
     const flags = ["--conditions=browser", "--input-type=module", "--eval", forBrowsers];
     assertEquals(await run(folder, "node", ...flags), "false\n");

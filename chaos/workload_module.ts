@@ -1,0 +1,71 @@
+// Public types for `--workload ./mine.ts`: a module whose default export is a `Workload`. The npm
+// package exports them as `pontoon/workload`.
+
+import type { HistoryEntry, WorkloadChecks, WorkloadViolation } from "../checker/mod.ts";
+
+export type { HistoryEntry, WorkloadViolation };
+
+/** An operation, which must be JSON. `f` is its kind, as in Jepsen. */
+export interface Op {
+  readonly f: string;
+}
+
+export interface WorkloadContext {
+  /** The value of `--keys`. */
+  readonly keys: number;
+  /** Returns a number in [0, 1), which `--seed` determines. */
+  random(): number;
+}
+
+export interface HttpOptions {
+  /** A value to send as JSON. */
+  readonly json?: unknown;
+  /** A text to send as it is. */
+  readonly body?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly text: string;
+  /** Parses the body. If it is not JSON, as after a crash, the operation's outcome is unknown. */
+  // deno-lint-ignore no-explicit-any -- like `Response.json`
+  json(): any;
+}
+
+/** The node to which the runner sends an operation. */
+export interface Connection<Client = unknown> {
+  /** `n1`, `n2`, … */
+  readonly name: string;
+  /** HOST:PORT to which `request` sends. */
+  readonly address: string;
+  /** What the `connect` of a system module returns for this node. Other systems have no client. */
+  readonly client: Client;
+  /** Sends one HTTP request. Throws on a network error, a timeout, 421, 429 and any 5xx status. */
+  request(method: string, path: string, options?: HttpOptions): Promise<HttpResponse>;
+}
+
+export interface Workload<Input extends Op = Op, Output = unknown, Client = unknown>
+  extends WorkloadChecks<Input, Output> {
+  /** The kinds that `generate` yields. A run holds only if enough of each kind succeed. */
+  readonly kinds: readonly string[];
+  /** The kinds that change nothing, so that their outcome is never unknown. */
+  readonly reads?: readonly string[];
+  /** Returns operations that run in order before the faults. Each is retried until it succeeds. */
+  setup?(context: WorkloadContext): readonly Input[];
+  /** Yields operations without end. All clients draw from it. */
+  generate(context: WorkloadContext): Iterator<Input>;
+  /**
+   * Performs an operation and returns its output, which must be JSON. It is called concurrently.
+   *
+   * Let the errors of `node.request` and `node.client` pass: the runner records them as a failure or
+   * an unknown outcome. Any other error ends the run, unless it has the property `outcome` with the
+   * value "none" (the operation had no effect) or "unknown".
+   */
+  perform(input: Input, node: Connection<Client>): Output | Promise<Output>;
+  /** Returns the reads that follow the last heal. Each goes to every node, until it succeeds. */
+  finalReads?(history: readonly HistoryEntry<Input, Output>[]): readonly Input[];
+  /** Returns writes that must each succeed after the final reads. They are not in the history. */
+  finalWrites?(history: readonly HistoryEntry<Input, Output>[]): readonly Input[];
+}

@@ -1,0 +1,44 @@
+// Converts between the operations and the history of a workload module, and the runner's calls.
+
+import type { HistoryEntry, Json } from "../../../checker/mod.ts";
+import type { SystemNode } from "../../types.ts";
+import type { Op } from "../../workload_module.ts";
+import type { Call, RecordedCall } from "../types.ts";
+import type { Performed } from "./perform.ts";
+
+/** @param finalFrom the position at which the final reads start */
+export function toHistory<Input, Output>(
+  calls: readonly RecordedCall[],
+  finalFrom = Infinity,
+): HistoryEntry<Input, Output>[] {
+  return calls.map(({ process, input, node, call, atMs, attempts, outcome, ...rest }) => ({
+    ...{ process, input: input as Input, node, call, calledMs: atMs, attempts },
+    type: outcome?.type ?? "info",
+    isFinal: call >= finalFrom,
+    ...outcome?.type === "ok" &&
+      { return: rest.return, returnedMs: rest.doneMs, output: outcome.output as Output },
+  }));
+}
+
+/** @param reads the kinds that change nothing */
+export function toCall(
+  input: Op,
+  reads: readonly string[] | undefined,
+  perform: (node: SystemNode) => Promise<Performed>,
+): Call {
+  return {
+    kind: input.f,
+    input: input as unknown as Json,
+    isRead: reads?.includes(input.f) ?? false,
+    async perform(session) {
+      const { outcome, statements } = await perform(session.nextNode());
+      session.statements.push(...statements);
+      return outcome;
+    },
+  };
+}
+
+/** Returns copies of `reads` that each try another of the `nodes` first. */
+export function onEveryNode(reads: readonly Call[], nodes: readonly SystemNode[]): Call[] {
+  return reads.flatMap((read) => nodes.map((_, first) => ({ ...read, first })));
+}

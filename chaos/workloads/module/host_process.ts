@@ -1,0 +1,114 @@
+// Starts the host of a workload module and sends it requests. The first error, exit or timeout of
+// the module ends the host, and fails every request from then on.
+
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { createInterface } from "node:readline";
+import { hostCommand } from "../../base/host_command.ts";
+import { userFolder } from "../../systems/program/command.ts";
+import { type HostApi, type HostResponse, RESPONSE_MARK } from "./protocol.ts";
+
+/** A fault of a workload module. It says nothing about the system under test. */
+export class WorkloadError extends Error {
+  override name = "WorkloadError";
+}
+
+/** Time after which a request hangs. A call to the system takes at most a tenth of that. */
+export const HANG_TIMEOUT_MS = 30_000;
+/** An import may download packages, and a check first searches with the model. */
+const SLOW_METHODS: readonly string[] = ["import", "check"];
+
+interface Pending {
+  /** The request, as an error names it. */
+  readonly what: string;
+  readonly resolve: (result: never) => void;
+  readonly reject: (cause: Error) => void;
+}
+
+export class HostProcess {
+  readonly #path: string;
+  readonly #child: ChildProcess;
+  readonly #exited: Promise<unknown>;
+  readonly #pending = new Map<number, Pending>();
+  #lastId = 0;
+  #failure: WorkloadError | undefined;
+  #isStopped = false;
+
+  /** @throws WorkloadError if the module does not exist */
+  constructor(path: string) {
+    this.#path = path;
+    const file = resolve(userFolder(), path);
+    if (!existsSync(file)) throw new WorkloadError(`Cannot find the workload ${file}`);
+    const { program, args, folder } = hostCommand(new URL("./host.ts", import.meta.url), file);
+    // Its own process group keeps Ctrl-C from it, so that the runner can still check the history.
+    this.#child = spawn(program, [...args], {
+      cwd: folder,
+      detached: true,
+      stdio: ["pipe", "pipe", "inherit"],
+    });
+    this.#child.stdin!.on("error", () => {});
+    this.#exited = new Promise((done) => this.#child.on("close", done).on("error", done))
+      .then((code) => this.#fail(`its process exited with ${code ?? "a signal"}`));
+    createInterface({ input: this.#child.stdout! }).on("line", (line) => this.#receive(line));
+  }
+
+  /** The module's first failure. */
+  get failure(): WorkloadError | undefined {
+    return this.#failure;
+  }
+
+  /** @throws WorkloadError */
+  async ask<Method extends keyof HostApi>(
+    method: Method,
+    argument: Parameters<HostApi[Method]>[0],
+    timeoutMs: number = HANG_TIMEOUT_MS * (SLOW_METHODS.includes(method) ? 2 : 1),
+  ): Promise<Awaited<ReturnType<HostApi[Method]>>> {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#isStopped) throw new Error(`the workload ${this.#path} was stopped`);
+    const id = ++this.#lastId;
+    const { input } = Object(argument);
+    const what = input === undefined ? method : `${method} of ${JSON.stringify(input)}`;
+    const timer = setTimeout(
+      () => this.#fail(`${what} did not finish within ${timeoutMs / 1000} s`),
+      timeoutMs,
+    );
+    try {
+      return await new Promise<never>((resolve, reject) => {
+        this.#pending.set(id, { what, resolve, reject });
+        this.#child.stdin!.write(`${JSON.stringify({ id, method, argument })}\n`);
+      });
+    } finally {
+      clearTimeout(timer);
+      this.#pending.delete(id);
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#end(new Error(`the workload ${this.#path} was stopped`));
+    await this.#exited;
+  }
+
+  #receive(line: string): void {
+    if (!line.startsWith(RESPONSE_MARK)) return void (line !== "" && console.error(line));
+    const { id = 0, result, error }: HostResponse = JSON.parse(line.slice(RESPONSE_MARK.length));
+    const pending = this.#pending.get(id);
+    if (error === undefined) pending?.resolve(result as never);
+    else this.#fail(`${pending?.what ?? "a task that nothing awaits"} failed: ${error}`);
+  }
+
+  #fail(reason: string): void {
+    if (this.#isStopped) return;
+    this.#failure = new WorkloadError(`Cannot use the workload ${this.#path}: ${reason}`);
+    this.#end(this.#failure);
+  }
+
+  #end(cause: Error): void {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#child.kill("SIGKILL");
+    this.#child.stdin!.destroy();
+    this.#child.stdout!.destroy();
+    for (const { reject } of this.#pending.values()) reject(cause);
+  }
+}

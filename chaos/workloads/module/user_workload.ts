@@ -1,0 +1,123 @@
+// Implements `--workload ./mine.ts`. All of the module's code, its checks included, runs in a host
+// process (`host.ts`), and the runner's own clients decide when and where each operation runs.
+
+import { sleepUnlessAborted } from "../../base/sleep.ts";
+import type { Op } from "../../workload_module.ts";
+import type {
+  Call,
+  Conclusion,
+  KeyCalls,
+  RecordedRun,
+  WorkloadDefinition,
+  WorkloadRun,
+  WorkloadSettings,
+} from "../types.ts";
+import { onEveryNode, toCall, toHistory } from "./calls.ts";
+import { HANG_TIMEOUT_MS, HostProcess } from "./host_process.ts";
+import type { WorkloadDescription } from "./protocol.ts";
+
+/** Time that the check may continue after an interruption. */
+const INTERRUPT_GRACE_MS = 700;
+
+/** What each module that has been loaded declares, by its path. */
+const descriptions = new Map<string, WorkloadDescription>();
+
+class UserRun implements WorkloadRun {
+  readonly #path: string;
+  readonly #settings: WorkloadSettings;
+  readonly #seed: number;
+  #host: HostProcess | undefined;
+  #loaded: Promise<unknown> | undefined;
+
+  constructor(path: string, settings: WorkloadSettings) {
+    this.#path = path;
+    this.#settings = settings;
+    this.#seed = Math.floor(settings.random() * 2 ** 32);
+  }
+
+  /** Starts the host at its first use, because the checker's worker also creates runs. */
+  async #load(): Promise<HostProcess> {
+    this.#host ??= new HostProcess(this.#path);
+    await (this.#loaded ??= this.#host.ask("import", {
+      keys: this.#settings.keys,
+      seed: this.#seed,
+    }));
+    return this.#host;
+  }
+
+  readonly #toCall = (input: Op): Call =>
+    toCall(input, descriptions.get(this.#path)?.reads, ({ name, http: address }) => {
+      const { hasClient = false } = this.#settings;
+      return this.#host!.ask("perform", { input, name, address, hasClient });
+    });
+
+  async #draw(isRead?: boolean): Promise<Call> {
+    return this.#toCall(await (await this.#load()).ask("generate", { isRead }));
+  }
+
+  get before(): Promise<Call[]> {
+    return this.#load().then(async (host) => (await host.ask("setup", null)).map(this.#toCall));
+  }
+
+  next(): Promise<Call> {
+    return this.#draw();
+  }
+
+  read(): Promise<Call> {
+    return this.#draw(true);
+  }
+
+  /** The runner knows none of the module's keys, so a nemesis aims its ordinary operations. */
+  newKey(): KeyCalls {
+    return { write: this.#draw(false), read: () => this.#draw(true) };
+  }
+
+  async after({ calls }: RecordedRun): Promise<Call[]> {
+    const inputs = await (await this.#load()).ask("finalReads", { history: toHistory(calls) });
+    return onEveryNode(inputs.map(this.#toCall), this.#settings.nodes());
+  }
+
+  async finalWrites({ calls, finalFrom }: RecordedRun): Promise<Call[]> {
+    const history = toHistory<Op, unknown>(calls, finalFrom);
+    return (await (await this.#load()).ask("finalWrites", { history })).map(this.#toCall);
+  }
+
+  async conclude({ calls, finalFrom, isComplete = false }: RecordedRun): Promise<Conclusion> {
+    const host = await this.#load();
+    const history = toHistory<Op, unknown>(calls, finalFrom);
+    let isOver = false;
+    const cutShort = async () => {
+      await sleepUnlessAborted(Infinity, () => isOver || this.#settings.interrupted?.() === true);
+      await sleepUnlessAborted(INTERRUPT_GRACE_MS, () => isOver);
+      if (!isOver) await host.stop();
+    };
+    const verdict = host.ask("check", { history, isComplete, timeoutMs: HANG_TIMEOUT_MS })
+      .finally(() => isOver = true);
+    return { ...(await Promise.all([verdict, cutShort()]))[0], figures: [] };
+  }
+
+  async end(): Promise<void> {
+    await this.#host?.stop();
+    if (this.#host?.failure !== undefined) throw this.#host.failure;
+  }
+}
+
+/** Returns the workload of the module at `path`. Its `kinds` are known once it has been loaded. */
+export function findUserWorkload(path: string): WorkloadDefinition {
+  return {
+    name: path,
+    summary: "the operations and checks of a module",
+    needs: [],
+    kinds: descriptions.get(path)?.kinds ?? [],
+    async load() {
+      if (descriptions.has(path)) return;
+      const host = new HostProcess(path);
+      try {
+        descriptions.set(path, await host.ask("import", { keys: 1, seed: 1 }));
+      } finally {
+        await host.stop();
+      }
+    },
+    start: (settings) => new UserRun(path, settings),
+  };
+}

@@ -1,0 +1,112 @@
+// Tests of a user's workload without a cluster: outcomes, checks, and modules that throw or hang.
+
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { checkWorkload } from "../../checker/mod.ts";
+import { HostProcess, WorkloadError } from "../../chaos/workloads/module/host_process.ts";
+import { performOperation } from "../../chaos/workloads/module/perform.ts";
+
+Deno.test("an operation has failed only if none of its calls can have changed anything", async () => {
+  await using server = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    ({ url }) => new Response("text", { status: Number(url.slice(-3)) }),
+  );
+  const refusal = Object.assign(new Error("not primary"), { notApplied: true });
+  const client = { work: (then) => then(), refuse: () => Promise.reject(refusal) };
+  const target = { name: "n1", address: `127.0.0.1:${server.addr.port}`, client };
+  const send = (...requests) => async (node) => {
+    for (const request of requests) await node.request(...request.split(" "));
+  };
+  const decide = async (perform, f = "write") => {
+    const workload = { reads: ["read"], perform: (_, node) => perform(node) };
+    return (await performOperation(workload, { f }, target)).outcome.type;
+  };
+  for (
+    const [perform, type, f] of [
+      [send("PUT /409"), "ok"],
+      [send("PUT /503"), "fail"],
+      [send("PUT /504"), "info"],
+      [send("GET /200", "PUT /503"), "fail"],
+      [send("PUT /200", "PUT /503"), "info"],
+      [send("PUT /200", "GET /503"), "info"],
+      [send("POST /504"), "fail", "read"],
+      [async (node) => (await node.request("PUT", "/200")).json(), "info"],
+      [({ client }) => client.work(() => 1), "ok"],
+      [({ client }) => client.work(() => Promise.reject(new Error("reset"))), "info"],
+      [({ client }) => client.refuse(), "fail"],
+      [({ client }) => client.work(() => 1) && client.refuse(), "info"],
+      [() => Promise.reject({ outcome: "none" }), "fail"],
+      [() => Promise.reject({ outcome: "unknown" }), "info"],
+    ]
+  ) assertEquals(await decide(perform, f), type, String(perform));
+  await assertRejects(() => decide(({ client }) => client.missing()), TypeError);
+  await assertRejects(
+    () => decide(({ request }) => request("GET", "/200", { json: 1 })),
+    TypeError,
+  );
+});
+
+Deno.test("a history is judged by the model and the check, and is undecided without results", async () => {
+  const model = {
+    init: () => new Set(),
+    step: (taken, { input: { seat }, output }) =>
+      output === taken.has(seat) ? undefined : new Set([...taken, seat]),
+  };
+  const book = (call, output, type = "ok") => ({
+    ...{ process: call, call, type, input: { f: "book", seat: 1 } },
+    ...type === "ok" && { return: call + 1, output },
+  });
+  const judge = async (workload, history, isComplete = true) => {
+    const { violations, undecided } = await checkWorkload(workload, history, isComplete, 10_000);
+    return violations[0]?.message ?? undecided ?? "held";
+  };
+  assertEquals(await judge({ model }, [book(0, true), book(2, false)]), "held");
+  assertEquals(await judge({ model }, [book(0, null, "info"), book(2, false)]), "held");
+  assertStringIncludes(
+    await judge({ model }, [book(0, true), book(2, true)]),
+    "book seat=1 -> true",
+  );
+  assertStringIncludes(await judge({ model }, [book(0, null, "fail"), book(2, false)]), "no order");
+  assertEquals(await judge({ model, check: () => ["wrong"] }, [book(0, true)]), "wrong");
+  assertStringIncludes(await judge({ check: () => [] }, [book(0, null, "info")]), "no operation");
+  assertStringIncludes(await judge({ check: () => ["early"] }, [book(0, true)], false), "final");
+  await assertRejects(() => judge({ check() {} }, [book(0, true)]), TypeError, "must return");
+});
+
+const BROKEN = [
+  ["perform: undefined", "import failed: its default export must have the function perform"],
+  ["check: undefined", "import failed: it needs the function check, or a model"],
+  ["*generate() {}", "generate failed: it must yield operations without end"],
+  ["perform() { null.x; }", 'perform of {"f":"a"} failed: Cannot read properties of null'],
+  ["perform: () => new Set()", "must be JSON: got a Set"],
+  ["perform: () => Deno.exit(0)", "its process exited with 0"],
+  ["perform: () => new Promise(() => {})", 'perform of {"f":"a"} did not finish within'],
+  ["perform() { for (;;); }", "did not finish within"],
+  ["check() { throw new Error('oops'); }", "check failed: oops (line 2)"],
+];
+
+Deno.test("a module that throws, exits or hangs gets an error that names the cause", async () => {
+  const dir = Deno.makeTempDirSync();
+  const use = async ([member, message], i) => {
+    const file = `${dir}/${i}.js`;
+    Deno.writeTextFileSync(
+      file,
+      `export default { kinds: ["a"], *generate() { for (;;) yield { f: "a" }; }, perform() {},
+        check: () => [], ${member} };`,
+    );
+    const host = new HostProcess(file);
+    const error = await assertRejects(async () => {
+      await host.ask("import", { keys: 1, seed: 1 });
+      const input = await host.ask("generate", {});
+      const timeoutMs = message.includes("finish") ? 200 : undefined;
+      await host.ask("perform", { input, name: "n1", address: "" }, timeoutMs);
+      await host.ask("check", { history: [{ type: "ok", input }], isComplete: true });
+    }, WorkloadError).finally(() => host.stop());
+    assertStringIncludes(error.message, `Cannot use the workload ${file}: `);
+    assertStringIncludes(error.message, message);
+  };
+  try {
+    await Promise.all(BROKEN.map(use));
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});

@@ -9,7 +9,9 @@ async function build(script: string, root: string): Promise<Uint8Array> {
   if (script.endsWith(".js")) return await Deno.readFile(script);
   const file = await Deno.makeTempFile({ prefix: "pontoon-bundle-", suffix: ".js" });
   try {
-    await run(Deno.execPath(), buildArguments(script, file), { cwd: root });
+    // Deno does not look for a configuration in an installed package.
+    const args = [...buildArguments(script, file), "--config", `${root}deno.json`];
+    await run(Deno.execPath(), args, { cwd: root });
     return await Deno.readFile(file);
   } finally {
     await Deno.remove(file);

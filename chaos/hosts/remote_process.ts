@@ -12,6 +12,8 @@ export class RemoteProcess implements NodeControl {
   readonly #onOwnEnd: (code: number) => void;
   /** The command of the current process. It tells that process from its successor. */
   #started: Command | undefined;
+  /** True after the run. Its abandoned nemeses must not reach the next run's node on this host. */
+  #isClosed = false;
 
   constructor(host: Host, logFile: string, onOwnEnd: (code: number) => void) {
     this.#host = host;
@@ -28,7 +30,7 @@ export class RemoteProcess implements NodeControl {
   }
 
   start(command: Command): void {
-    if (this.running) return;
+    if (this.running || this.#isClosed) return;
     this.#started = { ...command };
     this.#host.call("start", command).catch((cause) => {
       if (this.#host.loss === undefined) this.#onExit(-1, cause.message);
@@ -36,23 +38,28 @@ export class RemoteProcess implements NodeControl {
   }
 
   async kill(): Promise<void> {
+    if (this.#isClosed) return;
     await this.#awaitEnd(this.#host.call("kill")).catch((cause) => {
       // A lost host stops its node by itself.
       if (this.#host.loss === undefined) throw cause;
     });
   }
 
-  terminate(timeoutMs: number): Promise<number> {
-    return this.#awaitEnd(this.#host.call("terminate", timeoutMs));
+  async terminate(timeoutMs: number): Promise<number> {
+    return this.#isClosed ? -1 : await this.#awaitEnd(this.#host.call("terminate", timeoutMs));
   }
 
-  pause(): Promise<void> {
-    return this.#host.call("pause");
+  async pause(): Promise<void> {
+    if (!this.#isClosed) await this.#host.call("pause");
   }
 
   resume(): void {
     // The call fails only if the host is lost, which ends the run.
-    this.#host.call("resume").catch(() => {});
+    if (!this.#isClosed) this.#host.call("resume").catch(() => {});
+  }
+
+  close(): void {
+    this.#isClosed = true;
   }
 
   async #awaitEnd<Result>(ending: Promise<Result>): Promise<Result> {

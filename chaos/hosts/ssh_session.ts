@@ -52,10 +52,10 @@ export class SshSession {
       }, 100));
   }
 
-  /** Sends `data`. Resolves when `ssh` has taken it, or the session has ended. */
+  /** Sends `data`. Resolves when `ssh` has taken it, or has exited. */
   async send(data: string | Uint8Array): Promise<void> {
     if (!this.#child.stdin!.writable) return;
-    await Promise.race([this.ended, new Promise((done) => this.#child.stdin!.write(data, done))]);
+    await new Promise((done) => this.#child.stdin!.write(data, done));
   }
 
   /** Ends the host's input, after which the host cleans up and exits. */

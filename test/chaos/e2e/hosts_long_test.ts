@@ -1,8 +1,11 @@
 // Tests `--hosts` through real SSH connections, on the machines of `ssh_hosts.ts`.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { cpSync } from "node:fs";
+import { bundleProgram } from "../../../chaos/hosts/bundles.ts";
 import { netnsUnavailableReason } from "../../../chaos/links/netns.ts";
 import { shellQuote } from "../../../chaos/options.ts";
+import { ROOT } from "../../../scripts/support/bundle.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
 import { SshHosts } from "../ssh_hosts.ts";
@@ -52,6 +55,20 @@ async function awaitCleanUp(net) {
     return (left = await net.listLeftovers()).length === 0;
   }).catch(() => assertEquals(left, []));
 }
+
+Deno.test("the agent can be bundled from an installed package", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
+  try {
+    const root = `${dir}/node_modules/pontoon/`;
+    for (const name of ["chaos", "checker", "scripts", "deno.json", "deno.lock", "package.json"]) {
+      cpSync(ROOT + name, root + name, { recursive: true });
+    }
+    const bundle = await bundleProgram(`${root}chaos/hosts/agent.ts`, root);
+    assertStringIncludes(new TextDecoder().decode(bundle), "SSH_CONNECTION");
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
 
 for (const [system, logged] of [["pontoon", "node.started"], ["etcd", '"level"']]) {
   test(`${system} holds under kills, pauses and partitions, which spare all else`, async (net) => {

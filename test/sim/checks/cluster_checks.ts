@@ -123,7 +123,10 @@ export class ClusterChecks {
   async #checkProgress(): Promise<void> {
     const { partitions, nodes } = this.listServing();
     const lostCount = this.truth.groups.length - 1 - partitions.length;
-    if (lostCount > 0) countWaiver("progress of a partition (its majority is lost for good)");
+    if (lostCount > 0) countWaiver("progress of a partition whose majority is lost");
+    if (this.truth.cluster.nodes.filter(isHealthy).length > listUsable(this.truth).length) {
+      countWaiver("repair of a node whose disk is too small");
+    }
     await Promise.all(nodes.map(async (node) => {
       for (const partition of partitions) {
         const path = `/key/${this.prober.findTag(partition)}probe`;

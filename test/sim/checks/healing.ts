@@ -114,6 +114,6 @@ export async function requireHealing(
   }
   const map = findNewestMap(nodes);
   if (lacksThirdHost(map, listLivingVoters(map, listLivingIds(nodes)))) {
-    countWaiver("healing (no third host)");
+    countWaiver("repair without a third host");
   }
 }

@@ -1,6 +1,8 @@
 // Counts the errors that a run excuses and the checks that it waives. A campaign prints the totals,
 // which show how much of a passing run was really checked.
 
+import { GAPS, type Waiver } from "./waivers.ts";
+
 /** Number of uses by name. */
 export type Tally = Record<string, number>;
 
@@ -16,9 +18,18 @@ export function countExcuse(reason: string): void {
   addTally(current, { [`error excused by ${reason}`]: 1 });
 }
 
-/** Counts a check that was skipped or loosened. */
-export function countWaiver(check: string): void {
-  addTally(current, { [`check waived: ${check}`]: 1 });
+/** Counts a check that was skipped or loosened. `check` tells apart the users of one waiver. */
+export function countWaiver(waiver: Waiver, check?: string): void {
+  const name = formatWaiver(waiver);
+  addTally(current, { [check === undefined ? name : `${name} (${check})`]: 1 });
+}
+
+function formatWaiver(waiver: Waiver): string {
+  return `check ${waiver in GAPS ? "missing" : "waived"}: ${waiver}`;
+}
+
+export function hasWaived(tally: Tally, waiver: Waiver): boolean {
+  return formatWaiver(waiver) in tally;
 }
 
 /** Counts time under load, in which a `share` of the healthy partitions and nodes had an excuse. */

@@ -92,16 +92,13 @@ export class DeadlineWorkload implements BurstWorkload {
     if (!await this.#create(node, deadline, ttlMs)) return;
     const latestMs = Date.now() + ttlMs;
     const check = (how: "early" | "late", isWrong: boolean) => {
-      if (this.#host.clockOffsetMs !== clockOffsetMs) {
-        return countWaiver("a deadline (all clocks jumped)");
-      }
-      // The partition follows such a jump only at its next election.
-      const isShortened = how === "early" && kind === "relative" &&
-        clockOffsetMs > this.#bootOffsetMs;
-      if (isShortened && isWrong) return countWaiver("a relative TTL (all clocks jumped forward)");
-      // Only a stored message holds a lag back, as `guarantees.md` states.
-      if (how === "early" && deadline.isOutdated && isWrong) {
-        return countWaiver("a due time (its partition followed an earlier jump forward)");
+      const hasJumped = this.#host.clockOffsetMs !== clockOffsetMs;
+      // The partition follows an earlier jump only at its next election. Only a stored message
+      // holds a lag back.
+      const isShortened = how === "early" &&
+        (kind === "relative" && clockOffsetMs > this.#bootOffsetMs || deadline.isOutdated);
+      if (isWrong && (hasJumped || isShortened)) {
+        return countWaiver("a deadline after all clocks have jumped");
       }
       const describe = () =>
         `${key} at ${Math.round(Date.now() - earliestMs)} ms after its deadline`;
@@ -137,7 +134,7 @@ export class DeadlineWorkload implements BurstWorkload {
     );
     const canStore = (one: SimNode) => !one.hasDiskFault && (isWhole || !one.isShortOfSpace);
     if (isOverdue && !checks.truth.hasMajority(partition, canStore)) {
-      return countWaiver("a late deadline (most disks of its partition are faulty)");
+      return countWaiver("a late deadline beside faulty disks");
     }
     check("late", isOverdue);
   }

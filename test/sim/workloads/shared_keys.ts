@@ -55,7 +55,7 @@ export class SharedKeysWorkload implements BurstWorkload {
     for (const { history } of this.#groups) {
       const { violation, undecided } = history.check(ANY_TIME);
       requireThat("the API is linearizable", violation === undefined, () => violation!);
-      if (undecided) countWaiver("linearizability (the search reached its limit)");
+      if (undecided) countWaiver("a history that the search has not decided");
     }
     return Promise.resolve();
   }

@@ -178,7 +178,7 @@ export class ClockWorkload {
     const hasFollowed = this.#host.invariants.elections > elections ||
       this.#measureLagsMs().entries().some(([store, lagMs]) => lagMs < (lagsMs.get(store) ?? 0));
     if (kind === "due" && hasFollowed && this.#moves.some(({ byMs }) => byMs > 0)) {
-      return countWaiver("a due time (its partition followed an earlier jump forward)");
+      return countWaiver("a deadline after all clocks have jumped");
     }
     const sumSinceMs = (counts: (move: ClockMove) => boolean) =>
       kind === "lock" ? 0 : sumMs(this.#moves.slice(moveCount), counts);

@@ -76,7 +76,7 @@ export class EvictionModel {
   checkRejection(detail: string): void {
     const { fail, scheduler } = this.#host;
     if (scheduler.nowMs - this.#unawareMs > NEWS_MS) fail("a cache makes room", detail);
-    else countWaiver("a cache makes room (a restarted node lacks the rule)");
+    else countWaiver("a cache rule that a restarted node lacks");
   }
 
   /** Returns whether a key may be missing although its write at `revision` was acknowledged. */

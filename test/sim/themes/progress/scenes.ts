@@ -62,7 +62,7 @@ async function checkBystander(stage: Stage, disturb: () => Promise<void>): Promi
   };
   await Promise.all([disturb().finally(() => isOver = true), sample()]);
   if (contenders.flat().includes("long-listing-all")) {
-    return countWaiver("a bystander keeps its latency (a script may reserve all keys)");
+    return countWaiver("a bystander beside a script that reserves all keys");
   }
   const quietMs = median(quiet);
   const detail = `${kind} took ${loaded.map(Math.round)} ms instead of ${quiet.map(Math.round)} ms`;
@@ -152,7 +152,7 @@ async function lostHolder(stage: Stage): Promise<void> {
     const losing = isSdk || lose();
     const hasHeld = await Promise.race([lost.promise.then(() => true), holding]);
     isLost = true;
-    if (!hasHeld) countWaiver("writers resume after a lost holder (it never reserved)");
+    if (!hasHeld) countWaiver("a scene that never reached its state");
     const resumes = !hasHeld || await load.allComplete(resumeMs);
     require(resumes, "writers resume after a lost holder", `${kind}: not within ${resumeMs} ms`);
     await load.stop();

@@ -116,7 +116,7 @@ export function checkCopy(scene: Scene, expectation: Expectation): void {
     );
   };
   const slackMs = nemesis.hasFaultSince(0) ? FAULTY_SLACK_MS : SLACK_MS;
-  if (slackMs > SLACK_MS) countWaiver("exact TTLs of a copy (a fault struck)");
+  if (slackMs > SLACK_MS) countWaiver("the precision of a TTL under faults");
   // Only checksums can find the changes that the source's history has dropped.
   const reliesOnChecksums = expectation.expiry === "deadline" && hasShortHistory(scene);
   const copies = target.ledger.items();

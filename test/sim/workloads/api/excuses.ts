@@ -151,7 +151,7 @@ export class Excuses {
   /** Returns whether a disturbance may have delayed a request, and counts that as a waiver. */
   waives(check: string, request: FailedRequest = {}): boolean {
     const isDisturbed = this.explain("deadline", request) !== undefined;
-    if (isDisturbed) countWaiver(check);
+    if (isDisturbed) countWaiver("a deadline of a request that a disturbance has delayed", check);
     return isDisturbed;
   }
 

@@ -261,7 +261,7 @@ export class RedisUser {
     const isAborted = reply === null && watch !== undefined;
     if (isAborted && !history.mayHaveWritten(watch.keys, watch.first, entry)) {
       // EXEC may abort although no key changed, for example if the watch history was dropped.
-      if (changesInBackground) countWaiver("an aborted EXEC saw a write (keys expire)");
+      if (changesInBackground) countWaiver("an EXEC that aborts while keys expire");
       else this.env.onError("TRYAGAIN EXEC was aborted by WATCH");
     }
     history.end(entry, isAborted ? "none" : this.#toAtomicOutcome(commands, reply));

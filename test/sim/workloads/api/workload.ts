@@ -531,7 +531,7 @@ export class ApiWorkload {
     if (
       this.#options.administers || this.#host.faults.some(({ kind }) => kind === "damage-values")
     ) {
-      return countWaiver("the final rounds finish (replicas were moved or damaged)");
+      return countWaiver("a scene that never reached its state");
     }
     const limits = this.#excuses.limits = withoutCapacityLimits(this.#excuses.limits);
     await restartWithLimits(this.#env, limits);
@@ -620,8 +620,8 @@ export class ApiWorkload {
       holds: this.#expiryHolds.holds,
     };
     if (this.#env.hasClockFaults) {
-      countWaiver("expiry and lock exclusion (two wrong clocks, or an old level)");
-    } else if (mayLag) countWaiver("expiry in the model (a restart beside a wrong wall clock)");
+      countWaiver("expiry beside two wrong clocks");
+    } else if (mayLag) countWaiver("a late deadline beside a wrong clock");
     const afterRestart = {
       ...clock,
       lagMs: Math.max(clock.lagMs, ELECTION_LAG_MS),
@@ -632,7 +632,7 @@ export class ApiWorkload {
       if (bounds.lagMs !== ELECTION_LAG_MS) return history.check(bounds);
       const strict = history.check({ ...bounds, lagMs: LAG_MS });
       if (strict.violation === undefined && !strict.undecided) return strict;
-      countWaiver(`expiry within ${LAG_MS} ms (${ELECTION_LAG_MS} ms with faults)`);
+      countWaiver("the precision of a TTL under faults");
       return history.check(bounds);
     });
     return verdicts.find(({ violation }) => violation !== undefined) ??

@@ -93,7 +93,7 @@ async function runBesideEviction(
     if (TOO_FAST.test(result.err)) await client.stop();
     else if (SHORT_HISTORY.test(result.err)) flags.push("--force");
     else return result;
-    countWaiver("an undisturbed tool succeeds (eviction has trimmed the history)");
+    countWaiver("a reader whose history has been dropped");
     return { ...result, isDisturbed: true };
   });
 }

@@ -143,7 +143,7 @@ class Migration {
       return isExplained ? { ...result, isDisturbed: true } : result;
       // The command removes its checkpoint when the clusters match.
     }, (result) => result.isInterrupted && !machine.exists(STATE) || cannotVerify(result));
-    if (cannotVerify(last)) return countWaiver("the copy after a cutover (short history)");
+    if (cannotVerify(last)) return countWaiver("a reader whose history has been dropped");
     require(this.#foreign.size === 0, "a cutover notices other clients", last.err);
     checkCopy(this.#scene, this.#expectation(last.startMs));
     checkRevisions(this.#scene);
@@ -170,7 +170,7 @@ class Migration {
     );
     require(code !== 0, "a tool refuses", `a cutover from a lost cluster: ${err}`);
     const time = /acknowledged before (\S+)\./.exec(err)?.[1];
-    if (time === undefined) return countWaiver("the copy of a lost source (no recovery point)");
+    if (time === undefined) return countWaiver("a scene that never reached its state");
     const items = [source, target].map(({ ledger }) => ledger.items());
     const isCollection = (key: string) =>
       items.some((all) => kindOf(all.get(key)?.contentType ?? ""));

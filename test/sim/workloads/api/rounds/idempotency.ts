@@ -150,7 +150,9 @@ async function send(client: NodeClient, request: HttpRequest, idempotencyKey: st
 export async function checkIdempotency(round: Round): Promise<void> {
   const { env, env: { random }, name, isLast } = round;
   if (env.hasClockFaults || env.featureLevel() < Level.Tiering) {
-    return countWaiver("idempotency keys (a wrong clock or an old feature level)");
+    return countWaiver(
+      env.hasClockFaults ? "expiry beside two wrong clocks" : "a feature of a later level",
+    );
   }
   const owners = await (await NodeClient.find(round)).requiresTokens()
     ? ["root", "peer"]

@@ -379,7 +379,7 @@ async function play(scene: Scene): Promise<void> {
 
 export async function checkSdkOptions(round: Round): Promise<void> {
   const { env, env: { random }, name, isLast } = round;
-  if (env.featureLevel() < Level.Tiering) return countWaiver("SDK options (an old feature level)");
+  if (env.featureLevel() < Level.Tiering) return countWaiver("a feature of a later level");
   const prefix = random.pick([`${name}/`, `{${name}}`]);
   const options = drawArguments({ env, prefix, revision: 0, lease: undefined }, "connect");
   await using kv = await connectSdk(env, options.token, options);

@@ -1,0 +1,39 @@
+// Every case in which the simulator skips or loosens a check. A run counts each use (`tally.ts`).
+//
+// A waiver quotes the sentence of `docs/reference/guarantees.md` that allows it, and a test finds
+// the sentence there. When the product loses an exception, its waiver must therefore go too.
+
+/** The exceptions that the product documents, each with its sentence. */
+export const WAIVERS = {
+  "a deadline of a request that a disturbance has delayed":
+    "A delay of one failover, or of up to 5 s for a stalled disk.",
+  "progress of a partition whose majority is lost":
+    "A partition without a majority returns 503 or 504 until the majority is back.",
+  "repair without a third host":
+    "A partition has fewer voters than the replication factor while too few nodes or hosts are alive.",
+  "a deadline after all clocks have jumped":
+    "If a majority of the clocks jump forward, keys with a TTL can expire early, and delayed " +
+    "messages can be due early",
+  "a late deadline beside faulty disks":
+    "its own disk hangs or voters that it needs have hung or full disks, the read returns the key.",
+  "a late deadline beside a wrong clock":
+    "A key expires late by at most the error of the one wrong clock",
+  "expiry beside two wrong clocks": "One wrong clock does not make a key [expire](#clocks) early",
+  "a feature of a later level":
+    "**A cluster that has not finished an upgrade** lacks the corrections",
+  "a reader whose history has been dropped":
+    "A watch that [may have missed a change](http/watches.md#resuming) gets 410.",
+} as const;
+
+/** The gaps that no guarantee allows, each with what is missing. They are to be closed. */
+export const GAPS = {
+  "a history that the search has not decided": "The checker reaches its step limit.",
+  "an EXEC that aborts while keys expire": "The history does not record an expiry as a write.",
+  "the precision of a TTL under faults": "The model does not follow a partition's time.",
+  "a scene that never reached its state": "The workload does not try again.",
+  "repair of a node whose disk is too small": "The node waits for room for a snapshot.",
+  "a cache rule that a restarted node lacks": "The node rejects writes instead of evicting.",
+  "a bystander beside a script that reserves all keys": "The bystander waits for the script.",
+} as const;
+
+export type Waiver = keyof typeof WAIVERS | keyof typeof GAPS;

@@ -10,6 +10,7 @@ import type { ReadProof } from "../../../../src/node/serving/linearizable_reader
 import { ChangeCursor, isBatchedEntry } from "../../../../src/store/mod.ts";
 import { envelopesOf } from "../../drivers/batched_entry.ts";
 import type { HostedReplica } from "../../../../src/node/hosting/hosted_replica.ts";
+import { getFollowerReadIndex, tapFollowerReads } from "./follower_reads.ts";
 import { tapReadVotes } from "./read_votes.ts";
 import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
@@ -33,7 +34,9 @@ export class ResultChecker {
     tapRounds(watched);
     tapConfirmed(watched);
     tapReadVotes(watched);
-    if (hosted.kind === "data") tapReads(watched, hosted.data);
+    if (hosted.kind !== "data") return;
+    tapReads(watched, hosted.data);
+    tapFollowerReads(watched, hosted.data);
   }
 
   #tapProposals(watched: Watched): void {
@@ -208,10 +211,12 @@ function tapReads(
   const toLogIndex = (response: { readonly appliedIndex: number }) =>
     response.appliedIndex - data.store.revisionOffset;
   // A read with a vote began on another node, so it may precede a later leader's commits.
-  // A follower's read began before its confirmation, and only its client can tell when.
+  // A follower's read began before its confirmation, when `follower_reads.ts` recorded its index.
   const neededIndex = (proof: ReadProof | undefined) => {
     if (proof === undefined) return facts.committedIndex;
-    return proof === "confirmed" ? 0 : facts.commits.get(proof.term) ?? 0;
+    return proof === "confirmed"
+      ? getFollowerReadIndex(watched)
+      : facts.commits.get(proof.term) ?? 0;
   };
   // A stale read does not wait, so it returns the keys of an overdue lease until that lease ends, and
   // a locked key until its transaction ends (invariant: locked-keys-do-not-expire).

@@ -29,12 +29,12 @@ Deno.test("a theme that is a part of the general one draws only its own kinds of
   }
 });
 
-Deno.test("at least a fifth of all seeds have no fault and no shrunk limit", () => {
+Deno.test("at least one seed in 25 has no fault and no shrunk limit", () => {
   const calm = Array.from({ length: 500 }, (_, i) => drawWithFlags(i + 1, {}))
     .filter(({ faults, options: { limits, api } }) =>
       faults.length === 0 && limits === undefined && api?.lossChance === 0
     );
-  assert(calm.length >= 100, `${calm.length} of 500 seeds are calm`);
+  assert(calm.length >= 20, `${calm.length} of 500 seeds are calm`);
 });
 
 Deno.test("the default mix draws each theme in its share, and most often the general one", () => {

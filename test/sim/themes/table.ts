@@ -54,9 +54,9 @@ interface ThemeRow {
 }
 
 const ROWS = {
-  general: { weight: 54, draw: generalTheme, run: runGeneral, shrinksLimits: true },
-  "api-model": { weight: 2.5, calmWeight: 16.5, draw: apiModel, shrinksLimits: true },
-  "whole-api": { weight: 1.5, calmWeight: 5.5, draw: wholeApi, shrinksLimits: true },
+  general: { weight: 69.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  "api-model": { weight: 2.5, calmWeight: 5, draw: apiModel, shrinksLimits: true },
+  "whole-api": { weight: 1.5, calmWeight: 1.5, draw: wholeApi, shrinksLimits: true },
   "whole-api-upgrade": { weight: 0.5, draw: wholeApiUpgrade, shrinksLimits: true },
   "sustained-load": { weight: 2, draw: sustainedLoad, run: runProgress, shrinksLimits: true },
   overload: { weight: 1, draw: overloadTheme, run: runOverload, shrinksLimits: true },

@@ -93,7 +93,8 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, focus?: Ki
     nodes: founders + spares,
     spares,
     readReplicas,
-    partitions: shape.pick([1, 2, 4, 6, 8, 12, 16]),
+    // Most faults need few partitions, and a run's CPU time grows with their number.
+    partitions: shape.pick([1, 2, 2, 2, 3, 3, 4, 4, 8, 16]),
     replication: shape.pick([1, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5]),
     // As with the default setting, a whole series of failures may pass before a member is dead.
     deadAfterMs: shape.chance(0.25) ? LONG_DEAD_AFTER_MS : general.paceMs,

@@ -228,6 +228,7 @@ export interface WireEventsResponse extends WireOk {
   timeMs: number;
   position: { revision: number; subIndex: number };
   eventCount: number;
+  refreshRevision?: number;
 }
 
 /** Body of `CutProbe`. */

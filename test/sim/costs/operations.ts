@@ -35,7 +35,7 @@ const SMALL = "v".repeat(100);
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
 /** Returns text that compresses by no more than a third. */
-function createNoise(length: number): string {
+export function createNoise(length: number): string {
   let state = 1;
   const next = () => (state = state * 48_271 % 0x7fff_ffff) % 94 + 33;
   return range(length).map(() => String.fromCharCode(next())).join("");

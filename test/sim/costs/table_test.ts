@@ -1,7 +1,7 @@
 // Tests the text form of the table of costs, and the comparison of two tables.
 
 import { assertEquals } from "@std/assert";
-import { formatTable, listChanges, parseTable } from "./table.ts";
+import { CONCURRENT, formatTable, listChanges, parseTable } from "./table.ts";
 
 const COST = { ms: 10, messages: 6, kB: 1.5, entries: 0, syncs: 3 };
 const row = (name, last = {}) => (
@@ -20,6 +20,13 @@ Deno.test("a cost that moves by over a fifth is a change, in either direction", 
     "HTTP: GET, without a replica: kB from 1.5 to 1.1",
     "HTTP: GET, without a replica: entries from 0 to 1",
   ]);
+});
+
+Deno.test("a cost of concurrent clients may vary with the timing, but not lose its batching", () => {
+  const table = (syncs) => [{ ...row("SET", { syncs }), section: CONCURRENT }];
+  assertEquals(parseTable(formatTable(table(30))), table(30));
+  assertEquals(listChanges(table(30), table(50)), []);
+  assertEquals(listChanges(table(30), table(100)).length, 1);
 });
 
 Deno.test("a row that only one table has is a change", () => {

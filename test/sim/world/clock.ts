@@ -23,6 +23,8 @@ export class Incarnation implements EventOwner {
   onUncaught: ((cause: unknown) => void) | null = null;
   /** Whether the process has run since this flag was last cleared. */
   touched = false;
+  /** Number of turns of the event loop that the process has run. */
+  turnCount = 0;
   /** Time until which the process computes, and so runs no event. See `cpu_meter.ts`. */
   #busyUntilMs = 0;
 
@@ -80,6 +82,7 @@ export class Incarnation implements EventOwner {
 
   #call(callback: () => void): void {
     this.touched = true;
+    this.turnCount++;
     this.scheduler.running = this;
     try {
       callback();

@@ -11,6 +11,7 @@ import { CollectionRenderer } from "./collections/documents.ts";
 import { emitChange, getLiveOrReap, putKey, removeKey } from "./mutations.ts";
 import { evaluateRangeCompares } from "./range_comparisons.ts";
 import { evaluateCompare } from "./reads.ts";
+import { issueReceipts } from "./receipts.ts";
 import type { EvaluatedTxn, PartitionState, TxnRun } from "./state.ts";
 import type {
   CommandResult,
@@ -59,7 +60,11 @@ export function applyExtendedTxn(
     }
   }
   state.leases = leases;
-  return result;
+  if (result.kind !== "txn") return result;
+  const branch = result.succeeded ? then : command.else;
+  return branch.some(({ kind }) => kind === "receipt")
+    ? { ...result, results: issueReceipts(state, branch, result.results, ttlDelayMs) }
+    : result;
 }
 
 function isPlainPut(operation: TxnOperation): operation is PutOperation {
@@ -129,7 +134,8 @@ export function* evaluateAhead(
   const { command, timeMs, level, ttlDelayMs } = run;
   const { stepsMs, records, leases } = state;
   const index = state.index + 1;
-  if (command.limits === undefined) return;
+  // The idempotency table changes with the time of the entry.
+  if (command.limits === undefined || command.compares.some(readsReceipt)) return;
   if ((leases.nextEndMs ?? Infinity) <= timeMs + ttlDelayMs - stepsMs) return;
   let evaluation: TxnEvaluation | undefined;
   let outcome: TxnOutcome | undefined;
@@ -147,6 +153,10 @@ export function* evaluateAhead(
     yield;
   }
   state.evaluatedAhead = { ...run, index, stepsMs, outcome };
+}
+
+function readsReceipt({ target }: TxnCompare): boolean {
+  return target === "unanswered";
 }
 
 /** Returns a function that evaluates each of one transaction's comparisons on the current state. */

@@ -9,6 +9,8 @@ import type { Owner } from "./types.ts";
 
 export const ANONYMOUS: Owner = "";
 export const OWNER_SIZE_BYTES = 8;
+/** The owner of the sessions under which nodes store receipts (`receipts.ts`). */
+export const RECEIPT_OWNER: Owner = "receipts";
 
 /**
  * Returns whether an owner that holds `own` of a table's `total` items has reached its quota.

@@ -6,7 +6,7 @@ import { hexFromBytes } from "../../base/bytes.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import type { Random } from "../../platform/ports.ts";
 import { FINGERPRINT_SIZE_BYTES } from "../../store/mod.ts";
-import type { Idempotency } from "../../store/types.ts";
+import type { Idempotency, RequestId } from "../../store/types.ts";
 
 const SESSION_ID_SIZE_BYTES = 16;
 /**
@@ -25,21 +25,32 @@ export class WriteSession {
     this.#sessionId = hexFromBytes(random.bytes(SESSION_ID_SIZE_BYTES));
   }
 
-  /** Runs `write` with a new sequence number, which stays in flight until `write` completes. */
-  async run<Result>(write: (idempotency: Idempotency) => Promise<Result>): Promise<Result> {
+  /** Returns the identity of a new write, which stays in flight until `close`. */
+  open(): RequestId {
     const sequence = ++this.#sequence;
     this.#open.add(sequence);
     const [oldestOpen] = this.#open;
+    return { sessionId: this.#sessionId, sequence, acknowledgedThrough: oldestOpen - 1 };
+  }
+
+  close({ sequence }: RequestId): void {
+    this.#open.delete(sequence);
+  }
+
+  /** Runs `write` with a new sequence number, which stays in flight until `write` completes. */
+  async run<Result>(write: (idempotency: Idempotency) => Promise<Result>): Promise<Result> {
+    const request = this.open();
+    const { sessionId, sequence, acknowledgedThrough } = request;
     try {
       return await write({
         kind: "session",
-        sessionId: this.#sessionId,
+        sessionId,
         sequence,
-        acknowledgedThrough: oldestOpen - 1,
+        acknowledgedThrough,
         fingerprint: FINGERPRINT,
       });
     } finally {
-      this.#open.delete(sequence);
+      this.close(request);
     }
   }
 }
@@ -53,13 +64,17 @@ export class PartitionSessions {
     this.#random = random;
   }
 
+  get(partition: PartitionId): WriteSession {
+    const session = this.#sessions.get(partition) ?? new WriteSession(this.#random);
+    this.#sessions.set(partition, session);
+    return session;
+  }
+
   /** Runs `write` in the partition's session. */
   run<Result>(
     partition: PartitionId,
     write: (idempotency: Idempotency) => Promise<Result>,
   ): Promise<Result> {
-    const session = this.#sessions.get(partition) ?? new WriteSession(this.#random);
-    this.#sessions.set(partition, session);
-    return session.run(write);
+    return this.get(partition).run(write);
   }
 }

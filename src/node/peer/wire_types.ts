@@ -87,6 +87,7 @@ type WireOperationResult =
   | { kind: "touch"; touched: boolean; revision: number }
   | { kind: "lease"; lease: number; ttlMs: number }
   | { kind: "dropped"; dropped: boolean; deletedCount: number }
+  | { kind: "receipt"; number: number; follows: boolean; response?: string }
   | { kind: "failed"; error: WireOperationError; isCollection?: true };
 
 interface WireTxnUsage {

@@ -21,7 +21,7 @@ import { Level } from "../../base/levels.ts";
 import { OPTIMISTIC_READ_CHANGES_MAX, TXN_RESPONSE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { listComparedRanges, listTxnKeys } from "../../store/commands/operations.ts";
-import { evaluateRecordCompare } from "../../store/comparisons.ts";
+import { evaluateRecordCompare, type RecordCompare } from "../../store/comparisons.ts";
 import type { Key, TxnCommand, TxnCompare, TxnOperation } from "../../store/types.ts";
 import { isCollectionMarker } from "../../store/value.ts";
 import type {
@@ -60,8 +60,6 @@ export function comparesRecord({ target }: TxnCompare): boolean {
 function comparesIdentity({ target }: TxnCompare): boolean {
   return target !== "value" && target !== "prefix" && target !== "absentSince";
 }
-
-type RecordCompare = Parameters<typeof evaluateRecordCompare>[0];
 
 /** Returns whether the comparison depends on one record, and can be true again after a write. */
 function survivesWrites(compare: TxnCompare): compare is RecordCompare {

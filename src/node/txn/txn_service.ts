@@ -3,9 +3,8 @@
 
 import type { Clock } from "../../platform/ports.ts";
 import { listTxnKeys } from "../../store/commands/operations.ts";
-import { evaluateRecordCompare } from "../../store/comparisons.ts";
+import { evaluateRecordCompare, isRecordCompare } from "../../store/comparisons.ts";
 import { type Idempotency, type Key, recordRead, type TxnCommand } from "../../store/mod.ts";
-import { readsHistory } from "../../store/txn/legacy_prepare.ts";
 import { isCollectionMarker } from "../../store/value.ts";
 import type {
   AtomicReadResponse,
@@ -124,10 +123,7 @@ export class TxnService {
       if (compare.target === "value" && isCollectionMarker(records[i]?.value)) {
         return { ...toTxnResponse(false, read), result: { kind: "long-value" } };
       }
-      succeeded = compare.target !== "prefix" && compare.target !== "range" &&
-        compare.target !== "lease" &&
-        !readsHistory(compare) &&
-        evaluateRecordCompare(compare, records[i]);
+      succeeded = isRecordCompare(compare) && evaluateRecordCompare(compare, records[i]);
       if (!succeeded) break;
     }
     const first = compares.length + (succeeded ? 0 : then.length);

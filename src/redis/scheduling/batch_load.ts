@@ -15,7 +15,9 @@ export function countBatch(
   if (load === undefined) return;
   /** The keys seen so far, with the number of commands that wrote each, or -1 if none could. */
   const writeCounts = new Map<Key, number>();
-  for (const operation of operations) if ("key" in operation) writeCounts.set(operation.key, 0);
+  for (const operation of operations) {
+    if ("key" in operation && operation.kind !== "receipt") writeCounts.set(operation.key, 0);
+  }
   writers.forEach((hasWritten, i) => {
     for (const key of commands[i].keys) {
       const writeCount = writeCounts.get(key) ?? -1;

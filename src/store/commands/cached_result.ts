@@ -38,13 +38,14 @@ export function recordRead(result: TxnOperationResult): RecordView | undefined {
   return result.record;
 }
 
-/** Returns the size of the keys and records in `results`. */
+/** Returns the size of the keys, records and responses in `results`. */
 export function cachedSizeBytes(results: readonly TxnOperationResult[]): number {
   let sizeBytes = 0;
   for (const result of results) {
     const record = recordIn(result);
     if (record !== undefined) sizeBytes += sizeOf(record);
     if (result.kind === "put" && result.key !== undefined) sizeBytes += result.key.length;
+    if (result.kind === "receipt") sizeBytes += result.response?.length ?? 0;
   }
   return sizeBytes;
 }

@@ -6,6 +6,7 @@
 //              | key: u16 length, bytes
 //     delete   flags u8 (1 deleted, 2 previous) | revision | previous: held
 //     skipped  flags u8 (2 previous) | revision | previous: held
+//     receipt  flags u8 (1 follows, 2 response) | number | response: u32 length, bytes
 //   held:   revision | u8 (0 absent or omitted, 1 record follows) | record
 //   record: u16 length, key | u8 length, content type | create revision | expiry (0: none)
 //           | value (`value.ts`)
@@ -102,6 +103,18 @@ export const RESULT: Codec<TxnOperationResult> = tagged<TxnOperationResult>({
   },
   lease: fields({ kind: constant("lease"), lease: INTEGER, ttlMs: INTEGER }),
   dropped: fields({ kind: constant("dropped"), dropped: BOOLEAN, deletedCount: U32 }),
+  receipt: {
+    write(writer, { number, follows, response }) {
+      writer.u8((follows ? DONE : 0) | (response === undefined ? 0 : PREVIOUS)).f64(number);
+      if (response !== undefined) writer.u32(response.length).latin1(response);
+    },
+    read(reader) {
+      const flags = readFlags(reader, DONE | PREVIOUS);
+      const number = reader.integer();
+      const response = flags & PREVIOUS ? { response: reader.latin1(reader.u32()) } : {};
+      return { kind: "receipt", number, follows: (flags & DONE) !== 0, ...response };
+    },
+  },
 });
 
 interface Replaced {

@@ -1,12 +1,11 @@
 // Codec for the identity of a request in a log entry. `envelope.ts` has the layout.
 
 import { assert } from "../../base/assert.ts";
-import { bytesFromHex, hexFromBytes } from "../../base/bytes.ts";
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import { IDEMPOTENCY_KEY_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { readOwner, writeOwner } from "../owners.ts";
 import type { Idempotency } from "../types.ts";
-import { checkLength } from "./fields.ts";
+import { checkLength, readRequestId, writeRequestId } from "./fields.ts";
 
 /** Amount added to the idempotency kind if an owner follows. */
 const WITH_OWNER = 2;
@@ -27,11 +26,7 @@ export function writeIdempotency(writer: BytesWriter, idempotency: Idempotency):
   if (idempotency.kind === "key") {
     checkLength("idempotency key", idempotency.key.length, IDEMPOTENCY_KEY_SIZE_BYTES_MAX);
     writer.u8(idempotency.key.length).latin1(idempotency.key);
-  } else {
-    const id = bytesFromHex(idempotency.sessionId);
-    assert(id !== undefined && id.length === 16, "a session ID must have 32 hex digits");
-    writer.raw(id).integer(idempotency.sequence).integer(idempotency.acknowledgedThrough);
-  }
+  } else writeRequestId(writer, idempotency);
   if (idempotency.owner) writeOwner(writer, idempotency.owner);
 }
 
@@ -46,11 +41,5 @@ export function readIdempotency(reader: BytesReader, kind: number): Idempotency 
   const fingerprint = reader.raw(FINGERPRINT_SIZE_BYTES);
   if (kind === 1) return { kind: "key", fingerprint, key: reader.latin1(reader.u8()) };
   if (kind !== 2) throw new CodecError(`Cannot read idempotency kind ${kind}`);
-  return {
-    kind: "session",
-    fingerprint,
-    sessionId: hexFromBytes(reader.raw(16)),
-    sequence: reader.integer(),
-    acknowledgedThrough: reader.integer(),
-  };
+  return { kind: "session", fingerprint, ...readRequestId(reader) };
 }

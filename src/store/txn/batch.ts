@@ -93,7 +93,14 @@ export function mayJoinBatch({ compares, then }: TxnCommand, level: number): boo
     );
 }
 
-const KEY_COMPARISONS = new Set(["exists", "value", "revision", "createRevision", "absentSince"]);
+const KEY_COMPARISONS = new Set([
+  "exists",
+  "value",
+  "revision",
+  "createRevision",
+  "absentSince",
+  "unanswered",
+]);
 
 /** Returns the identity of a request, without its owner, which may differ between attempts. */
 export function formatRequest(idempotency: Idempotency): string {

@@ -33,13 +33,14 @@ export function applyExtendedTxn(
   limits: TxnLimits,
   ttlDelayMs = 0,
 ): CommandResult {
-  const { compares, then } = command;
-  if (compares.length === 0 && ttlDelayMs === 0 && then.every(isPlainPut)) {
-    // These cannot fail, so they need no overlay, which would copy every value twice.
-    const results = then.map(({ key, value, contentType, expiry }) => {
-      const ttlMs = expiry?.kind === "after" ? expiry.ttlMs : undefined;
-      return putKey(state, { key, value, contentType, ttlMs }, getLiveOrReap(state, key));
-    });
+  if (isPlain(command)) {
+    // An overlay would copy every value twice.
+    const results = (command.then as readonly PutOperation[]).map(
+      ({ key, value, contentType, expiry }) => {
+        const ttlMs = expiry?.kind === "after" ? expiry.ttlMs + ttlDelayMs : undefined;
+        return putKey(state, { key, value, contentType, ttlMs }, getLiveOrReap(state, key));
+      },
+    );
     return { kind: "txn", succeeded: true, revision: state.index, results };
   }
   const outcome = evaluateTxn(state, command, limits, ttlDelayMs);
@@ -61,10 +62,17 @@ export function applyExtendedTxn(
   }
   state.leases = leases;
   if (result.kind !== "txn") return result;
-  const branch = result.succeeded ? then : command.else;
+  const branch = result.succeeded ? command.then : command.else;
   return branch.some(({ kind }) => kind === "receipt")
     ? { ...result, results: issueReceipts(state, branch, result.results, ttlDelayMs) }
     : result;
+}
+
+/** Returns whether the transaction has only plain puts. It then cannot fail, and counts no usage. */
+export function isPlain(
+  txn: TxnCommand,
+): boolean {
+  return txn.compares.length === 0 && txn.then.every(isPlainPut);
 }
 
 function isPlainPut(operation: TxnOperation): operation is PutOperation {

@@ -21,7 +21,7 @@ import { Level } from "../../base/levels.ts";
 import { listComparedRanges, touchedBy } from "../commands/operations.ts";
 import { Overlay, type Table } from "../commands/overlay.ts";
 import { runExtendedTxn, type TxnOutcome } from "../commands/run_txn.ts";
-import { newComparer } from "../extended_txn.ts";
+import { isPlain, newComparer } from "../extended_txn.ts";
 import type { PartitionState } from "../state.ts";
 import type {
   BatchMember,
@@ -112,7 +112,7 @@ export function formatRequest(idempotency: Idempotency): string {
 /** Returns each member's verdict, and caches false comparisons. The keys must not be locked. */
 export function tryMembers(state: PartitionState, command: PrepareCommand): MemberVerdict[] {
   assert(command.allowance !== undefined, "a batch must have an allowance");
-  const trial = new BatchTrial(state, command.allowance);
+  const trial = new BatchTrial(state, command.allowance, isPlain(command.txn));
   return splitMembers(command).map((member) => trial.judge(member));
 }
 
@@ -122,6 +122,8 @@ const NOTHING_COMPARED: CommandResult = { kind: "txn", succeeded: true, revision
 class BatchTrial {
   readonly #state: PartitionState;
   readonly #allowance: TxnUsage;
+  /** Whether no member can fail or depend on another, so that none needs to be evaluated. */
+  readonly #isPlain: boolean;
   /** Records that accepted members have written, or undefined for the keys that they removed. */
   readonly #written = new Map<Key, RecordView | undefined>();
   readonly #table: Table;
@@ -130,8 +132,9 @@ class BatchTrial {
   #workBytes = 0;
   #responseBytes = 0;
 
-  constructor(state: PartitionState, allowance: TxnUsage) {
+  constructor(state: PartitionState, allowance: TxnUsage, isPlain: boolean) {
     this.#state = state;
+    this.#isPlain = isPlain;
     this.#allowance = allowance;
     this.#table = {
       get: (key) => this.#written.has(key) ? this.#written.get(key) : state.records.get(key),
@@ -155,6 +158,7 @@ class BatchTrial {
     const isSpecial = (key: Key) =>
       state.leases.of(key) !== undefined || state.records.lists(key) !== undefined;
     if (!mayJoinBatch(txn, state.level) || keys.some(isSpecial)) return "alone";
+    if (this.#isPlain && member.refusal === undefined) return "accepted";
     if (this.#workBytes > this.#allowance.workSizeBytes) return "deferred";
     return this.#evaluate(member, keys.some((key) => this.#written.has(key)));
   }

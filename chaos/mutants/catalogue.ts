@@ -33,6 +33,7 @@ import { REDIS_MUTANTS } from "./catalogue/redis.ts";
 import { REDIS_COMMAND_MUTANTS } from "./catalogue/redis_commands.ts";
 import { REDIS_CONTENTION_MUTANTS } from "./catalogue/redis_contention.ts";
 import { REDIS_DATA_MUTANTS } from "./catalogue/redis_data.ts";
+import { REDIS_ORDER_MUTANTS } from "./catalogue/redis_order.ts";
 import { REDIS_PROGRESS_MUTANTS } from "./catalogue/redis_progress.ts";
 import { REGRESSION_MUTANTS } from "./catalogue/regressions.ts";
 import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
@@ -90,6 +91,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REDIS_DATA_MUTANTS,
   ...REDIS_COMMAND_MUTANTS,
   ...REDIS_CONTENTION_MUTANTS,
+  ...REDIS_ORDER_MUTANTS,
   ...REDIS_PROGRESS_MUTANTS,
   ...MAINTENANCE_MUTANTS,
   ...PARTIAL_FAILURE_MUTANTS,

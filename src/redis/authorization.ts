@@ -88,7 +88,7 @@ function requiredRoles(command: Command, words: readonly string[]): readonly Rol
   const { flags, roles } = command;
   if (roles !== undefined) return roles(words);
   if (flags.includes("admin")) return ["admin"];
-  if (flags.includes("pubsub")) return [command.after === undefined ? "read" : "write"];
+  if (flags.includes("pubsub")) return [command.message === undefined ? "read" : "write"];
   if (flags.includes("write")) return command.reveals?.(words) ? ["read", "write"] : ["write"];
   return flags.includes("readonly") ? ["read"] : [];
 }

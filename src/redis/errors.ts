@@ -40,6 +40,16 @@ export function requestTooLong(valueSizeBytesMax: number): CommandError {
   );
 }
 
+/**
+ * The error of a command that the cluster has failed. Unlike a mistake such as WRONGTYPE, it aborts
+ * the transaction or script that contains the command (invariant: no-commit-without-a-command).
+ */
+export class FailureError extends CommandError {
+  constructor(readonly failure: Failure, reply = failureReply(failure)) {
+    super(reply.text);
+  }
+}
+
 /** Throws `CommandError` if a command needs a feature level that the cluster does not have. */
 export function checkLevel(
   needed: number | undefined,

@@ -20,7 +20,8 @@ import { LIBRARIES_KEY } from "../base/library_keys.ts";
 import { expectInlineValue, isCollectionMarker, plainLength, plainValue } from "../store/mod.ts";
 import type { Key, RecordView, TxnOperation } from "../store/types.ts";
 import type { Client } from "./client.ts";
-import { failureReply } from "./errors.ts";
+import { failure } from "../node/api/errors.ts";
+import { FailureError } from "./errors.ts";
 import {
   getMetadata,
   type KeyspaceResult,
@@ -150,7 +151,7 @@ export class LibraryStore {
 
   async #submit(client: Client, key: Key, submission: Submission): Promise<KeyspaceSuccess> {
     const outcome = await this.#options.submit(client, key, submission);
-    if (!outcome.ok) throw new CommandError(failureReply(outcome).text);
+    if (!outcome.ok) throw new FailureError(outcome);
     return outcome;
   }
 
@@ -159,7 +160,9 @@ export class LibraryStore {
     if (result.kind !== "get") return undefined;
     // A read that shared a log entry with writes can lose its record in a failover.
     if (result.omitted) {
-      throw new CommandError("TRYAGAIN the libraries' partition has a new leader");
+      throw new FailureError(
+        failure("unavailable", "none", "the libraries' partition has a new leader"),
+      );
     }
     return result.record;
   }

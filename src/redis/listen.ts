@@ -5,7 +5,6 @@ import type { Address } from "../platform/ports.ts";
 import { drawFirstClientId } from "./client_directory.ts";
 import { monitorCutOff } from "./cut_off.ts";
 import { recoverScripts } from "./lua/script_recovery.ts";
-import { executeForwarded } from "./scheduling/forwarding.ts";
 import { RedisServer, type RedisServerOptions } from "./server.ts";
 
 export interface ListenAddresses {
@@ -73,7 +72,7 @@ export function serveForwardedCommands(
   let server: RedisServer | undefined;
   options.forwarder.listen((request) => {
     server ??= new RedisServer(options);
-    return executeForwarded(server.context, request);
+    return server.executeForwarded(request);
   });
   return { stop: async (graceMs) => await server?.stop(graceMs) };
 }

@@ -3,7 +3,7 @@
 import type { PartitionTimeMs, TxnOperationResult } from "../store/types.ts";
 import type { OperationPlan } from "./commands/plans.ts";
 import { CommandError } from "../redis_data/command_error.ts";
-import { OPERATION_ERRORS } from "./errors.ts";
+import { FailureError, OPERATION_ERRORS } from "./errors.ts";
 import { ErrorReply, type Reply } from "../redis_data/resp/reply.ts";
 
 /**
@@ -34,11 +34,17 @@ export function errorReply(error: unknown): ErrorReply {
   throw error;
 }
 
-/** Returns the result of `make`, or the `CommandError` that it throws as a reply. */
+/** Works like `errorReply` for a part of a transaction or script, and so rethrows a failure. */
+export function commandErrorReply(error: unknown): ErrorReply {
+  if (error instanceof FailureError) throw error;
+  return errorReply(error);
+}
+
+/** Returns the result of `make`, or the mistake that it throws as a reply. */
 export function replying(make: () => Reply): Reply {
   try {
     return make();
   } catch (error) {
-    return errorReply(error);
+    return commandErrorReply(error);
   }
 }

@@ -81,13 +81,15 @@ Deno.test("a cross-partition command keeps its order in a pipeline", async () =>
   assertEquals(replies, ["OK", "OK", "OK", 2, 0]);
 });
 
-Deno.test("commands pipelined after a rejected cross-partition command are rejected too", async () => {
+Deno.test("writes pipelined after a rejected cross-partition command are rejected too", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SET", "a", 1);
-  test.node.nextFailure = failureOf("overloaded");
+  const { transact } = test.node;
+  test.node.transact = () => Promise.resolve(failureOf("overloaded"));
   const replies = await client.pipeline([["RENAME", "a", "far"], ["SET", "far", 2], ["GET", "a"]]);
-  assertEquals(replies.map(shown), Array(3).fill("TRYAGAIN because of overloaded"));
+  assertEquals(replies.map(shown), [...Array(2).fill("TRYAGAIN because of overloaded"), "1"]);
+  test.node.transact = transact;
   assertEquals(await client.call("MGET", "a", "far"), ["1", null]);
 });
 

@@ -18,12 +18,12 @@ async function openDividing(): Promise<TestRedisServer> {
   return test;
 }
 
-Deno.test("DEL and UNLINK across partitions apply nothing if they fail", async () => {
+Deno.test("MSET, DEL and UNLINK across partitions apply nothing if they fail", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("MSET", "a", 1, "far", 1);
   test.node.transact = () => Promise.resolve(failureOf("overloaded"));
-  for (const request of [["DEL", "a", "far"], ["UNLINK", "a", "far"]]) {
+  for (const request of [["MSET", "a", 2, "far", 2], ["DEL", "a", "far"], ["UNLINK", "a", "far"]]) {
     await assertRejects(() => client.call(...request), Error, "TRYAGAIN");
     assertEquals(await client.call("MGET", "a", "far"), ["1", "1"]);
   }
@@ -76,8 +76,8 @@ Deno.test("MSET in one partition is one transaction up to the limit of MULTI, an
 });
 
 for (const outcomes of [["none", "unknown"], ["unknown", "none"]] as const) {
-  Deno.test(`MSET returns UNKNOWN if its parts have the outcomes ${outcomes.join(", ")}`, async () => {
-    await using test = await TestRedisServer.open();
+  Deno.test(`a divided MSET returns UNKNOWN if its parts end as ${outcomes.join(", ")}`, async () => {
+    await using test = await openDividing();
     test.node.isLeader = false;
     const client = await test.client();
     const failures = outcomes.map((outcome) => failureOf("timeout", outcome));

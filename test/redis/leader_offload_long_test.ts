@@ -118,9 +118,27 @@ Deno.test("each connection has one message at the leader, and connections do not
   assertEquals(await held, [2, 3]);
 });
 
-Deno.test("a lost response is reported as unknown, and stops only that connection's pipeline", async () => {
+Deno.test("a command runs once and gets its reply, whether its request or its response is lost", async () => {
+  for (const isDelivered of [true, false]) {
+    await using test = await openContended();
+    const { follower, client } = test;
+    let deliverLate;
+    follower.transport = async (deliver) => {
+      if (follower.sentCount > 1) return await deliver();
+      if (isDelivered) await deliver();
+      deliverLate = deliver;
+      return failureOf("unavailable", "unknown");
+    };
+    assertEquals(await replies(client, "rpush l a", "rpush l b", "lpop l"), [1, 2, "a"]);
+    await deliverLate();
+    assertEquals(await client.call("LRANGE", "l", 0, -1), ["b"]);
+  }
+});
+
+Deno.test("without receipts, a lost response is unknown, and stops only that connection's pipeline", async () => {
   await using test = await openContended();
-  const { follower, client } = test;
+  const { leader, follower, client } = test;
+  leader.node.level = Level.Progress;
   follower.transport = async (deliver) => {
     const response = await deliver();
     return follower.sentCount === 1 ? failureOf("unavailable", "unknown") : response;
@@ -168,7 +186,7 @@ Deno.test("no offloaded command runs again after an unknown outcome at the leade
     return await write(...all), failureOf("overloaded", "unknown");
   };
   const pushes = await client.pipeline([["RPUSH", "l", "a"], ["RPUSH", "l", "b"]]);
-  assertEquals([codes(pushes), await client.call("LLEN", "l")], [["UNKNOWN", "UNKNOWN"], 2]);
+  assertEquals([codes(pushes), await client.call("LLEN", "l")], [[1, 2], 2]);
 });
 
 Deno.test("commands go one at a time to a leader that may not know pipelines", async () => {
@@ -233,11 +251,17 @@ Deno.test("commands that use the state of their connection or node run there, on
   const parts = await replies(client, "multi", "rpush l b", "keys l", "rpush l c", "exec");
   assertEquals(parts.at(-1), [2, ["l"], 3]);
   assertEquals(follower.sentCount, 0);
+});
+
+Deno.test("the messages of an offloaded script are published by its own node, once", async () => {
+  await using test = await openContended();
+  const { follower, client } = test;
   const subscriber = await follower.server.client();
   await subscriber.call("SUBSCRIBE", "news");
-  const script = "return {redis.call('RPUSH', KEYS[1], 'd'), redis.pcall('PUBLISH', 'news', 'x')}";
-  assertEquals(await client.call("EVAL", script, 1, "l"), [4, 1]);
-  assertEquals([follower.sentCount, await client.call("LLEN", "l")], [1, 4]);
+  const script = "redis.call('PUBLISH', 'news', 'x') return redis.call('RPUSH', KEYS[1], 'a')";
+  assertEquals([await client.call("EVAL", script, 1, "l"), follower.sentCount], [1, 1]);
+  await client.call("PUBLISH", "news", "y");
+  assertEquals([(await subscriber.reply())[2], (await subscriber.reply())[2]], ["x", "y"]);
 });
 
 Deno.test("a command whose reply is too long to forward takes effect locally, once", async () => {

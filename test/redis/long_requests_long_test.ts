@@ -249,7 +249,7 @@ Deno.test("a script's messages are published over several turns of the event loo
   const { channels, clock } = test.door;
   const published: string[] = [];
   let countInFirstTurn = 0;
-  channels.publish = (_, __, message) => {
+  channels.publish = (_, [, , message]) => {
     if (published.push(message) === 1) clock.defer(() => countInFirstTurn = published.length);
     return Promise.resolve(0);
   };

@@ -59,9 +59,9 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "every pipelined command is executed and gets its reply",
     seenIn: "iterating over a list from which elements are being removed",
     theme: "whole-api",
-    file: "src/redis/pipeline/pipeline_executor.ts",
-    target: "this.#groupByPartition([...items])",
-    replacement: "this.#groupByPartition(items)",
+    file: "src/redis/pipeline/partition_order.ts",
+    target: "this.#executeInSlices([...items])",
+    replacement: "this.#executeInSlices(items)",
   },
   {
     name: "omitted-record-taken-for-absent",

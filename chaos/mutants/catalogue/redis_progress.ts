@@ -119,9 +119,9 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
     name: "script-leaves-before-its-pipeline",
     breaks: "a script runs after the earlier commands of its pipeline",
     recipe: isolation("earlier"),
-    file: "src/redis/pipeline/pipeline_executor.ts",
-    target: "this.#isConcurrent = partitionWork.size > 1;",
-    replacement: "this.#isConcurrent = partitionWork.size < 0;",
+    file: "src/redis/pipeline/partition_order.ts",
+    target: "isConcurrent = collected.size > 1;",
+    replacement: "isConcurrent = collected.size < 0;",
   },
   {
     name: "token-takes-all-long-requests",

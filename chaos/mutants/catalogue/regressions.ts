@@ -105,9 +105,9 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     name: "request-for-a-collection-throws",
     breaks: "no request of another node raises an internal error",
     theme: "general",
-    file: "src/redis/scheduling/forwarding.ts",
-    target: 'const PING = "ping";',
-    replacement: 'const PING = "PING";',
+    file: "src/redis/forwarding/sender.ts",
+    target: 'commands: [["ping"]]',
+    replacement: 'commands: [["PING"]]',
   },
   {
     name: "moved-joiner-is-never-admitted",

@@ -116,19 +116,19 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "failover-loses-popped-members",
-    breaks: "dry-runs-have-no-effect",
-    recipe: withoutReplica("crashes"),
-    file: "src/redis/scheduling/dry_run.ts",
-    target: "levelOf(partition) < Level.Progress",
-    replacement: "levelOf(partition) >= Level.First",
+    breaks: "forwarded-exactly-once",
+    recipe: killedBy("test/sim/scenarios/redis/other_nodes_long_test.ts")("pops"),
+    file: "src/redis/forwarding/sender.ts",
+    target: "if (first < 0 || receipts.length === 0) return responses;",
+    replacement: "if (first < 0 || receipts.length >= 0) return responses;",
   },
   {
     name: "dry-run-publishes-its-messages",
     breaks: "dry-runs-have-no-effect",
     recipe: withoutReplica("crashes"),
-    file: "src/redis/commands/pubsub.ts",
-    target: "else dryRun.messages.push(",
-    replacement: "else publish(call), dryRun.messages.push(",
+    file: "src/redis/forwarding/execution.ts",
+    target: "fits ? txn.messages.splice(0) : []",
+    replacement: "fits ? txn.messages.slice(0) : []",
   },
   {
     name: "collections-need-the-leaders-redis-port",
@@ -147,8 +147,8 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     replacement: "config.redis && serveForwardedCommands(redisOptions);",
     also: {
       file: "src/redis/scheduling/optimistic_executor.ts",
-      target: "return isRefused ? await",
-      replacement: "return isRefused && partition < 0 ? await",
+      target: "return isReturned(attempt) ? await",
+      replacement: 'return isReturned(attempt) && key === "" ? await',
     },
   },
   {

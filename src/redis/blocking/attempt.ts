@@ -105,7 +105,7 @@ function attemptTogether(
       ? result.reply instanceof ErrorReply && !isInvalid
       : result.outcome === "none";
     return isRejected ? { ok: true } : result;
-  });
+  }, onlyReads(call));
 }
 
 /** Runs the command on keys of one partition. */
@@ -118,7 +118,12 @@ function attemptKeys(
   const edit = blockingCall.edit(keys, hasWaited);
   // The leader would try all keys of the command, not only these.
   const mayOffload = keys.length === blockingCall.keys.length;
-  return runInOrder(call, listPartitions(call, edit.keys), () => speculate(call, edit, mayOffload));
+  return runInOrder(
+    call,
+    listPartitions(call, edit.keys),
+    () => speculate(call, edit, mayOffload),
+    onlyReads(call),
+  );
 }
 
 function speculate(
@@ -133,6 +138,10 @@ function speculate(
     forwardable,
     offload: { isAllowed: () => mayOffload && !client.isLeaving },
   });
+}
+
+function onlyReads({ context, words }: Call): boolean {
+  return context.commands.named(words[0])?.flags.includes("readonly") === true;
 }
 
 function hasData(reply: Reply): boolean {

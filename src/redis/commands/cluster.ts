@@ -7,7 +7,7 @@ import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
 import { type Master, toClusterNodeId } from "../cluster_topology.ts";
 import { rejectIfCutOff } from "../cut_off.ts";
-import { failureReply } from "../errors.ts";
+import { FailureError } from "../errors.ts";
 import { MapReply, OK, type Reply, VerbatimReply } from "../../redis_data/resp/reply.ts";
 import { parseInteger } from "./arguments.ts";
 import { type Call, type Command, family } from "./command.ts";
@@ -111,7 +111,7 @@ async function keysIn(
     };
     while (query !== undefined && found.length < limit) {
       const result = await service.scanPage(own.partition, query, undefined, options);
-      if (!result.ok) return failureReply(result);
+      if (!result.ok) throw new FailureError(result);
       for (const { key } of result.records) {
         if (hashSlot(key) === slot && found.length < limit) found.push(key);
       }

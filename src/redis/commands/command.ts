@@ -9,6 +9,7 @@ import type { Client } from "../client.ts";
 import type { RedisContext } from "../context.ts";
 import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
 import type { Waiter } from "../blocking/blocked_clients.ts";
+import type { Message } from "../push/publication.ts";
 import type { CommandInfo } from "./command_info.ts";
 import type { CollectionAccess, OperationPlan, ReadModifyWrite } from "./plans.ts";
 
@@ -100,6 +101,8 @@ type Properties = CommandInfo & {
    * Side effect that runs once the command, or the transaction that contains it, has taken effect.
    */
   readonly after?: (call: Call) => void;
+  /** Returns the message that the command publishes with its transaction or script. */
+  readonly message?: (call: Call) => Message;
   /**
    * Handler to use outside transactions and scripts. It starts once the client's earlier commands
    * have taken effect, and may throw `CommandError`.

@@ -3,6 +3,7 @@
 
 import { allowsKey } from "../../auth/mod.ts";
 import { maySubscribe, ownsName } from "../push/channel_access.ts";
+import type { Message } from "../push/publication.ts";
 import type { Client, SubscriptionKind } from "../client.ts";
 import { rejectIfCutOff } from "../cut_off.ts";
 import { compileMatcher, literalPrefix } from "../glob.ts";
@@ -66,23 +67,18 @@ function unsubscribing(how: SubscriptionKind): (call: Call) => Promise<Reply> {
  */
 function publishing(
   isShard: boolean,
-): Pick<Command, "after" | "alone"> & { respond(call: Call): Reply } {
-  const publish = ({ context, words }: Call) =>
-    context.channels.publish(isShard, words[1], words[2]);
+): Pick<Command, "message" | "alone"> & { respond(call: Call): Reply } {
+  const message = ({ words }: Call): Message => [isShard, words[1], words[2]];
   return {
     respond: ({ client, context, words }) => {
       checkPublisher(client, words[1]);
       return context.channels.listeners(isShard, words[1]);
     },
-    after: (call) => {
-      const { client: { dryRun }, words } = call;
-      if (dryRun === undefined) void publish(call);
-      else dryRun.messages.push([isShard, words[1], words[2]]);
-    },
+    message,
     alone: (call) => {
       checkPublisher(call.client, call.words[1]);
       rejectIfCutOff(call.context, call.client);
-      return publish(call);
+      return call.context.channels.publish(call.client, message(call));
     },
   };
 }

@@ -5,12 +5,11 @@
 // that the script itself has created and deleted.
 
 import { Cost } from "../../redis_data/budget.ts";
-import { CommandError } from "../../redis_data/command_error.ts";
 import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.ts";
-import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
 import { forEachInSteps, type Steps } from "../../redis_data/steps.ts";
 import type { Key } from "../../store/types.ts";
-import { SpeculationError } from "../speculation/speculation_error.ts";
+import { commandErrorReply } from "../replies.ts";
 import type { SpeculativeTxn } from "../speculation/speculative_txn.ts";
 import type { Command } from "./command.ts";
 import {
@@ -41,13 +40,14 @@ export function listsKeys({ name }: Command): boolean {
 }
 
 /**
- * Executes a command that `listsKeys` for a script. Rejects with `SpeculationError`, or throws it.
+ * Executes a command that `listsKeys` for a script. A failed read aborts the script. Throws
+ * `Reroute` in a first attempt.
  */
 export function listKeysInScript(call: Call, txn: SpeculativeTxn): Promise<Reply> {
   // A first attempt ends here: it cannot wait, and `rest` throws.
   if (!txn.slices.mayYield) void txn.slices.rest();
   return LISTINGS.get(call.words[0])!({ ...call, listing: txn.listing }, txn)
-    .catch(toScriptReply);
+    .catch(commandErrorReply);
 }
 
 /** Applies the script's deletions to stored names. The last page also gets its creations. */
@@ -99,12 +99,4 @@ async function randomkeyInScript(call: Call, txn: SpeculativeTxn): Promise<Reply
     names = await applyOwnWrites(listing, txn, stored, (cursor = next) === "0");
   }
   return names.length === 0 ? null : names[call.context.random.int(names.length)];
-}
-
-/** Passes a mistake to the script. A failed read aborts the script, so that nothing is applied. */
-function toScriptReply(error: unknown): Reply {
-  if (!(error instanceof CommandError)) throw error;
-  const reply = new ErrorReply(error.message);
-  if (!reply.text.startsWith("ERR ")) throw new SpeculationError(reply);
-  return reply;
 }

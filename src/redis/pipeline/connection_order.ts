@@ -1,6 +1,9 @@
-// Keeps a pipelined command from taking effect after its predecessor has failed (invariant:
+// Keeps a pipelined write from taking effect after its predecessor has failed (invariant:
 // connection-order). Every path on which a command reaches keys passes through here. The connection
 // forgets the failures once its client can know of them (`connection.ts`).
+//
+// A read can overtake nothing, so a failure does not stop it. Only the reads that have waited
+// behind a failed read share its failure, so that a pipeline waits for one timeout, not for many.
 
 import { META_PARTITION, type PartitionId } from "../../base/ids.ts";
 import type { Failure } from "../../node/service.ts";
@@ -8,11 +11,12 @@ import { CommandError } from "../../redis_data/command_error.ts";
 import type { Key } from "../../store/types.ts";
 import type { Call } from "../commands/command.ts";
 import { failureReply } from "../errors.ts";
+import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
 import { isCausedByRequest } from "../keyspace/keyspace_results.ts";
 import { SpeculationError } from "../speculation/speculation_error.ts";
 import type { SpeculativeTxn } from "../speculation/speculative_txn.ts";
 
-type Caller = Pick<Call, "client" | "context">;
+export type Caller = Pick<Call, "client" | "context">;
 
 export function listPartitions({ context }: Caller, keys: readonly Key[]): PartitionId[] {
   return [...new Set(keys.map((key) => context.service.partitionOf(key)))];
@@ -39,27 +43,49 @@ export function rejectWithoutMap({ failures }: Caller["client"]): never {
   throw new CommandError(`CLUSTERDOWN ${NO_MAP.detail}`);
 }
 
-/** Runs a command unless one of its partitions has failed an earlier command of the pipeline. */
+/** Returns the earlier failure that rejects a command for these partitions, if there is one. */
+export function findFailure(
+  client: Caller["client"],
+  partitions: PartitionId | readonly PartitionId[],
+  onlyReads = false,
+): Failure | undefined {
+  const failures = onlyReads ? client.readFailures : client.failures;
+  if (failures === undefined || failures.size === 0) return undefined;
+  const failed = [partitions, CROSS_PARTITION_ID].flat().find((one) => failures.has(one));
+  return failed === undefined ? undefined : failures.get(failed);
+}
+
+/** Runs a command unless an earlier failure rejects it. */
 export async function runInOrder<Result extends { readonly ok: true }>(
-  { client: { failures } }: Caller,
+  caller: Caller,
   partitions: readonly PartitionId[],
   run: () => Promise<Result | Failure>,
+  onlyReads = false,
 ): Promise<Result | Failure> {
-  const failed = partitions.find((one) => failures.has(one));
-  const result = failed === undefined ? await run() : failures.get(failed)!;
-  if (!result.ok) noteFailure(failures, partitions, result);
+  const result = findFailure(caller.client, partitions, onlyReads) ?? await run();
+  if (!result.ok) noteFailure(caller, partitions, result, onlyReads);
   return result;
 }
 
-/** Makes the later commands for `partitions` fail too, unless the command caused its own failure. */
+/** Makes the later writes for `partitions` fail too, unless the command caused its own failure. */
 export function noteFailure(
-  failures: Caller["client"]["failures"],
+  { client, context }: Caller,
   partitions: readonly PartitionId[],
   failure: Failure,
+  onlyReads = false,
 ): void {
   if (isCausedByRequest(failure)) return;
   // Later commands are never started, so their outcome is `none` even if this one's is unknown.
-  for (const one of partitions) failures.set(one, { ...failure, outcome: "none" });
+  const stopped: Failure = { ...failure, outcome: "none" };
+  for (const one of partitions) client.failures.set(one, stopped);
+  // The write may still take effect, and would then follow its successors in other partitions.
+  if (failure.outcome === "unknown" && !onlyReads && context.keepsOrder(client)) {
+    client.failures.set(CROSS_PARTITION_ID, stopped);
+  }
+  // A read of several partitions does not tell which of them has failed.
+  if (onlyReads && partitions.length === 1) {
+    (client.readFailures ??= new Map()).set(partitions[0], stopped);
+  }
 }
 
 /**
@@ -75,7 +101,7 @@ export function isOnlyRedirected({ isClusterMode, failures }: Caller["client"]):
 export function guardUndeclaredKeys({ client, context }: Caller, txn: SpeculativeTxn): void {
   if (client.failures.size === 0) return;
   txn.observe((key) => {
-    const failure = client.failures.get(context.service.partitionOf(key));
+    const failure = findFailure(client, context.service.partitionOf(key));
     if (failure !== undefined) throw new SpeculationError(failureReply(failure));
   });
 }

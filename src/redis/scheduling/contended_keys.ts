@@ -91,14 +91,13 @@ export class ContendedKeys<Lane extends LaneState> {
     }
   }
 
-  /** Returns the partition at whose leader a command on the keys meets those of other nodes. */
-  findMeetingPoint(keys: readonly Key[]): PartitionId | undefined {
+  /** Returns the key at whose leader a command on the keys meets those of other nodes. */
+  findMeetingKey(keys: readonly Key[]): Key | undefined {
     const isOffloaded = (key: Key) =>
       this.#entries.has(key) &&
       this.#entries.get(key)!.offloadedUntilMs > this.#clock.monotonicMs();
     // Every node chooses the first key.
-    const [key] = keys.filter(isOffloaded).sort();
-    return key === undefined ? undefined : this.#keyspace.homeOf(key);
+    return keys.filter(isOffloaded).sort().at(0);
   }
 
   stopOffloading(keys: readonly Key[]): void {

@@ -20,12 +20,12 @@ import { finish, isSteps, type MaybeSteps, type Steps } from "../../redis_data/s
 import type { Key } from "../../store/types.ts";
 import { CpuStopwatch } from "./cpu_stopwatch.ts";
 import { MissingKeys } from "./read_tracker.ts";
-import { SpeculationError } from "./speculation_error.ts";
+import { Reroute, SpeculationError } from "./speculation_error.ts";
 
 export interface Slices {
   /** Whether this is a long request. Only then does `run` return promises. */
   readonly mayYield: boolean;
-  /** Counts steps, and returns whether `rest` is due. Throws {@linkcode SpeculationError}. */
+  /** Counts steps, and returns whether `rest` is due. Throws {@linkcode Reroute}. */
   count(steps: number): boolean;
   /** Yields to the event loop. Rejects with {@linkcode SpeculationError} at a limit. */
   rest(): Promise<void>;
@@ -36,12 +36,9 @@ export interface Slices {
   run<T>(command: () => MaybeSteps<T>): T | Promise<T>;
   /** Like `run`, but it never waits. It throws `MissingKeys` instead. */
   runAtOnce<T>(command: () => MaybeSteps<T>): T;
-  /** Starts a read and awaits it. Throws {@linkcode SpeculationError} in a first attempt. */
+  /** Starts a read and awaits it. Throws {@linkcode Reroute} in a first attempt. */
   wait<T>(read: () => Promise<T>): Promise<T>;
 }
-
-/** Sentinel reply: one slice is not enough, and the request must run again as a long request. */
-export const NEEDS_TO_YIELD = new ErrorReply("ERR the request must yield; nothing was done");
 
 /** Number of steps between two readings of the clock in a first attempt. Most have fewer. */
 const STEPS_PER_CLOCK_READING = 8;
@@ -75,7 +72,7 @@ export class FirstSlice implements Slices {
   }
 
   rest(): never {
-    throw new SpeculationError(NEEDS_TO_YIELD);
+    throw new Reroute("long");
   }
 
   runAtOnce<T>(command: () => MaybeSteps<T>): T {

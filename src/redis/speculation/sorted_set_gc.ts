@@ -8,13 +8,14 @@ import { REDIS_ITEMS_CHANGED_MAX } from "../../base/limits.ts";
 import type { Key } from "../../store/types.ts";
 import { LargeSortedSet } from "../../redis_data/large_collections.ts";
 import {
+  type Attempt,
   fromCollectionAccess,
-  type SpeculationResult,
+  isReturned,
   type SpeculativeCommand,
 } from "./speculative_command.ts";
 
 export class SortedSetGc {
-  readonly #execute: (speculation: SpeculativeCommand) => Promise<SpeculationResult>;
+  readonly #execute: (speculation: SpeculativeCommand) => Promise<Attempt>;
   readonly #isStored: (key: Key) => boolean;
   readonly #delegate: (key: Key) => Promise<unknown>;
   /** Keys whose collection is in progress. */
@@ -22,7 +23,7 @@ export class SortedSetGc {
 
   /** `delegate` asks another node to collect a set for which `isStored` is false. */
   constructor(
-    execute: (speculation: SpeculativeCommand) => Promise<SpeculationResult>,
+    execute: (speculation: SpeculativeCommand) => Promise<Attempt>,
     isStored: (key: Key) => boolean,
     delegate: (key: Key) => Promise<unknown>,
   ) {
@@ -53,7 +54,7 @@ export class SortedSetGc {
           return null;
         },
       }));
-      if (!result.ok || result.reply !== null) break;
+      if (isReturned(result) || !result.ok || result.reply !== null) break;
       after = last;
     }
     this.#keys.delete(key);

@@ -3,7 +3,6 @@
 // of its own, which yields.
 
 import { REDIS_ROUTED_PER_STEP, REDIS_TRY_MS_MAX } from "../../base/limits.ts";
-import type { LogIndex } from "../../base/ids.ts";
 import type { Failure } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
@@ -11,10 +10,11 @@ import { MissingKeys, type ReadTracker } from "./read_tracker.ts";
 import type { SpeculativeCommand } from "./speculative_command.ts";
 import { checkEntryLimits, type EntryLimits } from "../keyspace/entry_limits.ts";
 import { CpuStopwatch } from "./cpu_stopwatch.ts";
-import { FirstSlice, NEEDS_TO_YIELD } from "./slices.ts";
+import { FirstSlice } from "./slices.ts";
 import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
-import { SpeculationError } from "./speculation_error.ts";
-import { type SpeculationLimits, SpeculativeTxn } from "./speculative_txn.ts";
+import { Reroute, type RerouteReason, SpeculationError } from "./speculation_error.ts";
+import { FailureError } from "../errors.ts";
+import { type Committed, type SpeculationLimits, SpeculativeTxn } from "./speculative_txn.ts";
 import { checkReplySize, OverBudget, spentFraction, withBudget } from "../../redis_data/budget.ts";
 
 /** Result of executing a prefix of a batch. */
@@ -29,10 +29,10 @@ export interface BatchResult {
   /** Sorted sets that need garbage collection after the commit. */
   readonly untidy: readonly Key[];
   /**
-   * Runs the deferred side effects. Call it after the commit, with the entry's index if there were
+   * Runs the deferred side effects. Call it after the commit, with its result if there were
    * writes. Returns false if it has stopped after `countMax` effects, and must be called again.
    */
-  done(appliedIndex: LogIndex, countMax?: number): boolean;
+  done(commit?: Committed, countMax?: number): boolean;
 }
 
 /**
@@ -45,6 +45,16 @@ export interface BatchRejected {
   readonly reply: ErrorReply;
   /** Whether the commands before the last one have run without an error. */
   readonly blamesLast?: boolean;
+}
+
+/** Like a rejection, but the last of the commands can run elsewhere or later. */
+export interface BatchRerouted {
+  readonly kind: "rerouted";
+  readonly count: number;
+  readonly reason: RerouteReason;
+  readonly blamesLast?: boolean;
+  /** For a single command that is `remote`, the large collection whose leader can run it. */
+  readonly key?: Key;
 }
 
 /** A batch whose first `count` commands have failed. */
@@ -62,6 +72,10 @@ export function reject(count: number, reply: ErrorReply): BatchRejected {
   return { kind: "rejected", count, reply };
 }
 
+export function reroute(count: number, reason: RerouteReason): BatchRerouted {
+  return { kind: "rerouted", count, reason };
+}
+
 /** Fraction of the work budget after which no further command joins a batch. */
 const BATCH_BUDGET_FRACTION = 0.25;
 
@@ -71,6 +85,9 @@ export interface BatchNeedsKeys {
   readonly count: number;
   readonly missing: ReadonlySet<Key>;
 }
+
+/** The end of one execution. */
+export type Execution = BatchResult | BatchRejected | BatchRerouted | BatchNeedsKeys;
 
 export interface BatchOptions extends SpeculationLimits, EntryLimits {
   readonly clock: Clock;
@@ -84,7 +101,7 @@ export function executeBatch(
   group: readonly SpeculativeCommand[],
   readSet: ReadTracker,
   options: BatchOptions,
-): BatchResult | BatchRejected | BatchNeedsKeys {
+): Execution {
   return withBudget(() => executeWithinBudget(group, readSet, options));
 }
 
@@ -92,7 +109,7 @@ function executeWithinBudget(
   group: readonly SpeculativeCommand[],
   readSet: ReadTracker,
   options: BatchOptions,
-): BatchResult | BatchRejected | BatchNeedsKeys {
+): Execution {
   const { clock } = options;
   const slice = new FirstSlice(clock);
   const txn = new SpeculativeTxn(readSet, options, slice);
@@ -126,8 +143,8 @@ function executeWithinBudget(
     return buildResult(txn, readSet, txn.operations(), options, replies, writers);
   } catch (error) {
     if (readSet.guessed.size > 0) return { kind: "needs-keys", count, missing: readSet.guessed };
-    const reply = error instanceof OverBudget ? NEEDS_TO_YIELD : toErrorReply(error);
-    return { ...reject(count, reply), blamesLast: replies.length < count };
+    const stopped = error instanceof OverBudget ? reroute(count, "long") : toStopped(count, error);
+    return { ...stopped, blamesLast: replies.length < count };
   } finally {
     txn.release();
   }
@@ -139,7 +156,7 @@ export async function executeInSlices(
   txn: SpeculativeTxn,
   readSet: ReadTracker,
   findLimits: () => EntryLimits,
-): Promise<BatchResult | BatchRejected | BatchNeedsKeys> {
+): Promise<Execution> {
   const { slices } = txn;
   try {
     const reply = await speculation.execute(txn);
@@ -156,7 +173,7 @@ export async function executeInSlices(
     if (error instanceof MissingKeys) {
       return { kind: "needs-keys", count: 1, missing: new Set(error.keys) };
     }
-    return reject(1, toErrorReply(error));
+    return toStopped(1, error);
   } finally {
     txn.release();
   }
@@ -180,13 +197,17 @@ function buildResult(
     operations: readSet.translate(operations),
     compares,
     untidy: txn.keysNeedingGc(),
-    done: (appliedIndex, countMax) => txn.done(appliedIndex, countMax),
+    done: (commit, countMax) => txn.done(commit, countMax),
   };
 }
 
-function toErrorReply(error: unknown): ErrorReply {
-  if (error instanceof SpeculationError || error instanceof OverBudget) return error.reply;
+function toStopped(count: number, error: unknown): BatchRejected | BatchRerouted {
+  if (error instanceof Reroute) return reroute(count, error.reason);
+  if (error instanceof SpeculationError || error instanceof OverBudget) {
+    return reject(count, error.reply);
+  }
+  if (error instanceof FailureError) return reject(count, new ErrorReply(error.message));
   // This is a bug in the server. The batch contains other clients' commands, which continue
   // without the failing one.
-  return new ErrorReply(`ERR the command failed, and nothing was done: ${error}`);
+  return reject(count, new ErrorReply(`ERR the command failed, and nothing was done: ${error}`));
 }

@@ -1,29 +1,44 @@
 // Speculative commands, the unit of optimistic execution. Each is a function of the records that it
 // reads, and can be re-executed after a conflict. See `optimistic_executor.ts` for the protocol.
 
+import { assert } from "../../base/assert.ts";
 import type { Failure, NodeService } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import type { Client, ConnectionHandle, PlannedCommit } from "../client.ts";
 import type { CollectionAccess, OperationPlan } from "../commands/plans.ts";
-import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
-import { listKeys } from "../keyspace/keyspace_results.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import { isRead, listKeys } from "../keyspace/keyspace_results.ts";
+import type { RerouteReason } from "./speculation_error.ts";
 import type { SpeculativeTxn } from "./speculative_txn.ts";
-
-/** Sentinel reply to an offloaded command that must run on its connection's node instead. */
-export const DECLINED = new ErrorReply("ERR the command cannot run on this node; nothing was done");
-
-/** Sentinel reply to a forwarded command that is long: its sender must allow it more time. */
-export const NEEDS_MORE_TIME = new ErrorReply("ERR the command needs more time; nothing was done");
 
 /** The part of a `ForwardableCommand` that the executors use. They pass the rest on unchanged. */
 export interface Forwardable {
   readonly call: { readonly client: Client };
-  /** Whether this node can execute the command too, so that the other node may decline it. */
-  readonly isOptional?: boolean;
 }
 
 /** Final result of a speculative command. */
 export type SpeculationResult = { readonly ok: true; readonly reply: Reply } | Failure;
+
+/** A command that had no effect, and that its submitter must run later or in another way. */
+export interface Returned {
+  readonly kind: "returned";
+  readonly reason: Extract<RerouteReason, "long" | "declined" | "deferred">;
+}
+
+export const DECLINED: Returned = { kind: "returned", reason: "declined" };
+
+/** The end of a submission. Only a command that has asked for it is returned. */
+export type Attempt = SpeculationResult | Returned;
+
+export function isReturned(attempt: Attempt): attempt is Returned {
+  return "kind" in attempt;
+}
+
+/** Returns the result of a command that has not asked to be returned. */
+export function toResult(attempt: Attempt): SpeculationResult {
+  assert(!isReturned(attempt), "only an optional, brief or deferrable command is returned");
+  return attempt;
+}
 
 /** The submitter's part in offloading a command to the leader. */
 export interface Offload {
@@ -64,9 +79,17 @@ export interface SpeculativeCommand {
   readonly readsAtomically?: boolean | undefined;
   /** Whether it is known to need more than one time slice. */
   readonly isLong?: boolean;
-  /** The reply that it gets instead of running as a long request. */
-  readonly replyIfLong?: ErrorReply;
-  /** Returns whether it may now run outside its queue. If not, it gets a null reply instead. */
+  /** Whether it is known to change nothing. */
+  readonly onlyReads?: boolean;
+  /** Whether it may add to `txn.messages`. */
+  readonly mayPublish?: boolean;
+  /** Whether its submitter has another way to run it, so that any obstacle returns it. */
+  readonly isOptional?: boolean;
+  /** Whether it is returned instead of running as a long request. */
+  readonly isBrief?: boolean;
+  /** Whether its commit demands that its request is unanswered (`store/receipts.ts`). */
+  readonly hasReceipt?: boolean;
+  /** Returns whether it may now run outside its queue. If not, it is returned as deferred. */
   mayLeave?(): boolean;
   /** Reports that no execution so far will be committed, and that the command has to wait. */
   onDiscarded?(): void;
@@ -88,6 +111,8 @@ export function fromCollectionAccess(edit: CollectionAccess): SpeculativeCommand
 export function fromOperationPlan(work: OperationPlan): SpeculativeCommand {
   return {
     keys: listKeys(work.operations),
+    onlyReads: work.messages === undefined && work.operations.every(isRead),
+    mayPublish: work.messages !== undefined,
     execute: (txn) => txn.slices.run(() => txn.runInSteps(work)),
   };
 }

@@ -19,6 +19,8 @@ function block(more = {}, ...replies: unknown[]) {
   };
   const context = {
     clock,
+    commands: { named: () => undefined },
+    keepsOrder: () => true,
     service: new FakeNode(),
     blockedClients: { enter: () => waiter },
     speculate: asyncSpy(

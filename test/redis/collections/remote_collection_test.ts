@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
-import { NEEDS_ITEMS, RemoteCollection } from "../../../src/redis/collections/remote_collection.ts";
+import { RemoteCollection } from "../../../src/redis/collections/remote_collection.ts";
 import { LargeHash, LargeList, LargeSortedSet } from "../../../src/redis_data/large_collections.ts";
 import { ExcerptWriter } from "../../../src/store/collections/excerpts.ts";
 import { buildLists, CollectionEditBuilder } from "../../../src/store/mod.ts";
@@ -37,7 +37,7 @@ function runRemotely(Type, lists, steps, sizeBytesMax = 1_000_000) {
       const outcome = sparse && runOn(Type, sparse, steps);
       if (!hasMissed) return { outcome, rounds, sizeBytes };
     } catch (error) {
-      assertEquals([error.reply ?? error, hasMissed], [NEEDS_ITEMS, true]);
+      assertEquals([error.reason ?? error, hasMissed], ["remote", true]);
     }
   }
 }

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { listKeysInScript } from "../../../src/redis/commands/script_scans.ts";
-import { SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
+import { FailureError } from "../../../src/redis/errors.ts";
 import { finish } from "../../../src/redis_data/steps.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { recordWith, resolve, show } from "./calls.ts";
@@ -56,7 +56,7 @@ Deno.test("a script receives its own mistake, but a failed read aborts it", asyn
   const { node, list } = createScript("", {});
   assertEquals(await list("SCAN x"), "error: ERR invalid cursor");
   node.nextFailure = failureOf("no-leader");
-  await assertRejects(() => list("KEYS *"), SpeculationError);
+  await assertRejects(() => list("KEYS *"), FailureError);
   node.nextFault = new TypeError("ERR of the node");
   await assertRejects(() => list("KEYS *"), TypeError, "of the node");
 });

@@ -5,7 +5,7 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { REDIS_SCRIPT_MEMORY_BYTES_MAX } from "../../../src/base/limits.ts";
 import { expandEvalsha } from "../../../src/redis/commands/scripting.ts";
 import { COMMAND_TABLE } from "../../../src/redis/commands/table.ts";
-import { SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
+import { Reroute, SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
 import { LimitExceeded } from "../../../src/redis/lua/limits.ts";
 import { CommandError } from "../../../src/redis_data/command_error.ts";
 import { DeferredString, ErrorReply } from "../../../src/redis_data/resp/reply.ts";
@@ -27,7 +27,7 @@ function runWithHost(run, { text = "", client = {}, context = {}, txn = {} } = {
   return handle("speculate", ["EVAL", text, "0"], {
     client,
     context: { scripts, monitors: {}, commands: COMMAND_TABLE, ...context },
-  }).execute(Object.assign(txn, { slices }));
+  }).execute(Object.assign(txn, { slices, messages: [] }));
 }
 
 const callOnce = (request, options) =>
@@ -211,5 +211,5 @@ Deno.test("a long request rests before a script if its slice has ended", async (
 Deno.test("an offloaded script is declined once it needs the state of its own node", () => {
   const client = { isOffloaded: true };
   assertEquals(callOnce("ECHO a", { client }), "a");
-  assertThrows(() => callOnce("LASTSAVE", { client }), SpeculationError);
+  assertThrows(() => callOnce("LASTSAVE", { client }), Reroute);
 });

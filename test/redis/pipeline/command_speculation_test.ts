@@ -29,7 +29,7 @@ function createContext(overrides = {}) {
     clock,
     scripts,
     commands: COMMAND_TABLE,
-    speculate: asyncSpy({ ok: true, reply: "long" }),
+    attempt: asyncSpy({ ok: true, reply: "long" }),
     ...overrides,
   };
 }
@@ -80,10 +80,10 @@ Deno.test("a keyless command replies at once, or runs as a long request if it ne
     assertEquals(await executeKeyless({ context }, command), "long");
   }
   assertEquals(
-    context.speculate.calls.map(([, partition, { isLong }]) => [partition, isLong]),
+    context.attempt.calls.map(([, partition, { isLong }]) => [partition, isLong]),
     Array(2).fill([CROSS_PARTITION_ID, true]),
   );
-  context.speculate = asyncSpy(failureOf("no-leader"));
+  context.attempt = asyncSpy(failureOf("no-leader"));
   assertEquals(await executeKeyless({ context }, UNDECLARED), failureReply(failureOf("no-leader")));
 });
 

@@ -11,7 +11,7 @@ import {
   REDIS_WORK_UNITS_MAX,
   TXN_OPERATIONS_MAX,
 } from "../../../src/base/limits.ts";
-import { failureReply } from "../../../src/redis/errors.ts";
+import { FailureError, failureReply } from "../../../src/redis/errors.ts";
 import { routeKeys } from "../../../src/redis/pipeline/command_speculation.ts";
 import { CROSS_PARTITION_ID } from "../../../src/redis/keyspace/cross_partition.ts";
 import { checkSlots, chooseExecHandler } from "../../../src/redis/pipeline/multi_exec.ts";
@@ -32,7 +32,7 @@ import { failureOf } from "../../http/fake_node.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { asyncSpy, createClient, numbered, sizedReply } from "../doubles.ts";
 import { reading, toCommand } from "../keyspace/fake_keyspace.ts";
-import { openContext } from "./pipeline_driver.ts";
+import { openContext, openPipeline } from "./pipeline_driver.ts";
 
 async function openExec(handlers = {}) {
   const opened = await openContext(handlers);
@@ -237,24 +237,39 @@ Deno.test("a multi-step command without data moves behind its part, and the repl
   }
 });
 
-Deno.test("a failed first part fails the transaction, and a later part fails only its own commands", async () => {
-  const fail = () => Promise.reject(new CommandError("ERR step"));
-  const { choose, context } = await openExec({ reads: { steps: fail, flags: ["readonly"] } });
-  context.speculate = asyncSpy(failureOf("no-leader"));
+Deno.test("a mistake fails only its own part, and a failure of the cluster stops the later parts", async () => {
+  const mistake = () => Promise.reject(new CommandError("ERR step"));
+  const outage = () => Promise.reject(new FailureError(failureOf("no-leader")));
+  const { choose, node } = await openExec({
+    mistake: { steps: mistake, flags: ["readonly"] },
+    outage: { steps: outage, flags: ["readonly"] },
+  });
   const down = failureReply(failureOf("no-leader"));
-  assertEquals(await choose(["lpop k", "reads"]).steps(), down);
-  assertEquals(await choose(["reads", "lpop k", "lpop k"]).steps(), [
-    new ErrorReply("ERR step"),
-    down,
-    down,
-  ]);
+  assertEquals(await choose(["mistake", "rpush k a"]).steps(), [new ErrorReply("ERR step"), 1]);
+  assertEquals(await choose(["llen k", "outage", "del k"]).steps(), down);
+  assertEquals(await choose(["rpush k b", "outage", "del k"]).steps(), [2, down, down]);
+  assertEquals(node.store.get("k") !== undefined, true);
+});
+
+Deno.test("a failure of the cluster aborts a transaction, while it is planned or executed", async () => {
+  const fail = () => {
+    throw new FailureError(failureOf("no-leader"));
+  };
+  const { run, node } = await openPipeline({
+    planned: { speculate: () => Promise.resolve().then(fail) },
+    executed: { edit: () => ({ keys: ["k"], run: fail }) },
+  });
+  for (const name of ["planned", "executed"]) {
+    assertEquals((await run("multi", "incr k", name, "incr k", "exec")).at(-1), "CLUSTERDOWN");
+  }
+  assertEquals(node.store.get("k"), undefined);
 });
 
 Deno.test("a transaction is rejected while it is planned if its known replies exceed the limit", async () => {
   const { choose, context } = await openExec({
     known: { respond: ({ words }) => sizedReply(Number(words[1])) },
   });
-  context.speculate = asyncSpy({ ok: true, reply: "ran" });
+  context.attempt = asyncSpy({ ok: true, reply: "ran" });
   const half = REDIS_REPLY_SIZE_BYTES_MAX / 2;
   const run = (excess) =>
     choose([`known ${half}`, `known ${half + excess}`, "lpop k", "keys *"]).steps();
@@ -277,7 +292,7 @@ Deno.test("a transaction yields between slow commands, and between the stages of
       slow: { respond: tick },
       step: { steps: tick },
     });
-    context.speculate = asyncSpy({ ok: true, reply: "ran" });
+    context.attempt = asyncSpy({ ok: true, reply: "ran" });
     await choose(lines).steps();
     assertEquals(clock.deferCount, deferCount);
   }

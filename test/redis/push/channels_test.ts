@@ -53,7 +53,10 @@ Deno.test("a message reaches the subscribers of its kind on both nodes, and patt
   const { client, pushes } = createClient();
   for (const how of ["channel", "shard", "pattern"]) remote.subscribe(client, how, "c");
   remote.subscribe(client, "pattern", "other");
-  assertEquals([await channels.publish(true, "c", "s"), await channels.publish(false, "c", "m")], [
+  assertEquals([
+    await channels.publish({}, [true, "c", "s"]),
+    await channels.publish({}, [false, "c", "m"]),
+  ], [
     1,
     2,
   ]);
@@ -73,7 +76,7 @@ Deno.test("a failover reaches every subscriber, and other messages only those wh
   const [channels, { client, pushes }] = [new Channels(ALONE), createClient()];
   client.principal = createPrincipal("read", { prefixes: ["app/"] });
   channels.subscribe(client, "channel", SWITCH_MASTER_CHANNEL);
-  assertEquals(await channels.publish(false, SWITCH_MASTER_CHANNEL, "published"), 0);
+  assertEquals(await channels.publish({}, [false, SWITCH_MASTER_CHANNEL, "published"]), 0);
   channels.announceSwitch("announced");
   assertEquals(pushes, [["message", SWITCH_MASTER_CHANNEL, "announced"]]);
 });

@@ -14,12 +14,8 @@ import {
   BatchCommitter,
   chooseLimits,
   COMMIT_DIVERGED,
-  DEMAND_UNMET,
-  ELSEWHERE,
   TOO_MANY_CONFLICTS,
 } from "../../../src/redis/scheduling/batch_commit.ts";
-import { NEEDS_TO_YIELD } from "../../../src/redis/speculation/slices.ts";
-import { NEEDS_REMOTE_COLLECTION } from "../../../src/redis/speculation/speculative_txn.ts";
 import { ErrorReply } from "../../../src/redis_data/resp/reply.ts";
 import type { RecordView } from "../../../src/store/types.ts";
 import { failureOf } from "../../http/fake_node.ts";
@@ -149,12 +145,17 @@ Deno.test("a failure stops the batch, and names the writers only if they may hav
   }
 });
 
+Deno.test("a command that needs another path is rerouted without validation", async () => {
+  const keyspace = new FakeKeyspace();
+  const { kind, reason } = await createCommitter(keyspace).commit(failing("long"));
+  assertEquals([kind, reason, keyspace.log], ["rerouted", "long", []]);
+});
+
 Deno.test("an error is validated only if it is the final reply of a single command", async () => {
   for (
     const [group, reply, log] of [
       [[failing(REJECTED)], REJECTED, ["validate k"]],
       [[reading(), failing(REJECTED)], REJECTED, []],
-      [[failing(NEEDS_TO_YIELD)], NEEDS_TO_YIELD, []],
     ]
   ) {
     const keyspace = new FakeKeyspace();
@@ -210,9 +211,9 @@ Deno.test("a read whose comparisons exceed one log entry becomes a long request"
       demanding({ keys: [], execute: (txn) => [readAll.execute(txn), next.execute(txn)] }),
     );
   assertEquals([await commit(reading("k0")), await commit(reading())], [[[1, null]], {
-    kind: "rejected",
+    kind: "rerouted",
     count: 1,
-    reply: NEEDS_TO_YIELD,
+    reason: "long",
   }]);
   assertEquals(await commit(writing()), [[1, "OK"]]);
 });
@@ -342,9 +343,9 @@ Deno.test("a batch is abandoned when its queue closes or gives up its commands",
 Deno.test("after a conflict, an unmet demand ends the batch", async () => {
   for (
     const [isMet, expected] of [[true, ["OK"]], [false, {
-      kind: "rejected",
+      kind: "rerouted",
       count: 1,
-      reply: DEMAND_UNMET,
+      reason: "unmet-demand",
     }], [
       TIMEOUT,
       { kind: "failed", count: 1, failure: TIMEOUT },
@@ -359,7 +360,7 @@ Deno.test("after a conflict, an unmet demand ends the batch", async () => {
 });
 
 Deno.test("a batch whose keys keep expiring before its commit becomes a long request", async () => {
-  const long = { kind: "rejected", count: 1, reply: NEEDS_TO_YIELD };
+  const long = { kind: "rerouted", count: 1, reason: "long" };
   for (
     const [timeMs, count, expected] of [[110, 2, ["OK"]], [110, 3, long], [109, 3, ["OK"]], [
       0,
@@ -374,7 +375,7 @@ Deno.test("a batch whose keys keep expiring before its commit becomes a long req
 });
 
 Deno.test("undeclared keys are read in further rounds, and only a certain foreign key moves a command", async () => {
-  const elsewhere = { kind: "rejected", count: 1, reply: ELSEWHERE };
+  const elsewhere = { kind: "rerouted", count: 1, reason: "cross-partition" };
   for (
     const [body, expected, log] of [
       [(txn) => txn.get("a").value, ["abc"], ["read k", "read k a"]],
@@ -396,7 +397,7 @@ Deno.test("a command moves elsewhere if it meets a foreign key after a cold valu
   const outcome = await createCommitter(keyspace).commit(
     toCommand("k", (txn) => txn.get("k") && txn.get("far")),
   );
-  assertEquals(outcome.reply, ELSEWHERE);
+  assertEquals(outcome.reason, "cross-partition");
 });
 
 Deno.test("a batch does not grow between its rounds", async () => {
@@ -407,7 +408,7 @@ Deno.test("a batch does not grow between its rounds", async () => {
 });
 
 Deno.test("a command whose key names keep changing soon becomes a long request, or leaves its queue", async () => {
-  const long = { kind: "rejected", count: 1, reply: NEEDS_TO_YIELD };
+  const long = { kind: "rerouted", count: 1, reason: "long" };
   const readAll = (txn, round) => numbered(round + 1).forEach((key) => txn.get(key));
   const readLast = (txn, round) => txn.get(`k${round}`);
   for (
@@ -440,14 +441,14 @@ Deno.test("a command on a remote collection is isolated and forwarded, or else b
       canForward: () => canForward,
     })
       .commit(...group, countingSet());
-  assertEquals(await commit(true), { kind: "forward", count: 1, partition: 7 });
+  assertEquals(await commit(true), { kind: "rerouted", count: 1, reason: "remote", key: "k" });
   assertEquals(await commit(true, reading("a")), {
-    kind: "rejected",
+    kind: "rerouted",
     count: 2,
-    reply: NEEDS_REMOTE_COLLECTION,
+    reason: "remote",
     blamesLast: true,
   });
-  assertEquals(await commit(false), { kind: "rejected", count: 1, reply: NEEDS_TO_YIELD });
+  assertEquals(await commit(false), { kind: "rerouted", count: 1, reason: "long" });
 });
 
 Deno.test("a collection that the local replica has moved past counts as a conflict", async () => {

@@ -10,12 +10,7 @@ import {
 } from "../../../src/base/limits.ts";
 import { MiB } from "../../../src/base/limits/units.ts";
 import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
-import {
-  COMMIT_DIVERGED,
-  DEMAND_UNMET,
-  ELSEWHERE,
-  TOO_MANY_CONFLICTS,
-} from "../../../src/redis/scheduling/batch_commit.ts";
+import { COMMIT_DIVERGED, TOO_MANY_CONFLICTS } from "../../../src/redis/scheduling/batch_commit.ts";
 import { CROSS_PARTITION_ID } from "../../../src/redis/keyspace/cross_partition.ts";
 import { TOO_MUCH_HELD } from "../../../src/redis/scheduling/reads.ts";
 import { runLongRequest } from "../../../src/redis/scheduling/long_request.ts";
@@ -45,12 +40,14 @@ const GONE = failureOf("history-gone");
 
 /** Returns the reply of the request, or why it has stopped. */
 async function run(keyspace: FakeKeyspace, command, options = {}, canForward = false) {
-  const { replies, reply, failure, partition: sendTo } = await runLongRequest(
+  const { replies, reply, failure, reason, key } = await runLongRequest(
     keyspace.createOptions(options),
     command,
     canForward,
   );
-  return replies === undefined ? reply ?? failure ?? { sendTo } : replies[0];
+  return replies === undefined
+    ? reply ?? failure ?? (key ? { sendTo: keyspace.homeOf(key) } : reason)
+    : replies[0];
 }
 
 /** Returns a keyspace whose leaders send no excerpts. */
@@ -157,7 +154,10 @@ Deno.test("keys of a second partition commit across partitions, except in cluste
     const command = { ...writing("far"), keys };
     const keyspace = new FakeKeyspace();
     const confined = Object.assign(new FakeKeyspace(), { isConfined: true });
-    assertEquals([await run(confined, command), await run(keyspace, command)], [ELSEWHERE, "OK"]);
+    assertEquals([await run(confined, command), await run(keyspace, command)], [
+      "cross-partition",
+      "OK",
+    ]);
     await run(keyspace, writing());
     assertEquals(keyspace.commits.map(({ partition }) => partition), [CROSS_PARTITION_ID, 7]);
   }
@@ -250,7 +250,7 @@ Deno.test("a read whose comparisons exceed one log entry runs on a snapshot", as
 });
 
 Deno.test("demands are checked after a conflict, and again for a result from a snapshot", async () => {
-  for (const [isMet, expected] of [[true, null], [false, DEMAND_UNMET], [TIMEOUT, TIMEOUT]]) {
+  for (const [isMet, expected] of [[true, null], [false, "unmet-demand"], [TIMEOUT, TIMEOUT]]) {
     for (const checks of [[isMet], [true, isMet]]) {
       const keyspace = new FakeKeyspace().script("commit", CONFLICT).script("check", ...checks);
       assertEquals(await run(keyspace, demanding(reading())), expected);

@@ -1,10 +1,8 @@
 // Tests how a partition's queue batches commands, isolates their failures and moves them aside.
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { busy } from "../../../src/node/api/errors.ts";
-import { ELSEWHERE } from "../../../src/redis/scheduling/batch_commit.ts";
 import { OptimisticExecutor } from "../../../src/redis/scheduling/optimistic_executor.ts";
-import { NEEDS_TO_YIELD } from "../../../src/redis/speculation/slices.ts";
 import { DECLINED } from "../../../src/redis/speculation/speculative_command.ts";
 import { ErrorReply, NULL_ARRAY } from "../../../src/redis_data/resp/reply.ts";
 import { failureOf } from "../../http/fake_node.ts";
@@ -127,7 +125,7 @@ Deno.test("an unmet demand is a null reply", async () => {
 });
 
 Deno.test("a long command holds up only its owner's later commands", async () => {
-  for (const long of [{ keys: [], isLong: true }, failing(NEEDS_TO_YIELD)]) {
+  for (const long of [{ keys: [], isLong: true }, failing("long")]) {
     const [keyspace, owner, onDiscarded, done] = [
       new FakeKeyspace(),
       {},
@@ -154,7 +152,7 @@ Deno.test("a long command that fails stops its successors, unless it has caused 
     const [stopped, expected] of [
       [{ kind: "failed", failure: UNKNOWN }, [UNKNOWN, TIMEOUT]],
       [{ kind: "failed", failure: full }, [full, "OK"]],
-      [{ reply: REJECTED }, [REJECTED, "OK"]],
+      [{ kind: "rejected", reply: REJECTED }, [REJECTED, "OK"]],
     ]
   ) {
     const owner = {};
@@ -166,12 +164,14 @@ Deno.test("a long command that fails stops its successors, unless it has caused 
 Deno.test("a long command may be declined, and may be forwarded unless it has been already", async () => {
   const send = asyncSpy({ ok: true, reply: "sent" });
   assertEquals(
-    await createExecutor(new FakeKeyspace()).submit({ isLong: true, replyIfLong: DECLINED }),
+    await createExecutor(new FakeKeyspace()).submit({ isLong: true, isOptional: true }),
     DECLINED,
   );
   const forwarded = { forwardable: { call: { client: { isForwarded: true } } } };
   const runLong = asyncSpy((_, canForward) =>
-    canForward ? { kind: "forward", partition: 8 } : { reply: "stays" }
+    canForward
+      ? { kind: "rerouted", reason: "remote", key: "far" }
+      : { kind: "rejected", reply: "stays" }
   );
   for (
     const [options, more, expected] of [
@@ -189,7 +189,7 @@ Deno.test("a long command may be declined, and may be forwarded unless it has be
       expected,
     );
   }
-  assertEquals(send.calls.map((call) => call.slice(0, 2)), [[8, FORWARDABLE.forwardable]]);
+  assertEquals(send.calls.map(([sent]) => sent), [{ key: "far", ...FORWARDABLE }]);
 });
 
 Deno.test("a command that needs another partition or a remote collection runs there if it can", async () => {
@@ -198,7 +198,7 @@ Deno.test("a command that needs another partition or a remote collection runs th
   const keyspace = Object.assign(new FakeKeyspace(...records), { hasReplica: false });
   const far = { ...reading("far"), keys: [] };
   const confined = Object.assign(new FakeKeyspace(), { isConfined: true });
-  assertEquals(await createExecutor(confined).submit(far), ELSEWHERE);
+  assertMatch((await createExecutor(confined).submit(far)).text, /^CROSSSLOT/);
   const { submitAll } = createExecutor(keyspace, { leaders });
   assertEquals(await submitAll(far, countingSet(FORWARDABLE), failing(REJECTED)), [
     "elsewhere",
@@ -272,4 +272,22 @@ Deno.test("a reader that meets a reservation in the log waits for it alone", asy
   const keyspace = new FakeKeyspace().script("commit", { ...busy(["k"]), isReserved: true });
   assertEquals(await createExecutor(keyspace).submit(demanding(reading())), null);
   assertEquals(keyspace.commits.map(({ failFastOnLock }) => failFastOnLock), [true, false]);
+});
+
+Deno.test("any obstacle returns an optional command, together with its successors", async () => {
+  const full = failureOf("memory-full");
+  for (
+    const [obstacle, commits] of [[failing(REJECTED), []], [failing("long"), []], [writing(), [
+      full,
+      full,
+    ]]]
+  ) {
+    const keyspace = new FakeKeyspace().script("commit", ...commits);
+    const own = { owner: {}, isOptional: true };
+    const replies = await createExecutor(keyspace).submitAll(
+      { ...obstacle, ...own },
+      writing("b", own),
+    );
+    assertEquals(replies, [DECLINED, DECLINED]);
+  }
 });

@@ -20,17 +20,16 @@ import {
   checkReplySizeInSlices,
   FirstSlice,
   LongSlices,
-  NEEDS_TO_YIELD,
   OutOfTime,
 } from "../../../src/redis/speculation/slices.ts";
-import { SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
+import { Reroute, SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
 import { EncodedReply } from "../../../src/redis_data/resp/reply.ts";
 import { finish } from "../../../src/redis_data/steps.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { asyncSpy, spy } from "../doubles.ts";
 
 function assertYields(run: () => unknown): void {
-  assertStrictEquals(assertThrows(run, SpeculationError).reply, NEEDS_TO_YIELD);
+  assertStrictEquals(assertThrows(run, Reroute).reason, "long");
 }
 
 Deno.test("a first attempt has a fixed number of steps, which a restart renews", () => {
@@ -147,9 +146,9 @@ Deno.test("a throttled process finishes a short first attempt, unless its pauses
     try {
       return new FirstSlice(clock).run(work);
     } catch (error) {
-      return error.reply;
+      return error.reason;
     }
   };
   assertEquals(run(3, 1, 80), "done");
-  assertEquals([run(10, 5, 0), run(10, 0, 80)], [NEEDS_TO_YIELD, NEEDS_TO_YIELD]);
+  assertEquals([run(10, 5, 0), run(10, 0, 80)], ["long", "long"]);
 });

@@ -11,7 +11,6 @@ import {
   TXN_SIZE_BYTES_MAX,
 } from "../../../src/base/limits.ts";
 import { ReadTracker } from "../../../src/redis/speculation/read_tracker.ts";
-import { NEEDS_TO_YIELD } from "../../../src/redis/speculation/slices.ts";
 import { executeBatch, executeInSlices } from "../../../src/redis/speculation/speculative_batch.ts";
 import { SpeculativeTxn } from "../../../src/redis/speculation/speculative_txn.ts";
 import { REPLY_TOO_LARGE, spend } from "../../../src/redis_data/budget.ts";
@@ -118,15 +117,14 @@ Deno.test("an error names the command that has raised it, unless it arises from 
   const overBudget = toCommand("", () => spend(REDIS_WORK_UNITS_MAX + 1));
   const oversized = toCommand("", () => new DeferredString(REDIS_REPLY_SIZE_BYTES_MAX, spy()));
   for (
-    const [command, reply] of [[failing(REJECTED), REJECTED], [overBudget, NEEDS_TO_YIELD], [
+    const [command, reply] of [[failing(REJECTED), REJECTED], [overBudget, "long"], [
       oversized,
-      NEEDS_TO_YIELD,
+      "long",
     ]]
   ) {
     assertEquals(execute([reading(), command, reading()]), {
-      kind: "rejected",
+      ...reply === "long" ? { kind: "rerouted", reason: reply } : { kind: "rejected", reply },
       count: 2,
-      reply,
       blamesLast: true,
     });
   }

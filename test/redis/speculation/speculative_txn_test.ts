@@ -14,12 +14,8 @@ import {
 import { valueTooLong } from "../../../src/redis/errors.ts";
 import { getMetadata } from "../../../src/redis/keyspace/keyspace_results.ts";
 import { MissingKeys, ReadTracker } from "../../../src/redis/speculation/read_tracker.ts";
-import { SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
-import {
-  NEEDS_REMOTE_COLLECTION,
-  SpeculativeTxn,
-  TXN_TOO_LARGE,
-} from "../../../src/redis/speculation/speculative_txn.ts";
+import { Reroute, SpeculationError } from "../../../src/redis/speculation/speculation_error.ts";
+import { SpeculativeTxn, TXN_TOO_LARGE } from "../../../src/redis/speculation/speculative_txn.ts";
 import { Cost, spentFraction, withBudget } from "../../../src/redis_data/budget.ts";
 import { CONTENT_TYPES } from "../../../src/redis_data/codec.ts";
 import { CommandError } from "../../../src/redis_data/command_error.ts";
@@ -412,8 +408,8 @@ Deno.test("a large collection has its type and the size of its items, and needs 
   const txn = createTxn([largeRecord("k"), largeRecord("remote"), record("text")]);
   assertThrows(() => txn.find("k", "list"), CommandError, "WRONGTYPE");
   assertEquals(
-    assertThrows(() => txn.find("remote", "set"), SpeculationError).reply,
-    NEEDS_REMOTE_COLLECTION,
+    assertThrows(() => txn.find("remote", "set"), Reroute).reason,
+    "remote",
   );
   const itemsBytes = buildLists(editsOfSet("a"))[0].sizeBytes;
   assertEquals(["k", "text", "absent"].map((key) => txn.sizeBytes(key)), [
@@ -508,7 +504,7 @@ Deno.test("the commit caches the small inline collections that remain, at their 
   const onDone = spy();
   txn.afterCommit(onDone);
   txn.operations();
-  txn.done(12);
+  txn.done({ appliedIndex: 12, results: [] });
   assertEquals(
     decodedCache.keep.calls.map(([key, { revision, sizeBytes }]) => [key, revision, sizeBytes]),
     [["read", 1, 100], ["new", 12, 5]],

@@ -1,0 +1,49 @@
+// Mutants that let a Redis client notice the partitions, or the restart of another node.
+
+import { killedBy, type Mutant } from "../types.ts";
+
+const order = killedBy("test/sim/scenarios/redis/connection_order_long_test.ts");
+const otherNodes = killedBy("test/sim/scenarios/redis/other_nodes_long_test.ts");
+
+export const REDIS_ORDER_MUTANTS: readonly Mutant[] = [
+  {
+    name: "pipeline-overtakes-across-partitions",
+    breaks: "connection-order",
+    recipe: order("unlock"),
+    file: "src/redis/pipeline/pipeline_executor.ts",
+    target: "items.length > 1 && context.keepsOrder(client)",
+    replacement: "items.length < 0 && context.keepsOrder(client)",
+  },
+  {
+    name: "pipelined-reads-are-not-validated",
+    breaks: "ordered-reads",
+    recipe: order("keep"),
+    file: "src/redis/pipeline/ordered_reads.ts",
+    target: "if (recent.size === 0) return",
+    replacement: "if (recent.size >= 0) return",
+  },
+  {
+    name: "mset-is-divided",
+    breaks: "multi-key-is-atomic",
+    recipe: order("mixture"),
+    file: "src/redis/pipeline/multi_key.ts",
+    target: "work.dividesByPartition && !call.context.keepsOrder(call.client)",
+    replacement: "work.dividesByPartition",
+  },
+  {
+    name: "voided-command-commits",
+    breaks: "forwarded-exactly-once",
+    recipe: killedBy("test/redis/leader_offload_long_test.ts")("whether"),
+    file: "src/redis/forwarding/execution.ts",
+    target: 'txn.demand([{ target: "unanswered", key, request }]);',
+    replacement: "txn.demand([]);",
+  },
+  {
+    name: "messages-are-delivered-on-arrival",
+    breaks: "messages-in-commit-order",
+    recipe: otherNodes("messages"),
+    file: "src/store/receipts.ts",
+    target: "const follows = last > 0 &&",
+    replacement: "const follows = last < 0 &&",
+  },
+];

@@ -1,0 +1,60 @@
+// The requests that wait in a connection's pipeline, tagged with their paths (`plan.ts`).
+
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import type { Call, OperationPlan } from "../commands/command.ts";
+import { isRead } from "../keyspace/keyspace_results.ts";
+import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
+import type { WholeCommand } from "./multi_key.ts";
+import type { PendingCommand } from "./operation_batch.ts";
+
+export interface OptimisticItem {
+  readonly path: "optimistic";
+  readonly call: Call;
+  /** The command. `resolveItem` replaces a promise, and adds a key by which to route it. */
+  speculation: SpeculativeCommand | Promise<SpeculativeCommand>;
+  /** Whether the command's flags say that it changes nothing. */
+  readonly onlyReads: boolean;
+  /** The store operations behind `speculation`, if they need no reads (`write_only.ts`). */
+  readonly writeOnly: OperationPlan | undefined;
+  /** Reply, or undefined until it is known. */
+  reply: Reply | undefined;
+}
+
+/** A command that is divided if it cannot run whole. */
+export interface MultiKeyItem {
+  readonly path: "multi-key";
+  readonly call: Call;
+  readonly speculation: SpeculativeCommand;
+  readonly whole: WholeCommand;
+  reply: Reply | undefined;
+}
+
+/** A command that starts once all earlier commands have taken effect. */
+export interface DeferredItem {
+  readonly path: "deferred";
+  run(): Promise<Reply>;
+  reply: Reply | undefined;
+}
+
+/** A request that may use keys. */
+export type KeyedItem = PendingCommand | OptimisticItem | MultiKeyItem;
+
+export type Item = { readonly path: "reply"; readonly reply: Reply } | DeferredItem | KeyedItem;
+
+export function isKeyed(item: Item): item is KeyedItem {
+  return item.path !== "reply" && item.path !== "deferred";
+}
+
+/** Returns whether an item may change keys or publish messages with them. */
+export function mayWrite(item: Item): boolean {
+  switch (item.path) {
+    case "direct":
+      return !item.work.operations.every(isRead);
+    case "optimistic":
+      return !item.onlyReads;
+    case "multi-key":
+      return item.whole.writes;
+    default:
+      return false;
+  }
+}

@@ -1,12 +1,10 @@
 // Redis commands on collections that one client owns, checked against the sequential model
 // (`../api/model/`). The sizes lie on both sides of the limit for inline values, and the commands
-// and scripts reach the middle as well as the ends. Nothing is contended, so a failover must not lose a reply.
+// and scripts reach the middle as well as the ends.
 
 import type { PartitionId } from "../../../src/base/ids.ts";
-import { REDIS_CONTENDED_MS, REDIS_ITEMS_CHANGED_MAX } from "../../../src/base/limits.ts";
 import { Database, matches } from "./api/model/database.ts";
 import { executeCommand, normalizeReply } from "./api/model/redis.ts";
-import { isHealthy } from "../checks/ground_truth.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { SimNode } from "../world/sim_node.ts";
 import {
@@ -17,6 +15,7 @@ import {
   RedisConnection,
   requireThat,
 } from "./burst.ts";
+import { requireKnownOutcome } from "./known_outcomes.ts";
 
 /** Templates by type. `v` is a new member, `m` an old one, `i` and `j` indexes, `n` a number. */
 const COMMANDS = {
@@ -47,11 +46,6 @@ const FILL_BYTES = 24 * 1024;
 const FILL_ITEMS_MAX = 100;
 const COMMANDS_MAX = 24;
 const CLIENTS_MAX = 4;
-/** Fraction of its timeout for which a node must try to find out the outcome of a command. */
-const TIMEOUT_SHARE = 0.8;
-
-/** Time for the cleanup of a sorted set, and for its key to count as uncontended again. */
-const CLEANUP_MS = 2 * REDIS_CONTENDED_MS;
 
 export class Collection {
   readonly key: string;
@@ -62,8 +56,6 @@ export class Collection {
   readonly #itemBytes: number;
   readonly #model = new Database({}, { minMs: 0, maxMs: 0 }, () => 0);
   #memberCount = 0;
-  /** Time until which the leader's cleanup of a sorted set may contend with this client. */
-  #untidyUntilMs = 0;
 
   constructor(host: BurstHost, key: string) {
     const random = this.#random = host.env.random;
@@ -79,41 +71,15 @@ export class Collection {
   async use(connection: RedisConnection, node: SimNode, count: number): Promise<boolean> {
     for (let i = 0; i < count; i++) {
       const words = this.#draw();
-      const { reply, failure, sentMs, repliedMs } = await connection.send(words, [this.key]);
-      if (failure === undefined) {
-        this.#check(words, reply);
-        const leavesGarbage = words[0] === "ZREMRANGEBYRANK" &&
-          Number(reply) > REDIS_ITEMS_CHANGED_MAX;
-        if (leavesGarbage) this.#untidyUntilMs = repliedMs + CLEANUP_MS;
+      const result = await connection.send(words, [this.key]);
+      if (result.failure === undefined) {
+        this.#check(words, result.reply);
         continue;
       }
-      const isEarly = `${reply}`.includes("UNKNOWN") && this.#host.outages.isSound(node, sentMs) &&
-        repliedMs - sentMs < TIMEOUT_SHARE * node.config.requestTimeoutMs;
-      const describe = () =>
-        `${words[0]} at ${node.name}, after ${repliedMs - sentMs} ms: ${reply}`;
-      requireThat(
-        "a failover loses no reply",
-        !isEarly || this.#lacksSpace(sentMs) || sentMs < this.#untidyUntilMs,
-        describe,
-      );
-      return failure === "none";
+      requireKnownOutcome(this.#host, node, this.key, result);
+      return result.failure === "none";
     }
     return true;
-  }
-
-  /**
-   * Returns whether the partition has needed a voter without disk space, and so rejected a retry at
-   * once. That voter may have freed space or lost its vote since, but it still has its replica.
-   */
-  #lacksSpace(sinceMs: number): boolean {
-    const { checks: { prober, truth }, outages } = this.#host;
-    const partition = prober.findPartition(this.key);
-    const isShort = (node: SimNode) =>
-      outages.hasLackedSpace(node, sinceMs) &&
-      node.process?.running?.node.hosting.get(partition) !== undefined;
-    const voters = truth.listVoterSets(partition).flat();
-    return truth.cluster.nodes.some(isShort) &&
-      voters.some(({ node }) => !isHealthy(node) || isShort(node));
   }
 
   #draw(): string[] {

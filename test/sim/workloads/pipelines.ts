@@ -1,10 +1,12 @@
 // An asynchronous Redis client, which writes each command at once without waiting for replies. The
-// commands must take effect in order, and none may take effect behind one that has failed.
+// commands must take effect in order, whatever their partitions, and none may take effect behind
+// one that has failed in its partition.
 
 import {
   type Aim,
   type BurstHost,
   type BurstWorkload,
+  type Command,
   RedisConnection,
   requireThat,
   type Result,
@@ -15,6 +17,14 @@ const COMMANDS_MAX = 16;
 const TRANSIT_MS_MAX = 200;
 /** The errors that stop the commands behind them. */
 const STOPPING = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /;
+/** Number of times that a reader goes through the keys of one pipeline. */
+const PASSES_MAX = 12;
+/** Commands that create a key, and read it, on different paths. An absent key gives 0 or nil. */
+const ACCESSES: readonly { write(key: string): Command; read(key: string): Command }[] = [
+  { write: (key) => ["SET", key, 1], read: (key) => ["GET", key] },
+  { write: (key) => ["INCR", key], read: (key) => ["EXISTS", key] },
+  { write: (key) => ["RPUSH", key, 1], read: (key) => ["LLEN", key] },
+];
 
 export class PipelineWorkload implements BurstWorkload {
   readonly #host: BurstHost;
@@ -24,7 +34,52 @@ export class PipelineWorkload implements BurstWorkload {
     this.#host = host;
   }
 
-  async burst({ node, partition }: Aim): Promise<void> {
+  burst(aim: Aim): Promise<void> {
+    return this.#host.env.random.chance(0.5) ? this.#pushToOneKey(aim) : this.#createKeys(aim);
+  }
+
+  /** Creates keys in several partitions, while another client reads them from last to first. */
+  async #createKeys({ node, partition }: Aim): Promise<void> {
+    const { checks: { prober }, env, partitions, pickNode } = this.#host;
+    const { random } = env;
+    const name = `pipeline${this.#count++}`;
+    const kinds = random.chance(0.5) ? ACCESSES : [random.pick(ACCESSES)];
+    const steps = Array.from(
+      { length: 2 + random.int(random.pick([1, COMMANDS_MAX])) },
+      (_, i) => ({
+        key: `${
+          prober.findTag(random.chance(0.3) ? partition : random.pick(partitions))
+        }${name}.${i}`,
+        ...random.pick(kinds),
+      }),
+    );
+    const keys = steps.map(({ key }) => key);
+    using writer = await RedisConnection.open(env, node);
+    using reader = await RedisConnection.open(env, pickNode() ?? node);
+    if (writer === undefined || reader === undefined) return;
+    let isWritten = false;
+    const writing = Promise.all(steps.map(({ key, write }) => writer.send(write(key), keys)))
+      .finally(() => isWritten = true);
+    const passes: Result[][] = [];
+    while (!isWritten && passes.length < PASSES_MAX) {
+      const reads = steps.toReversed().map(({ key, read }) => reader.send(read(key), keys));
+      passes.push((await Promise.all(reads)).reverse());
+    }
+    const writes = await writing;
+    for (const reads of passes) {
+      const last = reads.findLastIndex(({ reply, failure }) => !failure && Number(reply) === 1);
+      const missed = reads.findIndex(({ reply, failure }, i) =>
+        i < last && !failure && !writes[i].failure && Number(reply) !== 1
+      );
+      requireThat(
+        "a pipeline keeps its order",
+        missed < 0,
+        () => `a reader saw ${keys[last]}, and then missed ${keys[missed]}`,
+      );
+    }
+  }
+
+  async #pushToOneKey({ node, partition }: Aim): Promise<void> {
     const { checks, env } = this.#host;
     const key = `${checks.prober.findTag(partition)}pipeline${this.#count++}`;
     using connection = await RedisConnection.open(env, node);

@@ -6,6 +6,7 @@ import { DeadlineWorkload } from "./deadlines.ts";
 import { DrawWorkload } from "./draws.ts";
 import { FlushWorkload } from "./flushes.ts";
 import { BulkWorkload, LedgerWorkload } from "./ledger.ts";
+import { MessageWorkload } from "./messages.ts";
 import { PipelineWorkload } from "./pipelines.ts";
 import { SharedKeysWorkload } from "./shared_keys.ts";
 import { SpanningWorkload } from "./spanning.ts";
@@ -20,6 +21,7 @@ export const WORKLOADS = {
   deadlines: DeadlineWorkload,
   "shared-keys": SharedKeysWorkload,
   draws: DrawWorkload,
+  messages: MessageWorkload,
 } as const satisfies Readonly<Record<string, new (host: BurstHost) => BurstWorkload>>;
 
 export type WorkloadName = keyof typeof WORKLOADS;

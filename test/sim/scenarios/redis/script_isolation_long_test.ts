@@ -235,21 +235,27 @@ Deno.test("no reader sees a key gone before a script that saw it commits, and th
     assertAlmostEquals(await reader.call("EXISTS", ...keys) as number, keys.length - dueCount, 1.5);
   }));
 
-Deno.test("a script runs after the earlier commands of its pipeline in every partition", () =>
-  simulate(4, async ({ cluster, connect }) => {
-    for (const node of cluster.nodes) node.slowSyncs(5, 60_000);
-    const client = await connect(0);
-    const get = "return redis.call('GET', ARGV[1])";
-    for (let user = 0; user < 6; user++) {
-      const writes = times(6, (i) => ["SET", `cache:${user}:${i}`, "x"]);
-      const replies = await client.pipeline([
-        ...writes,
-        ...writes.map(([, key], i) => ["EVAL", get, 1, `other${i}`, key]),
-        ["EVAL", CLEAR, 1, `cache:${user}:*`],
-      ]);
-      assertEquals(replies.slice(6), [...times(6, () => "x"), 6]);
-    }
-  }));
+for (const redisPipelines of ["ordered", "unordered"]) {
+  Deno.test(`a script runs after all earlier commands of an ${redisPipelines} pipeline`, () =>
+    simulate(4, async ({ cluster, connect, sleep }) => {
+      cluster.nodes[0].crash();
+      cluster.nodes[0].reconfigure({ redisPipelines });
+      cluster.nodes[0].start();
+      await sleep(3000);
+      for (const node of cluster.nodes) node.slowSyncs(5, 60_000);
+      const client = await connect(0);
+      const get = "return redis.call('GET', ARGV[1])";
+      for (let user = 0; user < 6; user++) {
+        const writes = times(6, (i) => ["SET", `cache:${user}:${i}`, "x"]);
+        const replies = await client.pipeline([
+          ...writes,
+          ...writes.map(([, key], i) => ["EVAL", get, 1, `other${i}`, key]),
+          ["EVAL", CLEAR, 1, `cache:${user}:*`],
+        ]);
+        assertEquals(replies.slice(6), [...times(6, () => "x"), 6]);
+      }
+    }));
+}
 
 Deno.test("a read-only script finishes at every node beside a writer of a collection too large to fetch", () =>
   simulate(2, async ({ connect, repeat }) => {

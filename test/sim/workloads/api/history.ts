@@ -123,6 +123,13 @@ export class History {
     });
   }
 
+  /** Requires the entries of each command to take effect after those of all earlier commands. */
+  orderCommands(commands: readonly (readonly Entry[])[]): void {
+    commands.forEach((entries, at) => {
+      for (const entry of entries) entry.follows.push(...commands.slice(0, at).flat());
+    });
+  }
+
   /** Requires entries that were sent together to take effect in order where they share a key. */
   order(entries: readonly Entry[], mayOverlap = (_earlier: number, _later: number) => false): void {
     const keys = entries.map(({ request }) => this.listKeys(request));

@@ -183,13 +183,14 @@ export class RedisUser {
     const isSplit = style === "blocking" && !isTagged;
     // An older node divides these commands.
     const areWhole = this.env.keepsCommandsWhole && this.env.featureLevel() >= Level.Unattended;
-    const isWhole = ([name]: Words) => isTagged || areWhole && name !== "MSET";
+    const isWhole = isTagged || areWhole;
     const entries = commands.map((words) =>
-      (!isWhole(words) && splitByKey(words) || [words]).map((part) =>
+      (!isWhole && splitByKey(words) || [words]).map((part) =>
         history.begin(this.name, style, { kind: "redis", commands: [part], isSplit })
       )
     );
     history.order(entries.flat());
+    history.orderCommands(entries);
     const end = (replies: unknown[]) =>
       replies.forEach((reply, i) => {
         if (style === "blocking" && reply === null) return this.#endTimedOut(group, entries[i][0]);
@@ -323,7 +324,7 @@ export class RedisUser {
     const earlier = lists ? [redis.command()] : [];
     const { entries, end } = this.#begin(group, "pipeline", earlier);
     const entry = history.begin(this.name, "eval", { kind: "redis", commands });
-    history.order([...entries, entry]);
+    history.orderCommands([entries, [entry]]);
     const replies = await this.send([...earlier, [...request, ...args]]);
     const reply = replies.pop();
     end(replies);

@@ -50,8 +50,10 @@ export function mayWrite(item: Item): boolean {
   switch (item.path) {
     case "direct":
       return !item.work.operations.every(isRead);
-    case "optimistic":
-      return !item.onlyReads;
+    case "optimistic": {
+      const { onlyReads, speculation } = item;
+      return !onlyReads || speculation instanceof Promise || speculation.mayPublish === true;
+    }
     case "multi-key":
       return item.whole.writes;
     default:

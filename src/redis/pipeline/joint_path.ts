@@ -29,6 +29,8 @@ export interface Progress {
   readonly count: number;
   /** The failure that has stopped the next command, if it was one. It had no effect. */
   readonly failure?: Failure;
+  /** Whether the failure came without a wait, so that another attempt costs little. */
+  readonly isPrompt?: boolean;
 }
 
 export class JointPath {
@@ -76,7 +78,9 @@ export class JointPath {
     // Some of the commands may not need the partition that lacks a leader.
     const submission = { operations, isMerged: true, failFastOnLeader: true };
     const outcome = await context.submit(client, CROSS_PARTITION_ID, submission);
-    if (!outcome.ok && outcome.outcome === "none") return { count: 0, failure: outcome };
+    if (!outcome.ok && outcome.outcome === "none") {
+      return { count: 0, failure: outcome, isPrompt: outcome.code === "no-leader" };
+    }
     if (outcome.ok) this.#deliver(commands, outcome.results, operations.length);
     else for (const command of commands) this.#fail(command, outcome);
     if (this.#replies.isFull) await this.#replies.applyBackpressure();
@@ -155,16 +159,17 @@ export class JointPath {
 }
 
 function toJob({ item }: Routed): Job {
-  if (item.path === "direct") return batchToJobs(toBatch(item))[0];
-  const job = itemToJob(item);
-  if (item.path === "optimistic") return job;
+  if (item.path === "optimistic") return itemToJob(item);
+  const job = item.path === "direct" ? batchToJobs(toBatch(item))[0] : itemToJob(item);
   return {
     ...job,
-    readKeys: item.whole.writes ? undefined : job.keys,
-    // On its own path, the command may succeed in parts.
+    readKeys: item.path === "direct" ? job.readKeys : item.whole.writes ? undefined : job.keys,
     execute: (txn) =>
       andThen(job.execute(txn), (reply) => {
-        if (reply instanceof ErrorReply) throw new Reroute("declined");
+        // On its own path, the command may succeed in parts.
+        if (item.path === "multi-key" && reply instanceof ErrorReply) throw new Reroute("declined");
+        // On its own path, each write would have an event.
+        txn.sealWrites();
         return reply;
       }),
   };

@@ -14,7 +14,6 @@
 import type { PartitionId } from "../../base/ids.ts";
 import { REDIS_PIPELINE_MAX } from "../../base/limits.ts";
 import { TimeSlices } from "../../node/api/time_slices.ts";
-import type { Failure } from "../../node/service.ts";
 import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
 import { isCausedByRequest } from "../keyspace/keyspace_results.ts";
 import { type Caller, findFailure, listPartitions, runInOrder } from "./connection_order.ts";
@@ -63,7 +62,7 @@ export class TotalOrder {
     for (let at = 0; at < commands.length;) {
       const end = this.#findEnd(commands, at, at < singleUntil ? 1 : this.#groupMax);
       const group = at === 0 && end === commands.length ? commands : commands.slice(at, end);
-      const { left, failure } = await this.#executeGroup(group);
+      const { left, failure, isPrompt } = await this.#executeGroup(group);
       const doneCount = group.length - left.length;
       at = end - left.length;
       left.forEach((command, i) => commands[at + i] = command);
@@ -71,7 +70,7 @@ export class TotalOrder {
       else if (failure === undefined || isCausedByRequest(failure)) {
         this.#groupMax = doneCount > 0 ? 1 : Math.max(1, group.length >>> 1);
       } else if (!await this.#probe(left)) {
-        if (failure.code === "no-leader") this.#groupMax = Math.max(1, left.length >>> 1);
+        if (isPrompt) this.#groupMax = Math.max(1, left.length >>> 1);
         else singleUntil = end;
       }
     }
@@ -99,7 +98,7 @@ export class TotalOrder {
   /** Executes a group. Returns the commands that are left without effect, and why. */
   async #executeGroup(
     group: readonly Routed[],
-  ): Promise<{ readonly left: readonly Routed[]; readonly failure?: Failure | undefined }> {
+  ): Promise<Omit<Progress, "count"> & { readonly left: readonly Routed[] }> {
     const { failures } = this.#caller.client;
     if (failures.size > 0 && group.length > 1) {
       // These fail at once, and must not take the others with them.
@@ -112,8 +111,8 @@ export class TotalOrder {
     }
     const steps = divideIntoSteps(group, SEQUENTIAL_STEPS_MAX);
     if (steps === undefined) {
-      const { count, failure } = await this.#joint.commit(group);
-      return { left: group.slice(count), failure };
+      const progress = await this.#joint.commit(group);
+      return { ...progress, left: group.slice(progress.count) };
     }
     let doneCount = 0;
     for (const step of steps) {

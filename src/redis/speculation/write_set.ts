@@ -1,7 +1,10 @@
 // Write set of a speculative execution. It coalesces all changes to a key into one store operation.
-// There are two exceptions. The earlier changes to the source key of a move are emitted before the
-// move. A key that one command creates and a later one deletes is put and deleted, so that WATCH
-// finds it in the history (invariant: watch-absent-keys).
+// There are three exceptions:
+//
+// - The earlier changes to the source key of a move are emitted before the move.
+// - A key that one command creates and a later one deletes is put and deleted, so that WATCH finds
+//   it in the history (invariant: watch-absent-keys).
+// - A sealed write stays an operation of its own, and so gets its own event.
 
 import { concatBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { editsFromJson, isCollectionMarker, type Overlay, storedLength } from "../../store/mod.ts";
@@ -66,13 +69,13 @@ interface Creation {
 export class WriteSet {
   readonly #options: WriteSetOptions;
   /**
-   * Moves and the writes that they depend on, in order. They are committed before all other
-   * operations.
+   * Moves, the writes that they depend on, and sealed writes, in order. They are committed before
+   * all other operations.
    */
   readonly #first: TxnOperation[] = [];
-  /** Operations on each key since its last move, in order. */
+  /** Operations on each key since its last move or seal, in order. */
   readonly #changes = new Map<Key, TxnOperation[]>();
-  /** Records of the source and destination keys immediately after a move. */
+  /** Records of the keys immediately after a move or a seal. */
   readonly #moved = new Map<Key, RecordView | undefined>();
   /**
    * TTLs and Unix times that commands have set. They are committed as given, because the overlay's
@@ -207,6 +210,16 @@ export class WriteSet {
     this.#changes.delete(from);
   }
 
+  /** Keeps the key's only pending operation from being coalesced with later ones. */
+  seal(key: Key): void {
+    const [own, after] = [this.#changes.get(key), this.#options.overlay.get(key)];
+    if (own?.length !== 1 || isCollectionMarker(after?.value)) return;
+    this.#first.push(this.#operationFor(key, own)!);
+    this.#changes.delete(key);
+    this.#sizesBytes.delete(key);
+    this.#moved.set(key, after);
+  }
+
   /**
    * Returns the operation that created the key's large collection, if this execution created it.
    */
@@ -228,7 +241,7 @@ export class WriteSet {
   #transientOperations(): TxnOperation[] {
     const operations: TxnOperation[] = [];
     for (const [key, { record, made }] of this.#created) {
-      // A move already appears in the history, with the writes of its source key.
+      // The key already appears in the history, with its move or its sealed write.
       if (this.#options.overlay.get(key) !== undefined || this.#moved.has(key)) continue;
       // The write has no expiry, because a deadline that passes before the commit would cancel it.
       const write = isCollectionMarker(record.value)

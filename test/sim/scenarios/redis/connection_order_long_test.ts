@@ -2,8 +2,11 @@
 // (invariants: connection-order, ordered-reads, multi-key-is-atomic).
 
 import { assert, assertEquals } from "@std/assert";
+import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { range, withRedisCluster } from "./placement.ts";
+
+await preloadInterpreter();
 
 const CLUSTER = { nodes: 3, partitions: 8 };
 
@@ -103,6 +106,54 @@ Deno.test("a command's own error does not affect the rest of its pipeline", () =
       ["OK", 1, "ERR", "OK", "WRONGTYPE", 1, "1"],
     );
   }));
+
+Deno.test("each plain write of a mixed pipeline has its own event", () =>
+  withRedisCluster(CLUSTER, async (context) => {
+    const [key, other] = spread(context, 2);
+    const client = await context.dial(context.cluster.nodes[0]);
+    await using watch = (await context.connect()).watch({ prefix: key });
+    await watch.ready;
+    const writes = [["SET", key, 1], ["DEL", key], ["SET", key, 2], ["INCR", key]];
+    await client.pipeline(writes.flatMap((write) => [write, ["HINCRBY", other, "f", 1]]));
+    await client.call("SET", key, "last");
+    const seen = [];
+    for await (const { type, key: changed, value = type } of watch) {
+      if (value === "last") break;
+      if (changed === key) seen.push(value);
+    }
+    assertEquals(seen, ["1", "delete", "2", "3"]);
+  }));
+
+Deno.test("a message of a read-only script does not overtake an earlier PUBLISH", () =>
+  withRedisCluster(CLUSTER, async ({ cluster, dial }) => {
+    const [subscriber, client] = await Promise.all(cluster.nodes.map((node) => dial(node)));
+    await subscriber.call("SUBSCRIBE", "news");
+    const script = "redis.call('PUBLISH', 'news', 2)";
+    await client.pipeline([["PUBLISH", "news", 1], ["EVAL_RO", script, 1, "k"]]);
+    assertEquals([(await subscriber.reply())[2], (await subscriber.reply())[2]], ["1", "2"]);
+  }));
+
+for (const oneWayMs of [5, 25]) {
+  Deno.test(`contended pipelines do not go one by one, ${oneWayMs} ms apart`, async () => {
+    const measure = async (connectionCount) => {
+      let elapsedMs;
+      await withRedisCluster(CLUSTER, async ({ cluster: { network, nodes }, dial }) => {
+        for (const from of nodes) {
+          for (const to of nodes) network.slow(from.name, to.name, oneWayMs);
+        }
+        const clients = await Promise.all(range(connectionCount).map((i) => dial(nodes[i % 3])));
+        const draw = () => ["LPUSH", `list${Math.floor(12 * Math.random())}`, 1];
+        const startMs = performance.now();
+        const replies = await Promise.all(clients.map((one) => one.pipeline(range(8).map(draw))));
+        elapsedMs = performance.now() - startMs;
+        assertEquals(replies.flat().filter((reply) => reply instanceof Error), []);
+      });
+      return elapsedMs;
+    };
+    const [fewMs, manyMs] = [await measure(6), await measure(48)];
+    assert(manyMs < 4 * fewMs, `${manyMs} ms for 48 connections, ${fewMs} ms for 6`);
+  });
+}
 
 for (const redisPipelines of ["ordered", "unordered"]) {
   Deno.test(`${redisPipelines} pipelines work beside a partition without a majority`, () =>

@@ -1,7 +1,6 @@
 // Polls for changes with `GET /watch?until=now`, a finite event stream. A truncated response is
 // discarded entirely (invariant: apply-complete-polls).
 
-import { checkOptions, OPTIONS } from "./option_names.ts";
 import type { CallExecutor } from "./calls/call_executor.ts";
 import type { PooledNode } from "./calls/node_pool.ts";
 import { classifyResponse } from "./calls/retry_policy.ts";
@@ -92,7 +91,6 @@ export async function changes<T>(
   selector: WatchSelector,
   { after, json, ...options }: ChangesOptions,
 ): Promise<Changes<T>> {
-  checkOptions(options, OPTIONS.changes);
   const { events, cursor, complete } = await poll(caller, selector, after, options);
   const given = events.flatMap((event) => {
     const { cursor: _, ...change } = decodeWatchEvent<T>({ ...event, id: cursor }, { json }) ??

@@ -1,14 +1,13 @@
 // Range deletion. The cluster deletes the keys incrementally, and the call waits for completion,
 // using one idempotency key for all attempts.
 
-import { checkOptions, OPTIONS } from "./option_names.ts";
 import type { CallExecutor } from "./calls/call_executor.ts";
 import { TIMEOUT_MS_MAX } from "./calls/failures.ts";
 import { normalizeSelector } from "./validate_options.ts";
 import { type Key, withQuery } from "./encoding/key.ts";
 import { selectorParameters } from "./list.ts";
 import { randomId } from "./calls/session.ts";
-import type { CallOptions, ListSelector } from "./types.ts";
+import type { ListSelector, WriteOptions } from "./types.ts";
 
 export interface ClearResult {
   /** Number of deleted keys. Undefined if the cluster no longer had the count when it responded. */
@@ -25,14 +24,14 @@ interface ClearDocument {
 export async function clearRange(
   caller: CallExecutor,
   selector: ListSelector | Key,
-  options: CallOptions,
+  options: WriteOptions,
 ): Promise<ClearResult> {
-  checkOptions(options, OPTIONS.clear);
-  const { signal, timeoutMs = TIMEOUT_MS_MAX } = options;
-  const bounds = selectorParameters(normalizeSelector(selector, options.strict));
+  const { signal, timeoutMs = TIMEOUT_MS_MAX, idempotencyKey } = options;
+  const bounds = selectorParameters(normalizeSelector(selector));
   if (bounds.length === 0) {
     throw new TypeError('Cannot clear: specify prefix, start or end (prefix "" selects all keys)');
   }
+  const call: WriteOptions = { signal, timeoutMs, idempotencyKey };
   const response = await caller.call({
     method: "DELETE",
     route: "/keys",
@@ -40,7 +39,7 @@ export async function clearRange(
     headers: { "accept": "application/json; applied=true", "idempotency-key": randomId() },
     partition: undefined,
     kind: "keyed",
-  }, { signal, timeoutMs });
+  }, call);
   const { deletedCount, applied = {} } = response.document as ClearDocument;
   caller.noteAllApplied(applied);
   return { deletedCount };

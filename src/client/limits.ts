@@ -72,3 +72,7 @@ export const TRANSACT_RANGES_MAX = 32;
 export const TRANSACT_OPERATIONS_MAX = 1000;
 /** Maximum number of comparisons, or of operations, that nodes of earlier releases accept. */
 export const TRANSACT_ITEMS_MAX_RELEASED = 128;
+/** Maximum number of different warnings about options per client. Later ones are dropped. */
+export const OPTION_WARNINGS_MAX = 100;
+/** Maximum length of an `idempotencyKey` in base64url, which leaves room in its header. */
+export const IDEMPOTENCY_KEY_LENGTH_MAX = 240;

@@ -1,6 +1,5 @@
 // Argument validation. Option names are checked in `option_names.ts`.
 
-import { checkOptions, OPTIONS } from "./option_names.ts";
 import { isUint8Array } from "./encoding/bytes.ts";
 import type { Key } from "./encoding/key.ts";
 import type { ListSelector } from "./types.ts";
@@ -16,11 +15,10 @@ export function requirePositive(numbers: Readonly<Record<string, number>>): void
  * Normalizes a selector: a string or byte array is a prefix. Throws `TypeError` for a non-empty
  * object without `prefix`, `start` or `end`, which would otherwise select every key.
  */
-export function normalizeSelector(selector: ListSelector | Key, strict = false): ListSelector {
+export function normalizeSelector(selector: ListSelector | Key): ListSelector {
   if (typeof selector === "string" || isUint8Array(selector)) return { prefix: selector };
   const names = Object.keys(selector);
   if (names.length === 0 || names.some((name) => /^(?:prefix|start|end)$/.test(name))) {
-    checkOptions(selector, OPTIONS.selector, strict);
     return selector;
   }
   throw new TypeError(`Keys are selected by prefix, start and end: got ${names.join(", ")}`);

@@ -119,6 +119,17 @@ Deno.test("with strict, every method rejects a misspelled option, and a write re
     () => kv.cache("a", wrong({ interval: 100 })),
     () => kv.queue("a", wrong({ visibility: 1 })),
     () => kv.rateLimit("a", wrong({ limit: 1, windowMs: 1, Cost: 2 })),
+    () => kv.get("a", wrong({ limit: 1 })),
+    () => kv.list("a", wrong({ prefix: "a" })),
+    () => kv.set("a", 1, wrong({ contentTyp: "a/b" })),
+    () => kv.list(wrong({ prefix: "a", limit: 1 })),
+    () => kv.count("a", wrong({ limit: 1 })),
+    () => kv.watch(wrong({ prefix: "a", after: "c" })),
+    () => kv.cache(wrong({ prefix: "a", start: "b" })),
+    () => kv.lock("a", wrong({ idempotencyKey: "k" })),
+    () => kv.atomic().set("a", 1, wrong({ idempotencyKey: "k" })),
+    () => kv.set("a", 1, wrong({ idempotencyKey: "k", idempotencyTtlMs: 1 })),
+    () => kv.queue("a").tryReceive(wrong({ idempotencyKey: "k" })),
     () => kv.admin.view(wrong({ singal: null })),
   ];
   for (const call of calls) {
@@ -127,18 +138,38 @@ Deno.test("with strict, every method rejects a misspelled option, and a write re
   assertEquals(cluster.seen, []);
 });
 
-Deno.test("with strict, the options of a transaction or a list can be passed to other methods", async () => {
+Deno.test("with strict, a misspelled option is rejected although a cache could answer", async () => {
   await using kv = await new FakeCluster().connect({ strict: true });
-  const shared = wrong({ timeoutMs: 5000, idempotencyKey: "k", snapshot: true });
-  await kv.set("a", "v", shared);
-  await kv.batch([{ op: "put", key: "b", value: 1 }], shared);
-  assertEquals((await kv.get("a", shared)).value, "v");
-  await kv.delete("a", shared);
-  assertEquals((await kv.get("a")).value, null);
+  await using _cache = await kv.cache("a");
+  const options = wrong({ consistency: "stale", maxStalenesMs: 0 });
+  await assertRejects(() => kv.get("a", options), TypeError, "maxStalenessMs");
+  assertThrows(() => kv.list("a", options), TypeError, "maxStalenessMs");
+});
+
+Deno.test("an option that a method does not use warns once, with the right spelling", async () => {
+  const warnings = [];
+  const log = (level, _, { error }) => level === "warn" && warnings.push(error);
+  await using kv = await new FakeCluster().connect({ hooks: { log } });
+  for (let i = 0; i < 2; i++) {
+    await kv.set("a", 1, wrong({ nx: true, unset: undefined }));
+    await Array.fromAsync(kv.list(wrong({ prefix: "a", limit: 1 })));
+    await kv.atomic().delete("a", wrong({ ttlMs: 1 })).commit();
+    await kv.batch([wrong({ op: "get", key: "a", requestId: 7 })], { strict: true });
+    const query = wrong({ prefix: "a", limit: 1 });
+    await Array.fromAsync(kv.list(query, query));
+  }
+  assertEquals(warnings, [
+    'Unknown option "nx": it is called ifRevision, with the value 0',
+    'Unknown option "limit": it belongs in the options, after the selector',
+    'Unknown option "ttlMs": this method takes ifRevision',
+    'Unknown option "requestId": this method takes op, key, json',
+  ]);
 });
 
 Deno.test("without strict, one object can be several arguments, and carry the caller's own fields", async () => {
-  await using kv = await new FakeCluster().connect(wrong({ maxInflight: 1, hook: 1 }));
+  await using kv = await new FakeCluster().connect(
+    wrong({ maxInflight: 1, hook: 1, hooks: { log() {} } }),
+  );
   const job = wrong({ lease: "mine", only: true, expiration: 1, nx: true, TTL: 1, signals: [] });
   await kv.set("a1", job, job);
   await kv.batch([{ op: "put", key: "a2", value: 1, ...job }], wrong({ ttlMs: 1 }));

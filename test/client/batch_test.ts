@@ -71,8 +71,7 @@ Deno.test("one invalid operation or option rejects the batch before anything is 
     [{ op: "set", key: "a" }, {}, 'got "set"'],
     [{ ...PUT, ttl: 1 }, {}, "ttlMs"],
     [{ ...PUT, ttlM: 1 }, { strict: true }, "ttlMs"],
-    [{ ...GET, consistncy: 1 }, { strict: true }, "consistency"],
-    [PUT, { strict: true, ttlMs: 1 }, "this method takes"],
+    [{ ...GET, consistency: "stale" }, { strict: true }, "this method takes"],
   ];
   for (const [operation, options, message] of cases) {
     const { caller, rounds } = setUp();

@@ -49,8 +49,3 @@ Deno.test("a prefix without a hash tag is complete only with every partition", a
     assertEquals((await changes(caller, { prefix }, {})).complete, expected);
   }
 });
-
-Deno.test("with strict, changes() rejects the cursor option of a list", async () => {
-  const read = () => changes(scripted().caller, { key: "a" }, { strict: true, cursor: "c" });
-  await assertRejects(read, TypeError, '"cursor"');
-});

@@ -10,14 +10,3 @@ Deno.test("clear() needs a bound, and records the indexes at which the keys were
   await assertRejects(() => clearRange(caller, {}, {}), TypeError, "Cannot clear");
   assertEquals([await clearRange(caller, "", {}), applied], [{ deletedCount: 2 }, [{ 1: 9 }]]);
 });
-
-Deno.test("with strict, clear() rejects a limit and a misspelled bound", async () => {
-  const { caller } = scripted();
-  await assertRejects(
-    () => clearRange(caller, "p", { strict: true, limit: 1 }),
-    TypeError,
-    "limit",
-  );
-  const selector = { end: "b", strat: "a" };
-  await assertRejects(() => clearRange(caller, selector, { strict: true }), TypeError, "start");
-});

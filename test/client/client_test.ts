@@ -128,7 +128,7 @@ Deno.test("a strict client also checks its builders, selectors, locks and transa
   const calls = [
     () => kv.atomic().delete("k", { ifRevison: 1 }),
     () => kv.list({ end: "b", strat: "a" }),
-    () => kv.cache({ prefix: "p", strat: "a" }),
+    () => kv.cache({ prefix: "p", start: "a" }),
     () => kv.lock("l", { ttlM: 1 }),
     () => kv.elect("l", 1, { ttlM: 1 }),
     () => kv.transact(() => {}, { ttlMs: 1 }),

@@ -1,12 +1,12 @@
 // Checks which option names are rejected, and the name that the error suggests.
 
 import { assert, assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
-import {
-  checkOptions,
-  inheritStrict,
-  OPTIONS,
-  rejectForeignNames,
-} from "../../src/client/option_names.ts";
+import { OptionChecker, OPTIONS, rejectForeignNames } from "../../src/client/option_names.ts";
+
+const QUIET = { log() {} };
+const checkOptions = (options, method, strict) =>
+  new OptionChecker(strict, QUIET).accept(options, method);
+const inheritStrict = (options, strict) => checkOptions(options, OPTIONS.call, strict);
 
 /** Returns the end of the error message for a strict option `name`, or undefined. */
 function complaint(name, method, value = 1) {
@@ -23,7 +23,7 @@ Deno.test("a misspelling is one edit away from a name of at least five letters",
   for (const name of ["limt", "limmit", "lemit", "liimt", "LIMIT", "page_size", "maxstaleness"]) {
     assertThrows(() => check(name), TypeError, "it is called");
   }
-  for (const name of ["jsons", "lemet", "ttlMs"]) check(name);
+  for (const name of ["jsons", "lemet"]) check(name);
   checkOptions({ prefix: undefined }, OPTIONS.list, true);
 });
 
@@ -49,14 +49,10 @@ Deno.test("a name without its unit is a misspelling, and a short name only in an
   assertEquals(complaint("keeps", OPTIONS.cache), undefined);
 });
 
-Deno.test("another method's option is ignored, unless it would change the meaning", () => {
-  assertEquals(complaint("windowMs", OPTIONS.delete), undefined);
-  assertEquals(complaint("window", { known: new Set(["windowMs"]), unsupported: [] }), undefined);
-  assertEquals(
-    complaint("ifRevision", OPTIONS.clear),
-    "this method takes timeoutMs, signal, strict",
-  );
-  assertEquals(complaint("only", OPTIONS.atomicDelete), "this method takes ifRevision");
+Deno.test("another method's option is an error, and not a misspelling", () => {
+  assertEquals(complaint("windowMs", OPTIONS.atomicDelete), "this method takes ifRevision");
+  const method = { known: new Set(["windowMs"]), unsupported: [] };
+  assertEquals(complaint("window", method), "this method takes windowMs");
   checkOptions({ ifRevision: undefined }, OPTIONS.clear, true);
 });
 
@@ -86,9 +82,8 @@ Deno.test("a few names of other stores are errors even without strict", () => {
   }
 });
 
-Deno.test("names are checked only if strict is exactly true", () => {
+Deno.test("names are errors only if strict is exactly true", () => {
   for (const strict of [undefined, false, 1]) checkOptions({ strict, limt: 1 }, OPTIONS.list);
-  checkOptions({ strict: true, limt: 1 }, OPTIONS.list, false);
 });
 
 Deno.test("options inherit strict unless they have their own", () => {

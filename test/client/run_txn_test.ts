@@ -74,5 +74,4 @@ Deno.test("a JSON value that would be lost is rejected in each part of a transac
     TypeError,
     "NaN",
   );
-  await assertRejects(() => run({}, {}, { strict, ttlMs: 1 }), TypeError, '"ttlMs"');
 });

@@ -24,12 +24,6 @@ Deno.test("a string or bytes are a prefix, and an object needs a bound unless it
   assertThrows(() => normalizeSelector({ key: "a", prefixes: [] }), TypeError, "got key, prefixes");
 });
 
-Deno.test("only with strict is a misspelled bound rejected next to a valid one", () => {
-  const selector = { end: "b", strat: "a" };
-  normalizeSelector(selector);
-  assertThrows(() => normalizeSelector(selector, true), TypeError, "it is called start");
-});
-
 Deno.test("a snapshot may be given under either name, but not both", () => {
   assertEquals([{}, { snapshot: "a" }, { moment: "b" }].map(selectSnapshot), [undefined, "a", "b"]);
   assertThrows(() => selectSnapshot({ snapshot: "a", moment: "a" }), TypeError, "both");

@@ -6,7 +6,6 @@
 // client has already seen (invariant: cache-reads-own-writes).
 
 import { CACHE_SIZE_BYTES_MAX_DEFAULT } from "../limits.ts";
-import { checkOptions, OPTIONS } from "../option_names.ts";
 import { isRequestScoped } from "../calls/request_scope.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
@@ -84,7 +83,6 @@ export class PrefixCache implements KvCache {
 
   private constructor(deps: CacheDeps, prefix: Key, options: CacheOptions, onEnd: () => void) {
     const { intervalMs = INTERVAL_MS_DEFAULT, maxBytes = CACHE_SIZE_BYTES_MAX_DEFAULT } = options;
-    checkOptions(options, OPTIONS.cache);
     if (!(intervalMs >= 10)) {
       throw new RangeError(`intervalMs must be at least 10: got ${intervalMs}`);
     }

@@ -1,7 +1,6 @@
 // Registry of a client's caches. Routes stale reads to a cache that can serve them, or to the
 // cluster.
 
-import { checkOptions, OPTIONS } from "../option_names.ts";
 import { selectSnapshot } from "../validate_options.ts";
 import { base64UrlOfLatin1, latin1OfBase64Url } from "../encoding/base64.ts";
 import { type Key, keyOfLatin1 } from "../encoding/key.ts";
@@ -40,7 +39,6 @@ export class CacheRegistry {
     ask: () => Promise<CallResponse>,
     entryOf: (response: CallResponse) => EntryMaybe<T>,
   ): Promise<EntryMaybe<T>> {
-    checkOptions(options, OPTIONS.read);
     for (const copy of this.all) {
       const refresh = copy.refreshIfDue();
       if (refresh !== undefined) await refresh;
@@ -68,7 +66,6 @@ export class CacheRegistry {
     options: ListOptions,
     ask: (selector: ListSelector, options: ListOptions) => KvList<T>,
   ): KvList<T> {
-    checkOptions(options, OPTIONS.list);
     const { cursor, ...fresh } = options;
     const isOwn = cursor?.startsWith(CURSOR_MARK) === true;
     const own = isOwn ? after(selector, cursor, options.reverse === true) : selector;

@@ -1,7 +1,6 @@
 // Builds the requests for single-key reads and writes. Invalid arguments are rejected here, before
 // anything is sent.
 
-import { checkOptions, OPTIONS } from "../option_names.ts";
 import type { CallRequest } from "./call.ts";
 import { type Key, keyTarget, latin1OfKey, withQuery } from "../encoding/key.ts";
 import { consistencyParameters } from "../list.ts";
@@ -13,7 +12,6 @@ import type { CallResponse } from "./retry_policy.ts";
 
 /** Builds `GET /key`. Throws `TypeError`. */
 export function readRequest(routing: Routing, key: Key, options: ReadOptions): CallRequest {
-  checkOptions(options, OPTIONS.read);
   const latin1 = latin1OfKey(key);
   return {
     method: "GET",
@@ -41,7 +39,6 @@ export function setRequest(
   value: unknown,
   options: SetOptions,
 ): CallRequest {
-  checkOptions(options, OPTIONS.set);
   const latin1 = latin1OfKey(key);
   const { body, contentType } = encodeValue(value, options);
   const { ttlMs } = options;
@@ -63,7 +60,6 @@ export function setRequest(
 
 /** Builds `DELETE /key`. Throws `TypeError` or `RangeError`. */
 export function deleteRequest(routing: Routing, key: Key, options: DeleteOptions): CallRequest {
-  checkOptions(options, OPTIONS.delete);
   const latin1 = latin1OfKey(key);
   return {
     method: "DELETE",

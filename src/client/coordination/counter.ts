@@ -2,7 +2,8 @@
 
 import type { Kv } from "../client.ts";
 import type { Key } from "../encoding/key.ts";
-import type { CallOptions } from "../types.ts";
+import { pickCallOptions } from "../option_names.ts";
+import type { CallOptions, WriteOptions } from "../types.ts";
 
 /** A distributed counter. See {@linkcode Kv.counter}. */
 export class Counter {
@@ -15,10 +16,10 @@ export class Counter {
   }
 
   /** Adds `amount`, exactly once despite retries, and returns the new value. */
-  async add(amount: number | bigint = 1, options: CallOptions = {}): Promise<bigint> {
+  async add(amount: number | bigint = 1, options: WriteOptions = {}): Promise<bigint> {
     const result = await this.#kv.increment(this.key, amount, options);
     // The increment is unconditional, so a conflict is not expected.
-    return result.ok ? result.value : this.value(options);
+    return result.ok ? result.value : this.value(pickCallOptions(options));
   }
 
   /** Returns the current value, or 0 if the key does not exist. */
@@ -28,7 +29,7 @@ export class Counter {
   }
 
   /** Resets the counter to 0 by deleting its key. */
-  async reset(options: CallOptions = {}): Promise<void> {
+  async reset(options: WriteOptions = {}): Promise<void> {
     await this.#kv.delete(this.key, options);
   }
 }

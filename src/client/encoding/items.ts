@@ -3,14 +3,21 @@
 
 import { viewBytes } from "./bytes.ts";
 import { encodeJson } from "./strict_json.ts";
-import { checkOptions, OPTIONS } from "../option_names.ts";
 import { selectSnapshot } from "../validate_options.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
 import { PontoonError } from "../error.ts";
 import { type Key, keyTarget, latin1OfKey, withQuery } from "./key.ts";
 import { conditionHeaders } from "../calls/key_requests.ts";
 import { decodeSetResult, readEntry, type RecordDocument, ttlText } from "./records.ts";
-import type { CallOptions, Conflict, Entry, JsonOptions, Revision, SetResult } from "../types.ts";
+import type {
+  CallOptions,
+  Conflict,
+  Entry,
+  JsonOptions,
+  Revision,
+  SetResult,
+  WriteOptions,
+} from "../types.ts";
 import { needsTxn } from "../write_operations.ts";
 
 /** Options for {@linkcode Kv.items}. */
@@ -31,7 +38,7 @@ export interface ItemsPage<T = unknown> extends Entry<T> {
   readonly next: string | null;
 }
 
-export interface AddItemsOptions extends CallOptions {
+export interface AddItemsOptions extends WriteOptions {
   /**
    * Collection type: `application/x-redis-TYPE+json`, where TYPE is `hash`, `list`, `set`, `zset`
    * or `stream`.
@@ -50,7 +57,6 @@ export async function* readItemPages<T>(
   options: ItemsOptions,
 ): AsyncGenerator<ItemsPage<T>, void, void> {
   const latin1 = latin1OfKey(key);
-  checkOptions(options, OPTIONS.items);
   const { pageSize = 10_000, after } = options;
   const snapshotId = selectSnapshot(options);
   for (let next: string | null = after ?? ""; next !== null;) {
@@ -91,7 +97,6 @@ export async function addItems(
   items: unknown,
   options: AddItemsOptions,
 ): Promise<SetResult | Conflict> {
-  checkOptions(options, OPTIONS.addItems);
   // An existing collection always keeps its expiry, so only a lease would be lost.
   if (needsTxn({ ...options, keepTtl: false })) {
     throw new TypeError("Cannot add items with a lease: attach it afterwards with touch");

@@ -9,7 +9,7 @@ import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import { GRACE_MS } from "../calls/failures.ts";
 import { ttlSeconds } from "../encoding/records.ts";
 import { GuardError, PontoonError, transientError } from "../error.ts";
-import { checkOptions, OPTIONS } from "../option_names.ts";
+import { OptionChecker, OPTIONS } from "../option_names.ts";
 import type { Compare } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
 import type { ConflictQueue, Turn } from "./conflict_queue.ts";
@@ -34,8 +34,9 @@ export async function transact<T>(
   queue: ConflictQueue,
   callback: Callback<T>,
   options: TransactOptions,
+  checker: OptionChecker = new OptionChecker(options.strict),
 ): Promise<T> {
-  checkOptions(options, OPTIONS.transact, true);
+  checker.checkInTransaction(options, OPTIONS.transact);
   if (options.idempotencyTtlMs !== undefined) ttlSeconds(options.idempotencyTtlMs);
   const { signal, timeoutMs } = options;
   const startedMs = performance.now();
@@ -83,7 +84,7 @@ export async function transact<T>(
       const runStartedMs = performance.now();
       const claim = new RunClaim(caller, remaining, plan);
       const reader = new SnapshotReader(caller, remaining, claim, plan.prefetch);
-      const tx = new BufferedTransaction(reader, options.strict);
+      const tx = new BufferedTransaction(reader, options.strict, checker);
       const listAccesses = () => ({ ...reader.asked, writes: tx.writes.keys });
       let pauseMs = 0;
       try {

@@ -1,6 +1,6 @@
 // Tests how stale reads and lists are routed to a client's caches or to the cluster.
 
-import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { AgeClock } from "../../../src/client/cache/cache_state.ts";
 import { CacheRegistry } from "../../../src/client/cache/registry.ts";
 
@@ -15,13 +15,6 @@ function registryOf(...caches) {
   for (const cache of caches) registry.all.add({ ...missing, ...cache });
   return registry;
 }
-
-Deno.test("with strict, a misspelled option is rejected although a cache could answer", async () => {
-  const registry = registryOf({ get: () => "cached", list: () => PAGE });
-  const options = { ...STALE, strict: true, maxStalenesMs: 0 };
-  await assertRejects(() => registry.get("a", options), TypeError, "maxStalenessMs");
-  assertThrows(() => registry.list({}, options), TypeError, "maxStalenessMs");
-});
 
 Deno.test("a cached list has one page, with a cursor only if keys remain", async () => {
   for (const [last, cursor] of [["b", "key:Yg"], [undefined, null]]) {

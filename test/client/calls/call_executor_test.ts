@@ -425,13 +425,11 @@ Deno.test("close() waits neither for finished calls nor for a long poll", async 
   assert(closing.isDone);
 });
 
-Deno.test("a deadline needs valid options, and strict comes from the call or else the client", () => {
-  const { caller } = setUp([], { strict: true });
+Deno.test("a deadline needs valid options", () => {
+  const { caller } = setUp([]);
   assertEquals([{}, { timeoutMs: 7 }].map((one) => caller.computeDeadline(one, 5)), [200_005, 12]);
   assertThrows(() => caller.computeDeadline({ timeoutMs: 0 }), RangeError);
   assertThrows(() => caller.computeDeadline({ timeout: 1, strict: false }), TypeError, "timeoutMs");
-  assertThrows(() => caller.computeDeadline({ signl: 1 }), TypeError, "signal");
-  caller.computeDeadline({ signl: 1, strict: false });
 });
 
 Deno.test("a hedged read asks one other usable replica after the delay", async () => {

@@ -6,7 +6,6 @@ import {
   deleteRequest,
   postRequest,
   readRequest,
-  setRequest,
 } from "../../../src/client/calls/key_requests.ts";
 import { JSON_TYPE } from "../../../src/client/encoding/value.ts";
 import { callResponse } from "../stubs.ts";
@@ -42,13 +41,6 @@ Deno.test("a delete and a POST take a revision of at least 1", () => {
     body: "{}",
   });
   for (const build of [remove, post]) assertThrows(() => build({ ifRevision: 0 }), RangeError);
-});
-
-Deno.test("with strict, each request rejects a misspelling of its own options", () => {
-  const typo = (name) => ({ strict: true, [name]: 1 });
-  assertThrows(() => readRequest(ROUTING, "k", typo("consistncy")), TypeError, "consistency");
-  assertThrows(() => setRequest(ROUTING, "k", 1, typo("contentTyp")), TypeError, "contentType");
-  assertThrows(() => deleteRequest(ROUTING, "k", typo("ifRevison")), TypeError, "ifRevision");
 });
 
 Deno.test("an entry has the key in the form that the caller gave, also if it is absent", () => {

@@ -45,15 +45,9 @@ Deno.test("a changed list is a permanent error without an effect", async () => {
   assertEquals([code, outcome, retryable, status], ["condition-failed", "none", false, 412]);
 });
 
-Deno.test("with strict, misspelled options and lossy items are rejected without a request", async () => {
+Deno.test("with strict, lossy items are rejected without a request", async () => {
   const { caller, sent } = scripted();
   const strict = true;
-  await assertRejects(
-    () => readItemPages(caller, "k", { strict, aftr: 1 }).next(),
-    TypeError,
-    "after",
-  );
-  await assertRejects(() => addItems(caller, "k", [], { strict, ttlM: 1 }), TypeError, "ttlMs");
   await assertRejects(() => addItems(caller, "k", [NaN], { strict }), TypeError, "NaN");
   assertEquals(sent, []);
 });

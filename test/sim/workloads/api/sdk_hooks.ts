@@ -7,6 +7,10 @@ function report(isValid: boolean, event: object): void {
   if (!isValid) Promise.reject(new Error(`A hook got an invalid event: ${JSON.stringify(event)}`));
 }
 
+/** The `log` hook of a client that passes only valid options, as the SDK must to itself. */
+export const rejectIgnoredOption: Hooks["log"] = (_, message, details) =>
+  report(message !== "ignoring an option", details);
+
 export function createCheckingHooks(): Hooks {
   let lastEpoch = -1;
   return {

@@ -3,7 +3,7 @@
 
 import { OPTIONS } from "../../../../../src/client/option_names.ts";
 import { type Environment, TIMEOUT_MS } from "../environment.ts";
-import { createCheckingHooks } from "../sdk_hooks.ts";
+import { createCheckingHooks, rejectIgnoredOption } from "../sdk_hooks.ts";
 import type { Json } from "./round.ts";
 
 export type Method = keyof typeof OPTIONS;
@@ -40,7 +40,7 @@ export const SDK_POOLS: Readonly<Record<string, (context: ArgumentContext) => un
   fetch: ({ env }) => [env.sdkOptions.fetch],
   fetchMayResend: ({ env }) => [env.sdkOptions.fetchMayResend],
   hedgeAfterMs: () => [1, 50],
-  hooks: () => [createCheckingHooks()],
+  hooks: () => [{ ...createCheckingHooks(), log: rejectIgnoredOption }],
   idempotencyKey: ({ env, prefix }) => [`receipt/${prefix}${env.random.uint32()}`],
   idempotencyTtlMs: ttls,
   ifRevision: ({ revision }) => [revision, revision, revision + 1, 0],

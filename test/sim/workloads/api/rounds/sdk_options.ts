@@ -150,13 +150,19 @@ function write(
     const operand = kind === "touch" ? random.pick([null, TTL_UNIT_MS]) : random.int(9) - 2;
     const options = scene.draw(method);
     if (kind === "touch" && operand !== null) delete options.lease;
-    const result = await send(scene, operand, options).then(
-      ({ ok, outOfBounds }) => ok ? "ok" : outOfBounds ? "out-of-range" : "condition-failed",
-      (error) => {
-        if (error.code === "condition-failed" || error.code === "out-of-range") return error.code;
-        throw error;
-      },
-    );
+    const sendOnce = () =>
+      send(scene, operand, options).then(
+        ({ ok, outOfBounds }) => ok ? "ok" : outOfBounds ? "out-of-range" : "condition-failed",
+        (error) => {
+          if (error.code === "condition-failed" || error.code === "out-of-range") return error.code;
+          throw error;
+        },
+      );
+    const result = await sendOnce();
+    // The model applies the write once, however often it is sent.
+    if (options.idempotencyKey !== undefined && !scene.round.env.hasClockFaults) {
+      assertEquals(await sendOnce(), result);
+    }
     assertEquals(result, scene.apply(kind, operand, options));
   };
 }
@@ -182,7 +188,8 @@ function inAtomic(method: Method, kind: "set" | "increment"): Step {
 function inBatch(kind: "set" | "delete"): Step {
   return write(kind, kind, async (scene, value, options) => {
     const fields = kind === "set" ? { op: "put", value } : { op: "delete" };
-    const operation: Json = { ...options, key: scene.key, ...fields };
+    const { timeoutMs: _, signal: __, ...own } = options;
+    const operation: Json = { ...own, key: scene.key, ...fields };
     const [{ result, error }]: Json = await scene.kv.batch([operation], scene.draw("group"));
     if (error) throw error;
     return result;
@@ -272,8 +279,10 @@ const READS: readonly Step[] = [
   async (scene) => {
     const [selector, options] = [
       scene.drawSelector(),
-      await makeCurrent(scene, scene.draw("read"), false),
+      await makeCurrent(scene, scene.draw("count"), false),
     ];
+    // Only the end of a list releases a new snapshot.
+    for (const name of ["snapshot", "moment"]) delete options[name];
     assertEquals(await scene.kv.count(selector, options), scene.select(selector).length);
   },
   async (scene) => {
@@ -315,8 +324,9 @@ const readItems: Step = async (scene) => {
 const useQueue: Step = async (scene) => {
   const options = scene.draw("queue", "maxAttempts", "visibilityMs");
   const queue = scene.kv.queue(scene.newName(), options);
-  const sending = scene.draw("send");
+  const { lease: _, ...sending } = scene.draw("send");
   const id = await queue.send(7, sending);
+  if (sending.idempotencyKey !== undefined) assertEquals(await queue.send(7, sending), id);
   const delayMs = sending.delayMs ?? sending.delay ?? 0;
   if (delayMs > 0) await scene.round.env.sleep(delayMs + 100);
   for (let attempt = 1; attempt <= options.maxAttempts; attempt++) {
@@ -337,6 +347,7 @@ const limitRate: Step = async (scene) => {
   const [name, options] = [scene.newName(), scene.draw("rateLimit", "limit", "windowMs")];
   const { limit, cost = 1 } = options;
   for (let [i, count] = [0, 0]; i < 3; i++) {
+    if (options.idempotencyKey !== undefined) options.idempotencyKey += i;
     const { allowed, remaining, retryAfterMs } = await scene.kv.rateLimit(name, options);
     const fits = count + cost <= limit;
     if (fits) count += cost;

@@ -4,6 +4,7 @@
 
 import "../src/require_deno.ts";
 import { relative } from "node:path";
+import { bypassProxy } from "../src/bypass_proxy.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { serveControl } from "./cluster/control_server.ts";
 import { claimDataDir, type DataDirClaim, type Roster } from "./cluster/data_dir.ts";
@@ -262,6 +263,7 @@ async function main(): Promise<void> {
   claim.release();
 }
 
+bypassProxy();
 try {
   await main();
   Deno.exit(0);

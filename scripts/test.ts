@@ -4,6 +4,7 @@
 
 import { parseArgs } from "node:util";
 import { fileURLToPath } from "node:url";
+import { bypassProxy } from "../src/bypass_proxy.ts";
 import { buildArguments, BUILT_VARIABLE, builtFile, NODE_SCRIPTS } from "./support/node_script.ts";
 import { runBounded } from "./test/bounded_process.ts";
 import { exitWithParent } from "./test/lifetime.ts";
@@ -253,4 +254,7 @@ async function main(args: string[]): Promise<number> {
   return results.some((result) => result.failed > 0) ? 1 : 0;
 }
 
-if (import.meta.main) Deno.exit(await main([...Deno.args]));
+if (import.meta.main) {
+  bypassProxy();
+  Deno.exit(await main([...Deno.args]));
+}

@@ -3,6 +3,7 @@
 
 import { fileURLToPath } from "node:url";
 import config from "../../deno.json" with { type: "json" };
+import { bypassProxy } from "../../src/bypass_proxy.ts";
 import { printTable } from "./support/report.ts";
 
 const EXIT_USAGE = 64;
@@ -60,4 +61,5 @@ async function main([name, ...flags]: readonly string[]): Promise<number> {
   return (await child.status).code;
 }
 
+bypassProxy();
 Deno.exit(await main(Deno.args));

@@ -2,6 +2,7 @@
 // the CLI or the token tool, and only the selected module is loaded.
 
 import "../../src/require_deno.ts";
+import { bypassProxy } from "../../src/bypass_proxy.ts";
 
 const HELP = `Usage: deno run [permissions] pontoon.js COMMAND [options]
 
@@ -12,8 +13,8 @@ const HELP = `Usage: deno run [permissions] pontoon.js COMMAND [options]
 Each command supports --help.
 
 node needs --allow-read, --allow-write, --allow-net and --allow-sys=statfs,systemMemoryInfo; kv needs
---allow-net, --allow-read, --allow-write and --allow-env, and --allow-run for kv lock or an S3
-credential_process; token needs --allow-read and --allow-write.`;
+--allow-net, --allow-read, --allow-write and --allow-env, and --allow-run for kv lock, kv watch or
+an S3 credential_process; token needs --allow-read and --allow-write.`;
 const EXIT_USAGE = 64;
 
 async function run(args: string[]): Promise<void> {
@@ -24,6 +25,7 @@ async function run(args: string[]): Promise<void> {
     return await startNode(command === "node" ? rest : args);
   }
   if (command === "kv") {
+    bypassProxy();
     const { processIo } = await import("../../src/cli/io.ts");
     const { runCommandLine } = await import("../../src/cli/program.ts");
     Deno.exit(await runCommandLine(rest, processIo()));

@@ -2,6 +2,7 @@
 // only through flags, HTTP and signals. Each is killed by process ID, and also exits when its
 // standard input closes (`--lifeline`), so that none outlives a crashed test.
 
+import "./direct_to_nodes.ts";
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { LoggedProcess } from "./logged_process.ts";

@@ -1,4 +1,4 @@
-// Runs a command for `kv lock`, and signals and waits for it together with all its descendants.
+// Runs a command for `kv lock` or `kv watch`, and signals and waits for it together with all its descendants.
 
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { constants } from "node:os";

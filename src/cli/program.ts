@@ -15,6 +15,7 @@ import { addHotCommand } from "./commands/hot.ts";
 import { addReadCommands } from "./commands/read.ts";
 import { addStatusCommand } from "./commands/status.ts";
 import { addTopCommand } from "./commands/top.ts";
+import { addWatchCommand } from "./commands/watch.ts";
 import { addWriteCommands } from "./commands/write.ts";
 import { Context, type GlobalOptions, type Run } from "./context.ts";
 import { PONTOON_VERSION } from "../base/version.ts";
@@ -63,6 +64,7 @@ export function createProgram(io: Io): Command {
     .showHelpAfterError('(run "kv --help" for usage)')
     .configureHelp({ showGlobalOptions: true, sortSubcommands: false });
   addReadCommands(program, run);
+  addWatchCommand(program, run);
   addWriteCommands(program, run);
   addCoordinationCommands(program, run);
   addExportCommand(program, run);

@@ -75,9 +75,9 @@ export function parseIncrement(key: Key, members: IncrementMembers): IncrementOp
   };
 }
 
-/** Parses a JSON request body into an increment operation. */
+/** Parses a JSON request body into an increment operation. An empty body adds 1. */
 export function parseIncrementBody(key: Key, body: Uint8Array): IncrementOperation {
-  const document = parseSmallJson(body);
+  const document = body.length === 0 ? {} : parseSmallJson(body);
   const isObject = typeof document === "object" && document !== null && !Array.isArray(document);
   const stray = isObject ? Object.keys(document as object).find((name) => !NAMES.has(name)) : "";
   if (stray !== undefined) {

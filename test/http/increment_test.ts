@@ -27,6 +27,19 @@ Deno.test("an increment returns the new value and stores it as text", async () =
   assertEquals((await post(api, "/key/increment?key64=bg", {})).json.value, "42");
 });
 
+Deno.test("an increment without a body adds 1, unless a web page may have forged it", async () => {
+  const api = new Api();
+  const send = (init) => api.call("POST", "/key/n/increment", init);
+  const form = { "content-type": "application/x-www-form-urlencoded" };
+  const origin = { origin: "https://shop.example" };
+  for (const [i, given] of [{}, form, headers, { ...headers, ...origin }].entries()) {
+    assertEquals((await send({ headers: given })).json.value, `${i + 1}`);
+  }
+  assertProblem(await send({ headers: origin }), "unsupported-media-type");
+  assertProblem(await send({ headers: form, body: bytes("{}") }), "unsupported-media-type");
+  assertEquals((await api.get("/key/n")).json.value, "4");
+});
+
 Deno.test("an increment fails on a non-numeric value, an out-of-range result or a failed condition", async () => {
   const api = new Api();
   await api.put("/key/word", "one");

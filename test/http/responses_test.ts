@@ -186,6 +186,7 @@ const CALLS: readonly Call[] = [
   get("/"),
   get("/docs"),
   get("/health/live"),
+  get("/health"),
   get("/health/ready"),
   get("/health/stoppable"),
   get("/health/stoppable", 404, "/health/stoppable?zone=nowhere"),

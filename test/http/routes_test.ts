@@ -22,7 +22,7 @@ Deno.test("an unknown path returns 404 no-such-route", async () => {
     "/key64",
     "/cluster/",
     "//",
-    "/health",
+    "/health/",
     "/%zz",
     "/é",
   ];
@@ -90,6 +90,7 @@ Deno.test("the index, health and cluster routes support GET and HEAD", async () 
   assert(index.text.includes("/key/:key") && index.text.includes("curl"));
   assertEquals((await api.get("/health/live")).json, { live: true });
   assertEquals((await api.get("/health/ready")).json, { ready: true, reason: "" });
+  assertEquals((await api.get("/health")).json, { ready: true, reason: "" });
   assertEquals((await api.get("/health/stoppable")).json, { stoppable: true, reason: "ok" });
   api.node.isReady = false;
   const kept = await api.app.fetch(new Request("http://127.0.0.1/health/stoppable"));
@@ -97,6 +98,7 @@ Deno.test("the index, health and cluster routes support GET and HEAD", async () 
     stoppable: false,
     reason: "partition 7 would lose its majority",
   }]);
+  assertEquals((await api.app.fetch(new Request("http://127.0.0.1/health"))).status, 503);
   const unready = await api.app.fetch(new Request("http://127.0.0.1/health/ready"));
   assertEquals([unready.status, await unready.json()], [503, {
     ready: false,

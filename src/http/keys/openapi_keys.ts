@@ -179,11 +179,12 @@ function posted(
   schema: z.ZodType,
   responses: Responses,
   type = "application/json",
+  required = true,
 ): RouteDescription {
   return {
     request: {
       headers: z.object(WriteHeaders),
-      body: { required: true, content: { [type]: { schema } } },
+      body: { required, content: { [type]: { schema } } },
     },
     responses: {
       ...writeResponses,
@@ -241,8 +242,13 @@ export const keyDescriptions = {
     },
     "application/x-redis-hash+json",
   ),
-  "POST /key/{key}/increment": posted(IncrementSchema, {
-    200: json("The value was incremented, and the key has a new revision.", IncrementedSchema),
-    409: problemResponse("The value is not a number, or the result is out of range."),
-  }),
+  "POST /key/{key}/increment": posted(
+    IncrementSchema,
+    {
+      200: json("The value was incremented, and the key has a new revision.", IncrementedSchema),
+      409: problemResponse("The value is not a number, or the result is out of range."),
+    },
+    "application/json",
+    false,
+  ),
 } satisfies Readonly<Record<string, RouteDescription>>;

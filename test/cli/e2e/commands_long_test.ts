@@ -359,3 +359,43 @@ Deno.test("a script can still empty the cluster with an empty prefix, and is war
   assertEquals([code, (await kv(["get", "gone"])).code], [0, 3]);
   assertMatch(err, /--all/);
 });
+
+Deno.test("get --prefix lists keys, in either of etcdctl's word orders", async () => {
+  for (const key of ["listed/a", "listed/b", "listee"]) await kv(["put", key, "v"]);
+  for (const words of [["--prefix", "listed/"], ["listed/", "--prefix"], ["--prefix=listed/"]]) {
+    assertEquals((await kv(["get", "-o", "raw", ...words])).out, "listed/a\tv\nlisted/b\tv\n");
+  }
+  for (const words of [[], ["--prefix"], ["a", "--prefix", "b"], ["--prefix", "a", "--items"]]) {
+    assertEquals((await kv(["get", ...words])).code, 2, `${words}`);
+  }
+});
+
+Deno.test("watch runs a command for each change, without a shell, and resumes at a failed one", async () => {
+  const { watchCursor } = await (await fetch(`http://${node.http}/keys?prefix=hook`)).json();
+  const log = `${cluster.dir}/hook.log`;
+  const text = "$(exit 3); `x` 'é'";
+  await kv(["put", "hook", text]);
+  await kv(["put", "hook", "-"], { stdin: Uint8Array.of(0, 255) });
+  await kv(["put", "hook", "-"], { stdin: "x".repeat(200_000) });
+  await kv(["del", "hook"]);
+  const watch = (after, ...words) => kv(["watch", "--after", after, ...words]);
+
+  const failed = await watch(watchCursor, "hook", "--", "sh", "-c", "exit 7");
+  assertEquals(failed.code, 7);
+  const after = /--after (\S+)/.exec(failed.err)[1];
+  const fields = ["TYPE", "KEY", "VALUE", "VALUE64"].map((name) =>
+    `\${PONTOON_WATCH_${name}-none}`
+  );
+  const script = `printf '%s\\n' "${fields.join("|")}|$1" >> "$0"`;
+  const command = ["--", "sh", "-c", script, log, "$HOME"];
+  assertEquals((await watch(watchCursor, "--limit", "4", "--prefix", "hook", ...command)).code, 0);
+  assertEquals(Deno.readTextFileSync(log).trim().split("\n"), [
+    `put|hook|${text}|none|$HOME`,
+    "put|hook|none|AP8|$HOME",
+    "put|hook|none|none|$HOME",
+    "delete|hook|none|none|$HOME",
+  ]);
+  assertEquals((await watch(after, "hook", "--", `${cluster.dir}/absent`)).code, 127);
+  assertEquals((await watch(after, "hook", "true")).code, 2);
+  assertMatch((await watch(after, "--limit", "1", "--", "hook")).out, /^put .* hook /);
+});

@@ -91,6 +91,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   "POST /cluster/hot": admin,
   "POST /cluster/edits": admin,
   "GET /health/live": open,
+  "GET /health": open,
   "GET /health/ready": open,
   "GET /health/stoppable": { ...status, query: invalid },
   "GET /cluster/status": { ...status, query: invalid },

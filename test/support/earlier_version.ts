@@ -13,6 +13,7 @@ export const RELEASES = [
   "29d6421d",
   "2b2d2866",
   "e241b58c",
+  "904f76e9",
 ];
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */

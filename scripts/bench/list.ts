@@ -1,9 +1,9 @@
 // `deno task bench [NAME [FLAG…]]`: runs a benchmark, or lists all benchmarks with what they
-// measure. A benchmark is a `bench:NAME` task of `deno.json`, or else a script in this folder.
+// measure. A benchmark is a row of `catalogue.ts`, or else a script in this folder.
 
 import { fileURLToPath } from "node:url";
-import config from "../../deno.json" with { type: "json" };
 import { bypassProxy } from "../../src/bypass_proxy.ts";
+import { CATALOGUE } from "./catalogue.ts";
 import { printTable } from "./support/report.ts";
 
 const EXIT_USAGE = 64;
@@ -23,15 +23,14 @@ function readSummary(script: URL): string {
 }
 
 function findBenchmarks(): Benchmark[] {
-  const found: Benchmark[] = [];
-  for (const [task, definition] of Object.entries(config.tasks)) {
-    if (!task.startsWith("bench:") || typeof definition === "string") continue;
-    const args = ["task", "--quiet", task];
-    found.push({ name: task.slice("bench:".length), measures: definition.description, args });
-  }
-  const commands = JSON.stringify(config.tasks);
+  const rows = Object.entries(CATALOGUE);
+  const found = rows.map(([name, { script, measures, flags = "-A" }]): Benchmark => {
+    const args = ["run", ...flags.split(" "), fileURLToPath(new URL(script, FOLDER))];
+    return { name, measures, args };
+  });
+  const listed = new Set(["list.ts", "catalogue.ts", ...rows.map(([, { script }]) => script)]);
   for (const { name: file, isFile } of Deno.readDirSync(FOLDER)) {
-    if (!isFile || !file.endsWith(".ts") || commands.includes(`scripts/bench/${file}`)) continue;
+    if (!isFile || !file.endsWith(".ts") || listed.has(file)) continue;
     const script = new URL(file, FOLDER);
     const name = file.slice(0, -".ts".length).replaceAll("_", "-");
     // A package that a benchmark imports at run time must stay out of the lock file.

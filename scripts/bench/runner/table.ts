@@ -239,7 +239,7 @@ const TABLE = {
   }],
 } satisfies Record<string, () => Comparison[]>;
 
-/** Runs the task `bench:NAME` with the command line's arguments, and saves its report. */
+/** Runs the benchmark `name` with the command line's arguments, and saves its report. */
 export async function runTask(name: keyof typeof TABLE): Promise<void> {
   const rows: Row[] = [];
   for (const comparison of TABLE[name]()) rows.push(...await runComparison(comparison));

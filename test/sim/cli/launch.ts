@@ -12,6 +12,6 @@ export function defaultJobs(): number {
 /** Returns the `deno` arguments that run `script` with the flags of the `sim` task in `folder`. */
 export function simArguments(folder: string, script: string): string[] {
   const { tasks } = JSON.parse(Deno.readTextFileSync(`${folder}/deno.json`));
-  const [, ...rest] = (tasks.sim as string).split(" ");
+  const [, ...rest] = ((tasks.sim.command ?? tasks.sim) as string).split(" ");
   return [...rest.slice(0, -1), script];
 }

@@ -46,8 +46,9 @@ export async function recover(prepared: Prepared, { isViolated }: Driven): Promi
   log.phase = "healing";
   const waived: Record<string, number> = {
     "recovery of a node with damaged files": await retireDamagedNodes(prepared),
-    "recovery of nodes that did not serve side by side": system.nodes.length -
-      Math.max(1, prepared.listServing().length),
+    "recovery of nodes that did not serve side by side": prepared.usesKeyApi
+      ? system.nodes.length - Math.max(1, prepared.listServing().length)
+      : 0,
   };
   const endEarly = (violations: readonly Violation[]) => ({
     isComplete: false,

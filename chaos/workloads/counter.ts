@@ -7,7 +7,7 @@
 import type { HistoryEntry, Workload, WorkloadViolation } from "../workload_module.ts";
 import { draw, pick } from "../base/random.ts";
 import { expectStatus, startBuiltIn } from "./module/built_in.ts";
-import type { WorkloadDefinition } from "./types.ts";
+import type { Conclusion, WorkloadDefinition } from "./types.ts";
 
 const BY_MAX = 5;
 
@@ -123,10 +123,18 @@ export function findMiscounts(history: readonly Entry[], counter: string): Workl
   return violations;
 }
 
+function describeResult(history: readonly Entry[]): Omit<Conclusion, "violations"> {
+  const { length } = history.filter(({ input, type }) => input.f === "add" && type === "ok");
+  return {
+    holds: "no addition was lost or counted twice",
+    figures: [{ label: "additions", value: length.toLocaleString("en"), note: "acknowledged" }],
+  };
+}
+
 export const counterWorkload: WorkloadDefinition = {
   name: "counter",
   summary: "increments without retries, and reads",
   needs: ["sums"],
   kinds: counters.kinds,
-  start: (settings) => startBuiltIn(counters, settings, "no addition was lost or counted twice"),
+  start: (settings) => startBuiltIn(counters, settings, describeResult),
 };

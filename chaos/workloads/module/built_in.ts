@@ -3,8 +3,8 @@
 
 import { parseViolations, resolveWorkloadModel } from "../../../checker/mod.ts";
 import { ContractError } from "../../systems/api_probe.ts";
-import type { HttpResponse, Op, Workload } from "../../workload_module.ts";
-import type { Call, RecordedRun, WorkloadRun, WorkloadSettings } from "../types.ts";
+import type { HistoryEntry, HttpResponse, Op, Workload } from "../../workload_module.ts";
+import type { Call, Conclusion, RecordedRun, WorkloadRun, WorkloadSettings } from "../types.ts";
 import { onEveryNode, toCall, toHistory } from "./calls.ts";
 import { performOperation } from "./perform.ts";
 
@@ -33,12 +33,12 @@ export function toBuiltInCall<Input extends Op>(
 /**
  * Starts `workload`. Its `check` must be synchronous, and sound while calls are in flight.
  *
- * @param holds the property that `check` establishes
+ * @param describe returns what the report says of a history in which `check` finds nothing
  */
 export function startBuiltIn<Input extends Op, Output>(
   workload: Workload<Input, Output>,
   settings: WorkloadSettings,
-  holds = "",
+  describe?: (history: readonly HistoryEntry<Input, Output>[]) => Omit<Conclusion, "violations">,
 ): WorkloadRun {
   const toCalls = (inputs: readonly Input[] = []) =>
     inputs.map((input) => toBuiltInCall(workload, input));
@@ -52,11 +52,10 @@ export function startBuiltIn<Input extends Op, Output>(
     finalWrites: (run) => toCalls(workload.finalWrites?.(read(run))),
     ...workload.check && {
       hasPrefixChecks: true,
-      conclude: (run) => ({
-        violations: parseViolations(workload.check!(read(run))),
-        holds,
-        figures: [],
-      }),
+      conclude(run) {
+        const history = read(run);
+        return { violations: parseViolations(workload.check!(history)), ...describe!(history) };
+      },
     },
   };
 }

@@ -13,7 +13,7 @@ import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { type Handler, hashKey, withServiceBug } from "./service_bugs.ts";
 
 /** Number of entries that a buffered log keeps in memory. */
-const BUFFERED_ENTRIES = 3;
+const BUFFERED_ENTRIES = 10;
 const CACHE_MS = 700;
 const GOSSIP_MS = 100;
 /** Longer than the runner's default recovery limit. */

@@ -35,6 +35,7 @@ export function withServiceBug(
   if (!(bug in SERVICE_BUGS)) return handler;
   // The nodes agree on the last write before the first crash, as if they had replicated its lock.
   const [writes, started] = [`${dataDir}/../writes`, `${dataDir}/started`];
+  const panicked = `${dataDir}/../panicked`;
   const hasRestarted = existsSync(started);
   appendFileSync(started, "");
   appendFileSync(writes, hasRestarted ? "crash\n" : "");
@@ -47,13 +48,15 @@ export function withServiceBug(
       "unreadable-key": !isWrite && key === lastKey,
       "read-only": isWrite,
       "dead-node": isLast,
-      "degraded": requests % 20 !== 0,
+      "degraded": Math.random() < 0.95,
     })[bug];
   return async (request) => {
     const { pathname, search } = new URL(request.url);
     if (!pathname.startsWith("/key/") || search !== "") return await handler(request);
     const [key, isWrite] = [pathname.slice("/key/".length), request.method === "PUT"];
-    if (++requests === 25 && bug === "panic" && !hasRestarted) {
+    if (isOfWorkload(key)) requests++;
+    if (requests === 10 && bug === "panic" && !existsSync(panicked)) {
+      appendFileSync(panicked, "");
       console.error("panic: assertion failed");
       Deno.exit(101);
     }

@@ -106,7 +106,7 @@ function startGossip(): Handler {
     const spread = async () => {
       const news = [...entries.values()].filter((entry) => !sent.has(entry));
       const isSent = await send(peer, "/gossip", "POST", JSON.stringify(news))
-        .then((response) => response.json()).then(() => true, () => false);
+        .then((response) => response.json().then(() => response.ok)).catch(() => false);
       if (isSent || !repairs) news.forEach((entry) => sent.add(entry));
       const isSlow = variant === "slow-repair" && !isSent && sent.size > 10;
       setTimeout(spread, isSlow ? SLOW_REPAIR_MS : GOSSIP_MS);

@@ -87,14 +87,19 @@ export class ProgramProcess implements NodeControl {
     }
     this.#scanTimer ??= setInterval(() => this.#tree.scan(), SCAN_INTERVAL_MS);
     this.#ended = new Promise((resolve) => {
+      let hasCrashed = false;
       const settle = (code: number) => {
         if (this.#child !== child) return;
         this.#child = undefined;
         child.stdin!.destroy();
         resolve(code);
-        if (!this.#requested) this.#onOwnEnd(code);
+        if (hasCrashed || !this.#requested) this.#onOwnEnd(code);
       };
-      child.on("exit", (code) => this.#outlived(code ?? -1).then(settle));
+      child.on("exit", (code) => {
+        // A kill that arrives while the descendants are being ended must not excuse the crash.
+        hasCrashed = code !== 0 && !this.#requested;
+        this.#outlived(code ?? -1).then(settle);
+      });
       child.on("error", (cause) => {
         this.#log.write(new TextEncoder().encode(`Cannot start ${program}: ${cause.message}\n`));
         settle(-1);

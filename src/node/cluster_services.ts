@@ -13,7 +13,7 @@ import type { NodeDeps } from "./routing/node_deps.ts";
 import type { Router } from "./routing/router.ts";
 import { Administration } from "./cluster/administration.ts";
 import { ClusterHealth } from "./cluster/cluster_health.ts";
-import type { Downtimes } from "./cluster/downtimes.ts";
+import { MemberHealth } from "./cluster/health/member_health.ts";
 import { FeatureLevelManager } from "./cluster/feature_level_manager.ts";
 import { LeaderHandover } from "./cluster/leader_handover.ts";
 import { LeaderTransfers } from "./cluster/leader_transfers.ts";
@@ -24,8 +24,6 @@ import { Membership } from "./cluster/membership.ts";
 import type { MemoryPressureTracker } from "./cluster/memory_pressure.ts";
 import { MoveWatchdog } from "./cluster/move_watchdog.ts";
 import type { NodeMetadataStore } from "./cluster/node_metadata.ts";
-import { Outages } from "./cluster/outages.ts";
-import { Probation } from "./cluster/probation.ts";
 import { Rebalancer } from "./cluster/rebalancer.ts";
 import { ReplicaReconciler } from "./cluster/replica_reconciler.ts";
 
@@ -36,7 +34,6 @@ interface ClusterDeps extends NodeDeps {
   readonly wal: Wal;
   readonly router: Router;
   readonly liveness: Liveness;
-  readonly downtimes: Downtimes;
   readonly linkCosts: LinkCosts;
   readonly cpuPressure: CpuPressure;
   readonly memoryUpdates: MemoryPressureTracker;
@@ -58,32 +55,29 @@ export interface ClusterServices {
   readonly administration: Administration;
   readonly levels: FeatureLevelManager;
   readonly maintenance: Maintenance;
-  readonly probation: Probation;
+  readonly memberHealth: MemberHealth;
 }
 
 export function createClusterServices(deps: ClusterDeps): ClusterServices {
   const { config } = deps;
   const metaProposals = new MetaProposals(deps);
   const transfers = new LeaderTransfers(deps);
-  const probation = new Probation({ ...deps, deadAfterMs: config.deadAfterMs });
-  const outages: Outages = new Outages({
+  const memberHealth: MemberHealth = new MemberHealth({
     ...deps,
     deadAfterMs: config.deadAfterMs,
     poll: (nodeId) => leaderDiscovery.poll(nodeId),
-    probation,
     describeSelf: () => readCondition(reportDisk(deps.wal)),
+    fetchDead: async () =>
+      [...(await deps.fetchReports()).values()].flatMap(({ dead }) => dead ?? []),
   });
   const leaderDiscovery = new LeaderDiscovery({
     ...deps,
-    awaitsReplicas: () => probation.isNew(deps.nodeId) && !deps.metadata.record.wasWhole,
-    onCondition: (nodeId, condition) => {
-      probation.onCondition(nodeId, condition);
-      outages.onCondition(nodeId, condition);
-    },
+    awaitsReplicas: () => memberHealth.isNew(deps.nodeId) && !deps.metadata.record.wasWhole,
+    onCondition: (nodeId, condition) => memberHealth.onCondition(nodeId, condition),
   });
-  const health = new ClusterHealth({ ...deps, leaderDiscovery, outages });
+  const health = new ClusterHealth({ ...deps, leaderDiscovery, memberHealth });
   const watchdog = new MoveWatchdog({ ...deps, deadAfterMs: config.deadAfterMs });
-  const membership = new Membership({ ...deps, metaProposals });
+  const membership = new Membership({ ...deps, memberHealth, metaProposals });
   return {
     metaProposals,
     transfers,
@@ -97,11 +91,12 @@ export function createClusterServices(deps: ClusterDeps): ClusterServices {
     administration: new Administration({ ...deps, health, membership, metaProposals }),
     levels: new FeatureLevelManager({
       ...deps,
+      memberHealth,
       newest: levelKnownBy(config),
       raiseAfterMs: config.raiseLevelAfterMs,
       metaProposals,
     }),
     maintenance: new Maintenance({ ...deps, health }),
-    probation,
+    memberHealth,
   };
 }

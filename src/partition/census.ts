@@ -4,7 +4,7 @@
 // An active member counts while it is reachable, and wherever it holds a voter. Elsewhere, an
 // unreachable member makes no group grow. Until it is declared dead, it keeps groups from
 // shrinking, so that a restart costs no replica. A member that cannot take a write counts as
-// unreachable.
+// unreachable, and a member that has failed counts as dead.
 //
 // A dead member therefore counts only for a voter that the planner could neither replace nor drop.
 // A meta leader that has not yet declared it dead wants no further voters, and so starts no move.
@@ -18,7 +18,7 @@ import {
   listVotingNodes,
   type Member,
 } from "./map.ts";
-import { type ClusterStatus, isAbsent } from "./status.ts";
+import { type ClusterStatus, isAbsent, needsRepair } from "./status.ts";
 
 /** What the members allow for one group. */
 export interface Quota {
@@ -42,7 +42,7 @@ export class Census {
     this.#active = map.members.filter(acceptsVoters);
     const voting = listVotingNodes(map);
     const counted = this.#active.filter(({ nodeId }) =>
-      !status.dead.has(nodeId) || voting.has(nodeId)
+      !needsRepair(status, nodeId) || voting.has(nodeId)
     );
     // A member that has lost its data rejoins once it is removed, so its host still counts.
     const lost = listCoreMembers(map).filter((member) => this.isLost(member));
@@ -77,7 +77,7 @@ export class Census {
     const listExcept = (isOut: (nodeId: NodeId) => boolean): Member[] =>
       this.#active.filter(({ nodeId }) => !isOut(nodeId) || absentVoters.includes(nodeId));
     const present = listExcept((nodeId) => this.isAbsent(nodeId));
-    const living = listExcept((nodeId) => this.#status.dead.has(nodeId));
+    const living = listExcept((nodeId) => needsRepair(this.#status, nodeId));
     const votersMin = count(present);
     // A further host or zone can lower the count.
     return { votersMin, votersMax: Math.max(votersMin, count(living)) };

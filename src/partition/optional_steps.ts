@@ -35,7 +35,9 @@ export function findHarm(
     const onlyDrops = after.every((member) => before.includes(member) && !isLacking(member));
     if (!onlyDrops) return `the voter on ${lacking.name} must first return or be replaced`;
   }
-  const isDrain = before.some((one) => one.state !== "active" && !after.includes(one));
+  const isDrain = before.some((one) =>
+    (one.state !== "active" || status.unreliable.has(one.nodeId)) && !after.includes(one)
+  );
   const relied = isDrain ? after.filter((one) => !before.includes(one)) : after;
   const suspect = relied.find((one) => status.recovering.has(one.nodeId));
   if (suspect !== undefined && !grows) return `${suspect.name} has just failed`;

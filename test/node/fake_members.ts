@@ -150,11 +150,12 @@ export function createHosting(hosted = []) {
   };
 }
 
-/** Creates the downtimes of a node that cannot reach `down`, of which `dead` are dead. */
-export function createDowntimes(down = [], dead = []) {
+/** Creates the view of a node that cannot reach `down`, of which `dead` are dead. */
+export function createMemberHealth(down = [], dead = []) {
   return {
     update() {},
-    listDown: () => down,
+    isNew: () => false,
+    listSilent: () => down,
     listDead: () => dead,
     isDead: (nodeId) => dead.includes(nodeId),
     measureDeadMs: (nodeId) =>

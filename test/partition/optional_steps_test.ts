@@ -21,11 +21,15 @@ const join = (map, ...numbers) =>
 const drain = (map, n) => mustApply(map, { kind: "drainMember", nodeId: nodeId(n) });
 const toSet = (numbers) => new Set(numbers.map(nodeId));
 
-const createStatus = ({ down = [], dead = [], unproven = [], failing = [] }) => ({
+const createStatus = (
+  { down = [], dead = [], unproven = [], exhausted = [], failed = [], unreliable = [] },
+) => ({
   ...ALL_HEALTHY,
-  down: toSet([...down, ...dead]),
+  down: toSet([...down, ...dead, ...failed]),
+  failed: toSet(failed),
+  unreliable: toSet(unreliable),
   dead: toSet(dead),
-  failing: toSet(failing),
+  exhausted: toSet(exhausted),
   unproven: toSet(unproven),
 });
 
@@ -138,14 +142,51 @@ Deno.test("a new member gets its share of groups with one or two voters at once"
 Deno.test("an operator may move a replica between full disks and a new node", () => {
   const map = join(createCluster(3, 4), 4);
   const [{ command }] = planMoves(map, ALL_HEALTHY).steps;
-  const status = createStatus({ down: [1, 2, 3], failing: [1, 2, 3] });
+  const status = createStatus({ down: [1, 2, 3], exhausted: [1, 2, 3] });
   assertEquals(moveBlocker(map, command, status), undefined);
 });
 
 Deno.test("voters that still store a few entries take part in their own replacement", () => {
   const map = join(createCluster(3, 1), 4, 5);
   assertEquals(listReasons(map, createStatus({ dead: [1, 2] })), []);
-  assertEquals(listReasons(map, createStatus({ dead: [1, 2], failing: [2] })), ["repair"]);
+  assertEquals(listReasons(map, createStatus({ dead: [1], failed: [2], exhausted: [2] })), [
+    "repair",
+  ]);
+});
+
+/** Returns the members that lose a voter by the plan. */
+const listLosers = (map, status) =>
+  new Set(
+    planMoves(map, status).steps.flatMap(({ command: { partition, remove } }) =>
+      map.partitions[partition].replicas.filter(({ replicaId }) => remove.includes(replicaId))
+        .map(({ nodeId }) => nodeId)
+    ),
+  );
+
+Deno.test("the only spare replaces a dead voter, rather than one that may have its data", () => {
+  const map = join(createCluster(3, 4), 4);
+  for (const [lost, other] of [[1, 2], [2, 1]]) {
+    for (const ill of [{ unreliable: [other] }, { failed: [other], exhausted: [other] }]) {
+      assertEquals(listLosers(map, createStatus({ ...ill, dead: [lost] })), toSet([lost]));
+      assertEquals(listLosers(map, createStatus({ ...ill, down: [lost] })), toSet([]));
+    }
+  }
+});
+
+Deno.test("an unreliable member is drained whether or not it works now, but not onto another", () => {
+  const map = join(createCluster(3, 4), 4);
+  for (const down of [[], [1]]) {
+    assertEquals(listLosers(map, createStatus({ unreliable: [1], down })), toSet([1]));
+    assertEquals(planMoves(map, createStatus({ unreliable: [1, 4], down })), {
+      steps: [],
+      blocked: [],
+    });
+  }
+});
+
+Deno.test("a dead voter is replaced even if all other members are unreliable", () => {
+  const map = join(createCluster(3, 4), 4);
+  assertEquals(listLosers(map, createStatus({ dead: [3], unreliable: [1, 2, 4] })), toSet([3]));
 });
 
 Deno.test("no plan costs a majority that the proven, working members had", () => {

@@ -6,10 +6,9 @@ import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import { ALL_HEALTHY, type ClusterStatus, hasLostQuorum, lostVoters } from "../../partition/mod.ts";
 import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
 import type { MemoryPressureTracker } from "./memory_pressure.ts";
-import type { Downtimes } from "./downtimes.ts";
+import type { MemberHealth } from "./health/member_health.ts";
 import type { LinkCosts } from "./link_costs.ts";
 import type { Liveness } from "./liveness.ts";
-import type { Outages } from "./outages.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between checks for partitions that have lost their quorum to damage. */
@@ -29,8 +28,7 @@ interface ClusterHealthDeps extends NodeDeps {
   readonly leaderDiscovery: LeaderDiscovery;
   readonly linkCosts: LinkCosts;
   readonly memoryUpdates: MemoryPressureTracker;
-  readonly downtimes: Downtimes;
-  readonly outages: Outages;
+  readonly memberHealth: MemberHealth;
 }
 
 export class ClusterHealth {
@@ -56,8 +54,7 @@ export class ClusterHealth {
   /** Updates member reachability and checks for lost quorums. Call on every tick. */
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    this.#deps.downtimes.update();
-    this.#deps.outages.update();
+    this.#deps.memberHealth.update();
     if (nowMs < this.#nextLostMs) return;
     this.#nextLostMs = nowMs + LOST_INTERVAL_MS;
     this.#logLostQuorums(nowMs);
@@ -65,26 +62,24 @@ export class ClusterHealth {
 
   /** Whether `status` is complete enough to plan with. It is not just after an election. */
   get isInformed(): boolean {
-    return this.#deps.outages.isInformed;
+    return this.#deps.memberHealth.isInformed;
   }
 
   status(): ClusterStatus {
-    const { hosting, topology, liveness, memoryUpdates, leaderDiscovery, downtimes } = this.#deps;
+    const { hosting, topology, liveness, memoryUpdates, leaderDiscovery, memberHealth } =
+      this.#deps;
     // A node has no peer connections until its replicas are loaded, so every member would seem
     // down.
     if (!hosting.isLoaded) return ALL_HEALTHY;
-    downtimes.update();
+    memberHealth.update();
     const members = topology.map.members.map(({ nodeId }) => nodeId);
-    const { down, dead, failing, unproven, recovering } = this.#deps.outages.judge();
     return {
       ...ALL_HEALTHY,
-      down: new Set([...downtimes.listDown(), ...down]),
-      dead: new Set([...downtimes.listDead(), ...dead]),
-      failing: new Set(failing),
-      unproven: new Set(unproven),
-      recovering: new Set(recovering),
+      ...memberHealth.judge(),
       full: new Set(members.filter((nodeId) => liveness.isFull(nodeId))),
-      slow: new Set(members.filter((nodeId) => leaderDiscovery.isSlow(nodeId))),
+      slow: new Set(
+        members.filter((id) => leaderDiscovery.isSlow(id) || memberHealth.keepsFailing(id)),
+      ),
       linkCosts: this.#deps.linkCosts.lasting(),
       memoryFull: new Set(members.filter((nodeId) => memoryUpdates.isFull(nodeId))),
       damaged: this.#damaged,

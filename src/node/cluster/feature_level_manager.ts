@@ -13,7 +13,7 @@ import { type Accepted, type MetaProposals, toAdminResponse } from "../routing/m
 import { failure } from "../api/errors.ts";
 import type { Failure, LevelView } from "../api/api_types.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
-import type { Downtimes } from "./downtimes.ts";
+import type { MemberHealth } from "./health/member_health.ts";
 
 /** Interval between checks of the members' levels. */
 const CHECK_INTERVAL_MS = 500;
@@ -25,7 +25,7 @@ interface FeatureLevelManagerDeps extends NodeDeps {
   /** Delay between the last upgrade and the automatic raise. Infinity disables it. */
   readonly raiseAfterMs: number;
   readonly metaProposals: MetaProposals;
-  readonly downtimes: Downtimes;
+  readonly memberHealth: MemberHealth;
 }
 
 interface Known {
@@ -103,8 +103,8 @@ export class FeatureLevelManager {
 
   /** Returns the members that must support a level (invariant: level-raise). */
   #listAwaited(): Member[] {
-    const { downtimes, topology: { map } } = this.#deps;
-    return map.members.filter(({ nodeId }) => !downtimes.isReplaced(nodeId));
+    const { memberHealth, topology: { map } } = this.#deps;
+    return map.members.filter(({ nodeId }) => !memberHealth.isReplaced(nodeId));
   }
 
   /** Returns the highest level that they all support, or undefined if one is unreachable. */

@@ -10,7 +10,7 @@ import {
   type PartitionEntry,
 } from "../../partition/mod.ts";
 import type { Platform } from "../../platform/ports.ts";
-import type { Downtimes } from "../cluster/downtimes.ts";
+import type { MemberHealth } from "../cluster/health/member_health.ts";
 import type { FeatureLevelManager } from "../cluster/feature_level_manager.ts";
 import type { Liveness } from "../cluster/liveness.ts";
 import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
@@ -37,7 +37,7 @@ interface ViewDeps extends NodeDeps {
   readonly metadata: NodeMetadataStore;
   readonly levels: FeatureLevelManager;
   readonly liveness: Liveness;
-  readonly downtimes: Downtimes;
+  readonly memberHealth: MemberHealth;
   readonly cutOff: { readonly isCutOff: boolean };
   readonly reconciler: ReplicaReconciler;
   readonly rebalancer: Rebalancer;
@@ -73,7 +73,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
         ...(member.zone === undefined ? {} : { zone: member.zone }),
         ...(member.host === undefined ? {} : { host: member.host }),
         reachable: member.nodeId === nodeId || transport.isUsable(member.nodeId),
-        ...(deps.downtimes.isDead(member.nodeId) ? { dead: true } : {}),
+        ...(deps.memberHealth.isDead(member.nodeId) ? { dead: true } : {}),
         ...(updates === undefined ? {} : {
           gossip: updates.status,
           gossipForMs: Math.max(0, Math.round(nowMs - updates.sinceMs)),
@@ -150,7 +150,7 @@ function moveView(entry: PartitionEntry, move: Move, deps: ViewDeps): MoveView {
   };
 }
 
-function partitionView(hosted: HostedReplica, { topology, downtimes }: ViewDeps): PartitionView {
+function partitionView(hosted: HostedReplica, { topology, memberHealth }: ViewDeps): PartitionView {
   const { partition } = hosted;
   if (hosted.kind === "damaged") {
     return {
@@ -175,7 +175,7 @@ function partitionView(hosted: HostedReplica, { topology, downtimes }: ViewDeps)
   const view = (replicaId: number, role: ReplicaView["role"]): ReplicaView => {
     const nodeId = topology.nodeOf(partition, replicaId) ?? "";
     // A dead member keeps its learner of the meta group, whose lag would grow for ever.
-    const isIgnored = hosted.kind === "meta" && role === "learner" && downtimes.isDead(nodeId);
+    const isIgnored = hosted.kind === "meta" && role === "learner" && memberHealth.isDead(nodeId);
     const match = isIgnored ? undefined : progress.get(replicaId)?.match;
     return {
       replicaId,

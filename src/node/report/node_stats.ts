@@ -2,7 +2,7 @@
 
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { Downtimes } from "../cluster/downtimes.ts";
+import type { MemberHealth } from "../cluster/health/member_health.ts";
 import { PONTOON_VERSION } from "../config.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeStats } from "../metrics.ts";
@@ -16,7 +16,7 @@ export interface StatsDeps extends NodeDeps {
   readonly wal: Wal;
   readonly memory: MemoryGuard;
   readonly router: Router;
-  readonly downtimes: Downtimes;
+  readonly memberHealth: MemberHealth;
   readonly admission: AdmissionGate;
 }
 
@@ -53,7 +53,7 @@ export function sampleStats(deps: StatsDeps): NodeStats {
         reads: hosted.replica.pendingReads,
       }]
     ),
-    links: transport.status().filter(({ nodeId }) => !deps.downtimes.isReplaced(nodeId)).map((
+    links: transport.status().filter(({ nodeId }) => !deps.memberHealth.isReplaced(nodeId)).map((
       link,
     ) => ({
       ...link,

@@ -1,9 +1,9 @@
-// Tests of a node's view of the members' health: downtimes, damage, link costs and memory pressure.
+// Tests of a node's view of the members' health: silence, damage, link costs and memory pressure.
 
 import { assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { ClusterHealth } from "../../../src/node/cluster/cluster_health.ts";
-import { Downtimes } from "../../../src/node/cluster/downtimes.ts";
+import { MemberHealth } from "../../../src/node/cluster/health/member_health.ts";
 import { MemoryPressureTracker } from "../../../src/node/cluster/memory_pressure.ts";
 import { ALL_HEALTHY } from "../../../src/partition/mod.ts";
 import { createFieldLog } from "../job_harness.ts";
@@ -18,7 +18,7 @@ function createHealth() {
   const { log, lines } = createFieldLog();
   const reachable = new Set(["b", "c"]);
   const entry = { partition: 0, replicas, learners: [{ nodeId: "b", replicaId: 4 }] };
-  const hosting = { isLoaded: true };
+  const hosting = { isLoaded: true, meta: () => undefined };
   const state = { leader: "c", deadElsewhere: [] };
   const deps = {
     clock,
@@ -27,19 +27,30 @@ function createHealth() {
     nodeId: "a",
     deadAfterMs: 5000,
     leaders: { metaLeader: () => state.leader },
-    transport: { isUsable: (id: string) => reachable.has(id) },
+    metadata: { record: {} },
+    transport: {
+      isUsable: (id: string) => reachable.has(id),
+      isConnected: (id: string) => reachable.has(id),
+      bootNonceOf: () => 1,
+    },
+    poll: (id: string) => memberHealth.onCondition(id, { state: "working" }),
+    describeSelf: () => ({ state: "working" }),
     fetchDead: () => state.deadElsewhere,
-    topology: { map: { members, partitions: [entry] } },
+    topology: {
+      map: { members, partitions: [entry] },
+      member: (id: string) => members.find(({ nodeId }) => nodeId === id),
+      isReadReplica: () => false,
+    },
     liveness: {
       isReachable: (id: string) => reachable.has(id),
       isFull: (id: string) => id === "a",
     },
     leaderDiscovery: { isSlow: (id: string) => id === "b" },
     memoryUpdates: { isFull: (id: string) => id === "c" },
-    outages: { update() {}, judge: () => ({ down: [], dead: [], failing: [], unproven: [] }) },
     linkCosts: { lasting: () => new Map() },
   };
-  const health = new ClusterHealth({ ...deps, downtimes: new Downtimes(deps) } as never);
+  const memberHealth = new MemberHealth(deps);
+  const health = new ClusterHealth({ ...deps, memberHealth } as never);
   /** Ticks up to `endMs`, and returns the members that are then down and dead. */
   const statusAt = async (endMs: number) => {
     for (; clock.nowMs < endMs; clock.nowMs += 100) health.tick();

@@ -8,9 +8,9 @@ import {
   B,
   C,
   createDetails,
-  createDowntimes,
   createLevelLog,
   createMap,
+  createMemberHealth,
   createTopology,
 } from "../fake_members.ts";
 
@@ -34,7 +34,7 @@ async function listRemoved(
     log: createLevelLog().log,
     topology: createTopology({ ...map, members: [...map.members, ...extras] }),
     leaders: { metaLeader: () => A },
-    downtimes: createDowntimes([...down, ...dead], dead),
+    memberHealth: createMemberHealth([...down, ...dead], dead),
     transport: { isConnected: (nodeId) => !dead.includes(nodeId) && !down.includes(nodeId) },
     metaProposals: {
       propose: ({ nodeId, details }) =>

@@ -30,7 +30,7 @@ function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
     nodeId: "a",
     newest: 5,
     topology: { map },
-    downtimes: { isReplaced: (nodeId: string) => versions[nodeId] === REPLACED },
+    memberHealth: { isReplaced: (nodeId: string) => versions[nodeId] === REPLACED },
     hosting: { meta: () => ({ replica }) },
     transport: { versionOf: (nodeId: string) => versions[nodeId] || undefined },
     metaProposals,

@@ -12,9 +12,9 @@ import {
   C,
   CLUSTER_ID,
   createDetails,
-  createDowntimes,
   createLevelLog,
   createMap,
+  createMemberHealth,
   createMembers,
   createTopology,
   D,
@@ -59,7 +59,7 @@ function createMembership(
     hosting: { meta: () => state.meta, mapWasAt() {} },
     leaders: { metaLeader: () => state.leader },
     nodeId: A,
-    downtimes: { ...createDowntimes(), isDead: () => state.isLost },
+    memberHealth: { ...createMemberHealth(), isDead: () => state.isLost },
     transport: { ...network, isConnected: () => state.isConnected, isUp: () => false, seenAt() {} },
     metaProposals: {
       propose(command) {

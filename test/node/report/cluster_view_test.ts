@@ -34,7 +34,7 @@ function viewOf(map, hosted = []) {
     transport: { isUsable: (nodeId) => nodeId === B },
     cutOff: { isCutOff: false },
     liveness: { gossipState: (nodeId) => nodeId === B ? gossip : undefined },
-    downtimes: { isDead: () => false },
+    memberHealth: { isDead: () => false },
     leaders: { known: () => new Map() },
     levels: { view: () => ({}) },
     reconciler: { waitingFor: (partition) => `reason ${partition}` },

@@ -16,7 +16,7 @@ function createSampler(samples = {}, { leader, versions = {}, map = createMap() 
   const { scheduler, clock } = createVirtualTime();
   const load = { setSampler: (sampler) => load.sampler = sampler };
   const hotKeys = new HotKeys({
-    downtimes: { isReplaced: () => false },
+    memberHealth: { isReplaced: () => false },
     clock,
     nodeId: A,
     hosting: { load },

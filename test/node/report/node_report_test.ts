@@ -30,7 +30,7 @@ function reportOf(hosted, options = {}) {
     memory: { state: {}, dataBytesMax, describeUse: () => undefined },
     liveness: {},
     watchdog: { listStalledMoves: () => [] },
-    downtimes: { listDead: () => [] },
+    memberHealth: { listDead: () => [] },
     linkCosts: { listOwn: () => [] },
     router: {},
     admission: { describe: () => undefined },

@@ -9,10 +9,10 @@ import {
   CLUSTER_ID,
   createConfiguration,
   createDamaged,
-  createDowntimes,
   createHosted,
   createHosting,
   createMap,
+  createMemberHealth,
   createMembers,
   createMove,
   createTopology,
@@ -42,8 +42,7 @@ function createTracker(hosted, map = createMap(), record = {}) {
   };
   const tracker = new CatchUpTracker({
     cutOff: { isCutOff: false },
-    downtimes: createDowntimes(),
-    probation: { isNew: () => false },
+    memberHealth: createMemberHealth(),
     clock,
     metadata,
     topology,

@@ -242,6 +242,20 @@ Deno.test("a member keeps its replicas over a few outages, and over many that ar
   });
 });
 
+Deno.test("a successor replaces the destroyed voter, and not one that keeps restarting", async () => {
+  await withIdleCluster({ ...OPTIONS, nodes: 3 }, async (cluster) => {
+    const [sound, flapping, destroyed] = cluster.nodes;
+    await restartInLoop(cluster, flapping, 6, 3000, 6000);
+    destroyed.crash();
+    const successor = cluster.join("successor");
+    await restartInLoop(cluster, flapping, 5, 3000, 6000);
+    assertEquals([flapping, destroyed].map((node) => countVoters(cluster, node)), [3, 0]);
+    successor.crash();
+    await cluster.run(3000);
+    assertEquals(await listUnwritable(cluster, sound), []);
+  });
+});
+
 Deno.test("a full disk is replaced although the meta group keeps changing its leader", async () => {
   await withIdleCluster({ ...OPTIONS, nodes: 5 }, async (cluster) => {
     const [victim, observer] = pickVictim(cluster);
@@ -264,7 +278,7 @@ Deno.test("a former meta leader whose own network keeps failing blames no other 
       process.running.node.hosting.meta().replica.isLeader
     );
     const others = cluster.nodes.filter((node) => node !== flaky);
-    for (let i = 0; i < 3; i++) {
+    for (let i = 0; i < 6; i++) {
       cluster.network.partition([flaky.name], others.map(({ name }) => name));
       await cluster.run(8000);
       cluster.network.healAll();

@@ -1,0 +1,92 @@
+// Tests the verdicts on one member, for scripted and for random sequences of outages.
+
+import { assert, assertEquals } from "@std/assert";
+import fc from "fast-check";
+import { MemberHistory } from "../../../../src/node/cluster/health/member_history.ts";
+import { testSeed } from "../../../support/seed.ts";
+
+/** `--dead-after` in seconds, which is also the unit of all durations here. */
+const DEAD_AFTER = 60;
+const FAULTS = ["unreachable", "starting", "stalled", "full"];
+
+/** Plays phases of `[state, seconds]` to a member that has worked, and lists each verdict. */
+function play(phases, isObserverSteady = true) {
+  const history = new MemberHistory(1000 * DEAD_AFTER);
+  const verdicts = [];
+  for (const [state, seconds] of [["working", 1], ...phases]) {
+    const isSilent = state === "unreachable";
+    for (let i = 0; i < seconds; i++) {
+      history.observe({ state, isSilent, isConnected: !isSilent, isObserverSteady }, 1000);
+      const { deadMs, hasFailed, isUnreliable } = history;
+      const verdict = deadMs !== undefined ? "dead" : hasFailed ? "failed" : "";
+      verdicts.push({ state, verdict: verdict || (isUnreliable ? "unreliable" : "sound") });
+    }
+  }
+  return { history, verdicts, changes: [...new Set(verdicts.map(({ verdict }) => verdict))] };
+}
+
+const repeat = (count, ...phases) => Array(count).fill(phases).flat();
+const check = (...args) => fc.assert(fc.property(...args), { seed: testSeed(), numRuns: 200 });
+const seconds = (min, max) => fc.integer({ min, max });
+const outage = (max) => fc.tuple(fc.constantFrom(...FAULTS), seconds(1, max));
+const anyPhases = fc.array(
+  fc.tuple(fc.constantFrom("working", ...FAULTS), seconds(1, 2 * DEAD_AFTER)),
+  { maxLength: 20 },
+);
+
+Deno.test("a silent member is dead, and one that responds without working has failed", () => {
+  assertEquals(play([["unreachable", 2 * DEAD_AFTER]]).changes, ["sound", "dead"]);
+  for (const state of ["starting", "stalled", "full"]) {
+    assertEquals(play([[state, 2 * DEAD_AFTER]]).changes, ["sound", "failed"]);
+  }
+  assertEquals(play(repeat(20, ["unreachable", 2], ["starting", 3])).changes, ["sound", "failed"]);
+});
+
+Deno.test("a member that works between its crashes is unreliable, and never dead", () => {
+  const { changes, history } = play(repeat(12, ["unreachable", 10], ["working", 20]));
+  assertEquals([changes, history.isDown], [["sound", "unreliable"], false]);
+});
+
+Deno.test("a slow start after a timely return is no failure", () => {
+  assertEquals(play([["unreachable", 50], ["starting", 50], ["working", 1]]).changes, ["sound"]);
+});
+
+Deno.test("lost links count against a member only while the observer's network is steady", () => {
+  const { changes, history } = play(repeat(50, ["unreachable", 10], ["working", 2]), false);
+  assertEquals([changes, history.isRecovering], [["sound"], false]);
+});
+
+Deno.test("three outages cost no replica, however close together they are", () => {
+  const cycle = fc.tuple(outage(DEAD_AFTER - 1), seconds(1, 2 * DEAD_AFTER));
+  check(fc.array(cycle, { maxLength: 3 }), (cycles) => {
+    const phases = cycles.flatMap(([outage, worked]) => [outage, ["working", worked]]);
+    assertEquals(play(phases).changes, ["sound"]);
+  });
+});
+
+Deno.test("outages that are --dead-after apart never add up", () => {
+  check(fc.array(outage(DEAD_AFTER - 1), { maxLength: 20 }), (outages) => {
+    const phases = outages.flatMap((outage) => [outage, ["working", DEAD_AFTER]]);
+    assertEquals(play(phases).changes, ["sound"]);
+  });
+});
+
+Deno.test("a member that works is not down, and --dead-after of work clears any past", () => {
+  check(anyPhases, (phases) => {
+    const { history, verdicts } = play([...phases, ["working", DEAD_AFTER]]);
+    for (const { state, verdict } of verdicts) {
+      assert(state !== "working" || ["sound", "unreliable"].includes(verdict), verdict);
+    }
+    const { isDown, isProven, isRecovering, keepsFailing } = history;
+    assertEquals([isDown, isProven, isRecovering, keepsFailing], [false, true, false, false]);
+  });
+});
+
+Deno.test("every pattern of failures that never lets a member be proven ends in a verdict", () => {
+  const cycle = fc.tuple(outage(2 * DEAD_AFTER), seconds(0, DEAD_AFTER - 1));
+  check(fc.array(cycle, { minLength: 1, maxLength: 4 }), (cycles) => {
+    const phases = cycles.flatMap(([outage, worked]) => [outage, ["working", worked]]);
+    const { verdicts } = play(repeat(DEAD_AFTER + 1, ...phases));
+    assert(verdicts.some(({ verdict }) => verdict !== "sound"));
+  });
+});

@@ -91,8 +91,22 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} is rejecting writes because its disk is almost full"
+      - alert: PontoonDiskAlmostFull
+        expr: pontoon_disk_fill_ratio > 0.8
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has used over 80% of the disk space that data may take, after which it will reject writes"
+      - alert: PontoonMoveDoesNotFit
+        expr: max by (cluster) (pontoon_moves_unfit) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "No member has room for {{ $value }} replicas that must move; kv status says how much space they need"
       - alert: PontoonDiskFillsUp
-        expr: predict_linear(pontoon_disk_free_bytes[1h], 6 * 3600) < 0
+        expr: |
+          predict_linear(pontoon_disk_fill_ratio[1h], 6 * 3600) > 1
+            or predict_linear(pontoon_disk_free_bytes[1h], 6 * 3600) < 0
         for: 30m
         labels: { severity: ticket }
         annotations:

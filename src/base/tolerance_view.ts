@@ -58,6 +58,16 @@ export interface ToleranceView {
     readonly to: readonly string[];
     readonly isCancelled: boolean;
   }[];
+  /** Moves that are needed, but for which no member has room. Absent if there are none. */
+  readonly unfitMoves?: readonly UnfitMove[];
+}
+
+export interface UnfitMove {
+  readonly partition: number;
+  /** Explanation that names the member which comes closest to having room. */
+  readonly reason: string;
+  /** Memory or disk space that this member must gain. */
+  readonly missingBytes: number;
 }
 
 /** Formats the margins: "1 node, 0 zones". */

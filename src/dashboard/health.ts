@@ -21,6 +21,7 @@ import {
   leavingMembers,
   mixedVersions,
   movesInProgress,
+  unfitMoves,
   wrongClocks,
 } from "./notices.ts";
 import {
@@ -66,6 +67,7 @@ export function summarizeHealth(whole: DashboardView): Health {
     ...unreachableMembers(view),
     ...fullDisks(view),
     ...fullMemories(view),
+    ...unfitMoves(view),
     ...damagedReplicas(view),
     ...tieringFaults(whole),
     ...laggingReplicas(view),

@@ -41,6 +41,20 @@ function blockedText({ plan }: DashboardView): string {
   return reason === undefined ? "" : ` Blocked: ${reason}.`;
 }
 
+export function unfitMoves({ tolerance }: DashboardView): Finding[] {
+  const partitions = [...new Set(tolerance?.unfitMoves?.map(({ partition }) => partition))];
+  if (partitions.length === 0) return [];
+  const [{ partition, reason }] = tolerance!.unfitMoves!;
+  return [{
+    tone: "degraded",
+    what: `No member has room for a replica of ${
+      partitions.length === 1 ? `partition ${partition}` : counted(partitions.length, "partition")
+    }.`,
+    doing: `Partition ${partition} waits: ${reason}. Add a node or space, or delete keys.`,
+    partitions,
+  }];
+}
+
 export function movesInProgress(view: DashboardView): Finding[] {
   const { moves, plan } = view;
   if (moves.length === 0) return [];

@@ -182,6 +182,11 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     "Free disk space available to the data directory.",
     stats.diskFreeBytes,
   );
+  gauge(
+    "disk_fill_ratio",
+    "Fraction in use of the disk space that data may take. From 1, the node counts as full.",
+    stats.diskFill,
+  );
   gauge("disk_low", "1 while writes are rejected because disk space is low.", stats.diskLow);
   gauge("memory_bytes", "Resident memory of the process.", stats.memoryBytes);
   gauge(
@@ -405,6 +410,8 @@ function addTolerance(families: Families, tolerance: ToleranceView | undefined):
   families.gauge("disks_stalled", "Members on which a sync hangs.", disks);
   const slow = tolerance?.slowFollowers?.length ?? 0;
   families.gauge("followers_slow", "Members that cannot keep up with a partition's log.", slow);
+  const unfit = tolerance?.unfitMoves?.length ?? 0;
+  families.gauge("moves_unfit", "Moves that are needed, but for which no member has room.", unfit);
 }
 
 function addTiering(families: Families, tiering: NodeStats["tiering"]): void {

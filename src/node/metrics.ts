@@ -129,6 +129,8 @@ export interface NodeStats {
   readonly requestsWaiting: number;
   readonly logBytes: number;
   readonly diskFreeBytes: number;
+  /** Fraction in use of the disk space that data may take. */
+  readonly diskFill: number;
   readonly diskLow: boolean;
   readonly version: string;
   /** Number of local replicas that lost acknowledged data and wait to be replaced. */

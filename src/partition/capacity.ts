@@ -1,36 +1,76 @@
-// Memory as an input to placement. A replica that does not fit would fill its node, and a full
-// follower makes its leaders reject writes.
+// Memory and disk space as an input to placement (invariant: moves-leave-room). A replica that does
+// not fit would fill its node, and a full node makes its partitions reject writes.
+//
+// A node's usable space is what its replicas take, plus its room for further data. Every threshold
+// is a share of that space. A node gives replicas away below `TIGHT_SHARE`, and an optional move
+// must leave its target more than that, so no such move causes another.
 
+import { measureDebtBytes } from "../base/disk_debt.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { MiB } from "../base/limits/units.ts";
-import type { Member, PartitionEntry } from "./map.ts";
+import type { Member } from "./map.ts";
+
+/** Memory that a cold key takes at least. */
+const COLD_KEY_BYTES_MIN = 16;
+/** Share of its usable space below which a node's room is tight. */
+const TIGHT_SHARE = 0.1;
 
 /**
- * Memory that a cold key takes at least. The estimates here are optimistic, so that they never
- * block a replica that would fit.
+ * The room that a move must leave at its target: a share of the usable space, plus a multiple of
+ * the replica's cost. Sizes are estimates, so a move that gains little allows for a large error.
  */
-const COLD_KEY_BYTES_MIN = 16;
+const MARGINS = {
+  /** An operator's move. */
+  requested: { share: 0, replicas: 0 },
+  /** A repair, growth or a drain, or a move off a node that rejects writes. */
+  required: { share: 0.05, replicas: 0 },
+  /** A move that avoids a risk: off a tight or unreliable node, or into another failure domain. */
+  preventive: { share: 0.15, replicas: 0 },
+  /** A move that evens out the load. */
+  balancing: { share: 0.2, replicas: 1 },
+} as const;
 
-/** A member's report of its memory. */
+export type Urgency = keyof typeof MARGINS;
+type Resource = "memory" | "disk";
+
+/** A member's report of its space. */
 export interface MemberCapacity {
   /** Memory for further data, or undefined if it is unlimited or unknown. */
-  readonly roomBytes: number | undefined;
+  readonly memoryRoomBytes?: number | undefined;
+  /** Disk space for further data, beside what cleaning needs. It is negative on a full disk. */
+  readonly diskRoomBytes?: number | undefined;
+  /** Memory of the cache entries, which counts both as data and as room. */
+  readonly cacheBytes?: number | undefined;
   /** Whether the member keeps only the keys of old records in memory. */
-  readonly isTiered: boolean;
+  readonly isTiered?: boolean;
   readonly replicas: ReadonlyMap<PartitionId, ReplicaSize>;
 }
 
 export interface ReplicaSize {
   readonly keys: number;
-  /** Size of the replica's data in both tiers. */
+  /** Size of the replica's data in both tiers, if all of it were in memory. */
   readonly dataBytes: number;
+  /** Size of the replica's data on disk. It defaults to `dataBytes`. */
+  readonly diskBytes?: number | undefined;
+  /** Memory of the index of the replica's cold values. */
+  readonly coldIndexBytes?: number | undefined;
 }
 
-const SILENT: MemberCapacity = { roomBytes: 0, isTiered: false, replicas: new Map() };
+/** The reason why a replica does not fit a member. */
+export interface Lack {
+  readonly resource: Resource;
+  /** Space that the replica would take. */
+  readonly neededBytes: number;
+  /** Space that the member must gain before the replica fits. */
+  readonly missingBytes: number;
+}
 
+const SILENT: MemberCapacity = { memoryRoomBytes: 0, replicas: new Map() };
+
+/** The members' reports, from which the room for any placement follows. */
 export class Capacity {
   readonly #members: ReadonlyMap<NodeId, MemberCapacity>;
-  /** The largest replica of each partition. */
+  /** The largest figures that any replica of each partition has. */
   readonly #sizes = new Map<PartitionId, ReplicaSize>();
 
   /** `silent` lists the members that did not report. Any other absent member is unlimited. */
@@ -42,32 +82,137 @@ export class Capacity {
     this.#members = new Map([...members, ...unknown]);
     for (const { replicas } of members.values()) {
       for (const [partition, size] of replicas) {
-        const largestBytes = this.#sizes.get(partition)?.dataBytes ?? 0;
-        if (size.dataBytes > largestBytes) this.#sizes.set(partition, size);
+        const known = this.#sizes.get(partition);
+        this.#sizes.set(partition, {
+          keys: Math.max(size.keys, known?.keys ?? 0),
+          dataBytes: Math.max(size.dataBytes, known?.dataBytes ?? 0),
+          diskBytes: Math.max(measureDisk(size), measureDisk(known)),
+          coldIndexBytes: Math.max(size.coldIndexBytes ?? 0, known?.coldIndexBytes ?? 0),
+        });
       }
     }
   }
 
-  roomBytes(nodeId: NodeId): number {
-    return Math.max(0, this.#members.get(nodeId)?.roomBytes ?? Infinity);
+  /** Returns the size of the partition's data. */
+  measureBytes(partition: PartitionId): number {
+    return this.#sizes.get(partition)?.dataBytes ?? 0;
   }
 
-  /** Returns the further memory that the member needs to hold a replica of the partition. */
-  neededBytes({ partition, replicas, move }: PartitionEntry, nodeId: NodeId): number {
+  /** Returns the room that a member has if it is assigned the replicas of `partitions`. */
+  findRoom(nodeId: NodeId, partitions: ReadonlySet<PartitionId>): Room {
     const member = this.#members.get(nodeId);
-    const isOn = (ref: { readonly nodeId: NodeId }) => ref.nodeId === nodeId;
-    if (member === undefined || replicas.some(isOn) && !move?.adding.some(isOn)) return 0;
-    const measure = (size: ReplicaSize | undefined) =>
-      size === undefined ? 0 : member.isTiered ? size.keys * COLD_KEY_BYTES_MIN : size.dataBytes;
-    const loadedBytes = measure(member.replicas.get(partition));
-    return Math.max(0, measure(this.#sizes.get(partition)) - loadedBytes);
+    const budgets = (["memory", "disk"] as const).flatMap((resource) =>
+      member?.[`${resource}RoomBytes`] === undefined
+        ? []
+        : new Budget(resource, member, this.#sizes, partitions)
+    );
+    return new Room(budgets);
   }
 
-  /** Explains why the member cannot take a replica of the partition. */
-  describeLack(entry: PartitionEntry, { nodeId, name }: Member): string {
-    if (this.#members.get(nodeId) === SILENT) return `${name} has not reported its free memory`;
-    const neededMiB = Math.ceil(this.neededBytes(entry, nodeId) / MiB);
-    return `${name} has no memory for a replica of ${neededMiB} MiB: ` +
-      "start it with --tiering or a larger --memory-max";
+  /** Explains why the member cannot take a replica, and what would make it fit. */
+  describeLack({ nodeId, name }: Member, { resource, neededBytes, missingBytes }: Lack): string {
+    const member = this.#members.get(nodeId);
+    if (member === SILENT) return `${name} has not reported its free space`;
+    const [needed, missing] = [neededBytes, missingBytes].map((bytes) => Math.ceil(bytes / MiB));
+    const replica = `for a replica of ${needed} MiB, and needs ${missing} MiB more`;
+    if (resource === "disk") return `${name} has no disk space ${replica}`;
+    const tiering = member?.isTiered ? "" : "--tiering or ";
+    return `${name} has no memory ${replica}: start it with ${tiering}a larger --memory-max`;
   }
+}
+
+/** A member's room under one assignment of replicas. */
+export class Room {
+  readonly #budgets: readonly Budget[];
+
+  constructor(budgets: readonly Budget[]) {
+    this.#budgets = budgets;
+  }
+
+  /** Share of the scarcer resource that is left once the member has dropped what it gives away. */
+  get spareShare(): number {
+    return Math.min(1, ...this.#budgets.map((budget) => budget.spareShare));
+  }
+
+  /** Whether the member should give replicas away, before it has to reject writes. */
+  get isTight(): boolean {
+    return this.spareShare < TIGHT_SHARE;
+  }
+
+  /** Returns why a further replica does not fit, or undefined if it does. */
+  findLack(partition: PartitionId, urgency: Urgency): Lack | undefined {
+    for (const budget of this.#budgets) {
+      const lack = budget.findLack(partition, urgency);
+      if (lack !== undefined) return lack;
+    }
+    return undefined;
+  }
+}
+
+/** One resource of one member. */
+class Budget {
+  readonly #resource: Resource;
+  readonly #member: MemberCapacity;
+  readonly #sizes: ReadonlyMap<PartitionId, ReplicaSize>;
+  readonly #usableBytes: number;
+  /** Room once the new replicas have arrived, and before any has been dropped. */
+  readonly #peakRoomBytes: number;
+  /** Space that cleaning needs at that moment. */
+  readonly #peakDebtBytes: number;
+  readonly spareShare: number;
+
+  constructor(
+    resource: Resource,
+    member: MemberCapacity,
+    sizes: ReadonlyMap<PartitionId, ReplicaSize>,
+    assigned: ReadonlySet<PartitionId>,
+  ) {
+    this.#resource = resource;
+    this.#member = member;
+    this.#sizes = sizes;
+    const present = [...member.replicas.values()].map((size) => this.#measure(size));
+    const eventual = [...assigned].map((partition) => this.#measure(sizes.get(partition)));
+    const leaving = [...member.replicas].filter(([partition]) => !assigned.has(partition));
+    const peak = [...eventual, ...leaving.map(([, size]) => this.#measure(size))];
+    const totalBytes = member[`${resource}RoomBytes`]! + this.#measureUse(present);
+    const cacheBytes = resource === "memory" && !member.isTiered ? member.cacheBytes ?? 0 : 0;
+    this.#usableBytes = Math.max(0, totalBytes - cacheBytes);
+    this.#peakRoomBytes = totalBytes - this.#measureUse(peak);
+    this.#peakDebtBytes = this.#measureDebt(peak);
+    const roomBytes = totalBytes - this.#measureUse(eventual);
+    this.spareShare = member === SILENT ? 1 : roomBytes / Math.max(1, this.#usableBytes);
+  }
+
+  findLack(partition: PartitionId, urgency: Urgency): Lack | undefined {
+    const { share, replicas } = MARGINS[urgency];
+    const sizeBytes = this.#measure(this.#sizes.get(partition));
+    // An empty replica takes nothing, but only a repair should give a tight node more to store.
+    if (sizeBytes === 0 && share < TIGHT_SHARE) return undefined;
+    const neededBytes = sizeBytes - this.#measure(this.#member.replicas.get(partition));
+    const debtBytes = this.#measureDebt([this.#peakDebtBytes, sizeBytes]) - this.#peakDebtBytes;
+    const marginBytes = share * this.#usableBytes + replicas * (neededBytes + debtBytes);
+    const shortBytes = neededBytes + debtBytes + marginBytes - this.#peakRoomBytes;
+    if (shortBytes <= 0) return undefined;
+    // The margin grows with the space that is added.
+    const missingBytes = Math.ceil(shortBytes / (1 - share));
+    return { resource: this.#resource, neededBytes, missingBytes };
+  }
+
+  #measure(size: ReplicaSize | undefined): number {
+    if (this.#resource === "disk") return measureDisk(size);
+    if (size === undefined || !this.#member.isTiered) return size?.dataBytes ?? 0;
+    return Math.max(size.keys * COLD_KEY_BYTES_MIN, size.coldIndexBytes ?? 0);
+  }
+
+  #measureDebt(sizesBytes: readonly number[]): number {
+    return this.#resource === "disk" ? measureDebtBytes(sizesBytes) : 0;
+  }
+
+  #measureUse(sizesBytes: readonly number[]): number {
+    return sizesBytes.reduce((sum, bytes) => sum + bytes, this.#measureDebt(sizesBytes));
+  }
+}
+
+function measureDisk(size: ReplicaSize | undefined): number {
+  return size?.diskBytes ?? size?.dataBytes ?? 0;
 }

@@ -38,7 +38,7 @@ export function drainBlocker(
 
 /**
  * Returns the reason that an operator's move must not start, or undefined if it may. The command
- * may be invalid, a destination may be down or lack memory, the current or resulting voters may
+ * may be invalid, a destination may be down or lack room, the current or resulting voters may
  * lack a live quorum, or one host may get a majority.
  */
 export function moveBlocker(
@@ -54,10 +54,13 @@ export function moveBlocker(
   const unreachable = command.add.find((nodeId) => isAbsent(status, nodeId));
   if (unreachable !== undefined) return `${nameOf(unreachable)} is unreachable`;
   const entry = map.partitions[command.partition];
-  const small = map.members.find(({ nodeId }) =>
-    command.add.includes(nodeId) && capacity.neededBytes(entry, nodeId) > capacity.roomBytes(nodeId)
-  );
-  if (small !== undefined) return capacity.describeLack(entry, small);
+  for (const member of map.members.filter(({ nodeId }) => command.add.includes(nodeId))) {
+    const assigned = map.partitions
+      .filter((entry) => intendedVoters(entry).some(({ nodeId }) => nodeId === member.nodeId));
+    const room = capacity.findRoom(member.nodeId, new Set(assigned.map((one) => one.partition)));
+    const lack = room.findLack(command.partition, "requested");
+    if (lack !== undefined) return capacity.describeLack(member, lack);
+  }
   const isLive = (ref: ReplicaRef) => canStoreChange(entry, status, ref);
   if (!canAgree(entry, status, entry.replicas)) {
     return "too few of the partition's replicas are alive to agree on a change";

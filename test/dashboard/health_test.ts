@@ -346,6 +346,22 @@ const CASES: readonly {
     doing: "Its leader is preparing a snapshot. All requests are still served.",
   },
   {
+    name: "a move fits no member",
+    view: {
+      ...HEALTHY,
+      tolerance: {
+        tolerates: { node: { failures: 1, limit: "" } },
+        brokenLinks: [],
+        stalledDisks: [],
+        silent: [],
+        unfitMoves: [{ partition: 3, reason: "n2 needs 41 MiB more", missingBytes: 42_000_000 }],
+      },
+    },
+    tone: "degraded",
+    sentence: "No member has room for a replica of partition 3.",
+    doing: "Partition 3 waits: n2 needs 41 MiB more. Add a node or space, or delete keys.",
+  },
+  {
     name: "a partition is moving",
     view: {
       ...HEALTHY,

@@ -113,7 +113,14 @@ export function createHosted(partition, { status = {}, ...changes } = {}) {
   };
   const hosted = { partition, replicaId: 1, replica, snapshots: {}, transfers };
   if (partition === 0) return { ...hosted, kind: "meta" };
-  const store = { size: 6, dataBytes: 600, sizeBytes: 500, coldBytes: 200, coldIndexBytes: 40 };
+  const store = {
+    size: 6,
+    dataBytes: 600,
+    sizeBytes: 500,
+    coldBytes: 200,
+    coldIndexBytes: 40,
+    snapshotBytes: 400,
+  };
   const data = { store, appliedIndex: 10, lockedMs: 0, load: { counts: { reads: 8 } } };
   return { ...hosted, kind: "data", machine: { store }, data };
 }

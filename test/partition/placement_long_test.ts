@@ -274,10 +274,10 @@ Deno.test("planMoves() neither replaces nor adds replicas on a node that is only
   }
 });
 
-Deno.test("planMoves() neither adds nor removes replicas on a node with a full disk", () => {
+Deno.test("planMoves() takes replicas from a node with a full disk, and gives it none", () => {
   let map = createCluster(4, 12);
   const full = new Set([nodeId(4)]);
-  assertEquals(planMoves(map, status({ full })).steps, []);
+  assertEquals(planMoves(map, status({ full })).steps.map(({ reason }) => reason), ["relieve"]);
   const dead = new Set([nodeId(1)]);
   const repairs = planMoves(map, status({ full, dead })).steps;
   assertGreater(repairs.length, 0);

@@ -5,6 +5,7 @@ import { killedBy, type Mutant } from "../types.ts";
 const harmTest = killedBy("test/sim/scenarios/cluster/harmless_moves_long_test.ts");
 const repairTest = killedBy("test/sim/scenarios/cluster/failing_members_long_test.ts");
 const planTest = killedBy("test/partition/optional_steps_test.ts");
+const roomTest = killedBy("test/partition/capacity_test.ts");
 
 const HISTORY = "src/node/cluster/health/member_history.ts";
 const TRACKER = "src/node/cluster/health/member_health.ts";
@@ -113,6 +114,23 @@ const findHarm: typeof rules.findHarm = () => undefined;`,
     file: "src/partition/plan.ts",
     target: "!hopeless && !isHarmful &&",
     replacement: "!hopeless && (!isHarmful || partition >= 0) &&",
+  },
+  {
+    name: "repair-fills-the-survivors",
+    breaks: "a move leaves its target room",
+    seenIn: "Pontoon 0.6.0: the planner knew no disk sizes",
+    recipe: roomTest("fills"),
+    file: "src/partition/capacity.ts",
+    target: '(["memory", "disk"] as const)',
+    replacement: '(["memory"] as const)',
+  },
+  {
+    name: "spare-replaces-a-living-voter",
+    breaks: "a spare replaces a dead voter before one that may have its data",
+    recipe: planTest("spare"),
+    file: "src/partition/plan.ts",
+    target: '(node) => this.#isIn("dead", node)',
+    replacement: "(node) => this.#needsRepair(node)",
   },
   {
     name: "hanging-moves-block-other-repairs",

@@ -230,6 +230,8 @@ export const StatusSchema = z.object({
     z.object({ partition: z.int(), to: z.array(z.string()), isCancelled: z.boolean() }),
   )
     .optional().describe("Moves that hang, or were recently cancelled for lack of progress."),
+  unfitMoves: z.array(z.object({ partition: z.int(), reason: z.string(), missingBytes: z.int() }))
+    .optional().describe("Moves for which no member has the memory or the disk space."),
   belowReplication: z.object({ partitions: z.int(), voters: z.int(), replication: z.int() })
     .optional().describe(
       "The number of data partitions with fewer voters on living members than the replication factor, and the fewest such voters.",
@@ -399,6 +401,8 @@ export const ClusterSchema = z.object({
   ),
   plan: z.object({
     waiting: z.int().describe("Number of moves queued behind those in progress."),
-    blocked: z.array(z.object({ partition: z.int(), reason: z.string() })),
+    blocked: z.array(
+      z.object({ partition: z.int(), reason: z.string(), missingBytes: z.int().optional() }),
+    ),
   }).optional().describe("Reported only by the meta group's leader."),
 }).openapi("Cluster");

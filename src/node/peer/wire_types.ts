@@ -306,6 +306,8 @@ interface WireReplicaReport {
   isPreparingSnapshot?: true;
   keys?: number;
   dataBytes?: number;
+  diskBytes?: number;
+  coldIndexBytes?: number;
   load?: { reads: number; writes: number; readBytes: number; writtenBytes: number };
   asleep?: true;
   locks?: { forMs: number; count: number; keys: string[]; partitions: number[] };
@@ -368,6 +370,7 @@ export interface WireReportResponse {
   cacheBytes?: number;
   cacheRoomBytes?: number;
   memoryRoomBytes?: number;
+  diskRoomBytes?: number;
   tiering?: {
     state: "off" | "waiting" | "on";
     budgetBytes?: number;
@@ -401,6 +404,7 @@ export interface WireReportResponse {
   deadAfterMs: number;
   dead?: string[];
   stalledMoves?: { partition: number; to: string[]; isCancelled: boolean }[];
+  unfitMoves?: { partition: number; reason: string; missingBytes: number }[];
   work: Record<
     "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply",
     { count: number; sumSeconds: number; counts: number[] }

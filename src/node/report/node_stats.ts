@@ -9,6 +9,7 @@ import type { NodeStats } from "../metrics.ts";
 import type { AdmissionGate } from "../admission/gate.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import type { Router } from "../routing/router.ts";
+import { measureDiskFill } from "./room.ts";
 import { sampleTiering } from "./tiering_stats.ts";
 
 export interface StatsDeps extends NodeDeps {
@@ -28,6 +29,7 @@ export function sampleStats(deps: StatsDeps): NodeStats {
     requestsWaiting: deps.admission.waitingCount,
     logBytes: wal.sizeBytes + wal.retainedBytes,
     diskFreeBytes: platform.disk.freeBytes(),
+    diskFill: measureDiskFill(hosting, wal),
     diskLow: wal.diskLow,
     version: PONTOON_VERSION,
     damagedReplicas: [...hosting.all()]

@@ -99,7 +99,9 @@ Deno.test("a repair that no member has memory for is blocked and logged once", a
     const replicas = new Map(
       partitions.map((partition) => [partition, { keys: 1, dataBytes: 900 }]),
     );
-    return new Capacity(new Map([[A, { replicas }], [C, { roomBytes: 1, replicas: new Map() }]]));
+    return new Capacity(
+      new Map([[A, { replicas }], [C, { memoryRoomBytes: 1, replicas: new Map() }]]),
+    );
   };
   state.capacity = sizeOf(1);
   await tickUntil(1500);

@@ -22,7 +22,7 @@ function reportOf(hosted, options = {}) {
     cacheEviction: { isOn: () => false },
     config: {},
     platform: { process, clock: { monotonicMs: () => 900 }, disk: { freeBytes: () => 1 } },
-    wal: { sizeBytes: 10, retainedBytes: 5 },
+    wal: { sizeBytes: 10, retainedBytes: 5, measureSpareBytes: () => 1, extraReserveBytes: 0 },
     metadata: { record: { boots: 2 } },
     meters: new NodeMetrics(),
     topology: createTopology(createMap()),
@@ -30,6 +30,7 @@ function reportOf(hosted, options = {}) {
     memory: { state: {}, dataBytesMax, describeUse: () => undefined },
     liveness: {},
     watchdog: { listStalledMoves: () => [] },
+    rebalancer: { listUnfitMoves: () => [] },
     memberHealth: { listDead: () => [] },
     linkCosts: { listOwn: () => [] },
     router: {},
@@ -43,7 +44,15 @@ function reportOf(hosted, options = {}) {
 const replicaOf = (hosted, options) => reportOf([hosted], options).replicas[0];
 
 const META = { partition: 0, replicaId: 1, role: "voter", term: 3, commitIndex: 10, unapplied: 0 };
-const DATA = { ...META, partition: 1, keys: 6, dataBytes: 600, load: { reads: 8 } };
+const DATA = {
+  ...META,
+  partition: 1,
+  keys: 6,
+  dataBytes: 600,
+  diskBytes: 270,
+  coldIndexBytes: 40,
+  load: { reads: 8 },
+};
 
 Deno.test("the room for data excludes values in memory, or with tiering only the index", () => {
   const room = (tiering) =>

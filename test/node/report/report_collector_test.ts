@@ -1,6 +1,7 @@
 // Tests of the polling of the members' reports, and of what is derived from them.
 
 import { assertEquals } from "@std/assert";
+import { MiB } from "../../../src/base/limits/units.ts";
 import { Level } from "../../../src/base/levels.ts";
 import { CLUSTER_EVENTS_KEPT_MAX } from "../../../src/base/limits.ts";
 import { encodeJsonResponse, openRequest } from "../../../src/node/peer/peer_codec.ts";
@@ -139,14 +140,27 @@ Deno.test("leaders' sizes come from recent reports of leaders that state them", 
 });
 
 Deno.test("a silent member has no room, except at the first level, which has no reports", async () => {
+  const replicas = [{ partition: 1, keys: 2, dataBytes: 900 }];
   const reports = {
-    [A]: { memoryRoomBytes: 70, replicas: [{ partition: 1, keys: 2, dataBytes: 900 }] },
-    [B]: { tiering: { state: "on" } },
+    [A]: { diskRoomBytes: 10_000, replicas },
+    [B]: { diskRoomBytes: 10_000, memoryRoomBytes: 31, tiering: { state: "on" } },
   };
-  for (const [level, roomBytes] of [[Level.Levels, 0], [Level.First, Infinity]]) {
+  for (const [level, silentBytes] of [[Level.Levels, 900], [Level.First, undefined]]) {
     const map = createMap(["abc", "a"], { level });
     const capacity = await createCollector(reports, map).collector.fetchCapacity();
-    assertEquals([A, B, C].map((nodeId) => capacity.roomBytes(nodeId)), [70, Infinity, roomBytes]);
-    assertEquals(capacity.neededBytes(map.partitions[1], B), 32);
+    const lacks = [B, C].map((id) => capacity.findRoom(id, new Set()).findLack(1, "requested"));
+    assertEquals(lacks.map((lack) => lack?.missingBytes), [1, silentBytes]);
   }
+});
+
+Deno.test("the room of an older version follows from its free space", async () => {
+  const reports = {
+    [A]: { diskRoomBytes: 0, replicas: [{ partition: 1, keys: 2, dataBytes: 100 * MiB }] },
+    [B]: { diskFreeBytes: 400 * MiB },
+    [C]: { diskFreeBytes: 600 * MiB },
+  };
+  const map = createMap(["abc", "a"], { level: Level.Progress });
+  const capacity = await createCollector(reports, map).collector.fetchCapacity();
+  const lacks = [B, C].map((id) => capacity.findRoom(id, new Set()).findLack(1, "required"));
+  assertEquals(lacks.map((lack) => lack?.resource), ["disk", undefined]);
 });

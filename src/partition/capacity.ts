@@ -20,8 +20,8 @@ const TIGHT_SHARE = 0.1;
  * the replica's cost. Sizes are estimates, so a move that gains little allows for a large error.
  */
 const MARGINS = {
-  /** An operator's move. */
-  requested: { share: 0, replicas: 0 },
+  /** An operator's move, or a required move for a partition whose other nodes are as full. */
+  tolerable: { share: 0, replicas: 0 },
   /** A repair, growth or a drain, or a move off a node that rejects writes. */
   required: { share: 0.05, replicas: 0 },
   /** A move that avoids a risk: off a tight or unreliable node, or into another failure domain. */
@@ -137,6 +137,11 @@ export class Room {
   /** Whether the member should give replicas away, before it has to reject writes. */
   get isTight(): boolean {
     return this.spareShare < TIGHT_SHARE;
+  }
+
+  /** Whether the member has less room than a required move would have left it. */
+  get isAlmostFull(): boolean {
+    return this.spareShare < MARGINS.required.share;
   }
 
   /** Returns why a further replica does not fit, or undefined if it does. */

@@ -58,7 +58,7 @@ export function moveBlocker(
     const assigned = map.partitions
       .filter((entry) => intendedVoters(entry).some(({ nodeId }) => nodeId === member.nodeId));
     const room = capacity.findRoom(member.nodeId, new Set(assigned.map((one) => one.partition)));
-    const lack = room.findLack(command.partition, "requested");
+    const lack = room.findLack(command.partition, "tolerable");
     if (lack !== undefined) return capacity.describeLack(member, lack);
   }
   const isLive = (ref: ReplicaRef) => canStoreChange(entry, status, ref);

@@ -172,6 +172,14 @@ Deno.test("a repair that does not fit says how much is missing, and that much is
   }
 });
 
+Deno.test("a successor of the same size gets all replicas of an almost full cluster", () => {
+  const model = new Model("memory", fill(8, 100), fill(3, 810));
+  const successor = model.join(810);
+  model.kill(1);
+  model.settle();
+  assertEquals(model.listHeld(successor).length, 8);
+});
+
 Deno.test("a full node whose replicas fit nowhere is reported", () => {
   const model = new Model("memory", [100, 200], [290, 1000, 1000]);
   model.join(50);

@@ -287,7 +287,8 @@ Deno.test("planMoves() takes replicas from a node with a full disk, and gives it
   for (const { command } of [...repairs, ...joined]) {
     assert(command.kind === "beginMove" && !command.add.includes(nodeId(4)));
   }
-  // A damaged replica on such a node is still replaced in place.
+  // A damaged replica on such a node is replaced in place, if no other node can take it.
+  map = createCluster(3, 12);
   const [{ replicaId }] = map.partitions[1].replicas;
   const holder = map.partitions[1].replicas[0].nodeId;
   const damaged = new Map([[1, new Set([replicaId])]]);

@@ -7,6 +7,7 @@ import { drainMicrotasks } from "../../sim/world/clock.ts";
 import {
   A,
   C,
+  changeMap,
   createHosted,
   createHosting,
   createLevelLog,
@@ -81,6 +82,7 @@ function createRebalancer(map) {
   const listLogged = (name) => lines.filter(([, { event }]) => event === name);
   return {
     rebalancer,
+    clock,
     topology,
     meta,
     state,
@@ -111,6 +113,29 @@ Deno.test("a repair that no member has memory for is blocked and logged once", a
   assertEquals(rebalancer.plan.blocked.map(({ partition }) => partition), [1, 2]);
   const logged = listLogged("move.blocked").map(([level, { partition }]) => [level, partition]);
   assertEquals(logged, [["warn", 1], ["warn", 2]]);
+});
+
+Deno.test("a node that balancing keeps filling gets replicas back ever more slowly", async () => {
+  const members = createMembers("abcd");
+  const [loaded, empty] = [["abd", "bcd", "acd", "abc"], ["abc", "abc", "abc", "abc"]]
+    .map((layout) => createMap([WITH_SPARE, ...layout], { members }));
+  const { clock, proposed, state, tickUntil, topology } = createRebalancer(loaded);
+  const waitsMinutes = [];
+  while (waitsMinutes.length < 4) {
+    changeMap(topology, loaded);
+    state.status = { ...ALL_HEALTHY, memoryFull: new Set([D]) };
+    await tickUntil(clock.nowMs + 3000);
+    changeMap(topology, empty);
+    state.status = ALL_HEALTHY;
+    let minutes = -1;
+    for (proposed.length = 0; proposed.length === 0; minutes++) {
+      await tickUntil(clock.nowMs + 1000);
+      clock.nowMs += 59_000;
+    }
+    waitsMinutes.push(minutes);
+  }
+  const [first, ...later] = waitsMinutes;
+  assertEquals([first, later.map((minutes) => minutes / later[0])], [0, [1, 2, 4]]);
 });
 
 Deno.test("a leaving member is removed once it has no vote and no data, a read replica at once", async () => {

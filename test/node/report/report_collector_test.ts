@@ -148,7 +148,7 @@ Deno.test("a silent member has no room, except at the first level, which has no 
   for (const [level, silentBytes] of [[Level.Levels, 900], [Level.First, undefined]]) {
     const map = createMap(["abc", "a"], { level });
     const capacity = await createCollector(reports, map).collector.fetchCapacity();
-    const lacks = [B, C].map((id) => capacity.findRoom(id, new Set()).findLack(1, "requested"));
+    const lacks = [B, C].map((id) => capacity.findRoom(id, new Set()).findLack(1, "tolerable"));
     assertEquals(lacks.map((lack) => lack?.missingBytes), [1, silentBytes]);
   }
 });

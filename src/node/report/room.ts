@@ -1,14 +1,12 @@
-// Measures a node's room for further data, and reads it from a report for the planner.
+// Measures a node's room for further data, in memory and on disk.
 
 import { measureDebtBytes } from "../../base/disk_debt.ts";
 import { CACHE_DATA_SHARE, LEADER_DISK_FREE_BYTES_MIN } from "../../base/limits.ts";
-import type { MemberCapacity } from "../../partition/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 import type { CacheEviction } from "../cluster/cache_eviction.ts";
 import { estimateSnapshotBytes, type HostedData } from "../hosting/hosted_replica.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";
-import type { NodeReport } from "./node_report.ts";
 
 interface MemoryRoomDeps {
   readonly hosting: ReplicaManager;
@@ -22,7 +20,7 @@ interface MemoryRoomDeps {
  */
 export function measureMemoryRoom(
   { hosting, memory, cacheEviction }: MemoryRoomDeps,
-): Pick<NodeReport, "memoryRoomBytes" | "cacheBytes" | "cacheRoomBytes"> {
+): { memoryRoomBytes?: number; cacheBytes?: number; cacheRoomBytes?: number } {
   const { dataBytesMax } = memory;
   const cacheBytes = cacheEviction.isOn() ? cacheEviction.measureCacheBytes() : undefined;
   const cache = cacheBytes !== undefined && { cacheBytes };
@@ -54,23 +52,4 @@ export function measureDiskFill(hosting: ReplicaManager, wal: Wal): number {
   const usedBytes = sizes.reduce((sum, bytes) => sum + bytes, measureDebtBytes(sizes));
   const roomBytes = measureDiskRoomBytes(wal);
   return roomBytes <= 0 ? 1 : usedBytes / (usedBytes + roomBytes);
-}
-
-/** Returns what a member's report says of its space. */
-export function readCapacity(report: Omit<NodeReport, "happenings" | "changes">): MemberCapacity {
-  const { cacheBytes, diskFreeBytes, memoryRoomBytes, tiering } = report;
-  const replicas = new Map(report.replicas.map((
-    { partition, keys = 0, dataBytes = 0, diskBytes = dataBytes, coldIndexBytes },
-  ) => [partition, { keys, dataBytes, diskBytes, coldIndexBytes }]));
-  // An older version reports only its free space, of which cleaning needs a part.
-  const debtBytes = measureDebtBytes(replicas.values().map(({ diskBytes }) => diskBytes));
-  const diskRoomBytes = report.diskRoomBytes ??
-    diskFreeBytes - debtBytes - LEADER_DISK_FREE_BYTES_MIN;
-  return {
-    memoryRoomBytes,
-    diskRoomBytes,
-    cacheBytes,
-    isTiered: tiering?.state === "on",
-    replicas,
-  };
 }

@@ -144,6 +144,11 @@ export class Room {
     return this.spareShare < MARGINS.required.share;
   }
 
+  /** Whether the member would be full even without any replica. */
+  get isHopeless(): boolean {
+    return this.#budgets.some((budget) => budget.isHopeless);
+  }
+
   /** Returns why a further replica does not fit, or undefined if it does. */
   findLack(partition: PartitionId, urgency: Urgency): Lack | undefined {
     for (const budget of this.#budgets) {
@@ -165,6 +170,7 @@ class Budget {
   /** Space that cleaning needs at that moment. */
   readonly #peakDebtBytes: number;
   readonly spareShare: number;
+  readonly isHopeless: boolean;
 
   constructor(
     resource: Resource,
@@ -182,6 +188,7 @@ class Budget {
     const totalBytes = member[`${resource}RoomBytes`]! + this.#measureUse(present);
     const cacheBytes = resource === "memory" && !member.isTiered ? member.cacheBytes ?? 0 : 0;
     this.#usableBytes = Math.max(0, totalBytes - cacheBytes);
+    this.isHopeless = totalBytes < 0;
     this.#peakRoomBytes = totalBytes - this.#measureUse(peak);
     this.#peakDebtBytes = this.#measureDebt(peak);
     const roomBytes = totalBytes - this.#measureUse(eventual);

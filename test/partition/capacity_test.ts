@@ -136,6 +136,16 @@ Deno.test("nodes without a free byte give their replicas away", () => {
   assertEquals(model.nodes.map((n) => model.listHeld(n).length), [0, 0, 0, 4, 4, 4]);
 });
 
+Deno.test("new nodes get a majority early only from nodes that would be full even if empty", () => {
+  for (const [limit, countMax] of [[300, 1], [-1, 3]]) {
+    const model = new Model("disk", fill(6, 100), fill(3, limit));
+    const added = [1, 2, 3].map(() => model.join(5000));
+    model.status = { ...ALL_HEALTHY, unproven: new Set(added.map(nodeId)) };
+    model.settle();
+    assertEquals(added.flatMap((n) => model.listHeld(n)).length, 6 * countMax);
+  }
+});
+
 Deno.test("a node that is filling up gives replicas away before it rejects writes", () => {
   const model = new Model("memory", fill(8, 100), [620, 5000, 5000, 5000]);
   assertEquals([model.listHeld(1).length, model.fullNodes], [6, []]);

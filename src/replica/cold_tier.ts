@@ -45,7 +45,8 @@ export interface ColdTier {
   /** Reports that a snapshot load finished or was abandoned. */
   loadEnded(): void;
   checkpoint(): Checkpoint;
-  image(): StreamedImage;
+  /** Clones the state. `snapshotBytes` estimates the size of a snapshot without the cold values. */
+  image(snapshotBytes?: number): StreamedImage;
   /** Makes every value that was appended so far durable. */
   sync(): Promise<void>;
   /**

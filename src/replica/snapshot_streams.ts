@@ -1,5 +1,5 @@
-// Full snapshots for the followers of a partition that has cold records. Its files on disk are
-// checkpoints, which no other node can use, so the leader streams an image from a clone.
+// Full snapshots that a leader streams from a clone, because it has no file to send: its files are
+// checkpoints, which no other node can use, or its disk lacks the space for a new one.
 //
 // The clone is taken when the transfer begins, not when it is queued. After a failure it is kept
 // for a short time, so that the next transfer resumes where the follower stopped.

@@ -9,6 +9,8 @@
 // 4. While the log grows faster than that allows for, steps grow with it and no pause follows.
 //    Otherwise a busy WAL would starve the snapshots that truncate it. The same holds while the
 //    WAL is running out of room.
+// 5. After a long pause, the steps start small again, like TCP's slow start. A disk's speed changes
+//    when it runs out of burst credits or of cache, and one step of the old size could stall it.
 
 import { SNAPSHOT_SYNC_BYTES_MIN, SNAPSHOT_SYNC_EVERY_BYTES } from "../base/limits.ts";
 import { sleep } from "../base/sleep.ts";
@@ -30,6 +32,8 @@ const PROBES_KEPT = 3;
 const BYTES_PER_LOG_BYTE = 1.5;
 /** Time between two steps from which the log written meanwhile needs no catching up with. */
 const IDLE_MS = 1000;
+/** Time without a step after which the measurements are out of date. */
+const STALE_MS = 10_000;
 
 /** The node's account of its disk's load. */
 export interface SharedDiskLoad {
@@ -52,6 +56,7 @@ export class DiskPacer {
   #owedBytes = 0;
   #seenLogBytes = 0;
   #lastStepMs = -Infinity;
+  #lastPlanMs = -Infinity;
   /** End of the queue of steps. */
   #queue: Promise<void> = Promise.resolve();
 
@@ -62,6 +67,12 @@ export class DiskPacer {
 
   /** Returns the size of a file's next step. */
   planStep(): number {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - Math.max(this.#lastPlanMs, this.#lastStepMs) > STALE_MS) {
+      this.#fittingBytes = SNAPSHOT_SYNC_BYTES_MIN;
+      this.#probesMs.length = this.#plannedSteps = this.#owedBytes = 0;
+    }
+    this.#lastPlanMs = nowMs;
     // The first step is no probe, so that a small file needs only one sync.
     const isProbe = this.#plannedSteps++ % PROBE_INTERVAL_STEPS === 1;
     const sizeBytes = isProbe ? PROBE_BYTES : Math.max(this.#fittingBytes, this.#owedBytes);
@@ -113,6 +124,8 @@ export class DiskPacer {
 
 /** A file that is written sequentially, in the steps of a pacer. */
 export class PacedFile {
+  /** End of the last write. */
+  endOffset = 0;
   readonly #file: Pick<DiskFile, "write">;
   readonly #pacer: DiskPacer;
   readonly #sync: () => Promise<void>;
@@ -133,6 +146,7 @@ export class PacedFile {
       const part = bytes.subarray(done, done + this.#stepBytes - this.#unsyncedBytes);
       await this.#file.write(part, offset + done);
       done += part.length;
+      this.endOffset = offset + done;
       this.#unsyncedBytes += part.length;
       if (this.#unsyncedBytes === this.#stepBytes) await this.#endStep();
     }

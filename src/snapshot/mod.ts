@@ -9,4 +9,4 @@ export { SnapshotReceiver } from "./receiver.ts";
 export { type SendOutcome, SnapshotSender } from "./sender.ts";
 export type { ToReceiver, ToSender, TransferMessage } from "./transfer.ts";
 export { decodeTransferMessage, encodeTransferMessage } from "./transfer_codec.ts";
-export { fitsDisk, type SnapshotSpace } from "./space.ts";
+export type { SnapshotSpace } from "./space.ts";

@@ -1,15 +1,12 @@
-// Accounts for the disk space of the snapshots that a node is writing. A group's last snapshot
+// The snapshots' account in the ledger of disk space (`wal/space_ledger.ts`). A group's last snapshot
 // stays until the log names the next, so a snapshot borrows space for a while. That space must not
 // count as used, or else a large partition would make the disk seem full during each snapshot.
 
 import type { PartitionId } from "../base/ids.ts";
-import { DISK_RECOVERY_BYTES_MIN } from "../base/limits.ts";
 import type { Clock, Disk } from "../platform/ports.ts";
 
 /** Time that a file system may take to free the blocks of a deleted snapshot. */
 const FREEING_MS = 2000;
-/** Fraction of a small free space that a snapshot must leave. The WAL needs it meanwhile. */
-const LEFT_FREE_SHARE = 1 / 8;
 
 /** A snapshot that is being written, or whose predecessor has yet to be deleted. */
 export interface SnapshotWrite {
@@ -31,11 +28,6 @@ interface LogLoad {
   readonly logBytes: number;
 }
 
-/** Returns whether a snapshot of `sizeBytes` may be written into `freeBytes`. */
-export function fitsDisk(sizeBytes: number, freeBytes: number): boolean {
-  return sizeBytes <= freeBytes - Math.min(LEFT_FREE_SHARE * freeBytes, DISK_RECOVERY_BYTES_MIN);
-}
-
 function measureGrowth({ writtenBytes, replacedBytes }: SnapshotWrite): number {
   return Math.max(0, writtenBytes - replacedBytes);
 }
@@ -46,6 +38,7 @@ export class SnapshotSpace {
   readonly #disk: Pick<Disk, "freeBytes">;
   readonly #clock: Clock;
   readonly #load: LogLoad;
+  readonly #measureFileBytes: () => number;
   readonly #writes = new Map<PartitionId, SnapshotWrite>();
   /** Sum by which the writes that have ended exceeded the snapshots that they replaced. */
   #grownBytes = 0;
@@ -53,10 +46,21 @@ export class SnapshotSpace {
   #beforeDeletion = { spareBytes: 0, takenBytes: 0, untilMs: -Infinity };
   #freeing: readonly Freeing[] = [];
 
-  constructor(disk: Pick<Disk, "freeBytes">, clock: Clock, load: LogLoad = { logBytes: 0 }) {
+  constructor(
+    disk: Pick<Disk, "freeBytes">,
+    clock: Clock,
+    load: LogLoad = { logBytes: 0 },
+    measureFileBytes: () => number = () => 0,
+  ) {
+    this.#measureFileBytes = measureFileBytes;
     this.#disk = disk;
     this.#clock = clock;
     this.#load = load;
+  }
+
+  /** Size of all snapshot files, including unfinished ones. */
+  get fileBytes(): number {
+    return this.#measureFileBytes();
   }
 
   /** Space that the snapshots in progress still need. */

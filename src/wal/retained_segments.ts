@@ -25,8 +25,8 @@ interface RetainedSegmentsDeps {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly folder: string;
-  /** Free space that does not count as spare. */
-  readonly reservedBytes: number;
+  /** Returns the free space that does not count as spare. */
+  readonly reservedBytes: () => number;
   /** Returns the group's highest index in a segment, if it is known. */
   readonly lastIndex: (segment: number, group: PartitionId) => LogIndex | undefined;
   readonly onDeleted: (segment: number) => void;
@@ -37,8 +37,6 @@ export class RetainedSegments {
   readonly holds = new Map<PartitionId, LogIndex>();
   /** Source of the size of the replicated data. Nothing new is retained while it is undefined. */
   dataBytes: (() => number) | undefined;
-  /** Free space that does not count as spare, in addition to `reservedBytes`. */
-  extraReserveBytes = 0;
   readonly #deps: RetainedSegmentsDeps;
   /** Retained segments, oldest first. */
   readonly #segments: (SegmentEntry & { readonly sinceMs: number })[] = [];
@@ -76,14 +74,13 @@ export class RetainedSegments {
     onDeleted(segment.sequence);
   }
 
-  /** Recomputes the budget, which is 0 if `isDiskFull`. */
-  updateBudget(isDiskFull: boolean): void {
+  updateBudget(): void {
     if (this.dataBytes === undefined) return;
     const { disk } = this.#deps;
-    const reservedBytes = this.#deps.reservedBytes + this.extraReserveBytes;
+    const reservedBytes = this.#deps.reservedBytes();
     const dataBytes = this.dataBytes();
     const spareBytes = Math.max(0, disk.freeBytes() + this.#sizeBytes - reservedBytes);
-    this.#budgetBytes = isDiskFull || dataBytes === 0 ? 0 : Math.min(
+    this.#budgetBytes = dataBytes === 0 ? 0 : Math.min(
       WAL_RETAINED_BYTES_MIN + dataBytes,
       WAL_RETAINED_BYTES_MAX,
       spareBytes * SPARE_SPACE_SHARE,

@@ -104,6 +104,8 @@ export class SegmentPreallocator {
   readonly #host: PreparerHost;
   #ready: OpenSegment | undefined;
   #working = false;
+  /** Size of the segment that is being prepared, so far. */
+  #filledBytes = 0;
   #hurried = false;
   #closed = false;
   #pause: { readonly timer: TimerHandle; readonly resume: () => void } | undefined;
@@ -129,22 +131,28 @@ export class SegmentPreallocator {
     return this.#ready;
   }
 
+  /** Returns the disk space of the segment that is ready or being prepared. */
+  measureAllocatedBytes(): number {
+    return this.#ready?.file.sizeSync() ?? (this.#working ? this.#filledBytes : 0);
+  }
+
+  /** Returns whether a preparation is in progress, or a segment of at least `level` is ready. */
+  isBusy(level: number): boolean {
+    return this.#working || this.#ready !== undefined && this.#ready.level >= level;
+  }
+
   taken(): void {
     this.#ready = undefined;
     this.#hurried = false;
   }
 
-  /**
-   * Starts preparing segment `sequence`, unless a preparation is in progress or a segment of at
-   * least `level` is ready.
-   */
+  /** Starts preparing segment `sequence`, in place of any that is ready. It must not be busy. */
   start(sequence: number, capacityBytes: number, level: number): void {
-    if (this.#ready !== undefined && this.#ready.level < level) {
-      this.#ready.file.close();
-      this.#ready = undefined;
-    }
-    if (this.#ready !== undefined || this.#working || this.#closed) return;
+    if (this.#closed) return;
+    this.#ready?.file.close();
+    this.#ready = undefined;
     this.#working = true;
+    this.#filledBytes = 0;
     this.#prepare(sequence, capacityBytes, level).then((segment) => {
       this.#working = false;
       if (this.#closed) return segment?.file.close();
@@ -227,6 +235,7 @@ export class SegmentPreallocator {
       }
       filled += slice.length;
       await file.sync();
+      this.#filledBytes = filled;
       if (filled < capacityBytes) await this.#rest(filled / capacityBytes);
     }
     return filled;

@@ -56,11 +56,11 @@ export class SegmentPurger {
     return this.#segments.length < 2 ? [] : this.#state.pins(this.#segments[0].sequence);
   }
 
-  /** Records a rollover. A large batch can end beyond its segment's capacity, at `endOffset`. */
+  /** Records a rollover. The full segment's content ends at `endOffset`. */
   rolled(full: OpenSegment, endOffset: number, next: OpenSegment): void {
     this.#segments[this.#segments.length - 1] = {
       sequence: full.sequence,
-      sizeBytes: Math.max(full.capacityBytes, endOffset),
+      sizeBytes: Math.max(full.file.sizeSync(), endOffset),
     };
     this.#segments.push({ sequence: next.sequence, sizeBytes: 0 });
   }

@@ -4,8 +4,12 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { TXN_OPERATIONS_MAX_FORMAT_1 } from "../../src/base/limits.ts";
 import { ApiService } from "../../src/node/api_service.ts";
-import { failure, featureLevelError, unknownPartition } from "../../src/node/api/errors.ts";
-import { DISK_FULL } from "../../src/node/pressure/disk_admission.ts";
+import {
+  DISK_FULL,
+  failure,
+  featureLevelError,
+  unknownPartition,
+} from "../../src/node/api/errors.ts";
 import { NodeMetrics } from "../../src/node/metrics.ts";
 import * as READ_KINDS from "../../src/node/routing/read_kinds.ts";
 import { decodeEnvelope, RESERVATION_ID_MIN } from "../../src/store/entries/envelope.ts";

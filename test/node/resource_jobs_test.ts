@@ -12,11 +12,9 @@ import {
   TRIMS_BEGUN_MAX,
   VALUE_FILE_BYTES_MAX,
 } from "../../src/base/limits.ts";
-import { checkDiskAdmission } from "../../src/node/pressure/disk_admission.ts";
 import { HistoryTrimming } from "../../src/node/pressure/history_trimming.ts";
 import { DiskReserve } from "../../src/node/hosting/tiering/disk_reserve.ts";
 import { Scrubbing } from "../../src/node/hosting/tiering/scrubbing.ts";
-import { encodeEnvelope } from "../../src/store/mod.ts";
 import { createFieldLog, createVirtualTime } from "./job_harness.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
@@ -48,31 +46,6 @@ Deno.test("watch history is shortened when memory is short, and dropped when it 
   assertEquals(trim(MEMORY_SHORT_SHARE), [20 * HISTORY_BYTES_SHORT]);
 });
 
-Deno.test("low disk space rejects only growth, and a full disk rejects every write", () => {
-  const put = { kind: "put", key: "a", value: new Uint8Array(1), contentType: "" } as const;
-  const remove = { kind: "delete", key: "a" } as const;
-  const rows = [
-    ["", put, undefined],
-    ["diskFull", remove, "the leader's disk is full"],
-    ["diskLow", put, "the leader's disk is almost full"],
-    ["diskLow", remove, undefined],
-    ["diskLow copies", remove, "the leader's disk is almost full"],
-    ["follower", put, "a follower's disk is almost full"],
-    ["follower", remove, undefined],
-  ] as const;
-  for (const [state, command, expected] of rows) {
-    const store = { copiesColdValue: () => state.includes("copies") };
-    const deps = {
-      wal: { isExhausted: state === "diskFull", diskLow: state.includes("diskLow") },
-      hosting: { data: () => ({ data: { store } }) },
-      pressure: { hasFollowerAtReserve: () => state === "follower" },
-      shortage: { needsShortVoter: () => false },
-    };
-    const envelope = encodeEnvelope({ timeMs: 0, command });
-    assertEquals(checkDiskAdmission(deps as never, 1, envelope)?.detail.split(":")[0], expected);
-  }
-});
-
 const CHECKPOINT_BYTES = 1000;
 const EXTRA_BYTES = 2 * CHECKPOINT_BYTES + VALUE_FILE_BYTES_MAX;
 const RESERVE_BYTES = DISK_FREE_BYTES_MIN + EXTRA_BYTES;
@@ -87,7 +60,7 @@ function createReserve(spills: boolean, fileBytes: number) {
     log,
     spills,
     disk: { freeBytes: () => state.freeBytes },
-    wal: { setReserve: (...given) => void (state.walReserve = given) },
+    space: { setReserve: (...given) => void (state.walReserve = given) },
     stats: () => stats,
     checkpointBytes: () => CHECKPOINT_BYTES,
     onReached: () => state.reachedCount++,

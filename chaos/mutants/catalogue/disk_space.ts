@@ -10,11 +10,12 @@ const DURABLE = "acknowledged writes survive power loss";
 
 const byShortDisk = killedBy("test/sim/scenarios/storage/short_disk_long_test.ts");
 const byTiering = killedBy("test/sim/scenarios/storage/tiering_limits_long_test.ts");
-const byPacer = killedBy("test/node/pressure/log_pacer_test.ts");
+const byPacer = killedBy("test/node/disk/log_pacer_test.ts");
 const bySpace = killedBy("test/snapshot/space_test.ts");
 const bySnapshotting = killedBy("test/replica/snapshotting_test.ts");
+const byLedger = killedBy("test/wal/space_ledger_test.ts");
 const byRelease = killedBy("test/wal/release_test.ts");
-const byPolicy = killedBy("test/node/pressure/snapshot_policy_test.ts");
+const byPolicy = killedBy("test/node/disk/snapshot_policy_test.ts");
 
 export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
   {
@@ -38,7 +39,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: BOUNDED,
     seenIn: "Pontoon: a partition without a majority filled the disks of all others",
     recipe: byPolicy("relogged"),
-    file: "src/node/pressure/snapshot_policy.ts",
+    file: "src/node/disk/snapshot_policy.ts",
     target: "      if (pins.has(partition)) wal.relog(partition);\n",
     replacement: "      if (pins.has(partition) && relogBytes < 0) wal.relog(partition);\n",
   },
@@ -114,7 +115,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: RECOVERS,
     seenIn: "Pontoon: a follower appended until no byte was free, and never saw the deletes",
     recipe: byShortDisk("returns"),
-    file: "src/node/cluster/disk_shortage.ts",
+    file: "src/node/disk/disk_shortage.ts",
     target: "    hosting.pause(paused);\n",
     replacement: "",
   },
@@ -122,7 +123,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "paused-follower-never-sees-deletes",
     breaks: RECOVERS,
     recipe: byShortDisk("newer"),
-    file: "src/node/cluster/disk_shortage.ts",
+    file: "src/node/disk/disk_shortage.ts",
     target: "leaderBytes < SHRUNK_SHARE * ownBytes &&",
     replacement: "leaderBytes < -SHRUNK_SHARE * ownBytes &&",
   },
@@ -138,17 +139,17 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "catch-up-takes-the-last-room",
     breaks: RECOVERS,
     recipe: byShortDisk("behind"),
-    file: "src/node/cluster/disk_shortage.ts",
-    target: "wal.spareBytes < DISK_RECOVERY_BYTES_MIN ?",
-    replacement: "wal.spareBytes < -DISK_RECOVERY_BYTES_MIN ?",
+    file: "src/node/disk/disk_shortage.ts",
+    target: 'wal.space.roomState === "critical" ?',
+    replacement: 'wal.space.roomState === "ok" ?',
   },
   {
     name: "leader-fills-a-needed-follower",
     breaks: RECOVERS,
     recipe: byShortDisk("growth"),
-    file: "src/node/cluster/disk_shortage.ts",
-    target: "    if (this.#short.size === 0) return false;",
-    replacement: "    if (this.#short.size >= 0) return false;",
+    file: "src/node/disk/disk_shortage.ts",
+    target: '    if (this.#short.size === 0) return "ok";',
+    replacement: '    if (this.#short.size >= 0) return "ok";',
   },
   {
     name: "short-node-never-becomes-ready",
@@ -162,7 +163,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "short-follower-relies-on-a-hung-voter",
     breaks: "a partition with a working majority is available",
     recipe: byShortDisk("hung"),
-    file: "src/node/cluster/disk_shortage.ts",
+    file: "src/node/disk/disk_shortage.ts",
     target: "!leaderDiscovery.isStalled(nodeId) &&",
     replacement: "!leaderDiscovery.isStalled(`-${nodeId}`) &&",
   },
@@ -170,15 +171,15 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "short-followers-rely-on-each-other",
     breaks: "a partition with a working majority is available",
     recipe: byShortDisk("moment"),
-    file: "src/node/cluster/disk_shortage.ts",
-    target: "member !== nodeId || this.#short.has(member) ?",
-    replacement: "this.#short.has(member) ?",
+    file: "src/node/disk/disk_shortage.ts",
+    target: '?? Infinity, "short");',
+    replacement: '?? Infinity, this.#short.has(member) ? "short" : "ok");',
   },
   {
     name: "move-fills-a-short-follower",
     breaks: RECOVERS,
     recipe: byShortDisk("moved"),
-    file: "src/node/cluster/disk_shortage.ts",
+    file: "src/node/disk/disk_shortage.ts",
     target: "return !replacesInPlace(entry.move, this.#deps.nodeId) &&",
     replacement: "return entry.move === undefined &&",
   },
@@ -194,9 +195,9 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "tiered-follower-misses-small-deletions",
     breaks: RECOVERS,
     recipe: byTiering("small"),
-    file: "src/node/cluster/disk_shortage.ts",
-    target: "wal.extraReserveBytes > 0 &&",
-    replacement: "wal.extraReserveBytes < 0 &&",
+    file: "src/node/disk/disk_shortage.ts",
+    target: "space.extraReserveBytes > 0 &&",
+    replacement: "space.extraReserveBytes < 0 &&",
   },
   {
     name: "hopeless-snapshot-takes-the-last-room",
@@ -220,9 +221,18 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: OVERWRITES,
     seenIn: "Pontoon: overwrites left a disk on which no snapshot fitted",
     recipe: byPacer("minimum"),
-    file: "src/node/pressure/log_pacer.ts",
+    file: "src/node/disk/log_pacer.ts",
     target: "    if (neededBytes === 0) return 0;",
     replacement: "    if (neededBytes >= 0) return 0;",
+  },
+  {
+    name: "growth-takes-the-space-for-cleaning",
+    breaks: "cleaning-always-fits",
+    seenIn: "Pontoon: deleting half of the data on a full disk freed nothing",
+    recipe: byLedger("whatever"),
+    file: "src/wal/space_ledger.ts",
+    target: "convertToRoom(cleanBytes - debtBytes)",
+    replacement: "convertToRoom(cleanBytes - 0 * debtBytes)",
   },
   {
     name: "burst-outruns-the-pause",
@@ -246,7 +256,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "shortage-waits-for-gossip",
     breaks: RECOVERS,
     recipe: byShortDisk("flood"),
-    file: "src/node/cluster/disk_shortage.ts",
+    file: "src/node/disk/disk_shortage.ts",
     target: "this.#tell(true);",
     replacement: "this.#tell(false);",
   },
@@ -255,14 +265,14 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: ONE_DISK,
     recipe: byShortDisk("crosses"),
     file: "src/wal/wal.ts",
-    target: "if (this.spareBytes < this.#freeBytesMin) this.#updateSpace();",
-    replacement: "if (this.spareBytes < 0) this.#updateSpace();",
+    target: "    this.space.measureIfDue();\n",
+    replacement: "",
   },
   {
     name: "entries-before-a-deletion-fill-the-disk",
     breaks: RECOVERS,
     recipe: byShortDisk("nearly"),
-    file: "src/node/cluster/disk_shortage.ts",
+    file: "src/node/disk/disk_shortage.ts",
     target: "behind.push(this.#shrinking.partition);",
     replacement: "behind.push();",
   },
@@ -270,7 +280,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "full-follower-keeps-its-preallocated-space",
     breaks: RECOVERS,
     recipe: byShortDisk("completely"),
-    file: "src/node/cluster/disk_shortage.ts",
+    file: "src/node/disk/disk_shortage.ts",
     target: "wal.releasePreallocated();",
     replacement: "void wal;",
   },

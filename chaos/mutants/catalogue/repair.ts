@@ -59,9 +59,9 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "full-disk-rejects-deletes",
     breaks: "a full disk admits the writes that free it",
     recipe: limitsTest("recover"),
-    file: "src/node/pressure/disk_admission.ts",
-    target: "if (!grows) return undefined;",
-    replacement: 'if (!grows && command.kind !== "delete") return undefined;',
+    file: "src/node/disk/disk_admission.ts",
+    target: 'if (!mayGrow(command)) return "deletes";',
+    replacement: 'if (!mayGrow(command)) return command.kind === "delete" ? "grows" : "deletes";',
   },
   {
     name: "snapshot-forgets-the-tiering-mark",

@@ -105,3 +105,10 @@ export function proposalFailure(outcome: ProposalOutcome<unknown>): Failure {
 export function readFailure(outcome: Exclude<ReadOutcome, "ready">): Failure {
   return outcome === "timeout" ? UNCONFIRMED : REFUSALS[outcome];
 }
+
+/** Response to a write while the leader's log needs the remaining space. */
+export const DISK_FULL = failure(
+  "disk-full",
+  "none",
+  "the leader's disk is full: delete a prefix, flush or add space",
+);

@@ -5,6 +5,7 @@ import type { MetaMachine, MetaResult } from "../../partition/mod.ts";
 import type { SharedGroupSnapshots } from "../../replica/group_storage.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { StoreMachine } from "../../store/mod.ts";
+import type { ReplicaSpace } from "../../wal/mod.ts";
 import type { DataPartition } from "../serving/data_partition.ts";
 import type { PartitionTier } from "./tiering/partition_tier.ts";
 
@@ -22,6 +23,8 @@ export interface HostedData extends HostedBase {
   readonly machine: StoreMachine;
   readonly tier: PartitionTier;
   readonly data: DataPartition;
+  /** The store's `snapshotBytes` when the replica started, before it replayed its log. */
+  readonly loadedBytes: number;
 }
 
 /** A replica of the meta group. */
@@ -54,4 +57,11 @@ export function estimateSnapshotBytes(hosted: HostedData | HostedMeta): number {
   if (hosted.kind === "meta") return lastBytes;
   // Memory also counts indexes, so the growth of the log is often the closer bound.
   return Math.min(hosted.machine.store.snapshotBytes, lastBytes + hosted.replica.logBytes);
+}
+
+/** Returns the sizes of the replica's latest snapshot and of its next one. */
+export function measureSpace(hosted: HostedReplica): ReplicaSpace {
+  const lastBytes = hosted.snapshots.latest?.sizeBytes ?? 0;
+  const nextBytes = hosted.kind === "damaged" ? lastBytes : estimateSnapshotBytes(hosted);
+  return { lastBytes, nextBytes };
 }

@@ -36,7 +36,7 @@ export function measureMemoryRoom(
 
 /** Measures the disk space that data may still take before the node counts as full. */
 export function measureDiskRoomBytes(wal: Wal): number {
-  return wal.measureSpareBytes() - wal.extraReserveBytes - LEADER_DISK_FREE_BYTES_MIN;
+  return wal.space.roomBytes - LEADER_DISK_FREE_BYTES_MIN;
 }
 
 /** Measures the size of a replica's data in a snapshot and in value files. */

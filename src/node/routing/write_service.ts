@@ -12,6 +12,7 @@ import {
   type CommandResult,
   encodeEnvelope,
   type Idempotency,
+  isFlush,
   type Key,
   type TxnLimits,
   txnLimits,
@@ -25,8 +26,7 @@ import type {
   WriteResponse,
 } from "../api/api_types.ts";
 import type { Compressor } from "../compression.ts";
-import { failure, featureLevelError, unknownPartition } from "../api/errors.ts";
-import { DISK_FULL } from "../pressure/disk_admission.ts";
+import { DISK_FULL, failure, featureLevelError, unknownPartition } from "../api/errors.ts";
 import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import { RequestOutcome } from "../api/request_outcome.ts";
@@ -214,7 +214,7 @@ export class WriteService {
     const needed = readEntryLevel(envelope);
     const level = this.#deps.service.levelOf(partition);
     if (needed > level) return Promise.resolve(featureLevelError(needed, level));
-    const rejection = this.checkDiskSpace(partition);
+    const rejection = isFlush(command) ? undefined : this.checkDiskSpace(partition);
     if (rejection !== undefined) return Promise.resolve(rejection);
     this.#deps.meters.requestsBegun++;
     const [repeatable, outlastsLeader] = [idempotency !== undefined, command.kind === "clear"];

@@ -36,9 +36,8 @@ function createLiveness(labels) {
   const wal = {
     sizeBytes: 10,
     retainedBytes: 5,
-    extraReserveBytes: 100,
     diskLow: false,
-    measureSpareBytes: () => 900,
+    space: { roomBytes: 800 },
   };
   const meters = { requestsBegun: 0 };
   const cpuPressure = { ...NO_PRESSURE };

@@ -1,8 +1,7 @@
 // Tests of freezing a partition for a backup, and of salvaging a partition that has no leader.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
-import { DISK_FULL } from "../../../src/node/pressure/disk_admission.ts";
+import { DISK_FULL, failure, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { freezePartition, salvagePartition } from "../../../src/node/cuts/backup_source.ts";
 import { EntryType, NONE } from "../../../src/raft/mod.ts";
 import { decodeEnvelope, encodeEnvelope, Store } from "../../../src/store/mod.ts";

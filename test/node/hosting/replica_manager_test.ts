@@ -29,7 +29,7 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
     removeGroup: write("remove"),
     isDeleted: (partition, replicaId) => deleted.includes(`${partition}/${replicaId}`),
     retainFor: (measure) => wal.measureRetained = measure,
-    setReserve() {},
+    space: { setReserve() {}, trackReplicas() {}, measure() {}, announce() {} },
     hold() {},
     ...calls.spies("clearLostGroups"),
   };

@@ -2,11 +2,7 @@
 // group can be repaired if it has a healthy majority, and the meta group has one too.
 
 import { META_PARTITION, type PartitionId } from "../../../src/base/ids.ts";
-import {
-  DISK_RECOVERY_BYTES_MIN,
-  LEADER_DISK_FREE_BYTES_MIN,
-  WAL_SEGMENT_SIZE_BYTES,
-} from "../../../src/base/limits.ts";
+import { LEADER_DISK_FREE_BYTES_MIN, WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
 import { replicasOf } from "../world/cluster_state.ts";
 import { countAllowedFailures, findNewestMap } from "./healing.ts";
 import type { SimNode } from "../world/sim_node.ts";
@@ -19,8 +15,7 @@ const SEGMENTS_MIN = 3;
 
 /**
  * Returns the healthy machines whose disks have the size that the manual requires: twice the data,
- * the space that a leader wants free, and a few segments of the WAL. A disk that has filled must
- * also have room for a snapshot.
+ * the space that a leader wants free, and a few segments of the WAL.
  */
 export function listUsable({ cluster: { nodes } }: GroundTruth): SimNode[] {
   const sizes = new Map<PartitionId, number>();
@@ -35,23 +30,9 @@ export function listUsable({ cluster: { nodes } }: GroundTruth): SimNode[] {
   return nodes.filter((node) => {
     const walBytes = SEGMENTS_MIN *
       (node.config.logSizes?.segmentSizeBytes ?? WAL_SEGMENT_SIZE_BYTES);
-    return isHealthy(node) && !lacksSnapshotRoom(node, sizes) &&
+    return isHealthy(node) &&
       node.disk.quotaBytes >= 2 * dataBytes + LEADER_DISK_FREE_BYTES_MIN + walBytes;
   });
-}
-
-/**
- * Returns whether each partition that has shrunk without this node is still too large for its full
- * disk. A partition within the space that a follower must keep free never counts as too large.
- */
-function lacksSnapshotRoom(node: SimNode, sizes: ReadonlyMap<PartitionId, number>): boolean {
-  if (!node.isShortOfSpace || node.config.tiering) return false;
-  const shrunkSizes = replicasOf([node]).flatMap((hosted) => {
-    const sizeBytes = sizes.get(hosted.partition)!;
-    return hosted.kind === "data" && sizeBytes < hosted.machine.store.dataBytes ? [sizeBytes] : [];
-  });
-  const roomBytes = Math.max(node.disk.freeBytes(), DISK_RECOVERY_BYTES_MIN);
-  return shrunkSizes.length > 0 && shrunkSizes.every((sizeBytes) => sizeBytes > roomBytes);
 }
 
 /** Returns whether the node knows a map in which it is a member that is not leaving. */

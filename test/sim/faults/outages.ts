@@ -180,6 +180,9 @@ export class Outages {
       // A tiered follower without space stops its leaders, until they know that it is dispensable.
       const faulty = fault === "disk" && node.config.tiering ? undefined : [node];
       begin(`${node.name} ${fault}`, fault === "disk" ? HANDOVER_MS : FAILOVER_MS, faulty);
+      // A node may live on its retained segments long after the fault, and hands over only then.
+      const rejects = node.isLowOnSpace && node.process?.running?.node.api.stats().diskLow;
+      if (rejects) begin(`${node.name} rejects`, HANDOVER_MS, faulty);
     }
     for (const node of nodes.filter(isVoter)) {
       // A restart may fall between two samples.

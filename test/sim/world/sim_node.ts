@@ -430,7 +430,15 @@ export class SimNode {
   /** Whether the disk has too little free space for a leader, whatever has filled it. */
   get isLowOnSpace(): boolean {
     const disk = this.#disk;
-    return disk.quotaBytes < NO_QUOTA_BYTES && disk.freeBytes() < LEADER_DISK_FREE_BYTES_MIN;
+    return disk.quotaBytes < NO_QUOTA_BYTES && this.#roomBytes < LEADER_DISK_FREE_BYTES_MIN;
+  }
+
+  /** The room that the manual defines, from the free space and the largest partition. */
+  get #roomBytes(): number {
+    const stores = [...this.process?.running?.node.hosting.stores() ?? []];
+    const freeBytes = this.#disk.freeBytes();
+    const leftBytes = freeBytes - Math.max(0, ...stores.map(([, store]) => store.snapshotBytes));
+    return Math.min(freeBytes, 2 * leftBytes, leftBytes + FOLLOWER_DISK_FREE_BYTES_MIN);
   }
 
   /**
@@ -443,7 +451,7 @@ export class SimNode {
     const hasStopped = hosting &&
       [...hosting.all()].some((one) => hosting.awaitsRoom(one.partition));
     const margin = hasStopped ? DISK_ROOM_MARGIN : 1;
-    return this.#disk.freeBytes() < margin * FOLLOWER_DISK_FREE_BYTES_MIN;
+    return this.#roomBytes < margin * FOLLOWER_DISK_FREE_BYTES_MIN;
   }
 
   /** Makes the disk full, or its syncs hang, until it is replaced. */

@@ -1,7 +1,7 @@
 // The disk space that a node with value files keeps free, so that deletes can always make room: the
 // log's share, two checkpoints and one compaction (invariant: disk-reserve).
 //
-// Eviction stops at the reserve, and the WAL then reports low disk space, which rejects growth.
+// Eviction stops at the reserve, and the ledger's state is then low, which rejects growth.
 
 import {
   DISK_FREE_BYTES_MIN,
@@ -10,7 +10,7 @@ import {
 } from "../../../base/limits.ts";
 import type { Clock, Disk, Log } from "../../../platform/ports.ts";
 import type { ValueStats } from "../../../values/mod.ts";
-import type { Wal } from "../../../wal/mod.ts";
+import type { SpaceLedger } from "../../../wal/mod.ts";
 
 const MEASURE_INTERVAL_MS = 500;
 /** Fraction of the value files' size that must be free beyond the reserve before writes resume. */
@@ -24,7 +24,7 @@ interface DiskReserveDeps {
   readonly clock: Clock;
   readonly disk: Pick<Disk, "freeBytes">;
   readonly log: Log;
-  readonly wal: Pick<Wal, "setReserve">;
+  readonly space: Pick<SpaceLedger, "setReserve">;
   /** Whether the node may create value files. */
   readonly spills: boolean;
   readonly stats: () => Pick<ValueStats, "fileBytes" | "bufferedBytes" | "checkpointBytes">;
@@ -80,7 +80,7 @@ export class DiskReserve {
   }
 
   #measure(): void {
-    const { clock, disk, log, wal, spills, stats, checkpointBytes, onReached } = this.#deps;
+    const { clock, disk, log, space, spills, stats, checkpointBytes, onReached } = this.#deps;
     this.#dueMs = clock.monotonicMs() + MEASURE_INTERVAL_MS;
     const { fileBytes, bufferedBytes } = stats();
     const isNeeded = spills || fileBytes > 0;
@@ -92,7 +92,7 @@ export class DiskReserve {
     const wasReached = this.#isReached;
     const marginBytes = Math.min(DISK_RESERVE_MARGIN_BYTES_MAX, MARGIN_SHARE * fileBytes);
     this.#isReached = isNeeded && this.#spareBytes <= (wasReached ? marginBytes : 0);
-    wal.setReserve(extraBytes, this.#isReached);
+    space.setReserve(extraBytes, this.#isReached);
     if (this.#isReached === wasReached) return;
     const fields = { freeBytes, reserveBytes: this.sizeBytes };
     if (this.#isReached) {

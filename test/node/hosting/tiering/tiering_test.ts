@@ -12,7 +12,7 @@ function createTiering(config = { budgetBytes: 1e9 }) {
   const [clock, calls] = [new VirtualClock(), new CallLog()];
   const disk = Object.assign(new SimDisk().mount(), { freeBytes: () => 1e12 });
   const platform = { clock, disk, log: createLog().log };
-  const tiering = new Tiering(platform, config ?? undefined, { setReserve() {} }, {});
+  const tiering = new Tiering(platform, config ?? undefined, { space: { setReserve() {} } }, {});
   const tier = tiering.open(1, 1, NEWEST_LEVEL, NEWEST_LEVEL);
   Object.defineProperty(tier.machine.store, "evictableBytes", { value: 7 });
   Object.assign(tier, { evict: calls.spy("evict", false) });

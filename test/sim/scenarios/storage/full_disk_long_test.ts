@@ -106,7 +106,7 @@ Deno.test("a full disk accepts writes again after its keys are deleted", async (
     for (let i = 0; i < 48; i++) await send("PUT", `/key/data/${i}`, new Uint8Array(MiB));
     await cluster.run(2000);
     // The disk is filled, and then has nearly the space back that ends the rejections.
-    for (const freeBytes of [SHORT_BYTES, 312 * MiB]) {
+    for (const freeBytes of [SHORT_BYTES, 260 * MiB]) {
       node.limitSpace(freeBytes);
       await cluster.run(1100);
     }

@@ -318,12 +318,14 @@ Deno.test("a dead voter is replaced on a node that is close to being short", asy
     const spare = cluster.join("spare");
     await cluster.until("the spare is ready", 20_000, () => isReady(spare));
     await cluster.waitForMoves(30_000);
-    spare.limitSpace(145 * MiB);
-    await cluster.run(GOSSIP_MS);
     dead.crash();
+    // The planner accepts only a target with room, so the space runs low during the move.
+    spare.slowSyncs(3000, GOSSIP_MS);
     const move = { from: dead.name, to: "spare" };
     const response = await cluster.post(leader, "/cluster/partitions/1/move", move);
     assert(response.json.accepted, JSON.stringify(response));
+    spare.limitSpace(145 * MiB);
+    await cluster.run(GOSSIP_MS);
     await cluster.run(1000);
     await cluster.waitForMoves(20_000);
     assert(cluster.replicas([spare]).some(({ kind }) => kind === "data"));

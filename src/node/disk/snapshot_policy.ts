@@ -9,20 +9,14 @@
 // 1. The groups take turns, so that a restart replays about half of a round's log.
 // 2. The groups that pin the oldest segment release it at the limit, or earlier if that is cheap.
 //    A group that cannot take a snapshot is relogged instead (invariant: wal-is-bounded).
-// 3. While disk space is low, every snapshot that frees some is taken. Nothing else would trigger
-//    it, because the rejected writes do not grow the log.
+// 3. While disk space is low, the node cleans up as soon as that frees enough. Nothing else would
+//    trigger it, because the rejected writes do not grow the log.
 
 import type { PartitionId } from "../../base/ids.ts";
-import {
-  DISK_FREE_BYTES_MIN,
-  DISK_ROOM_MARGIN,
-  LOG_SIZE_BYTES_MAX,
-  WAL_SEGMENT_SIZE_BYTES,
-} from "../../base/limits.ts";
+import { LOG_SIZE_BYTES_MAX, WAL_SEGMENT_SIZE_BYTES } from "../../base/limits.ts";
 import type { Replica } from "../../replica/replica.ts";
-import { fitsDisk } from "../../snapshot/mod.ts";
-import type { Wal } from "../../wal/mod.ts";
-import { estimateSnapshotBytes, type HostedReplica } from "../hosting/hosted_replica.ts";
+import type { ReplicaSpace, Wal } from "../../wal/mod.ts";
+import { type HostedReplica, measureSpace } from "../hosting/hosted_replica.ts";
 
 /** Interval between checks. */
 const INTERVAL_TICKS = 5;
@@ -41,6 +35,8 @@ const LOG_PER_SNAPSHOT_SHARE = 3 / 4;
 const ROOM_SHARE = 2 / 3;
 /** Fraction of its last snapshot below which a group has shrunk enough to take another. */
 export const SHRUNK_SHARE = 7 / 8;
+/** The same fraction while cleaning would end the rejection of writes. */
+const SLIGHTLY_SHRUNK_SHARE = 63 / 64;
 /** Size by which a small snapshot may exceed its estimate, which omits headers and padding. */
 const ESTIMATE_ERROR_BYTES = 16 * 1024;
 /**
@@ -54,28 +50,28 @@ const EXTRA_SEGMENTS_MAX = 32;
 interface SnapshotPolicyDeps {
   readonly wal: Pick<
     Wal,
+    | "space"
     | "sizeBytes"
-    | "retainedBytes"
-    | "freeBytes"
-    | "extraReserveBytes"
     | "extraSegments"
     | "diskLow"
     | "oldestPins"
     | "relog"
+    | "fitsFlush"
+    | "rollEarly"
+    | "measurePreallocatedBytes"
+    | "releasePreallocated"
   >;
   readonly hosting: { all(): Iterable<HostedReplica> };
 }
 
-interface Group {
+interface Group extends ReplicaSpace {
   readonly partition: PartitionId;
   readonly replica: Pick<
     Replica,
     "logBytes" | "isWritingSnapshot" | "canTakeSnapshot" | "wantSnapshot"
   >;
-  /** Size of the latest snapshot, or 0 if there is none. */
-  readonly lastBytes: number;
-  /** Estimated size of a snapshot taken now. */
-  readonly nextBytes: number;
+  /** Size that the next snapshot has if it has shrunk as much as the data in memory. */
+  readonly likelyBytes: number;
 }
 
 function sum(groups: readonly Group[], measure: (group: Group) => number): number {
@@ -86,11 +82,17 @@ function estimateCostBytes({ nextBytes }: Group): number {
   return SNAPSHOT_COST_BYTES + nextBytes;
 }
 
+function hasShrunk(fromBytes: number, toBytes: number, share = SHRUNK_SHARE): boolean {
+  return toBytes + ESTIMATE_ERROR_BYTES < share * fromBytes;
+}
+
 export class SnapshotPolicy {
   readonly #deps: SnapshotPolicyDeps;
   #ticks = 0;
   /** The WAL's size limit at the last check. */
   #limitBytes = 0;
+  /** For each partition, the most memory that its data has had since its snapshot at `index`. */
+  readonly #peaks = new Map<PartitionId, { readonly index: number; sizeBytes: number }>();
 
   constructor(deps: SnapshotPolicyDeps) {
     this.#deps = deps;
@@ -105,12 +107,14 @@ export class SnapshotPolicy {
     const isCalm = wal.sizeBytes < Math.min(this.#limitBytes, LOG_SIZE_BYTES_MAX) / 2;
     if (isCalm && !wal.diskLow && this.#ticks % IDLE_INTERVAL_TICKS !== 0) return;
     const groups = this.#listGroups();
-    const able = groups.filter(({ replica, nextBytes }) =>
-      replica.canTakeSnapshot && fitsDisk(nextBytes, wal.freeBytes)
+    if (wal.diskLow) this.#makeRoom(groups);
+    if (wal.space.state === "exhausted") this.#trimHistories();
+    const able = groups.filter(({ replica, likelyBytes }) =>
+      replica.canTakeSnapshot && wal.space.fitsSnapshot(likelyBytes)
     );
     const pins = new Set(wal.oldestPins());
     const dataBytes = sum(groups, ({ nextBytes }) => nextBytes);
-    const roomBytes = this.#measureRoom(groups);
+    const roomBytes = this.#measureRoom();
     this.#limitBytes = Math.min(roomBytes, Math.max(LOG_SIZE_BYTES_MAX, dataBytes));
     const unable = groups.filter((group) =>
       !group.replica.isWritingSnapshot && !able.includes(group)
@@ -147,25 +151,36 @@ export class SnapshotPolicy {
     const groups: Group[] = [];
     for (const hosted of this.#deps.hosting.all()) {
       if (hosted.kind === "damaged") continue;
-      const { partition, replica, snapshots } = hosted;
-      const lastBytes = snapshots.latest?.sizeBytes ?? 0;
-      groups.push({ partition, replica, lastBytes, nextBytes: estimateSnapshotBytes(hosted) });
+      const { partition, replica } = hosted;
+      const space = measureSpace(hosted);
+      groups.push({ partition, replica, ...space, likelyBytes: this.#guessSize(hosted, space) });
     }
     return groups;
   }
 
+  /**
+   * Returns the likely size of the next snapshot. Small keys take far more memory than disk space,
+   * so the upper bound `nextBytes` does not show that some of them have been deleted.
+   */
+  #guessSize(hosted: HostedReplica, { lastBytes, nextBytes }: ReplicaSpace): number {
+    if (hosted.kind !== "data") return nextBytes;
+    const { partition, machine: { store: { snapshotBytes } }, snapshots: { latest } } = hosted;
+    const index = latest?.point.index ?? 0;
+    let peak = this.#peaks.get(partition);
+    if (peak?.index !== index) {
+      peak = { index, sizeBytes: peak === undefined ? hosted.loadedBytes : 0 };
+      this.#peaks.set(partition, peak);
+    }
+    peak.sizeBytes = Math.max(peak.sizeBytes, snapshotBytes);
+    if (snapshotBytes === peak.sizeBytes) return nextBytes;
+    const peakFileBytes = Math.min(peak.sizeBytes, lastBytes + hosted.replica.logBytes);
+    return Math.min(nextBytes, peakFileBytes * snapshotBytes / peak.sizeBytes);
+  }
+
   /** Returns the size that the WAL may reach without making disk space low, at least a segment. */
-  #measureRoom(groups: readonly Group[]): number {
-    const { wal } = this.#deps;
-    const growthBytes = sum(
-      groups,
-      ({ lastBytes, nextBytes }) => Math.max(0, nextBytes - lastBytes),
-    );
-    // A group's last snapshot stays until its next one is durable.
-    const overlapBytes = Math.max(0, ...groups.map(({ lastBytes }) => lastBytes));
-    const neededBytes = DISK_ROOM_MARGIN * DISK_FREE_BYTES_MIN +
-      Math.max(wal.extraReserveBytes, growthBytes + overlapBytes);
-    const roomBytes = wal.sizeBytes + wal.retainedBytes + wal.freeBytes - neededBytes;
+  #measureRoom(): number {
+    const { sizeBytes, space } = this.#deps.wal;
+    const roomBytes = sizeBytes + space.slackBytes - space.thresholds.ampleBytes;
     return Math.max(WAL_SEGMENT_SIZE_BYTES, ROOM_SHARE * roomBytes);
   }
 
@@ -186,23 +201,54 @@ export class SnapshotPolicy {
     }
   }
 
+  /** Drops the watch histories that would keep the snapshots of flushed partitions from fitting. */
+  #trimHistories(): void {
+    for (const hosted of this.#deps.hosting.all()) {
+      if (hosted.kind !== "data" || !this.#deps.wal.fitsFlush) continue;
+      const { historicValueBytes, snapshotBytes } = hosted.machine.store;
+      if (2 * historicValueBytes > snapshotBytes) hosted.data.trimHistory(0);
+    }
+  }
+
+  /** Gives up the WAL's preallocated space if a snapshot that frees more fits only then. */
+  #makeRoom(groups: readonly Group[]): void {
+    const { wal } = this.#deps;
+    const { freeBytes, thresholds } = wal.space;
+    if (groups.some(({ replica }) => replica.isWritingSnapshot)) return;
+    const preallocatedBytes = wal.measurePreallocatedBytes();
+    const needsIt = ({ replica, lastBytes, likelyBytes }: Group) =>
+      replica.canTakeSnapshot && hasShrunk(lastBytes + replica.logBytes, likelyBytes) &&
+      !thresholds.fitsSnapshot(likelyBytes + ESTIMATE_ERROR_BYTES, freeBytes) &&
+      thresholds.fitsSnapshot(likelyBytes + ESTIMATE_ERROR_BYTES, freeBytes + preallocatedBytes);
+    if (groups.some(needsIt)) wal.releasePreallocated();
+  }
+
   /**
    * Requests the one snapshot that frees the most space at once, or else one that a segment waits
    * for. With several at a time, those that do not fit together would fail.
    */
   #freeSpace(able: readonly Group[], pins: ReadonlySet<PartitionId>): void {
     const { wal } = this.#deps;
-    const hasShrunk = ({ lastBytes, nextBytes }: Group) =>
-      nextBytes + ESTIMATE_ERROR_BYTES < SHRUNK_SHARE * lastBytes;
-    // At the disk reserve, compaction frees space too, so a release must be worth its checkpoints.
-    const pinning = able.filter(({ partition }) => pins.has(partition));
-    const releases = wal.sizeBytes >= WAL_SEGMENT_SIZE_BYTES &&
-      (wal.extraReserveBytes === 0 || wal.sizeBytes >= LOG_SIZE_BYTES_MAX ||
-        sum(pinning, estimateCostBytes) <= wal.sizeBytes);
-    const useful = able.filter((group) =>
-      hasShrunk(group) || releases && pins.has(group.partition)
+    const share = wal.space.recoversByCleaning ? SLIGHTLY_SHRUNK_SHARE : SHRUNK_SHARE;
+    const releases = this.#isWorthReleasing(able.filter(({ partition }) => pins.has(partition)));
+    if (releases && pins.size === 0) wal.rollEarly();
+    const useful = able.filter(({ partition, lastBytes, likelyBytes }) =>
+      hasShrunk(lastBytes, likelyBytes, share) || releases && pins.has(partition)
     );
-    const freedBytes = ({ lastBytes, nextBytes }: Group) => lastBytes - nextBytes;
+    const freedBytes = ({ lastBytes, likelyBytes }: Group) => lastBytes - likelyBytes;
     useful.sort((a, b) => freedBytes(b) - freedBytes(a))[0]?.replica.wantSnapshot();
+  }
+
+  /** Returns whether a low disk gains enough from the snapshots that release the oldest segment. */
+  #isWorthReleasing(pinning: readonly Group[]): boolean {
+    const { sizeBytes, space } = this.#deps.wal;
+    if (space.extraReserveBytes > 0) {
+      // At the disk reserve, compaction frees space too, so a release must be worth its checkpoints.
+      return sizeBytes >= WAL_SEGMENT_SIZE_BYTES &&
+        sizeBytes >= Math.min(LOG_SIZE_BYTES_MAX, sum(pinning, estimateCostBytes));
+    }
+    const { thresholds } = space;
+    const isUrgent = space.recoversByCleaning || sizeBytes > space.slackBytes;
+    return sizeBytes >= thresholds.findMarginBytes(isUrgent ? 0 : space.dataBytes);
   }
 }

@@ -1,14 +1,11 @@
-// Backpressure that keeps the WAL from taking the disk space of the snapshots in progress
-// (invariant: snapshots-keep-their-room). Only a snapshot can shorten the WAL, so a disk on which
-// none fits would stay full for good.
+// Backpressure that keeps the WAL within the ledger's slack while snapshots are written (invariant:
+// cleaning-always-fits).
 //
-// When a snapshot begins, the WAL gets an allowance: half of the room that the snapshots leave it.
-// It needs the other half for the next snapshot, during which these entries are still live. The
+// When a snapshot begins, the WAL gets an allowance: half of the space that cleaning leaves it. It
+// needs the other half for the next snapshot, during which these entries are still live. The
 // allowance is released as the snapshot advances, so writes slow down instead of stopping. It has
 // no effect unless a partition is large compared with the free space.
 
-import { DISK_RECOVERY_BYTES_MIN } from "../../base/limits.ts";
-import type { Disk } from "../../platform/ports.ts";
 import type { SnapshotSpace } from "../../snapshot/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 
@@ -22,9 +19,8 @@ const FOLLOWER_FACTOR = 3 / 2;
 const HURRY_SHARE = 1 / 2;
 
 interface LogPacerDeps {
-  readonly disk: Pick<Disk, "freeBytes">;
-  readonly wal: Pick<Wal, "load" | "sizeBytes" | "retainedBytes" | "measurePreallocatedBytes">;
-  readonly space: Pick<SnapshotSpace, "beginCount" | "neededBytes">;
+  readonly wal: Pick<Wal, "load" | "sizeBytes" | "space">;
+  readonly snapshots: Pick<SnapshotSpace, "beginCount" | "neededBytes">;
 }
 
 /** The bytes that the WAL may write until the snapshots in progress are complete. */
@@ -33,6 +29,8 @@ interface Allowance {
   /** Bytes that the WAL had written, and that the snapshots needed, when the last of them began. */
   readonly logBytes: number;
   readonly neededBytes: number;
+  /** Size of the data at that time. Its growth takes slack too. */
+  readonly dataBytes: number;
   readonly leaderBytes: number;
   readonly followerBytes: number;
 }
@@ -62,26 +60,31 @@ export class LogPacer {
 
   /** Returns the fraction of the released allowance that the WAL has written. */
   #measureUsedShare(role: "leaderBytes" | "followerBytes"): number {
-    const { space: { beginCount, neededBytes }, wal } = this.#deps;
+    const { snapshots: { beginCount, neededBytes }, wal } = this.#deps;
     if (neededBytes === 0) return 0;
     if (this.#allowance?.beginCount !== beginCount) this.#allowance = this.#allow();
     const allowance = this.#allowance;
     const releasedShare = 1 - (1 - BURST_SHARE) * neededBytes / allowance.neededBytes;
-    return (wal.load.logBytes - allowance.logBytes) / (releasedShare * allowance[role]);
+    const grownBytes = Math.max(0, wal.space.dataBytes - allowance.dataBytes);
+    const usedBytes = wal.load.logBytes - allowance.logBytes + grownBytes;
+    return usedBytes / (releasedShare * allowance[role]);
   }
 
   #allow(): Allowance {
-    const { disk, space: { beginCount, neededBytes }, wal } = this.#deps;
-    // Retained segments are deleted as the disk fills.
-    const usableBytes = disk.freeBytes() + wal.retainedBytes + wal.measurePreallocatedBytes();
-    const leftBytes = usableBytes - neededBytes - DISK_RECOVERY_BYTES_MIN;
+    const { snapshots: { beginCount, neededBytes }, wal } = this.#deps;
+    const { space } = wal;
+    const floorBytes = space.thresholds.criticalBytes;
+    // If cleaning cannot fit anyway, only the snapshots in progress keep their space.
+    const keptBytes = space.slackBytes >= 0 ? space.slackBytes : space.freeBytes - neededBytes;
+    const leftBytes = keptBytes - floorBytes;
     const halfBytes = (wal.sizeBytes + leftBytes) / 2;
     const limit = (bytes: number) =>
-      Math.max(ALLOWANCE_SHARE_MIN * DISK_RECOVERY_BYTES_MIN, Math.min(leftBytes, bytes));
+      Math.max(ALLOWANCE_SHARE_MIN * floorBytes, Math.min(leftBytes, bytes));
     return {
       beginCount,
       logBytes: wal.load.logBytes,
       neededBytes,
+      dataBytes: space.dataBytes,
       leaderBytes: limit(halfBytes),
       followerBytes: limit(FOLLOWER_FACTOR * halfBytes),
     };

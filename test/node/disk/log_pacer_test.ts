@@ -2,8 +2,9 @@
 // other while clients write as fast as they are allowed to.
 
 import { assert, assertEquals } from "@std/assert";
-import { LogPacer } from "../../../src/node/pressure/log_pacer.ts";
-import { fitsDisk, SnapshotSpace } from "../../../src/snapshot/space.ts";
+import { LogPacer } from "../../../src/node/disk/log_pacer.ts";
+import { SnapshotSpace } from "../../../src/snapshot/space.ts";
+import { SpaceLedger } from "../../../src/wal/space_ledger.ts";
 
 const MIB = 1024 * 1024;
 
@@ -11,15 +12,26 @@ const MIB = 1024 * 1024;
 function overwrite(dataMiB, diskMiB, signal: "holdsProposals" | "dropsAppends") {
   const dataBytes = dataMiB * MIB;
   const load = { logBytes: 0 };
-  const wal = { load, sizeBytes: 64 * MIB, retainedBytes: 0, measurePreallocatedBytes: () => 0 };
+  const wal = {
+    load,
+    sizeBytes: 64 * MIB,
+    retainedBytes: 0,
+    queuedBytes: 0,
+    measurePreallocatedBytes: () => 0,
+  };
   let write = { writtenBytes: 0 };
   const disk = { freeBytes: () => diskMiB * MIB - dataBytes - write.writtenBytes - wal.sizeBytes };
-  const space = new SnapshotSpace(disk, { monotonicMs: () => 0 } as never);
-  const pacer = new LogPacer({ disk, wal: wal as never, space });
+  const clock = { monotonicMs: () => 0 };
+  const space = new SnapshotSpace(disk, clock, load, () => dataBytes + write.writtenBytes);
+  const ledger = wal.space = new SpaceLedger({ disk, clock, log: wal, onMeasured() {} });
+  ledger.trackSnapshots(space);
+  ledger.trackReplicas(() => [{ lastBytes: dataBytes, nextBytes: dataBytes }]);
+  const pacer = new LogPacer({ wal, snapshots: space });
   const seen = { leastMiB: Infinity, longestWait: 0 };
   for (let round = 0; round < 6; round++) {
+    ledger.measure();
     assert(
-      fitsDisk(dataBytes, disk.freeBytes()),
+      ledger.fitsSnapshot(dataBytes),
       `no room for snapshot ${round} of ${dataMiB} MiB`,
     );
     const coveredBytes = wal.sizeBytes;

@@ -80,14 +80,15 @@ export class ReplicationPause {
 /** Returns the partition that would free the most by catching up, among those that `qualifies`. */
 export function findShrinking(
   { hosting, reportCollector }: Pick<ReplicationPauseDeps, "hosting" | "reportCollector">,
-  qualifies: (leaderBytes: number, ownBytes: number) => boolean = () => true,
+  qualifies: (leaderBytes: number, ownBytes: number, partition: PartitionId) => boolean = () =>
+    true,
 ): PartitionId | undefined {
   let best: PartitionId | undefined;
   let bestGainBytes = 0;
   for (const [partition, dataBytes] of reportCollector.listLeaderSizes()) {
     const ownBytes = hosting.data(partition)?.data.store.dataBytes ?? 0;
     const gainBytes = ownBytes - dataBytes;
-    if (gainBytes <= bestGainBytes || !qualifies(dataBytes, ownBytes)) continue;
+    if (gainBytes <= bestGainBytes || !qualifies(dataBytes, ownBytes, partition)) continue;
     best = partition;
     bestGainBytes = gainBytes;
   }

@@ -1,5 +1,5 @@
 // Keeps a node whose disk is short of space from filling it, so that it can recover by itself
-// (invariant: follower-keeps-room). Each node decides from the free space that the members gossip,
+// (invariant: follower-keeps-room). Each node decides from the room that the members gossip,
 // and from the notification that a member sends as soon as it is short.
 //
 // - If a partition has a majority with room, a follower without room stops following it. To the
@@ -8,7 +8,7 @@
 //   writes that grow the data, so that the deletes can be committed.
 // - A move's target is not needed while it is a learner. Only the leader knows that for certain, so
 //   it sends nothing to a short target that would keep following, and the move stalls.
-// - A follower that is behind catches up only down to `DISK_RECOVERY_BYTES_MIN`. The exception is
+// - A follower that is behind catches up only until its disk is critical. The exception is
 //   one partition at a time that has shrunk enough to free space. It asks for the leader's snapshot
 //   if only the log's last space is left. While its group can do without this follower, it also
 //   does so before the entries take the room that a snapshot needs.
@@ -16,11 +16,6 @@
 // A tiered node is also short at its disk reserve, because it cannot evict what it would apply.
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
-import {
-  DISK_RECOVERY_BYTES_MIN,
-  DISK_ROOM_MARGIN,
-  FOLLOWER_DISK_FREE_BYTES_MIN,
-} from "../../base/limits.ts";
 import {
   ALL_HEALTHY,
   type ClusterStatus,
@@ -30,15 +25,13 @@ import {
   type PartitionEntry,
   type ReplicaRef,
 } from "../../partition/mod.ts";
-import { fitsDisk } from "../../snapshot/mod.ts";
-import type { Wal } from "../../wal/mod.ts";
-import { SHRUNK_SHARE } from "../pressure/snapshot_policy.ts";
+import { type DiskState, hasReached, type Wal } from "../../wal/mod.ts";
+import { estimateSnapshotBytes } from "../hosting/hosted_replica.ts";
 import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
-import type { Liveness } from "./liveness.ts";
-import { requestSnapshot } from "./maintenance.ts";
-import type { MemoryPressureTracker } from "./memory_pressure.ts";
+import { requestSnapshot } from "../routing/snapshot_request.ts";
 import { COMPARE_INTERVAL_MS, findShrinking, type LeaderSizes } from "./replication_pause.ts";
+import { SHRUNK_SHARE } from "./snapshot_policy.ts";
 
 /** Interval between polls of the members' disks, and between snapshot requests, in a shortage. */
 const POLL_INTERVAL_MS = 2000;
@@ -52,20 +45,20 @@ interface ReportedReplica {
 interface DiskShortageDeps extends NodeDeps {
   readonly wal: Pick<
     Wal,
-    | "spareBytes"
-    | "freeBytes"
-    | "extraReserveBytes"
+    | "space"
     | "isExhausted"
     | "noteDeclined"
     | "measurePreallocatedBytes"
     | "releasePreallocated"
   >;
-  readonly liveness: Pick<Liveness, "findDiskFreeBytes">;
+  readonly liveness: { findDiskFreeBytes(nodeId: NodeId): number | undefined };
   readonly leaderDiscovery: Pick<LeaderDiscovery, "poll" | "isStalled">;
-  readonly memoryUpdates: Pick<
-    MemoryPressureTracker,
-    "pausesAtReserve" | "isShortOfDisk" | "tellDiskShortage" | "heardCount"
-  >;
+  readonly memoryUpdates: {
+    readonly heardCount: number;
+    pausesAtReserve(nodeId: NodeId): boolean;
+    isShortOfDisk(nodeId: NodeId): boolean;
+    tellDiskShortage(isShort: boolean): void;
+  };
   readonly reportCollector: LeaderSizes & {
     reports(): ReadonlyMap<NodeId, { readonly report: { replicas: readonly ReportedReplica[] } }>;
   };
@@ -113,15 +106,25 @@ export class DiskShortage {
     return this.#short;
   }
 
-  /** Returns whether the partition cannot commit without a voter that is short of space. */
-  needsShortVoter(partition: PartitionId): boolean {
+  /** Measures the disk if its state may have changed, and returns whether it is short. */
+  measureIsShort(): boolean {
+    const { space } = this.#deps.wal;
+    space.measureIfDue();
+    return hasReached(space.roomState, "short");
+  }
+
+  /** Returns the state of the worst short voter if the partition needs one, and otherwise `ok`. */
+  findNeededState(partition: PartitionId): DiskState {
     this.#heedNotifications();
-    if (this.#short.size === 0) return false;
+    if (this.#short.size === 0) return "ok";
     const entry = this.#deps.topology.map.partitions[partition];
-    if (entry === undefined) return false;
-    const isShort = ({ nodeId }: ReplicaRef) =>
-      this.#short.has(nodeId) && !this.isShortTarget(partition, nodeId);
-    return this.#listVoterSets(entry).flat().some(isShort) && !this.#hasMajority(entry);
+    if (entry === undefined) return "ok";
+    const short = this.#listVoterSets(entry).flat()
+      .filter(({ nodeId }) => this.#short.has(nodeId) && !this.isShortTarget(partition, nodeId));
+    if (short.length === 0 || this.#hasMajority(entry)) return "ok";
+    return short.some(({ nodeId }) => this.#findState(nodeId) === "critical")
+      ? "critical"
+      : "short";
   }
 
   /**
@@ -166,7 +169,7 @@ export class DiskShortage {
     const others = dataPartitions.filter((one) => one !== this.#shrinking?.partition);
     const paused = others.filter((partition) => this.#isDispensable(partition));
     hosting.pause(paused);
-    const behind = wal.spareBytes < DISK_RECOVERY_BYTES_MIN ? [...others] : [];
+    const behind = wal.space.roomState === "critical" ? [...others] : [];
     if (this.#shrinking && this.#lacksLogRoom(this.#shrinking)) {
       behind.push(this.#shrinking.partition);
     }
@@ -198,7 +201,8 @@ export class DiskShortage {
    */
   #lacksLogRoom({ partition, reservedBytes }: Shrinking): boolean {
     const { wal } = this.#deps;
-    return wal.isExhausted || wal.spareBytes < reservedBytes && this.#isDispensable(partition);
+    return wal.isExhausted ||
+      wal.space.spareBytes < reservedBytes && this.#isDispensable(partition);
   }
 
   /** Lets a partition that has shrunk catch up on a disk that has no room for its entries. */
@@ -240,24 +244,36 @@ export class DiskShortage {
 
   #findShrinking(): Shrinking | undefined {
     const { reportCollector, wal } = this.#deps;
-    const freeBytes = wal.freeBytes + (wal.isExhausted ? wal.measurePreallocatedBytes() : 0);
+    const { space } = wal;
+    const freeBytes = space.freeBytes + (wal.isExhausted ? wal.measurePreallocatedBytes() : 0);
     const fitting = findShrinking(
       this.#deps,
-      (leaderBytes, ownBytes) =>
-        leaderBytes < SHRUNK_SHARE * ownBytes && fitsDisk(leaderBytes, freeBytes),
+      (leaderBytes, ownBytes, partition) =>
+        leaderBytes < SHRUNK_SHARE * ownBytes &&
+        space.thresholds.fitsSnapshot(this.#estimateFileBytes(partition, leaderBytes), freeBytes),
     );
     if (fitting !== undefined) {
       if (fitting === this.#shrinking?.partition) return this.#shrinking;
       // The entries get half of the space that the snapshot does not need.
       const leaderBytes = reportCollector.listLeaderSizes().get(fitting)!;
-      return { partition: fitting, reservedBytes: (leaderBytes + wal.spareBytes) / 2 };
+      const fileBytes = this.#estimateFileBytes(fitting, leaderBytes);
+      return { partition: fitting, reservedBytes: (fileBytes + space.spareBytes) / 2 };
     }
     // Compaction frees space after any deletion, and a tiered partition may be far larger than the
     // free space. Catching up from the log must leave the space that compaction needs.
-    const canCompact = wal.extraReserveBytes > 0 &&
-      wal.spareBytes - wal.extraReserveBytes >= DISK_RECOVERY_BYTES_MIN;
+    const canCompact = space.extraReserveBytes > 0 &&
+      space.thresholds.classify(space.roomBytes) !== "critical";
     const partition = canCompact ? findShrinking(this.#deps) : undefined;
     return partition === undefined ? undefined : { partition, reservedBytes: 0 };
+  }
+
+  /** Converts a size in memory, which includes the indexes, to the size of its snapshot. */
+  #estimateFileBytes(partition: PartitionId, dataBytes: number): number {
+    const hosted = this.#deps.hosting.data(partition)!;
+    const { snapshotBytes } = hosted.machine.store;
+    return snapshotBytes === 0
+      ? dataBytes
+      : dataBytes * estimateSnapshotBytes(hosted) / snapshotBytes;
   }
 
   #listDamaged(): Map<PartitionId, Set<ReplicaId>> {
@@ -272,15 +288,19 @@ export class DiskShortage {
   }
 
   /**
-   * Returns whether a member is short of space, or may be. Gossip can miss the moment at which a
-   * shortage began, so another member counts as short up to the space at which it would resume.
+   * Returns the state of a member's disk. Gossip can miss the moment at which a shortage began, so
+   * another member counts as short up to the room at which it would resume.
    */
+  #findState(member: NodeId): DiskState {
+    const { liveness, nodeId, wal: { space } } = this.#deps;
+    if (member === nodeId) return space.roomState;
+    return space.thresholds.classify(liveness.findDiskFreeBytes(member) ?? Infinity, "short");
+  }
+
   #isShort(member: NodeId): boolean {
-    const { liveness, memoryUpdates, nodeId, wal } = this.#deps;
+    const { memoryUpdates } = this.#deps;
     if (memoryUpdates.pausesAtReserve(member) || memoryUpdates.isShortOfDisk(member)) return true;
-    const freeBytes = member === nodeId ? wal.spareBytes : liveness.findDiskFreeBytes(member);
-    const margin = member !== nodeId || this.#short.has(member) ? DISK_ROOM_MARGIN : 1;
-    return freeBytes !== undefined && freeBytes < margin * FOLLOWER_DISK_FREE_BYTES_MIN;
+    return hasReached(this.#findState(member), "short");
   }
 
   /** Returns whether this node has a follower of the partition that the group can do without. */

@@ -2,8 +2,10 @@
 // size whose snapshots take time, and a disk.
 
 import { assert, assertEquals } from "@std/assert";
-import { DISK_FREE_BYTES_MIN, WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
-import { SnapshotPolicy } from "../../../src/node/pressure/snapshot_policy.ts";
+import { WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
+import { SnapshotPolicy } from "../../../src/node/disk/snapshot_policy.ts";
+import { measureSpace } from "../../../src/node/hosting/hosted_replica.ts";
+import { SpaceLedger } from "../../../src/wal/space_ledger.ts";
 
 const MIB = 1024 * 1024;
 const SEGMENT = WAL_SEGMENT_SIZE_BYTES;
@@ -16,6 +18,7 @@ class NodeModel {
   snapshotBytes = 0;
   reloggedBytes = 0;
   extraSegments = 0;
+  memoryPerFileByte = 1;
   /** Partitions in the order in which their snapshots were requested. */
   requested = [];
   #queue = [];
@@ -23,6 +26,22 @@ class NodeModel {
   constructor(sizesMiB, diskBytes = 2 ** 50) {
     this.diskBytes = diskBytes;
     this.groups = sizesMiB.map((sizeMiB, partition) => this.#createGroup(partition, sizeMiB * MIB));
+    this.space = new SpaceLedger({
+      disk: { freeBytes: () => this.freeBytes },
+      clock: { monotonicMs: () => this.nowMs },
+      log: this,
+      onMeasured() {},
+    });
+    const node = this;
+    this.space.trackSnapshots({
+      get fileBytes() {
+        return node.fileBytes;
+      },
+      grownBytes: 0,
+      measureSpareBytes: () =>
+        this.groups.reduce((sum, { writing }) => sum + (writing?.doneBytes ?? 0), this.freeBytes),
+    });
+    this.space.trackReplicas(() => this.groups.map(measureSpace));
     this.policy = new SnapshotPolicy({ wal: this, hosting: { all: () => this.groups } });
   }
 
@@ -33,7 +52,8 @@ class NodeModel {
       /** Position of the oldest entry that no snapshot covers. */
       pin: Infinity,
       machine: { store: { snapshotBytes: sizeBytes } },
-      snapshots: { latest: { sizeBytes } },
+      loadedBytes: sizeBytes,
+      snapshots: { latest: { sizeBytes, point: { index: 0 } } },
       replica: {
         logBytes: 0,
         isWritingSnapshot: false,
@@ -53,7 +73,8 @@ class NodeModel {
   }
 
   retainedBytes = 0;
-  extraReserveBytes = 0;
+  queuedBytes = 0;
+  nowMs = 0;
 
   get #firstSegment() {
     return Math.floor(Math.min(this.position, ...this.groups.map(({ pin }) => pin)) / SEGMENT);
@@ -63,17 +84,31 @@ class NodeModel {
     return this.position - this.#firstSegment * SEGMENT;
   }
 
-  get freeBytes() {
-    const fileBytes = this.groups.reduce(
+  get fileBytes() {
+    return this.groups.reduce(
       (sum, { snapshots, writing }) => sum + snapshots.latest.sizeBytes + (writing?.doneBytes ?? 0),
       0,
     );
-    // The current segment and the next one are preallocated.
-    return this.diskBytes - fileBytes - (Math.floor(this.sizeBytes / SEGMENT) + 2) * SEGMENT;
+  }
+
+  get freeBytes() {
+    return this.diskBytes - this.fileBytes - this.sizeBytes - this.measurePreallocatedBytes();
+  }
+
+  /** The current segment and the next one are preallocated. */
+  measurePreallocatedBytes() {
+    return 2 * SEGMENT - this.sizeBytes % SEGMENT;
+  }
+
+  releasePreallocated() {}
+
+  rollEarly() {
+    this.position = Math.ceil(this.position / SEGMENT) * SEGMENT;
   }
 
   get diskLow() {
-    return this.freeBytes < DISK_FREE_BYTES_MIN;
+    this.space.measure();
+    return this.space.state !== "ok";
   }
 
   get replayBytes() {
@@ -107,6 +142,8 @@ class NodeModel {
 
   tick(count = 1) {
     for (let i = 0; i < count; i++) {
+      this.nowMs += 50;
+      this.space.measure();
       this.policy.tick();
       if (this.#queue.length > 0) this.#advance(this.#queue[0]);
     }
@@ -117,11 +154,12 @@ class NodeModel {
     group.writing ??= { position: this.position, logBytes: replica.logBytes, doneBytes: 0 };
     replica.isWritingSnapshot = true;
     group.writing.doneBytes += SNAPSHOT_BYTES_PER_TICK;
-    if (group.writing.doneBytes < store.snapshotBytes) return;
+    if (group.writing.doneBytes < store.snapshotBytes / this.memoryPerFileByte) return;
     replica.logBytes -= group.writing.logBytes;
     group.pin = replica.logBytes > 0 ? group.writing.position : Infinity;
-    group.snapshots.latest = { sizeBytes: store.snapshotBytes };
-    this.snapshotBytes += store.snapshotBytes;
+    const sizeBytes = store.snapshotBytes / this.memoryPerFileByte;
+    group.snapshots.latest = { sizeBytes, point: { index: this.nowMs } };
+    this.snapshotBytes += sizeBytes;
     replica.isWritingSnapshot = false;
     group.writing = undefined;
     this.#queue.shift();
@@ -188,6 +226,18 @@ Deno.test("low disk space ends once snapshots can free enough, although nothing 
   assertEquals(node.diskLow, false);
   // The emptied partitions make the room that the others' snapshots need.
   assertEquals(node.requested[0], 2);
+});
+
+Deno.test("low disk space ends after a fifth of the small keys have been deleted", () => {
+  const node = new NodeModel([100, 100, 100, 100], 770 * MIB);
+  node.memoryPerFileByte = 3;
+  for (const group of node.groups) group.loadedBytes = group.machine.store.snapshotBytes *= 3;
+  node.write(1024);
+  node.tick(40);
+  assert(node.diskLow);
+  for (const { machine } of node.groups) machine.store.snapshotBytes *= 4 / 5;
+  node.tick(400);
+  assertEquals(node.diskLow, false);
 });
 
 Deno.test("low disk space ends if many small partitions have been emptied", () => {

@@ -1,0 +1,63 @@
+// Admission control for disk space. The less room a disk has, the fewer kinds of write it admits
+// (`wal/disk_state.ts`), so that no write takes the space of one that would free more. A follower's
+// disk matters only if the group needs that follower.
+
+import type { NodeId, PartitionId } from "../../base/ids.ts";
+import { DRAINING_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { type Command, decodeEnvelope, isFlush, mayGrow, type Store } from "../../store/mod.ts";
+import { admitsWrite, type DiskState, type Wal, type WriteKind } from "../../wal/mod.ts";
+import type { Failure } from "../api/api_types.ts";
+import { DISK_FULL, failure } from "../api/errors.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
+import { classifyWrite } from "../pressure/draining.ts";
+
+const LEADER_LOW = failure(
+  "disk-full",
+  "none",
+  "the leader's disk is almost full: delete keys or add space",
+);
+const FOLLOWER_LOW = failure(
+  "disk-full",
+  "none",
+  "a follower's disk is almost full: delete keys or add space",
+);
+
+interface DiskAdmissionDeps {
+  readonly wal: Wal;
+  readonly hosting: ReplicaManager;
+  readonly pressure: {
+    hasFollowerAtReserve(partition: PartitionId, except: ReadonlySet<NodeId>): boolean;
+  };
+  readonly shortage: {
+    readonly shortMembers: ReadonlySet<NodeId>;
+    findNeededState(partition: PartitionId): DiskState;
+  };
+}
+
+function classify(command: Command, sizeBytes: number, store: Store | undefined): WriteKind {
+  if (isFlush(command)) return "flushes";
+  if (store?.copiesColdValue(command)) return "grows";
+  if (!mayGrow(command)) return "deletes";
+  if (store === undefined || classifyWrite(command, store) === "grows") return "grows";
+  return sizeBytes > DRAINING_SIZE_BYTES_MAX ? "replaces" : "drains";
+}
+
+/** Returns why an encoded command cannot be proposed to the partition, or undefined if it can. */
+export function checkDiskAdmission(
+  { wal, hosting, pressure, shortage }: DiskAdmissionDeps,
+  partition: PartitionId,
+  envelope: Uint8Array,
+): Failure | undefined {
+  const own = wal.space.state;
+  let needed = shortage.findNeededState(partition);
+  // A follower at its reserve keeps what it applies in memory, until it is short and stops following.
+  if (needed === "ok" && pressure.hasFollowerAtReserve(partition, shortage.shortMembers)) {
+    needed = "low";
+  }
+  if (own === "ok" && needed === "ok") return undefined;
+  const { command } = decodeEnvelope(envelope);
+  const kind = classify(command, envelope.length, hosting.data(partition)?.data.store);
+  if (own === "exhausted") return admitsWrite(own, kind) && wal.fitsFlush ? undefined : DISK_FULL;
+  if (!admitsWrite(own, kind)) return LEADER_LOW;
+  return admitsWrite(needed, kind) ? undefined : FOLLOWER_LOW;
+}

@@ -1,0 +1,120 @@
+// The states of a node's disk space, and their effects. This is the only file that compares free
+// space with a threshold. `space_ledger.ts` supplies the figures.
+//
+// | State       | Room below | The node                                                  |
+// | ----------- | ---------- | --------------------------------------------------------- |
+// | `ok`        |            | accepts every write                                       |
+// | `low`       | 256 MiB    | rejects growth, gives away its leaderships, and cleans up |
+// | `short`     | 128 MiB    | follows only the partitions that need it                  |
+// | `critical`  | 64 MiB     | catches up only where that frees space                    |
+// | `exhausted` | 16 MiB     | keeps its last bytes for votes, snapshots and flushes     |
+
+import {
+  DISK_FREE_BYTES_MIN,
+  DISK_RECOVERY_BYTES_MIN,
+  DISK_ROOM_MARGIN,
+  FOLLOWER_DISK_FREE_BYTES_MIN,
+} from "../base/limits.ts";
+
+/** The states, from the best to the worst. */
+const DISK_STATES = ["ok", "low", "short", "critical", "exhausted"] as const;
+export type DiskState = typeof DISK_STATES[number];
+
+/** What a write does to the disk. Every write takes log space until the next snapshot. */
+export type WriteKind =
+  /** Adds data. */
+  | "grows"
+  /** Stores over `DRAINING_SIZE_BYTES_MAX`, in place of other data or on the way to deleting it. */
+  | "replaces"
+  /** Does the same with less data, as a queue's consumer does. */
+  | "drains"
+  /** Stores no value. */
+  | "deletes"
+  /** Deletes a range of keys, however many there are, with one small entry. */
+  | "flushes";
+
+/** The worst state in which each kind of write is admitted. */
+const ADMITTED_UNTIL: Readonly<Record<WriteKind, DiskState>> = {
+  grows: "ok",
+  replaces: "low",
+  drains: "short",
+  deletes: "critical",
+  flushes: "exhausted",
+};
+
+/** Fraction of the minimum room below which a disk is exhausted. */
+const EXHAUSTED_SHARE = 1 / 16;
+/** Fraction of the data that ends a low state by its deletion. */
+const MARGIN_DATA_SHARE = 1 / 16;
+/** Least margin, as a fraction of the minimum room. */
+const MARGIN_SHARE_MIN = 1 / 32;
+/** Fraction of a small free space that a snapshot must leave. The WAL needs it meanwhile. */
+const LEFT_FREE_SHARE = 1 / 8;
+
+/** Returns whether `state` is `other`, or worse. */
+export function hasReached(state: DiskState, other: DiskState): boolean {
+  return DISK_STATES.indexOf(state) >= DISK_STATES.indexOf(other);
+}
+
+export function admitsWrite(state: DiskState, kind: WriteKind): boolean {
+  return hasReached(ADMITTED_UNTIL[kind], state);
+}
+
+/** The thresholds of the states. Tests scale them by choosing another minimum. */
+export class DiskThresholds {
+  readonly lowBytes: number;
+  readonly shortBytes: number;
+  readonly criticalBytes: number;
+  readonly exhaustedBytes: number;
+
+  constructor(lowBytes: number = DISK_FREE_BYTES_MIN) {
+    const scale = lowBytes / DISK_FREE_BYTES_MIN;
+    this.lowBytes = lowBytes;
+    this.shortBytes = scale * FOLLOWER_DISK_FREE_BYTES_MIN;
+    this.criticalBytes = scale * DISK_RECOVERY_BYTES_MIN;
+    this.exhaustedBytes = EXHAUSTED_SHARE * lowBytes;
+  }
+
+  /** Room from which no disk is low, whatever its earlier state. */
+  get ampleBytes(): number {
+    return DISK_ROOM_MARGIN * this.lowBytes;
+  }
+
+  /**
+   * Returns the room that a low disk must gain beyond the minimum. The margin prevents flapping. It
+   * is smaller for little data, of which a user could not delete as much.
+   */
+  findMarginBytes(dataBytes: number): number {
+    const marginBytes = Math.max(MARGIN_SHARE_MIN * this.lowBytes, MARGIN_DATA_SHARE * dataBytes);
+    return Math.min(marginBytes, this.ampleBytes - this.lowBytes);
+  }
+
+  /**
+   * Converts the space that is free beyond the debt to room. The minimum room already allows for
+   * small snapshots, so half of each threshold is enough beyond the debt.
+   */
+  convertToRoom(beyondDebtBytes: number): number {
+    return beyondDebtBytes + Math.min(beyondDebtBytes, this.lowBytes / 2);
+  }
+
+  /**
+   * Returns the state of a disk with `roomBytes`, whose state was `before`. It is never
+   * `exhausted`, which depends on the free bytes alone.
+   */
+  classify(roomBytes: number, before: DiskState = "ok", dataBytes = Infinity): DiskState {
+    if (roomBytes < this.criticalBytes) return "critical";
+    const factor = hasReached(before, "short") ? DISK_ROOM_MARGIN : 1;
+    if (roomBytes < factor * this.shortBytes) return "short";
+    const marginBytes = before === "ok" ? 0 : this.findMarginBytes(dataBytes);
+    return roomBytes < this.lowBytes + marginBytes ? "low" : "ok";
+  }
+
+  isExhausted(freeBytes: number): boolean {
+    return freeBytes < this.exhaustedBytes;
+  }
+
+  /** Returns whether a snapshot of `sizeBytes` may be written into `freeBytes`. */
+  fitsSnapshot(sizeBytes: number, freeBytes: number): boolean {
+    return sizeBytes <= freeBytes - Math.min(LEFT_FREE_SHARE * freeBytes, this.exhaustedBytes);
+  }
+}

@@ -1,0 +1,67 @@
+// Tests which writes each state of a disk admits.
+
+import { assertEquals } from "@std/assert";
+import { checkDiskAdmission } from "../../../src/node/disk/disk_admission.ts";
+import { encodeEnvelope } from "../../../src/store/mod.ts";
+
+const put = (key, sizeBytes) => (
+  { kind: "put", key, value: new Uint8Array(sizeBytes), contentType: "" }
+);
+const COMMANDS = {
+  add: put("new", 1),
+  shorten: put("old", 50_000),
+  drain: put("old", 10),
+  remove: { kind: "delete", key: "old" },
+  flush: { kind: "clear", start: "", end: "" },
+};
+
+/** Returns the rejection of each command, which is undefined if it is admitted. */
+function check({ own = "ok", needed = "ok", fitsFlush = true, isCold, isAtReserve }) {
+  const store = {
+    get: (key) => key === "old" ? { value: "v".repeat(60_000), contentType: "" } : undefined,
+    coldSizeBytes: () => 0,
+    copiesColdValue: ({ kind }) => isCold && kind === "delete",
+  };
+  const deps = {
+    wal: { space: { state: own }, fitsFlush },
+    hosting: { data: () => ({ data: { store } }) },
+    pressure: { hasFollowerAtReserve: () => isAtReserve },
+    shortage: { findNeededState: () => needed },
+  };
+  return Object.entries(COMMANDS).map(([name, command]) => (
+    { name, rejection: checkDiskAdmission(deps, 1, encodeEnvelope({ timeMs: 0, command })) }
+  ));
+}
+
+const listAdmitted = (disks) =>
+  check(disks).filter(({ rejection }) => !rejection).map(({ name }) => name).join(" ");
+
+Deno.test("the less room a disk has, the more a write must free", () => {
+  assertEquals(
+    ["ok", "low", "short", "critical", "exhausted"].map((own) => listAdmitted({ own })),
+    [
+      "add shorten drain remove flush",
+      "shorten drain remove flush",
+      "drain remove flush",
+      "remove flush",
+      "flush",
+    ],
+  );
+  assertEquals(listAdmitted({ own: "exhausted", fitsFlush: false }), "");
+  assertEquals(listAdmitted({ own: "low", isCold: true }), "shorten drain flush");
+});
+
+Deno.test("the disk of a needed follower limits the writes too", () => {
+  assertEquals(listAdmitted({ needed: "short" }), "drain remove flush");
+  assertEquals(listAdmitted({ needed: "critical" }), "remove flush");
+  assertEquals(listAdmitted({ isAtReserve: true }), "shorten drain remove flush");
+});
+
+Deno.test("a rejection says whose disk is full", () => {
+  const explain = (disks) => check(disks)[0].rejection.detail.split(":")[0];
+  assertEquals([{ own: "exhausted" }, { own: "low" }, { needed: "short" }].map(explain), [
+    "the leader's disk is full",
+    "the leader's disk is almost full",
+    "a follower's disk is almost full",
+  ]);
+});

@@ -60,11 +60,16 @@ export class TmpfsDisks {
   }
 
   /** Mounts a tmpfs on `folder` unless it has one. The mount persists across node restarts. */
-  mount(folder: string): void {
+  mount(folder: string, size: string = SIZE): void {
     if (this.#folders.has(folder)) return;
     mkdirSync(folder, { recursive: true });
-    mount(`size=${SIZE}`, folder);
+    mount(`size=${size}`, folder);
     this.#folders.add(folder);
+  }
+
+  /** Unmounts a disk, and with it its files. */
+  discard(folder: string): void {
+    if (this.#folders.delete(folder)) unmount(folder);
   }
 
   fill(folder: string): void {

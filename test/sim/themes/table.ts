@@ -16,6 +16,8 @@ import { contendedTransactions, gatheredTransactions } from "./contention/theme.
 import { copiesInMemory, everythingAtOnce, spreadTransactions } from "./cross_partition.ts";
 import { evictionTheme } from "./eviction/theme.ts";
 import { shortLives, wrongClock } from "./expiry.ts";
+import { runFilledDisks } from "./filled_disks/run.ts";
+import { filledDisks } from "./filled_disks/theme.ts";
 import { runFleet } from "./fleet/run.ts";
 import { noOperator } from "./fleet/theme.ts";
 import { runGeneral } from "./general/run.ts";
@@ -81,6 +83,7 @@ const ROWS = {
   "contended-transactions": { weight: 1, draw: contendedTransactions },
   "gathered-transactions": { weight: 0.5, draw: gatheredTransactions },
   "wrong-clock": { weight: 0.5, draw: wrongClock },
+  "filled-disks": { weight: 0.5, draw: filledDisks, run: runFilledDisks, shrinksLimits: true },
   // Parts of `general` that have a name of their own.
   "sleeping-groups": {
     weight: 0,
@@ -99,7 +102,7 @@ export const THEMES: Readonly<Record<ThemeName, ThemeRow>> = ROWS;
 export const ALL_THEMES = Object.keys(THEMES) as ThemeName[];
 
 /** Weight of the seeds without a theme, whose short faults `schedule.ts` draws independently. */
-const UNTHEMED_WEIGHT = 1.5;
+const UNTHEMED_WEIGHT = 1;
 const CALM_WEIGHT = ALL_THEMES.reduce((sum, name) => sum + (THEMES[name].calmWeight ?? 0), 0);
 const TOTAL_WEIGHT = ALL_THEMES.reduce(
   (sum, name) => sum + THEMES[name].weight,

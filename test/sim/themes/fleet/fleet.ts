@@ -166,14 +166,14 @@ export class Fleet {
 
   #write(count: number): void {
     const key = `k${count}`;
-    this.#send(`/key/${key}`, { method: "PUT", body: key }).then((response) => {
+    this.send(`/key/${key}`, { method: "PUT", body: key }).then((response) => {
       if (response?.ok) this.written.push(key);
     });
     this.scheduler.schedule(WRITE_INTERVAL_MS, () => this.#write(count + 1));
   }
 
   /** Sends a request to any machine. The promise never settles if that machine is lost first. */
-  #send(path: string, init?: RequestInit): Promise<Response | undefined> {
+  send(path: string, init?: RequestInit): Promise<Response | undefined> {
     const { process, config } = this.random.pick(this.running);
     const handler = process?.handler;
     if (handler === undefined) return Promise.resolve(undefined);
@@ -189,7 +189,7 @@ export class Fleet {
     for (const key of [...this.written]) {
       let response: Response | undefined;
       for (let i = 0; i < READ_ATTEMPTS && (response?.status ?? 503) >= 500; i++) {
-        response = await this.scheduler.settle(this.#send(`/key/${key}?raw`));
+        response = await this.scheduler.settle(this.send(`/key/${key}?raw`));
       }
       const text = response && await this.scheduler.settle(response.text());
       if (text === key) continue;

@@ -21,9 +21,18 @@ const RESTART_MS = 300;
 /** Time without a move after which none is pending. It exceeds the pause between two moves. */
 const CALM_MS = 2500;
 
-export async function runFleet(schedule: SimSchedule, record: boolean): Promise<RunResult> {
+export function runFleet(schedule: SimSchedule, record: boolean): Promise<RunResult> {
   const fleet = new Fleet(schedule, record);
-  const failure = await executeGuarded(new Play(fleet, schedule.options));
+  return playFleet(schedule, fleet, new Play(fleet, schedule.options));
+}
+
+/** Executes a play on the schedule's fleet, and returns the result. */
+export async function playFleet(
+  schedule: SimSchedule,
+  fleet: Fleet,
+  play: Parameters<typeof executeGuarded>[0],
+): Promise<RunResult> {
+  const failure = await executeGuarded(play);
   return {
     seed: schedule.seed,
     traceHash: fleet.trace.hash,

@@ -1,0 +1,56 @@
+// Fills clusters by growth, and requires that each remedy of the manual restores writes.
+
+import { assertEquals } from "@std/assert";
+import { RunProcess } from "../../cli/run_process.ts";
+import { drawSchedule } from "../../schedule.ts";
+import { REMEDIES, withFilling } from "./theme.ts";
+
+const MiB = 1024 * 1024;
+const SEED = 1;
+
+/** Runs each scene as a step. A child process can shrink limits. */
+async function play(t, scenes) {
+  const process = new RunProcess();
+  const schedule = drawSchedule(SEED, { theme: "filled-disks" });
+  try {
+    for (const { disksMiB, partitions, ...rest } of scenes) {
+      await t.step(JSON.stringify({ disksMiB, partitions, ...rest }), async () => {
+        const disksBytes = disksMiB.map((sizeMiB) => sizeMiB * MiB);
+        const filling = { disksBytes, valueBytes: 8192, isHogged: false, restarts: false, ...rest };
+        const options = withFilling(schedule.options, partitions, filling);
+        assertEquals((await process.run({ ...schedule, options })).failure, undefined);
+      });
+    }
+  } finally {
+    await process.end();
+  }
+}
+
+Deno.test("each remedy rescues disks whose partition is larger than the minimum room", (t) =>
+  play(t, REMEDIES.map((remedy) => ({ disksMiB: [5, 5, 5], partitions: 1, remedy }))));
+
+Deno.test("each remedy rescues unequal disks", (t) =>
+  play(t, REMEDIES.map((remedy) => ({ disksMiB: [4, 5, 7], partitions: 2, remedy }))));
+
+Deno.test("a restart does not let the data take the space that cleaning needs", (t) =>
+  play(t, [{ disksMiB: [7], partitions: 1, remedy: "delete", restarts: true }]));
+
+Deno.test("nodes without a free byte start, and can be flushed", (t) =>
+  play(
+    t,
+    [[5], [5, 5, 5]].flatMap((disksMiB) =>
+      [false, true].map((restarts) => (
+        { disksMiB, partitions: 2, remedy: "flush", isHogged: true, restarts }
+      ))
+    ),
+  ));
+
+Deno.test("a node recovers if it loses power at any disk call of its cleaning", (t) =>
+  play(
+    t,
+    [["delete", false], ["flush", true]].flatMap(([remedy, isHogged]) =>
+      Array.from({ length: 30 }, (_, i) => (
+        { disksMiB: [3], partitions: 1, remedy, isHogged, powerCut: { node: 0, call: i + 1 } }
+      ))
+    ),
+  ));

@@ -1,0 +1,228 @@
+// Runs a schedule of the theme `filled-disks`:
+// 1. Add data until the cluster rejects it. No disk may run out of space meanwhile.
+// 2. Apply the remedy, during which a node may lose power.
+// 3. Require that every partition accepts writes again, and that no other key is lost.
+
+import { WAL_SEGMENT_SIZE_BYTES } from "../../../../src/base/limits.ts";
+import { Violation } from "../../checks/invariants.ts";
+import type { RunResult } from "../../run.ts";
+import type { SimSchedule } from "../../schedule.ts";
+import type { SimNode } from "../../world/sim_node.ts";
+import { Fleet } from "../fleet/fleet.ts";
+import { playFleet } from "../fleet/run.ts";
+import type { FillingOptions } from "./theme.ts";
+
+/** Number of prefixes among which the data is divided. The first is deleted or expires. */
+const PARTS = 5;
+const WRITERS = 4;
+/** Time for which a full cluster accepts no data. */
+const FULL_MS = 4000;
+/** Lifetime of the keys that expire. It outlasts the growth. */
+const TTL_SECONDS = 45;
+const REMEDY_MS_MAX = 120_000;
+const POLL_MS = 500;
+const RESTART_MS = 200;
+const LARGE_DISK_BYTES = 64 * 1024 * 1024;
+
+export function runFilledDisks(schedule: SimSchedule, record: boolean): Promise<RunResult> {
+  const fleet = new Fleet(schedule, record);
+  return playFleet(schedule, fleet, new Play(fleet, schedule.options));
+}
+
+class Play {
+  readonly #fleet: Fleet;
+  readonly #filling: FillingOptions;
+  readonly #partitions: number;
+  /** The acknowledged keys that the remedy must keep. */
+  #kept: string[] = [];
+  #keyCount = 0;
+
+  constructor(fleet: Fleet, { filling, partitions }: SimSchedule["options"]) {
+    this.#fleet = fleet;
+    this.#filling = filling!;
+    this.#partitions = partitions;
+  }
+
+  fail(invariant: string, message: string): void {
+    this.#fleet.fail(invariant, message);
+  }
+
+  async execute(): Promise<void> {
+    const fleet = this.#fleet;
+    const { disksBytes, isHogged, restarts } = this.#filling;
+    fleet.boot();
+    fleet.running.forEach((node, i) => this.#equip(node, disksBytes[i]));
+    await this.#await("all nodes are ready", () => this.#areReady());
+    await this.#grow();
+    if (isHogged) await this.#takeEveryByte();
+    if (restarts) await this.#restartAll();
+    // A restart must not let the data take the space that cleaning needs.
+    if (restarts && !isHogged) await this.#grow();
+    this.#armPowerCut();
+    await this.#applyRemedy();
+    await this.#await("every partition accepts writes", () => this.#areWritable());
+    for (const node of fleet.running) node.onDiskCall = undefined;
+    await this.#checkKept();
+    await fleet.checkWrites();
+  }
+
+  #equip(node: SimNode, diskBytes: number): void {
+    const segmentSizeBytes = WAL_SEGMENT_SIZE_BYTES;
+    node.reconfigure({ logSizes: { segmentSizeBytes, batchSizeBytesMax: segmentSizeBytes / 2 } });
+    node.disk.quotaBytes = diskBytes;
+  }
+
+  async #await(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+    const { scheduler, running } = this.#fleet;
+    const endMs = scheduler.nowMs + REMEDY_MS_MAX;
+    while (!await condition()) {
+      if (scheduler.nowMs > endMs) {
+        const disks = running.map(({ name, disk }) => `${name} has ${disk.freeBytes()} bytes free`);
+        throw new Violation("a full cluster can be rescued", `never: ${what}; ${disks.join(", ")}`);
+      }
+      await scheduler.runFor(POLL_MS);
+    }
+  }
+
+  /** Sends requests at once, and returns their statuses. A node that is down gives 0. */
+  async #send(requests: readonly (readonly [string, RequestInit?])[]): Promise<number[]> {
+    const { scheduler } = this.#fleet;
+    const statuses = requests.map(() => 0);
+    let leftCount = requests.length;
+    for (const [i, [path, init]] of requests.entries()) {
+      this.#fleet.send(path, init).then((response) => {
+        statuses[i] = response?.status ?? 0;
+        leftCount--;
+      });
+    }
+    const endMs = scheduler.nowMs + FULL_MS;
+    const isOver = () => leftCount === 0 || scheduler.nowMs > endMs;
+    await scheduler.runUntil("the responses", 2 * FULL_MS, isOver);
+    return statuses;
+  }
+
+  #areReady(): boolean {
+    return this.#fleet.running.every(({ process }) => process?.running?.node.api.ready().ready);
+  }
+
+  async #grow(): Promise<void> {
+    const { running, scheduler } = this.#fleet;
+    const { remedy, valueBytes } = this.#filling;
+    const init = { method: "PUT", body: new Uint8Array(valueBytes) };
+    for (let acceptedMs = scheduler.nowMs; scheduler.nowMs - acceptedMs < FULL_MS;) {
+      const numbers = Array.from({ length: WRITERS }, () => this.#keyCount++);
+      const keys = numbers.map((number) => `data/${number % PARTS}/${number}`);
+      const isFirstPart = (key: string) => key.startsWith("data/0/");
+      const query = (key: string) =>
+        remedy === "expire" && isFirstPart(key) ? `?ttl=${TTL_SECONDS}` : "";
+      const statuses = await this.#send(keys.map((key) => [`/key/${key}${query(key)}`, init]));
+      const accepted = keys.filter((_, i) => statuses[i] === 201);
+      this.#kept.push(...accepted.filter((key) => !isFirstPart(key)));
+      if (accepted.length > 0) acceptedMs = scheduler.nowMs;
+      await scheduler.runFor(accepted.length > 0 ? 20 : POLL_MS);
+      const full = running.find(({ disk }) => disk.freeBytes() < valueBytes);
+      if (full) throw new Violation("cleaning always fits", `growth has filled ${full.name}`);
+    }
+  }
+
+  async #takeEveryByte(): Promise<void> {
+    // The first shortage deletes the retained segments.
+    for (let round = 0; round < 2; round++) {
+      for (const { disk } of this.#fleet.running) disk.quotaBytes = disk.usedBytes();
+      await this.#fleet.scheduler.runFor(FULL_MS);
+    }
+  }
+
+  async #restartAll(): Promise<void> {
+    const { running, scheduler } = this.#fleet;
+    for (const node of running) node.powerCut(false);
+    for (const node of running) scheduler.schedule(RESTART_MS, () => node.start());
+    await this.#await("all nodes have restarted", () => this.#areReady());
+  }
+
+  #armPowerCut(): void {
+    const { running, scheduler } = this.#fleet;
+    const { powerCut } = this.#filling;
+    if (powerCut === undefined) return;
+    const node = running[powerCut.node];
+    let calls = 0;
+    node.onDiskCall = () => {
+      if (++calls !== powerCut.call) return;
+      node.powerCut(false);
+      scheduler.schedule(RESTART_MS, () => running.includes(node) && node.start());
+    };
+  }
+
+  async #applyRemedy(): Promise<void> {
+    const fleet = this.#fleet;
+    switch (this.#filling.remedy) {
+      case "delete":
+        return await this.#delete("data/0/");
+      case "expire":
+        return await fleet.scheduler.runFor(1000 * TTL_SECONDS);
+      case "flush":
+        this.#kept = [];
+        return await this.#delete("data/");
+      case "add-nodes":
+        for (const _ of this.#filling.disksBytes) this.#launch();
+        return;
+      case "replace-disks":
+        return await this.#replaceDisks();
+    }
+  }
+
+  #delete(prefix: string): Promise<void> {
+    return this.#await(`${prefix} is deleted`, async () => {
+      const [status] = await this.#send([[`/keys?prefix=${prefix}`, { method: "DELETE" }]]);
+      return status === 200;
+    });
+  }
+
+  #launch(identity = {}): void {
+    this.#fleet.launch({}, identity);
+    this.#equip(this.#fleet.running.at(-1)!, LARGE_DISK_BYTES);
+  }
+
+  /** Replaces each disk as soon as its node is safe to stop, starting with the smallest. */
+  async #replaceDisks(): Promise<void> {
+    const fleet = this.#fleet;
+    for (const node of fleet.running.toSorted((a, b) => a.disk.quotaBytes - b.disk.quotaBytes)) {
+      await this.#await(`${node.name} is safe to stop`, async () => {
+        const { process } = node;
+        if (!this.#areReady()) return false;
+        let isStoppable = false;
+        const request = new Request(`http://${node.config.http}/health/stoppable`);
+        process!.incarnation.run(async () => isStoppable = (await process!.handler!(request)).ok);
+        await fleet.scheduler.runFor(POLL_MS);
+        return isStoppable;
+      });
+      fleet.lose(node, false);
+      this.#launch({ name: node.config.name, address: node.config.peer.split(":")[0] });
+      await fleet.scheduler.runFor(POLL_MS);
+    }
+  }
+
+  async #areWritable(): Promise<boolean> {
+    if (!this.#areReady()) return false;
+    const { topology } = this.#fleet.running[0].process!.running!.node;
+    const keys = new Map<number, string>();
+    while (keys.size < this.#partitions) {
+      const key = `probe/${this.#keyCount++}`;
+      keys.set(topology.partitionOf(key), key);
+    }
+    const init = { method: "PUT", body: "v" };
+    const statuses = await this.#send([...keys.values()].map((key) => [`/key/${key}`, init]));
+    return statuses.every((status) => status === 201);
+  }
+
+  async #checkKept(): Promise<void> {
+    let unread = this.#kept;
+    await this.#await("every key can be read", async () => {
+      const statuses = await this.#send(unread.map((key) => [`/key/${key}`, { method: "HEAD" }]));
+      const lost = unread.find((_, i) => statuses[i] === 404);
+      if (lost !== undefined) throw new Violation("no acknowledged write is lost", lost);
+      unread = unread.filter((_, i) => statuses[i] !== 200);
+      return unread.length === 0;
+    });
+  }
+}

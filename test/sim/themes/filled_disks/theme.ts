@@ -1,0 +1,72 @@
+// The theme `filled-disks`: the data grows until the cluster rejects it, and an operator applies one
+// remedy of the manual. All disk limits have 1/256 of their size, so that a disk of 4 MiB stands for
+// 1 GiB, and a partition is often larger than the minimum room.
+
+import { SCALED_DISK_LIMITS } from "../../limits/ranges.ts";
+import type { SimOptions } from "../../schedule.ts";
+import type { SeededRandom } from "../../world/random.ts";
+import type { Plot } from "../plot.ts";
+
+export const REMEDIES = ["delete", "expire", "flush", "add-nodes", "replace-disks"] as const;
+export type Remedy = typeof REMEDIES[number];
+
+export interface FillingOptions {
+  /** The size of each initial node's disk. */
+  readonly disksBytes: readonly number[];
+  readonly valueBytes: number;
+  readonly remedy: Remedy;
+  /** Whether another program takes every free byte of the full disks. */
+  readonly isHogged: boolean;
+  /** Whether all nodes restart once they are full. */
+  readonly restarts: boolean;
+  /** The node that loses power, at this disk call after the start of the remedy. */
+  readonly powerCut?: { readonly node: number; readonly call: number };
+}
+
+const KiB = 1024;
+const MiB = 1024 * KiB;
+
+/** Returns the options of a run that fills the disks as `filling` says. */
+export function withFilling(
+  drawn: SimOptions,
+  partitions: number,
+  filling: FillingOptions,
+): SimOptions {
+  const nodes = filling.disksBytes.length;
+  return {
+    ...drawn,
+    nodes,
+    spares: 0,
+    partitions,
+    replication: Math.min(3, nodes),
+    deadAfterMs: 20_000,
+    networkDelayMsMean: 0.2,
+    syncDelayMsMean: Math.min(1, drawn.syncDelayMsMean),
+    snapshotLogBytes: 256 * KiB,
+    splitChance: 0,
+    beginsOld: false,
+    tokens: false,
+    lostNode: -1,
+    limits: { ...SCALED_DISK_LIMITS, WAL_START_SEGMENT_BYTES: 64 * KiB },
+    fleet: { places: filling.disksBytes.map(() => ({})), steps: [] },
+    filling,
+  };
+}
+
+export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
+  const remedy = random.pick(REMEDIES);
+  const movesData = remedy === "add-nodes" || remedy === "replace-disks";
+  const nodes = movesData ? 3 : random.pick([1, 3, 3]);
+  const isUnequal = random.chance(0.5);
+  const sizeBytes = () => Math.round(random.between(4, 7) * MiB);
+  const commonBytes = sizeBytes();
+  const filling: FillingOptions = {
+    disksBytes: Array.from({ length: nodes }, () => isUnequal ? sizeBytes() : commonBytes),
+    valueBytes: random.pick([4, 8]) * KiB,
+    remedy,
+    isHogged: remedy === "flush" && random.chance(0.5),
+    restarts: random.chance(0.4),
+    ...random.chance(0.6) && { powerCut: { node: random.int(nodes), call: 1 + random.int(60) } },
+  };
+  return { options: withFilling(drawn, random.pick([1, 2, 4]), filling), faults: [] };
+}

@@ -1,8 +1,8 @@
 // Creates the components that keep a node within its memory limit.
 
 import type { Platform } from "../platform/ports.ts";
-import { CacheEviction } from "./cluster/cache_eviction.ts";
-import { MemoryPressureTracker } from "./cluster/memory_pressure.ts";
+import { CacheEviction } from "./cluster/caches/cache_eviction.ts";
+import { MemoryPressureTracker } from "./cluster/health/memory_pressure.ts";
 import type { NodeConfig } from "./config.ts";
 import type { NodeDeps } from "./routing/node_deps.ts";
 import { HistoryTrimming } from "./pressure/history_trimming.ts";

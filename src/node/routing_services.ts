@@ -1,7 +1,7 @@
 // Creates the components that take a request to the leader of its partition.
 
-import { CutOffDetector } from "./cluster/cut_off.ts";
-import { LinkCosts } from "./cluster/link_costs.ts";
+import { CutOffDetector } from "./cluster/health/cut_off.ts";
+import { LinkCosts } from "./cluster/health/link_costs.ts";
 import { CommandForwarder } from "./routing/command_forwarding.ts";
 import { FollowerReads, type FollowerReadsDeps } from "./routing/follower_reads.ts";
 import { LeaderIndexProbe } from "./routing/leader_index_probe.ts";

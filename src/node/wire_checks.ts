@@ -7,7 +7,7 @@
 import type { MetaResult } from "../partition/mod.ts";
 import type { ItemsQuery, RecordView } from "../store/types.ts";
 import type * as Api from "./api/api_types.ts";
-import type { ControlRequest, ControlResponse } from "./cluster/control_messages.ts";
+import type { ControlRequest, ControlResponse } from "./cluster/membership/control_messages.ts";
 import type { CacheReportResponse } from "./peer/cache_codec.ts";
 import type { RequestKind } from "./peer/peer_codec.ts";
 import type { ManyReadPiece } from "./peer/read_many_codec.ts";

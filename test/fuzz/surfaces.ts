@@ -9,7 +9,7 @@ import { decodeEnvelope as decodeGossip, Gossip, GOSSIP_DATAGRAM } from "../../s
 import { TokenFileError, TokenTable } from "../../src/http/access/mod.ts";
 import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { REDIS_READ_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
-import { decodeControl } from "../../src/node/cluster/control_messages.ts";
+import { decodeControl } from "../../src/node/cluster/membership/control_messages.ts";
 import {
   decodeBatchResponse,
   decodeJsonResponse,

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { NodeMetadataStore } from "../../src/node/cluster/node_metadata.ts";
+import { NodeMetadataStore } from "../../src/node/cluster/membership/node_metadata.ts";
 import { NodeMetrics } from "../../src/node/metrics.ts";
 import { Node } from "../../src/node/node.ts";
 import { EventLog } from "../../src/node/report/event_log.ts";

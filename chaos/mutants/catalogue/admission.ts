@@ -7,8 +7,8 @@ const detectorTest = killedBy("test/node/admission/slow_cpu_detector_test.ts");
 const gateTest = killedBy("test/node/admission/gate_test.ts");
 const scenarioTest = killedBy("test/sim/scenarios/cluster/cpu_pressure_long_test.ts");
 const frontendTest = killedBy("test/sim/scenarios/cluster/admission_test.ts");
-const livenessTest = killedBy("test/node/cluster/liveness_test.ts");
-const rebalancerTest = killedBy("test/node/cluster/rebalancer_test.ts");
+const livenessTest = killedBy("test/node/cluster/health/liveness_test.ts");
+const rebalancerTest = killedBy("test/node/cluster/placement/rebalancer_test.ts");
 const attemptsTest = killedBy("test/node/txn/txn_attempts_test.ts");
 const recoveryTest = killedBy("test/node/txn/txn_recovery_test.ts");
 const colocationTest = killedBy("test/node/txn/txn_colocation_test.ts");
@@ -144,7 +144,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: "gossip-lacks-patience",
     breaks: "a busy node is not taken for dead",
     recipe: livenessTest("patience"),
-    file: "src/node/cluster/liveness.ts",
+    file: "src/node/cluster/health/liveness.ts",
     target: "deps.cpuPressure.probeFactor(nodeId)",
     replacement: "Math.min(1, deps.cpuPressure.probeFactor(nodeId))",
   },
@@ -208,7 +208,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: "overloaded-node-takes-leadership",
     breaks: "a node with a backlog takes no leadership",
     recipe: rebalancerTest("backlog"),
-    file: "src/node/cluster/rebalancer.ts",
+    file: "src/node/cluster/placement/rebalancer.ts",
     target: "!cpuPressure.mayTakeLeadership(nodeId)",
     replacement: "!cpuPressure",
   },
@@ -216,7 +216,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: "slow-node-keeps-leaderships",
     breaks: "a node with much less CPU time than its peers hands over",
     recipe: scenarioTest("little"),
-    file: "src/node/cluster/leader_handover.ts",
+    file: "src/node/cluster/placement/leader_handover.ts",
     target: "cpuPressure.isSlow(nodeId)",
     replacement: "!cpuPressure",
   },

@@ -54,7 +54,7 @@ export const COLOCATION_MUTANTS: readonly Mutant[] = [
     ...COLOCATION,
     name: "stop-abandons-forwarded-transactions",
     breaks: "a rolling restart fails no request",
-    file: "src/node/cluster/leadership_drain.ts",
+    file: "src/node/cluster/placement/leadership_drain.ts",
     target: " || isCoordinating();",
     replacement: ";",
   },

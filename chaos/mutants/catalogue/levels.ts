@@ -7,7 +7,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     name: "level-raised-too-early",
     breaks: "no node receives an entry that it cannot decode",
     seenIn: "a cluster that uses the feature level of its newest member",
-    file: "src/node/cluster/feature_level_manager.ts",
+    file: "src/node/cluster/membership/feature_level_manager.ts",
     target: "common = Math.min(common, level);",
     replacement: "common = Math.max(common, level);",
   },

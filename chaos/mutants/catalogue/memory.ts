@@ -102,7 +102,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     name: "large-cluster-empties-its-cache",
     theme: "eviction",
     breaks: "a cache keeps what fits, however many nodes hold it",
-    file: "src/node/cluster/cache_eviction.ts",
+    file: "src/node/cluster/caches/cache_eviction.ts",
     target: "cache.sweep.beginRound(share, ageMsMin);",
     replacement: "cache.sweep.beginRound(topology.map.members.length > 3 ? 1 : share, 0);",
   },
@@ -237,10 +237,10 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "follower-garbage-trims-histories",
     breaks: "watch histories go last, also for a follower",
-    file: "src/node/cluster/memory_pressure.ts",
+    file: "src/node/cluster/health/memory_pressure.ts",
     target: "AWAITS_EVICTION, new Set(keeping));",
     replacement: "AWAITS_EVICTION, new Set(keeping.take(0)));",
-    recipe: killedBy("test/node/cluster/cluster_health_test.ts")("trimmed"),
+    recipe: killedBy("test/node/cluster/health/cluster_health_test.ts")("trimmed"),
   },
   {
     name: "scan-pages-outside-the-ledger",

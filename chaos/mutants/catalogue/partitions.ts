@@ -86,7 +86,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "the cluster map and the Raft configurations agree",
     seenIn:
       "Cassandra before transactional metadata: gossip lets nodes disagree about who owns what",
-    file: "src/node/cluster/replica_reconciler.ts",
+    file: "src/node/cluster/placement/replica_reconciler.ts",
     target: '    if (step === null || step.kind === "wait") return;\n',
     replacement:
       '    const { voters } = replica.configuration.confState;\n    const { nodeId: own, liveness } = this.#deps as unknown as {\n      nodeId: string;\n      liveness: { isReachable(nodeId: string): boolean };\n    };\n    const silent = voters.find((replicaId) => {\n      const nodeId = this.#deps.topology.nodeOf(replica.group, replicaId);\n      return nodeId !== undefined && nodeId !== own && !liveness.isReachable(nodeId);\n    });\n    if (silent !== undefined && voters.length > 2) {\n      return this.#change(replica, nowMs, {\n        kind: "v2",\n        transition: ConfChangeTransition.Auto,\n        changes: [{ type: ConfChangeType.Remove, replicaId: silent }],\n        context: encodeEpoch(map.epoch),\n      });\n    }\n    if (step === null || step.kind === "wait") return;\n',
@@ -104,7 +104,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     name: "damaged-replica-never-replaced",
     breaks: "damaged replicas are replaced",
     seenIn: "Alagappan et al., Protocol-Aware Recovery, FAST 2018",
-    file: "src/node/cluster/cluster_health.ts",
+    file: "src/node/cluster/health/cluster_health.ts",
     target: "    this.#damaged.set(partition, known.add(replicaId));",
     replacement: "    known.add(replicaId);",
   },

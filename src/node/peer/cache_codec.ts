@@ -1,4 +1,4 @@
-// Wire format of a node's report to a leader about caches (`cluster/cache_eviction.ts`).
+// Wire format of a node's report to a leader about caches (`cluster/caches/cache_eviction.ts`).
 //
 //   kind u8 = 28 | share f64 | for each partition: ID u32 | applied index f64 | count u32
 //   | hashes u32

@@ -425,7 +425,7 @@ interface WireMemberDetails {
   role?: "read-replica";
 }
 
-/** A control request (`cluster/control_messages.ts`). */
+/** A control request (`cluster/membership/control_messages.ts`). */
 export type WireControlRequest =
   | { ask: "identity" }
   | { ask: "genesis"; genesis: string }

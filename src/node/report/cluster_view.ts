@@ -11,11 +11,11 @@ import {
 } from "../../partition/mod.ts";
 import type { Platform } from "../../platform/ports.ts";
 import type { MemberHealth } from "../cluster/health/member_health.ts";
-import type { FeatureLevelManager } from "../cluster/feature_level_manager.ts";
-import type { Liveness } from "../cluster/liveness.ts";
-import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
-import type { ReplicaReconciler } from "../cluster/replica_reconciler.ts";
-import type { Rebalancer } from "../cluster/rebalancer.ts";
+import type { FeatureLevelManager } from "../cluster/membership/feature_level_manager.ts";
+import type { Liveness } from "../cluster/health/liveness.ts";
+import type { NodeMetadataStore } from "../cluster/membership/node_metadata.ts";
+import type { ReplicaReconciler } from "../cluster/placement/replica_reconciler.ts";
+import type { Rebalancer } from "../cluster/placement/rebalancer.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
 import type { HostedReplica } from "../hosting/hosted_replica.ts";
 import { routingView } from "../routing/routing_view.ts";

@@ -3,7 +3,7 @@
 
 import type { Clock } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
+import type { NodeMetadataStore } from "../cluster/membership/node_metadata.ts";
 
 /** Time after which an unfinished probe means that the disk cannot be counted on. */
 export const DISK_PROBE_MS = 2_000;

@@ -3,7 +3,7 @@
 import { measureDebtBytes } from "../../base/disk_debt.ts";
 import { CACHE_DATA_SHARE, LEADER_DISK_FREE_BYTES_MIN } from "../../base/limits.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { CacheEviction } from "../cluster/cache_eviction.ts";
+import type { CacheEviction } from "../cluster/caches/cache_eviction.ts";
 import { estimateSnapshotBytes, type HostedData } from "../hosting/hosted_replica.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";

@@ -1,7 +1,7 @@
 // Checks that a request stays unknown after an attempt or a step that may have taken effect.
 
 import { assertEquals } from "@std/assert";
-import { LeaderTransfers } from "../../../src/node/cluster/leader_transfers.ts";
+import { LeaderTransfers } from "../../../src/node/cluster/placement/leader_transfers.ts";
 import { failure } from "../../../src/node/api/errors.ts";
 import { encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
 import { MetaProposals } from "../../../src/node/routing/meta_proposals.ts";

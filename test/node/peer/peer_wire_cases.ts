@@ -13,7 +13,10 @@ import {
   encodeBinaryRead,
   encodeBinaryWrite,
 } from "../../../src/node/peer/binary_responses.ts";
-import { decodeControl, encodeControl } from "../../../src/node/cluster/control_messages.ts";
+import {
+  decodeControl,
+  encodeControl,
+} from "../../../src/node/cluster/membership/control_messages.ts";
 import {
   decodeBatchResponse,
   decodeJsonResponse,

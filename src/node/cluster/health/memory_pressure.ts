@@ -1,0 +1,198 @@
+// Propagates memory pressure between nodes, as backpressure from followers to leaders. A follower
+// must apply whatever its leader proposes, so the leader has to know before it proposes.
+//
+// A node that is short of memory repeatedly notifies the leaders of its partitions, which trim
+// their watch history and, once the node is full, reject writes that store values. It also notifies
+// the meta group, which assigns no new replica to a full node. A node that has reached its disk
+// reserve cannot evict, and reports that in the same way. So does a node that is short of disk
+// space, which writes could fill before gossip has spread the news.
+
+import { META_PARTITION, type NodeId, type PartitionId } from "../../../base/ids.ts";
+import { Level } from "../../../base/levels.ts";
+import { MEMORY_RESUME_SHARE } from "../../../base/limits.ts";
+import { encodeMemoryRequest } from "../../peer/peer_codec.ts";
+import type { MemoryGuard } from "../../pressure/memory_guard.ts";
+import type { NodeDeps } from "../../routing/node_deps.ts";
+
+/**
+ * A member's memory pressure. Below `Level.HistoryTrimAndReplicaCount`, only `None` and `Full` are
+ * sent.
+ */
+export const enum MemoryPressure {
+  None = 0,
+  Full = 1,
+  Short = 2,
+}
+
+/** Flag that is added to the pressure by a member at its disk reserve. Requires `Level.Tiering`. */
+const AT_DISK_RESERVE = 4;
+/**
+ * Flag of a member whose writes must wait while it frees memory, by cache eviction or otherwise.
+ * Requires `Level.OneCluster`.
+ */
+const AWAITS_EVICTION = 8;
+/** Flag of a member that is short of disk space (`disk_shortage.ts`). Requires `Level.Progress`. */
+const SHORT_OF_DISK = 16;
+/**
+ * Flag that accompanies `AWAITS_EVICTION` if the member's stores fit, so that it frees garbage and
+ * the other accounts of its ledger, but no watch history. Requires `Level.Progress`.
+ */
+const KEEPS_HISTORIES = 32;
+
+/** Interval between notifications while a member is short of memory. */
+const TELL_INTERVAL_MS = 500;
+/** Age at which a notification expires: the member is gone, or its all-clear was lost. */
+const NEWS_MS_MAX = 2_000;
+
+interface MemoryNewsDeps extends NodeDeps {
+  readonly memory: MemoryGuard;
+}
+
+export class MemoryPressureTracker {
+  /** Number of notifications that have arrived. */
+  heardCount = 0;
+  readonly #deps: MemoryNewsDeps;
+  /**
+   * The last notification of each member that is short of memory, with its monotonic arrival time.
+   */
+  readonly #reported = new Map<NodeId, { readonly need: number; readonly atMs: number }>();
+  /** The pressure that this node last reported. */
+  #said: number = MemoryPressure.None;
+  #nextMs = 0;
+  #isShortOfDisk = false;
+
+  constructor(deps: MemoryNewsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Records a member's notification. */
+  heard(from: NodeId, need: number): void {
+    this.heardCount++;
+    if (need === MemoryPressure.None) this.#reported.delete(from);
+    else this.#reported.set(from, { need, atMs: this.#deps.clock.monotonicMs() });
+  }
+
+  /** Returns whether a member, which may be this node, has no room for more values. */
+  isFull(nodeId: NodeId): boolean {
+    const { memory, hosting, nodeId: own } = this.#deps;
+    if (nodeId === own) return memory.isFull || hosting.tiering.reserve.isReached;
+    return (this.#needOf(nodeId) & (MemoryPressure.Full | AT_DISK_RESERVE)) !== 0;
+  }
+
+  #needOf(nodeId: NodeId): number {
+    const reported = this.#reported.get(nodeId);
+    if (reported === undefined) return MemoryPressure.None;
+    if (this.#deps.clock.monotonicMs() - reported.atMs < NEWS_MS_MAX) return reported.need;
+    this.#reported.delete(nodeId);
+    return MemoryPressure.None;
+  }
+
+  /**
+   * Returns whether another replica of the partition is on a node that has no memory for more
+   * values.
+   */
+  hasFullFollower(partition: PartitionId): boolean {
+    return this.#hasFollower(partition, MemoryPressure.Full);
+  }
+
+  /** Returns whether another replica of the partition is at its disk reserve, and not in `except`. */
+  hasFollowerAtReserve(partition: PartitionId, except: ReadonlySet<NodeId>): boolean {
+    return this.#hasFollower(partition, AT_DISK_RESERVE, except);
+  }
+
+  /** Returns whether a member is at its disk reserve, and acts on that (`disk_shortage.ts`). */
+  pausesAtReserve(nodeId: NodeId): boolean {
+    const { hosting, nodeId: own, topology } = this.#deps;
+    if (topology.map.level < Level.Progress) return false;
+    if (nodeId === own) return hosting.tiering.reserve.isReached;
+    return (this.#needOf(nodeId) & AT_DISK_RESERVE) !== 0;
+  }
+
+  /** Returns whether another member has reported that it is short of disk space. */
+  isShortOfDisk(nodeId: NodeId): boolean {
+    return (this.#needOf(nodeId) & SHORT_OF_DISK) !== 0;
+  }
+
+  /** Reports at once that this node's shortage of disk space has begun or ended. */
+  tellDiskShortage(isShort: boolean): void {
+    this.#isShortOfDisk = isShort;
+    this.tick();
+  }
+
+  /** Returns whether another replica of the partition is on a node that is freeing memory. */
+  hasWaitingFollower(partition: PartitionId): boolean {
+    return this.#hasFollower(partition, AWAITS_EVICTION);
+  }
+
+  /** Returns whether such a replica waits for shorter histories (invariant: shed-before-evicting). */
+  hasFollowerAwaitingTrim(partition: PartitionId): boolean {
+    const keeping = this.#reported.keys().filter((id) => this.#needOf(id) & KEEPS_HISTORIES);
+    return this.#hasFollower(partition, AWAITS_EVICTION, new Set(keeping));
+  }
+
+  /** Whether another member has reported memory pressure. */
+  get isSomeoneShort(): boolean {
+    return this.#reported.keys().some((nodeId) => this.#needOf(nodeId) !== MemoryPressure.None);
+  }
+
+  /** Returns whether another replica of the partition is on a node that is short of memory. */
+  hasShortFollower(partition: PartitionId): boolean {
+    return this.#hasFollower(partition, MemoryPressure.Full | MemoryPressure.Short);
+  }
+
+  #hasFollower(partition: PartitionId, flags: number, except?: ReadonlySet<NodeId>): boolean {
+    if (this.#reported.size === 0) return false;
+    const { nodeId, topology: { map } } = this.#deps;
+    return map.partitions[partition]?.replicas
+      .some((replica) =>
+        replica.nodeId !== nodeId && !except?.has(replica.nodeId) &&
+        (this.#needOf(replica.nodeId) & flags) !== 0
+      ) ??
+      false;
+  }
+
+  /** Sends this node's notification if it has changed or is due again. Call once per tick. */
+  tick(): void {
+    const { clock, hosting, memory, topology, transport, nodeId } = this.#deps;
+    const { level } = topology.map;
+    const isShort = level >= Level.HistoryTrimAndReplicaCount &&
+      memory.memoryFill >= MEMORY_RESUME_SHARE;
+    const pressure = memory.isFull
+      ? MemoryPressure.Full
+      : isShort
+      ? MemoryPressure.Short
+      : MemoryPressure.None;
+    const isAtReserve = level >= Level.Tiering && hosting.tiering.reserve.isReached;
+    const isShortOfDisk = level >= Level.Progress && this.#isShortOfDisk;
+    const isWaiting = level >= Level.OneCluster && memory.delaysWrites;
+    const keepsHistories = isWaiting && level >= Level.Progress && !memory.isShort;
+    const need = pressure | (isAtReserve ? AT_DISK_RESERVE : 0) |
+      (isShortOfDisk ? SHORT_OF_DISK : 0) |
+      (isWaiting ? AWAITS_EVICTION : 0) | (keepsHistories ? KEEPS_HISTORIES : 0);
+    const nowMs = clock.monotonicMs();
+    if (need === this.#said && (need === MemoryPressure.None || nowMs < this.#nextMs)) return;
+    this.#said = need;
+    this.#nextMs = nowMs + TELL_INTERVAL_MS;
+    // The first release does not support this request.
+    if (level === Level.First) return;
+    const body = encodeMemoryRequest(need);
+    for (const to of this.#listeners(isAtReserve || isShortOfDisk)) {
+      if (to !== nodeId) transport.request(to, body, TELL_INTERVAL_MS);
+    }
+  }
+
+  #listeners(lacksDisk: boolean): Set<NodeId> {
+    const { hosting, leaders, topology } = this.#deps;
+    const meta = topology.map.partitions[META_PARTITION]?.replicas ?? [];
+    const listeners = new Set(meta.map(({ nodeId }) => nodeId));
+    for (const [partition] of hosting.stores()) {
+      const leader = leaders.leaderOf(partition);
+      if (leader !== undefined) listeners.add(leader);
+      // Another follower that lacks disk space must know that the group cannot do without it.
+      const entry = lacksDisk ? topology.map.partitions[partition] : undefined;
+      if (entry === undefined) continue;
+      for (const ref of [...entry.replicas, ...entry.move?.adding ?? []]) listeners.add(ref.nodeId);
+    }
+    return listeners;
+  }
+}

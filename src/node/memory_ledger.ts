@@ -121,6 +121,16 @@ export class MemoryLedger {
     return this.onAnnounced?.(sizeBytes) ?? true;
   }
 
+  /** Announces the copies that the log and the store make of a frame, while the next one arrives. */
+  announceFrame(sizeBytes: number): boolean {
+    return this.announce(3 * sizeBytes);
+  }
+
+  /** Announces a frame that has yet to be read, and returns the time for which it should wait. */
+  prepareFrame(sizeBytes: number): number {
+    return this.announce(4 * sizeBytes) ? 0 : this.measureReleaseMs();
+  }
+
   /**
    * Revokes claims until the rest fit, and returns the size of the rest. A claim is revoked only
    * while the total exceeds the room for its reader's state. Larger claims go first.

@@ -5,6 +5,7 @@ import { LinkCosts } from "./cluster/health/link_costs.ts";
 import { CommandForwarder } from "./routing/command_forwarding.ts";
 import { FollowerReads, type FollowerReadsDeps } from "./routing/follower_reads.ts";
 import { LeaderIndexProbe } from "./routing/leader_index_probe.ts";
+import { MetaProposals } from "./routing/meta_proposals.ts";
 import type { NodeDeps } from "./routing/node_deps.ts";
 import { Router } from "./routing/router.ts";
 
@@ -14,6 +15,7 @@ export interface RoutingServices {
   readonly router: Router;
   readonly indexProbe: LeaderIndexProbe;
   readonly forwarder: CommandForwarder;
+  readonly metaProposals: MetaProposals;
 }
 
 export function createRoutingServices(
@@ -25,5 +27,7 @@ export function createRoutingServices(
   const followerReads = new FollowerReads(deps);
   const router = new Router({ ...deps, cutOff, followerReads, stopping });
   const indexProbe = new LeaderIndexProbe({ ...deps, router });
-  return { linkCosts, cutOff, router, indexProbe, forwarder: new CommandForwarder(router) };
+  const forwarder = new CommandForwarder(router);
+  const metaProposals = new MetaProposals({ ...deps, stopping });
+  return { linkCosts, cutOff, router, indexProbe, forwarder, metaProposals };
 }

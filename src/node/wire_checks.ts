@@ -14,7 +14,7 @@ import type { ManyReadPiece } from "./peer/read_many_codec.ts";
 import type { KeySample } from "./report/hot_keys.ts";
 import type { NodeReport } from "./report/node_report.ts";
 import type { ReservationResponse } from "./peer/reservation_codec.ts";
-import type { LeadsResponse } from "./routing/leader_discovery.ts";
+import type { LeadsResponse } from "./cluster/health/member_polls.ts";
 import type * as Wire from "./peer/wire_types.ts";
 
 /**

@@ -192,7 +192,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     name: "backlog-is-no-pressure",
     breaks: "a leader that cannot apply its log hands over",
     recipe: scenarioTest("behind"),
-    file: "src/node/node.ts",
+    file: "src/node/admission/tick_loop.ts",
     target: 'role === "leader" ? TICK_MS : 0',
     replacement: "0",
   },

@@ -164,8 +164,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: "a partition with a working majority is available",
     recipe: byShortDisk("hung"),
     file: "src/node/disk/disk_shortage.ts",
-    target: "!leaderDiscovery.isStalled(nodeId) &&",
-    replacement: "!leaderDiscovery.isStalled(`-${nodeId}`) &&",
+    target: "!memberPolls.isStalled(nodeId) &&",
+    replacement: "!memberPolls.isStalled(`-${nodeId}`) &&",
   },
   {
     name: "short-followers-rely-on-each-other",

@@ -27,7 +27,6 @@ import {
 } from "../../partition/mod.ts";
 import { type DiskState, hasReached, type Wal } from "../../wal/mod.ts";
 import { estimateSnapshotBytes } from "../hosting/hosted_replica.ts";
-import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import { requestSnapshot } from "../routing/snapshot_request.ts";
 import { COMPARE_INTERVAL_MS, findShrinking, type LeaderSizes } from "./replication_pause.ts";
@@ -52,7 +51,7 @@ interface DiskShortageDeps extends NodeDeps {
     | "releasePreallocated"
   >;
   readonly liveness: { findDiskFreeBytes(nodeId: NodeId): number | undefined };
-  readonly leaderDiscovery: Pick<LeaderDiscovery, "poll" | "isStalled">;
+  readonly memberPolls: { poll(nodeId: NodeId): void; isStalled(nodeId: NodeId): boolean };
   readonly memoryUpdates: {
     readonly heardCount: number;
     pausesAtReserve(nodeId: NodeId): boolean;
@@ -230,7 +229,7 @@ export class DiskShortage {
 
   /** Keeps the knowledge of stalled disks current, which a healthy cluster does not poll for. */
   #pollDisks(): void {
-    const { clock, leaderDiscovery, nodeId, topology, transport } = this.#deps;
+    const { clock, memberPolls, nodeId, topology, transport } = this.#deps;
     const nowMs = clock.monotonicMs();
     if (nowMs < this.#nextPollMs) return;
     this.#nextPollMs = nowMs + POLL_INTERVAL_MS;
@@ -238,7 +237,7 @@ export class DiskShortage {
       .map((entry) => [...entry.replicas, ...entry.move?.adding ?? []].map((ref) => ref.nodeId))
       .filter((hosts) => hosts.includes(nodeId) && hosts.some((host) => this.#short.has(host)));
     for (const other of new Set(shared.flat())) {
-      if (other !== nodeId && transport.isUp(other)) leaderDiscovery.poll(other);
+      if (other !== nodeId && transport.isUp(other)) memberPolls.poll(other);
     }
   }
 
@@ -314,11 +313,11 @@ export class DiskShortage {
 
   /** Returns whether the voters with room can commit by themselves, before and after any move. */
   #hasMajority(entry: PartitionEntry): boolean {
-    const { leaderDiscovery, nodeId: own, transport } = this.#deps;
+    const { memberPolls, nodeId: own, transport } = this.#deps;
     const lost = lostVoters(entry, this.#status);
     const isAble = ({ nodeId, replicaId }: ReplicaRef) =>
       !this.#short.has(nodeId) && (nodeId === own || transport.isUsable(nodeId)) &&
-      !leaderDiscovery.isStalled(nodeId) && !lost.includes(replicaId);
+      !memberPolls.isStalled(nodeId) && !lost.includes(replicaId);
     return this.#listVoterSets(entry)
       .every((voters) => 2 * voters.filter(isAble).length > voters.length);
   }

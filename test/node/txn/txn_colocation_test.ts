@@ -30,7 +30,7 @@ function createColocation(nodeId = "a", state = {}) {
     cpuPressure: { poolsEverything: state.poolsEverything === true },
     delegation: { isActive: isReadReplica },
     health: { status: () => ({ ...ALL_HEALTHY, ...state.status }) },
-    leaderDiscovery: { isStalled: (id) => id === stalled },
+    memberPolls: { isStalled: (id) => id === stalled },
     transport: {
       isUsable: (id) => id !== down,
       closestMs: (id) => state.distancesMs?.[id] ?? 1,

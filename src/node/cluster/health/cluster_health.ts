@@ -9,7 +9,7 @@ import {
   hasLostQuorum,
   lostVoters,
 } from "../../../partition/mod.ts";
-import type { LeaderDiscovery } from "../../routing/leader_discovery.ts";
+import type { MemberPolls } from "./member_polls.ts";
 import type { MemoryPressureTracker } from "./memory_pressure.ts";
 import type { MemberHealth } from "./member_health.ts";
 import type { LinkCosts } from "./link_costs.ts";
@@ -30,7 +30,7 @@ const LOST_REMEDY =
 
 interface ClusterHealthDeps extends NodeDeps {
   readonly liveness: Liveness;
-  readonly leaderDiscovery: LeaderDiscovery;
+  readonly memberPolls: MemberPolls;
   readonly linkCosts: LinkCosts;
   readonly memoryUpdates: MemoryPressureTracker;
   readonly memberHealth: MemberHealth;
@@ -71,8 +71,7 @@ export class ClusterHealth {
   }
 
   status(): ClusterStatus {
-    const { hosting, topology, liveness, memoryUpdates, leaderDiscovery, memberHealth } =
-      this.#deps;
+    const { hosting, topology, liveness, memoryUpdates, memberPolls, memberHealth } = this.#deps;
     // A node has no peer connections until its replicas are loaded, so every member would seem
     // down.
     if (!hosting.isLoaded) return ALL_HEALTHY;
@@ -83,7 +82,7 @@ export class ClusterHealth {
       ...memberHealth.judge(),
       full: new Set(members.filter((nodeId) => liveness.isFull(nodeId))),
       slow: new Set(
-        members.filter((id) => leaderDiscovery.isSlow(id) || memberHealth.keepsFailing(id)),
+        members.filter((id) => memberPolls.isSlow(id) || memberHealth.keepsFailing(id)),
       ),
       linkCosts: this.#deps.linkCosts.lasting(),
       memoryFull: new Set(members.filter((nodeId) => memoryUpdates.isFull(nodeId))),

@@ -13,7 +13,7 @@
 
 import type { NodeId } from "../../../base/ids.ts";
 import { type ClusterStatus, listVotingNodes, type Member } from "../../../partition/mod.ts";
-import type { Condition } from "../../routing/leader_discovery.ts";
+import type { Condition } from "./member_polls.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
 import type { NodeMetadataStore } from "../membership/node_metadata.ts";
 import { MemberHistory, type MemberState } from "./member_history.ts";

@@ -5,7 +5,7 @@
 import type { NodeId, PartitionId } from "../../../base/ids.ts";
 import type { Wal } from "../../../wal/mod.ts";
 import type { CpuPressure } from "../../admission/cpu_pressure.ts";
-import type { LeaderDiscovery } from "../../routing/leader_discovery.ts";
+import type { MemberPolls } from "../health/member_polls.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
 import { transferLeaderships } from "./leadership_drain.ts";
 import type { LinkCosts } from "../health/link_costs.ts";
@@ -24,7 +24,7 @@ const SLOW_FOR_MS = 2500;
 interface HandoverDeps extends NodeDeps {
   readonly wal: Pick<Wal, "diskSlow">;
   readonly cpuPressure: Pick<CpuPressure, "isSlow">;
-  readonly leaderDiscovery: LeaderDiscovery;
+  readonly memberPolls: MemberPolls;
   readonly linkCosts: LinkCosts;
   readonly liveness: Liveness;
 }
@@ -77,13 +77,13 @@ export class LeaderHandover {
 
   /** Ranks a member. `planLeaders` must not undo a transfer to a better rank. */
   #rank(nodeId: NodeId): Rank {
-    const { linkCosts, liveness, leaderDiscovery, topology } = this.#deps;
+    const { linkCosts, liveness, memberPolls, topology } = this.#deps;
     // An older version does not announce its links, so they count as no better than this node's.
     const { unusable, relayed } = linkCosts.of(nodeId) ?? linkCosts.of(this.#deps.nodeId)!;
-    const isUnwanted = leaderDiscovery.isSlow(nodeId) ||
+    const isUnwanted = memberPolls.isSlow(nodeId) ||
       topology.member(nodeId)?.state !== "active";
     return [
-      leaderDiscovery.isStalled(nodeId),
+      memberPolls.isStalled(nodeId),
       liveness.isFull(nodeId),
       unusable,
       isUnwanted,
@@ -94,11 +94,11 @@ export class LeaderHandover {
 
   /** Returns whether `transferee` can get a majority of the votes. */
   #canWin(transferee: NodeId, partition: PartitionId): boolean {
-    const { linkCosts, leaderDiscovery, topology } = this.#deps;
+    const { linkCosts, memberPolls, topology } = this.#deps;
     const { replicas } = topology.map.partitions[partition];
     const voting = replicas.filter(({ nodeId }) =>
       linkCosts.reaches(transferee, nodeId) &&
-      !leaderDiscovery.isStalled(nodeId)
+      !memberPolls.isStalled(nodeId)
     );
     return 2 * voting.length > replicas.length;
   }

@@ -45,7 +45,7 @@ function createHealth() {
       isReachable: (id: string) => reachable.has(id),
       isFull: (id: string) => id === "a",
     },
-    leaderDiscovery: { isSlow: (id: string) => id === "b" },
+    memberPolls: { isSlow: (id: string) => id === "b" },
     memoryUpdates: { isFull: (id: string) => id === "c" },
     linkCosts: { lasting: () => new Map() },
   };

@@ -36,7 +36,7 @@ function listTransfers(faults: string, voterCount = 3): string {
     wal: { diskSlow: has("slow", "a") },
     cpuPressure: { isSlow: (id) => has("cpu", id) },
     liveness: { isFull: (id: string) => has("full", id) },
-    leaderDiscovery: {
+    memberPolls: {
       isSlow: (id: string) => has("slow", id) || has("cpu", id),
       isStalled: (id: string) => has("stalled", id),
     },

@@ -8,7 +8,7 @@ import {
 } from "../../../../src/base/limits.ts";
 import { ReplicaManager } from "../../../../src/node/hosting/replica_manager.ts";
 import { SnapshotTransfers } from "../../../../src/node/hosting/snapshot_transfers.ts";
-import { LeaderDiscovery } from "../../../../src/node/routing/leader_discovery.ts";
+import { MemberPolls } from "../../../../src/node/cluster/health/member_polls.ts";
 import { SnapshotStore } from "../../../../src/snapshot/mod.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
 import { fetchJson, findKey, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
@@ -68,7 +68,7 @@ Deno.test("a node that always crashes before it has answered the leader is repla
   await withIdleCluster(OPTIONS, async (cluster) => {
     const [victim] = pickVictim(cluster);
     const { nodeId } = victim.process.running.node;
-    using _ = replaceMethod(LeaderDiscovery, "poll", (poll) =>
+    using _ = replaceMethod(MemberPolls, "poll", (poll) =>
       function (other) {
         if (other !== nodeId) poll.call(this, other);
       });

@@ -86,6 +86,18 @@ for (const [name, apply] of Object.entries(REMEDIES)) {
   });
 }
 
+Deno.test("added nodes restore writes where another program has made every disk low", async () => {
+  await withIdleCluster(OPTIONS, async (cluster) => {
+    const keys = await grow(cluster, 40);
+    for (const node of cluster.nodes) node.limitSpace(LEADER_DISK_FREE_BYTES_MIN / 4);
+    await cluster.run(5000);
+    assertEquals((await listUnwritable(cluster, cluster.nodes[0])).length, PARTITIONS);
+    for (const name of ["a", "b", "c"]) launch(cluster, name);
+    await requireWrites(cluster, 60_000);
+    await requireKeys(cluster, keys);
+  });
+});
+
 Deno.test("a repair that would fill the survivors waits, and every member says what it needs", async () => {
   const options = { ...SMALL_MEMORY, nodes: 4, deadAfterMs: 5000 };
   await withIdleCluster(options, async (cluster) => {

@@ -1,10 +1,11 @@
 // Tests of when a node polls the other members for their leaders, and of what it learns.
 
 import { assertEquals } from "@std/assert";
-import { encodeJsonResponse } from "../../../src/node/peer/peer_codec.ts";
-import { LeaderDiscovery } from "../../../src/node/routing/leader_discovery.ts";
-import { createStub, NO_PRESSURE, repeat, responded } from "../doubles.ts";
-import { VirtualClock } from "../../support/virtual_clock.ts";
+import { encodeJsonResponse } from "../../../../src/node/peer/peer_codec.ts";
+import { LeaderDiscovery } from "../../../../src/node/routing/leader_discovery.ts";
+import { MemberPolls } from "../../../../src/node/cluster/health/member_polls.ts";
+import { createStub, NO_PRESSURE, repeat, responded } from "../../doubles.ts";
+import { VirtualClock } from "../../../support/virtual_clock.ts";
 
 /** Creates the discovery of node a, which has a replica of partition 1 but not of partition 2. */
 function createDiscovery() {
@@ -22,7 +23,7 @@ function createDiscovery() {
   const hosted = new Set([1]);
   const members = [{ nodeId: "a" }, { nodeId: "b" }, { nodeId: "down" }];
   members.push({ nodeId: "r", role: "read-replica" });
-  const discovery = new LeaderDiscovery({
+  const deps = {
     cpuPressure: NO_PRESSURE,
     clock,
     nodeId: "a",
@@ -39,7 +40,8 @@ function createDiscovery() {
       map: { members, partitions: repeat(3, (partition) => ({ partition })) },
       member: (id) => members.find(({ nodeId }) => nodeId === id),
     },
-  });
+  };
+  const discovery = new MemberPolls({ ...deps, leaderDiscovery: new LeaderDiscovery(deps) });
   const poll = (result) => {
     clock.nowMs += 10_000;
     discovery.tick();

@@ -179,15 +179,18 @@ Deno.test("followers forget a wrongly suspected leader and rediscover it within 
     const [other] = cluster.nodes.filter((node) => node !== suspected);
     const { incarnation, running } = other.process!;
     const { hosting, topology } = running!.node;
-    incarnation.run(() => onPeerSuspected(hosting, topology, nodeId));
-    await cluster.run(0.1);
     const followers = cluster.replicas([other])
       .filter(({ partition }) => led.some((one) => one.partition === partition));
-    assert(followers.every(({ replica }) => !replica.asleep && replica.leader === 0));
+    // The leader may respond at any moment, so every event is checked.
+    let hasForgotten = false;
+    cluster.scheduler.afterEvent = () => {
+      hasForgotten ||= followers.every(({ replica }) => !replica.asleep && replica.leader === 0);
+    };
+    incarnation.run(() => onPeerSuspected(hosting, topology, nodeId));
     await cluster.until(
-      "the leader is known again",
+      "the leader is forgotten, and known again",
       200,
-      () => followers.every(({ replica }) => replica.leader !== 0),
+      () => hasForgotten && followers.every(({ replica }) => replica.leader !== 0),
     );
     assertEquals(cluster.leaders(), leaders);
   });

@@ -1,7 +1,8 @@
 // Tests leader placement when disks are full. A node without free space must not lead while another
 // node has space, and leadership must not bounce between nodes.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { RedisUser } from "../../drivers/redis_user.ts";
 import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
 
 const MiB = 1024 * 1024;
@@ -129,5 +130,17 @@ Deno.test("the WAL's segments do not accumulate over many restarts", async () =>
     await cluster.run(5000);
     assert(node.disk.list("wal").length < 12, node.disk.list("wal").join());
     assertEquals((await cluster.fetch(node, "/key/a")).status, 200);
+  });
+});
+
+Deno.test("FLUSHALL works while another program has taken every free byte", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 2, redis: true }, async (cluster) => {
+    const redis = await RedisUser.connect(cluster, cluster.nodes[0]);
+    await redis.pipeline(Array.from({ length: 20 }, (_, i) => ["SET", `k${i}`, "v"]));
+    for (const node of cluster.nodes) node.limitSpace(0);
+    await cluster.run(4000);
+    assertMatch(await redis.call("DEL", "k0"), /disk is full/);
+    assertEquals(await redis.call("FLUSHALL"), "OK");
+    assertEquals(await redis.call("DBSIZE"), 0);
   });
 });

@@ -193,6 +193,11 @@ export class SpaceLedger {
     return Math.max(0, Math.floor(roomBytes));
   }
 
+  /** Whether cleaning must begin now, because it would soon no longer fit. */
+  get isSlackShort(): boolean {
+    return this.#keepsDebt && this.thresholds.classify(this.slackBytes) === "critical";
+  }
+
   /** Whether the state would be `ok` after cleaning. */
   get recoversByCleaning(): boolean {
     if (this.#count === undefined || this.#reserve.extraBytes > 0) return false;

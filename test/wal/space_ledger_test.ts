@@ -37,10 +37,10 @@ class DiskModel {
       wasFilled: this.ledger?.cover === "filled",
       onMeasured() {},
     });
-    const disk = this;
+    const measureFileBytes = () => this.fileBytes;
     this.ledger.trackSnapshots({
       get fileBytes() {
-        return disk.fileBytes;
+        return measureFileBytes();
       },
       neededBytes: 0,
       grownBytes: 0,

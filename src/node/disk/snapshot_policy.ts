@@ -9,8 +9,8 @@
 // 1. The groups take turns, so that a restart replays about half of a round's log.
 // 2. The groups that pin the oldest segment release it at the limit, or earlier if that is cheap.
 //    A group that cannot take a snapshot is relogged instead (invariant: wal-is-bounded).
-// 3. While disk space is low, the node cleans up as soon as that frees enough. Nothing else would
-//    trigger it, because the rejected writes do not grow the log.
+// 3. While the room or the slack is low, the node cleans up as soon as that frees enough. Nothing
+//    else would trigger it, because rejected writes do not grow the log.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { LOG_SIZE_BYTES_MAX, WAL_SEGMENT_SIZE_BYTES } from "../../base/limits.ts";
@@ -103,11 +103,12 @@ export class SnapshotPolicy {
     if (++this.#ticks % INTERVAL_TICKS !== 0) return;
     const { wal } = this.#deps;
     const isScattered = wal.extraSegments > EXTRA_SEGMENTS_MAX;
-    if (wal.sizeBytes < WAL_SEGMENT_SIZE_BYTES && !wal.diskLow && !isScattered) return;
+    const needsSpace = wal.diskLow || wal.space.isSlackShort;
+    if (wal.sizeBytes < WAL_SEGMENT_SIZE_BYTES && !needsSpace && !isScattered) return;
     const isCalm = wal.sizeBytes < Math.min(this.#limitBytes, LOG_SIZE_BYTES_MAX) / 2;
-    if (isCalm && !wal.diskLow && this.#ticks % IDLE_INTERVAL_TICKS !== 0) return;
+    if (isCalm && !needsSpace && this.#ticks % IDLE_INTERVAL_TICKS !== 0) return;
     const groups = this.#listGroups();
-    if (wal.diskLow) this.#makeRoom(groups);
+    if (needsSpace) this.#makeRoom(groups);
     if (wal.space.state === "exhausted") this.#trimHistories();
     const able = groups.filter(({ replica, likelyBytes }) =>
       replica.canTakeSnapshot && wal.space.fitsSnapshot(likelyBytes)
@@ -119,7 +120,7 @@ export class SnapshotPolicy {
     const unable = groups.filter((group) =>
       !group.replica.isWritingSnapshot && !able.includes(group)
     );
-    if (wal.diskLow) {
+    if (needsSpace) {
       this.#relog(unable, pins, isScattered);
       if (!groups.some(({ replica }) => replica.isWritingSnapshot)) this.#freeSpace(able, pins);
       return;

@@ -32,10 +32,10 @@ class NodeModel {
       log: this,
       onMeasured() {},
     });
-    const node = this;
+    const measureFileBytes = () => this.fileBytes;
     this.space.trackSnapshots({
       get fileBytes() {
-        return node.fileBytes;
+        return measureFileBytes();
       },
       grownBytes: 0,
       measureSpareBytes: () =>
@@ -238,6 +238,19 @@ Deno.test("low disk space ends after a fifth of the small keys have been deleted
   for (const { machine } of node.groups) machine.store.snapshotBytes *= 4 / 5;
   node.tick(400);
   assertEquals(node.diskLow, false);
+});
+
+Deno.test("a deletion's space is freed before new data takes the space for cleaning", () => {
+  const node = new NodeModel([600, 600], 1940 * MIB);
+  const [shrunk, growing] = node.groups;
+  node.write(1024);
+  shrunk.machine.store.snapshotBytes /= 2;
+  for (let i = 0; i < 50; i++) {
+    growing.machine.store.snapshotBytes += MIB;
+    node.write(MIB, [growing]);
+    node.tick();
+  }
+  assertEquals([node.diskLow, node.requested[0]], [false, 0]);
 });
 
 Deno.test("low disk space ends if many small partitions have been emptied", () => {

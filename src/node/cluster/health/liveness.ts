@@ -135,6 +135,7 @@ export class Liveness {
   #load(): LoadStats {
     const { hosting, wal } = this.#deps;
     const replicas = [...hosting.all()].filter((hosted) => hosted.kind !== "damaged");
+    wal.space.measure();
     this.#ownFreeBytes = wal.space.roomBytes;
     return {
       replicaCount: replicas.length,

@@ -37,7 +37,7 @@ function createLiveness(labels) {
     sizeBytes: 10,
     retainedBytes: 5,
     diskLow: false,
-    space: { roomBytes: 800 },
+    space: { roomBytes: 800, measure() {} },
   };
   const meters = { requestsBegun: 0 };
   const cpuPressure = { ...NO_PRESSURE };

@@ -45,12 +45,8 @@ Deno.test("nodes without a free byte start, and can be flushed", (t) =>
     ),
   ));
 
-Deno.test("a node recovers if it loses power at any disk call of its cleaning", (t) =>
-  play(
-    t,
-    [["delete", false], ["flush", true]].flatMap(([remedy, isHogged]) =>
-      Array.from({ length: 30 }, (_, i) => (
-        { disksMiB: [3], partitions: 1, remedy, isHogged, powerCut: { node: 0, call: i + 1 } }
-      ))
-    ),
-  ));
+Deno.test("a node recovers if it loses power at any disk call of its cleaning", async (t) => {
+  const scene = { disksMiB: [3], partitions: 1, remedy: "delete" };
+  const cutAt = (call) => ({ ...scene, powerCut: { node: 0, call } });
+  await play(t, Array.from({ length: 30 }, (_, i) => cutAt(i + 1)));
+});

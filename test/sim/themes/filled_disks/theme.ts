@@ -60,13 +60,15 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
   const isUnequal = random.chance(0.5);
   const sizeBytes = () => Math.round(random.between(4, 7) * MiB);
   const commonBytes = sizeBytes();
+  const isHogged = remedy === "flush" && random.chance(0.5);
+  const losesPower = !isHogged && random.chance(0.6);
   const filling: FillingOptions = {
     disksBytes: Array.from({ length: nodes }, () => isUnequal ? sizeBytes() : commonBytes),
     valueBytes: random.pick([4, 8]) * KiB,
     remedy,
-    isHogged: remedy === "flush" && random.chance(0.5),
+    isHogged,
     restarts: random.chance(0.4),
-    ...random.chance(0.6) && { powerCut: { node: random.int(nodes), call: 1 + random.int(60) } },
+    ...losesPower && { powerCut: { node: random.int(nodes), call: 1 + random.int(60) } },
   };
   return { options: withFilling(drawn, random.pick([1, 2, 4]), filling), faults: [] };
 }

@@ -50,3 +50,9 @@ Deno.test("a node recovers if it loses power at any disk call of its cleaning", 
   const cutAt = (call) => ({ ...scene, powerCut: { node: 0, call } });
   await play(t, Array.from({ length: 30 }, (_, i) => cutAt(i + 1)));
 });
+
+Deno.test("a node without a free byte recovers if it loses power during a flush", async (t) => {
+  const scene = { disksMiB: [3], partitions: 1, remedy: "flush", isHogged: true };
+  const cutAt = (call) => ({ ...scene, powerCut: { node: 0, call } });
+  await play(t, Array.from({ length: 24 }, (_, i) => cutAt(i + 1)));
+});

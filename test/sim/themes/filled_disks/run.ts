@@ -128,7 +128,11 @@ class Play {
   async #takeEveryByte(): Promise<void> {
     // The first shortage deletes the retained segments.
     for (let round = 0; round < 2; round++) {
-      for (const { disk } of this.#fleet.running) disk.quotaBytes = disk.usedBytes();
+      for (const { disk } of this.#fleet.running) {
+        // A file system hands out a deleted file's blocks only once the deletion is durable.
+        for (const folder of ["snapshots", "wal"]) disk.syncDirectorySync(folder);
+        disk.quotaBytes = disk.usedBytes();
+      }
       await this.#fleet.scheduler.runFor(FULL_MS);
     }
   }

@@ -61,7 +61,7 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
   const sizeBytes = () => Math.round(random.between(4, 7) * MiB);
   const commonBytes = sizeBytes();
   const isHogged = remedy === "flush" && random.chance(0.5);
-  const losesPower = !isHogged && random.chance(0.6);
+  const losesPower = random.chance(0.6);
   const filling: FillingOptions = {
     disksBytes: Array.from({ length: nodes }, () => isUnequal ? sizeBytes() : commonBytes),
     valueBytes: random.pick([4, 8]) * KiB,

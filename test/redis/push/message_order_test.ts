@@ -82,21 +82,24 @@ Deno.test("messages stop waiting when they take too much memory", () => {
 Deno.test("messages on one key are delivered in commit order, in whatever order they arrive", () => {
   const keys = fc.uniqueArray(fc.nat(8), { minLength: 1, maxLength: 4 });
   const commits = fc.array(fc.record({ keys, arrival: fc.nat() }), { maxLength: 30 });
-  fc.assert(fc.property(commits, (all) => {
-    const { add, delivered, order } = open();
-    const last = [0, 0, 0];
-    const groups = all.map(({ keys, arrival }, name) => {
-      const parts = Map.groupBy(keys, (key) => key % 3);
-      const positions = Array.from(parts, ([one, own]) => at(one, ++last[one], own));
-      return { name, arrival, positions };
-    });
-    for (const { name, positions } of groups.sort((a, b) => a.arrival - b.arrival)) {
-      add(name, positions);
-    }
-    assertEquals([delivered.length, order.heldCount], [all.length, 0]);
-    for (let key = 0; key <= 8; key++) {
-      const writers = delivered.filter((name) => all[name].keys.includes(key));
-      assert(writers.every((name, i) => i === 0 || writers[i - 1] < name), `key ${key}`);
-    }
-  }), { seed: testSeed() });
+  fc.assert(
+    fc.property(commits, (all) => {
+      const { add, delivered, order } = open();
+      const last = [0, 0, 0];
+      const groups = all.map(({ keys, arrival }, name) => {
+        const parts = Map.groupBy(keys, (key) => key % 3);
+        const positions = Array.from(parts, ([one, own]) => at(one, ++last[one], own));
+        return { name, arrival, positions };
+      });
+      for (const { name, positions } of groups.sort((a, b) => a.arrival - b.arrival)) {
+        add(name, positions);
+      }
+      assertEquals([delivered.length, order.heldCount], [all.length, 0]);
+      for (let key = 0; key <= 8; key++) {
+        const writers = delivered.filter((name) => all[name].keys.includes(key));
+        assert(writers.every((name, i) => i === 0 || writers[i - 1] < name), `key ${key}`);
+      }
+    }),
+    { seed: testSeed() },
+  );
 });

@@ -152,8 +152,8 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
 }
 
 /**
- * Writes cache rules, HyperLogLogs, Redis strings, an absolute deadline, a place, a function, a large
- * value and queues. `tag` makes the keys unique.
+ * Writes cache rules, HyperLogLogs, Redis strings, an absolute deadline, a numbered message, a place,
+ * a function, a large value and queues. `tag` makes the keys unique.
  */
 async function fillApplication(node: TestNode, tag: string): Promise<void> {
   const address = parseRedisAddress({ redis: `redis://127.0.0.1:${node.redis.plain}` });
@@ -161,6 +161,8 @@ async function fillApplication(node: TestNode, tag: string): Promise<void> {
   await redis.run("PFADD", `${tag}-sparse`, "1", "2", "3");
   await redis.run("PFADD", `${tag}-dense`, ...Array.from({ length: 5000 }, (_, i) => `${i}`));
   await redis.run("SET", `${tag}-deadline`, "at a time", "PXAT", String(FAR_DEADLINE_MS));
+  const announce = "redis.call('PUBLISH', 'news', redis.call('INCR', KEYS[1]))";
+  await redis.run("EVAL", announce, "1", `${tag}-announced`);
   await redis.run("GEOADD", `${tag}-places`, "10", "50", "here");
   const code = `redis.register_function('${tag}_name', function() return '${tag}' end)`;
   await redis.run("FUNCTION", "LOAD", `#!lua name=${tag}\n${code}`);

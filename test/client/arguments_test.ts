@@ -138,6 +138,16 @@ Deno.test("with strict, every method rejects a misspelled option, and a write re
   assertEquals(cluster.seen, []);
 });
 
+Deno.test("with strict, the options of a transaction or a list can be passed to other methods", async () => {
+  await using kv = await new FakeCluster().connect({ strict: true, hooks: { log() {} } });
+  const shared = wrong({ timeoutMs: 5000, idempotencyKey: "k", snapshot: true });
+  await kv.set("a", "v", shared);
+  await kv.batch([{ op: "put", key: "b", value: 1 }], shared);
+  assertEquals((await kv.get("a", shared)).value, "v");
+  await kv.delete("a", shared);
+  assertEquals((await kv.get("a")).value, null);
+});
+
 Deno.test("with strict, a misspelled option is rejected although a cache could answer", async () => {
   await using kv = await new FakeCluster().connect({ strict: true });
   await using _cache = await kv.cache("a");

@@ -10,14 +10,3 @@ export function measureDebtBytes(snapshotsBytes: Iterable<number>): number {
   for (const sizeBytes of snapshotsBytes) debtBytes = Math.max(debtBytes, sizeBytes);
   return debtBytes;
 }
-
-/**
- * Returns the most by which a node's room falls when it gets one more replica: the replica's size,
- * and the growth of the debt. The node accepts writes while `DISK_FREE_BYTES_MIN` of room remain.
- */
-export function measureReplicaCostBytes(
-  hostedBytes: Iterable<number>,
-  addedBytes: number,
-): number {
-  return addedBytes + Math.max(0, addedBytes - measureDebtBytes(hostedBytes));
-}

@@ -359,6 +359,16 @@ export const SAMPLES = {
     `write response: ${result.kind}`,
     sample(writeResponse(result), encodeWriteResponse, decodeWriteResponse),
   ])),
+  "write response: receipt": sample(
+    writeResponse({
+      kind: "txn",
+      succeeded: true,
+      revision: 41,
+      results: [{ kind: "receipt", number: 7, follows: true, response: "+OK" }],
+    }),
+    encodeWriteResponse,
+    decodeWriteResponse,
+  ),
   "write request: waits for locks": encodeOnly(() => {
     const envelope = encodeEnvelope({ ...PUT, timeMs: 0 });
     allowLockWait(envelope);

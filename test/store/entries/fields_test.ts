@@ -62,7 +62,7 @@ Deno.test("each comparison has a fixed layout", () => {
 
 Deno.test("a comparison with an unknown target or operator, or a zstd frame, is rejected", () => {
   const read = (layout) => () => readCompare(readerOf(layout));
-  assertThrows(read([9, 0, ...KEY, ...f64(7)]), CodecError, "target 9");
+  assertThrows(read([10, 0, ...KEY, ...f64(7)]), CodecError, "target 10");
   assertThrows(read([0, 4, ...KEY, ...f64(7)]), CodecError, "unknown operator");
   const frame = encoded((writer) => writeStoredValue(writer, PACKED));
   assertThrows(read([3, 0, ...KEY, ...frame]), CodecError, "compressed");

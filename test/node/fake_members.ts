@@ -120,6 +120,7 @@ export function createHosted(partition, { status = {}, ...changes } = {}) {
     coldBytes: 200,
     coldIndexBytes: 40,
     snapshotBytes: 400,
+    snapshotFieldBytes: 0,
   };
   const data = { store, appliedIndex: 10, lockedMs: 0, load: { counts: { reads: 8 } } };
   return { ...hosted, kind: "data", machine: { store }, data };

@@ -160,8 +160,8 @@ export class SnapshotPolicy {
   }
 
   /**
-   * Returns the likely size of the next snapshot. Small keys take far more memory than disk space,
-   * so the upper bound `nextBytes` does not show that some of them have been deleted.
+   * Returns the likely size of the next snapshot. The upper bound `nextBytes` is loose for small
+   * keys, and so does not show that some of them have been deleted.
    */
   #guessSize(hosted: HostedReplica, { lastBytes, nextBytes }: ReplicaSpace): number {
     if (hosted.kind !== "data") return nextBytes;

@@ -55,8 +55,10 @@ export function estimateDataBytes(hosted: HostedReplica | undefined): number {
 export function estimateSnapshotBytes(hosted: HostedData | HostedMeta): number {
   const lastBytes = hosted.snapshots.latest?.sizeBytes ?? 0;
   if (hosted.kind === "meta") return lastBytes;
-  // Memory also counts indexes, so the growth of the log is often the closer bound.
-  return Math.min(hosted.machine.store.snapshotBytes, lastBytes + hosted.replica.logBytes);
+  const { machine: { store }, replica: { logBytes } } = hosted;
+  // The growth of the log is often the closer bound. A tiny key takes up to twice its log space.
+  const grownBytes = logBytes + Math.min(logBytes, store.snapshotFieldBytes);
+  return Math.min(store.snapshotBytes, lastBytes + grownBytes);
 }
 
 /** Returns the sizes of the replica's latest snapshot and of its next one. */

@@ -35,19 +35,20 @@ export async function replayTail(
     const outlivesPiece = entry.index > wal.groups.get(group)!.hardState.commit;
     entries.push(outlivesPiece ? { ...entry, data: entry.data.slice() } : entry);
   };
-  const deliver = () => {
+  const deliver = async () => {
     for (const [group, entries] of piece) find(group)?.recover(entries);
-  };
-  const applyPiece = async () => {
-    deliver();
     while (piece.keys().some((group) => find(group)?.isApplying)) {
       await sleep(clock, POLL_MS);
     }
+  };
+  const applyPiece = async () => {
+    await deliver();
     for (const group of piece.keys()) find(group)?.dropAppliedEntries();
     piece.clear();
     pieceBytes = 0;
   };
 
   await wal.replay(visit, () => pieceBytes > WAL_REPLAY_PIECE_BYTES ? applyPiece() : undefined);
-  deliver();
+  // The disk's ledger would take the rest of the replay for new data.
+  await deliver();
 }

@@ -51,7 +51,7 @@ class NodeModel {
       partition,
       /** Position of the oldest entry that no snapshot covers. */
       pin: Infinity,
-      machine: { store: { snapshotBytes: sizeBytes } },
+      machine: { store: { snapshotBytes: sizeBytes, snapshotFieldBytes: 0 } },
       loadedBytes: sizeBytes,
       snapshots: { latest: { sizeBytes, point: { index: 0 } } },
       replica: {

@@ -42,7 +42,7 @@ Deno.test("replayTail() reads no further until the replicas have applied each pi
   } as Pick<Recovered, "groups" | "replay">;
   await scheduler.settle(replayTail(wal, clock, (group) => group === 1 ? replica : undefined));
   assertEquals(received.map(({ index }) => index), Array.from(received, (_, i) => i + 1));
-  assertEquals(received.length, ENTRIES);
+  assertEquals([received.length, applied], [ENTRIES, ENTRIES]);
   // The uncommitted entry stays in memory, so it must not retain its window.
   assertEquals(received.at(-1)!.data.buffer.byteLength, 10);
 });

@@ -235,14 +235,19 @@ async function proveUnserved(
 ): Promise<Violation> {
   const { log, system, patience, clients, listServing } = prepared;
   if (!(cause instanceof UnservedCallError) || system.features.has("messages")) throw cause;
-  const { call, failingMs, lastError } = cause;
+  const { call, failingMs, errors } = cause;
   const isAskedOfFollower = call.at !== undefined &&
     !listServing().includes(system.nodes[call.at]!);
-  if (isTimeout(lastError) || isAskedOfFollower) throw cause;
+  if (isAskedOfFollower) throw cause;
   if ((await findRefusals(prepared, PROBE_TIMEOUT_MS)).length > 0) throw cause;
   // The call has shared its time with the calls before it.
   const restMs = Math.max(LAST_CHANCE_MS, patience.recoveryMs - failingMs);
-  if (await clients.decide([call], "", restMs).then(() => true, () => false)) throw cause;
+  const again = await clients.decide([call], "", restMs).catch((error: unknown) => error);
+  if (!(again instanceof UnservedCallError)) throw cause;
+  // A standby's refusal proves nothing if the primary's attempt in the same round timed out.
+  const lastRound = [...errors, ...again.errors].slice(-system.nodes.length);
+  if (lastRound.some(isTimeout) || errors.slice(-system.nodes.length).some(isTimeout)) throw cause;
+  const lastError = lastRound.at(-1);
   const seconds = Math.round((failingMs + restMs) / 1000);
   return {
     anomaly,

@@ -110,8 +110,12 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
   },
 };
 
-/** First commands that need a registry or Docker. `test/scripts` builds and runs both packages. */
-const PACKAGED = {
+/**
+ * First commands that need a registry, Docker or other machines. `test/scripts` builds and runs both
+ * packages, and `test/chaos/e2e/hosts_long_test.ts` makes its own hosts.
+ */
+const TESTED_ELSEWHERE = {
+  "test-on-your-machines": /^deno task chaos --hosts /,
   embed: /^npm install --allow-git=root "git\+https:/,
   kubernetes: /^docker build -f scripts/,
 };
@@ -132,7 +136,7 @@ Deno.test("the first command of every other how-to page works on a local cluster
   for (const { name: file } of Deno.readDirSync(new URL(`../../../${FOLDER}`, import.meta.url))) {
     const name = file.replace(/\.md$/, "");
     const command = first(name);
-    if (name in PACKAGED) assertMatch(command, PACKAGED[name]);
+    if (name in TESTED_ELSEWHERE) assertMatch(command, TESTED_ELSEWHERE[name]);
     else if (staged.includes(name)) assert(command !== undefined, `${file} has no command`);
     else if (command !== undefined && !SDK_PAGES.includes(FOLDER + file)) {
       await run(terminal, command);

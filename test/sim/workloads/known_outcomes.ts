@@ -1,5 +1,6 @@
 // The check that the failure of another node loses no Redis reply (invariant:
-// forwarded-exactly-once). A sound node may reply UNKNOWN only when its timeout has passed.
+// forwarded-exactly-once). A sound node may reply UNKNOWN only when its timeout has passed, or
+// when it is cut off from the majority, which it must report at once.
 
 import { isHealthy } from "../checks/ground_truth.ts";
 import type { SimNode } from "../world/sim_node.ts";
@@ -17,9 +18,10 @@ export function requireKnownOutcome(
 ): void {
   const isEarly = `${reply}`.includes("UNKNOWN") && host.outages.isSound(node, sentMs) &&
     repliedMs - sentMs < TIMEOUT_SHARE * node.config.requestTimeoutMs;
+  const isCutOff = node.process?.running?.node.api.isCutOff === true;
   requireThat(
     "a failover loses no reply",
-    !isEarly || lacksSpace(host, key, sentMs),
+    !isEarly || isCutOff || lacksSpace(host, key, sentMs),
     () => `${key} at ${node.name}, after ${repliedMs - sentMs} ms: ${reply}`,
   );
 }

@@ -15,6 +15,8 @@ import type { FillingOptions } from "./theme.ts";
 /** Number of prefixes among which the data is divided. The first is deleted or expires. */
 const PARTS = 5;
 const WRITERS = 4;
+/** The theme scales sizes but not time, so this pause stands for growth of up to 100 MiB/s. */
+const WRITE_PAUSE_MS = 80;
 /** Time for which a full cluster accepts no data. */
 const FULL_MS = 4000;
 /** Lifetime of the keys that expire. It outlasts the growth. */
@@ -119,7 +121,7 @@ class Play {
       const accepted = keys.filter((_, i) => statuses[i] === 201);
       this.#kept.push(...accepted.filter((key) => !isFirstPart(key)));
       if (accepted.length > 0) acceptedMs = scheduler.nowMs;
-      await scheduler.runFor(accepted.length > 0 ? 20 : POLL_MS);
+      await scheduler.runFor(accepted.length > 0 ? WRITE_PAUSE_MS : POLL_MS);
       const full = running.find(({ disk }) => disk.freeBytes() < valueBytes);
       if (full) throw new Violation("cleaning always fits", `growth has filled ${full.name}`);
     }

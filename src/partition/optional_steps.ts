@@ -2,7 +2,7 @@
 // and balancing (invariant: optional-steps-do-no-harm).
 //
 // 1. A group that lacks a voter is repaired first. Until then it neither gives up a working voter
-//    nor grows.
+//    nor grows. A group that tolerates a failure does not grow while a voter's disk is full either.
 // 2. A group whose proven voters are a majority keeps such a majority, so that it survives the loss
 //    of all new machines together. A group of one or two voters survives no loss, and is exempt.
 // 3. A group gives up no working voter if it would keep or gain a machine that has just failed.
@@ -42,6 +42,9 @@ export function findHarm(
   const suspect = relied.find((one) => status.recovering.has(one.nodeId));
   if (suspect !== undefined && !grows) return `${suspect.name} has just failed`;
   if (before.length < TOLERANT_VOTERS_MIN) return undefined;
+  // A voter with a full disk may stop following at any time.
+  const full = before.find(({ nodeId }) => status.full.has(nodeId));
+  if (full !== undefined && grows) return `the voter on ${full.name} must first get disk space`;
   return hasProvenMajority(entry, status, before) && !hasProvenMajority(entry, status, after)
     ? "its majority would depend on new members"
     : undefined;

@@ -114,6 +114,12 @@ Deno.test("a single node grows onto new members at once", () => {
   assertEquals(listReasons(map, createStatus({ unproven: [2, 3] })), ["grow"]);
 });
 
+Deno.test("three voters grow to five only once none of their disks is full", () => {
+  const map = join(createCluster(3, 1, 5), 4, 5);
+  assertEquals(listReasons(map, createStatus({})), ["grow"]);
+  assertEquals(listReasons(map, { ...ALL_HEALTHY, full: toSet([1]) }).includes("grow"), false);
+});
+
 Deno.test("an optional move is cancelled beside a missing voter, but an operator's is not", () => {
   const map = { ...join(createCluster(3, 4), 4), level: Level.Progress };
   const [{ command }] = planMoves(map, ALL_HEALTHY).steps;

@@ -2,9 +2,10 @@
 // and balancing (invariant: optional-steps-do-no-harm).
 //
 // 1. A group that lacks a voter is repaired first. Until then it neither gives up a working voter
-//    nor grows. A group that tolerates a failure does not grow while a voter's disk is full either.
+//    nor grows.
 // 2. A group whose proven voters are a majority keeps such a majority, so that it survives the loss
 //    of all new machines together. A group of one or two voters survives no loss, and is exempt.
+//    Beside a voter whose disk is full, a group grows only onto proven members.
 // 3. A group gives up no working voter if it would keep or gain a machine that has just failed.
 //    A drain does not wait for a voter that stays, because that voter may restart for ever.
 //
@@ -44,7 +45,10 @@ export function findHarm(
   if (before.length < TOLERANT_VOTERS_MIN) return undefined;
   // A voter with a full disk may stop following at any time.
   const full = before.find(({ nodeId }) => status.full.has(nodeId));
-  if (full !== undefined && grows) return `the voter on ${full.name} must first get disk space`;
+  const isNew = (one: Member) => !before.includes(one) && status.unproven.has(one.nodeId);
+  if (full !== undefined && grows && after.some(isNew)) {
+    return `the voter on ${full.name} is full, and its majority would depend on new members`;
+  }
   return hasProvenMajority(entry, status, before) && !hasProvenMajority(entry, status, after)
     ? "its majority would depend on new members"
     : undefined;

@@ -114,10 +114,11 @@ Deno.test("a single node grows onto new members at once", () => {
   assertEquals(listReasons(map, createStatus({ unproven: [2, 3] })), ["grow"]);
 });
 
-Deno.test("three voters grow to five only once none of their disks is full", () => {
+Deno.test("beside a full disk, three voters grow to five only onto proven members", () => {
   const map = join(createCluster(3, 1, 5), 4, 5);
-  assertEquals(listReasons(map, createStatus({})), ["grow"]);
-  assertEquals(listReasons(map, { ...ALL_HEALTHY, full: toSet([1]) }).includes("grow"), false);
+  const grows = (full, unproven) =>
+    listReasons(map, { ...createStatus({ unproven }), full: toSet(full) }).includes("grow");
+  assertEquals([grows([], [4, 5]), grows([1], [4, 5]), grows([1], [])], [true, false, true]);
 });
 
 Deno.test("an optional move is cancelled beside a missing voter, but an operator's is not", () => {

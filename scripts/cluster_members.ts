@@ -21,6 +21,8 @@ deno task cluster:remove NAME: remove a node from it
 
 const POLL_INTERVAL_MS = 200;
 const ADMISSION_TIMEOUT_MS = 60_000;
+/** Time for a new member to report its room. Until then, the plan has no move for it. */
+const FIRST_MOVE_MS_MAX = 8000;
 /** Number of consecutive polls that must report completion. */
 const QUIET_POLLS = 4;
 
@@ -65,7 +67,12 @@ async function add(dataDir: string): Promise<void> {
     await sleep(POLL_INTERVAL_MS);
   }
   console.log(`${spec.name} is a member`);
-  const done = await showMoves(nodes, isSettled);
+  const plannedMs = performance.now() + FIRST_MOVE_MS_MAX;
+  const done = await showMoves(
+    nodes,
+    (views) =>
+      isSettled(views) && ((member(views)?.replicas ?? 0) > 0 || performance.now() > plannedMs),
+  );
   const views = await fetchViews(nodes);
   const total = newestView(views)?.members.reduce((sum, { replicas }) => sum + replicas, 0);
   console.log(`${spec.name} holds ${member(views)?.replicas} of ${total} replicas, ${done} moves`);

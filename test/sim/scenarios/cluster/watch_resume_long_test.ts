@@ -114,6 +114,8 @@ Deno.test("the SDK resumes after a graceful stop that follows a sudden flood of 
     const values = await collect(kv.watch({ key: `${SIMILAR}quiet` }));
     for (const node of nodes) {
       await flood(kv, SIMILAR);
+      // Deno's server outwaits its streams' last chunks. The simulated one needs the time of a sync.
+      node.slowSyncs(20, 100);
       await new Promise((stopped) => node.stop(stopped));
       await sleep(500);
       node.start();

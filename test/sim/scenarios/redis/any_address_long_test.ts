@@ -269,12 +269,11 @@ Deno.test("a node that knows no leader of a slot redirects to a node that does",
   await withIdleCluster({ ...OPTIONS, nodes: 4, partitions: 1 }, async (cluster) => {
     const users = await connectToAll(cluster, 91);
     let at = cluster.nodes.findIndex((node) => cluster.replicaCounts(node)[node.name] === 0);
-    const node = cluster.nodes[at];
-    node.crash();
-    cluster.scheduler.schedule(0, () => node.start());
-    await cluster.until("a restart", 5000, () => !!node.process?.running?.node.api.ready().ready);
-    users[at] = await RedisUser.connect(cluster, node, 91);
-    assertEquals(cluster.view(node).routing[0].leader, undefined);
+    // A node that has just started knows no leader, but only for a moment.
+    const { api } = cluster.nodes[at].process.running.node;
+    const view = api.cluster();
+    const routing = view.routing.map((entry) => ({ ...entry, leader: undefined }));
+    api.cluster = () => ({ ...view, routing });
     let reply = await users[at].call("SET", "k", "v");
     for (let redirects = 0; reply !== "OK"; redirects++) {
       assert(redirects < 2, reply);

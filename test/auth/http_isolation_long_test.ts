@@ -117,6 +117,7 @@ const WITHOUT_KEYS: readonly Case[] = [
     "/openapi.json",
   ]
     .map((path): Case => ["GET", path]),
+  ["GET", "/health"],
   ...["live", "ready", "stoppable"].map((probe): Case => ["GET", `/health/${probe}`]),
 ];
 

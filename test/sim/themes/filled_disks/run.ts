@@ -130,12 +130,16 @@ class Play {
   async #takeEveryByte(): Promise<void> {
     // The first shortage deletes the retained segments.
     for (let round = 0; round < 2; round++) {
-      for (const { disk } of this.#fleet.running) {
-        // A file system hands out a deleted file's blocks only once the deletion is durable.
-        for (const folder of ["snapshots", "wal"]) disk.syncDirectorySync(folder);
-        disk.quotaBytes = disk.usedBytes();
-      }
+      this.#settleDeletions();
+      for (const { disk } of this.#fleet.running) disk.quotaBytes = disk.usedBytes();
       await this.#fleet.scheduler.runFor(FULL_MS);
+    }
+  }
+
+  /** A file system hands out a deleted file's blocks only once the deletion is durable. */
+  #settleDeletions(): void {
+    for (const { disk } of this.#fleet.running) {
+      for (const folder of ["snapshots", "wal"]) disk.syncDirectorySync(folder);
     }
   }
 
@@ -150,6 +154,7 @@ class Play {
     const { running, scheduler } = this.#fleet;
     const { powerCut } = this.#filling;
     if (powerCut === undefined) return;
+    this.#settleDeletions();
     const node = running[powerCut.node];
     let calls = 0;
     node.onDiskCall = () => {

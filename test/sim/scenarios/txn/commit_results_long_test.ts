@@ -38,9 +38,11 @@ for (const { pauseMs, hasKey } of CASES) {
             partition === META_PARTITION && replica.isLeader
           )
         );
-        const [first, second] = [1, 2, 3, 4, 5, 6].filter((partition) =>
-          leaderOf(partition) !== at
-        );
+        // A node that led both partitions would coordinate instead.
+        const findLed = (node) => [1, 2, 3, 4, 5, 6].find((one) => leaderOf(one) === node);
+        const others = [0, 1, 2].filter((node) => node !== at);
+        while (!others.every(findLed)) await sleep(500);
+        const [first, second] = others.map(findLed);
         const [large, counter] = [key("large", first), key("counter", second)];
         const text = "x".repeat(10_000);
         await apis[at].write(txn([put(large, text)]), undefined, OPTIONS);

@@ -4,6 +4,7 @@
 // The clone is taken when the transfer begins, not when it is queued. After a failure it is kept
 // for a short time, so that the next transfer resumes where the follower stopped.
 
+import { registerGauges } from "../base/gauges.ts";
 import type { ReplicaId } from "../base/ids.ts";
 import { SNAPSHOT_RESUME_MS } from "../base/limits.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
@@ -29,6 +30,7 @@ export class SnapshotStreams {
   constructor(clock: Clock, snapshots: GroupSnapshots) {
     this.#clock = clock;
     this.#snapshots = snapshots;
+    registerGauges(clock, { "clones for snapshot streams": () => this.#clones.size });
   }
 
   /** Returns the position of the clone that a transfer to `to` uses or would resume. */

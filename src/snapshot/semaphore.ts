@@ -13,6 +13,11 @@ export class Semaphore {
     this.#runningMax = runningMax;
   }
 
+  /** Number of jobs that hold a permit. */
+  get running(): number {
+    return this.#running;
+  }
+
   /** Number of jobs waiting for a permit. */
   get waiting(): number {
     return this.#waiting.length;

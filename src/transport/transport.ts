@@ -5,6 +5,7 @@
 // keepalives and request deadlines. Malformed input from one peer closes only that peer's link.
 // A link that cannot be dialled runs through a third node, which no caller needs to know.
 
+import { registerGauges, sumGauges } from "../base/gauges.ts";
 import { assert } from "../base/assert.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import {
@@ -101,6 +102,12 @@ export class Transport {
     this.#rejections = new RejectionLog(environment.clock, environment.log);
     this.#handlers = handlers;
     this.#requestServer = new RequestServer(environment, handlers, this.#outbound);
+    registerGauges(environment.clock, {
+      "handshakes": () => this.#handshaking.size,
+      "requests to peers": () => sumGauges(this.#outbound.values(), (link) => link.requests.count),
+      "bytes queued for peers": () =>
+        sumGauges(this.#outbound.values(), (link) => link.queuedBytes),
+    });
   }
 
   /** Starts listening and resolves to the bound address. Rejects if the address cannot be bound. */

@@ -7,6 +7,7 @@
 //
 // Requests run one at a time, which bounds the buffers and lets all groups share each scan.
 
+import { registerGauges } from "../base/gauges.ts";
 import type { LogIndex, PartitionId } from "../base/ids.ts";
 import {
   WAL_EXTENT_READS_MAX,
@@ -44,6 +45,7 @@ export class EntryReader {
 
   constructor(deps: EntryReaderDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, { "reads of old entries": () => this.#pending });
   }
 
   /** See {@linkcode Wal.readEntries}. */

@@ -1,5 +1,6 @@
 // Per-principal request limits: a token bucket for the rate, and a counter for concurrency.
 
+import { registerGauges, sumGauges } from "../../base/gauges.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Principal } from "../../auth/mod.ts";
 
@@ -29,6 +30,10 @@ export class RateLimiter {
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    registerGauges(clock, {
+      "requests of limited tokens": () =>
+        sumGauges(this.#buckets.values(), ({ inFlight }) => inFlight),
+    });
   }
 
   /**

@@ -4,6 +4,7 @@
 // Each view is built once for all streams, and each stream receives a delta from its previous view.
 // No view is built while no stream is open.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { DASHBOARD_STREAMS_MAX, RESPONSE_STALLED_MS_MAX } from "../../base/limits.ts";
 import type { DashboardFrame, DashboardView } from "../../dashboard/view.ts";
@@ -87,6 +88,7 @@ export class DashboardFeed {
   constructor(source: Source, clock: Clock) {
     this.#source = source;
     this.#clock = clock;
+    registerGauges(clock, { "dashboard streams": () => this.#streams.size });
   }
 
   /** Number of open streams. */

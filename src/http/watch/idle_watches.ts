@@ -8,6 +8,7 @@
 //
 // Invariant: no change up to a reader's position matches an idle watch after its own position.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { PartitionId, Revision } from "../../base/ids.ts";
 import { isFullBatch } from "../../node/routing/watch_source.ts";
 import type { NodeService, PendingEvents } from "../../node/service.ts";
@@ -61,6 +62,7 @@ export class IdleWatches {
   constructor(service: Pick<NodeService, "events">, clock: Pick<Clock, "monotonicMs">) {
     this.#service = service;
     this.#clock = clock;
+    registerGauges(clock, { "idle watches": () => this.#sleepers.size });
   }
 
   /** Waits for a partition's changes after `position` in the watch's place, if that is possible. */

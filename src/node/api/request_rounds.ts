@@ -9,6 +9,7 @@
 // any other neither waits nor is waited for (invariant: linger-is-bounded). Few clients do not wait
 // either, because they leave the CPU idle and so would only lose time.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { COMMIT_MS_MAX, Linger } from "../../base/linger.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -67,6 +68,7 @@ export class RequestRounds {
     this.#clock = clock;
     this.#stepClock = getCoarseClock(clock);
     this.#linger = new Linger(clock, { wake: () => this.#check() });
+    registerGauges(clock, { "requests held for a round": () => this.#held.length });
   }
 
   /** Runs `send` now or in the next round. */

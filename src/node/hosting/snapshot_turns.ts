@@ -18,6 +18,11 @@ export class SnapshotTurns {
     this.#sizeBytesMax = sizeBytesMax;
   }
 
+  /** Number of turns that have begun and not ended. */
+  get activeCount(): number {
+    return this.#activeCount;
+  }
+
   /**
    * Admits a clone of `sizeBytes`, and returns the function that ends its turn. Otherwise returns
    * undefined, and calls `wake` when the caller should try again.

@@ -2,6 +2,7 @@
 // is at most once: a message that a connection cannot carry in time is dropped, so anything that
 // must arrive belongs in a Raft log. The sender receives the replies of the nodes that respond.
 
+import { registerGauges, sumGauges } from "../../base/gauges.ts";
 import { BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -51,6 +52,10 @@ export class Broadcast {
 
   constructor(deps: NodeDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, {
+      "broadcast bytes in flight": () =>
+        sumGauges(this.#inFlight.values(), (sizeBytes) => sizeBytes),
+    });
   }
 
   /** Sets the listener for messages from other nodes, replacing any earlier one. */

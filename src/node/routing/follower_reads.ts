@@ -6,6 +6,7 @@
 // once if the replica may not be able to serve it. If that turns out only afterwards, the read is
 // forwarded then, and so are the partition's reads for a while.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -71,6 +72,7 @@ export class FollowerReads {
 
   constructor(deps: FollowerReadsDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, { "batches of follower reads": () => this.#batches.size });
   }
 
   /**

@@ -1,6 +1,7 @@
 // Leader cache: finds each partition's leader from the local replica or, without one, from hints in
 // other nodes' responses. A stale entry costs an extra hop but never affects correctness.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { ReadVote } from "../../raft/mod.ts";
@@ -38,6 +39,7 @@ export class LeaderCache {
 
   constructor(deps: LeaderCacheDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, { "requests that await a leader": () => this.#waiting.length });
   }
 
   /** Returns the node that leads a data partition, if it is known. */

@@ -1,6 +1,7 @@
 // Fetches the applied index of partitions' leaders with linearizable reads. Probes that start in
 // the same turn of the event loop are batched into one request per leader node.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { INDEX_ONLY_QUERY } from "../../store/mod.ts";
 import { groupByLeader, type MultiPartitionScanDeps, requestPage } from "./multi_partition_scan.ts";
@@ -25,6 +26,7 @@ export class LeaderIndexProbe {
 
   constructor(deps: LeaderIndexProbeDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, { "probes of a leader's index": () => this.#awaited.length });
   }
 
   /**

@@ -2,6 +2,7 @@
 // index and holds them, while the requesting node fetches one piece at a time. If a piece is lost,
 // the read starts again.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { READ_MANY_HELD_MAX, READ_MANY_HOLD_MS } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
@@ -42,6 +43,7 @@ export class HeldReads {
   constructor(clock: Clock, nodeId: NodeId) {
     this.#clock = clock;
     this.#nodeId = nodeId;
+    registerGauges(clock, { "held reads": () => this.#reads.size });
   }
 
   get count(): number {

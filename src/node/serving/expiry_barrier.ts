@@ -2,6 +2,7 @@
 // so a key outlives its deadline until the next one commits. That is long after an election or a
 // pause. A read of such an overdue key waits while the leader logs the time.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { ReadOutcome } from "../../replica/reads.ts";
 import type { Key, Store } from "../../store/mod.ts";
@@ -36,6 +37,7 @@ export class ExpiryBarrier {
 
   constructor(deps: ExpiryBarrierDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, { "reads that await an expiry": () => this.#waiting.size });
   }
 
   /** Returns whether the scope may hold a key that is live although its deadline has passed. */

@@ -7,6 +7,7 @@
 // the leader restores the deadlines. Nothing depends on that: a key that is missed costs the holder
 // a retry, and a key that is not restored expires at most `EXPIRY_HOLD_MS` after the reservation.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { type KeyRange, overlapsAny } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
 import { EXPIRE_BATCH_KEYS, EXPIRY_HOLD_MS, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
@@ -43,6 +44,7 @@ export class ExpiryHolds {
 
   constructor(deps: ExpiryHoldsDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, { "postponed expiries": () => this.#held.size });
   }
 
   /** Holds back the expiry of the keys of merged ranges, until the returned function is called. */

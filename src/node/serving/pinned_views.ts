@@ -10,6 +10,7 @@
 // scans. Such a snapshot is freed when all of its holders have released it. While nobody reads it,
 // a new snapshot may evict it.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
   PINNED_FILE_BYTES_MAX,
@@ -72,6 +73,7 @@ export class PinnedViews {
     this.#clock = clock;
     this.#retainedBytesMax = ledger.getBoundBytes("views");
     ledger.register("views", { listClaims: () => this.#listClaims() });
+    registerGauges(clock, { "pinned snapshots": () => this.#snapshots.size });
   }
 
   /** The names of the snapshots that have not been released. */

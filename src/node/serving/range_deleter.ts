@@ -7,6 +7,7 @@
 //
 // A held deletion is resumed by its sender. The leader does so if the sender has not in time.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/ids.ts";
 import { CLEAR_BATCH_KEYS, CLEAR_HOLD_MS_MAX } from "../../base/limits.ts";
@@ -59,6 +60,7 @@ export class RangeDeleter {
 
   constructor(deps: RangeClearingDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, { "waiters for range deletions": () => this.#waiters.length });
   }
 
   /**

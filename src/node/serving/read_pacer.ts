@@ -1,6 +1,7 @@
 // Spreads the reads of large values over turns of the event loop. One ReadIndex releases many reads
 // at once, and each copies its value before any frontend can see the size and apply backpressure.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { READ_BYTES_PER_TURN_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Store } from "../../store/mod.ts";
@@ -20,6 +21,7 @@ export class ReadPacer {
   constructor(clock: Pick<Clock, "defer">, ledger: MemoryLedger) {
     this.#clock = clock;
     this.#ledger = ledger;
+    registerGauges(clock, { "paced reads": () => this.#waiting.length });
   }
 
   /** Returns whether a read must wait for a later turn. A read of small values never does. */

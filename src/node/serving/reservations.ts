@@ -14,6 +14,7 @@
 //   therefore rejected. A granted turn holds back only later reservations. If it also blocked
 //   prepares, their coordinators would take turns as well, and the convoy would never end.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { assert } from "../../base/assert.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import { AFTER_ALL_KEYS, type KeyRange, mergeRanges, overlapsAny } from "../../base/key_ranges.ts";
@@ -72,6 +73,11 @@ export class ReservationMemory {
     const ownBytes = (this.#ownerBytes.get(owner) ?? 0) + sizeBytes;
     return this.#totalBytes + sizeBytes <= RESERVATIONS_SIZE_BYTES_MAX &&
       (owner === "" || ownBytes <= RESERVATION_TOKEN_SHARE * RESERVATIONS_SIZE_BYTES_MAX);
+  }
+
+  /** Size of the reservations of all owners. */
+  get totalBytes(): number {
+    return this.#totalBytes;
   }
 
   add(owner: string, changeBytes: number): void {
@@ -142,6 +148,7 @@ export class Reservations {
 
   constructor(deps: ReservationsDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, { "reservations": () => this.size });
   }
 
   /** Number of reservations, turns and waiting writes. */

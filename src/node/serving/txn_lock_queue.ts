@@ -8,6 +8,7 @@
 // Plain reads and writes hold no locks, so they go first whenever their keys are free. While they
 // wait, they reserve their keys against later prepares (invariant: plain-requests-first).
 
+import { registerGauges } from "../../base/gauges.ts";
 import { assert } from "../../base/assert.ts";
 import { LOCK_QUEUE_SIZE_BYTES_MAX, LOCK_QUEUE_WAITERS_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
@@ -97,6 +98,10 @@ export class TxnLockQueue {
     this.#clock = clock;
     this.#store = store;
     this.#tickets = new TicketClock(clock);
+    registerGauges(clock, {
+      "waiters for locks": () => this.#prepares.all.size + this.#plain.all.size,
+      "bytes that wait for locks": () => this.#prepares.sizeBytes + this.#plain.sizeBytes,
+    });
   }
 
   /** Returns whether a waiting read or write has reserved a key that the prepare needs. */

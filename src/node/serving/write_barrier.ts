@@ -7,6 +7,7 @@
 // keeps repeated cuts from starving writes. Cuts that meet the barrier or its cooldown wait, and
 // all share the next barrier.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { assert } from "../../base/assert.ts";
 import {
   CUTS_WAITING_MAX,
@@ -57,6 +58,9 @@ export class WriteBarrier {
 
   constructor(deps: WriteBarrierDeps) {
     this.#deps = deps;
+    registerGauges(deps.clock, {
+      "write barriers": () => this.#holders.size + this.#waitingCuts.size,
+    });
   }
 
   get isActive(): boolean {

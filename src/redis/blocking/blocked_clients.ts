@@ -7,6 +7,7 @@
 // Invariant: no lost wakeups. A client that is woken and leaves without retrying its command must
 // wake the next one.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { NodeService } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import { HistoryTailer, type HistoryTailerOptions } from "../push/history_tailer.ts";
@@ -149,6 +150,7 @@ export class BlockedClients {
 
   constructor(options: BlockedClientsOptions) {
     this.#options = options;
+    registerGauges(options.clock, { "keys with blocked clients": () => this.#waitQueues.size });
   }
 
   /**

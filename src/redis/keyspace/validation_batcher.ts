@@ -1,6 +1,7 @@
 // Validates the read sets of several connections with one request to a partition's leader. They are
 // usually all unchanged. If they are not, each is validated on its own.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { READ_RECORDS_MAX } from "../../base/limits.ts";
 import type { Failure, ValidationResponse } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -23,6 +24,7 @@ export class ValidationBatcher {
   constructor(clock: Clock, send: (seen: ReadSet) => Promise<Result>) {
     this.#clock = clock;
     this.#send = send;
+    registerGauges(clock, { "queued validations": () => this.#waiting.length });
   }
 
   validate(seen: ReadSet): Promise<Result> {

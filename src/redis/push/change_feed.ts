@@ -1,6 +1,7 @@
 // Change feed of all keys in the cluster, for keyspace notifications and client tracking. It tails
 // the watch history with one reader per partition, shared by all listeners on this node.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { isLibraryKey } from "../../base/library_keys.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { sleep } from "../../base/sleep.ts";
@@ -38,6 +39,10 @@ export class ChangeFeed {
 
   constructor(options: ChangeFeedOptions) {
     this.#options = options;
+    registerGauges(options.clock, {
+      "listeners for changes": () => this.#listeners.size,
+      "tailed histories": () => this.#tailers.size,
+    });
   }
 
   /**

@@ -15,6 +15,7 @@
 // A number never arrives if its sender has failed, so no group waits longer than
 // `MESSAGE_ORDER_WAIT_MS`. A group that arrives after its successors is delivered at once.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { MESSAGE_ORDER_WAIT_MS, REDIS_HELD_MESSAGES_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
@@ -70,6 +71,10 @@ export class MessageOrder {
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    registerGauges(clock, {
+      "held messages": () => this.#held.size,
+      "bytes of held messages": () => this.#heldBytes,
+    });
   }
 
   /** Number of groups that wait. */

@@ -2,6 +2,7 @@
 // at the others every second, and a node that holds such a lease broadcasts its lines. Delivery is
 // at most once, as for Pub/Sub. While nobody monitors, a command only tests `isActive`.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { BROADCAST_SIZE_BYTES_MAX, REDIS_MONITOR_LINE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { Ticker } from "../../node/ticker.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -73,6 +74,7 @@ export class Monitors {
     peers.on("monitored", ({ monitored }: { monitored: readonly string[] }) => {
       this.#deliver(monitored, [...this.#clients].filter(seesAllNodes));
     });
+    registerGauges(clock, { "monitors": () => this.#clients.size });
   }
 
   /** Makes the client a monitor. Resolves once the nodes that respond promptly report to it. */

@@ -7,6 +7,7 @@
 //   Their later reads could not be invalidated.
 // - A receiver that hears nothing for a little longer invalidates everything, and drops the link.
 
+import { registerGauges } from "../../base/gauges.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { BROADCAST_SIZE_BYTES_MAX, REDIS_REDIRECT_LEASE_MS } from "../../base/limits.ts";
 import { Ticker } from "../../node/ticker.ts";
@@ -102,6 +103,9 @@ export class Redirects {
     options.peers.on("confirmRedirects", (query: ConfirmQuery) => this.#confirm(query));
     options.peers.on("invalidate", ({ invalidate }: { invalidate: readonly LinkMessage[] }) => {
       for (const message of invalidate) this.#receive(message);
+    });
+    registerGauges(options.clock, {
+      "tracking redirects": () => this.#outgoing.size + this.#incoming.size,
     });
   }
 

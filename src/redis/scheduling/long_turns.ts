@@ -1,6 +1,7 @@
 // Admission and round-robin scheduling of a node's long requests (invariant: long-request-share).
 // A few run concurrently, and one request gets a time slice in each turn of the event loop.
 
+import { registerGauges } from "../../base/gauges.ts";
 import { REDIS_LONG_REQUESTS_MAX, REDIS_LONG_REQUESTS_PER_TOKEN_MAX } from "../../base/limits.ts";
 import { MemoryLedger } from "../../node/memory_ledger.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
@@ -34,6 +35,7 @@ export class LongTurns {
   constructor(clock: Clock, ledger = new MemoryLedger()) {
     this.memory = new LongMemory(ledger);
     this.#clock = clock;
+    registerGauges(clock, { "long requests": () => this.size });
   }
 
   /** Number of long requests that run or wait. */

@@ -124,6 +124,31 @@ Deno.test("an interrupted transfer resumes at its last offset after the receiver
   assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
 });
 
+Deno.test("the file of an abandoned transfer is deleted, also after a restart", async () => {
+  for (const restarts of [false, true]) {
+    const pair = new Pair("abandoned");
+    const store = await pair.storeWithFile();
+    pair.toReceiver = (message) =>
+      pair.pieceBytes === 0 ? message : void pair.sender.cancel("gone");
+    await pair.scheduler.settle(pair.send(store));
+    await pair.scheduler.runFor(100);
+    if (restarts) {
+      pair.to.kill();
+      pair.startReceiver();
+    }
+    const isKeptAfter = async (seconds: number) => {
+      for (; seconds > 0; seconds--) {
+        await pair.scheduler.runFor(1000);
+        pair.receiver.tick();
+      }
+      return pair.to.disk.exists(pair.receiverStore.partPath(store.latest(1)!.metadata));
+    };
+    assertEquals([await isKeptAfter(10), await isKeptAfter(300)], [true, false]);
+    pair.toReceiver = (message) => message;
+    assert((await pair.scheduler.settle(pair.send(store))).delivered);
+  }
+});
+
 Deno.test("lost pieces are sent again", async () => {
   const pair = new Pair("loss");
   const store = await pair.storeWithFile();

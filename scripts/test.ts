@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { bypassProxy } from "../src/bypass_proxy.ts";
 import { buildArguments, BUILT_VARIABLE, builtFile, NODE_SCRIPTS } from "./support/node_script.ts";
 import { runBounded } from "./test/bounded_process.ts";
+import { runInLanes } from "./test/lanes.ts";
 import { exitWithParent } from "./test/lifetime.ts";
 import { childrenMs } from "./test/cpu_time.ts";
 import { describeFile, summarize } from "./test/report.ts";
@@ -171,19 +172,13 @@ function notRun(path: string): FileResult {
   return { path, failed: 1, failures, ...none };
 }
 
-/**
- * Runs the jobs in order. Up to `width` CPU-bound jobs run concurrently with one job that starts
- * processes. Once one kind is used up, the other gets one more lane, because CPU-bound jobs also
- * wait for timers. A width of 1 runs everything sequentially.
- */
+/** Runs the jobs, and prints the result of each as it ends. */
 async function runAll(
   jobs: readonly Job[],
   width: number,
   endsAtMs: number,
 ): Promise<FileResult[]> {
   const results: FileResult[] = [];
-  const waiting = jobs.filter(({ alone }) => alone);
-  const computing = jobs.filter(({ alone }) => !alone);
   const running = new Map<string, number>();
   const watch = setInterval(() => {
     for (const [name, startedMs] of running) {
@@ -191,22 +186,13 @@ async function runAll(
       if (ranMs > STILL_RUNNING_MS) console.log(`…      ${(ranMs / 1000).toFixed(0)} s  ${name}`);
     }
   }, STILL_RUNNING_MS);
-  const lane = async (next: () => Job | undefined) => {
-    for (let job = next(); job !== undefined; job = next()) {
-      running.set(job.name, performance.now());
-      const ended = performance.now() > endsAtMs ? job.paths.map(notRun) : await job.run();
-      running.delete(job.name);
-      results.push(...ended);
-      for (const line of ended.flatMap(describeFile)) console.log(line);
-    }
-  };
-  const first = lane(() => waiting.shift() ?? computing.shift());
-  if (width === 1) await first;
-  else {
-    const lanes = Array.from({ length: width - 1 }, () => lane(() => computing.shift()));
-    const either = lane(() => computing.shift() ?? waiting.shift());
-    await Promise.all([first, either, ...lanes]);
-  }
+  await runInLanes(jobs, width, async (job) => {
+    running.set(job.name, performance.now());
+    const ended = performance.now() > endsAtMs ? job.paths.map(notRun) : await job.run();
+    running.delete(job.name);
+    results.push(...ended);
+    for (const line of ended.flatMap(describeFile)) console.log(line);
+  });
   clearInterval(watch);
   return results;
 }

@@ -48,6 +48,7 @@ export const META_FILES: readonly string[] = [
   "test/mutants/catalogue_types_long_test.ts",
   "test/mutants/kills_long_test.ts",
   "test/mutants/own_tests_long_test.ts",
+  "test/sim/checks/regression_seeds_long_test.ts",
   "test/sim/reach/reach_long_test.ts",
   "test/sim/scenarios/storage/batch_long_test.ts",
   "test/e2e/soak_long_test.ts",

@@ -1,6 +1,6 @@
 // An asynchronous Redis client, which writes each command at once without waiting for replies. The
 // commands must take effect in order, whatever their partitions, and none may take effect behind
-// one that has failed in its partition.
+// one that has failed in its partition. An MSET must take effect in all partitions at once.
 
 import {
   type Aim,
@@ -43,7 +43,8 @@ export class PipelineWorkload implements BurstWorkload {
     const { checks: { prober }, env, partitions, pickNode } = this.#host;
     const { random } = env;
     const name = `pipeline${this.#count++}`;
-    const kinds = random.chance(0.5) ? ACCESSES : [random.pick(ACCESSES)];
+    const isMset = random.chance(0.25);
+    const kinds = isMset ? [ACCESSES[0]] : random.chance(0.5) ? ACCESSES : [random.pick(ACCESSES)];
     const steps = Array.from(
       { length: 2 + random.int(random.pick([1, COMMANDS_MAX])) },
       (_, i) => ({
@@ -58,7 +59,12 @@ export class PipelineWorkload implements BurstWorkload {
     using reader = await RedisConnection.open(env, pickNode() ?? node);
     if (writer === undefined || reader === undefined) return;
     let isWritten = false;
-    const writing = Promise.all(steps.map(({ key, write }) => writer.send(write(key), keys)))
+    // The keys go in reverse, so that an MSET that is merely ordered fails too.
+    const mset = isMset &&
+      writer.send(["MSET", ...keys.toReversed().flatMap((key) => [key, 1])], keys);
+    const writing = Promise.all(
+      steps.map(({ key, write }) => mset || writer.send(write(key), keys)),
+    )
       .finally(() => isWritten = true);
     const passes: Result[][] = [];
     while (!isWritten && passes.length < PASSES_MAX) {
@@ -69,10 +75,10 @@ export class PipelineWorkload implements BurstWorkload {
     for (const reads of passes) {
       const last = reads.findLastIndex(({ reply, failure }) => !failure && Number(reply) === 1);
       const missed = reads.findIndex(({ reply, failure }, i) =>
-        i < last && !failure && !writes[i].failure && Number(reply) !== 1
+        i < last && !failure && (isMset || !writes[i].failure) && Number(reply) !== 1
       );
       requireThat(
-        "a pipeline keeps its order",
+        isMset ? "MSET is atomic" : "a pipeline keeps its order",
         missed < 0,
         () => `a reader saw ${keys[last]}, and then missed ${keys[missed]}`,
       );

@@ -21,7 +21,7 @@ const STRIKE_MS = 70;
 /** Number of times that one key of a healthy partition is read, if faults excuse the failures. */
 const READS_MAX = 3;
 const CLIENTS_MAX = 3;
-const STYLES = ["DEL", "UNLINK", "MULTI", "MULTI"] as const;
+const STYLES = ["DEL", "UNLINK", "MSET", "MULTI", "MULTI"] as const;
 
 export class SpanningWorkload implements BurstWorkload {
   readonly #host: BurstHost;
@@ -53,13 +53,14 @@ export class SpanningWorkload implements BurstWorkload {
     const style = random.pick(STYLES);
     const commands: Command[] = style === "MULTI"
       ? [["MULTI"], ...keys.map((key) => ["INCR", key]), ["EXEC"]]
-      : [[style, ...keys]];
+      : [[style, ...style === "MSET" ? keys.flatMap((key) => [key, 1]) : keys]];
     const results = await Promise.all(
       commands.map((command) => connection.send(command, undefined)),
     );
     const { failure } = results.at(-1)!;
     if (failure !== undefined) await sleep(RESOLVE_MS);
-    const values = new Set<unknown>();
+    const values: unknown[] = [];
+    const readable: string[] = [];
     const read = async (key: string, readsLeft: number) => {
       const isDown = this.#listKnownDown();
       const inDoubt = partitions.filter((one) => !wasDown.includes(one) || !isDown.includes(one));
@@ -67,20 +68,25 @@ export class SpanningWorkload implements BurstWorkload {
         key,
         ...inDoubt.map((one) => prober.findTag(one)),
       ]);
-      if (failure === undefined) return void values.add(reply);
+      if (failure === undefined) {
+        values.push(reply);
+        return void readable.push(key);
+      }
       if (readsLeft === 1 || isDown.includes(prober.findPartition(key))) return;
       await sleep(RESOLVE_MS / 2);
       await read(key, readsLeft - 1);
     };
     const watched = keys.find((key) => !wasDown.includes(prober.findPartition(key)));
     for (const key of keys) await read(key, key === watched ? READS_MAX : 1);
-    // An unknown outcome may still be applied between two of the reads.
-    if (failure === "unknown") return;
-    values.delete(style === "MULTI" && failure === undefined ? "1" : null);
+    // An unknown outcome may still be applied between two reads, but then to all keys at once.
+    if (failure === "unknown") { for (const key of readable.slice(0, -1)) await read(key, 1); }
+    const written = style === "MULTI" || style === "MSET" ? "1" : null;
+    const isApplied = (i: number) =>
+      failure === "unknown" ? values.slice(0, i + 1).includes(written) : failure === undefined;
     requireThat(
       "outcomes are true",
-      values.size === 0,
-      () => `${style} of ${keys} left ${[...values]}`,
+      values.every((value, i) => value === (isApplied(i) ? written : null)),
+      () => `after ${style} of ${keys}, the keys ${readable} read ${JSON.stringify(values)}`,
     );
   }
 

@@ -1,6 +1,6 @@
 // Finds the test files and decides how each runs. Two parts of a file's path decide that:
 //
-// - A file in a folder `e2e/` starts real processes. Such files run one at a time, and may be
+// - A file in a folder `e2e/` starts real processes. Such files have a lane of their own, and may be
 //   retried.
 // - A file `*_long_test.ts` is in the long suite, and gets a process of its own. It takes many
 //   seconds, or needs another program, the network, the git history or data outside the repository.
@@ -20,7 +20,7 @@ export interface Suite {
   readonly gate: boolean;
   /** Whether the file waits for real processes, and may therefore be retried after a failure. */
   readonly startsProcesses: boolean;
-  /** Whether the file waits for elections. Only one such file runs at a time. */
+  /** Whether the file waits for elections. Such files take turns in one lane (`lanes.ts`). */
   readonly alone: boolean;
   /** Whether the file keeps normal priority, because its child processes have short deadlines. */
   readonly urgent?: boolean;

@@ -1,6 +1,7 @@
 // Bounds: after a quiet period, a node's WAL, files and memory accounts are bounded by its live data,
 // however much has been written before.
 
+import type { PartitionId } from "../../../src/base/ids.ts";
 import {
   DISK_RECOVERY_BYTES_MIN,
   HEAP_WASTE_BYTES_MIN,
@@ -8,7 +9,7 @@ import {
   WAL_RETAINED_BYTES_MAX,
   WAL_SEGMENT_SIZE_BYTES,
 } from "../../../src/base/limits.ts";
-import { findReservations, listStores, lockedKeys, replicasOf } from "../world/cluster_state.ts";
+import { listStores, replicasOf } from "../world/cluster_state.ts";
 import type { SimNode } from "../world/sim_node.ts";
 
 /** Segments beyond the WAL's limit: the one that is being written, and the one that crosses it. */
@@ -28,13 +29,9 @@ export function measureWalBound(node: SimNode): number {
   return Math.max(LOG_SIZE_BYTES_MAX, dataBytes) + SPARE_SEGMENTS * WAL_SEGMENT_SIZE_BYTES;
 }
 
-/**
- * Describes what an idle node holds beyond its bounds. Unless the cluster `isWhole`, requests and
- * locks may wait for a group without a majority.
- */
-export function findExcess(node: SimNode, isWhole: boolean): string | undefined {
-  const excess = findInFiles(node) ?? findInMemory(node) ?? findReservations([node]) ??
-    (isWhole ? lockedKeys([node]) ?? findPending(node) : undefined);
+/** Describes what an idle node holds beyond its bounds. Work may wait for the `lost` groups. */
+export function findExcess(node: SimNode, lost: readonly PartitionId[]): string | undefined {
+  const excess = findInFiles(node) ?? findInMemory(node) ?? findPending(node, lost);
   return excess && `${node.name}: ${excess}`;
 }
 
@@ -77,10 +74,22 @@ function findInMemory(node: SimNode): string | undefined {
   return undefined;
 }
 
-function findPending(node: SimNode): string | undefined {
-  for (const { partition, replica: { pendingProposals, pendingReads } } of replicasOf([node])) {
-    if (pendingProposals + pendingReads === 0) continue;
-    return `partition ${partition} has ${pendingProposals} proposals and ${pendingReads} reads`;
+function findPending(node: SimNode, lost: readonly PartitionId[]): string | undefined {
+  for (const hosted of replicasOf([node])) {
+    const { partition, replica: { pendingProposals, pendingReads } } = hosted;
+    if (lost.includes(partition)) continue;
+    if (pendingProposals + pendingReads > 0) {
+      return `partition ${partition} has ${pendingProposals} proposals and ${pendingReads} reads`;
+    }
+    if (hosted.kind !== "data") continue;
+    const { transactions } = hosted.data.store;
+    const parts = [...transactions.prepared()].map(({ envelope }) => envelope.command);
+    const isStuck = parts.length === 0
+      ? transactions.locks.size > 0
+      : parts.some(({ participants }) => !participants.some((id) => lost.includes(id)));
+    if (isStuck) {
+      return `partition ${partition} locks ${[...transactions.locks.within("", undefined)]}`;
+    }
   }
   return undefined;
 }

@@ -1,24 +1,28 @@
-// The five checks that a cluster must pass whatever its workloads and faults were:
+// The checks that a cluster must pass whatever its workloads and faults were:
 //
 // - Progress: a partition with a healthy majority serves requests through every healthy member.
 //   While faults come and go, `../api/excuses.ts` applies the same rule to each error.
 // - Repair: groups end with as many voters as the living nodes allow (`repair.ts`).
 // - No harm: no move costs a group the majority that it would have kept (`harm.ts`).
 // - Bounds: an idle node holds no more than its live data needs (`bounds.ts`).
+// - Leaks: every gauge of an idle node returns to 0 (`gauges.ts`).
 // - Truth: no node reports more tolerance than there is (`truth.ts`).
 //
 // A run calls `observe` after each event, and `conclude` once its faults have healed or have become
 // permanent. The checks assume nothing about how many machines are left.
 
 import { META_PARTITION, type PartitionId } from "../../../src/base/ids.ts";
+import { HANDOVER_MS } from "../faults/outages.ts";
 import type { Scheduler } from "../world/clock.ts";
 import { describeNode } from "../world/cluster_state.ts";
 import { Violation } from "./invariants/violation.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { SimOptions } from "../schedule.ts";
 import type { SimNode } from "../world/sim_node.ts";
+import { dropViews } from "../themes/tiering/inspection.ts";
 import { countWaiver } from "./tally.ts";
 import { findExcess, measureWalBound } from "./bounds.ts";
+import { LeakCheck, LINGERING_GAUGES, RETRYING_GAUGES } from "./gauges.ts";
 import { type CheckedCluster, GroundTruth, isHealthy, STUCK_MS } from "./ground_truth.ts";
 import { HarmCheck } from "./harm.ts";
 import { describeFailure, Prober } from "./prober.ts";
@@ -30,6 +34,10 @@ const SAMPLE_MS = 100;
 const REPAIR_MS_MAX = 60_000;
 /** Time in which an idle node gives back what it does not need. */
 const CLEANUP_MS_MAX = 30_000;
+/** Time in which a node gives up the work of clients and peers that have left without notice. */
+const RELEASE_MS_MAX = 150_000;
+/** Share of the runs that wait for the lingering gauges, which can take longer than the run. */
+const LINGERING_CHANCE = 0.25;
 /** Time after which a request of a check has hung. */
 const STEP_MS_MAX = 600_000;
 const OVERWRITE_BYTES = 32 * 1024;
@@ -43,8 +51,8 @@ type Options = Pick<SimOptions, "partitions" | "deadAfterMs">;
 export class ClusterChecks {
   readonly truth: GroundTruth;
   readonly prober: Prober;
-  /** Whether an operator has moved or removed voters, which the cluster is not to blame for. */
-  hasOperator = false;
+  /** The groups whose voters an operator has moved, which the cluster is not to blame for. */
+  readonly operated = new Set<PartitionId>();
   readonly #scheduler: Scheduler;
   readonly #random: SeededRandom;
   readonly #deadAfterMs: number;
@@ -67,7 +75,7 @@ export class ClusterChecks {
     if (this.#scheduler.nowMs - this.#sampledMs < SAMPLE_MS) return;
     this.#sampledMs = this.#scheduler.nowMs;
     this.#reports.sample();
-    if (!this.hasOperator) this.#require("no harm", this.#harm.find());
+    this.#require("no harm", this.#harm.find(this.operated));
   }
 
   /** Asks `node` for the cluster's tolerance, and throws if it reports too much. */
@@ -83,11 +91,15 @@ export class ClusterChecks {
     return { partitions, nodes: usable.filter(isMember) };
   }
 
+  /** Advances time until the groups are repaired, and throws if that takes too long. */
+  awaitRepair(): Promise<void> {
+    const limitMs = this.#deadAfterMs + REPAIR_MS_MAX;
+    return this.#await("repair", limitMs, () => findUnrepaired(this.truth));
+  }
+
   /** Advances time until all checks have passed, and throws the first violation. */
   async conclude(): Promise<void> {
-    const repair = () =>
-      this.#await("repair", this.#deadAfterMs + REPAIR_MS_MAX, () => findUnrepaired(this.truth));
-    await repair();
+    await this.awaitRepair();
     // The overwrites come first, because a write to an idle partition may release its segments.
     await this.#settle(this.#overwrite());
     await this.#await("bounds", CLEANUP_MS_MAX, () => this.#findExcess());
@@ -95,7 +107,35 @@ export class ClusterChecks {
     // Each partition has a new entry now, which shows the voters that can store nothing.
     await this.#awaitStuckVoters();
     await this.#settle(this.#checkReports());
-    await repair();
+    await this.awaitRepair();
+    await this.#checkLeaks();
+  }
+
+  async #checkLeaks(): Promise<void> {
+    const leaks = new LeakCheck();
+    const ignored = this.#random.chance(LINGERING_CHANCE) ? [] : [...LINGERING_GAUGES];
+    const usable = listUsable(this.truth);
+    using _ = this.#disconnectClients();
+    usable.forEach(dropViews);
+    const isFaulty = (node: SimNode) =>
+      node.process !== undefined && (!usable.includes(node) || node.isLowOnSpace);
+    if (this.#listLost().length > 0 || this.truth.cluster.nodes.some(isFaulty)) {
+      countWaiver("the gauges of retries beside a permanent fault");
+      ignored.push(...RETRYING_GAUGES);
+    }
+    const find = () => leaks.find(this.listServing().nodes, ignored);
+    await this.#await("leaks", RELEASE_MS_MAX, find);
+  }
+
+  /** Ends the connections that the workloads have left open, until the result is disposed. */
+  #disconnectClients(): Disposable {
+    const { network, nodes } = this.truth.cluster;
+    network.resetOutsiders(nodes.map(({ name }) => name));
+    for (const node of nodes) {
+      node.refusesFetches = true;
+      for (const reset of node.process?.fetchResets.splice(0) ?? []) reset();
+    }
+    return { [Symbol.dispose]: () => nodes.forEach((node) => node.refusesFetches = false) };
   }
 
   /** Overwrites one key until a WAL that kept those entries would exceed its bound. */
@@ -111,15 +151,19 @@ export class ClusterChecks {
     }
   }
 
-  #findExcess(): string | undefined {
+  /** Returns the groups that have no usable majority. */
+  #listLost(): PartitionId[] {
     const { truth } = this;
     const usable = listUsable(truth);
-    const isWhole = truth.groups.every((id) =>
-      truth.hasMajority(id, (one) => usable.includes(one))
-    );
-    return usable.map((node) => findExcess(node, isWhole)).find((excess) => excess !== undefined);
+    return truth.groups.filter((id) => !truth.hasMajority(id, (one) => usable.includes(one)));
   }
 
+  #findExcess(): string | undefined {
+    const lost = this.#listLost();
+    return listUsable(this.truth).map((node) => findExcess(node, lost)).find(Boolean);
+  }
+
+  /** Requires service. A request is retried only for as long as a change of leader can take. */
   async #checkProgress(): Promise<void> {
     const { partitions, nodes } = this.listServing();
     const lostCount = this.truth.groups.length - 1 - partitions.length;
@@ -130,8 +174,8 @@ export class ClusterChecks {
     await Promise.all(nodes.map(async (node) => {
       for (const partition of partitions) {
         const path = `/key/${this.prober.findTag(partition)}probe`;
-        const failure = await this.prober.write(node, partition, node.name) ??
-          describeFailure(await this.prober.insist(node, { method: "GET", path }));
+        const failure = await this.prober.write(node, partition, node.name, HANDOVER_MS) ??
+          describeFailure(await this.prober.insist(node, { method: "GET", path }, HANDOVER_MS));
         this.#isServed(partition, node, failure);
       }
     }));

@@ -8,6 +8,7 @@ import type { PartitionId } from "../../../src/base/ids.ts";
 import { FAILOVER_MS, findCore } from "../faults/outages.ts";
 import type { SimNode, SimProcess } from "../world/sim_node.ts";
 import { type GroundTruth, isResponsive, measureMargin, type Voter } from "./ground_truth.ts";
+import { countWaiver } from "./tally.ts";
 
 /** A voter of a group that was whole. */
 interface Original {
@@ -33,8 +34,8 @@ export class HarmCheck {
     this.#truth = truth;
   }
 
-  /** Samples the groups, and describes one whose majority a move has cost. */
-  find(): string | undefined {
+  /** Samples the groups, and describes one whose majority a move has cost, unless it is `operated`. */
+  find(operated: ReadonlySet<PartitionId>): string | undefined {
     const truth = this.#truth;
     const { network, nodes } = truth.cluster;
     // A node can free enough of a disk that a fault has shrunk, and is then as good as any other.
@@ -73,6 +74,10 @@ export class HarmCheck {
       const survives = (voter: Voter) => works(voter) && spared.has(voter.node);
       const hasMajority = measureMargin(sets, works) >= 0;
       if (hasMajority && (!sets[0].some(isOff) || measureMargin(sets, survives) >= 0)) continue;
+      if (operated.has(partition)) {
+        countWaiver("harm by a move that an operator has ordered");
+        continue;
+      }
       return `${truth.describe(partition)} has no majority${
         hasMajority ? " without its new voters" : ""
       }, although ${[...spared].map(({ name }) => name)} have not failed ` +

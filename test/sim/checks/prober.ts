@@ -8,7 +8,7 @@ import { type Attempt, type HttpCall, HttpClient } from "../workloads/http_clien
 import type { SeededRandom } from "../world/random.ts";
 import type { SimNode } from "../world/sim_node.ts";
 
-/** Time for which a request is retried. */
+/** Time for which a request is retried by default. */
 const PATIENCE_MS = 20_000;
 const RETRY_MS = 500;
 
@@ -41,8 +41,12 @@ export class Prober {
   }
 
   /** Sends a request until it is decided or the retries time out. Returns the last attempt. */
-  async insist(node: SimNode, call: Omit<HttpCall, "headers">): Promise<Attempt> {
-    const endMs = this.#scheduler.nowMs + PATIENCE_MS;
+  async insist(
+    node: SimNode,
+    call: Omit<HttpCall, "headers">,
+    patienceMs = PATIENCE_MS,
+  ): Promise<Attempt> {
+    const endMs = this.#scheduler.nowMs + patienceMs;
     for (;; await this.#http.pause(RETRY_MS)) {
       const attempt = await this.#http.send(node, { ...call, headers: {} });
       if (attempt.kind === "decided" || this.#scheduler.nowMs >= endMs) return attempt;
@@ -50,9 +54,14 @@ export class Prober {
   }
 
   /** Writes a key of `partition`, and describes the failure if that does not succeed. */
-  async write(node: SimNode, partition: PartitionId, body: string): Promise<string | undefined> {
+  async write(
+    node: SimNode,
+    partition: PartitionId,
+    body: string,
+    patienceMs?: number,
+  ): Promise<string | undefined> {
     const path = `/key/${this.findTag(partition)}probe`;
-    return describeFailure(await this.insist(node, { method: "PUT", path, body }));
+    return describeFailure(await this.insist(node, { method: "PUT", path, body }, patienceMs));
   }
 
   /** Sends one request, and returns its document, or undefined if it fails. */

@@ -23,6 +23,8 @@ export const WAIVERS = {
     "**A cluster that has not finished an upgrade** lacks the corrections",
   "a reader whose history has been dropped":
     "A watch that [may have missed a change](http/watches.md#resuming) gets 410.",
+  "an UNKNOWN that the Redis page lists":
+    "Another node's failure causes `UNKNOWN` only in [a few cases](redis.md#errors-and-retries).",
 } as const;
 
 /** The gaps that no guarantee allows, each with what is missing. They are to be closed. */
@@ -30,6 +32,8 @@ export const GAPS = {
   "a history that the search has not decided": "The checker reaches its step limit.",
   "an EXEC that aborts while keys expire": "The history does not record an expiry as a write.",
   "the precision of a TTL under faults": "The model does not follow a partition's time.",
+  "harm by a move that an operator has ordered": "The check does not judge the order.",
+  "the gauges of retries beside a permanent fault": "Those gauges do not tell groups apart.",
   "a scene that never reached its state": "The workload does not try again.",
   "repair of a node whose disk is too small": "The node waits for room for a snapshot.",
   "a cache rule that a restarted node lacks": "The node rejects writes instead of evicting.",

@@ -39,6 +39,8 @@ export class Injector {
   readonly machines: MachineFaults;
   /** The last fault that struck without leaving a state that `Outages` could sample. */
   lastInstantFault: Fault | undefined;
+  /** Callback for each group whose voters an operator's order changes. */
+  onOperated: (partition: PartitionId) => void = () => {};
 
   constructor(scene: InjectorDeps) {
     this.#scene = scene;
@@ -361,6 +363,7 @@ export class Injector {
 
   /** Requests a replica move once, ignoring the result. */
   #orderMove(partition: PartitionId, from: NodeId, to: NodeId): void {
+    this.onOperated(partition);
     const process = this.#findReadyNode()?.process;
     process?.incarnation.run(() => {
       process.running?.node.api.administration.moveReplica(partition, from, to, 2000);

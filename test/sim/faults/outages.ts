@@ -19,7 +19,7 @@ import type { SimNode } from "../world/sim_node.ts";
 /** Time to notice a failure, elect leaders and resolve the transactions that were prepared. */
 export const FAILOVER_MS = 1500;
 /** Time to move the leaders off a node whose disk is slow or full, or that has lost some links. */
-const HANDOVER_MS = 3500;
+export const HANDOVER_MS = 3500;
 /** Time in which a node reconnects and catches up after its fault is healed. */
 export const RECOVERY_MS = 1500;
 /** Time in which a node that has been cut off for long dials its peers again. */
@@ -65,6 +65,8 @@ class Group {
   hasMajority = false;
   /** Last time that they had none. */
   struckMs = -Infinity;
+  /** The samples at which it lacked a leader, each with the time since the sample before. */
+  readonly leaderless: { readonly atMs: number; readonly forMs: number }[] = [];
   /** The nodes that had a replica at the last sample, and those whose replica led. */
   hosts: readonly SimNode[] = [];
   leaders: readonly SimNode[] = [];
@@ -79,6 +81,8 @@ export class Outages {
   readonly #failovers = new Map<unknown, Failover>();
   /** Time at which the last failover ends. */
   #failoverUntilMs = -Infinity;
+  /** Time until which a node may wait for a peer whose fault has closed no connection. */
+  #silentUntilMs = -Infinity;
   /** Last time that a fault began. */
   #struckMs = -Infinity;
   #sampledMs = 0;
@@ -120,6 +124,24 @@ export class Outages {
     return this.#groups[this.#topology!.partitionOf(key)].affectedMs;
   }
 
+  /** Returns whether the sound nodes have had a majority of each group since `sinceMs`. */
+  haveKeptMajority(groups: readonly PartitionId[], sinceMs: number): boolean {
+    return groups.every((id) => this.#groups[id].struckMs < sinceMs);
+  }
+
+  /**
+   * Returns the time since `sinceMs` for which any of the groups has lacked a leader. Returns
+   * Infinity if a node may also have waited for a peer that is slow, hung or out of reach.
+   */
+  measureElectionsMs(groups: readonly PartitionId[], sinceMs: number): number {
+    if (sinceMs <= this.#silentUntilMs) return Infinity;
+    const gapsMs = new Map<number, number>();
+    for (const { atMs, forMs } of groups.flatMap((id) => this.#groups[id].leaderless)) {
+      if (atMs >= sinceMs) gapsMs.getOrInsert(atMs, forMs);
+    }
+    return gapsMs.values().reduce((sum, forMs) => sum + forMs, 0);
+  }
+
   /** Counts the pairs of a sound node and a partition with a majority, and the affected ones. */
   countAffected(): { healthy: number; affected: number } {
     const nowMs = this.#sampledMs;
@@ -158,6 +180,10 @@ export class Outages {
       this.#failovers.set(fault, { nodes: faulty, untilMs: nowMs + forMs });
       this.#failoverUntilMs = Math.max(this.#failoverUntilMs, nowMs + forMs);
       this.#struckMs = nowMs;
+      const hasExited = ({ name, process }: SimNode) =>
+        (process === undefined || process.stopping) && !network.isOff(name);
+      if (faulty?.every(hasExited)) return;
+      this.#silentUntilMs = Math.max(this.#silentUntilMs, nowMs + forMs);
     };
     for (const [fault, { untilMs }] of this.#failovers) {
       if (untilMs < nowMs) this.#failovers.delete(fault);
@@ -196,6 +222,9 @@ export class Outages {
       }
     }
     const links = network.listFaultyLinks(TOLERATED_DELAY_MS);
+    if (links.length > 0 || nodes.some((node) => node.hasDiskFault || node.isLowOnSpace)) {
+      this.#silentUntilMs = Math.max(this.#silentUntilMs, nowMs + RECOVERY_MS);
+    }
     const voters = working.filter(isVoter);
     const core = findCore(voters, links);
     for (const link of links) {
@@ -266,6 +295,7 @@ export class Outages {
         all.filter(({ node }) => sound.includes(node)).map(({ hosted }) => hosted),
       );
       if (!group.hasMajority) group.struckMs = nowMs;
+      else if (!isLed) group.leaderless.push({ atMs: nowMs, forMs: nowMs - this.#sampledMs });
       const isElecting = !isLed &&
         nowMs < Math.max(this.#struckMs, group.struckMs) + ELECTIONS_MS_MAX;
       if (!group.hasMajority || isElecting) group.untilMs = Math.max(group.untilMs, nowMs);

@@ -1,13 +1,39 @@
 // The check that the failure of another node loses no Redis reply (invariant:
 // forwarded-exactly-once). A sound node may reply UNKNOWN only when its timeout has passed, or
-// when it is cut off from the majority, which it must report at once.
+// when it is cut off from the majority, which it must report at once. The timeout must not pass
+// if majorities hold and the elections take only a part of it.
 
 import { isHealthy } from "../checks/ground_truth.ts";
+import { countWaiver } from "../checks/tally.ts";
 import type { SimNode } from "../world/sim_node.ts";
+import type { FailedRequest } from "./api/environment.ts";
 import { type BurstHost, requireThat, type Result } from "./burst.ts";
 
 /** Fraction of its timeout for which a node must try to find out the outcome of a command. */
 const TIMEOUT_SHARE = 0.8;
+/** Fraction of a timeout that elections may take. The rest is for a retry and its commit. */
+const ELECTION_SHARE = 0.4;
+
+/** Describes an UNKNOWN reply of any command, if only short elections have delayed that command. */
+export function findLostReply(
+  { checks: { prober, truth }, env, outages }: BurstHost,
+  message: string,
+  { node, keys, elapsedMs }: FailedRequest = {},
+): string | undefined {
+  if (!message.startsWith("UNKNOWN") || node === undefined || elapsedMs === undefined) return;
+  const sentMs = truth.nowMs - elapsedMs;
+  const groups = keys?.map((key) => prober.findPartition(key)) ?? truth.groups;
+  if (!outages.isSound(node, sentMs) || !outages.haveKeptMajority(groups, sentMs)) return;
+  const { requestTimeoutMs } = env.nodes[0].config;
+  const electionsMs = outages.measureElectionsMs(groups, sentMs);
+  if (electionsMs > ELECTION_SHARE * requestTimeoutMs) return;
+  // A node recovers the reply of a read in a lost batch from the watch history, which is shrunk.
+  if (elapsedMs < TIMEOUT_SHARE * requestTimeoutMs) {
+    return void countWaiver("an UNKNOWN that the Redis page lists");
+  }
+  return `${node.name}, after ${Math.round(elapsedMs)} ms with elections of ` +
+    `${Math.round(electionsMs)} ms: ${message}`;
+}
 
 /** Checks the result of a command on `key`, which was sent to `node` without a predecessor. */
 export function requireKnownOutcome(
@@ -19,11 +45,13 @@ export function requireKnownOutcome(
   const isEarly = `${reply}`.includes("UNKNOWN") && host.outages.isSound(node, sentMs) &&
     repliedMs - sentMs < TIMEOUT_SHARE * node.config.requestTimeoutMs;
   const isCutOff = node.process?.running?.node.api.isCutOff === true;
+  if (!isEarly || isCutOff) return;
   requireThat(
     "a failover loses no reply",
-    !isEarly || isCutOff || lacksSpace(host, key, sentMs),
+    lacksSpace(host, key, sentMs),
     () => `${key} at ${node.name}, after ${repliedMs - sentMs} ms: ${reply}`,
   );
+  countWaiver("an UNKNOWN that the Redis page lists");
 }
 
 /**

@@ -1,10 +1,16 @@
-// The workloads that run in bursts, by name.
+// The workloads that run in bursts, and those whose clients last for a whole run, by name.
 
 import type { BurstHost, BurstWorkload } from "./burst.ts";
 import { CollectionWorkload } from "./collections.ts";
 import { DeadlineWorkload } from "./deadlines.ts";
 import { DrawWorkload } from "./draws.ts";
 import { FlushWorkload } from "./flushes.ts";
+import { BlockedPops } from "./lasting/blocked_pops.ts";
+import type { LastingWorkload } from "./lasting/lasting.ts";
+import { LockHolders } from "./lasting/lock_holders.ts";
+import { Subscribers } from "./lasting/subscribers.ts";
+import { TrackingCaches } from "./lasting/tracking_caches.ts";
+import { Watches } from "./lasting/watches.ts";
 import { BulkWorkload, LedgerWorkload } from "./ledger.ts";
 import { MessageWorkload } from "./messages.ts";
 import { PipelineWorkload } from "./pipelines.ts";
@@ -25,3 +31,15 @@ export const WORKLOADS = {
 } as const satisfies Readonly<Record<string, new (host: BurstHost) => BurstWorkload>>;
 
 export type WorkloadName = keyof typeof WORKLOADS;
+
+export const LASTING_WORKLOADS = {
+  watches: Watches,
+  subscribers: Subscribers,
+  "blocked-pops": BlockedPops,
+  "tracking-caches": TrackingCaches,
+  "lock-holders": LockHolders,
+} as const satisfies Readonly<
+  Record<string, new (host: BurstHost, clientCount: number) => LastingWorkload>
+>;
+
+export type LastingName = keyof typeof LASTING_WORKLOADS;

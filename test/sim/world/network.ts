@@ -154,6 +154,13 @@ export class SimNetwork {
     for (const connection of [...this.link(from, to).connections]) connection.reset();
   }
 
+  /** Resets the connections that other hosts have dialled to the hosts `names`. */
+  resetOutsiders(names: readonly string[]): void {
+    for (const { from, to } of this.#links.values()) {
+      if (names.includes(to) && !names.includes(from)) this.reset(from, to);
+    }
+  }
+
   /** Adds a delay to all traffic on one link. */
   slow(from: string, to: string, delayMs: number): void {
     this.link(from, to).extraDelayMs = delayMs;

@@ -75,7 +75,7 @@ export function simulatedFetch(
       later(() => {
         const process = node?.process;
         const handler = process?.handler;
-        if (process === undefined || handler === undefined) {
+        if (process === undefined || handler === undefined || node!.refusesFetches) {
           return fail(new TypeError("client error (Connect): connection refused"));
         }
         const { incarnation } = process;
@@ -87,6 +87,7 @@ export function simulatedFetch(
             reader?.cancel().catch(() => {});
           });
         incarnation.onDeath(() => isOver || later(reset));
+        process.fetchResets.push(reset);
         const pump = () =>
           incarnation.run(() => {
             const next = reader?.read() ?? Promise.resolve({ value: undefined });

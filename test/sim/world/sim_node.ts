@@ -2,6 +2,7 @@
 // node running on it. This file starts, stops and crashes the process. The node's behaviour comes
 // entirely from `src/node`.
 
+import { openGauges } from "../../../src/base/gauges.ts";
 import {
   DISK_ROOM_MARGIN,
   FOLLOWER_DISK_FREE_BYTES_MIN,
@@ -69,6 +70,8 @@ export interface SimProcess {
   running: RunningNode | undefined;
   handler: HttpHandler | undefined;
   stopping: boolean;
+  /** Functions that reset the connections of the simulated `fetch`. */
+  readonly fetchResets: (() => void)[];
 }
 
 export class SimNode {
@@ -94,6 +97,8 @@ export class SimNode {
   readonly suspectedMs = new Map<unknown, number>();
   /** Whether the node has left the cluster or stays down for the rest of the run. */
   retired = false;
+  /** Whether the simulated `fetch` cannot connect to the node. */
+  refusesFetches = false;
   /** Callback for each time that the node starts to listen for HTTP requests. */
   onListen: (() => void) | undefined;
   /** Callback before each call that changes the disk. It may crash the node. */
@@ -216,8 +221,10 @@ export class SimNode {
       running: undefined,
       handler: undefined,
       stopping: false,
+      fetchResets: [],
     };
     this.#process = process;
+    openGauges(clock);
     // An uncaught exception terminates the process, as in production.
     incarnation.onUncaught = (cause) => {
       if (cause instanceof ProcessEnded || incarnation.isDead) return;

@@ -13,6 +13,15 @@ import { Violation } from "./violation.ts";
 
 /** Interval, in entries, between state hash comparisons. Snapshot indexes are also compared. */
 const STATE_HASH_INTERVAL = 32;
+/** Size of a store beyond which the interval grows with it, because a hash reads all data. */
+const SMALL_STORE_BYTES = 128 * 1024;
+
+/** Returns whether the state at `index` is compared. The intervals are multiples of each other. */
+function isHashDue(machine: unknown, index: LogIndex): boolean {
+  if (index % STATE_HASH_INTERVAL !== 0) return false;
+  const factor = machine instanceof StoreMachine ? machine.store.dataBytes / SMALL_STORE_BYTES : 1;
+  return index % (STATE_HASH_INTERVAL << Math.log2(Math.max(1, factor))) === 0;
+}
 
 /**
  * Intercepts every entry that the replica applies and every snapshot that it takes. `onEntry` is
@@ -46,7 +55,7 @@ export function tapMachine(
     if (store !== undefined) {
       inspect(() => checkCommit(watched, store, index, data, result as Applied, leases));
     }
-    if (index % STATE_HASH_INTERVAL === 0) checkState(watched, index);
+    if (isHashDue(machine, index)) checkState(watched, index);
     return result;
   };
   const image = machine.image.bind(machine);

@@ -1,9 +1,10 @@
 // Runs a schedule of the theme `general`:
-// 1. Boot the founders.
+// 1. Boot the founders, probe their costs, and connect the clients that last for the whole run.
 // 2. Inject the faults. Bursts of requests run around each fault, and now and then in between.
 // 3. Heal the network and restart the machines that are left. Permanent faults stay, and
 //    more bursts run beside them.
-// 4. Apply the five checks (`checks/cluster_checks.ts`), and those of the workloads.
+// 4. Require that the repaired cluster serves the lasting clients. Then apply the checks of every
+//    cluster (`checks/cluster_checks.ts`) and of the workloads, and probe the costs again.
 // 5. In some seeds, destroy most of what is left, and recover the rest (`disaster.ts`).
 
 import { META_PARTITION } from "../../../../src/base/ids.ts";
@@ -13,6 +14,7 @@ import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { isHealthy } from "../../checks/ground_truth.ts";
 import { LeaseCheck } from "../../checks/leases.ts";
 import { MemberCheck } from "../../checks/members.ts";
+import { CostProbe } from "../../costs/probe.ts";
 import { replicasOf } from "../../world/cluster_state.ts";
 import type { Fault } from "../../faults/faults.ts";
 import { executeGuarded, type Failure } from "../../guard.ts";
@@ -23,7 +25,8 @@ import type { RunResult } from "../../run.ts";
 import type { SimSchedule } from "../../schedule.ts";
 import { FOREVER_MS, type SimNode } from "../../world/sim_node.ts";
 import type { BurstWorkload } from "../../workloads/burst.ts";
-import { WORKLOADS } from "../../workloads/table.ts";
+import type { LastingWorkload } from "../../workloads/lasting/lasting.ts";
+import { LASTING_WORKLOADS, WORKLOADS } from "../../workloads/table.ts";
 import { Disaster } from "./disaster.ts";
 import { Stage, WAIT_MS_MAX } from "./stage.ts";
 
@@ -39,6 +42,8 @@ const REACTION_POLL_MS = 10;
 /** Time after the healing at which a fault excuses little but the errors of lost groups. */
 const AFTERMATH_DELAY_MS = 3000;
 const WATCH_POLL_MS = 100;
+/** Probability that the lasting clients of one kind get an item beside some bursts. */
+const ITEM_CHANCE = 0.25;
 const DISASTER_CHANCE = 0.3;
 /** Probabilities that a workload has a burst just before a fault, or just after it. */
 const BURST_CHANCES = [0.2, 0.5, 1];
@@ -79,6 +84,7 @@ class Play {
   readonly #stage: Stage;
   readonly #schedule: SimSchedule;
   readonly #workloads: readonly BurstWorkload[];
+  #lasting: readonly LastingWorkload[] = [];
   /** Number of running tasks. */
   #busy = 0;
   #isLulled = false;
@@ -104,6 +110,7 @@ class Play {
       new LeaseCheck(checks.truth, measureAffectedMs),
     );
     excuses.isUnderLoad = this.#stage.hasClients = true;
+    const lasted = this.#startLasting();
     clocks?.start();
     this.#spawn(() => this.#trickle(random.stream("trickle")));
     await scheduler.settle(this.#direct(), FOREVER_MS);
@@ -113,16 +120,30 @@ class Play {
     excuses.isUnderLoad = false;
     this.#spawn(() => this.#runAftermath(random.stream("aftermath")));
     await this.#drain();
-    this.#stage.hasClients = false;
     for (const workload of this.#workloads) this.#spawn(async () => await workload.release?.());
     await this.#drain();
+    await checks.awaitRepair();
+    for (const workload of this.#lasting) this.#spawn(() => workload.conclude());
+    this.#spawn(() => lasted);
+    await this.#drain();
+    this.#stage.hasClients = false;
     await checks.conclude();
     for (const workload of this.#workloads) this.#spawn(async () => await workload.conclude?.());
     await this.#drain();
+    const costs = new CostProbe(checks, random.stream("healed costs"));
+    await costs.checkRequests();
+    await costs.checkIdleness();
+  }
+
+  /** Starts the lasting clients, and resolves when they have ended. */
+  async #startLasting(): Promise<void> {
+    this.#lasting = (this.#schedule.options.general!.lasting ?? [])
+      .map(([name, clientCount]) => new LASTING_WORKLOADS[name](this.#stage, clientCount));
+    await Promise.all(this.#lasting.map((workload) => this.#report(workload.run())));
   }
 
   async #boot(): Promise<void> {
-    const { checks, excuses, nodes, partitions, scheduler } = this.#stage;
+    const { checks, excuses, nodes, partitions, random, scheduler } = this.#stage;
     const { nodes: count, spares } = this.#schedule.options;
     for (const started of [nodes.slice(0, count - spares), nodes.slice(count)]) {
       for (const node of started) node.start();
@@ -130,6 +151,7 @@ class Play {
       await scheduler.runUntil("all nodes are ready", BOOT_MS_MAX, () => started.every(isReady));
     }
     for (const partition of partitions) checks.prober.findTag(partition);
+    await new CostProbe(checks, random.stream("fresh costs")).checkRequests();
     excuses.clear();
   }
 
@@ -142,10 +164,15 @@ class Play {
 
   #spawn(task: () => Promise<void>): void {
     this.#busy++;
-    task().catch((error) => {
+    this.#report(task()).finally(() => this.#busy--);
+  }
+
+  /** Fails the run if `work` fails. */
+  #report(work: Promise<void>): Promise<void> {
+    return work.catch((error) => {
       if (error instanceof Violation) this.fail(error.invariant, error.detail);
       else this.fail("answers make sense", `${error?.stack ?? error}`);
-    }).finally(() => this.#busy--);
+    });
   }
 
   /** Checks the members and the leases for as long as the run lasts. */
@@ -263,7 +290,8 @@ class Play {
     if (this.#isLulled) return;
     const { partitions, pickNode } = this.#stage;
     const running = victims.filter(({ process }) => process !== undefined);
-    for (const workload of workloads) {
+    const lasting = this.#lasting.filter(() => random.chance(ITEM_CHANCE));
+    for (const workload of [...workloads, ...lasting]) {
       const node = running.length > 0 && random.chance(0.4) ? random.pick(running) : pickNode();
       const partition = random.pick(led.length > 0 && random.chance(0.6) ? led : partitions);
       if (node === undefined) return;

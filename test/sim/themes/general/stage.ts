@@ -28,6 +28,7 @@ import type { SimOptions, SimSchedule } from "../../schedule.ts";
 import { SimNode } from "../../world/sim_node.ts";
 import { tieringConfig } from "../tiering/options.ts";
 import { Trace } from "../../world/trace.ts";
+import { findLostReply } from "../../workloads/known_outcomes.ts";
 import type { BurstHost } from "../../workloads/burst.ts";
 
 /** Time after which a supervisor restarts a process that has exited. */
@@ -95,6 +96,8 @@ export class Stage implements BurstHost {
     const onError = (message: string, request?: FailedRequest) => {
       const violation = excuses.check(message, request);
       if (violation !== undefined) this.fail("an error needs a reason", violation);
+      const lost = findLostReply(this, message, request);
+      if (lost !== undefined) this.fail("a failover loses no reply", lost);
     };
     const load = { shortDeadlineChance: 0, pace: (pauseMs: number) => pauseMs, onError };
     this.http = new HttpClient(scheduler, random.stream("http"), 0, load);

@@ -12,7 +12,12 @@ import type { SeededRandom } from "../../world/random.ts";
 import type { SimOptions } from "../../schedule.ts";
 import type { Volume } from "../../world/sim_node.ts";
 import type { Plot } from "../plot.ts";
-import { type WorkloadName, WORKLOADS } from "../../workloads/table.ts";
+import {
+  LASTING_WORKLOADS,
+  type LastingName,
+  type WorkloadName,
+  WORKLOADS,
+} from "../../workloads/table.ts";
 import { drawEvents, type Kind } from "./events.ts";
 
 /** The properties in which machines differ. */
@@ -30,6 +35,8 @@ export interface GeneralOptions {
   /** The error with which all wall clocks start. A fault may correct it. */
   readonly bootOffsetMs: number;
   readonly workloads: readonly WorkloadName[];
+  /** The kinds of clients that last for the whole run, each with its number of clients. */
+  readonly lasting?: readonly (readonly [LastingName, number])[];
   /** Mean time between the bursts that no fault triggers. */
   readonly burstIntervalMs: number;
   /** Time scale of the gaps and durations of faults. It is at most `--dead-after`. */
@@ -42,11 +49,22 @@ export interface GeneralOptions {
 const TTL_WORKLOADS: readonly WorkloadName[] = ["deadlines", "flushes", "shared-keys"];
 const SPARES = 3;
 const LONG_DEAD_AFTER_MS = 20_000;
+const CROWD_CHANCE = 0.15;
 const MiB = 1024 * 1024;
 
 /** Returns the theme with only these kinds of events. A kind that is listed twice is twice as likely. */
 export function focusGeneral(...focus: Kind[]): (random: SeededRandom, drawn: SimOptions) => Plot {
   return (random, drawn) => generalTheme(random, drawn, focus);
+}
+
+/** Draws the lasting clients. Some seeds lack each kind, because its requests wake partitions. */
+function drawLasting(random: SeededRandom, movesClocks: boolean): GeneralOptions["lasting"] {
+  const names = (Object.keys(LASTING_WORKLOADS) as LastingName[])
+    .filter((name) =>
+      name === "lock-holders" ? random.chance(0.4) && !movesClocks : random.chance(0.8)
+    );
+  const crowded = random.chance(CROWD_CHANCE) ? random.int(names.length || 1) : undefined;
+  return names.map((name, i) => [name, i === crowded ? random.pick([8, 20, 40]) : 1]);
 }
 
 export function generalTheme(random: SeededRandom, drawn: SimOptions, focus?: Kind[]): Plot {
@@ -82,6 +100,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, focus?: Ki
     sharesFlags: shape.chance(0.5) || founders === 1,
     bootOffsetMs: shape.chance(0.12) ? shape.pick([-3_600_000, 3_600_000]) : 0,
     workloads,
+    lasting: drawLasting(random.stream("lasting"), movesClocks),
     burstIntervalMs: load.pick([700, 2000, 6000]),
     paceMs: shape.pick([2000, 2000, 4000, 4000, 8000]),
     aftermathBursts: load.pick([0, 1, 2]),

@@ -13,7 +13,8 @@ import { Violation } from "../../checks/invariants.ts";
 import type { RunResult } from "../../run.ts";
 import { limit } from "../../reach/recorder.ts";
 import type { SimSchedule } from "../../schedule.ts";
-import { Leftovers } from "./leftovers.ts";
+import { findHeld } from "../../checks/gauges.ts";
+import { lockedKeys } from "../../world/cluster_state.ts";
 import { createKeys } from "./requests.ts";
 import { SCENES } from "./scenes.ts";
 import { Stage } from "./stage.ts";
@@ -34,7 +35,6 @@ export async function runProgress(schedule: SimSchedule, record: boolean): Promi
     stage.cluster.checks.observe();
   };
   using _ = meterCpu(scheduler);
-  using leftovers = new Leftovers(scheduler, stage.cluster.nodes);
   const failure = await executeGuarded({
     fail: (invariant, message) => stage.fail(invariant, message),
     async execute() {
@@ -43,7 +43,7 @@ export async function runProgress(schedule: SimSchedule, record: boolean): Promi
       const { leadersAt } = schedule.options;
       if (leadersAt !== undefined) await gatherLeaders(scheduler, stage.cluster.nodes, leadersAt);
       stage.excuses.clear();
-      await scheduler.settle(play(stage, leftovers), RUN_MS_MAX);
+      await scheduler.settle(play(stage), RUN_MS_MAX);
       await stage.cluster.checks.conclude();
     },
   }, stage.globals);
@@ -63,8 +63,8 @@ export async function runProgress(schedule: SimSchedule, record: boolean): Promi
   };
 }
 
-async function play(stage: Stage, leftovers: Leftovers): Promise<void> {
-  const { env, cluster: { invariants }, options: { scene }, shared } = stage;
+async function play(stage: Stage): Promise<void> {
+  const { env, cluster: { invariants, nodes }, options: { scene }, shared } = stage;
   await stage.send(stage.addClient("first"), "setup", createKeys);
   const { unplannedElections } = invariants;
   stage.excuses.isUnderLoad = true;
@@ -79,8 +79,11 @@ async function play(stage: Stage, leftovers: Leftovers): Promise<void> {
     if (await waitFor(env, limitMs, () => find() === undefined)) return;
     throw new Violation("an idle cluster holds nothing", find()!);
   };
-  await requireNone(() => leftovers.findHeld(), RELEASE_MS_MAX);
-  await requireNone(() => leftovers.findSideQueue(), 2 * limit("REDIS_CONTENDED_MS"));
+  await requireNone(
+    () => findHeld(nodes, ["reservations", "long requests"]) ?? lockedKeys(nodes),
+    RELEASE_MS_MAX,
+  );
+  await requireNone(() => findHeld(nodes, ["keys in busy lanes"]), 2 * limit("REDIS_CONTENDED_MS"));
 
   const { hotKeys, history } = shared;
   const final = new Map<string, unknown>();

@@ -168,8 +168,8 @@ export class Transport {
   }
 
   /**
-   * Dials a disconnected peer once at `address`, which may differ from its configured address. The
-   * handshake verifies the peer's identity.
+   * Dials a disconnected or relayed peer once at `address`, which may differ from its configured
+   * address. The handshake verifies the peer's identity.
    */
   seenAt(nodeId: NodeId, address: Address): void {
     this.#outbound.get(nodeId)?.redialNow(address);

@@ -32,6 +32,15 @@ Deno.test("all kinds of traffic cross a broken link through a third node", async
   ]);
 });
 
+Deno.test("a relayed link becomes direct when its peer is seen at a new address", async () => {
+  const bench = new TestBench(1);
+  const [a, b, c] = await bench.cluster("a", "b", "c");
+  a.transport.setPeers([{ nodeId: "b", address: "old:1" }, { nodeId: "c", address: c.address }]);
+  await bench.scheduler.runUntil("the link is relayed", 3500, () => pathOf(a, "b") === "relayed");
+  a.transport.seenAt("b", b.address);
+  await untilPath(bench, a, b, "direct");
+});
+
 Deno.test("a link returns to the direct path under load without losing or reordering a frame", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const bench = new TestBench(seed, { delayMsMean: seed * 2 });

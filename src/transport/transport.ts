@@ -18,7 +18,7 @@ import {
 } from "../base/limits.ts";
 import type { Address, Connection, Listener, TimerHandle } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
-import { ClusterClock } from "./cluster_clock.ts";
+import { ClusterClock } from "../time/cluster_clock.ts";
 import { callAddress, serveCall } from "./control_call.ts";
 import {
   errorMessage,

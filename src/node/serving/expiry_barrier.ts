@@ -6,7 +6,7 @@ import { registerGauges } from "../../base/gauges.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { ReadOutcome } from "../../replica/reads.ts";
 import type { Key, Store } from "../../store/mod.ts";
-import type { PartitionTime } from "./partition_time.ts";
+import type { PartitionTime } from "../../time/partition_time.ts";
 import type { Proposer } from "./proposer.ts";
 import { type ReadScope, scopeKey } from "./read_scope.ts";
 

@@ -14,7 +14,7 @@ import { EXPIRE_BATCH_KEYS, EXPIRY_HOLD_MS, TXN_SIZE_BYTES_MAX } from "../../bas
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Store } from "../../store/mod.ts";
 import type { Deadline, Key } from "../../store/types.ts";
-import type { PartitionTime } from "./partition_time.ts";
+import type { PartitionTime } from "../../time/partition_time.ts";
 import type { Proposer } from "./proposer.ts";
 
 const CHECK_INTERVAL_MS = EXPIRY_HOLD_MS / 10;

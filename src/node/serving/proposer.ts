@@ -16,7 +16,7 @@ import {
   stampEnvelope,
   type Store,
 } from "../../store/mod.ts";
-import type { PartitionTime } from "./partition_time.ts";
+import type { PartitionTime } from "../../time/partition_time.ts";
 import type { WriteBarrier } from "./write_barrier.ts";
 
 /** Timeout of the leader's internal proposals. */
@@ -104,17 +104,13 @@ export class Proposer {
     const { term } = this.#replica;
     if (this.#lagTerm === term || this.#isLagUnknown) return;
     if (this.#logLevel < Level.Reservations) return void this.#time.stampMs();
-    const command = this.#time.findLagUpdate();
-    if (command === undefined) return;
+    const entry = this.#time.compareClocks();
+    if (entry === undefined) return;
     this.#lagTerm = term;
-    const stepMs = command.wall?.stepMs ?? 0;
-    const step = this.#time.prepareStep(stepMs);
-    const catchUp = this.#time.prepareStep(stepMs + command.lagMs);
-    this.#proposeAsIs(encodeEnvelope({ timeMs: 0, command }), Infinity, ({ kind }) => {
+    const data = encodeEnvelope({ timeMs: 0, command: entry.command });
+    this.#proposeAsIs(data, Infinity, ({ kind }) => {
       if (this.#lagTerm === term) this.#lagTerm = 0;
-      if (kind !== "applied") return;
-      if (command.lagMs > 0 && this.#store.clockLagMs === 0) catchUp();
-      else if (stepMs > 0 && this.#store.hasFollowedJump) step();
+      if (kind === "applied") entry.onApplied();
     });
   }
 

@@ -15,7 +15,7 @@ import type { Clock } from "../../platform/ports.ts";
 import type { Applied, Key, Store } from "../../store/mod.ts";
 import { busy, failure } from "../api/errors.ts";
 import type { Failure, Respond } from "../api/api_types.ts";
-import type { PartitionTime } from "./partition_time.ts";
+import type { PartitionTime } from "../../time/partition_time.ts";
 import type { Proposer } from "./proposer.ts";
 import type { RemovalPacer } from "./removal_pacer.ts";
 import type { TxnLockGate } from "./txn_lock_gate.ts";

@@ -4,7 +4,7 @@
 import { assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { busy, failure, featureLevelError, NOT_LEADER } from "../../../src/node/api/errors.ts";
-import { ClusterClock } from "../../../src/transport/cluster_clock.ts";
+import { ClusterClock } from "../../../src/time/cluster_clock.ts";
 import { DataPartition } from "../../../src/node/serving/data_partition.ts";
 import { PinnedViews } from "../../../src/node/serving/pinned_views.ts";
 import {

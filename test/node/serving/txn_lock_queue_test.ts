@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { LOCK_QUEUE_SIZE_BYTES_MAX, LOCK_QUEUE_WAITERS_MAX } from "../../../src/base/limits.ts";
-import { ClusterClock } from "../../../src/transport/cluster_clock.ts";
+import { ClusterClock } from "../../../src/time/cluster_clock.ts";
 import { DataPartition } from "../../../src/node/serving/data_partition.ts";
 import { PinnedViews } from "../../../src/node/serving/pinned_views.ts";
 import { allowLockWait, encodeEnvelope, StoreMachine, txnLimits } from "../../../src/store/mod.ts";

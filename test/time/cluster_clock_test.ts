@@ -1,7 +1,7 @@
 // Tests of the time on which the members agree, and of the intervals that it measures.
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
-import { ClusterClock } from "../../src/transport/cluster_clock.ts";
+import { ClusterClock } from "../../src/time/cluster_clock.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 
 const HOUR_MS = 3_600_000;

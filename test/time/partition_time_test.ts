@@ -1,8 +1,8 @@
 // Tests of the timestamps that a leader chooses, and of the clock lag that it logs.
 
 import { assertEquals } from "@std/assert";
-import { PartitionTime } from "../../../src/node/serving/partition_time.ts";
-import { VirtualClock } from "../../support/virtual_clock.ts";
+import { PartitionTime } from "../../src/time/partition_time.ts";
+import { VirtualClock } from "../support/virtual_clock.ts";
 
 /** Creates a replica's time. Its state and all wall clocks are at 1000 ms. */
 function createTime() {
@@ -11,6 +11,7 @@ function createTime() {
   const wall = { earliestMs: 1000, latestMs: 1000, isUnconfirmed: false };
   const clusterClock = {
     read: () => wall,
+    listMemberClocks: () => [],
     elapsedMs: () => clock.monotonicMs(),
     measureMs: (startMs) => clock.monotonicMs() - startMs,
     restartCount: 0,
@@ -61,8 +62,7 @@ Deno.test("a follower shows the state's time plus the time since it first saw th
   clock.nowMs = 10;
   assertEquals([time.isLeading, time.shownMs(), time.stampMs()], [false, 1010, 9000]);
   store.timeMs = 2000;
-  assertEquals([time.shownMs(), time.findLagUpdate()], [2000, undefined]);
-  time.prepareStep(500)();
+  assertEquals([time.shownMs(), time.compareClocks()?.command], [2000, undefined]);
   clock.nowMs = 30;
   assertEquals(time.shownMs(), 2020);
 });
@@ -89,26 +89,28 @@ Deno.test("a leader logs its lag when that appears, ends, changes or can be caug
     Object.assign(wall, bounds);
     Object.assign(store, { clockLagMs, mayCatchUp });
     const [lagMs, isExact] = expected ?? [];
-    assertEquals(time.findLagUpdate(), expected && { kind: "clockLag", lagMs, isExact });
+    assertEquals(time.compareClocks()?.command, expected && { kind: "clockLag", lagMs, isExact });
   }
 });
 
 Deno.test("a leader that has found no lag does not follow a jump of all clocks", () => {
   const { wall, time } = createTime();
   time.begin();
-  time.findLagUpdate();
+  time.compareClocks();
   wall.earliestMs = wall.latestMs = 9000;
-  assertEquals(time.findLagUpdate(), undefined);
+  assertEquals(time.compareClocks()?.command, undefined);
 });
 
-Deno.test("a prepared step advances only the term in which it was prepared", () => {
-  const { clock, time } = createTime();
+Deno.test("a catch-up advances only the term in which it was proposed", () => {
+  const { clock, wall, time } = createTime();
   time.begin();
-  const step = time.prepareStep(500);
+  time.stampMs();
+  wall.earliestMs = wall.latestMs = 1500;
+  const step = time.compareClocks().onApplied;
   clock.nowMs = 10;
   step();
   assertEquals(time.nextMs(), 1510);
   time.begin();
   step();
-  assertEquals(time.nextMs(), 1000);
+  assertEquals(time.nextMs(), 1500);
 });

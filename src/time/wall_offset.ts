@@ -1,12 +1,12 @@
 // Pure rules by which a leader relates partition time to the cluster's wall clock (invariants:
-// absolute-deadlines, clock-lag). `partition_time.ts` applies them.
+// absolute-deadlines, clock-lag). `leader_clock.ts` applies them.
 //
 // The reference of a partition is the wall clock plus `aheadMs`. It absorbs corrections backwards,
 // which partition time cannot follow. A lag is measured from the reference.
 
-import type { WallOffset } from "../../store/types.ts";
-import { CLOCK_SKEW_MS_MAX, type MemberClock } from "../../transport/cluster_clock.ts";
-import type { WallState } from "../../store/wall_time.ts";
+import type { WallOffset } from "../store/types.ts";
+import { CLOCK_SKEW_MS_MAX, type MemberClock } from "./cluster_clock.ts";
+import type { WallState } from "../store/wall_time.ts";
 
 /** A comparison of partition time with the wall clock. */
 export interface ClockComparison {

@@ -34,6 +34,11 @@ export class FaultyClock implements Clock {
     return Math.round(this.#clock.wallMs() + (this.#machine.settings.wallOffsetMs ?? 0) + driftMs);
   }
 
+  uptimeMs(): number | undefined {
+    const realMs = this.#clock.uptimeMs?.();
+    return realMs && realMs + this.monotonicMs() - this.#clock.monotonicMs();
+  }
+
   setTimer(delayMs: number, callback: () => void): TimerHandle {
     return this.#clock.setTimer(delayMs / this.#rate, callback);
   }

@@ -27,7 +27,7 @@ export interface PontoonOptions {
   readonly readReplicas?: readonly string[];
 }
 
-const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--allow-sys=statfs"];
+const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--allow-sys=osUptime,statfs"];
 
 async function status({ http }: NodeLocation): Promise<readonly PartitionStatus[]> {
   const { members, partitions } = await clusterView(http);

@@ -34,7 +34,7 @@ export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
     `--allow-read=${directory}`,
     `--allow-write=${directory}`,
     `--allow-net=${host}`,
-    "--allow-sys=statfs",
+    "--allow-sys=osUptime,statfs",
     NODE_V8_FLAGS,
     nodeScript("src/main.ts"),
     ...nodeFlags(spec, cluster),

@@ -12,7 +12,7 @@ const HELP = `Usage: deno run [permissions] pontoon.js COMMAND [options]
 
 Each command supports --help.
 
-node needs --allow-read, --allow-write, --allow-net and --allow-sys=statfs,systemMemoryInfo; kv needs
+node needs --allow-read, --allow-write, --allow-net and --allow-sys=osUptime,statfs,systemMemoryInfo; kv needs
 --allow-net, --allow-read, --allow-write and --allow-env, and --allow-run for kv lock, kv watch or
 an S3 credential_process; token needs --allow-read and --allow-write.`;
 const EXIT_USAGE = 64;

@@ -17,7 +17,7 @@ const NODE_PERMISSIONS = [
   "--allow-read",
   "--allow-write",
   "--allow-net",
-  "--allow-sys=statfs",
+  "--allow-sys=osUptime,statfs",
 ];
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
 const MAIN = [nodeScript("src/main.ts")];

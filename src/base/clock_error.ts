@@ -8,3 +8,6 @@ export const DRIFT_RATE_MAX = 0.125;
  * drift that a leader has not yet corrected.
  */
 export const EARLY_EXPIRY_MS_MAX = 100;
+
+/** Resolution of the system's uptime. Up to twice as much of each sleep goes unnoticed. */
+export const UPTIME_RESOLUTION_MS = 1000;

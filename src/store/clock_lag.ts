@@ -8,7 +8,7 @@ import type { Touched } from "./commands/operation.ts";
 import { hasRelativeTtl, hasWallExpiry, touchedBy } from "./commands/operations.ts";
 import { NO_LAG, type PartitionState } from "./state.ts";
 import { isMarked } from "./stored_expiry.ts";
-import type { ClockLagCommand, Key, PartitionTimeMs } from "./types.ts";
+import type { ClockLagCommand, Key, PartitionTimeMs, WakeCommand } from "./types.ts";
 
 /** Returns whether partition time may be behind the wall clock. */
 export function isLagging({ lag, wall }: PartitionState): boolean {
@@ -103,6 +103,11 @@ export function applyClockLag(state: PartitionState, command: ClockLagCommand): 
   if (isLagging(state)) return;
   state.lag = NO_LAG;
   state.wall = { ...state.wall, protectedDueMs: 0 };
+}
+
+/** Counts a sleep toward TTLs, deadlines and due times. A lag stays as it is. */
+export function applyWake(state: PartitionState, { wokeAtMs }: WakeCommand): void {
+  stepTime(state, Math.max(0, wokeAtMs - state.timeMs));
 }
 
 /** Lets due times and absolute deadlines follow a jump of the clock, but not partition time. */

@@ -7,6 +7,7 @@ import { DRIFT_RATE_MAX } from "../base/clock_error.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Clock } from "../platform/ports.ts";
 import { JumpDetector } from "./jump_detector.ts";
+import { SleepDetector, type SleepTotals } from "./sleep_detector.ts";
 import { SlewedClock } from "./slewed_clock.ts";
 
 /** Largest difference at which two clocks count as agreeing. */
@@ -74,7 +75,9 @@ export class ClusterClock {
   #clockIds = new Map<NodeId, number>();
   #ownClockId = 0;
   readonly #jumps = new JumpDetector();
-  /** The local wall clock minus the monotonic clock, when `#jumps` last got a sample. */
+  readonly #sleep: SleepDetector;
+  #hasNewSources = false;
+  /** The local wall clock minus the monotonic clock, when that last moved. */
   #localOffsetMs = -Infinity;
   /** Whether the bounds differed at the last report. */
   isTied = false;
@@ -82,6 +85,7 @@ export class ClusterClock {
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#slewed = new SlewedClock(clock);
+    this.#sleep = new SleepDetector(clock);
   }
 
   /**
@@ -97,37 +101,69 @@ export class ClusterClock {
     for (const from of this.#reports.keys()) {
       if (!this.#clockIds.has(from)) this.#reports.delete(from);
     }
-    this.#localOffsetMs = -Infinity;
+    this.#hasNewSources = true;
   }
 
   /** Records the wall clock that a peer read at most `delayMsMax` ago. */
   record(from: NodeId, wallMs: number, delayMsMax: number): void {
     if (!this.#clockIds.has(from)) return;
     this.#reports.set(from, { wallMs, delayMsMax, receivedMs: this.elapsedMs() });
+    this.#noteLocalMove();
     const bounds = this.read();
     const { earliestMs, latestMs } = bounds;
     this.isTied = earliestMs !== latestMs;
     this.#slewed.follow(earliestMs, latestMs);
-    this.#detectJump(bounds);
+    this.#sample(bounds, true);
   }
 
-  /** The state of the clock's jumps. A node without peers notices a jump only by reading this. */
+  /** The state of the clock's jumps. */
   get jumps(): Readonly<Omit<JumpDetector, "note">> {
-    const movedMs = this.#clock.wallMs() - this.#clock.monotonicMs() - this.#localOffsetMs;
-    if (Math.abs(movedMs) > CLOCK_SKEW_MS_MAX) this.#detectJump(this.read());
+    this.#poll();
     return this.#jumps;
   }
 
-  #detectJump({ earliestMs, latestMs, isUnconfirmed }: TimeBounds): void {
-    const ownMs = this.#clock.wallMs();
-    this.#localOffsetMs = ownMs - this.#clock.monotonicMs();
+  /** The time for which this machine has slept. */
+  get sleep(): SleepTotals {
+    this.#poll();
+    return this.#sleep;
+  }
+
+  /** Takes a sample if the local clock has moved, because no report may arrive in time, or ever. */
+  #poll(): void {
+    if (this.#noteLocalMove() || this.#hasNewSources) this.#sample(this.read(), false);
+  }
+
+  /** Returns whether the local wall clock has moved against the monotonic clock. */
+  #noteLocalMove(): boolean {
+    const offsetMs = this.#clock.wallMs() - this.#clock.monotonicMs();
+    const movedMs = offsetMs - this.#localOffsetMs;
+    if (Math.abs(movedMs) <= CLOCK_SKEW_MS_MAX) return false;
+    this.#localOffsetMs = offsetMs;
+    this.#sleep.noteLocalMove(movedMs);
+    return true;
+  }
+
+  #sample({ earliestMs, latestMs, isUnconfirmed }: TimeBounds, isReport: boolean): void {
+    this.#hasNewSources = false;
+    const elapsedMs = this.elapsedMs();
+    const offsets = [earliestMs - elapsedMs, latestMs - elapsedMs] as const;
+    const hasWoken = this.#sleep.noteClusterTime(offsets, this.#jumps.errorMsMax, isReport);
+    // Quiesced leaders compare the clocks only when this count changes.
+    if (hasWoken) this.#jumps.changeCount++;
     if (isUnconfirmed || earliestMs !== latestMs) return this.#jumps.note(undefined);
     this.#jumps.note({
       wallMs: earliestMs,
-      elapsedMs: this.elapsedMs(),
+      elapsedMs,
+      sleptMs: this.#sleep.sleptMsMax,
       delayMsMax: Math.max(...this.#listCurrentClocks().map(({ delayMsMax }) => delayMsMax)),
-      agreesWithLocalClock: Math.abs(ownMs - earliestMs) <= CLOCK_SKEW_MS_MAX,
+      agreesWithLocalClock: Math.abs(this.#clock.wallMs() - earliestMs) <= CLOCK_SKEW_MS_MAX,
     });
+  }
+
+  /** Returns how far this process has seen the clock step forward, from its lowest setting. */
+  measureRiseMs({ earliestMs }: TimeBounds): number {
+    const settingMs = earliestMs - this.elapsedMs() - this.#sleep.sleptMsMax;
+    return Math.max(0, Math.round(settingMs - this.#jumps.settingMsMin));
   }
 
   /** Returns the local wall clock, or the cluster's if that has outvoted the local one. */

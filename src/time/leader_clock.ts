@@ -12,11 +12,16 @@
 // - The lag bounds how far partition time is behind. Later leaders keep that distance, because
 //   their step would otherwise end the TTLs that were set meanwhile.
 // - The offset converts Unix times (`wall_offset.ts`).
+//
+// Elapsed time omits the machine's sleep, so the leader logs a sleep as a step of its own
+// (invariant: sleep-counts).
 
+import { Feature } from "../base/levels.ts";
 import type { Store } from "../store/mod.ts";
-import type { ClockLagCommand, WallOffset } from "../store/types.ts";
+import type { ClockLagCommand, WakeCommand, WallOffset } from "../store/types.ts";
 import { CLOCK_SKEW_MS_MAX, type MemberClock, type TimeBounds } from "./cluster_clock.ts";
 import type { JumpDetector } from "./jump_detector.ts";
+import type { SleepTotals } from "./sleep_detector.ts";
 import {
   chooseAheadMs,
   chooseBehindMs,
@@ -27,12 +32,18 @@ import {
 
 /** The phases of a leader, each with the distance from the wall clock that it must measure. */
 const MEASUREMENTS = {
+  /** The machine claims to have slept, and the peers have yet to confirm that. */
+  waking: "nothing",
+  /** The log lacks a sleep that is confirmed. */
+  woken: "sleep",
   /** The leader has not compared the clocks in its term. */
   elected: "lag",
   /** Partition time may be behind the true time. */
   lagging: "lag",
   /** Two clocks disagree, and no third clock decides. */
   tied: "lag",
+  /** No peer has confirmed a sleep in time, so the leader writes without counting it. */
+  isolated: "lag",
   /** The node hears its peers after a gap, in which it may have lost time. */
   reconnected: "lag",
   /** The relative TTLs that kept partition time from following a jump have ended. */
@@ -59,9 +70,11 @@ export interface LeaderState {
    * jump. Two clocks that jump together disagree in between, until the next ping.
    */
   readonly wasSettled: boolean;
+  /** The part of the machine's sleep that needs no entry any more. */
+  readonly sleptMs: number;
 }
 
-export const ELECTED: LeaderState = {
+export const ELECTED: Omit<LeaderState, "sleptMs"> = {
   phase: "elected",
   restartCount: 0,
   repayCount: 0,
@@ -72,7 +85,13 @@ export const ELECTED: LeaderState = {
 /** The part of a partition's applied state that concerns time. */
 export type LoggedTime = Pick<
   Store,
-  "timeMs" | "clockLagMs" | "mayCatchUp" | "wall" | "mayChangeWallOffset" | "hasRunningTtl"
+  | "level"
+  | "timeMs"
+  | "clockLagMs"
+  | "mayCatchUp"
+  | "wall"
+  | "mayChangeWallOffset"
+  | "hasRunningTtl"
 >;
 
 /** The events that `ClusterClock` has observed. They are cheap enough to check for every write. */
@@ -81,6 +100,7 @@ export interface ClockEvents {
   readonly restartCount: number;
   readonly repayCount: number;
   readonly jumps: Pick<JumpDetector, "changeCount" | "isSettled" | "errorMsMax">;
+  readonly sleep: SleepTotals;
 }
 
 /** Simultaneous values of all clocks. */
@@ -88,18 +108,23 @@ export interface ClockReading extends ClockEvents {
   /** Current partition time, or a new leader's estimate of it. */
   readonly timeMs: number;
   readonly bounds: TimeBounds;
+  /** Distance by which this node has seen the cluster's clock step forward. */
+  readonly riseMs: number;
   readonly members: readonly MemberClock[];
   readonly logged: LoggedTime;
 }
 
 export interface ClockDecision {
   readonly state: LeaderState;
-  readonly command?: ClockLagCommand;
+  readonly command?: ClockLagCommand | WakeCommand;
 }
 
 /** Returns the leader's current phase. A phase that measures more takes precedence. */
 export function findPhase(state: LeaderState, events: ClockEvents, logged: LoggedTime): Phase {
+  const { claimedMs, confirmedMs, isOverdue } = events.sleep;
+  if (claimedMs !== state.sleptMs) return claimedMs > confirmedMs ? "waking" : "woken";
   if (state.restartCount !== events.restartCount) return "reconnected";
+  if (isOverdue) return "isolated";
   if (events.isTied) return "tied";
   if (state.phase === "elected" || state.phase === "lagging") return state.phase;
   const { wall } = logged;
@@ -130,7 +155,8 @@ export function chooseOriginMs(reading: ClockReading): number {
 export function decideClockEntry(state: LeaderState, reading: ClockReading): ClockDecision {
   const { logged, jumps, restartCount, repayCount } = reading;
   const phase = findPhase(state, reading, logged);
-  if (phase === "settled") return { state };
+  if (MEASUREMENTS[phase] === "nothing") return { state };
+  if (MEASUREMENTS[phase] === "sleep") return decideWakeEntry(state, reading);
   const command = measure(state, phase, reading);
   const isLagging = command.lagMs > 0 || logged.clockLagMs > 0;
   const next: LeaderState = {
@@ -144,6 +170,26 @@ export function decideClockEntry(state: LeaderState, reading: ClockReading): Clo
     },
   };
   return isWorthLogging(command, logged) ? { state: next, command } : { state: next };
+}
+
+/** Returns the entry that counts a sleep. The phase lasts until `settleSleep` ends it. */
+function decideWakeEntry(state: LeaderState, reading: ClockReading): ClockDecision {
+  const { timeMs, bounds, sleep, jumps, logged } = reading;
+  const { aheadMs = 0, behindMs = 0 } = logged.wall ?? {};
+  // The wall clock is a limit, because the term's origin may include the sleep already.
+  const wokeAtMs = Math.min(
+    timeMs + sleep.confirmedMs - state.sleptMs,
+    bounds.earliestMs + aheadMs - behindMs,
+    bounds.latestMs + aheadMs - findKnownLagMs(logged),
+  );
+  return wokeAtMs - timeMs > jumps.errorMsMax && logged.level >= Feature.wakeEntries
+    ? { state, command: { kind: "wake", wokeAtMs } }
+    : decideClockEntry(settleSleep(state, sleep.confirmedMs), reading);
+}
+
+/** Returns the state in which the first `sleptMs` of the machine's sleep are logged or given up. */
+export function settleSleep(state: LeaderState, sleptMs: number): LeaderState {
+  return { ...state, sleptMs };
 }
 
 /** Returns the entry that states the current distance from the wall clock. */
@@ -203,15 +249,22 @@ function measureAheadMs(reading: ClockReading, isEstimate = false): number {
     wallMsMax: jumps.isSettled || wallMs !== latestMs ? latestMs : Infinity,
     knownLagMs: findKnownLagMs(logged),
     errorMsMax: jumps.errorMsMax,
+    riseMs: reading.riseMs,
     isEstimate,
   });
 }
 
 /** Returns the wall clock plus `aheadMs`. The state's time breaks a tie between two clocks. */
-function findReference({ bounds, logged: { timeMs } }: ClockReading, aheadMs: number): TimeBounds {
+function findReference(reading: ClockReading, aheadMs: number): TimeBounds {
+  const { bounds, sleep, logged: { timeMs } } = reading;
   const [earliestMs, latestMs] = [bounds.earliestMs + aheadMs, bounds.latestMs + aheadMs];
   const isLatestNearer = timeMs - earliestMs > latestMs - timeMs;
-  return { ...bounds, earliestMs: isLatestNearer ? latestMs : earliestMs, latestMs };
+  const unconfirmedMs = sleep.isOverdue ? sleep.claimedMs - sleep.confirmedMs : 0;
+  return {
+    ...bounds,
+    earliestMs: isLatestNearer ? latestMs : earliestMs,
+    latestMs: latestMs + unconfirmedMs,
+  };
 }
 
 /**

@@ -2,6 +2,7 @@
 // partition-time), and the estimate of the current time that this node reports to clients.
 // The class reads the clocks and counts elapsed time. `leader_clock.ts` makes the decisions.
 
+import { Feature } from "../base/levels.ts";
 import type { Command, Store } from "../store/mod.ts";
 import type { ClockLagCommand } from "../store/types.ts";
 import type { ClusterClock } from "./cluster_clock.ts";
@@ -13,6 +14,7 @@ import {
   findPhase,
   type LeaderState,
   type LoggedTime,
+  settleSleep,
 } from "./leader_clock.ts";
 
 interface PartitionTimeDeps {
@@ -48,6 +50,8 @@ export class PartitionTime {
 
   /** The time that the leader has reported since the state's time last changed. */
   #reported: Reading | undefined;
+  /** The machine's confirmed sleep at the later of these two readings. */
+  #sleptMs = 0;
 
   constructor(deps: PartitionTimeDeps) {
     this.#deps = deps;
@@ -61,12 +65,30 @@ export class PartitionTime {
 
   /** Starts a term as leader. */
   begin(): void {
-    this.#leader = { origin: undefined, state: ELECTED };
+    const state = { ...ELECTED, sleptMs: this.#deps.clusterClock.sleep.confirmedMs };
+    this.#leader = { origin: undefined, state };
   }
 
   /** Ends the current term as leader, if there is one. */
   end(): void {
     this.#leader = undefined;
+  }
+
+  /** Whether the machine has slept, and this replica's time may not include that yet. */
+  get omitsSleep(): boolean {
+    const sleptMs = this.#leader?.state.sleptMs ?? this.#sleptMs;
+    return this.#deps.clusterClock.sleep.claimedMs > sleptMs;
+  }
+
+  /**
+   * Gives up a sleep that the log's level cannot record, or that no peer has confirmed in time.
+   * The leader can then write again, and partition time falls behind by the sleep.
+   */
+  abandonUnloggableSleep(): void {
+    const { clusterClock: { sleep }, store } = this.#deps;
+    if (this.#leader === undefined) return;
+    if (!sleep.isOverdue && store.level >= Feature.wakeEntries) return;
+    this.#leader.state = settleSleep(this.#leader.state, sleep.claimedMs);
   }
 
   /** Returns the timestamp for the leader's next entry. The first call fixes the term's origin. */
@@ -96,13 +118,18 @@ export class PartitionTime {
     const leader = this.#leader;
     const { clusterClock, store } = this.#deps;
     if (leader === undefined) return undefined;
-    if (findPhase(leader.state, clusterClock, store) === "settled") return undefined;
+    const phase = findPhase(leader.state, clusterClock, store);
+    if (phase === "settled" || phase === "waking") return undefined;
     const { timeMs, atMs } = this.#readingOf(this.stampMs());
-    const { state, command } = decideClockEntry(leader.state, this.#readClocks(timeMs));
+    const reading = this.#readClocks(timeMs);
+    const { confirmedMs } = reading.sleep;
+    const { state, command } = decideClockEntry(leader.state, reading);
     leader.state = state;
     if (command === undefined) return undefined;
     const onApplied = (): void => {
-      const stepMs = this.#findAppliedStepMs(command);
+      const isWake = command.kind === "wake";
+      if (isWake) leader.state = settleSleep(leader.state, confirmedMs);
+      const stepMs = isWake ? command.wokeAtMs - timeMs : this.#findAppliedStepMs(command);
       if (stepMs > 0) leader.origin = { timeMs: timeMs + stepMs, atMs };
     };
     return { command, onApplied };
@@ -118,9 +145,17 @@ export class PartitionTime {
 
   #readClocks(timeMs: number): ClockReading {
     const { clusterClock, store: logged } = this.#deps;
-    const { jumps, isTied, restartCount, repayCount } = clusterClock;
+    const { jumps, sleep, isTied, restartCount, repayCount } = clusterClock;
     const [bounds, members] = [clusterClock.read(), clusterClock.listMemberClocks()];
-    return { timeMs, bounds, members, logged, jumps, isTied, restartCount, repayCount };
+    const events = { jumps, sleep, isTied, restartCount, repayCount };
+    return {
+      ...events,
+      timeMs,
+      bounds,
+      members,
+      logged,
+      riseMs: clusterClock.measureRiseMs(bounds),
+    };
   }
 
   /** Records when the applied state's time last changed. Call on every tick. */
@@ -129,6 +164,7 @@ export class PartitionTime {
     if (timeMs === this.#seen.timeMs) return;
     this.#seen = this.#readingOf(timeMs);
     this.#reported = undefined;
+    this.#sleptMs = this.#deps.clusterClock.sleep.confirmedMs;
   }
 
   /**
@@ -138,6 +174,7 @@ export class PartitionTime {
   noteLeaderTime(timeMs: number): void {
     this.note();
     this.#reported = this.#readingOf(Math.max(timeMs, this.#seen.timeMs));
+    this.#sleptMs = this.#deps.clusterClock.sleep.confirmedMs;
   }
 
   /**

@@ -19,6 +19,8 @@ export interface ClockComparison {
   /** The part of the distance from the reference that is logged as a lag. */
   readonly knownLagMs: number;
   readonly errorMsMax: number;
+  /** Distance by which this node has seen the clock step forward. */
+  readonly riseMs: number;
   /** Whether `timeMs` is a new leader's estimate, which omits the time before it had the state. */
   readonly isEstimate?: boolean;
 }
@@ -30,13 +32,14 @@ export function hasRunningDeadline(wall: WallState, timeMs: number): boolean {
 
 /** Returns the distance of the reference from the wall clock. */
 export function chooseAheadMs(wall: WallState, comparison: ClockComparison): number {
-  const { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax, isEstimate } = comparison;
+  const { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax, riseMs, isEstimate } = comparison;
   const { aheadMs } = wall;
   if (timeMs - wallMsMax > aheadMs + errorMsMax) return timeMs - wallMsMax;
-  const gainMs = wallMs + aheadMs - knownLagMs - timeMs;
+  // An estimate omits downtime and sleep, so only a step that the node has seen counts as a gain.
+  const gainMs = Math.min(wallMs + aheadMs - knownLagMs - timeMs, isEstimate ? riseMs : Infinity);
   if (gainMs <= errorMsMax) return aheadMs;
-  // A large gain more likely undoes the correction. A small one is sleep or downtime, which must
-  // count toward absolute deadlines, or the error of an estimate, which must count toward TTLs too.
+  // A large gain more likely undoes the correction. A small gain may be an undetected sleep, which
+  // must count toward absolute deadlines, or an estimate's error, which must count toward TTLs too.
   if (gainMs < aheadMs / 2 && (isEstimate || hasRunningDeadline(wall, timeMs))) return aheadMs;
   return aheadMs - gainMs > errorMsMax ? aheadMs - gainMs : 0;
 }

@@ -14,6 +14,8 @@ function createTime() {
     listMemberClocks: () => [],
     elapsedMs: () => clock.monotonicMs(),
     measureMs: (startMs) => clock.monotonicMs() - startMs,
+    measureRiseMs: () => 0,
+    sleep: { claimedMs: 0, confirmedMs: 0 },
     restartCount: 0,
     repayCount: 0,
   };

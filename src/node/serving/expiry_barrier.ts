@@ -22,7 +22,7 @@ const VISITED_KEYS_MAX = 64;
 interface ExpiryBarrierDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly store: Pick<Store, "timeMs" | "nextExpiryMs" | "metadata" | "due" | "hasLeases">;
-  readonly time: Pick<PartitionTime, "isLeading" | "shownMs">;
+  readonly time: Pick<PartitionTime, "isLeading" | "shownMs" | "omitsSleep">;
   readonly proposer: Pick<Proposer, "proposeOwn">;
 }
 
@@ -43,6 +43,8 @@ export class ExpiryBarrier {
   /** Returns whether the scope may hold a key that is live although its deadline has passed. */
   hasOverdueKey({ keys, ranges }: ReadScope): boolean {
     const { store, time } = this.#deps;
+    // After a sleep, any key may be overdue, and the time in a response would be wrong.
+    if (time.isLeading && time.omitsSleep) return true;
     const nextMs = store.nextExpiryMs();
     if (nextMs === undefined) return false;
     const nowMs = time.shownMs();

@@ -21,6 +21,8 @@ import type { WriteBarrier } from "./write_barrier.ts";
 
 /** Timeout of the leader's internal proposals. */
 const OWN_TIMEOUT_MS = 5000;
+/** Outcome while the leader cannot stamp entries. Routers retry, as during an election. */
+const TIME_UNKNOWN = { kind: "none", reason: "not-leader" } as const;
 
 /** Callback that receives the outcome of a proposal. */
 export type OnOutcome = (outcome: ProposalOutcome<Applied | undefined>) => void;
@@ -42,7 +44,7 @@ export class Proposer {
   readonly #levelAllowed: () => number;
   /** The level that this leader has proposed, and the term in which it did. */
   #raised = { term: 0, level: 0 };
-  /** Term of the `clockLag` proposal that is in flight, or 0. */
+  /** Term of the `clockLag` or `wake` proposal that is in flight, or 0. */
   #lagTerm = 0;
 
   /** `levelAllowed` returns the feature level that all members support. */
@@ -97,8 +99,8 @@ export class Proposer {
   }
 
   /**
-   * Proposes a `clockLag` entry if the state's lag or offset is wrong. Like a `level` entry, it has
-   * no deadline, so it commits if a later entry does.
+   * Proposes an entry if the state's lag or offset is wrong, or its time omits a sleep. Like a
+   * `level` entry, it has no deadline, so it commits if a later entry does.
    */
   updateLag(): void {
     const { term } = this.#replica;
@@ -114,21 +116,31 @@ export class Proposer {
     });
   }
 
-  /** Returns the timestamp for an entry that is proposed in this step. */
-  stampMs(): number {
+  /** Logs the state of the clock if necessary. Returns whether other entries may follow now. */
+  #prepareTime(): boolean {
     this.updateLag();
-    return this.#time.stampMs();
+    if (this.#isLagUnknown) return false;
+    if (!this.#time.omitsSleep) return true;
+    // A TTL that started now would lose the whole sleep (invariant: sleep-counts).
+    this.#time.abandonUnloggableSleep();
+    this.updateLag();
+    return !this.#time.omitsSleep;
+  }
+
+  /** Returns the timestamp for an entry of this step, or undefined if the time is not known yet. */
+  stampMs(): number | undefined {
+    return this.#prepareTime() ? this.#time.stampMs() : undefined;
   }
 
   /** Stamps and proposes an encoded command. Takes ownership of the bytes. */
   propose(envelope: Uint8Array, deadlineMs: number, done: OnOutcome): void {
-    this.updateLag();
+    if (!this.#prepareTime()) return done(TIME_UNKNOWN);
     this.#proposeAsIs(envelope, deadlineMs, done);
   }
 
   /** Works like `propose`, but never puts a `clockLag` entry first. */
   #proposeAsIs(envelope: Uint8Array, deadlineMs: number, done: OnOutcome): void {
-    if (this.#isLagUnknown) return done({ kind: "none", reason: "not-leader" });
+    if (this.#isLagUnknown) return done(TIME_UNKNOWN);
     stampEnvelope(envelope, this.#time.stampMs());
     const shares = this.#logLevel >= Level.BatchedEntries && isBatchable(envelope);
     const isAlone = !shares || this.#store.touchesLargeValue(envelope);

@@ -230,6 +230,7 @@ export class WritePipeline {
     const { replica, store, proposer, load } = this.#deps;
     assert(envelopes.length === count, "every write of a batch must get a response");
     const timeMs = proposer.stampMs();
+    if (timeMs === undefined) return done(NOT_LEADER);
     const shares = proposer.sharesEntries && !envelopes.some((one) => store.touchesLargeValue(one));
     for (const envelope of envelopes) stampEnvelope(envelope, timeMs);
     load.countChanges(data, count);

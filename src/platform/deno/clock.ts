@@ -13,6 +13,12 @@ export class DenoClock implements Clock {
     return Date.now();
   }
 
+  uptimeMs(): number | undefined {
+    const { state } = Deno.permissions.querySync({ name: "sys", kind: "osUptime" });
+    // Deno returns 0 if the system call fails.
+    return state === "granted" ? 1000 * Deno.osUptime() || undefined : undefined;
+  }
+
   cpuMs(): number {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1000;

@@ -153,6 +153,8 @@ export class SimClock implements Clock {
   #turnEndsMs = 0;
   /** Offset added to the wall clock. It may be changed at any time. */
   wallOffsetMs = 0;
+  /** Time for which the machine has slept, or undefined if the process may not read the uptime. */
+  sleptMs: number | undefined = 0;
 
   /** Creates a clock. If `random` is given, some event loop turns take simulated time. */
   constructor(incarnation: Incarnation, random?: SeededRandom) {
@@ -178,6 +180,12 @@ export class SimClock implements Clock {
 
   wallMs(): number {
     return Math.floor(this.#startWallMs + this.monotonicMs() + this.wallOffsetMs);
+  }
+
+  uptimeMs(): number | undefined {
+    if (this.sleptMs === undefined) return undefined;
+    const startMs = this.#startWallMs - SIMULATION_EPOCH_MS;
+    return 1000 * Math.ceil((startMs + this.monotonicMs() + this.sleptMs) / 1000);
   }
 
   setTimer(delayMs: number, callback: () => void): TimerHandle {

@@ -496,6 +496,13 @@ export class SimNode {
     if (this.#process !== undefined) this.#process.clock.wallOffsetMs = offsetMs;
   }
 
+  /** Lets the machine sleep: its wall clock and uptime advance, but not its monotonic clock. */
+  suspend(durationMs: number): void {
+    this.jumpWall(this.wallOffsetMs + durationMs);
+    const clock = this.#process?.clock;
+    if (clock?.sleptMs !== undefined) clock.sleptMs += durationMs;
+  }
+
   setRate(rate: number): void {
     this.rate = rate;
     this.#process?.clock.setRate(rate);

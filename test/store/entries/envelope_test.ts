@@ -193,6 +193,7 @@ Deno.test("an entry starts with the lowest level that can apply its command", ()
     [{ kind: "postpone", deadlines: [] }, Level.OneCluster],
     [{ kind: "evict", victims: [{ key: "k", revision: 7 }] }, Level.OneCluster],
     [{ kind: "evict", victims: [], epoch: 3 }, Level.Unattended],
+    [{ kind: "wake", wokeAtMs: 3 }, Level.OneServer],
     [{ kind: "fenceEviction", epoch: 3 }, Level.Unattended],
     [{ kind: "clockLag", lagMs: 1, isExact: true }, Level.Reservations],
   ];

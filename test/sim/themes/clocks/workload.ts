@@ -5,6 +5,7 @@
 // - Nothing ends late in an undisturbed cluster. Otherwise the clocks' errors bound the delay.
 
 import { EARLY_EXPIRY_MS_MAX } from "../../../../src/base/clock_error.ts";
+import { Feature } from "../../../../src/base/levels.ts";
 import { formatSortableTime } from "../../../../src/client/coordination/delayed_messages.ts";
 import type { Store } from "../../../../src/store/mod.ts";
 import { TestClient } from "../../../redis/client.ts";
@@ -27,6 +28,8 @@ const LATE_MS_MAX = 300;
 const ROUND_TRIP_MS_MAX = 50;
 /** Time in which a leader learns of a move from its peers. */
 const NOTICE_MS = 500;
+/** Part of a sleep by which a relative TTL may be late, as documented. */
+const UNCOUNTED_SLEEP_MS_MAX = 2000;
 const INTERVAL_MS = 400;
 const POLL_MS = 250;
 const REDIS_TIMEOUT_MS = 1000;
@@ -69,6 +72,8 @@ export class ClockWorkload {
   /** Number of moves that happened before all nodes had noticed the previous one. */
   #hastyMoveCount = 0;
   #movedMs = 0;
+  /** The sleep so far that must count toward relative TTLs. */
+  #countedMs = 0;
   #itemCount = 0;
   #isStopped = false;
 
@@ -113,7 +118,25 @@ export class ClockWorkload {
     if (!this.#knowsTime()) this.#hastyMoveCount++;
     this.#moves.push(move);
     this.#movedMs = this.#host.scheduler.nowMs;
-    for (const node of this.#host.nodes) node.jumpWall(node.wallOffsetMs + move.byMs);
+    for (const node of this.#host.nodes) {
+      if (move.kind === "sleep") node.suspend(move.byMs);
+      else node.jumpWall(node.wallOffsetMs + move.byMs);
+    }
+    if (move.kind !== "sleep") return;
+    if (this.#listStores().some(({ level }) => level < Feature.wakeEntries)) return;
+    this.#countedMs += Math.max(0, move.byMs - UNCOUNTED_SLEEP_MS_MAX - this.#skewMs);
+    if (this.#moves.length === 1 && this.#countedMs > 0) this.#spawn(() => this.#writeOnWaking());
+  }
+
+  /** Sets a TTL before the nodes can have confirmed their sleep, which must not count toward it. */
+  async #writeOnWaking(): Promise<void> {
+    const item = { kind: "relative", name: "clock-waking", lifeMs: 3000 } as const;
+    const earliestMs = this.#movedMs + item.lifeMs - EARLY_EXPIRY_MS_MAX - ROUND_TRIP_MS_MAX;
+    if (!this.#isPrompt() || !await this.#write(item)) return;
+    await this.#http.pause(2 * NOTICE_MS);
+    if (!await this.#hasEnded(item) || this.#moves.length > 1 || !this.#isPrompt()) return;
+    if (this.#host.scheduler.nowMs >= earliestMs) return;
+    this.#host.fail("no deadline is early", `${item.name} has lost the sleep before its write`);
   }
 
   get #wallMs(): number {
@@ -142,10 +165,14 @@ export class ClockWorkload {
     return this.#listClocks().every(({ jumps }) => jumps.errorMsMax <= errorMsMax);
   }
 
+  #listStores(): Store[] {
+    return replicasOf(this.#host.nodes)
+      .flatMap((hosted) => hosted.kind === "data" ? [hosted.machine.store] : []);
+  }
+
   /** Returns the logged lag of each running replica's store. */
   #measureLagsMs(): Map<Store, number> {
-    const stores = replicasOf(this.#host.nodes)
-      .flatMap((hosted) => hosted.kind === "data" ? [hosted.machine.store] : []);
+    const stores = this.#listStores();
     return new Map(
       stores.map((store) => [store, Math.max(store.clockLagMs, store.wall?.behindMs ?? 0)]),
     );
@@ -165,6 +192,7 @@ export class ClockWorkload {
     const { kind, name, lifeMs } = item;
     const [sentMs, moveCount] = [scheduler.nowMs, this.#moves.length];
     const disturbances = this.#describeDisturbances();
+    const countedMs = this.#countedMs;
     const knewTime = this.#knowsTime();
     const { elections } = this.#host.invariants;
     const lagsMs = this.#measureLagsMs();
@@ -190,9 +218,12 @@ export class ClockWorkload {
       if (!isExact || disturbances !== this.#describeDisturbances()) {
         return endMs + this.#skewMs + sumMs(this.#moves, () => true);
       }
-      // A sleep may count as the return of a clock that was set back.
+      // The uncounted part of a sleep may pass for the return of a clock that was set back.
       const sleptMs = sumSinceMs((move) => move.kind === "sleep" && kind !== "relative");
-      const shortenedMs = Math.max(0, sleptMs - sumMs(this.#moves, ({ byMs }) => byMs < 0));
+      const shortenedMs = Math.max(
+        this.#countedMs - countedMs,
+        sleptMs - sumMs(this.#moves, ({ byMs }) => byMs < 0),
+      );
       return shortenedMs === 0 ? endMs : Math.max(endMs - shortenedMs, this.#movedMs + NOTICE_MS);
     };
 

@@ -10,7 +10,7 @@ import type { PartitionTime } from "../../time/partition_time.ts";
 import type { Proposer } from "./proposer.ts";
 import { type ReadScope, scopeKey } from "./read_scope.ts";
 
-/** Longest wait. A leader that cannot commit, because its disks hang, must still serve reads. */
+/** Longest wait. A leader that cannot commit, because most disks hang, must still serve reads. */
 const WAIT_MS_MAX = 2000;
 /** Time without a commit after which the leader counts as stalled. A read with less time fails. */
 const STALL_MS_MIN = 250;

@@ -2,7 +2,7 @@
 // share one WAL write, one sync and one message per peer.
 //
 // Without it, groups with a few clients each would propose at different times, and each would pay
-// the full cost. A proposal is delayed by at most the rest of one sync plus the bounds in
+// the full cost. A proposal is delayed by at most `SYNC_WAIT_MS_MAX` plus the bounds in
 // `base/linger.ts`.
 //
 // Measured gain over a batcher per group: 1.16 times the puts, on 8 partitions with 64 in flight.
@@ -10,7 +10,7 @@
 import { Linger } from "../../base/linger.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { GroupLog } from "../storage_interfaces.ts";
-import { OPEN_LOOP_SHARE } from "./tuning.ts";
+import { OPEN_LOOP_SHARE, SYNC_WAIT_MS_MAX } from "./tuning.ts";
 
 /** A group that takes part in node-wide batching. */
 export interface BatchMember {
@@ -29,17 +29,20 @@ interface Entry {
 }
 
 export class ProposalBatcher {
+  readonly #clock: Clock;
   readonly #linger: Linger;
   readonly #entries = new Map<BatchMember, Entry>();
   #queued = 0;
   #waiting = 0;
-  #awaitsSync = false;
+  /** State of the sync that a round has waited for. No round waits for an overdue sync. */
+  #sync: "done" | "awaited" | "overdue" = "done";
   /** Whether this round has already waited for a sync. It must not wait for another. */
   #sawSync = false;
   /** Total queue length at the last batching decision. */
   #holdCount = 0;
 
   constructor(clock: Clock) {
+    this.#clock = clock;
     this.#linger = new Linger(clock, {
       wake: () => this.#wakeAll(),
       backoffShare: OPEN_LOOP_SHARE,
@@ -89,7 +92,8 @@ export class ProposalBatcher {
     }
     // Entries appended during a sync wait for the next sync anyway, so use that time to gather
     // more. If the batch is already full, propose now so that the followers can start writing.
-    if (log.isSyncing && !this.#sawSync && !this.#linger.isComplete(this.#queued, this.#waiting)) {
+    const mayWait = log.isSyncing && !this.#sawSync && this.#sync !== "overdue";
+    if (mayWait && !this.#linger.isComplete(this.#queued, this.#waiting)) {
       this.#awaitSync(log);
       return false;
     }
@@ -111,10 +115,15 @@ export class ProposalBatcher {
   }
 
   #awaitSync(log: Pick<GroupLog, "afterSync">): void {
-    if (this.#awaitsSync) return;
-    this.#awaitsSync = true;
+    if (this.#sync !== "done") return;
+    this.#sync = "awaited";
+    const timer = this.#clock.setTimer(SYNC_WAIT_MS_MAX, () => {
+      this.#sync = "overdue";
+      this.#wakeAll();
+    });
     log.afterSync(() => {
-      this.#awaitsSync = false;
+      timer.cancel();
+      this.#sync = "done";
       this.#sawSync = true;
       this.#wakeAll();
     });

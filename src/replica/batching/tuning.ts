@@ -9,6 +9,12 @@
  */
 export const OPEN_LOOP_SHARE = 0.34;
 
+/**
+ * Longest wait of a batch for the leader's running sync. The followers can commit without the
+ * leader's disk, so a disk that hangs must not stop writes or expiry.
+ */
+export const SYNC_WAIT_MS_MAX = 50;
+
 // Scheduler turns (`../scheduler.ts`).
 
 /**

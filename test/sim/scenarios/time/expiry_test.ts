@@ -159,3 +159,32 @@ Deno.test("keys do not expire early after a leader was elected with a slow disk"
     assert(await keys.exists(slow, "k"), "the key expired early under the next leader");
   });
 });
+
+Deno.test("a busy leader whose own disk hangs serves no expired key", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const leader = findLeader(cluster);
+    const { process, config } = cluster.nodes.find((node) => node !== leader)!;
+    const send = (key: string, init: RequestInit) =>
+      new Promise<Response>((resolve) => {
+        const request = new Request(`http://${config.http}/key/${key}`, init);
+        process!.incarnation.run(() => resolve(process!.handler!(request)));
+      });
+    await new Keys(cluster).put(leader, "k", 700);
+    for (let writer = 0; writer < 12; writer++) {
+      const write = async () => {
+        await send(`w${writer}`, { method: "PUT", body: "v" });
+        cluster.scheduler.schedule(15 + 9 * writer, write);
+      };
+      void write();
+    }
+    await cluster.run(400);
+    leader.slowSyncs(30_000, 30_000);
+    await cluster.run(300);
+    const reads = [];
+    for (; reads.length < 10; await cluster.run(100)) {
+      reads.push(send("k", { headers: { "pontoon-timeout-ms": "600" } }));
+    }
+    const responses = await cluster.scheduler.settle(Promise.all(reads));
+    assertEquals(responses.map(({ status }) => status), reads.map(() => 404));
+  });
+});

@@ -341,6 +341,11 @@ function addSums(
     findVoterLag(view.partitions.flatMap(({ replicas }) => replicas)) ?? 0,
   );
   gauge(
+    "most_clock_offset_seconds",
+    "Largest distance of a partition's time from the cluster's wall clock.",
+    most((replica) => Math.abs(replica.wallOffsetMs)) / 1000,
+  );
+  gauge(
     "most_locked_seconds",
     "Age of the oldest transaction lock among the partitions that this node leads.",
     most((replica) => replica.lockedMs) / 1000,
@@ -555,6 +560,11 @@ function addReplicas(families: Families, partitions: readonly PartitionStats[]):
     "partition_locked_keys",
     "Keys locked by cross-partition transactions.",
     (replica) => replica.lockedKeys,
+  );
+  each(
+    "partition_clock_offset_seconds",
+    "Partition time minus the cluster's wall clock.",
+    (replica) => replica.wallOffsetMs / 1000,
   );
   each(
     "partition_locked_seconds",

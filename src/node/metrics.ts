@@ -113,6 +113,8 @@ export interface PartitionStats {
    */
   readonly lockedKeys: number;
   readonly lockedMs: number;
+  /** Partition time minus the cluster's wall clock, as last logged. */
+  readonly wallOffsetMs: number;
   /** Number of proposals that are queued or not yet applied. */
   readonly proposals: number;
   /** Number of reads that wait for a ReadIndex or for the state machine. */

@@ -107,6 +107,7 @@ Deno.test("the node's statistics are exported in base units, summed or as their 
   const load = { reads: 1, writes: 2, readBytes: 3, writtenBytes: 4 };
   const partitions = stats.partitions.map((partition, i) => ({
     ...partition,
+    wallOffsetMs: -2000 * (i + 1),
     ...{ load, lockedMs: 500 * (i + 1), rememberedOutcomes: 3 - i, historyBytes: 10 },
     ...{ proposals: 2, reads: 3, dataBytes: 11, sessions: 12, rememberedBytes: 13, lockedKeys: 14 },
   }));
@@ -190,6 +191,8 @@ Deno.test("the node's statistics are exported in base units, summed or as their 
     "link_round_trip_seconds n2": 0.005,
     "link_round_trip_seconds n3": undefined,
     "clock_offset_seconds n2": -0.25,
+    most_clock_offset_seconds: 4,
+    "partition_clock_offset_seconds 7": -2,
     most_locked_seconds: 1,
     most_remembered_outcomes: 3,
     watch_history_bytes: 20,

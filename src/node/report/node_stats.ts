@@ -50,6 +50,7 @@ export function sampleStats(deps: StatsDeps): NodeStats {
         dataBytes: hosted.data.store.dataBytes,
         ...hosted.data.store.expiryCounts,
         evictedKeys: hosted.data.store.evictedKeys,
+        wallOffsetMs: hosted.data.store.wallOffsetMs,
         lockedMs: hosted.replica.isLeader ? hosted.data.lockedMs : 0,
         proposals: hosted.replica.pendingProposals,
         reads: hosted.replica.pendingReads,

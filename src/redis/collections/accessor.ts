@@ -39,6 +39,8 @@ export interface CollectionAccessor {
   heldBy(key: Key): ValueType | undefined;
   /** Returns a key's string value, or undefined if it is absent or a collection. */
   text(key: Key): string | undefined;
+  /** Returns the command's time minus Unix time, by the offset of the key's partition. */
+  wallOffsetMs(key: Key): number;
   /** Returns the stored size of a key and its value, or undefined if the key is absent. */
   sizeBytes(key: Key): number | undefined;
   /**

@@ -124,6 +124,7 @@ function prefixAccessor(
     need: (keys) => collections.need(Array.from(keys, there)),
     heldBy: (key) => collections.heldBy(there(key)),
     text: (key) => collections.text(there(key)),
+    wallOffsetMs: (key) => collections.wallOffsetMs(there(key)),
     sizeBytes: (key) => collections.sizeBytes(there(key)),
     find: (key, kind) => collections.find(there(key), kind),
     open: (key, kind) => collections.open(there(key), kind),

@@ -4,13 +4,13 @@ import { assert } from "../../base/assert.ts";
 import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../../store/types.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import { getMetadata } from "../keyspace/keyspace_results.ts";
-import type { DecodedCache } from "../collections/decoded_cache.ts";
 import {
   type CollectionAccessor,
   sizeBytesIn,
   textIn,
   valueTypeOf,
 } from "../collections/accessor.ts";
+import type { Call } from "./command.ts";
 import type { CollectionAccess, OperationPlan } from "./plans.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { finish } from "../../redis_data/steps.ts";
@@ -61,7 +61,10 @@ export function readMany(
  * Converts a read-only collection command to plain reads, so that it can be batched with other
  * reads.
  */
-export function asPlainReads(edit: CollectionAccess, cache: DecodedCache): OperationPlan {
+export function asPlainReads(
+  edit: CollectionAccess,
+  { decodedCache: cache, service }: Call["context"],
+): OperationPlan {
   const { keys, run } = edit;
   const unchangeable = (): never =>
     assert(false, "a read-only command must not modify a collection") as never;
@@ -78,6 +81,7 @@ export function asPlainReads(edit: CollectionAccess, cache: DecodedCache): Opera
           ),
         heldBy: (key) => valueTypeOf(records.get(key)),
         text: (key) => textIn(records.get(key)),
+        wallOffsetMs: (key) => service.wallOffsetMs(service.partitionOf(key)),
         sizeBytes: (key) => sizeBytesIn(records.get(key)),
         find: (key, kind) => cache.read(records.get(key), kind),
         openString: (key) => new PatchedString(readString(records.get(key)) ?? ""),

@@ -119,6 +119,6 @@ function planRead(edit: CollectionAccess, call: Call): Item {
     edit.keys.length <= READ_RECORDS_MAX && !edit.isBulk &&
     !context.hasLargeCollection(client, edit.keys);
   return isDirect
-    ? newPendingCommand(asPlainReads(edit, context.decodedCache), call)
+    ? newPendingCommand(asPlainReads(edit, context), call)
     : toOptimistic({ ...fromCollectionAccess(edit), mayRehearse: true }, call, true);
 }

@@ -178,12 +178,16 @@ export class ReadTracker {
     return dueMs > this.timeMs;
   }
 
+  /** Returns the execution's time minus Unix time, by the offset of the key's partition. */
+  wallOffsetMs(key: Key): number {
+    return (this.source.wallOffsetMs?.(key) ?? 0) - (this.source.skewMs?.(key) ?? 0);
+  }
+
   /** Returns the operation with its Unix deadline, if it has one, in the execution's time. */
   resolveWallExpiry(operation: TxnOperation): TxnOperation {
     if (!("expiry" in operation) || operation.expiry?.kind !== "wall") return operation;
     const key = "key" in operation ? operation.key : operation.prefix;
-    const offsetMs = (this.source.wallOffsetMs?.(key) ?? 0) - (this.source.skewMs?.(key) ?? 0);
-    const timeMs = toPartitionTimeMs(operation.expiry.timeMs, offsetMs);
+    const timeMs = toPartitionTimeMs(operation.expiry.timeMs, this.wallOffsetMs(key));
     return { ...operation, expiry: { kind: "at", timeMs } };
   }
 

@@ -1,5 +1,6 @@
 // XINFO subcommands, which describe a stream, its consumer groups and their consumers.
 
+import { toWallTimeMs } from "../../../store/wall_time.ts";
 import { MapReply, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
@@ -34,15 +35,22 @@ function sharedPairs(stream: Stream, pieceLength: number): Pairs {
   ];
 }
 
-function* consumerReply(group: ConsumerGroup, name: string, countMax: number): Steps<Reply> {
+function* consumerReply(
+  group: ConsumerGroup,
+  name: string,
+  countMax: number,
+  wallOffsetMs: number,
+): Steps<Reply> {
   return new MapReply([
     ["name", name],
-    ["seen-time", group.seenMs.get(name)!],
+    ["seen-time", toWallTimeMs(group.seenMs.get(name)!, wallOffsetMs)],
     ["pel-count", group.countOf(name)],
     [
       "pending",
       (yield* group.pendingOf(name, undefined, countMax))
-        .map((entry) => [entry.id, entry.deliveredMs, entry.deliveries]),
+        .map((
+          entry,
+        ) => [entry.id, toWallTimeMs(entry.deliveredMs, wallOffsetMs), entry.deliveries]),
     ],
   ]);
 }
@@ -52,11 +60,12 @@ function* fullGroupReply(
   name: string,
   group: ConsumerGroup,
   countMax: number,
+  wallOffsetMs: number,
 ): Steps<Reply> {
   const pending = yield* readRange(group.pending, 0, Math.min(countMax, group.pending.length));
   const consumers: Reply[] = [];
   for (const consumer of group.consumers) {
-    consumers.push(yield* consumerReply(group, consumer, countMax));
+    consumers.push(yield* consumerReply(group, consumer, countMax, wallOffsetMs));
   }
   return new MapReply([
     ["name", name],
@@ -69,7 +78,7 @@ function* fullGroupReply(
       pending.map((entry) => [
         entry.id,
         entry.consumer,
-        entry.deliveredMs,
+        toWallTimeMs(entry.deliveredMs, wallOffsetMs),
         entry.deliveries,
       ]),
     ],
@@ -83,13 +92,13 @@ function missing(): never {
 }
 
 function describeStream(call: Call): CollectionAccess {
-  const { words: [name, , ...options], context } = call;
+  const { words: [name, key, ...options], context } = call;
   const isFull = options.length > 0;
   const isKnown = options.length === 0 || options[0].toUpperCase() === "FULL" &&
       (options.length === 1 || options.length === 3 && options[1].toUpperCase() === "COUNT");
   const count = options.length === 3 && isKnown ? parseInteger(options[2]) : 10;
   const countMax = count === 0 ? Infinity : count < 0 ? 10 : count;
-  return readCommand("stream", missing, function* (stream) {
+  function* describe(stream: Stream, wallOffsetMs: number): Steps<Reply> {
     if (!isKnown) throw subcommandError(name);
     const { entries, groups } = stream;
     const pairs = sharedPairs(stream, context.encodings.streamPieceLength);
@@ -105,10 +114,15 @@ function describeStream(call: Call): CollectionAccess {
     const shown = yield* readRange(entries, 0, Math.min(countMax, entries.length));
     const described: Reply[] = [];
     for (const [name, group] of sortedGroups(stream)) {
-      described.push(yield* fullGroupReply(stream, name, group, countMax));
+      described.push(yield* fullGroupReply(stream, name, group, countMax, wallOffsetMs));
     }
     return new MapReply([...pairs, ["entries", yield* entriesReply(shown)], ["groups", described]]);
-  })(call);
+  }
+  return {
+    keys: [key],
+    run: (collections) =>
+      describe(collections.find(key, "stream") ?? missing(), collections.wallOffsetMs(key)),
+  };
 }
 
 function describeGroups(stream: Stream): Steps<Reply> {

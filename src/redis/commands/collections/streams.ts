@@ -1,6 +1,7 @@
 // Basic stream commands: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM and XSETID. XREAD is in
 // `xread.ts`; consumer groups are in `stream_groups.ts` and `stream_pending.ts`.
 
+import { toWallTimeMs } from "../../../store/wall_time.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
 import { NULL_ARRAY, OK } from "../../../redis_data/resp/reply.ts";
 import { Stream } from "../../../redis_data/stream.ts";
@@ -42,7 +43,7 @@ function add(call: Call): CollectionAccess {
           "ERR The stream has exhausted the last possible ID, unable to add more items",
         );
       }
-      const id = nextId(stream, newId, timeMs);
+      const id = nextId(stream, newId, toWallTimeMs(timeMs, collections.wallOffsetMs(key)));
       stream.add({ id, fields, values });
       if (trimming !== undefined) stream.trim(trimming);
       if (found === undefined) collections.replace(key, "stream", stream);

@@ -284,3 +284,42 @@ Deno.test("deadlines are exact once an only replica has made up for its drift wh
     await scene.call("SET", "absolute", 1, "PXAT", endMs);
     await scene.assertLife(["relative", "absolute"], endMs - scene.wallMs);
   }));
+
+for (const byMs of [-HOUR_MS, HOUR_MS]) {
+  Deno.test(`streams use Unix times after a step of ${byMs} ms, and a metric shows the offset`, () =>
+    withScene({ nodes: 5, partitions: 3 }, async (scene) => {
+      const oldMs = parseInt(await scene.call("XADD", "old", "*", "f", 1));
+      await scene.moveClocks(byMs);
+      const nextMs = parseInt(await scene.call("XADD", "old", "*", "f", 1));
+      assertAlmostEquals(nextMs, Math.max(oldMs, scene.wallMs), 100);
+      for (const node of scene.live) {
+        const user = await scene.connect(node);
+        const adds = ["{a}", "{b}", "{c}"].map((tag) => ["XADD", tag + node.name, "*", "f", 1]);
+        const ids = [...await user.pipeline(adds), ...await user.transaction(adds)];
+        for (const id of ids) assertAlmostEquals(parseInt(id), scene.wallMs, 100);
+        const [key, claimedMs] = [adds[0][1], scene.wallMs - MINUTE_MS];
+        await user.call("XGROUP", "CREATE", key, "g", 0);
+        await user.call("XCLAIM", key, "g", "c", 0, ids[0], "TIME", claimedMs, "FORCE");
+        const [[, , idleMs]] = await user.call("XPENDING", key, "g", "-", "+", 1);
+        assertAlmostEquals(idleMs, MINUTE_MS, 100);
+        assert((await user.call("XINFO", "STREAM", key, "FULL")).flat(9).includes(claimedMs));
+      }
+      const response = await scene.cluster.fetch(scene.leader, "/metrics");
+      const metrics = await scene.cluster.scheduler.settle(response.text());
+      const [, seconds] = /^pontoon_most_clock_offset_seconds\S* (.*)/m.exec(metrics);
+      assertAlmostEquals(1000 * seconds, HOUR_MS, 100);
+    }));
+
+  Deno.test(`the first stream ID after a sleep and a step of ${byMs} ms includes the sleep`, () =>
+    withScene({ nodes: 5 }, async (scene) => {
+      await scene.moveClocks(byMs);
+      for (const node of scene.live) {
+        const user = await scene.connect(node);
+        await user.call("XADD", "events", "*", "f", 1);
+        await scene.run(500);
+        scene.suspend(HOUR_MS);
+        const id = await user.call("XADD", "events", "*", "f", 1);
+        assertAlmostEquals(parseInt(id), scene.wallMs, 100);
+      }
+    }));
+}

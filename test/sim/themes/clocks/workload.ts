@@ -122,10 +122,26 @@ export class ClockWorkload {
       if (move.kind === "sleep") node.suspend(move.byMs);
       else node.jumpWall(node.wallOffsetMs + move.byMs);
     }
+    this.#spawn(() => this.#checkStreamId());
     if (move.kind !== "sleep") return;
     if (this.#listStores().some(({ level }) => level < Feature.wakeEntries)) return;
     this.#countedMs += Math.max(0, move.byMs - UNCOUNTED_SLEEP_MS_MAX - this.#skewMs);
     if (this.#moves.length === 1 && this.#countedMs > 0) this.#spawn(() => this.#writeOnWaking());
+  }
+
+  /** Compares the first ID of a stream with the wall clock, once the nodes know of the last move. */
+  async #checkStreamId(): Promise<void> {
+    const moveCount = this.#moves.length;
+    await this.#http.pause(NOTICE_MS);
+    const [key, sentMs] = [`clock-stream${moveCount}`, this.#wallMs];
+    const isExact = () => this.#moves.length === moveCount && this.#knowsTime() && this.#isPrompt();
+    // Beside a wrong clock, a leader may take seconds to believe a move.
+    if (this.#skewMs > 0 || !isExact()) return;
+    const id = await this.#call("XADD", key, "*", "f", "v");
+    const errorMs = typeof id === "string" && isExact()
+      ? Math.max(sentMs - parseInt(id), parseInt(id) - this.#wallMs)
+      : 0;
+    if (errorMs > LATE_MS_MAX) this.#host.fail("answers make sense", `${id} is ${errorMs} ms off`);
   }
 
   /** Sets a TTL before the nodes can have confirmed their sleep, which must not count toward it. */
@@ -252,7 +268,9 @@ export class ClockWorkload {
 
   async #write(item: Item): Promise<boolean> {
     const { kind, name, lifeMs } = item;
-    if (kind === "absolute") return await this.#setUntil(name, this.#wallMs + lifeMs);
+    if (kind === "absolute") {
+      return await this.#call("SET", name, "v", "PXAT", this.#wallMs + lifeMs) === "OK";
+    }
     if (kind === "lock") {
       return (await this.#send("POST", "/lock", { name, ttl: lifeMs / 1000 }))?.status === 200;
     }
@@ -304,19 +322,19 @@ export class ClockWorkload {
     return attempt?.kind === "decided" ? attempt.response : undefined;
   }
 
-  /** Sets a key with `PXAT`, and returns whether that was acknowledged. */
-  #setUntil(key: string, wallMs: number): Promise<boolean> {
+  /** Returns the reply to a Redis command, or undefined if there is none. */
+  #call(...words: (string | number)[]): Promise<unknown> {
     const node = this.#pickNode(true);
-    if (node === undefined) return Promise.resolve(false);
-    const set = async () => {
+    if (node === undefined) return Promise.resolve(undefined);
+    const call = async () => {
       const network = this.#host.network.forNode(this.#process);
       const client = new TestClient(await network.dial(`${node.name}:90`, REDIS_TIMEOUT_MS));
       this.#process.schedule(REDIS_TIMEOUT_MS, () => client.close());
-      return await client.call("SET", key, "v", "PXAT", wallMs) === "OK";
+      return await client.call(...words);
     };
     return new Promise((resolve) => {
-      this.#process.schedule(2 * REDIS_TIMEOUT_MS, () => resolve(false));
-      this.#process.run(() => void set().then(resolve, () => resolve(false)));
+      this.#process.schedule(2 * REDIS_TIMEOUT_MS, () => resolve(undefined));
+      this.#process.run(() => void call().then(resolve, () => resolve(undefined)));
     });
   }
 }

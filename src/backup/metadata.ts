@@ -30,6 +30,11 @@ const integer: Decoder<number> = (value, name) =>
     ? value as number
     : fail(`${name} is not a non-negative integer`);
 
+const optionalOffset: Decoder<number | undefined> = (value, name) =>
+  value === undefined || Number.isSafeInteger(value)
+    ? value as number | undefined
+    : fail(`${name} is not an integer`);
+
 function text(pattern = /^/): Decoder<string> {
   return (value, name) =>
     typeof value === "string" && pattern.test(value) ? value : fail(`${name} is invalid`);
@@ -128,10 +133,9 @@ export const decodeBegin = block({
   /** Partition time at `applied`. Expiry times are relative to it. */
   timeMs: integer,
   /** Queue time minus wall-clock time at `applied`, unless that is 0. */
-  queueAheadMs: (value: unknown, name: string) =>
-    value === undefined || Number.isSafeInteger(value)
-      ? value as number | undefined
-      : fail(`${name} is not an integer`),
+  queueAheadMs: optionalOffset,
+  /** Partition time minus wall-clock time at `applied`, unless that equals `queueAheadMs`. */
+  wallOffsetMs: optionalOffset,
   /** Number of records in the state, including expired records that have not been reaped. */
   records: integer,
   /** Start time of the dump by the backup client's clock. The node sends 0. */
@@ -139,6 +143,11 @@ export const decodeBegin = block({
   /** Base URL of the node's HTTP API. The node sends an empty string. */
   url: text(),
 });
+
+/** Returns partition time minus wall-clock time, as of a dump. */
+export function findWallOffsetMs({ wallOffsetMs, queueAheadMs }: CopyBegin): number {
+  return wallOffsetMs ?? queueAheadMs ?? 0;
+}
 
 /** The last block of a partition dump. The node computes it over the same frozen state. */
 export type CopyEnd = ReturnType<typeof decodeEnd>;

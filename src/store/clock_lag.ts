@@ -7,7 +7,6 @@ import { parseDueTimeMs } from "../base/lock_keys.ts";
 import type { Touched } from "./commands/operation.ts";
 import { hasRelativeTtl, hasWallExpiry, touchedBy } from "./commands/operations.ts";
 import { NO_LAG, type PartitionState } from "./state.ts";
-import { isMarked } from "./stored_expiry.ts";
 import type { ClockLagCommand, Key, PartitionTimeMs, WakeCommand } from "./types.ts";
 
 /** Returns whether partition time may be behind the wall clock. */
@@ -27,7 +26,7 @@ export function findWallDeadlineMs(
   key: Key,
 ): PartitionTimeMs | undefined {
   const record = records.get(key);
-  return record !== undefined && isMarked(record.storedExpiry) ? record.expiresAtMs : undefined;
+  return record?.isAbsolute ? record.expiresAtMs : undefined;
 }
 
 /** Records an absolute deadline or a due time that is written (invariant: absolute-deadlines). */

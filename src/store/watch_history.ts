@@ -18,6 +18,7 @@ import type { RecordAddress, RecordHeap } from "./records/record_heap.ts";
 import { CowUint32Array } from "./records/cow_uint32_array.ts";
 import type { Key, WatchEvent, WatchFilter } from "./types.ts";
 import { storedLength } from "./value.ts";
+import { toWallTimeMs } from "./wall_time.ts";
 import { isAfter, type WatchPosition, WHOLE_REVISION } from "./watch_position.ts";
 
 /** Fixed cost of an event, in addition to its key and value. */
@@ -205,8 +206,8 @@ export class WatchHistory {
     }
   }
 
-  /** Decodes the change at the address `address` into a watch event. */
-  eventAt(address: RecordAddress, subIndex: number): WatchEvent {
+  /** Decodes the change at `address` into an event. `wallDeadlineMs` needs the offset. */
+  eventAt(address: RecordAddress, subIndex: number, wallOffsetMs?: number): WatchEvent {
     const page = this.#heap.pageOf(address);
     const at = this.#heap.offsetOf(address);
     const removed = page.removal(at);
@@ -216,10 +217,9 @@ export class WatchHistory {
         ? { revision, subIndex, kind: "delete", key, evicted: true }
         : { revision, subIndex, kind: removed, key };
     }
-    const { key, value, contentType, revision, createRevision, expiresAtMs } = this.#heap.record(
-      address,
-    );
-    return {
+    const record = this.#heap.record(address);
+    const { key, value, contentType, revision, createRevision, expiresAtMs } = record;
+    const event: WatchEvent = {
       revision,
       subIndex,
       kind: "put",
@@ -229,6 +229,8 @@ export class WatchHistory {
       createRevision,
       expiresAtMs,
     };
+    if (wallOffsetMs === undefined || !record.isAbsolute) return event;
+    return { ...event, wallDeadlineMs: toWallTimeMs(expiresAtMs!, wallOffsetMs) };
   }
 
   /**
@@ -239,6 +241,7 @@ export class WatchHistory {
     position: WatchPosition,
     filter: WatchFilter,
     bounds: HistoryBounds,
+    wallOffsetMs = 0,
   ): HistoryBatch | undefined {
     if (isAfter(this.floor, position) && this.droppedKeys.mayMatch(filter, position)) {
       return undefined;
@@ -257,7 +260,7 @@ export class WatchHistory {
       const address = this.#addressAt(i);
       const key = this.#heap.pageOf(address).key(this.#heap.offsetOf(address));
       if (!matchesFilter(filter, key)) continue;
-      const event = this.eventAt(address, resume.subIndex);
+      const event = this.eventAt(address, resume.subIndex, wallOffsetMs);
       events.push(event);
       sizeBytes += key.length + storedLength(event.value ?? "");
     }

@@ -20,15 +20,18 @@ import { decodeListsChange } from "../../store/collections/change.ts";
 import { encodeItemChunks, type Lists } from "../../store/collections/edits.ts";
 import { CollectionTable } from "../../store/collections/collection_table.ts";
 import { COLLECTION_MARKER, isCollectionMarker } from "../../store/value.ts";
-import { computeTtlMs, isLive } from "./restore_point.ts";
+import {
+  AS_RECORDED,
+  chooseExpiry,
+  type ExpiryPolicy,
+  type RestoredExpiry,
+} from "./restored_expiry.ts";
 import { readCurrentBlocks, readWrites, type TargetState } from "./target_state.ts";
 
-export interface RestoredKey {
+export interface RestoredKey extends RestoredExpiry {
   /** The key, one character per byte. */
   readonly key: string;
   readonly contentType: string;
-  /** Remaining TTL at the restore point. */
-  readonly ttlMs: number | undefined;
 }
 
 export interface FoundCollection extends RestoredKey {
@@ -39,9 +42,10 @@ export interface LongValue extends RestoredKey {
   readonly lists: Lists;
 }
 
-/** Returns the large collections that are live at the restore point. `onEdit` gets every edit. */
+/** Returns the large collections that are to be restored. `onEdit` gets every edit. */
 export function findCollections(
   targetState: TargetState,
+  policy: ExpiryPolicy,
   onEdit?: (id: string, edits: Uint8Array) => void,
 ): FoundCollection[] {
   const ids = new Map<string, string>();
@@ -72,9 +76,9 @@ export function findCollections(
         else if (change !== undefined) edit(key, change.isNew, change.edits);
         // A dump has no chunks of an empty collection.
         else if (type === BlockType.Records && !ids.has(key)) ids.set(key, String(count++));
-        const ttlMs = computeTtlMs(write, restorePoint);
-        if (!isLive(write, restorePoint.timeMs)) continue;
-        found.set(key, { id: ids.get(key)!, key, contentType, ttlMs });
+        const expiry = chooseExpiry(write, restorePoint, policy);
+        if (expiry === undefined) continue;
+        found.set(key, { id: ids.get(key)!, key, contentType, ...expiry });
       }
     }
   }
@@ -92,7 +96,7 @@ export function replayCollections(
     assert(id !== undefined, "a large collection must have been created");
     table.begin(id);
   }
-  findCollections(targetState, (id, edits) => table.get(id) && table.edit(id, edits));
+  findCollections(targetState, AS_RECORDED, (id, edits) => table.get(id) && table.edit(id, edits));
   return wanted.map((collection) => ({ ...collection, lists: table.get(collection.id)! }));
 }
 

@@ -13,6 +13,7 @@ import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { keyText, preferText } from "../format.ts";
 import { readDump } from "../follow/dump.ts";
+import { runTimedBatch } from "../transfer/deadline_writes.ts";
 import type { BackupSource } from "./source.ts";
 
 /** Number of keys that are replaced in transactions at the same time. */
@@ -78,7 +79,9 @@ export class MergeWriter {
     }
     for (const { change } of await this.#send(replacements)) doubtful.push(change);
     await forEachLimited(doubtful, TRANSACT_CONCURRENCY, async (change) => {
-      if (await this.#transact(change)) this.made++;
+      // An interactive transaction can give the key only a TTL, so it is the last resort.
+      const isChanged = change.wallDeadlineMs ? await this.#tryChange(change) : undefined;
+      if (isChanged ?? await this.#transact(change)) this.made++;
       else this.skipped++;
     });
   }
@@ -118,7 +121,7 @@ export class MergeWriter {
     if (mayBeLeased) return false;
     if (revision === 0 && change.op === "delete") return true;
     const options = bulkCallOptions(this.#context);
-    const [done] = await this.#kv.batch([{ ...change, ifRevision: revision }], options);
+    const [done] = await runTimedBatch(this.#kv, [{ ...change, ifRevision: revision }], options);
     if (done.op === "error") throw done.error;
     return done.op !== "get" && done.result.ok || undefined;
   }

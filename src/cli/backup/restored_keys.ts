@@ -17,14 +17,14 @@ import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { type InlineValue, isCollectionMarker } from "../../store/value.ts";
 import {
   findCollections,
-  type FoundCollection,
   hashCollection,
   type LongValue,
   replayCollections,
   type RestoredKey,
 } from "./collections.ts";
 import { Bitmap, findLastWrites, REMOVED, type Write } from "./last_writes.ts";
-import { computeTtlMs, isLive, isLivePut } from "./restore_point.ts";
+import { isLivePut } from "./restore_point.ts";
+import { AS_RECORDED, chooseExpiry, computeTtlMs, type ExpiryPolicy } from "./restored_expiry.ts";
 import {
   type CurrentBlock,
   readCurrentBlocks,
@@ -80,6 +80,8 @@ export class RestoredKeys {
    * backup that does not mark leased keys loses them in this way once their lease is renewed.
    */
   overdueCount = 0;
+  /** Number of plain values that `values` has left out, because they have expired since. */
+  passedCount = 0;
   /** The related prefixes under which `values` has left out a key. */
   readonly omittedPrefixes = new Set<string>();
   readonly targetState: TargetState;
@@ -89,22 +91,22 @@ export class RestoredKeys {
   /** The selected prefix, followed by the related ones. */
   readonly #prefixes: readonly string[];
   readonly #lastWrites = new Bitmap();
-  readonly #collections: readonly FoundCollection[];
-
   readonly #keepsRedisMark: boolean;
+  readonly #policy: ExpiryPolicy;
 
   /** Reduces the recorded changes. Throws `OutputError`. */
   constructor(
     targetState: TargetState,
     selection: Selection = { prefix: "", toPrefix: "" },
     keepsRedisMark = true,
+    policy: ExpiryPolicy = AS_RECORDED,
   ) {
+    this.#policy = policy;
     this.#keepsRedisMark = keepsRedisMark;
     this.targetState = targetState;
     this.#selection = selection;
     this.#prefixes = [selection.prefix, ...listRelatedPrefixes(selection.prefix)];
     if (targetState.hasChanges) findLastWrites(this.#readLog(), this.#lastWrites);
-    this.#collections = findCollections(targetState).flatMap((one) => this.#select(one));
   }
 
   #mayHaveChanged(key: string): boolean {
@@ -150,7 +152,7 @@ export class RestoredKeys {
 
   /** Yields the values of each block that ends after `startBytes`, with the end of that block. */
   *blocks(startBytes = 0): Generator<{ values: PlainValue[]; endBytes: number }> {
-    this.overdueCount = 0;
+    this.overdueCount = this.passedCount = 0;
     for (const block of readCurrentBlocks(this.targetState, BlockType.Records, BlockType.Changes)) {
       const { endBytes, restorePoint } = block;
       if (endBytes <= startBytes) continue;
@@ -159,15 +161,19 @@ export class RestoredKeys {
         const { key, value = "", contentType: stored = "" } = write;
         const contentType = this.#keepsRedisMark ? stored : toPublicType(stored);
         if (this.#findPrefix(key) === undefined || isCollectionMarker(value)) continue;
-        const ttlMs = computeTtlMs(write, restorePoint);
-        const { timeMs } = restorePoint;
-        if ("kind" in write ? isLivePut(write, timeMs) : isLive(write, timeMs)) {
-          values.push(...this.#select({ key, value, contentType, ttlMs }));
-        } else if (ttlMs !== undefined && ttlMs < -REAP_LAG_MS_MAX) this.overdueCount++;
+        if ("kind" in write && !isLivePut(write)) continue;
+        const expiry = chooseExpiry(write, restorePoint, this.#policy);
+        if (expiry === undefined) this.#noteExpired(key, computeTtlMs(write, restorePoint)!);
+        else values.push(...this.#select({ key, value, contentType, ...expiry }));
       }
       for (const value of values) this.#noteQueue(value, restorePoint.queueAheadMs);
       yield { values, endBytes };
     }
+  }
+
+  #noteExpired(key: string, recordedTtlMs: number): void {
+    if (recordedTtlMs < -REAP_LAG_MS_MAX) this.overdueCount++;
+    else if (recordedTtlMs > 0 && key.startsWith(this.#selection.prefix)) this.passedCount++;
   }
 
   #noteQueue({ key, value }: PlainValue, queueAheadMs = 0): void {
@@ -178,7 +184,9 @@ export class RestoredKeys {
   }
 
   collections(): LongValue[] {
-    return replayCollections(this.targetState, this.#collections);
+    // A TTL by the wall clock has shrunk while the other keys were written.
+    const found = findCollections(this.targetState, this.#policy);
+    return replayCollections(this.targetState, found.flatMap((one) => this.#select(one)));
   }
 
   /** Yields all keys: first the plain values, then the large collections. */

@@ -7,6 +7,7 @@ import {
   decodeBegin,
   decodePieces,
   decodeRecords,
+  findWallOffsetMs,
   type Hash128,
   pieceHash,
   recordHash,
@@ -15,7 +16,7 @@ import { isLocalKey } from "../../base/lock_keys.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { RecordView } from "../../store/types.ts";
 import type { BackupSource } from "../backup/source.ts";
-import { adaptType, isSameDeadline, type Timed, timedAt } from "./change_feed.ts";
+import { adaptType, isSameDeadline, pickExpiry, type Timed, timedAt } from "./change_feed.ts";
 
 export interface DumpedRecord extends RecordView, Timed {
   /** The item chunks of a large collection. Empty for any other value. */
@@ -32,13 +33,13 @@ export async function* readDump(
   onBegin?: (applied: number) => void,
   want: "records" | "leased" = "records",
 ): AsyncGenerator<DumpedRecord[], void> {
-  let timed = timedAt(0);
+  let timed = timedAt(0, 0);
   const pending = new Map<string, Uint8Array[]>();
   for await (const { type, payload } of api.copy(partition, { want })) {
     if (type === BlockType.Begin) {
-      const { applied, timeMs } = decodeBegin(payload);
-      timed = timedAt(timeMs);
-      onBegin?.(applied);
+      const begin = decodeBegin(payload);
+      timed = timedAt(begin.timeMs, begin.timeMs - findWallOffsetMs(begin));
+      onBegin?.(begin.applied);
     } else if (type === BlockType.Items) {
       for (const { key, number, edits } of decodePieces(payload)) {
         if (number === 0) pending.set(key, []);
@@ -62,6 +63,17 @@ export function hashDumped(record: DumpedRecord): Hash128 {
   return hash;
 }
 
+/** An expiry. Only an absolute deadline takes the memory of an object. */
+type PackedExpiry = Timed | Timed["deadlineMs"];
+
+function pack(expiry: Timed): PackedExpiry {
+  return expiry.wallDeadlineMs === undefined ? expiry.deadlineMs : pickExpiry(expiry);
+}
+
+function unpack(packed: PackedExpiry): Timed {
+  return typeof packed === "object" ? packed : { deadlineMs: packed };
+}
+
 /**
  * The content hash (`backup/content_hash.ts`) of each slot. Cache entries are listed instead of
  * summed, because the target may lack any of them.
@@ -69,14 +81,14 @@ export function hashDumped(record: DumpedRecord): Hash128 {
 export class SlotChecksums {
   readonly #isCacheEntry: (record: RecordView) => boolean;
   /** The deadline of each cache entry of a slot, by 53 bits of the entry's hash. */
-  readonly #cacheEntries = new Array<Map<number, number | undefined> | undefined>(SLOT_COUNT);
+  readonly #cacheEntries = new Array<Map<number, PackedExpiry> | undefined>(SLOT_COUNT);
   /** Sums of the keys without a TTL, followed by those of the keys with one. */
   readonly #sums = new Array<Hash128 | undefined>(2 * SLOT_COUNT);
   /**
    * The deadlines of each slot's keys with a TTL, in key order. They cannot be hashed, being
    * inexact.
    */
-  readonly #deadlinesMs = new Array<number[] | undefined>(SLOT_COUNT);
+  readonly #deadlinesMs = new Array<PackedExpiry[] | undefined>(SLOT_COUNT);
   /** The last key of each slot, for messages. */
   readonly examples = new Map<number, string>();
 
@@ -91,12 +103,12 @@ export class SlotChecksums {
     if (this.#isCacheEntry(record)) {
       (this.#cacheEntries[slot] ??= new Map()).set(
         hash[0] * 2 ** 21 + (hash[1] >>> 11),
-        deadlineMs,
+        pack(record),
       );
       if (!this.examples.has(slot)) this.examples.set(slot, key);
       return;
     }
-    if (deadlineMs !== undefined) (this.#deadlinesMs[slot] ??= []).push(deadlineMs);
+    if (deadlineMs !== undefined) (this.#deadlinesMs[slot] ??= []).push(pack(record));
     const at = deadlineMs === undefined ? slot : SLOT_COUNT + slot;
     addHash(this.#sums[at] ??= new Uint32Array(4), hash);
     this.examples.set(slot, key);
@@ -117,11 +129,11 @@ export class SlotChecksums {
     const [own, found] = [this.#cacheEntries[slot], target.#cacheEntries[slot]];
     const hasSameEntries = (mayLackEntries || own?.size === found?.size) &&
       (found?.entries().every(([hash, ms]) =>
-        own?.has(hash) && isSameDeadline(own.get(hash), ms)
+        own?.has(hash) && isSameDeadline(unpack(own.get(hash)), unpack(ms))
       ) ??
         true);
     const isSame = hasSameEntries && !differs(SLOT_COUNT + slot) && (this.#deadlinesMs[slot] ?? [])
-      .every((deadlineMs, i) => isSameDeadline(deadlineMs, target.#deadlinesMs[slot]![i]));
+      .every((ms, i) => isSameDeadline(unpack(ms), unpack(target.#deadlinesMs[slot]![i])));
     return isSame ? undefined : "expiring";
   }
 }

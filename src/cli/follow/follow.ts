@@ -74,6 +74,7 @@ export async function follow(
     openCluster(targetContext),
   ]);
   source.api.keepsRedisMark = target.map.knowsRedisMark;
+  source.api.keepsDeadlines = target.map.takesDeadlines;
   const state = await chooseStart(stored, { file, from, to, finish, force, source, target });
   {
     const deps = { source, target, state, file, force };

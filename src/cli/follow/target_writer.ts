@@ -9,7 +9,12 @@
 // collection is unchanged since the last audit, apart from this process's own writes.
 
 import { bytesFromLatin1, concatBytes } from "../../base/bytes.ts";
-import { FOLLOW_EDITS_SIZE_BYTES, FOLLOW_REQUESTS_MAX, TTL_MS_MAX } from "../../base/limits.ts";
+import {
+  FOLLOW_EDITS_SIZE_BYTES,
+  FOLLOW_REQUESTS_MAX,
+  FOLLOW_TTL_TOLERANCE_MS,
+  TTL_MS_MAX,
+} from "../../base/limits.ts";
 import { isLocalKey } from "../../base/lock_keys.ts";
 import { hashSlot } from "../../base/slot.ts";
 import type { Kv } from "../../client/mod.ts";
@@ -21,10 +26,17 @@ import { type BackupSource, isTransient } from "../backup/source.ts";
 import { bulkCallOptions, BulkWriter } from "../transfer/bulk_writer.ts";
 import { renderPages } from "../transfer/collection_writer.ts";
 import { forEachLimited } from "../transfer/concurrency.ts";
+import { setDeadline } from "../transfer/deadline_writes.ts";
 import type { Context } from "../context.ts";
 import { Exit } from "../exit.ts";
 import { preferText } from "../format.ts";
-import { ChangeFeed, isSameDeadline, type Timed, type TimedEvent } from "./change_feed.ts";
+import {
+  ChangeFeed,
+  isSameDeadline,
+  pickExpiry,
+  type Timed,
+  type TimedEvent,
+} from "./change_feed.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import { type DumpedRecord, readDump } from "./dump.ts";
 import { listKeys, targetInUseError } from "./key_list.ts";
@@ -74,8 +86,13 @@ function remainingMs({ deadlineMs }: Timed): number | undefined {
 }
 
 /** Returns the expiry of a write that is sent now. A key that has expired gets the minimum TTL. */
-function expiryAsSent({ deadlineMs }: Timed): Timed {
-  return { deadlineMs: deadlineMs && Math.max(deadlineMs, performance.now()) };
+function expiryAsSent({ deadlineMs, wallDeadlineMs }: Timed): Timed {
+  return { deadlineMs: deadlineMs && Math.max(deadlineMs, performance.now()), wallDeadlineMs };
+}
+
+/** Returns whether a write may have left no change, because its absolute deadline had passed. */
+function mayHavePassed({ deadlineMs, wallDeadlineMs }: Timed): boolean {
+  return wallDeadlineMs !== undefined && deadlineMs! <= performance.now() + FOLLOW_TTL_TOLERANCE_MS;
 }
 
 export class TargetWriter {
@@ -118,14 +135,11 @@ export class TargetWriter {
 
   /** Writes dumped records, replacing existing keys. */
   async put(records: readonly DumpedRecord[]): Promise<void> {
-    await this.#flush(
-      new Map(records.map(({ key, value, contentType, deadlineMs, chunks }): [string, Write] => [
-        key,
-        isCollectionMarker(value)
-          ? { kind: "collection", contentType, deadlineMs, isNew: true, edits: [...chunks] }
-          : { kind: "put", value, contentType, deadlineMs },
-      ])),
-    );
+    const toWrite = ({ value, contentType, chunks, ...rest }: DumpedRecord): Write =>
+      isCollectionMarker(value)
+        ? { kind: "collection", contentType, ...pickExpiry(rest), isNew: true, edits: [...chunks] }
+        : { kind: "put", value, contentType, ...pickExpiry(rest) };
+    await this.#flush(new Map(records.map((record) => [record.key, toWrite(record)])));
   }
 
   async delete(keys: readonly string[]): Promise<void> {
@@ -144,16 +158,18 @@ export class TargetWriter {
 
   async #apply(events: readonly TimedEvent[]): Promise<void> {
     const writes = new Map<string, Write>();
-    for (const { kind, key, value = "", contentType = "", deadlineMs } of events) {
+    for (const event of events) {
+      const { kind, key, value = "", contentType = "" } = event;
+      const expiry = pickExpiry(event);
       if (kind !== "put") writes.set(key, { kind: "delete" });
       else if (!isCollectionMarker(value)) {
-        writes.set(key, { kind: "put", value, contentType, deadlineMs });
+        writes.set(key, { kind: "put", value, contentType, ...expiry });
       } else {
         const change = decodeListsChange(value);
         if (change?.kind === "move") {
           await this.#flush(writes);
           writes.clear();
-          await this.#copyCollection(change.from, key, contentType, { deadlineMs });
+          await this.#copyCollection(change.from, key, contentType, expiry);
           continue;
         }
         const before = change?.isNew ? undefined : writes.get(key);
@@ -161,7 +177,7 @@ export class TargetWriter {
           ? before
           : { isNew: change?.isNew ?? false, edits: [] as Uint8Array[] };
         if (change !== undefined) edits.push(change.edits);
-        writes.set(key, { kind: "collection", contentType, deadlineMs, isNew, edits });
+        writes.set(key, { kind: "collection", contentType, ...expiry, isNew, edits });
       }
     }
     await this.#flush(writes);
@@ -181,7 +197,7 @@ export class TargetWriter {
         sent.set(key, { fingerprint: fingerprint.delete(key), deadlineMs: undefined });
         bulk.add({ op: "delete", key: bytesFromLatin1(key) }, key.length);
       } else {
-        const { contentType } = write;
+        const { contentType, wallDeadlineMs } = write;
         const plain = plainValue(write.value);
         const ttlMs = remainingMs(write);
         sent.set(key, {
@@ -191,7 +207,8 @@ export class TargetWriter {
         const bytes = bytesFromLatin1(plain);
         // Send UTF-8 as a string, because base64 is a third larger.
         const value = preferText(bytes);
-        bulk.add({ op: "put", key: bytesFromLatin1(key), value, contentType, ttlMs }, bytes.length);
+        const put = { op: "put", key: bytesFromLatin1(key), value, contentType, ttlMs } as const;
+        bulk.add(wallDeadlineMs === undefined ? put : { ...put, wallDeadlineMs }, bytes.length);
       }
     }
     for (const { fingerprint } of sent.values()) this.#intents.add(fingerprint);
@@ -254,6 +271,7 @@ export class TargetWriter {
         contentType: write.contentType,
         since: this.#knownRevision(key),
         ttlMs: remainingMs(write),
+        wallDeadlineMs: write.wallDeadlineMs,
         edits,
       }).catch((error) => this.#warnOfRejectedEdits(error));
       if (typeof result !== "number") {
@@ -310,7 +328,12 @@ export class TargetWriter {
     if (ifRevision === 0) return false;
     // The TTL comes last, so that the collection cannot expire between two pages.
     const ttlMs = remainingMs(expiry);
-    if (ttlMs !== undefined) {
+    if (expiry.wallDeadlineMs !== undefined) {
+      const written = { key, revision: ifRevision };
+      const revision = await setDeadline(this.#kv, written, expiry.wallDeadlineMs, options);
+      if (revision === undefined) return false;
+      this.#acknowledge(name, revision, expiry);
+    } else if (ttlMs !== undefined) {
       const touched = await this.#kv.touch(key, ttlMs, { ...options, ifRevision });
       if (!touched.ok || !touched.found) return false;
       this.#acknowledge(name, touched.revision, expiry);
@@ -350,11 +373,11 @@ export class TargetWriter {
     const foreign = new Set<string>();
     const unclaimed = new WriteIntents(this.#intents);
     const inspect = (change: TargetChange & Timed, mayBeOwnEdit: boolean) => {
-      const { key, kind, deadlineMs } = change;
+      const { key, kind } = change;
       if (change.evicted && !excusesEviction(key)) this.damage(key);
       if (kind === "expire" || change.evicted || isLocalKey(key)) return;
       const found = fingerprintChange(change);
-      last.set(key, { fingerprint: found, deadlineMs });
+      last.set(key, { fingerprint: found, ...pickExpiry(change) });
       if (unclaimed.has(found)) return;
       // An unacknowledged edit must not be replayed, so its collection is repaired instead.
       if (mayBeOwnEdit || unclaimed.claimUnacknowledged(change)) this.damage(key);
@@ -390,8 +413,9 @@ export class TargetWriter {
         { fingerprint: fingerprint.delete(key), deadlineMs: undefined };
       if (
         found.fingerprint === expected.fingerprint &&
-        isSameDeadline(found.deadlineMs, expected.deadlineMs)
+        isSameDeadline(found, expected)
       ) continue;
+      if (mayHavePassed(expected)) continue;
       if (!unread.includes(this.#partitionOf(key))) this.damage(key);
     }
     this.#written.clear();

@@ -24,6 +24,7 @@ import { EXIT, Exit } from "../exit.ts";
 import { entryDocument, exportDocument, jsonLine } from "../format.ts";
 import type { Output } from "../io.ts";
 import { bulkCallOptions } from "./bulk_writer.ts";
+import { setDeadline } from "./deadline_writes.ts";
 import { permanentError } from "../../client/error.ts";
 
 /** Amount by which a key may seem to expire early, because a partition's time can step forward. */
@@ -39,6 +40,8 @@ export interface ItemsPart {
   readonly part: number;
   readonly more: boolean;
   readonly ttlMs: number | undefined;
+  /** Unix time that replaces the TTL once the last page is written. */
+  readonly wallDeadlineMs?: number | undefined;
 }
 
 export interface PartsOptions {
@@ -233,6 +236,9 @@ export class CollectionWriter {
       ttlMs: isFirst && ttlMs !== undefined ? Math.max(1, ttlMs) : undefined,
     });
     this.#open = added.ok && more ? { key, revision: added.revision } : undefined;
+    if (added.ok && !more && given.wallDeadlineMs !== undefined) {
+      await setDeadline(this.#kv, { key, revision: added.revision }, given.wallDeadlineMs, options);
+    }
     if (added.ok) return "written";
     if (isFirst) return ifAbsent && more ? await this.#compare(given, "") : this.#skip("existing");
     const hasExpired = added.revision === 0 &&

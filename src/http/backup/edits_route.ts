@@ -8,7 +8,7 @@ import { EDITS_TYPE } from "../../backup/mod.ts";
 import { CONTENT_TYPE_SIZE_BYTES_MAX, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Failure } from "../../node/service.ts";
 import { areEditsSafe } from "../../store/mod.ts";
-import type { TxnCommand } from "../../store/types.ts";
+import type { Expiry, TxnCommand } from "../../store/types.ts";
 import type { RouteDeps } from "../context.ts";
 import { renderWrite } from "../keys/key_responses.ts";
 import { parseTtlMs } from "../keys/ttl.ts";
@@ -16,13 +16,25 @@ import { failureResponse, RequestError } from "../problem.ts";
 import { parseRequestOptions, RequestHeaders, requireUncoded } from "../request_headers.ts";
 import { keyFromBase64Url, parseQuery } from "../request_key.ts";
 
+function parseExpiry(parameters: ReadonlyMap<string, string>): Expiry {
+  const [ttlMs, expiresAt] = [parseTtlMs(parameters.get("ttl")), parameters.get("expiresAt")];
+  if (expiresAt === undefined) {
+    return ttlMs === undefined ? { kind: "none" } : { kind: "after", ttlMs };
+  }
+  const timeMs = Number(expiresAt);
+  if (ttlMs !== undefined || !/^[1-9]\d*$/.test(expiresAt) || !Number.isSafeInteger(timeMs)) {
+    throw new RequestError("invalid-parameter", "expiresAt must be a Unix time in ms, without ttl");
+  }
+  return { kind: "wall", timeMs };
+}
+
 /** Applies the edits in the request's body. Rejects with `RequestError`. */
 export async function replayEdits(
   request: Request,
   { service, bodies, requestTimeoutMs }: RouteDeps,
   query: string,
 ): Promise<Response> {
-  const parameters = parseQuery(query, ["key64", "type", "since", "ttl"]);
+  const parameters = parseQuery(query, ["key64", "type", "since", "ttl", "expiresAt"]);
   const key = keyFromBase64Url(parameters.get("key64") ?? "");
   const contentType = parameters.get("type") ?? "";
   if (!/^[!-~]+$/.test(contentType) || contentType.length > CONTENT_TYPE_SIZE_BYTES_MAX) {
@@ -32,7 +44,7 @@ export async function replayEdits(
   if (!/^\d+$/.test(since) || !Number.isSafeInteger(Number(since))) {
     throw new RequestError("invalid-parameter", "since must be a revision");
   }
-  const ttlMs = parseTtlMs(parameters.get("ttl"));
+  const expiry = parseExpiry(parameters);
   const headers = new RequestHeaders(request.headers);
   requireUncoded(headers);
   if (headers.contentType !== EDITS_TYPE) {
@@ -52,9 +64,6 @@ export async function replayEdits(
   if (lists === undefined || !areEditsSafe(contentType, lists, edits)) {
     return Response.json({ revision: null });
   }
-  const expiry = ttlMs === undefined
-    ? { kind: "none" } as const
-    : { kind: "after", ttlMs } as const;
   const command: TxnCommand = {
     kind: "txn",
     compares: [{ target: "revision", operator: "=", key, revision }],

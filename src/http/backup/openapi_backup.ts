@@ -80,6 +80,7 @@ export const backupDescriptions = {
         type: z.string().describe("The collection's content type."),
         since: z.int().describe("Highest revision that the collection may have."),
         ttl: z.number().optional().describe("New TTL in seconds. Default: none."),
+        expiresAt: z.int().optional().describe("Unix time in ms, instead of `ttl`."),
       }),
       headers,
       body: { content: { [EDITS_TYPE]: { schema: z.string().openapi({ format: "binary" }) } } },

@@ -18,7 +18,8 @@
 //   lease:     kind u8 = 29 | partition u32 | lease ID f64
 //   response:  the JSON header of peer_codec.ts, then per item either u8 0 (no such key), or u8 1 | key
 //              | content type: u8 length, bytes | revision f64 | create revision f64
-//              | expiry f64 (0 for none) | value (store/value.ts)
+//              | expiry f64 (0 for none) | value (store/value.ts). The header's optional
+//              `absolute` lists the positions of the items that have absolute deadlines.
 //   key:       u16 length, bytes
 
 import { type BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
@@ -247,7 +248,10 @@ export function encodePiece(
     (sum, item) => sum + (item === undefined ? 0 : recordSizeBytes(item) + RECORD_OVERHEAD_BYTES),
     1024,
   );
-  return encodeResponse({ ...header, itemCount: items.length }, (writer) => {
+  const absolute = items.some((item) => item?.isAbsolute)
+    ? items.flatMap((item, i) => item?.isAbsolute ? i : [])
+    : undefined;
+  return encodeResponse({ ...header, itemCount: items.length, absolute }, (writer) => {
     for (const item of items) writeItem(writer, item);
     return writer;
   }, roomBytes);
@@ -266,9 +270,12 @@ function writeItem(writer: BytesWriter, item: RecordView | undefined): void {
 export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece | Failure {
   const { header, reader } = openResponse(bytes);
   if (!header.ok) return header;
-  const { itemCount, rangeCounts = [], ...response } = header;
+  const { itemCount, rangeCounts = [], absolute = [], ...response } = header;
   if (!Array.isArray(rangeCounts)) {
     throw new CodecError("multi-key read response has invalid range counts");
+  }
+  if (!Array.isArray(absolute) || !absolute.every(Number.isInteger)) {
+    throw new CodecError("multi-key read response has invalid marks of deadlines");
   }
   const items: (RecordView | undefined)[] = [];
   for (let i = 0; i < itemCount; i++) {
@@ -289,6 +296,7 @@ export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece |
     );
   }
   reader.end();
+  for (const i of absolute) items[i] &&= Object.assign(items[i], { isAbsolute: true });
   return { ...response, rangeCounts, items };
 }
 

@@ -59,6 +59,7 @@ export interface WireRecord {
   revision: number;
   createRevision: number;
   expiresAtMs?: number;
+  isAbsolute?: boolean;
 }
 
 type WireKeyState =

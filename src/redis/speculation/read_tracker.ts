@@ -5,6 +5,7 @@
 import type { AppliedState } from "../../node/service.ts";
 import { type Lists, storedLength } from "../../store/mod.ts";
 import type {
+  Expiry,
   Key,
   PartitionTimeMs,
   ReadSet,
@@ -13,7 +14,7 @@ import type {
   TxnOperation,
   TxnOperationResult,
 } from "../../store/types.ts";
-import { toPartitionTimeMs } from "../../store/wall_time.ts";
+import { toPartitionTimeMs, toWallTimeMs } from "../../store/wall_time.ts";
 
 /**
  * Thrown when a command needs records that were not fetched. The execution must restart with them.
@@ -54,6 +55,8 @@ function shift(timeMs: PartitionTimeMs, byMs: number): PartitionTimeMs {
 export class ReadTracker {
   /** Partition time at which the commands execute. */
   readonly timeMs: PartitionTimeMs;
+  /** The Unix time of each absolute deadline that was read, by its time in this execution. */
+  #wallDeadlinesMs: Map<PartitionTimeMs, number> | undefined;
   /**
    * Keys that were not fetched and were assumed absent. If there are any, the execution must
    * restart.
@@ -191,6 +194,12 @@ export class ReadTracker {
     return { ...operation, expiry: { kind: "at", timeMs } };
   }
 
+  /** Returns the expiry for a copy of a key, which is a Unix time if the key's deadline was one. */
+  keepAbsolute(expiry: Expiry): Expiry {
+    const timeMs = expiry.kind === "at" ? this.#wallDeadlinesMs?.get(expiry.timeMs) : undefined;
+    return timeMs === undefined ? expiry : { kind: "wall", timeMs };
+  }
+
   /** Returns the result with its record's deadline in the time of the record's partition. */
   restoreDeadline(result: TxnOperationResult): TxnOperationResult {
     if (result.kind !== "get" || result.omitted) return result;
@@ -220,6 +229,13 @@ export class ReadTracker {
         record = undefined;
       } else if (skewMs !== 0) {
         record = { ...record, expiresAtMs: shift(record.expiresAtMs, -skewMs) };
+      }
+      if (record?.isAbsolute) {
+        const timeMs = record.expiresAtMs!;
+        (this.#wallDeadlinesMs ??= new Map()).set(
+          timeMs,
+          toWallTimeMs(timeMs, this.wallOffsetMs(key)),
+        );
       }
     }
     if (record !== undefined) this.sizeBytes += storedLength(record.value);

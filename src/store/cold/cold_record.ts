@@ -5,7 +5,7 @@ import type { Revision } from "../../base/ids.ts";
 import { COLD_RUN_RECORDS_MAX, COLD_RUN_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { BytesReader } from "../../base/codec.ts";
 import { copyRecord, plainRecord, type StoredRecord } from "../records/record_page.ts";
-import { resolveExpiry, type StoredExpiry } from "../stored_expiry.ts";
+import { isMarked, resolveExpiry, type StoredExpiry } from "../stored_expiry.ts";
 import type { Key, PartitionTimeMs, RecordView } from "../types.ts";
 import {
   type CommandValue,
@@ -70,6 +70,10 @@ export class ColdRecord implements StoredRecord {
   get value(): StoredValue {
     if (!this.load()) return "\0".repeat(this.#storedLength);
     return this.#value ??= toStoredValue(this.#loaded!);
+  }
+
+  get isAbsolute(): boolean {
+    return isMarked(this.storedExpiry);
   }
 
   get sizeBytes(): number {

@@ -8,10 +8,10 @@ import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
 
 Deno.test("a recorded waiter of a lock is restored only with an expiry", () => {
   const isRestored = (key: string, expiresAtMs?: number) =>
-    isLivePut({ kind: "put", key, revision: 1, subIndex: 0, expiresAtMs }, 1000);
+    isLivePut({ kind: "put", key, revision: 1, subIndex: 0, expiresAtMs });
   const waiter = "{lock/leader}/0000000000000015/a";
   assertEquals([waiter, "plain"].map((key) => isRestored(key)), [false, true]);
-  assertEquals([1000, 1001].map((expiresAtMs) => isRestored(waiter, expiresAtMs)), [false, true]);
+  assertEquals(isRestored(waiter, 1000), true);
 });
 
 Deno.test("the file of a recovery that lost every partition verifies and restores no keys", async () => {

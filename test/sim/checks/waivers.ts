@@ -12,12 +12,9 @@ export const WAIVERS = {
   "repair without a third host":
     "A partition has fewer voters than the replication factor while too few nodes or hosts are alive.",
   "a deadline after all clocks have jumped":
-    "If a majority of the clocks jump forward, keys with a TTL can expire early, and delayed " +
-    "messages can be due early",
-  "a late deadline beside faulty disks":
-    "its own disk hangs or voters that it needs have hung or full disks, the read returns the key.",
-  "a late deadline beside a wrong clock":
-    "A key expires late by at most the error of the one wrong clock",
+    "The step, also for a message that is being sent when a leader follows it.",
+  "a late deadline beside faulty disks": "Voters that the leader needs have hung or full disks",
+  "a late deadline beside a wrong clock": "The error of the one wrong clock",
   "expiry beside two wrong clocks": "One wrong clock does not make a key [expire](#clocks) early",
   "a feature of a later level":
     "**A cluster that has not finished an upgrade** lacks the corrections",

@@ -323,3 +323,30 @@ for (const byMs of [-HOUR_MS, HOUR_MS]) {
       }
     }));
 }
+
+Deno.test("a copy or a rename keeps the kind of its key's expiry, at every node", () =>
+  withScene({ nodes: 5, partitions: 3 }, async (scene) => {
+    await scene.moveClocks(-MINUTE_MS);
+    const atMs = scene.wallMs + 2 * HOUR_MS;
+    const copies = { PEXPIREAT: [], PEXPIRE: [] };
+    for (const node of scene.live) {
+      const user = await scene.connect(node);
+      for (const [command, ms] of [["PEXPIREAT", atMs], ["PEXPIRE", 2 * HOUR_MS]]) {
+        const [a, near, b, c] = ["{a}", "{a}2", "{b}", "{c}"].map((tag) =>
+          tag + command + node.name
+        );
+        await user.call("SET", a, 1);
+        await user.call(command, a, ms);
+        for (const key of [near, b]) await user.call("COPY", a, key);
+        await user.call("RENAME", a, c);
+        copies[command].push(near, b, c);
+      }
+    }
+    await scene.moveClocks(MINUTE_MS + HOUR_MS);
+    for (const key of copies.PEXPIREAT) {
+      assertAlmostEquals(await scene.call("PEXPIRETIME", key), atMs + MINUTE_MS, 100, key);
+    }
+    for (const key of copies.PEXPIRE) {
+      assertAlmostEquals(await scene.call("TTL", key), 7200, 10, key);
+    }
+  }));

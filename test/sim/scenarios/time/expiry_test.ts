@@ -170,10 +170,10 @@ Deno.test("a busy leader whose own disk hangs serves no expired key", async () =
         process!.incarnation.run(() => resolve(process!.handler!(request)));
       });
     await new Keys(cluster).put(leader, "k", 700);
-    for (let writer = 0; writer < 12; writer++) {
+    for (let writer = 0; writer < 16; writer++) {
       const write = async () => {
         await send(`w${writer}`, { method: "PUT", body: "v" });
-        cluster.scheduler.schedule(15 + 9 * writer, write);
+        cluster.scheduler.schedule(25 + 5 * writer, write);
       };
       void write();
     }

@@ -27,6 +27,8 @@ export interface Expectation {
   readonly scope: "key" | "partition" | "cluster";
   /** The property that a copy preserves: the TTL that remained, or the time of the expiry. */
   readonly expiry: "remaining" | "deadline";
+  /** Whether an absolute deadline is copied like a relative TTL. Otherwise it stays as it is. */
+  readonly hasOnlyTtls?: boolean;
   /** Whether the copy of a leased key may lack the lease's renewals. */
   readonly missesRenewals?: boolean;
   /** Whether the copy of a leased key may have the whole TTL of its lease. */
@@ -59,8 +61,9 @@ function isCopy(
   copy: Item | undefined,
   expectation: Expectation,
   slackMs: number,
-  { source, sourceLevel, shell }: Scene,
+  scene: Scene,
 ): boolean {
+  const { source, sourceLevel, shell } = scene;
   const { fromMs, toMs, expiry, missesRenewals, isSameType = Object.is } = expectation;
   if (original === undefined) return !isLive(copy);
   // An interrupted restore may have been repeated with `--merge`, which leaves out locks.
@@ -69,6 +72,12 @@ function isCopy(
     isSameType(original.contentType, copy.contentType);
   const { expiresAtMs } = original;
   if (expiresAtMs === undefined) return isSame && copy.expiresAtMs === undefined;
+  if (original.isAbsolute && !expectation.hasOnlyTtls) {
+    if (!isLive(copy)) return expiresAtMs <= Date.now() + slackMs;
+    if (copy.isAbsolute && copy.expiresAtMs === expiresAtMs) return isSame;
+    // The checksums of `kv follow` do not tell close deadlines apart.
+    if (expiry !== "deadline" || !hasShortHistory(scene)) return false;
+  }
   const isRestarted = expectation.restartsLeases && isLeased(key);
   if (isRestarted && isSame && copy.ttlMs === findLeaseTtlMs(key)) {
     return expiresAtMs >= fromMs - slackMs;

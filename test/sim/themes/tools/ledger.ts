@@ -23,6 +23,7 @@ export interface Item {
   readonly contentType: string;
   readonly revision: number;
   readonly expiresAtMs?: number | undefined;
+  readonly isAbsolute?: boolean | undefined;
   /** TTL at the time when `expiresAtMs` was set. */
   readonly ttlMs?: number | undefined;
 }
@@ -104,7 +105,7 @@ export function readItems(
     const writtenMs = writeTimesMs?.get(key) ?? timeMs;
     const ttlMs = hasSameExpiry ? old.ttlMs : expiresAtMs && expiresAtMs - writtenMs;
     const item = { value: render(store, record), contentType, revision, expiresAtMs, ttlMs };
-    (items ??= new Map(before)).set(key, item);
+    (items ??= new Map(before)).set(key, { ...item, isAbsolute: record.isAbsolute });
   }
   for (const [key, { expiresAtMs = Infinity }] of before) {
     if (!live.has(key) && expiresAtMs > timeMs) (items ??= new Map(before)).delete(key);

@@ -142,6 +142,11 @@ export class Workload {
     return this.#deps.random.pick([30, 150, 400, 2500, 40_000, 3_600_000, 7_200_000]);
   }
 
+  /** Returns a command that sets either a TTL or an absolute deadline. */
+  #expire(key: string, ttlMs: number): [string, string, number] {
+    return this.#serial % 2 ? ["PEXPIREAT", key, Date.now() + ttlMs] : ["PEXPIRE", key, ttlMs];
+  }
+
   #setTwins(): Promise<unknown> {
     const atomic = this.#deps.kv.atomic();
     const value = this.#serial++;
@@ -198,7 +203,10 @@ export class Workload {
       () => kv.set(name("plain"), bytes(), { contentType: "image/png", ...ttl() }),
       () => kv.set(name("plain"), utf8Bytes(json()), { contentType: "application/json" }),
       () => kv.set(name("json"), random.pick(["7", null, 1.5, [], { a: "\u2028" }]), ttl()),
-      () => kv.set(`new/${this.#serial++ % 12}`, "", ttl()),
+      () => {
+        const [key, { ttlMs }] = [`new/${this.#serial++ % 12}`, ttl()];
+        return ttlMs ? this.#redis(["SET", key, "", "PXAT", Date.now() + ttlMs]) : kv.set(key, "");
+      },
       () => kv.delete(name("plain")),
       () => kv.delete(random.chance(0.3) ? collection() : name("new", 12)),
       () => kv.touch(name("plain"), random.chance(0.3) ? null : this.#ttlMs()),
@@ -228,7 +236,7 @@ export class Workload {
             ">",
           ],
         ),
-      () => this.#redis(["PEXPIRE", collection(), this.#ttlMs()]),
+      () => this.#redis(this.#expire(collection(), this.#ttlMs())),
       () => this.#redis(["PERSIST", collection()]),
       () => this.#redis(["SET", collection(), this.#item()]),
       async () => {

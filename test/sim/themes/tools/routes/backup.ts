@@ -196,9 +196,11 @@ export function restore(scene: Scene, flags: readonly string[]): Promise<Result>
 
 /** Requires that `kv verify --cluster` accepts the restored cluster, but not a changed one. */
 async function verifyCluster(scene: Scene, flags: readonly string[]): Promise<void> {
-  const { shell, target, random } = scene;
+  const { shell, source, target, random } = scene;
   const args = ["verify", FILE, "--cluster", "-e", target.urls, ...flags];
-  const expires = [...target.ledger.items().values()].some(({ ttlMs }) => ttlMs !== undefined);
+  const expires = [...target.ledger.items().values()].some(({ ttlMs }) => ttlMs !== undefined) ||
+    source.partitions.flatMap((id) => source.ledger.versions(id))
+      .some(({ items }) => items.values().some(({ isAbsolute }) => isAbsolute));
   await shell.retry(() => shell.run(args), ({ err }) => expires && /only in keys with/.test(err));
   const key = random.pick([...FIXED_KEYS, "own"]);
   await withClient(target, (kv) => kv.set(key, "changed"));

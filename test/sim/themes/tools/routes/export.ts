@@ -90,6 +90,7 @@ export async function exportAndImport(scene: Scene): Promise<void> {
     toMs: last.endMs,
     scope: oneMoment ? "cluster" : "key",
     expiry: "remaining",
+    hasOnlyTtls: true,
     rename: (key) => has(key) ? key : undefined,
     ignores: (key) => key.startsWith("fixed/") && !has(key) || mayMixPages && isPaged(key),
     // An export holds what readers see, which leaves out the mark of Redis clients.

@@ -66,6 +66,7 @@ export async function importFromRedis(scene: Scene): Promise<void> {
     toMs: last.endMs,
     scope: "key",
     expiry: "remaining",
+    hasOnlyTtls: true,
     rename: (key) => {
       const split = splitDatabaseKey(key);
       if (match.length > 0 && !split.name.endsWith("/0")) return undefined;

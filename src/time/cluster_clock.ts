@@ -6,6 +6,7 @@ import { crc32 } from "node:zlib";
 import { DRIFT_RATE_MAX } from "../base/clock_error.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Clock } from "../platform/ports.ts";
+import { ClockBaseline } from "./clock_baseline.ts";
 import { JumpDetector } from "./jump_detector.ts";
 import { SleepDetector, type SleepTotals } from "./sleep_detector.ts";
 import { SlewedClock } from "./slewed_clock.ts";
@@ -68,6 +69,7 @@ function estimatePeerTimeMs(lowestMs: number, delayMsMax: number, ownMs: number)
 }
 
 export class ClusterClock {
+  readonly baseline: ClockBaseline;
   readonly #clock: Clock;
   readonly #slewed: SlewedClock;
   readonly #reports = new Map<NodeId, ClockReport>();
@@ -86,6 +88,7 @@ export class ClusterClock {
     this.#clock = clock;
     this.#slewed = new SlewedClock(clock);
     this.#sleep = new SleepDetector(clock);
+    this.baseline = new ClockBaseline(clock, this);
   }
 
   /**
@@ -154,16 +157,9 @@ export class ClusterClock {
     this.#jumps.note({
       wallMs: earliestMs,
       elapsedMs,
-      sleptMs: this.#sleep.sleptMsMax,
       delayMsMax: Math.max(...this.#listCurrentClocks().map(({ delayMsMax }) => delayMsMax)),
       agreesWithLocalClock: Math.abs(this.#clock.wallMs() - earliestMs) <= CLOCK_SKEW_MS_MAX,
     });
-  }
-
-  /** Returns how far this process has seen the clock step forward, from its lowest setting. */
-  measureRiseMs({ earliestMs }: TimeBounds): number {
-    const settingMs = earliestMs - this.elapsedMs() - this.#sleep.sleptMsMax;
-    return Math.max(0, Math.round(settingMs - this.#jumps.settingMsMin));
   }
 
   /** Returns the local wall clock, or the cluster's if that has outvoted the local one. */

@@ -14,8 +14,6 @@ export interface ClockSample {
   readonly wallMs: number;
   /** Time of the reading, on a clock that ignores jumps. */
   readonly elapsedMs: number;
-  /** The sleep so far, which `elapsedMs` omits. */
-  readonly sleptMs: number;
   /** Upper bound on the error that network delay causes. */
   readonly delayMsMax: number;
   readonly agreesWithLocalClock: boolean;
@@ -28,8 +26,6 @@ export class JumpDetector {
   isSettled = false;
   /** Largest difference from the clock that may be an error of measurement. */
   errorMsMax = EARLY_EXPIRY_MS_MAX;
-  /** The lowest settled value of the clock minus the time that has passed. */
-  settingMsMin = Infinity;
   /** The first sample since the latest jump. */
   #base: ClockSample | undefined;
   /** The highest `errorMsMax` since it has last halved. It may have hidden a jump. */
@@ -49,8 +45,6 @@ export class JumpDetector {
     if (this.isSettled) return;
     if (sample.agreesWithLocalClock || sample.elapsedMs - this.#base!.elapsedMs >= SETTLE_MS) {
       this.isSettled = true;
-      const settingMs = sample.wallMs - sample.elapsedMs - sample.sleptMs;
-      this.settingMsMin = Math.min(this.settingMsMin, settingMs);
       this.changeCount++;
     }
   }

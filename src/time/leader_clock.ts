@@ -108,8 +108,6 @@ export interface ClockReading extends ClockEvents {
   /** Current partition time, or a new leader's estimate of it. */
   readonly timeMs: number;
   readonly bounds: TimeBounds;
-  /** Distance by which this node has seen the cluster's clock step forward. */
-  readonly riseMs: number;
   readonly members: readonly MemberClock[];
   readonly logged: LoggedTime;
 }
@@ -136,11 +134,14 @@ export function findPhase(state: LeaderState, events: ClockEvents, logged: Logge
   return state.repayCount === events.repayCount ? state.phase : "repaying";
 }
 
-/** Returns the first timestamp of a term, which is the latest time that cannot end a TTL early. */
-export function chooseOriginMs(reading: ClockReading): number {
+/**
+ * Returns the first timestamp of a term, which is the latest time that cannot end a TTL early.
+ * `riseMs` bounds the step forward that the log may lack (`clock_baseline.ts`).
+ */
+export function chooseOriginMs(reading: ClockReading, riseMs: number): number {
   const { timeMs: estimateMs, logged, members } = reading;
   const { timeMs, clockLagMs, wall, mayCatchUp } = logged;
-  const aheadMs = measureAheadMs(reading, true);
+  const aheadMs = measureAheadMs(reading, riseMs);
   const { earliestMs, latestMs } = findReference(reading, aheadMs);
   // Queue time must not follow a jump twice, so only a `clockLag` entry may make that jump up.
   const lagMs = mayCatchUp && !wall?.queueAheadMs ? clockLagMs : findKnownLagMs(logged);
@@ -240,7 +241,7 @@ function findKnownLagMs({ clockLagMs, wall }: LoggedTime): number {
   return Math.max(clockLagMs, wall?.behindMs ?? 0);
 }
 
-function measureAheadMs(reading: ClockReading, isEstimate = false): number {
+function measureAheadMs(reading: ClockReading, riseMs?: number): number {
   const { timeMs, bounds: { earliestMs: wallMs, latestMs }, jumps, logged } = reading;
   if (logged.wall === undefined) return 0;
   return chooseAheadMs(logged.wall, {
@@ -249,8 +250,7 @@ function measureAheadMs(reading: ClockReading, isEstimate = false): number {
     wallMsMax: jumps.isSettled || wallMs !== latestMs ? latestMs : Infinity,
     knownLagMs: findKnownLagMs(logged),
     errorMsMax: jumps.errorMsMax,
-    riseMs: reading.riseMs,
-    isEstimate,
+    riseMs,
   });
 }
 

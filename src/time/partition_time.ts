@@ -101,7 +101,7 @@ export class PartitionTime {
   /** Returns the leader's current time in integer milliseconds, which is at least the state's. */
   nextMs(): number {
     const origin = this.#leader?.origin;
-    if (origin === undefined) return chooseOriginMs(this.#readClocks(this.#estimateMs()));
+    if (origin === undefined) return this.#chooseOriginMs();
     const ownMs = this.#extrapolateMs(origin);
     const { timeMs } = this.#deps.store;
     if (ownMs >= timeMs) return ownMs;
@@ -143,19 +143,17 @@ export class PartitionTime {
     return hasFollowedJump ? jumpMs : 0;
   }
 
+  #chooseOriginMs(): number {
+    const { clusterClock, store } = this.#deps;
+    const riseMs = store.wall?.aheadMs ? clusterClock.baseline.measureRiseMs() : 0;
+    return chooseOriginMs(this.#readClocks(this.#estimateMs()), riseMs);
+  }
+
   #readClocks(timeMs: number): ClockReading {
     const { clusterClock, store: logged } = this.#deps;
     const { jumps, sleep, isTied, restartCount, repayCount } = clusterClock;
     const [bounds, members] = [clusterClock.read(), clusterClock.listMemberClocks()];
-    const events = { jumps, sleep, isTied, restartCount, repayCount };
-    return {
-      ...events,
-      timeMs,
-      bounds,
-      members,
-      logged,
-      riseMs: clusterClock.measureRiseMs(bounds),
-    };
+    return { timeMs, bounds, members, logged, jumps, sleep, isTied, restartCount, repayCount };
   }
 
   /** Records when the applied state's time last changed. Call on every tick. */

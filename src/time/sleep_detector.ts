@@ -38,8 +38,6 @@ export interface SleepTotals {
 export class SleepDetector implements SleepTotals {
   confirmedMs = 0;
   claimedMs = 0;
-  /** The confirmed sleep, plus the parts of its jumps that the uptime is too coarse to judge. */
-  sleptMsMax = 0;
   readonly #clock: Clock;
   /** The uptime minus the monotonic clock, when the wall clock last moved. */
   #uptimeOffsetMs = Infinity;
@@ -81,10 +79,7 @@ export class SleepDetector implements SleepTotals {
     const jumpMs = Math.min(offsets[0] - claim.before[0], offsets[1] - claim.before[1]);
     const pendingMs = this.claimedMs - this.confirmedMs;
     if (jumpMs < pendingMs - errorMsMax && !isFinal) return false;
-    if (jumpMs > errorMsMax) {
-      this.confirmedMs += Math.min(pendingMs, Math.floor(jumpMs));
-      this.sleptMsMax += Math.min(pendingMs + 2 * UPTIME_RESOLUTION_MS, jumpMs);
-    }
+    if (jumpMs > errorMsMax) this.confirmedMs += Math.min(pendingMs, Math.floor(jumpMs));
     this.claimedMs = this.confirmedMs;
     this.#claim = undefined;
     return true;

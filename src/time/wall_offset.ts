@@ -19,10 +19,11 @@ export interface ClockComparison {
   /** The part of the distance from the reference that is logged as a lag. */
   readonly knownLagMs: number;
   readonly errorMsMax: number;
-  /** Distance by which this node has seen the clock step forward. */
-  readonly riseMs: number;
-  /** Whether `timeMs` is a new leader's estimate, which omits the time before it had the state. */
-  readonly isEstimate?: boolean;
+  /**
+   * Upper bound on the clock's step forward, if `timeMs` is a new leader's estimate. An estimate
+   * omits downtime, sleep and the time before the node had the state.
+   */
+  readonly riseMs?: number | undefined;
 }
 
 /** Returns whether an absolute deadline or a due time may still lie ahead. */
@@ -32,11 +33,11 @@ export function hasRunningDeadline(wall: WallState, timeMs: number): boolean {
 
 /** Returns the distance of the reference from the wall clock. */
 export function chooseAheadMs(wall: WallState, comparison: ClockComparison): number {
-  const { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax, riseMs, isEstimate } = comparison;
+  const { timeMs, wallMs, wallMsMax, knownLagMs, errorMsMax, riseMs } = comparison;
   const { aheadMs } = wall;
   if (timeMs - wallMsMax > aheadMs + errorMsMax) return timeMs - wallMsMax;
-  // An estimate omits downtime and sleep, so only a step that the node has seen counts as a gain.
-  const gainMs = Math.min(wallMs + aheadMs - knownLagMs - timeMs, isEstimate ? riseMs : Infinity);
+  const isEstimate = riseMs !== undefined;
+  const gainMs = Math.min(wallMs + aheadMs - knownLagMs - timeMs, riseMs ?? Infinity);
   if (gainMs <= errorMsMax) return aheadMs;
   // A large gain more likely undoes the correction. A small gain may be an undetected sleep, which
   // must count toward absolute deadlines, or an estimate's error, which must count toward TTLs too.

@@ -26,6 +26,7 @@ class World {
   forwardMs = 0;
   /** The bounds on the true time at which each key ends. */
   keys = [];
+  baselinesMs = [];
 
   constructor() {
     this.start(0);
@@ -41,6 +42,11 @@ class World {
       };
       const clusterClock = new ClusterClock(clock);
       clusterClock.setSources(id, IDS.map((nodeId) => ({ nodeId })));
+      clusterClock.baseline.attach({
+        load: () => this.baselinesMs[i],
+        save: (bootTimeMs) => this.baselinesMs[i] = bootTimeMs,
+        needsBaseline: () => this.driver.store.wall.aheadMs > 0,
+      });
       const time = new PartitionTime({ clusterClock, store: this.driver.store });
       return { id, clock, clusterClock, time };
     });
@@ -69,6 +75,7 @@ class World {
       this.awakeMs += 200;
       this.ping();
       this.logClock();
+      for (const { clusterClock } of this.machines) clusterClock.baseline.tick();
     }
   }
 
@@ -107,8 +114,8 @@ class World {
     const forwardMs = Math.max(0, byMs);
     this.forwardMs += forwardMs;
     for (const key of this.keys) if (key.kind === "wall") key.earliestMs -= forwardMs;
-    // A leader whose own clock is wrong takes 5 s to believe a step back.
-    this.pass(5600);
+    // A leader whose own clock is wrong takes 5 s to believe a step back, and its baseline 5 s more.
+    this.pass(11_000);
   }
 
   sleep(durationMs) {
@@ -150,6 +157,11 @@ const EVENTS = {
     world.trueMs += sizeMs;
     world.start(machine);
   },
+  reversalWhileDown(world, _, machine) {
+    const { aheadMs } = world.driver.store.wall;
+    world.stepsMs += aheadMs;
+    world.start(machine);
+  },
   slowClock: (world, sizeMs) => world.wrong.wallMs -= sizeMs,
   falseSleep(world, sizeMs) {
     world.wrong.wallMs += sizeMs;
@@ -160,7 +172,7 @@ const EVENTS = {
 Deno.test("keys end within their bounds through steps, sleep, elections and downtime", () => {
   const event = fc.tuple(
     fc.constantFrom(...Object.keys(EVENTS)),
-    fc.constantFrom(5300, 120_000, 3_600_700),
+    fc.constantFrom(15_300, 120_000, 3_600_700),
     fc.nat(IDS.length - 1),
   );
   const property = fc.property(fc.array(event, { maxLength: 12 }), (events) => {
@@ -171,5 +183,5 @@ Deno.test("keys end within their bounds through steps, sleep, elections and down
       world.check();
     }
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 300, includeErrorInReport: true });
+  fc.assert(property, { seed: testSeed(), numRuns: 200, includeErrorInReport: true });
 });

@@ -14,7 +14,6 @@ function createTime() {
     listMemberClocks: () => [],
     elapsedMs: () => clock.monotonicMs(),
     measureMs: (startMs) => clock.monotonicMs() - startMs,
-    measureRiseMs: () => 0,
     sleep: { claimedMs: 0, confirmedMs: 0 },
     restartCount: 0,
     repayCount: 0,

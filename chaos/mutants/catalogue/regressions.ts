@@ -130,7 +130,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     breaks: "no deadline is late",
     theme: "general",
     file: "src/time/leader_clock.ts",
-    target: "measureAheadMs(reading, true);",
+    target: "measureAheadMs(reading, riseMs);",
     replacement: "measureAheadMs(reading);",
   },
   {

@@ -40,14 +40,18 @@ export class ExpiryBarrier {
     registerGauges(deps.clock, { "reads that await an expiry": () => this.#waiting.size });
   }
 
+  /** Whether the leader has yet to log a sleep, so that any expiry may have passed. */
+  get #omitsSleep(): boolean {
+    return this.#deps.time.isLeading && this.#deps.time.omitsSleep;
+  }
+
   /** Returns whether the scope may hold a key that is live although its deadline has passed. */
-  hasOverdueKey({ keys, ranges }: ReadScope): boolean {
+  hasOverdueKey({ keys, ranges, usesTime }: ReadScope): boolean {
     const { store, time } = this.#deps;
-    // After a sleep, any key may be overdue, and the time in a response would be wrong.
-    if (time.isLeading && time.omitsSleep) return true;
+    if (usesTime && this.#omitsSleep) return true;
     const nextMs = store.nextExpiryMs();
     if (nextMs === undefined) return false;
-    const nowMs = time.shownMs();
+    const nowMs = this.#omitsSleep ? Number.MAX_SAFE_INTEGER : time.shownMs();
     if (nextMs > nowMs || store.timeMs >= nowMs) return false;
     const isOverdue = (dueMs = Infinity) => dueMs > store.timeMs && dueMs <= nowMs;
     if (keys.some((key) => isOverdue(store.metadata(key)?.expiresAtMs))) return true;
@@ -87,7 +91,8 @@ export class ExpiryBarrier {
     }
     const untilStallMs = this.#stall.sinceMs + STALL_MS_MIN - nowMs;
     const waitMs = Math.max(Math.min(WAIT_MS_MAX, leftMs / 2), untilStallMs);
-    const timer = waitMs > leftMs
+    // A time that omits a sleep may be hours old, so no read settles for it.
+    const timer = waitMs > leftMs || this.#omitsSleep
       ? clock.setTimer(leftMs, () => release("timeout"))
       : clock.setTimer(waitMs, () => release());
     this.#waiting.set(release, timer);

@@ -8,6 +8,8 @@ export interface ReadScope {
   readonly ranges: readonly { readonly start: Key; readonly end?: Key | undefined }[];
   /** Whether the read copies its values without a bound that its caller has made room for. */
   readonly isPaced?: true;
+  /** Whether the caller computes with the time in the response, as a script or a queue does. */
+  readonly usesTime?: boolean;
 }
 
 const NONE: readonly never[] = [];

@@ -90,6 +90,7 @@ export class SimNode {
   /** A WAL write that silently landed at the wrong offset. */
   #misdirected: Misdirected | undefined;
   wallOffsetMs = 0;
+  #sleptMs = 0;
   rate = 1;
   /** Whether the disk was corrupted, so that replicas may legitimately report data loss. */
   mayBeDamaged = false;
@@ -213,6 +214,7 @@ export class SimNode {
     const incarnation = new Incarnation(scheduler, this.name);
     const clock = new SimClock(incarnation, random.stream(`${this.name}/${number}/turns`));
     clock.wallOffsetMs = this.wallOffsetMs;
+    clock.sleptMs = this.#sleptMs;
     clock.setRate(this.rate);
     const process: SimProcess = {
       number,
@@ -499,6 +501,7 @@ export class SimNode {
   /** Lets the machine sleep: its wall clock and uptime advance, but not its monotonic clock. */
   suspend(durationMs: number): void {
     this.jumpWall(this.wallOffsetMs + durationMs);
+    this.#sleptMs += durationMs;
     const clock = this.#process?.clock;
     if (clock?.sleptMs !== undefined) clock.sleptMs += durationMs;
   }

@@ -44,6 +44,8 @@ export interface NodeMetadata {
   readonly wasWhole?: boolean;
   /** Whether the node has joined, and is not yet proven. Earlier releases preserve this field. */
   readonly isNew?: boolean;
+  /** The baseline of `time/clock_baseline.ts`, if the clocks have ever been set back. */
+  readonly bootTimeMs?: number;
 }
 
 /** Reads and updates the node record in the WAL. */

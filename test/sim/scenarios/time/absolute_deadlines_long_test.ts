@@ -304,10 +304,8 @@ for (const byMs of [-HOUR_MS, HOUR_MS]) {
         assertAlmostEquals(idleMs, MINUTE_MS, 100);
         assert((await user.call("XINFO", "STREAM", key, "FULL")).flat(9).includes(claimedMs));
       }
-      const response = await scene.cluster.fetch(scene.leader, "/metrics");
-      const metrics = await scene.cluster.scheduler.settle(response.text());
-      const [, seconds] = /^pontoon_most_clock_offset_seconds\S* (.*)/m.exec(metrics);
-      assertAlmostEquals(1000 * seconds, HOUR_MS, 100);
+      const [{ wallOffsetMs }] = scene.leader.process.running.node.api.stats().partitions;
+      assertAlmostEquals(wallOffsetMs, -byMs, 100);
     }));
 
   Deno.test(`the first stream ID after a sleep and a step of ${byMs} ms includes the sleep`, () =>

@@ -50,6 +50,7 @@ for (const stepMs of [-HOUR_MS, HOUR_MS]) {
   Deno.test(`sleep and downtime count once after a step of ${stepMs} ms`, () =>
     withScene({}, async (scene) => {
       await scene.moveClocks(stepMs);
+      await scene.run(7000);
       const endMs = scene.wallMs + 8 * HOUR_MS;
       await scene.call("SET", "relative", 1, "PX", 8 * HOUR_MS);
       await scene.call("SET", "absolute", 1, "PXAT", endMs);
@@ -111,3 +112,31 @@ for (const lacks of ["permission", "level"]) {
       assertEquals(await scene.call("MGET", "relative", "absolute", "new"), ["1", null, "1"]);
     }));
 }
+
+for (const wrongMs of [0, 8000]) {
+  Deno.test(`a step back that a restart reverses after ${wrongMs} ms ends nothing early`, () =>
+    withScene({}, async (scene) => {
+      const endMs = scene.wallMs + MINUTE_MS;
+      await scene.call("SET", "lock", 1, "EX", 60);
+      await scene.moveClocks(-HOUR_MS);
+      await scene.run(wrongMs);
+      scene.live.forEach((node) => node.crash());
+      await scene.moveClocks(HOUR_MS);
+      await scene.start(scene.cluster.nodes);
+      await assertDeadline(scene, "lock", endMs, 0);
+    }));
+}
+
+Deno.test("while a sleep cannot be logged, only the reads that depend on the time fail", () =>
+  withScene({}, async (scene) => {
+    const { cluster, leader } = scene;
+    await scene.call("SET", "code", 1, "EX", 60);
+    for (const node of scene.live) node.slowSyncs(20_000, 20_000);
+    scene.suspend(HOUR_MS);
+    const responses = [
+      await cluster.fetch(leader, "/key/first"),
+      await cluster.fetch(leader, "/key/code"),
+      await cluster.post(leader, "/queue/time", { name: "q" }),
+    ];
+    assertEquals(responses.map(({ status }) => status), [200, 503, 503]);
+  }));

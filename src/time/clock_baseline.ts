@@ -1,0 +1,70 @@
+// Tells downtime from a step of the clock, across a restart of the process.
+//
+// After the clocks were set back, a leader that finds them further on must decide whether time has
+// passed or the step was reversed. The cluster's clock minus this machine's uptime, its boot time,
+// stays the same while time passes, and grows with a step forward or a reboot. The node stores a
+// boot time as its baseline. If the boot time has not grown since, there was no reversal.
+//
+// A baseline that is too low or missing only makes keys late. It is therefore lowered at once, but
+// raised only after the leaders have had time to log the step.
+
+import { UPTIME_RESOLUTION_MS } from "../base/clock_error.ts";
+import type { Clock } from "../platform/ports.ts";
+import type { ClusterClock } from "./cluster_clock.ts";
+
+/** Largest difference between two measurements of the same boot time. */
+const ERROR_MS_MAX = 1.5 * UPTIME_RESOLUTION_MS;
+const CHECK_INTERVAL_MS = 1000;
+/** Number of checks without a jump, after which the logs are taken to agree with the clock. */
+const QUIET_CHECKS_MIN = 5;
+
+/** The durable baseline, and the state of the node that keeps it. */
+export interface BaselineStore {
+  load(): number | undefined;
+  save(bootTimeMs: number): void;
+  /** Returns whether a replica has logged a step back, and the replicas are in service. */
+  needsBaseline(): boolean;
+}
+
+export class ClockBaseline {
+  readonly #clock: Clock;
+  readonly #cluster: ClusterClock;
+  #store: BaselineStore | undefined;
+  #checkedMs = -Infinity;
+  #changeCount = 0;
+  #quietCount = 0;
+
+  constructor(clock: Clock, cluster: ClusterClock) {
+    this.#clock = clock;
+    this.#cluster = cluster;
+  }
+
+  attach(store: BaselineStore): void {
+    this.#store = store;
+  }
+
+  /** Returns an upper bound on the step forward that the logs may not have recorded. */
+  measureRiseMs(): number {
+    const [baselineMs, uptimeMs] = [this.#store?.load(), this.#clock.uptimeMs?.()];
+    if (baselineMs === undefined || uptimeMs === undefined) return Infinity;
+    return Math.ceil(this.#cluster.read().latestMs - uptimeMs - baselineMs + ERROR_MS_MAX);
+  }
+
+  /** Keeps the baseline current. A node whose clocks were never set back stores nothing. */
+  tick(): void {
+    const { jumps: { changeCount, isSettled }, sleep } = this.#cluster;
+    const [store, nowMs] = [this.#store, this.#clock.monotonicMs()];
+    const hasChanged = changeCount !== this.#changeCount;
+    if (!hasChanged && nowMs - this.#checkedMs < CHECK_INTERVAL_MS) return;
+    // Until a sleep is confirmed, only the uptime includes it.
+    if (store === undefined || sleep.claimedMs > sleep.confirmedMs) return;
+    [this.#changeCount, this.#checkedMs] = [changeCount, nowMs];
+    this.#quietCount = !hasChanged && isSettled && store.needsBaseline() ? this.#quietCount + 1 : 0;
+    const uptimeMs = this.#clock.uptimeMs?.();
+    if (uptimeMs === undefined) return;
+    const bootTimeMs = Math.floor(this.#cluster.read().earliestMs - uptimeMs);
+    const riseMs = bootTimeMs - (store.load() ?? -Infinity);
+    const mayRaise = this.#quietCount >= QUIET_CHECKS_MIN;
+    if (riseMs < -ERROR_MS_MAX || riseMs > ERROR_MS_MAX && mayRaise) store.save(bootTimeMs);
+  }
+}

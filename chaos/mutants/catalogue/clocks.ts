@@ -3,6 +3,7 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const scenario = killedBy("test/sim/scenarios/time/absolute_deadlines_long_test.ts");
+const sleepTest = killedBy("test/sim/scenarios/time/sleep_long_test.ts");
 const holdTest = killedBy("test/sim/scenarios/time/expiry_holds_test.ts");
 const storeTest = killedBy("test/store/wall_time_test.ts");
 
@@ -42,6 +43,14 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     file: "src/time/leader_clock.ts",
     target: "hasRunningDeadline(logged.wall!, timeMs)",
     replacement: "hasRunningDeadline(logged.wall!, Infinity)",
+  },
+  {
+    name: "step-taken-for-sleep",
+    breaks: "a step of the clocks shortens no relative TTL",
+    recipe: sleepTest("comes"),
+    file: "src/time/sleep_detector.ts",
+    target: "Math.min(movedMs, gainMs - UPTIME_RESOLUTION_MS)",
+    replacement: "Math.max(movedMs, gainMs - UPTIME_RESOLUTION_MS)",
   },
   {
     name: "quiesced-leader-misses-a-jump",

@@ -144,6 +144,7 @@ function createPartition({ level = NEWEST_LEVEL, verifier } = {}) {
     proposeMany: (batch) => log.push({ batch }),
   };
   const wall = {
+    sleep: { claimedMs: 0, confirmedMs: 0 },
     read: () => ({ earliestMs: clock.nowMs, latestMs: clock.nowMs }),
     elapsedMs: () => clock.nowMs,
     measureMs: (startMs) => clock.nowMs - startMs,

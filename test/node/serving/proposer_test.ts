@@ -17,12 +17,11 @@ function createProposer(level = NEWEST_LEVEL) {
     open({ kind: command.kind, timeMs, deadlineMs, shares }).then(done);
   };
   const replica = { term: 1, appliedTerm: 1, propose };
-  const store = { level, clockLagMs: 0, touchesLargeValue: () => false };
+  const store = { level, touchesLargeValue: () => false };
   const barrier = { isActive: false };
   const time = {
     stampMs: calls.spy("stamp", 77),
-    findLagUpdate: () => state.lag,
-    prepareStep: (stepMs) => () => calls.spy("step")(stepMs),
+    compareClocks: () => state.lag && { command: state.lag, onApplied: calls.spy("step") },
   };
   const deps = { clock: new VirtualClock(), replica, store, time, barrier };
   const proposer = new Proposer(deps, () => state.allowed);
@@ -97,13 +96,12 @@ Deno.test("one lag entry per term is in flight, ahead of the writes that it affe
   assertEquals(kinds(), ["clockLag"]);
 });
 
-Deno.test("the clock catches up only once the state has applied the entry and has no lag", async () => {
-  const rows = [["applied", 0, [["step", 60]]], ["applied", 60, []], ["unknown", 0, []]];
-  for (const [kind, clockLagMs, expected] of rows) {
-    const { calls, state, store, proposer, answer } = createProposer();
+Deno.test("the clock catches up only once the state has applied the entry", async () => {
+  const rows = [["applied", [["step"]]], ["unknown", []]];
+  for (const [kind, expected] of rows) {
+    const { calls, state, proposer, answer } = createProposer();
     state.lag = LAG;
     proposer.updateLag();
-    store.clockLagMs = clockLagMs;
     calls.take();
     await answer({ kind });
     assertEquals(calls.take(), expected);

@@ -47,6 +47,10 @@ export class FakeCollections {
     return this.values.get(key)?.kind;
   }
 
+  wallOffsetMs() {
+    return 0;
+  }
+
   text(key) {
     return this.heldBy(key) === "string" ? this.values.get(key).value : undefined;
   }

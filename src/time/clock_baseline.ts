@@ -2,11 +2,11 @@
 //
 // After the clocks were set back, a leader that finds them further on must decide whether time has
 // passed or the step was reversed. The cluster's clock minus this machine's uptime, its boot time,
-// stays the same while time passes, and grows with a step forward or a reboot. The node stores a
-// boot time as its baseline. If the boot time has not grown since, there was no reversal.
+// stays the same while time passes. It changes with a step, a reboot or a move to another machine.
+// The node stores a boot time as its baseline. While that still holds, there was no reversal.
 //
-// A baseline that is too low or missing only makes keys late. It is therefore lowered at once, but
-// raised only after the leaders have had time to log the step.
+// A missing baseline only makes keys late. A stale baseline is therefore dropped at once, but the
+// next one is stored only after the leaders have had time to log the step.
 
 import { UPTIME_RESOLUTION_MS } from "../base/clock_error.ts";
 import type { Clock } from "../platform/ports.ts";
@@ -21,7 +21,7 @@ const QUIET_CHECKS_MIN = 5;
 /** The durable baseline, and the state of the node that keeps it. */
 export interface BaselineStore {
   load(): number | undefined;
-  save(bootTimeMs: number): void;
+  save(bootTimeMs: number | undefined): void;
   /** Returns whether a replica has logged a step back, and the replicas are in service. */
   needsBaseline(): boolean;
 }
@@ -47,7 +47,8 @@ export class ClockBaseline {
   measureRiseMs(): number {
     const [baselineMs, uptimeMs] = [this.#store?.load(), this.#clock.uptimeMs?.()];
     if (baselineMs === undefined || uptimeMs === undefined) return Infinity;
-    return Math.ceil(this.#cluster.read().latestMs - uptimeMs - baselineMs + ERROR_MS_MAX);
+    const riseMs = this.#cluster.read().latestMs - uptimeMs - baselineMs;
+    return Math.abs(riseMs) > ERROR_MS_MAX ? Infinity : Math.ceil(riseMs + ERROR_MS_MAX);
   }
 
   /** Keeps the baseline current. A node whose clocks were never set back stores nothing. */
@@ -63,8 +64,9 @@ export class ClockBaseline {
     const uptimeMs = this.#clock.uptimeMs?.();
     if (uptimeMs === undefined) return;
     const bootTimeMs = Math.floor(this.#cluster.read().earliestMs - uptimeMs);
-    const riseMs = bootTimeMs - (store.load() ?? -Infinity);
-    const mayRaise = this.#quietCount >= QUIET_CHECKS_MIN;
-    if (riseMs < -ERROR_MS_MAX || riseMs > ERROR_MS_MAX && mayRaise) store.save(bootTimeMs);
+    const baselineMs = store.load();
+    if (Math.abs(bootTimeMs - (baselineMs ?? Infinity)) <= ERROR_MS_MAX) return;
+    if (this.#quietCount >= QUIET_CHECKS_MIN) store.save(bootTimeMs);
+    else if (baselineMs !== undefined) store.save(undefined);
   }
 }

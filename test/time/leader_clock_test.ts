@@ -157,15 +157,20 @@ const EVENTS = {
     world.trueMs += sizeMs;
     world.start(machine);
   },
-  reversalWhileDown(world, _, machine) {
+  reversalWhileDown(world, sizeMs, machine) {
+    // The first node also moves to a machine with another uptime.
+    world.wrong.uptimeMs += 3 * sizeMs + 7000;
     const { aheadMs } = world.driver.store.wall;
     world.stepsMs += aheadMs;
     world.start(machine);
+    world.pass(7000);
   },
   slowClock: (world, sizeMs) => world.wrong.wallMs -= sizeMs,
   falseSleep(world, sizeMs) {
     world.wrong.wallMs += sizeMs;
     world.wrong.uptimeMs += sizeMs;
+    world.put("after");
+    world.pass(7000);
   },
 };
 

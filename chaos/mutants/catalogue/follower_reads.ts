@@ -46,7 +46,7 @@ export const FOLLOWER_READ_MUTANTS: readonly Mutant[] = [
     breaks: "failure-isolation",
     recipe: killedBy("test/sim/scenarios/redis/overdue_reads_test.ts")("delays"),
     file: "src/node/serving/partition_reads.ts",
-    target: "query.failsFast ? { keys: NO_KEYS, ranges: query.ranges } : query;",
+    target: "query.failsFast ? { keys: NO_KEYS, ranges, usesTime } : query;",
     replacement: "query;",
   },
 ];

@@ -5,8 +5,8 @@
 //              flags u8 (1 reverse, 2 has an end) | limit u32 | start key | end key
 //              | after the ranges, optionally the size limit in bytes u32, and then
 //                optionally flags u8 (1 must not wait for locks, 2 ignores values, 4 reads a
-//                pinned view, 8 takes excerpts), with flag 4 the name of its snapshot as a key,
-//                and with flag 8 the excerpt query
+//                pinned view, 8 takes excerpts, 16 uses the time), with flag 4 the name of its
+//                snapshot as a key, and with flag 8 the excerpt query
 //   excerpts:  items at the ends u16 | size limit u32 | u16 count, then per collection: key | u16
 //              count, then per run of wanted items: list u8 | count u32 | margin u32
 //              | either u8 0, index f64 or u8 1, u32 length, item key
@@ -52,6 +52,7 @@ const FAILS_FAST = 1;
 const IGNORES_VALUES = 2;
 const IS_PINNED = 4;
 const TAKES_EXCERPTS = 8;
+const USES_TIME = 16;
 /** Approximate encoded size of an item in addition to its key and value. */
 const RECORD_OVERHEAD_BYTES = 64;
 
@@ -86,8 +87,9 @@ function readKey(reader: BytesReader): string {
 
 export function encodeManyReadRequest(
   partition: PartitionId,
-  { keys, ranges, sizeBytesMax, failsFast, ignoresValues, snapshotId, excerpts }: ManyReadQuery,
+  query: ManyReadQuery,
 ): Uint8Array<ArrayBuffer> {
+  const { keys, ranges, sizeBytesMax, failsFast, ignoresValues, snapshotId, excerpts } = query;
   const writer = new BytesWriter(1024).u8(RequestKind.ReadMany).u32(partition).u16(keys.length);
   for (const key of keys) writeKey(writer, key);
   writer.u8(ranges.length);
@@ -97,7 +99,8 @@ export function encodeManyReadRequest(
     writeKey(writer, end ?? "");
   }
   const flags = (failsFast ? FAILS_FAST : 0) | (ignoresValues ? IGNORES_VALUES : 0) |
-    (snapshotId === undefined ? 0 : IS_PINNED) | (excerpts === undefined ? 0 : TAKES_EXCERPTS);
+    (snapshotId === undefined ? 0 : IS_PINNED) | (excerpts === undefined ? 0 : TAKES_EXCERPTS) |
+    (query.usesTime ? USES_TIME : 0);
   if (flags !== 0) writer.u32(sizeBytesMax ?? READ_SIZE_BYTES_MAX).u8(flags);
   else if (sizeBytesMax !== undefined) writer.u32(sizeBytesMax);
   if (snapshotId !== undefined) writeKey(writer, snapshotId);
@@ -148,7 +151,7 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
   });
   const bound = reader.remaining === 0 ? {} : { sizeBytesMax: reader.u32() };
   const flags = reader.remaining === 0 ? 0 : reader.u8();
-  if (flags > 15) throw new CodecError(`multi-key read with unknown flags ${flags}`);
+  if (flags > 31) throw new CodecError(`multi-key read with unknown flags ${flags}`);
   const pinned = flags & IS_PINNED ? { snapshotId: readKey(reader) } : {};
   const excerpts = flags & TAKES_EXCERPTS ? { excerpts: readExcerptQuery(reader) } : {};
   reader.end();
@@ -159,6 +162,7 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
     ...pinned,
     ...excerpts,
     ...(flags & FAILS_FAST ? { failsFast: true } : {}),
+    ...(flags & USES_TIME ? { usesTime: true } : {}),
     ...(flags & IGNORES_VALUES ? { ignoresValues: true } : {}),
   };
 }

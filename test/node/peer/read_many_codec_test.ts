@@ -30,6 +30,7 @@ Deno.test("each option of a multi-key read survives on its own", () => {
     { sizeBytesMax },
     { sizeBytesMax, failsFast: true },
     { sizeBytesMax, ignoresValues: true },
+    { sizeBytesMax, usesTime: true },
     { sizeBytesMax, snapshotId: "cut" },
     { sizeBytesMax, failsFast: true, ignoresValues: true, snapshotId: "cut" },
     { ranges: [RANGE, { ...RANGE, end: "" }, { ...RANGE, end: "z", reverse: true }] },
@@ -56,7 +57,7 @@ Deno.test("an excerpt query survives encoding", () => {
 
 Deno.test("unknown flags of a multi-key read or of its ranges are rejected", () => {
   const flagged = encodeManyReadRequest(3, { ...QUERY, failsFast: true });
-  assertThrows(() => readRequest(flagged.with(-1, 16)), CodecError, "unknown flags 16");
+  assertThrows(() => readRequest(flagged.with(-1, 32)), CodecError, "unknown flags 32");
   const ranged = encodeManyReadRequest(3, { keys: [], ranges: [RANGE] });
   assertThrows(() => readRequest(ranged.with(8, 4)), CodecError, "unknown flags 4");
 });

@@ -133,6 +133,7 @@ Deno.test("while a sleep cannot be logged, only the reads that depend on the tim
     await scene.call("SET", "code", 1, "EX", 60);
     for (const node of scene.live) node.slowSyncs(20_000, 20_000);
     scene.suspend(HOUR_MS);
+    assertEquals(await scene.call("GET", "first"), "1");
     const responses = [
       await cluster.fetch(leader, "/key/first"),
       await cluster.fetch(leader, "/key/code"),

@@ -7,6 +7,7 @@ export {
   allowsKey,
   allowsRange,
   covers,
+  LIBRARY_ROLES,
   missingRole,
   type Principal,
   type Role,

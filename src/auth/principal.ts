@@ -31,13 +31,26 @@ export function allowsKey({ prefixes }: Pick<Principal, "prefixes">, key: Key): 
   return prefixes === undefined || prefixes.some((prefix) => key.startsWith(prefix));
 }
 
+/** The roles that change function libraries. Their code sees whatever its callers may read. */
+export const LIBRARY_ROLES: readonly Role[] = ["read", "write"];
+
 /**
- * Reports whether the principal may change `key`. Redis functions run with their callers' rights, so
- * a prefix such as `r` does not include their libraries by accident (invariant: libraries-by-owner).
+ * Returns the prefixes that count for a change at `key`. Redis functions run with their callers'
+ * rights, so a prefix such as `r` does not include their libraries by accident (invariant:
+ * libraries-by-owner).
  */
-export function allowsChange({ prefixes }: Pick<Principal, "prefixes">, key: Key): boolean {
-  if (prefixes === undefined || !isLibraryKey(key)) return allowsKey({ prefixes }, key);
-  return prefixes.some((prefix) => prefix === "" || isLibraryKey(prefix) && key.startsWith(prefix));
+export function narrowForChange(
+  principal: Pick<Principal, "prefixes">,
+  key: Key,
+): Pick<Principal, "prefixes"> {
+  if (!isLibraryKey(key)) return principal;
+  const isMeant = (prefix: string) => prefix === "" || isLibraryKey(prefix);
+  return { prefixes: principal.prefixes?.filter(isMeant) };
+}
+
+/** Reports whether the principal's prefixes let it change `key`. */
+export function allowsChange(principal: Pick<Principal, "prefixes">, key: Key): boolean {
+  return allowsKey(narrowForChange(principal, key), key);
 }
 
 /**
@@ -100,5 +113,5 @@ export function missingRole(principal: Principal, needed: Iterable<Role>): Role 
 export function covers(current: Principal | undefined, earlier: Principal): boolean {
   if (current === earlier) return true;
   if (current === undefined || missingRole(current, earlier.roles) !== undefined) return false;
-  return (earlier.prefixes ?? [""]).every((prefix) => allowsKey(current, prefix));
+  return (earlier.prefixes ?? [""]).every((prefix) => allowsChange(current, prefix));
 }

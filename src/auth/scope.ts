@@ -2,15 +2,18 @@
 // they admit them, to reject early with a precise error. This check does not depend on how a
 // request was parsed, so a route or command cannot forget it.
 
+import { isLibraryKey } from "../base/library_keys.ts";
 import type { Failure } from "../node/service.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import { type PageQuery, touchedBy } from "../store/mod.ts";
 import type { Command, DropOperation, Key, TxnCompare, TxnOperation } from "../store/types.ts";
 import {
-  allowsChange,
   allowsKey,
   allowsRange,
   covers,
+  LIBRARY_ROLES,
+  missingRole,
+  narrowForChange,
   type Principal,
   type Role,
 } from "./principal.ts";
@@ -110,12 +113,12 @@ export class Scope {
    * Checks [start, end). An inverted range is allowed only if both bounds lie within one prefix.
    */
   checkRange(need: Need, start: Key, end: Key | undefined): Failure | undefined {
-    return this.checkRole(need) ?? this.#checkRange(start, end);
+    return this.checkRole(need) ?? this.#checkRange(need, start, end);
   }
 
   checkPage(query: PageQuery): Failure | undefined {
     const denial = this.#exempt.has(query) ? this.#checkRole("lookup") : this.checkRole("lookup");
-    return denial ?? this.#checkRange(query.start, query.end);
+    return denial ?? this.#checkRange("lookup", query.start, query.end);
   }
 
   /** Checks an access that concerns every key. */
@@ -147,9 +150,8 @@ export class Scope {
     const touched = touchedBy({ kind: "txn", compares, then, else: otherwise });
     for (const { start, end, isRange, writes } of touched) {
       if (writes) denial ??= this.#checkRole("write");
-      denial ??= isRange
-        ? this.#checkRange(start, end)
-        : this.#checkKey(writes ? "write" : "lookup", start);
+      const need = writes ? "write" : "lookup";
+      denial ??= isRange ? this.#checkRange(need, start, end) : this.#checkKey(need, start);
       if (denial !== undefined) return denial;
     }
     // Lease operations touch no record. Their key identifies the lease.
@@ -174,13 +176,25 @@ export class Scope {
   }
 
   #checkKey(need: Need, key: Key): Failure | undefined {
-    const allows = need === "write" ? allowsChange : allowsKey;
-    return allows(this.principal, key) ? undefined : this.#deny("does not allow these keys");
+    if (!allowsKey(this.principal, key)) return this.#deny("does not allow these keys");
+    return need === "write" && isLibraryKey(key)
+      ? this.#checkLibraries(key, `${key}\0`)
+      : undefined;
   }
 
-  #checkRange(start: Key, end: Key | undefined): Failure | undefined {
-    if (allowsRange(this.principal, start, end)) return undefined;
-    return this.#deny("does not allow these keys");
+  #checkRange(need: Need, start: Key, end: Key | undefined): Failure | undefined {
+    if (!allowsRange(this.principal, start, end)) return this.#deny("does not allow these keys");
+    // A deletion that starts elsewhere passes over the libraries (invariant: libraries-by-owner).
+    return need === "write" && isLibraryKey(start) ? this.#checkLibraries(start, end) : undefined;
+  }
+
+  #checkLibraries(start: Key, end: Key | undefined): Failure | undefined {
+    const role = missingRole(this.principal, LIBRARY_ROLES);
+    if (role !== undefined) {
+      return this.#deny(`needs the role ${role} to change function libraries`);
+    }
+    if (allowsRange(narrowForChange(this.principal, start), start, end)) return undefined;
+    return this.#deny("does not allow changing these function libraries");
   }
 
   #deny(reason: string): Failure {

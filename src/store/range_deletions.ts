@@ -13,7 +13,8 @@
 //   deletion admits no transaction that could bring data in from another range or partition.
 
 import type { Revision } from "../base/ids.ts";
-import { Level } from "../base/levels.ts";
+import { Feature, Level } from "../base/levels.ts";
+import { isLibraryKey, LIBRARIES_RANGE } from "../base/library_keys.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../base/limits.ts";
 import type { Touched } from "./commands/operation.ts";
 import { isLiveAt } from "./comparisons.ts";
@@ -111,6 +112,15 @@ export function isAhead({ next, end }: RangeDeletion, key: Key): boolean {
 }
 
 /**
+ * Returns whether the key is a function library that the deletion passes over, because its range
+ * starts before the libraries (invariant: libraries-by-owner). Such a deletion never stops among
+ * them, so `next` tells where it has started.
+ */
+export function isSpared({ next }: RangeDeletion, key: Key, level: number): boolean {
+  return level >= Feature.libraryRecords && isLibraryKey(key) && !isLibraryKey(next);
+}
+
+/**
  * Returns the keys that a transaction must not write yet, because they lie in the range of a held
  * deletion, and the transaction also uses another range or, if it `isPart`, another partition.
  */
@@ -167,18 +177,23 @@ export function listPendingDeletions(
  * the range.
  */
 export function planDeletionStep(
-  { id, next, end }: RangeDeletion,
+  deletion: RangeDeletion,
   records: Records,
   timeMs: PartitionTimeMs,
   limit: number,
   locks: LockTable,
   level: number,
 ): { readonly doomed: readonly Key[]; readonly next: Key | undefined } {
+  const { id, next, end } = deletion;
   const victims: Key[] = [];
   let last: Key | undefined;
   let examined = 0;
   for (const record of records.range(next, end === "" ? undefined : end)) {
     if (examined === limit) break;
+    if (isSpared(deletion, record.key, level)) {
+      const goesOn = isAhead(deletion, LIBRARIES_RANGE.end);
+      return { doomed: victims, next: goesOn ? LIBRARIES_RANGE.end : undefined };
+    }
     // The next step starts at the locked key, whose transaction is still unresolved.
     if (isLocked(locks, record.key, level)) return { doomed: victims, next: record.key };
     examined++;

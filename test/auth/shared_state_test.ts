@@ -5,6 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { preloadSchemaRoutes } from "../../src/http/app.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { GuardedNode, RW } from "./harness.ts";
+import { LIBRARIES_KEY, toLibraryKey } from "../../src/base/library_keys.ts";
 
 await preloadSchemaRoutes();
 
@@ -86,4 +87,29 @@ Deno.test("a prefix that covers the key of the libraries by accident cannot chan
     assertEquals([await put("app", key), await put("deployer", key) < 300], [403, true], key);
   }
   assert(await put("app", "redis-select-1%2Fk") < 300);
+});
+
+Deno.test("no HTTP request changes a library without the rights of FUNCTION LOAD", async () => {
+  await using node = await GuardedNode.open({
+    writer: { roles: ["write"] },
+    databases: { roles: RW, prefixes: ["redis-select-"] },
+  });
+  const code = "#!lua name=f\nredis.register_function('f', function() end)";
+  await (await node.client("owner")).call("FUNCTION", "LOAD", code);
+  const before = await node.dump();
+  const key = toLibraryKey(LIBRARIES_KEY, "f");
+  const requests = [
+    ["PUT", `/key/${encodeURIComponent(key)}`, {}],
+    ["DELETE", `/key/${encodeURIComponent(key)}`],
+    ["DELETE", `/keys?prefix=${LIBRARIES_KEY}`],
+    ["POST", "/txn", { then: [{ op: "touch", key, ttl: 1 }] }],
+    ["POST", "/txn", { then: [{ op: "deleteRange", start: key, end: `${key}z` }] }],
+  ];
+  for (const token of ["writer", "databases"]) {
+    for (const request of requests) {
+      const response = await node.fetch(token, ...request);
+      assertEquals(response.status, 403, `${token} ${request} ${await response.text()}`);
+    }
+  }
+  assertEquals(await node.dump(), before);
 });

@@ -5,7 +5,7 @@ import { assertEquals } from "@std/assert";
 import { bytesFromLatin1, latin1FromBytes } from "../../src/base/bytes.ts";
 import { decodeDump } from "../../src/redis/commands/dump.ts";
 import { PayloadWriter } from "../../src/redis/dump_payload.ts";
-import { decodeLibraries } from "../../src/redis/lua/library.ts";
+import { decodeLibraries } from "../../src/redis_data/libraries.ts";
 import { CONTENT_TYPES, countMembers, openLargeCollection } from "../../src/redis_data/codec.ts";
 import { CommandError } from "../../src/redis_data/command_error.ts";
 import { copyInto } from "../../src/redis_data/conversion.ts";

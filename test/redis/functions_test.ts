@@ -4,7 +4,7 @@ import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { bytesFromLatin1 } from "../../src/base/bytes.ts";
 import { REDIS_LIBRARIES_MAX, REDIS_LIBRARIES_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { PayloadWriter } from "../../src/redis/dump_payload.ts";
-import { LIBRARIES_KEY } from "../../src/base/library_keys.ts";
+import { LIBRARIES_KEY, toLibraryKey } from "../../src/base/library_keys.ts";
 import { openGuarded } from "./commands/calls.ts";
 import { plain } from "./comparable_replies.ts";
 import { defineExchanges } from "./exchanges.ts";
@@ -18,6 +18,22 @@ function toCode(name, body) {
 function load(name, body) {
   return ["FUNCTION", "LOAD", "REPLACE", toCode(name, body)];
 }
+
+/** Writes a key of libraries as a restore does. `libraries` has the result of each function. */
+function store({ node }, key, libraries) {
+  const toLibrary = ([name, results]) => ({
+    name,
+    code: `#!lua name=${name}\n` + Object.entries(results)
+      .map(([own, result]) => `redis.register_function('${own}', function() return ${result} end)`)
+      .join("\n"),
+    functions: Object.keys(results).map((name) => ({ name, description: null, flags: [] })),
+  });
+  const text = JSON.stringify({ libraries: libraries && Object.entries(libraries).map(toLibrary) });
+  const put = { kind: "put", key, value: bytesFromLatin1(text), contentType: "a/b" };
+  return node.write({ kind: "txn", compares: [], then: [put], else: [] }, undefined, {});
+}
+
+const toSharedKey = (name) => toLibraryKey(LIBRARIES_KEY, name);
 
 const REGISTERING = "error: ERR Error registering functions: ERR ";
 
@@ -102,23 +118,52 @@ Deno.test("a call notices a change of the stored libraries that its node did not
   const client = await test.client();
   await client.call(...load("f", "return 1"));
   assertEquals(await client.call("FCALL", "f", 0), 1);
-  const store = (text) => {
-    const put = {
-      kind: "put",
-      key: LIBRARIES_KEY,
-      value: bytesFromLatin1(text),
-      contentType: "a/b",
-    };
-    return test.node.write({ kind: "txn", compares: [], then: [put], else: [] }, undefined, {});
-  };
-  const functions = [{ name: "f", description: null, flags: [] }];
-  await store(
-    JSON.stringify({ libraries: [{ name: "f", code: toCode("f", "return 2"), functions }] }),
-  );
+  await store(test, toSharedKey("f"), { f: { f: 2 } });
   assertEquals(await client.call("FCALL", "f", 0), 2);
-  await store("{");
+  await store(test, toSharedKey("f"), null);
   await assertRejects(() => client.call("FCALL", "f", 0), Error, "Cannot decode the libraries");
   assertEquals(await client.pipeline([["FUNCTION", "FLUSH"], ["FUNCTION", "LIST"]]), ["OK", []]);
+});
+
+Deno.test("libraries that share one record get their own at the first change", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const client = await test.client();
+  const callAll = async () => plain(await client.pipeline([..."abc"].map((f) => ["FCALL", f, 0])));
+  await store(test, LIBRARIES_KEY, { a: { a: 1 }, b: { b: 2 }, c: { c: 3 } });
+  assertEquals(await callAll(), [1, 2, 3]);
+  await store(test, toSharedKey("b"), { b: { b: 4 } });
+  assertEquals(await callAll(), [1, 4, 3]);
+  await client.call("FUNCTION", "DELETE", "b");
+  assertEquals(await callAll(), [1, "error: ERR Function not found", 3]);
+  await store(test, LIBRARIES_KEY, { b: { b: 5 } });
+  assertEquals(await callAll(), [1, 5, 3]);
+});
+
+Deno.test("a merged library takes no function from another, and blocks no other load", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const client = await test.client();
+  await client.call(...load("f", "return 1"));
+  await store(test, toSharedKey("a"), { a: { f: 2 } });
+  const call = ["FCALL", "f", 0];
+  assertEquals(
+    await client.pipeline([call, load("g", ""), call, ["FUNCTION", "DELETE", "f"], call]),
+    [1, "g", 1, "OK", 2],
+  );
+});
+
+Deno.test("owners with similar or unusual names have separate libraries", async () => {
+  const names = ["a", "a!", "a/b", "a{", "a}", "a{}", "{a}"];
+  await using test = await openGuarded(
+    Object.fromEntries(names.map((name) => [name, { prefixes: ["x"] }])),
+  );
+  const clients = await Promise.all(names.map(test.login));
+  await Promise.all(clients.map((client, i) => client.call(...load("f", `return ${i}`))));
+  for (const [i, client] of clients.entries()) {
+    assertEquals(
+      await client.pipeline([["FCALL", "f", 0], ["FUNCTION", "FLUSH"], ["FUNCTION", "LIST"]]),
+      [i, "OK", []],
+    );
+  }
 });
 
 Deno.test("concurrent loads all take effect", async () => {
@@ -173,6 +218,8 @@ Deno.test("a token with prefixes cannot change the code that others run, nor lea
       [b, ["FCALL", "f", 0, "a/n"]],
       [reader, ["FCALL", "f", 0, "a/n"]],
       [reader, ["FUNCTION", "FLUSH"]],
+      [writer, ["FUNCTION", "FLUSH"]],
+      [writer, ["FUNCTION", "DELETE", "f"]],
       [writer, load("f", "")],
       [writer, ["FUNCTION", "DUMP"]],
       [writer, ["FUNCTION", "LIST", "WITHCODE"]],

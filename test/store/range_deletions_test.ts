@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../../src/base/limits.ts";
+import { LIBRARIES_KEY } from "../../src/base/library_keys.ts";
 import { txnLimits } from "../../src/store/mod.ts";
 import { planDeletionStep, RangeDeletions } from "../../src/store/range_deletions.ts";
 import { Records } from "../../src/store/records/records.ts";
@@ -187,4 +188,33 @@ Deno.test("a held deletion survives a snapshot, and admits no data from outside 
   assertEquals(driver.apply({ kind: "clearResume", id }).result, { kind: "clearing", id });
   driver.apply(moveIn);
   assertEquals(finishDeletions(driver), ["c"]);
+});
+
+Deno.test("a range deletion removes function libraries only if it starts among them", () => {
+  const libraries = ["", "/a", "/b"].map((owner) => LIBRARIES_KEY + owner);
+  const keys = ["a", ...libraries, "z"];
+  for (
+    const [level, start, end, kept] of [
+      [Level.OneServer, "", "", libraries],
+      [Level.OneServer, "r", libraries[2], keys],
+      [Level.OneServer, libraries[1], "", keys.slice(0, 2)],
+      [Level.Progress, "", "", []],
+    ]
+  ) {
+    const driver = new Driver(level);
+    for (const one of keys) driver.put(one, "old");
+    driver.apply({ kind: "clear", start, end });
+    // A command removes the doomed keys that it names.
+    driver.apply({
+      kind: "txn",
+      compares: [],
+      then: [{ kind: "get", key: libraries[1] }],
+      else: [],
+    });
+    while (driver.store.isClearing) {
+      driver.apply({ kind: "clearStep", limit: 1 });
+      driver.reload();
+    }
+    assertEquals(keys.filter((one) => driver.store.get(one) !== undefined), kept);
+  }
 });

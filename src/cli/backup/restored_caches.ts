@@ -10,6 +10,7 @@ import {
   toCacheRuleViews,
 } from "../../base/cache_rules.ts";
 import { isLocalKey } from "../../base/lock_keys.ts";
+import { isLibraryKey } from "../../base/library_keys.ts";
 import {
   applyCacheRuleEdits,
   type CacheRuleEdit,
@@ -55,29 +56,31 @@ export async function restoreCacheRules(
 
 /**
  * Returns the contents of the backup and of the cluster without the keys that both count as cache
- * entries, any of which the cluster may have evicted. Returns undefined if the cluster has no
- * cache.
+ * entries, any of which the cluster may have evicted, and without function libraries if it
+ * `hadLibraries` before. Returns undefined if that leaves out nothing.
  */
 export async function hashDurableKeys(
   target: BackupSource,
   keys: RestoredKeys,
+  hadLibraries: boolean,
 ): Promise<{ readonly expected: Content; readonly found: Content } | undefined> {
   const { partitions } = await target.map();
   const rules = fromCacheRuleViews(await target.readCacheRules());
-  if (listCacheRanges(rules).length === 0) return undefined;
+  if (listCacheRanges(rules).length === 0 && !hadLibraries) return undefined;
   const recorded = fromCacheRuleViews(keys.targetState.caches);
-  const isEntry = (record: Parameters<typeof isCacheEntry>[1]) =>
+  const mayDiffer = (record: Parameters<typeof isCacheEntry>[1]) =>
+    hadLibraries && isLibraryKey(record.key) ||
     isCacheEntry(rules, record) && isCacheEntry(recorded, record);
   const [expected, found] = [new ContentSum(), new ContentSum()];
   for (const value of keys.values()) {
-    if (isLocalKey(value.key) || isEntry({ ...value, expiresAtMs: value.ttlMs })) continue;
+    if (isLocalKey(value.key) || mayDiffer({ ...value, expiresAtMs: value.ttlMs })) continue;
     const hash = "lists" in value ? hashCollection(value) : recordHash(value);
     expected.addHash(hash, value.ttlMs !== undefined);
   }
   for (const { partition } of partitions) {
     for await (const records of readDump(target, partition)) {
       for (const record of records) {
-        if (isEntry(record)) continue;
+        if (mayDiffer(record)) continue;
         found.addHash(hashDumped(record), record.expiresAtMs !== undefined);
       }
     }

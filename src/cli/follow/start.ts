@@ -5,6 +5,7 @@ import { FOLLOW_SAMPLE_SIZE } from "../../base/limits.ts";
 import type { Kv } from "../../client/mod.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import { isLocalKey } from "../../base/lock_keys.ts";
+import { isLibraryKey, LIBRARIES_KEY } from "../../base/library_keys.ts";
 import { keyExists } from "../transfer/collection_writer.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { type Checkpoint, type CursorCheckpoint, newCheckpoint } from "./checkpoint.ts";
@@ -51,10 +52,13 @@ export async function chooseStart(
   const audited = Object.fromEntries(await target.api.heads());
   const begin = (isCopied: boolean) =>
     newCheckpoint({ from, to, sourceId, targetId, audited }, partitions, isCopied);
-  const sample = await sampleKeys(await target.context.kv());
+  const sample = await sampleKeys(await target.context.kv(), await source.context.kv());
   if (stored === undefined) {
     if (sample.length === 0) return begin(false);
-    throw new Exit(EXIT.conflict, "Cannot start: the new cluster is not empty");
+    const hint = sample.every((key) => isLibraryKey(latin1OfKey(key)))
+      ? `; delete its function libraries with kv del --prefix ${LIBRARIES_KEY}`
+      : "";
+    throw new Exit(EXIT.conflict, `Cannot start: the new cluster is not empty${hint}`);
   }
   const advice = `To start again, empty the new cluster and delete ${file}`;
   if (stored.version === undefined) {
@@ -102,11 +106,16 @@ async function checkUnused(source: Cluster, target: Cluster, cursor: string): Pr
   );
 }
 
-/** Returns the first keys of a cluster, other than those that a migration leaves out. */
-async function sampleKeys(kv: Kv): Promise<(string | Uint8Array)[]> {
+/**
+ * Returns the first keys of the target. It omits those that a migration leaves out, and function
+ * libraries that the source has too, which remain when the target of an earlier run is emptied.
+ */
+async function sampleKeys(target: Kv, source: Kv): Promise<(string | Uint8Array)[]> {
   const keys: (string | Uint8Array)[] = [];
-  for await (const { key } of kv.list({}, { keysOnly: true })) {
-    if (!isLocalKey(latin1OfKey(key)) && keys.push(key) === FOLLOW_SAMPLE_SIZE) break;
+  for await (const { key } of target.list({}, { keysOnly: true })) {
+    const name = latin1OfKey(key);
+    if (isLocalKey(name) || isLibraryKey(name) && await keyExists(source, key)) continue;
+    if (keys.push(key) === FOLLOW_SAMPLE_SIZE) break;
   }
   return keys;
 }

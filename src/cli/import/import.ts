@@ -34,6 +34,7 @@ import { importDenoKv } from "../commands/deno_kv.ts";
 import { Progress } from "../progress.ts";
 import { raiseRevisionsAbove, REVISION_GAP } from "../transfer/revision_floor.ts";
 import { removeState, stateToResume, writeState } from "../transfer/resume_file.ts";
+import { LibraryMerger } from "../transfer/library_merger.ts";
 
 /** Fields allowed in a line. The cluster assigns new revisions, above those in the file. */
 const FIELDS = [
@@ -166,17 +167,17 @@ async function importDocument(
 ): Promise<void> {
   if (largest !== undefined) await checkSize(context, largest);
   const writer = new BulkWriter(await context.kv(), context);
+  const libraries = new LibraryMerger(await context.kv(), context);
   using progress = new Progress(context.io.err, "imported", count);
   let done = 0;
   for (const { key, value, contentType, ttlMs } of records()) {
     const ifRevision = ifAbsent ? 0 : undefined;
-    writer.add(
-      { op: "put", key, value, contentType, ttlMs, ifRevision },
-      key.length + value.length,
-    );
+    const change = { op: "put", key, value, contentType, ttlMs, ifRevision } as const;
+    if (libraries.take(change)) await libraries.flush();
+    else writer.add(change, key.length + value.length);
     if (++done < count && !writer.isFull) continue;
     await writer.flush();
-    progress.update(writer.made + writer.skipped, done);
+    progress.update(libraries.made + writer.made + writer.skipped, done);
   }
   progress.finish();
   if (writer.skipped > 0) context.note(`${writer.skipped} keys already existed and were skipped`);
@@ -214,6 +215,7 @@ class Import {
   readonly #kv: Kv;
   readonly #options: ImportOptions;
   readonly #parts: CollectionWriter;
+  readonly #libraries: LibraryMerger;
   readonly #warnings: KeyTally;
   readonly #problems: KeyTally;
   /** Key of the collection that an earlier run started, until this run reaches it. */
@@ -240,6 +242,7 @@ class Import {
     this.#context = context;
     this.writer = new BulkWriter(kv, context);
     this.#parts = new CollectionWriter(kv, context);
+    this.#libraries = new LibraryMerger(kv, context);
     this.#kv = kv;
     this.#options = options;
     this.#warnings = new KeyTally(state?.warnings);
@@ -251,7 +254,7 @@ class Import {
   }
 
   get count(): number {
-    return this.#otherCount + this.writer.made + this.writer.skipped;
+    return this.#otherCount + this.#libraries.made + this.writer.made + this.writer.skipped;
   }
 
   /** Key of the collection that a resumed import must replace in spite of `--if-absent`. */
@@ -287,7 +290,8 @@ class Import {
         if (!part.more) this.#countOfExport++;
         return true;
       }
-      this.writer.add(this.#parseOperation(document, number), text.length, number);
+      const change = this.#parseOperation(document, number);
+      if (!this.#libraries.take(change)) this.writer.add(change, text.length, number);
     } catch (cause) {
       if (!(cause instanceof TypeError)) throw cause;
       const mayBeObject = number === 1 && cause.message.startsWith("unknown field");
@@ -296,7 +300,7 @@ class Import {
     }
     this.#ended = false;
     this.#countOfExport++;
-    return this.writer.isFull;
+    return this.writer.isFull || !this.#libraries.isEmpty;
   }
 
   /** Handles the end line of an export, which another export may follow. */
@@ -362,6 +366,7 @@ class Import {
       this.#creating = undefined;
     }
     await this.writer.flush();
+    await this.#libraries.flush();
     if (next !== undefined) await this.#addPart(next, checkpoint);
     this.expectsPart = next?.part.more ?? false;
   }

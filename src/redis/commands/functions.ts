@@ -1,18 +1,21 @@
 // FUNCTION and FCALL. A function runs like a script (`scripting.ts`), but its library is stored in
-// the cluster (`library_store.ts`).
+// the cluster (`libraries/`).
 //
 // A cluster-aware client sends a change to every node, and the first node changes the libraries of
 // all. On the cluster port, a change therefore also succeeds if it is already in force.
 
+import { LIBRARY_ROLES } from "../../auth/mod.ts";
 import { TEXT_TYPE } from "../../base/content_type.ts";
 import { Level } from "../../base/levels.ts";
 import { REDIS_LIBRARIES_MAX, REDIS_LIBRARIES_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { replyWithinBudget } from "../../redis_data/budget.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { MapReply, OK, type Reply, SetReply, Status } from "../../redis_data/resp/reply.ts";
+import type { Library } from "../../redis_data/libraries.ts";
 import { PayloadWriter, readParts } from "../dump_payload.ts";
 import { compileMatcher } from "../glob.ts";
-import { type Library, listFunctions, parseLibraryName, toLibraryScript } from "../lua/library.ts";
+import { checkLimits } from "../libraries/library_set.ts";
+import { listFunctions, parseLibraryName, toLibraryScript } from "../lua/library.ts";
 import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
 import { tryParseInt64 } from "./arguments.ts";
 import { type Call, type Command, family } from "./command.ts";
@@ -57,10 +60,11 @@ async function compile({ context }: Call, codes: readonly string[]): Promise<Lib
     const engine = await scripts.engine();
     const run = () => {
       const script = toLibraryScript(code, (text) => scripts.digestOf(text));
-      return listFunctions(engine, script, (level, text) => logFromScript(context, level, text));
+      const log = (level: number, text: string) => logFromScript(context, level, text);
+      libraries.push({ name, code, functions: listFunctions(engine, script, log) });
+      checkLimits(libraries);
     };
-    const functions = await scripts.pacer.whenReady(() => scripts.pacer.measure(run));
-    libraries.push({ name, code, functions });
+    await scripts.pacer.whenReady(() => scripts.pacer.measure(run));
   }
   return libraries;
 }
@@ -82,10 +86,14 @@ function merge(
     if (old !== undefined && toConflict !== undefined && !isRepeated) {
       throw new CommandError(toConflict(library.name));
     }
-    byName.set(library.name, library);
+    if (old?.code !== library.code) byName.set(library.name, library);
   }
-  const names = new Set<string>();
-  for (const { name } of byName.values().flatMap(({ functions }) => functions)) {
+  const changed = new Set(added.filter((library) => byName.get(library.name) === library));
+  if (changed.size === 0) return [...libraries];
+  // A merging restore can leave one name in two libraries, which must not block all others.
+  const kept = byName.values().filter((library) => !changed.has(library));
+  const names = new Set(kept.flatMap((one) => one.functions).map(({ name }) => name.toLowerCase()));
+  for (const { name } of changed.values().flatMap(({ functions }) => functions)) {
     if (names.has(name.toLowerCase())) {
       throw new CommandError(`ERR Function ${name} already exists`);
     }
@@ -215,10 +223,10 @@ async function stats({ client, context }: Call): Promise<Reply> {
 
 const BASE = { group: "scripting", flags: ["noscript"], since: "7.0.0" } as const;
 const CALLS = { ...RUNS_SCRIPT, level: Level.Progress } as const;
-/** Code sees what its callers may read, so a token that cannot read must not store any. */
+const CHANGES = { flags: ["write", "noscript"], roles: () => LIBRARY_ROLES } as const;
 const STORES = {
+  ...CHANGES,
   flags: ["write", "denyoom", "noscript"],
-  reveals: () => true,
   level: Level.Progress,
 } as const;
 
@@ -253,16 +261,16 @@ export const FUNCTION_COMMANDS: readonly Command[] = family(BASE, [
     steps: restore,
   },
   {
+    ...CHANGES,
     name: "function|delete",
     arity: 3,
-    flags: ["write", "noscript"],
     summary: "Deletes a library.",
     steps: remove,
   },
   {
+    ...CHANGES,
     name: "function|flush",
     arity: -2,
-    flags: ["write", "noscript"],
     summary: "Deletes all libraries.",
     steps: flush,
   },

@@ -1,35 +1,12 @@
-// A function library: its first line, the functions that its code registers, and the JSON document
-// in which a set of libraries is stored.
-//
-//   {"libraries": [{"name": "…", "code": "#!lua name=…\n…",
-//                   "functions": [{"name": "…", "description": null, "flags": ["no-writes"]}, …]}, …]}
+// The code of a function library: its first line, and the functions that it registers.
 
-import {
-  expectArray,
-  expectBytes,
-  expectObject,
-  parseByteJson,
-  writeByteJson,
-} from "../../base/binary_safe_json.ts";
 import { REDIS_LIBRARY_STEPS_MAX } from "../../base/limits.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { ErrorReply } from "../../redis_data/resp/reply.ts";
+import type { LibraryFunction } from "../../redis_data/libraries.ts";
 import type { Engine, Host, Script } from "./engine.ts";
 import { SCRIPT_FLAGS } from "./library_prelude.ts";
 import { LimitExceeded } from "./limits.ts";
-
-export interface LibraryFunction {
-  readonly name: string;
-  readonly description: string | null;
-  readonly flags: readonly string[];
-}
-
-export interface Library {
-  readonly name: string;
-  /** The source as it was loaded, with its first line. */
-  readonly code: string;
-  readonly functions: readonly LibraryFunction[];
-}
 
 /** Length of a first line that is ample for any name. Parsing it is outside the time limit. */
 const HEADER_LENGTH_MAX = 1024;
@@ -84,38 +61,5 @@ export function listFunctions(engine: Engine, script: Script, log: Host["log"]):
     ));
   } catch (error) {
     throw error instanceof LimitExceeded ? new CommandError(error.message) : error;
-  }
-}
-
-/** Encodes libraries as JSON in a latin1 string. */
-export function encodeLibraries(libraries: readonly Library[]): string {
-  return writeByteJson((quote) => {
-    const encodeFunction = ({ name, description, flags }: LibraryFunction) =>
-      `{"name":${quote(name)},"description":${description === null ? null : quote(description)},` +
-      `"flags":[${flags.map(quote).join()}]}`;
-    const encoded = libraries.map(({ name, code, functions }) =>
-      `{"name":${quote(name)},"code":${quote(code)},` +
-      `"functions":[${functions.map(encodeFunction).join()}]}`
-    );
-    return `{"libraries":[${encoded.join()}]}`;
-  });
-}
-
-/** Decodes a document. Returns undefined if it is invalid, because any frontend can write it. */
-export function decodeLibraries(document: string): Library[] | undefined {
-  try {
-    const { value, bytesOf } = parseByteJson(document);
-    const text = (given: unknown) => expectBytes(given, bytesOf);
-    return expectArray(expectObject(value).libraries).map(expectObject).map((library) => ({
-      name: text(library.name),
-      code: text(library.code),
-      functions: expectArray(library.functions).map(expectObject).map((own) => ({
-        name: text(own.name),
-        description: own.description === null ? null : text(own.description),
-        flags: expectArray(own.flags).map(text),
-      })),
-    }));
-  } catch {
-    return undefined;
   }
 }

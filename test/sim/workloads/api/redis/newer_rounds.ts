@@ -128,7 +128,8 @@ export async function checkFunctions(round: Round): Promise<void> {
   const [loader, caller] = [await round.connect(), sessions[0]];
   let sum = 0;
   for (const version of [1, 2, 3]) {
-    await loader.expect([["FUNCTION", "LOAD", "REPLACE", toCode(version)], library]);
+    const load = ["FUNCTION", "LOAD", "REPLACE", toCode(version)];
+    await runTogether([loader, sessions[1]].map((session) => session.expect([load, library])));
     const sums = await runTogether(
       sessions.map((session) => session.call<number>(`FCALL ${library}_add 2 ${counter} ${log}`)),
     );
@@ -141,6 +142,7 @@ export async function checkFunctions(round: Round): Promise<void> {
     [`FUNCTION LIST LIBRARYNAME ${library} WITHCODE`, /_add,.*_get,.*no-writes,library_code,#!lua/],
     ["FUNCTION STATS", /libraries_count,[1-9]/],
   );
+  await checkRivalLibraries(sessions, `${library}_rival`);
   await checkOwnLibraries(round, library, toCode(7), counter);
   await caller.expect([`FCALL_RO ${library}_get 0`, 3]);
   // These commands concern the libraries of other rounds, and the scripts of other clients.
@@ -155,6 +157,17 @@ export async function checkFunctions(round: Round): Promise<void> {
   }
   await loader.expect([`FUNCTION DELETE ${library}`, "OK"], [`DEL ${counter} ${log}`, 2]);
   await caller.expect([`FCALL_RO ${library}_get 0`, /Function not found$/]);
+}
+
+/** Loads libraries with the same function at once, of which exactly one must be stored. */
+async function checkRivalLibraries(sessions: readonly Session[], name: string): Promise<void> {
+  const replies = await runTogether(sessions.map((session, i) => {
+    const register = `redis.register_function('${name}', function() return '${name}${i}' end)`;
+    return session.call<string>(["FUNCTION", "LOAD", `#!lua name=${name}${i}\n${register}`]);
+  }));
+  const winners = replies.filter((reply) => !reply.endsWith("already exists"));
+  assertEquals([await sessions[0].call(`FCALL ${name} 0`)], winners);
+  await sessions[1].expect([`FUNCTION DELETE ${winners[0]}`, "OK"]);
 }
 
 /** Checks that the token `a` of `../../tokens.ts` keeps to its keys and to its own libraries. */

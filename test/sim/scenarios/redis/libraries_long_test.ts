@@ -1,0 +1,42 @@
+// Tests function libraries that many clients change through all nodes.
+
+import { assertEquals, assertLess } from "@std/assert";
+import { Level } from "../../../../src/base/levels.ts";
+import { LIBRARIES_KEY } from "../../../../src/base/library_keys.ts";
+import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
+import { range, settle, withRedisCluster } from "./placement.ts";
+
+await preloadInterpreter();
+
+const toCode = (library, name = library) =>
+  `#!lua name=${library}\nredis.register_function('${name}', function() return '${library}' end)`;
+
+for (const level of [Level.Progress, Level.OneServer]) {
+  const options = { nodes: 5, partitions: 2, protocol: { oldest: 1, newest: level } };
+  Deno.test(`200 workers load libraries together at level ${level}`, () =>
+    withRedisCluster(options, async ({ cluster, connect, countPeerBytes, dial }) => {
+      await using kv = await connect();
+      const workers = await Promise.all(range(200).map((i) => dial(cluster.nodes[i % 5])));
+      const callAll = (toWords) =>
+        Promise.all(workers.map((worker, i) => settle(worker.call(...toWords(i)))));
+      const code = `${toCode("queue")} --${range(2000).map(() => Math.random())}`;
+      const listRecords = () => Array.fromAsync(kv.list({ prefix: LIBRARIES_KEY }));
+
+      const before = countPeerBytes();
+      const loadQueue = () => callAll(() => ["FUNCTION", "LOAD", "REPLACE", code]);
+      assertEquals(new Set(await loadQueue()), new Set(["queue"]));
+      assertLess(countPeerBytes() - before, workers.length * code.length / 4);
+      const stored = await listRecords();
+      await loadQueue();
+      assertEquals(await listRecords(), stored);
+
+      // Two libraries, sent to different nodes, compete for each function's name.
+      const replies = await callAll((i) => ["FUNCTION", "LOAD", toCode(`l${i}`, `f${i >> 1}`)]);
+      assertEquals(
+        await callAll((i) => ["FCALL", `f${i >> 1}`, 0]),
+        replies.filter((reply) => reply !== "ERR").flatMap((winner) => [winner, winner]),
+      );
+      // Nodes of the earlier level read only the set's own key.
+      assertEquals((await listRecords()).length, level === Level.Progress ? 1 : 101);
+    }));
+}

@@ -125,12 +125,13 @@ export class ClientDirectory {
   }
 }
 
-/** Adds the caller's rights to filters. A principal with prefixes reaches only its own connections. */
+/** Adds the caller's rights to filters. Only an administrator of all keys reaches other tokens. */
 function restrict(
   { principal }: Client,
   filters: readonly ClientFilter[],
 ): readonly ClientFilter[] {
-  if (principal?.prefixes === undefined) return filters;
+  if (principal === undefined) return filters;
+  if (principal.roles.has("admin") && principal.prefixes === undefined) return filters;
   return [...filters, ["user", encodeUserName(principal)]];
 }
 

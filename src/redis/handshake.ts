@@ -14,7 +14,7 @@ import type { Client } from "./client.ts";
 const STACK_EXCHANGE = /(?:^|\()SE\.Redis/;
 const READ_ONLY_SETTING = /^(?:replica|slave)-read-only$/;
 
-/** Records CLIENT SETNAME, or the `lib-name` of CLIENT SETINFO. */
+/** Records the connection's name, or the `lib-name` of CLIENT SETINFO. */
 export function noteName(client: Client, name: string): void {
   if (STACK_EXCHANGE.test(name)) client.handshake = "standalone";
   else if (client.handshake === "anonymous") client.handshake = "named";

@@ -5,7 +5,7 @@ import type { Client } from "../client.ts";
 import { closeIfTurnedAway } from "../cut_off.ts";
 import { DATABASES } from "../../redis_data/databases.ts";
 import { NO_AUTH, syntaxError, wrongArguments } from "../errors.ts";
-import { reportMode } from "../handshake.ts";
+import { noteName, reportMode } from "../handshake.ts";
 import { MapReply, OK, type Reply, type RespVersion, Status } from "../../redis_data/resp/reply.ts";
 import { REDIS_VERSION } from "../version.ts";
 import { parseInteger, tryParseInt64 } from "./arguments.ts";
@@ -24,6 +24,12 @@ export function checkedName(name: string): string {
   throw new CommandError(
     "ERR Client names cannot contain spaces, newlines or special characters.",
   );
+}
+
+/** Names a connection, for HELLO and CLIENT SETNAME. Throws `CommandError`. */
+export function setName(client: Client, name: string): void {
+  client.name = checkedName(name);
+  noteName(client, name);
 }
 
 function auth({ client, context, words }: Call): Reply {
@@ -86,7 +92,7 @@ function hello(call: Call): Reply {
         "RESP protocol version at the same time",
     );
   }
-  if (name !== undefined) client.name = checkedName(name);
+  if (name !== undefined) setName(client, name);
   if (resp !== undefined) client.resp = resp;
   return new MapReply([
     ["server", "redis"],

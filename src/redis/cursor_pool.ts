@@ -23,6 +23,8 @@ const TRIMMED_FRACTION = 0.875;
 export interface ScanPosition {
   readonly partition: PartitionId;
   readonly after: Key | undefined;
+  /** The partitions that a scan of the cluster port covers, which are fixed when it starts. */
+  readonly share?: readonly PartitionId[] | undefined;
 }
 
 /** Sent as JSON: do not rename the properties. */
@@ -42,7 +44,7 @@ export interface CursorEntry extends CursorName {
 }
 
 export function measureEntry({ position }: CursorEntry): number {
-  return ENTRY_OVERHEAD_BYTES + (position.after?.length ?? 0);
+  return ENTRY_OVERHEAD_BYTES + (position.after?.length ?? 0) + 8 * (position.share?.length ?? 0);
 }
 
 function measureEntries(entries: readonly CursorEntry[]): number {

@@ -21,7 +21,9 @@ const BUS_PORT_DISTANCE = 10_000;
 async function masters({ client, context }: Call): Promise<Master[]> {
   rejectIfCutOff(context, client);
   await context.topology.refresh();
-  return context.topology.masters();
+  const all = context.topology.masters();
+  context.shares.noteList(all.filter(({ slots }) => slots.length > 0).map(({ nodeId }) => nodeId));
+  return all;
 }
 
 async function slots(call: Call): Promise<Reply> {

@@ -12,6 +12,7 @@ import { type Call, type Command, family } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { TimeSlices } from "../../node/api/time_slices.ts";
 import { replyWithinBudget } from "../../redis_data/budget.ts";
+import type { SubscriberCensus } from "../cluster/subscriber_census.ts";
 
 const NO_PERMISSION =
   "NOPERM this user has no permissions to access one of the channels used as arguments";
@@ -83,9 +84,15 @@ function publishing(
   };
 }
 
-/** Returns the channels or patterns in use on any node that the client may know of. */
-async function visibleNames({ client, context }: Call, how: SubscriptionKind): Promise<string[]> {
-  return (await context.channels.names(how))
+/** Returns the function that asks the nodes for which the client's port answers, unless all. */
+function chooseNodes({ client, context }: Call): SubscriberCensus["ask"] | undefined {
+  return client.isClusterMode ? context.census.ask : undefined;
+}
+
+/** Returns the channels or patterns in use that the client may know of. */
+async function visibleNames(call: Call, how: SubscriptionKind): Promise<string[]> {
+  const { client, context } = call;
+  return (await context.channels.names(how, chooseNodes(call)))
     .filter((name) => ownsName(client.principal, how === "pattern" ? literalPrefix(name) : name));
 }
 
@@ -97,8 +104,9 @@ function channelsNamed(how: SubscriptionKind): (call: Call) => Promise<Reply> {
 }
 
 function counts(how: SubscriptionKind): (call: Call) => Promise<Reply> {
-  return async ({ client, context, words: [, ...names] }) => {
-    const found = await context.channels.counts(how, names);
+  return async (call) => {
+    const { client, context, words: [, ...names] } = call;
+    const found = await context.channels.counts(how, names, chooseNodes(call));
     return names.flatMap((name, i) => [name, ownsName(client.principal, name) ? found[i] : 0]);
   };
 }

@@ -1,5 +1,5 @@
-// Copies the loaded scripts and the cursors from the other nodes after a start. Both live only in
-// memory, so a rolling restart would otherwise lose those that no client uses during the rollout.
+// Copies the loaded scripts, the cursors and the history of masters from the other nodes after a
+// start. They live only in memory, so a rolling restart would otherwise lose them.
 
 import { Ticker } from "../../node/ticker.ts";
 import type { RedisContext } from "../context.ts";
@@ -13,12 +13,16 @@ const ROUNDS_MAX = 10;
 
 /** Starts the copying. It ends by itself, or when the returned ticker is stopped. */
 export function recoverScripts(context: RedisContext): Ticker {
-  const { clock, service, scripts, cursors, channels } = context;
+  const { clock, service, scripts, cursors, shares, channels } = context;
   let roundCount = 0;
   let dueMs = 0;
   const copy = async () => {
     dueMs = Infinity;
-    const [copiedCount] = await Promise.all([scripts.cache.copyLoaded(), cursors.copyFromPeers()]);
+    const [copiedCount] = await Promise.all([
+      scripts.cache.copyLoaded(),
+      cursors.copyFromPeers(),
+      shares.copyFromPeers(),
+    ]);
     dueMs = clock.monotonicMs() + POLL_INTERVAL_MS * 2 ** roundCount++;
     // One peer is not enough, because it may have just started too.
     const isComplete = copiedCount >= service.cluster().members.length - 1;

@@ -6,6 +6,7 @@ import { COMMAND_TABLE } from "../../../../../src/redis/commands/table.ts";
 import { encodeRequest } from "../../../../redis/client.ts";
 import { plain } from "../../../../redis/comparable_replies.ts";
 import { type Round, type Session, toFields } from "./round.ts";
+import { Feature } from "../../../../../src/base/levels.ts";
 
 const SLOTS = 16_384;
 const NO_PERMISSION = /^error: NOPERM /;
@@ -205,6 +206,27 @@ export async function checkTopology(round: Round): Promise<void> {
   });
   // A redirected write has no effect.
   await session.expect([`GETDEL ${name}`, `${redirects}`]);
+  // A fault can take the only common master out of a list, or hide a subscriber's node.
+  if (isHealed) await checkEveryMaster(round, session);
+}
+
+/** Checks that the replies of all masters add up, whichever lists other clients have read. */
+async function checkEveryMaster(round: Round, session: Session): Promise<void> {
+  if (round.env.featureLevel() < Feature.masterShares) return;
+  const ranges = await session.call<SlotRange[]>("CLUSTER SLOTS");
+  const keys = [..."abcdef"].map((letter) => `${round.name}/every/${letter}`);
+  await session.expect(...keys.map((key) => [`SET ${key} 1`, "OK"] as const));
+  const addresses = new Set(ranges.map(([, , [host, port]]) => `${host}:${port}`));
+  await (await round.connect({ address: [...addresses][0] })).receive(`SUBSCRIBE ${keys[0]}`);
+  const found: string[] = [];
+  let subscriberCount = 0;
+  for (const address of addresses) {
+    const master = await round.connect({ address });
+    found.push(...await master.call<string[]>(`KEYS ${round.name}/every/*`));
+    subscriberCount += (await master.call<[string, number]>(`PUBSUB NUMSUB ${keys[0]}`))[1];
+  }
+  assertEquals([found.sort(), subscriberCount], [keys, 1]);
+  await session.expect(...keys.map((key) => [`DEL ${key}`, 1] as const));
 }
 
 /** Checks authentication, and the limits of the token `a` of `../../tokens.ts`. */

@@ -104,7 +104,7 @@ for _, name in ipairs({
   registration[name] = names.redis[name]
 end
 local loading_names = forbid_missing({redis = protect(forbid_missing(registration))})
-local library_scope = {__newindex = readonly, __metatable = false}
+local library_scope = guard()
 local library_globals = setmetatable({}, library_scope)
 protected[library_globals] = true
 

@@ -6,6 +6,10 @@ import { LIBRARY_PRELUDE } from "./library_prelude.ts";
 
 const VERSION_NUMBER = REDIS_VERSION.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
 
+/** The field that marks the metatable of a read-only table, for C functions that bypass it. */
+export const READ_ONLY_MARK = "__sandboxed";
+export const READ_ONLY_ERROR = "Attempt to modify a readonly table";
+
 export const PRELUDE = `
 local commands, cjson, cmsgpack, bit, struct = ...
 local error, rawset, setmetatable, type, tostring = error, rawset, setmetatable, type, tostring
@@ -13,11 +17,16 @@ local loadstring, collectgarbage = loadstring, collectgarbage
 local protected = {}
 
 local function readonly()
-  error("Attempt to modify a readonly table", 2)
+  error("${READ_ONLY_ERROR}", 2)
+end
+
+-- Returns the metatable of a read-only table.
+local function guard(content)
+  return {__index = content, __newindex = readonly, __metatable = false, ${READ_ONLY_MARK} = true}
 end
 
 local function protect(content)
-  local table = setmetatable({}, {__index = content, __newindex = readonly, __metatable = false})
+  local table = setmetatable({}, guard(content))
   protected[table] = true
   return table
 end
@@ -111,7 +120,7 @@ local globals = _G
 names._G = globals
 forbid_missing(names)
 for name in pairs(globals) do globals[name] = nil end
-setmetatable(globals, {__index = names, __newindex = readonly, __metatable = false})
+setmetatable(globals, guard(names))
 protected[globals] = true
 return run_function, list_functions
 `;

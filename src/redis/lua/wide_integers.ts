@@ -8,6 +8,7 @@
 import { CALL_ORIGINAL } from "./adapters.ts";
 import { GLOBALS, type Interpreter, type LuaFunction, type LuaState } from "./interpreter.ts";
 import { INT32_MAX, toInt32, toInt64, toUint64 } from "./numbers.ts";
+import { READ_ONLY_ERROR, READ_ONLY_MARK } from "./prelude.ts";
 
 /** Wraps a C function of the standard library. */
 type Wrapper = (lua: Interpreter) => LuaFunction;
@@ -50,6 +51,8 @@ function positions(first: number, last: number = first): Wrapper {
 
 /** Wraps `table.insert`, whose second argument is a position only if a third one follows. */
 const insert: Wrapper = (lua) => (state) => {
+  // No other library function adds to a table without asking its metatable.
+  if (lua.hasMetafield(state, 1, READ_ONLY_MARK)) lua.fail(state, READ_ONLY_ERROR);
   if (lua.top(state) === 3) narrowArgument(lua, state, 2, toInt32);
   return CALL_ORIGINAL;
 };

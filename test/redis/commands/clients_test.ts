@@ -7,7 +7,7 @@ import { CommandError } from "../../../src/redis_data/command_error.ts";
 import { replies } from "../client.ts";
 import { ManualClock, TestRedisServer } from "../harness.ts";
 import { readFields } from "../report_fields.ts";
-import { createPrincipal, handle, show } from "./calls.ts";
+import { createPrincipal, handle, openGuarded, show } from "./calls.ts";
 
 Deno.test("CLIENT INFO and CLIENT LIST report names, ages and modes", async () => {
   const clock = new ManualClock();
@@ -161,4 +161,16 @@ Deno.test("an empty name removes the name of a connection", async () => {
     ["SETNAME a", "GETNAME", "SETNAME ", "GETNAME"].map((one) => send("respond", one)),
   );
   assertEquals(answers, ["OK", "a", "OK", null]);
+});
+
+Deno.test("a token without the admin role lists only its own connections, and closes none", async () => {
+  await using test = await openGuarded({
+    app: { roles: ["read", "write"] },
+    ops: { roles: ["admin"] },
+  });
+  const [app, , ops] = await Promise.all(["app", "app", "ops"].map(test.login));
+  const listUsers = async (client) => `${await client.call("CLIENT", "LIST")}`.match(/user=\S+/g);
+  assertEquals(await listUsers(app), ["user=app", "user=app"]);
+  assertEquals(await listUsers(ops), ["user=app", "user=app", "user=ops"]);
+  await assertRejects(() => app.call("CLIENT", "KILL", "USER", "app"), Error, "NOPERM");
 });

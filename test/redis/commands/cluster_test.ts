@@ -89,7 +89,11 @@ Deno.test("a slot's keys are read page by page until there are enough, within a 
 
 Deno.test("a leader that this node cannot reach is reported as failed", async () => {
   const master = { id: "i", host: "h", port: 1, slots: [[0, 1]], isReachable: false };
-  const context = { service: {}, topology: { refresh() {}, masters: () => [master] } };
+  const context = {
+    service: {},
+    shares: { noteList() {} },
+    topology: { refresh() {}, masters: () => [master] },
+  };
   const [[, , , [node]]] = show(await handle("steps", "CLUSTER SHARDS", { context }));
   assertEquals(node.slice(-2), ["health", "failed"]);
 });

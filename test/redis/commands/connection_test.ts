@@ -80,3 +80,11 @@ Deno.test("RESET ends tracking and subscriptions, and QUIT the connection", asyn
   ]);
   await client.closed;
 });
+
+Deno.test("a name in HELLO identifies a client that needs a standalone server", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  for (const [name, mode] of [["web(SE.Redis-v2.8)", "standalone"], ["web", "cluster"]]) {
+    const hello = await (await test.client()).call("HELLO", 3, "SETNAME", name);
+    assertEquals(hello.get("mode"), mode);
+  }
+});

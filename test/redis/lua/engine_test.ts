@@ -216,3 +216,26 @@ Deno.test("random numbers depend on the host's seed, not on the interpreter or a
   evaluate("math.randomseed(2)");
   assertEquals(draw(engine, 1), first);
 });
+
+Deno.test("no library function or error leaves data in a table that scripts share", () => {
+  const shared = "_G redis string table math cjson cmsgpack bit struct".split(" ");
+  const writers = "rawset table.insert table.remove table.sort table.setn setmetatable error";
+  const listFields = (name) =>
+    evaluate(`local found = {} for k in pairs(${name}) do found[#found + 1] = k end return found`);
+  for (const name of shared) {
+    const before = listFields(name);
+    for (const write of writers.split(" ")) {
+      for (const rest of ["", ", 'left'", ", 1, 'left'"]) evaluate(`${write}(${name}${rest})`);
+    }
+    assertEquals(listFields(name), before, name);
+  }
+  assertEquals(evaluate("local t = setmetatable({}, {}) table.insert(t, 7) return t"), [7]);
+});
+
+Deno.test("redis.pcall returns the error of an argument, and redis.call raises it", () => {
+  const error = "ERR Lua redis lib command arguments must be strings or integers";
+  for (const value of ["false", "nil", "{}"]) {
+    assertEquals(evaluate(`return {redis.pcall('get', ${value}).err, 1}`), [error, 1]);
+    assertEquals(evaluate(`redis.call('get', ${value}) return 1`), `error: ${error}`);
+  }
+});

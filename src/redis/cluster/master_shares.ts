@@ -70,9 +70,20 @@ export class MasterShares {
     await this.#exchange();
   }
 
-  /** Keeps the assignment, for a client that has yet to ask other masters. */
-  keep(): void {
-    this.#keptUntilMs = this.#clock.monotonicMs() + REDIS_SHARES_KEPT_MS;
+  /** Whether some client may be in the middle of a command for every master. */
+  get isInUse(): boolean {
+    return this.#clock.monotonicMs() < this.#keptUntilMs;
+  }
+
+  /** Keeps the assignment on all nodes, for a client that has yet to ask other masters. */
+  async keep(): Promise<void> {
+    if (this.#describe().keptMs < REDIS_SHARES_KEPT_MS) await this.#renew();
+  }
+
+  /** Keeps the assignment for twice the promised time, so that few pages need an exchange. */
+  async #renew(): Promise<void> {
+    this.#keptUntilMs = this.#clock.monotonicMs() + 2 * REDIS_SHARES_KEPT_MS;
+    await this.#exchange();
   }
 
   /** Returns the partitions of this node's share, in ascending order. */
@@ -84,16 +95,16 @@ export class MasterShares {
     }
     const partitions = routing.map(({ partition }) => partition);
     const findMaster = (partition: PartitionId) => this.#history.assignment[1][partition];
-    const isKept = this.#clock.monotonicMs() < this.#keptUntilMs &&
+    const isKept = this.isInUse &&
       partitions.every((partition) => common.includes(findMaster(partition)));
-    this.keep();
-    if (!isKept) {
+    if (isKept) await this.keep();
+    else {
       const assignment = routing.map(({ partition, leader }) => [
         partition,
         common.find((node) => node === leader) ?? common[partition % common.length],
       ]);
       this.#history = addAssignment(this.#history, Object.fromEntries(assignment));
-      await this.#exchange();
+      await this.#renew();
     }
     return partitions.filter((partition) => findMaster(partition) === nodeId);
   }

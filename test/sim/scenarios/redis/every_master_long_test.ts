@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { sleep } from "../../drivers/sdk_cluster.ts";
-import { range, withRedisCluster } from "./placement.ts";
+import { range, settle, withRedisCluster } from "./placement.ts";
 
 const KEYS = range(100).map((i) => `key:${i}`).sort();
 const REBALANCE_MS = 20_000;
@@ -46,7 +46,7 @@ async function checkWhole(context, masters) {
   const plain = await fill(context);
   assertEquals(sum(await askAll(masters, "DBSIZE")), KEYS.length);
   assertEquals((await askAll(masters, "KEYS", "*")).flat().sort(), KEYS);
-  const remove = (master, keys) => Promise.all(keys.map((key) => master.call("DEL", key)));
+  const remove = (master, keys) => Promise.all(keys.map((key) => master.call("GETDEL", key)));
   assertEquals(await scanAll(masters, remove), KEYS);
   assertEquals(await plain.call("DBSIZE"), 0);
   await checkFlush(context, masters);
@@ -104,4 +104,16 @@ Deno.test("a restarted master lists the keys of a hash tag that it leads", () =>
     const key = `{${context.findKey("tag", (tag) => context.locate(tag).leader === node)}}`;
     const master = await context.dial(node, slots[0][2][1]);
     assertEquals(await master.pipeline([["SET", key, 1], ["KEYS", `${key}*`]]), ["OK", [key]]);
+  }));
+
+Deno.test("after a scan, a former master deletes a key, but redirects other commands", () =>
+  withRedisCluster({ nodes: 3, partitions: 8 }, async (context) => {
+    await fill(context);
+    const connect = await readMasters(context, context.cluster.nodes[0]);
+    await (await connect())[0].call("SCAN", 0);
+    const masters = await connect();
+    assertEquals(await askAll(masters, "MGET", KEYS[0]), masters.map(() => ["1"]));
+    assertEquals(sum(await askAll(masters, "UNLINK", KEYS[0])), 1);
+    const replies = await Promise.all(masters.map((master) => settle(master.call("GET", KEYS[1]))));
+    assertEquals(replies.sort(), ["1", "MOVED", "MOVED"]);
   }));

@@ -17,8 +17,12 @@ export function isLibraryKey(key: string): boolean {
   return key >= LIBRARIES_RANGE.start && key < LIBRARIES_RANGE.end;
 }
 
-export function isLibrarySetKey(key: string): boolean {
-  return key === LIBRARIES_KEY || key.startsWith(`${LIBRARIES_KEY}/`) && !key.includes(" ");
+/** Returns the key of the set to which a record belongs, if it belongs to one. */
+export function findLibrarySetKey(key: string): string | undefined {
+  if (!isLibraryKey(key)) return undefined;
+  const [setKey] = key.split(" ", 1);
+  const isSet = setKey === LIBRARIES_KEY || setKey.startsWith(`${LIBRARIES_KEY}/`);
+  return isSet && (key === setKey || key.startsWith(toLibraryKey(setKey, ""))) ? setKey : undefined;
 }
 
 /** Returns the key of a library's own record. */

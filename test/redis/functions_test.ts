@@ -132,18 +132,18 @@ Deno.test("libraries that share one record get their own at the first change", a
   await store(test, LIBRARIES_KEY, { a: { a: 1 }, b: { b: 2 }, c: { c: 3 } });
   assertEquals(await callAll(), [1, 2, 3]);
   await store(test, toSharedKey("b"), { b: { b: 4 } });
-  assertEquals(await callAll(), [1, 4, 3]);
+  assertEquals(await callAll(), [1, 2, 3]);
   await client.call("FUNCTION", "DELETE", "b");
   assertEquals(await callAll(), [1, "error: ERR Function not found", 3]);
-  await store(test, LIBRARIES_KEY, { b: { b: 5 } });
-  assertEquals(await callAll(), [1, 5, 3]);
+  await store(test, LIBRARIES_KEY, { a: { a: 5 }, b: { b: 6 } });
+  assertEquals(await callAll(), [5, 6, 3]);
 });
 
-Deno.test("a merged library takes no function from another, and blocks no other load", async () => {
+Deno.test("a function that two stored libraries define blocks no other load", async () => {
   await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   await client.call(...load("f", "return 1"));
-  await store(test, toSharedKey("a"), { a: { f: 2 } });
+  await store(test, LIBRARIES_KEY, { z: { f: 2 } });
   const call = ["FCALL", "f", 0];
   assertEquals(
     await client.pipeline([call, load("g", ""), call, ["FUNCTION", "DELETE", "f"], call]),

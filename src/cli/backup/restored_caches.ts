@@ -57,19 +57,19 @@ export async function restoreCacheRules(
 /**
  * Returns the contents of the backup and of the cluster without the keys that both count as cache
  * entries, any of which the cluster may have evicted, and without function libraries if it
- * `hadLibraries` before. Returns undefined if that leaves out nothing.
+ * `mergedLibraries`. Returns undefined if that leaves out nothing.
  */
 export async function hashDurableKeys(
   target: BackupSource,
   keys: RestoredKeys,
-  hadLibraries: boolean,
+  mergedLibraries: boolean,
 ): Promise<{ readonly expected: Content; readonly found: Content } | undefined> {
   const { partitions } = await target.map();
   const rules = fromCacheRuleViews(await target.readCacheRules());
-  if (listCacheRanges(rules).length === 0 && !hadLibraries) return undefined;
+  if (listCacheRanges(rules).length === 0 && !mergedLibraries) return undefined;
   const recorded = fromCacheRuleViews(keys.targetState.caches);
   const mayDiffer = (record: Parameters<typeof isCacheEntry>[1]) =>
-    hadLibraries && isLibraryKey(record.key) ||
+    mergedLibraries && isLibraryKey(record.key) ||
     isCacheEntry(rules, record) && isCacheEntry(recorded, record);
   const [expected, found] = [new ContentSum(), new ContentSum()];
   for (const value of keys.values()) {

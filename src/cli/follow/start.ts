@@ -108,13 +108,17 @@ async function checkUnused(source: Cluster, target: Cluster, cursor: string): Pr
 
 /**
  * Returns the first keys of the target. It omits those that a migration leaves out, and function
- * libraries that the source has too, which remain when the target of an earlier run is emptied.
+ * libraries that equal the source's, which remain when the target of an earlier run is emptied.
  */
 async function sampleKeys(target: Kv, source: Kv): Promise<(string | Uint8Array)[]> {
+  const isCopy = async (key: string | Uint8Array) => {
+    const [a, b] = await Promise.all([source, target].map((kv) => kv.get(key, { json: "text" })));
+    return a.value === b.value;
+  };
   const keys: (string | Uint8Array)[] = [];
   for await (const { key } of target.list({}, { keysOnly: true })) {
     const name = latin1OfKey(key);
-    if (isLocalKey(name) || isLibraryKey(name) && await keyExists(source, key)) continue;
+    if (isLocalKey(name) || isLibraryKey(name) && await isCopy(key)) continue;
     if (keys.push(key) === FOLLOW_SAMPLE_SIZE) break;
   }
   return keys;

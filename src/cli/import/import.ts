@@ -137,7 +137,7 @@ export async function importKeys(
   } catch (error) {
     // Import the lines that precede an invalid line. After a failed write, another flush would
     // move the checkpoint past that write.
-    if (!isFlushing && !run.writer.isEmpty) await flush();
+    if (!isFlushing && run.hasUnwritten) await flush();
     progress.clear();
     if (resumable && run.count > 0) context.note("kv: import incomplete; continue with --resume");
     throw error;
@@ -173,14 +173,16 @@ async function importDocument(
   for (const { key, value, contentType, ttlMs } of records()) {
     const ifRevision = ifAbsent ? 0 : undefined;
     const change = { op: "put", key, value, contentType, ttlMs, ifRevision } as const;
-    if (libraries.take(change)) await libraries.flush();
-    else writer.add(change, key.length + value.length);
+    if (!libraries.take(change)) writer.add(change, key.length + value.length);
     if (++done < count && !writer.isFull) continue;
     await writer.flush();
-    progress.update(libraries.made + writer.made + writer.skipped, done);
+    await libraries.flush();
+    progress.update(libraries.takenCount + writer.made + writer.skipped, done);
   }
   progress.finish();
-  if (writer.skipped > 0) context.note(`${writer.skipped} keys already existed and were skipped`);
+  libraries.report();
+  const skipped = writer.skipped + libraries.skippedCount;
+  if (skipped > 0) context.note(`${skipped} keys already existed and were skipped`);
   for (const warning of warnings) context.note(warning);
 }
 
@@ -253,8 +255,12 @@ class Import {
     this.#ended = state?.ended ?? false;
   }
 
+  get hasUnwritten(): boolean {
+    return !this.writer.isEmpty || !this.#libraries.isEmpty;
+  }
+
   get count(): number {
-    return this.#otherCount + this.#libraries.made + this.writer.made + this.writer.skipped;
+    return this.#otherCount + this.#libraries.takenCount + this.writer.made + this.writer.skipped;
   }
 
   /** Key of the collection that a resumed import must replace in spite of `--if-absent`. */
@@ -300,7 +306,7 @@ class Import {
     }
     this.#ended = false;
     this.#countOfExport++;
-    return this.writer.isFull || !this.#libraries.isEmpty;
+    return this.writer.isFull || this.#libraries.isFull;
   }
 
   /** Handles the end line of an export, which another export may follow. */
@@ -404,7 +410,8 @@ class Import {
   /** Prints warnings after the last line. Throws `Exit` if a collection may be incomplete. */
   report(): void {
     const context = this.#context;
-    const skipped = this.#skippedParts + this.writer.skipped;
+    this.#libraries.report();
+    const skipped = this.#skippedParts + this.writer.skipped + this.#libraries.skippedCount;
     if (skipped > 0) {
       context.note(`${skipped} keys already existed and were skipped`);
     }

@@ -90,7 +90,7 @@ function merge(
   }
   const changed = new Set(added.filter((library) => byName.get(library.name) === library));
   if (changed.size === 0) return [...libraries];
-  // A merging restore can leave one name in two libraries, which must not block all others.
+  // A write through another API can leave one name in two libraries, which must not block all others.
   const kept = byName.values().filter((library) => !changed.has(library));
   const names = new Set(kept.flatMap((one) => one.functions).map(({ name }) => name.toLowerCase()));
   for (const { name } of changed.values().flatMap(({ functions }) => functions)) {

@@ -1,9 +1,9 @@
 // A set of function libraries as its records describe it, and the writes that turn one set into
 // another (`base/library_keys.ts`).
 //
-// A merging restore or an import can store records that no command would have accepted together. A
-// library's own record then hides the library of that name in the set's key, and a function's name
-// belongs to the record that was written first.
+// Nodes and tools of earlier levels write only the set's key, which therefore hides a library's own
+// record. If such a tool leaves one function in two libraries, the first by name serves it. Neither
+// rule depends on revisions, so a copy of the records behaves like the original.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { toLibraryKey } from "../../base/library_keys.ts";
@@ -61,22 +61,20 @@ export class LibrarySet {
   readonly sizeBytes: number;
 
   constructor(key: Key, records: readonly LibraryRecord[]) {
-    const libraries = new Map<string, Library>();
+    const bundledLast = records.toSorted((a, b) => Number(a.key === key) - Number(b.key === key));
+    const byName = new Map(
+      bundledLast.flatMap((record) =>
+        record.libraries.map((library) => [library.name, { library, record }] as const)
+      ),
+    );
+    const visible = [...byName.keys()].sort().map((name) => byName.get(name)!);
     const functions = new Map<string, Callable>();
-    const rank = (record: Version) => record.key === key ? Infinity : record.revision;
-    for (const record of records.toSorted((a, b) => rank(a) - rank(b))) {
-      for (const library of record.libraries) {
-        if (libraries.has(library.name)) continue;
-        libraries.set(library.name, library);
-        for (const own of library.functions) {
-          const name = own.name.toLowerCase();
-          if (!functions.has(name)) functions.set(name, { ...own, script: library.script, record });
-        }
-      }
+    for (const { library: { functions: own, script }, record } of visible.toReversed()) {
+      for (const one of own) functions.set(one.name.toLowerCase(), { ...one, script, record });
     }
     this.key = key;
     this.records = new Map(records.map((record) => [record.key, record]));
-    this.libraries = [...libraries.values()];
+    this.libraries = visible.map(({ library }) => library);
     this.functions = functions;
     this.sizeBytes = measureDocument(records.flatMap((record) => record.libraries));
   }

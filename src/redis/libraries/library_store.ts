@@ -23,7 +23,7 @@ import {
   type Submission,
 } from "../keyspace/keyspace_results.ts";
 import { LibraryReader, type LibraryReaderOptions } from "./library_reader.ts";
-import type { Callable, LibrarySet, Version } from "./library_set.ts";
+import type { Callable, LibrarySet } from "./library_set.ts";
 import { type Edit, LibraryWriter } from "./library_writer.ts";
 
 export interface LibraryStoreOptions extends LibraryReaderOptions {
@@ -121,21 +121,26 @@ export class LibraryStore {
 
   async #findIn(key: Key, name: string, reads: PipelineReads): Promise<Callable | undefined> {
     const { sets, cached, validations, readsLocally } = reads;
-    const known = memoize(cached, key, () => this.#reader.peek(key))?.functions.get(name);
-    // No later write takes a name from a library's own record (`library_set.ts`), so the cost of a
-    // call does not grow with the number of libraries.
-    if (known !== undefined && known.record.key !== key && !sets.has(key)) {
-      const validate = () => this.#isCurrent(known.record, readsLocally);
+    const last = memoize(cached, key, () => this.#reader.peek(key));
+    const known = last?.functions.get(name);
+    // Only its own record and the set's key can replace a library, so the cost of a call does not
+    // grow with the number of libraries.
+    if (known !== undefined && !sets.has(key)) {
+      const validate = () => this.#isCurrent(last!, known.record.key, readsLocally);
       if (await memoize(validations, known.record.key, validate)) return known;
     }
     const set = await memoize(sets, key, () => this.#reader.read(key, readsLocally));
     return set.functions.get(name);
   }
 
-  async #isCurrent({ key, revision }: Version, readsLocally: boolean): Promise<boolean> {
-    const operations = [getMetadata(key)];
-    const { results: [result] } = await this.#submit(key, { operations }, readsLocally);
-    return result.kind === "get" && !result.omitted && result.record?.revision === revision;
+  async #isCurrent(set: LibrarySet, recordKey: Key, readsLocally: boolean): Promise<boolean> {
+    const keys = recordKey === set.key ? [set.key] : [set.key, recordKey];
+    const operations = keys.map(getMetadata);
+    const { results } = await this.#submit(set.key, { operations }, readsLocally);
+    return results.every((result, i) =>
+      result.kind === "get" && !result.omitted &&
+      result.record?.revision === set.records.get(keys[i])?.revision
+    );
   }
 
   async #submit(key: Key, submission: Submission, readsLocally = false): Promise<KeyspaceSuccess> {

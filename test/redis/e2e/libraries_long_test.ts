@@ -1,14 +1,14 @@
 // Tests that the tools which copy a cluster also copy its function libraries.
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { Redis } from "ioredis";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { readState } from "../../../src/cli/transfer/resume_file.ts";
 import { run } from "../../cli/terminal.ts";
 import { LIBRARIES_KEY } from "../../../src/base/library_keys.ts";
 
-function toLibrary(version: number, name = "version"): string {
-  return `#!lua name=${name}\nredis.register_function('${name}', function() return ${version} end)`;
+function toLibrary(version: number, name = "version", library = name): string {
+  return `#!lua name=${library}\nredis.register_function('${name}', function() return ${version} end)`;
 }
 
 Deno.test("a backup and kv follow carry function libraries, and no tool deletes one", async () => {
@@ -24,6 +24,7 @@ Deno.test("a backup and kv follow carry function libraries, and no tool deletes 
   const kv = async (words: string[], more = {}) => {
     const { code, err } = await run(words, more);
     assertEquals(code, 0, err);
+    return err;
   };
   try {
     await clients[0].call("FUNCTION", "LOAD", toLibrary(1));
@@ -73,6 +74,22 @@ Deno.test("a backup and kv follow carry function libraries, and no tool deletes 
     await kv(["backup", `${folder}/old`, "--endpoints", from]);
     await onCopy("restore", `${folder}/old`, "--merge");
     assertEquals(await callAll("version", "newer", "a", "b"), [6, 3, 6, 5]);
+
+    // A function has moved to another library since the backup.
+    await clients[1].call("FUNCTION", "DELETE", "version");
+    await clients[1].call("FUNCTION", "LOAD", toLibrary(7, "version", "z"));
+    assertMatch(
+      await onCopy("restore", `${folder}/old`, "--merge"),
+      /left out the library "?version/,
+    );
+    assertEquals(await callAll("version"), [7]);
+    assertMatch(await onCopy("restore", `${folder}/file`), /deleted the library "?z/);
+    assertEquals(await callAll("version", "newer"), [1, 3]);
+
+    await clients[2].call("FUNCTION", "FLUSH");
+    await importSet(to, 8, "own");
+    const { err } = await run(["follow", from, to, "--state", `${folder}/again`]);
+    assertMatch(err, /not empty; delete its function libraries/);
   } finally {
     for (const client of clients) client.disconnect();
     await Deno.remove(folder, { recursive: true });

@@ -18,17 +18,31 @@ import { parseJson } from "./parse_json.ts";
 export type Quote = (text: string) => string;
 
 const HIGH_BYTES = /[\x80-\xff]/g;
+/** Length of the slices that are escaped. `replace` holds a string for each match until it ends. */
+const ESCAPED_AT_ONCE_MAX = 8192;
 /** Base of the surrogate escapes: \udc80 encodes the byte 0x80. */
 const ESCAPED_BYTES = 0xdc00;
 /** Pattern for a Unicode escape that does not encode an ASCII character. */
 const WIDE_ESCAPE = /\\u(?!00[0-7])/i;
 const LONE_SURROGATES = /([\udc80-\udcff])/u;
+/** The length of each ASCII character inside a JSON string. */
+const ASCII_LENGTHS = Uint8Array.from(
+  { length: 0x80 },
+  (_, byte) => JSON.stringify(String.fromCharCode(byte)).length - 2,
+);
+/** The memory of a parsed value, and what a field or a container takes in addition. */
+const PARSED_BYTES = { value: 80, field: 240, container: 128 } as const;
 
 /** Quotes a latin1 string as a JSON string, and escapes its high bytes unless it is valid UTF-8. */
 function quoteBytes(text: string): string {
   const quoted = JSON.stringify(text);
   if (isUtf8(bytesFromLatin1(text))) return quoted;
-  return quoted.replace(HIGH_BYTES, (byte) => `\\udc${byte.charCodeAt(0).toString(16)}`);
+  let escaped = "";
+  for (let at = 0; at < quoted.length; at += ESCAPED_AT_ONCE_MAX) {
+    escaped += quoted.slice(at, at + ESCAPED_AT_ONCE_MAX)
+      .replace(HIGH_BYTES, (byte) => `\\udc${byte.charCodeAt(0).toString(16)}`);
+  }
+  return escaped;
 }
 
 /**
@@ -39,6 +53,33 @@ function quoteBytes(text: string): string {
 export function writeByteJson(write: (quote: Quote) => string): string {
   const document = write(JSON.stringify);
   return isAscii(document) || isUtf8(bytesFromLatin1(document)) ? document : write(quoteBytes);
+}
+
+/** Returns the length of a latin1 string as `writeByteJson` quotes it, without building that. */
+export function measureQuoted(text: string): number {
+  const highLength = isAscii(text) || isUtf8(bytesFromLatin1(text)) ? 1 : "\\udc80".length;
+  let length = 2;
+  for (let at = 0; at < text.length; at++) {
+    const byte = text.charCodeAt(at);
+    length += byte < 0x80 ? ASCII_LENGTHS[byte] : highLength;
+  }
+  return length;
+}
+
+/** Returns about how much memory it takes to parse a document and to build a collection from it. */
+export function estimateParsedBytes(document: string): number {
+  let sizeBytes = document.length;
+  let isInString = false;
+  for (let at = 0; at < document.length; at++) {
+    const sign = document[at];
+    if (sign === '"') isInString = !isInString;
+    else if (sign === "\\") at++;
+    else if (isInString) continue;
+    else if (sign === ",") sizeBytes += PARSED_BYTES.value;
+    else if (sign === ":") sizeBytes += PARSED_BYTES.field;
+    else if (sign === "[" || sign === "{") sizeBytes += PARSED_BYTES.container;
+  }
+  return sizeBytes;
 }
 
 function unescapeBytes(text: string): string {

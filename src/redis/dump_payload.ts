@@ -35,13 +35,18 @@ export class PayloadWriter {
     this.#subject = subject;
   }
 
-  /** Appends a part. Throws `CommandError` if the payload would not fit into a request. */
-  add(part: Part): void {
-    if (this.#sizeBytes + part.value.length > REDIS_DUMP_SIZE_BYTES_MAX) {
+  /** Throws `CommandError` if the payload would not fit into a request with another part. */
+  checkRoom(sizeBytes: number): void {
+    if (this.#sizeBytes + sizeBytes > REDIS_DUMP_SIZE_BYTES_MAX) {
       throw new CommandError(
         `ERR the payload would exceed the limit of ${REDIS_DUMP_SIZE_BYTES_MAX} bytes; use \`kv backup\``,
       );
     }
+  }
+
+  /** Appends a part. Throws as `checkRoom` does. */
+  add(part: Part): void {
+    this.checkRoom(part.value.length);
     runIndivisible(() => {
       const writer = new BytesWriter(part.value.length + 128);
       const times = { revision: 0, createRevision: 0, expiresAtMs: undefined };
@@ -95,7 +100,8 @@ function readPart(reader: BlockReader, subject: Subject): Part | undefined {
   try {
     const block = reader.next();
     if (block?.type === BlockType.End && reader.pendingBytes === 0) return undefined;
-    const records = block?.type === BlockType.Records ? decodeRecords(block.payload) : [];
+    // A second record is enough to reject the block.
+    const records = block?.type === BlockType.Records ? decodeRecords(block.payload, 2) : [];
     if (records.length === 1) {
       const [{ key, contentType, value }] = records;
       if (key === subject && typeof value === "string") return { contentType, value };

@@ -17,6 +17,7 @@ import {
   expectArray,
   expectBytes,
   expectObject,
+  measureQuoted,
   parseByteJson,
   type Quote,
   writeByteJson,
@@ -144,12 +145,12 @@ export const JSON_STRING_OVERHEAD_BYTES = 3;
  * Returns a lower bound of the size of a collection's JSON, without building it. The members may
  * share strings, so the JSON can be far larger than the collection.
  */
-export function measureJson(collection: InlineCollection): number {
+export function measureJson(collection: InlineCollection, countsEscapes = false): number {
   let count = 0;
   let sizeBytes = 0;
   const add = (text: string) => {
     count++;
-    sizeBytes += text.length;
+    sizeBytes += countsEscapes ? measureQuoted(text) - 2 : text.length;
   };
   if (collection instanceof Stream) {
     for (const { id, values } of collection.entries.slice()) {

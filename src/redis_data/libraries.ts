@@ -7,7 +7,9 @@ import {
   expectArray,
   expectBytes,
   expectObject,
+  measureQuoted,
   parseByteJson,
+  type Quote,
   writeByteJson,
 } from "../base/binary_safe_json.ts";
 
@@ -24,30 +26,37 @@ export interface Library {
   readonly functions: readonly LibraryFunction[];
 }
 
-function encodeLibrary({ name, code, functions }: Library): string {
-  return writeByteJson((quote) => {
-    const encodeFunction = ({ name, description, flags }: LibraryFunction) =>
-      `{"name":${quote(name)},"description":${description === null ? null : quote(description)},` +
-      `"flags":[${flags.map((flag) => quote(flag)).join()}]}`;
-    return `{"name":${quote(name)},"code":${quote(code)},` +
-      `"functions":[${functions.map(encodeFunction).join()}]}`;
-  });
+function encodeLibrary({ name, code, functions }: Library, quote: Quote): string {
+  const encodeFunction = ({ name, description, flags }: LibraryFunction) =>
+    `{"name":${quote(name)},"description":${description === null ? null : quote(description)},` +
+    `"flags":[${flags.map((flag) => quote(flag)).join()}]}`;
+  return `{"name":${quote(name)},"code":${quote(code)},` +
+    `"functions":[${functions.map(encodeFunction).join()}]}`;
 }
 
 /** Encodes libraries as JSON in a latin1 string. */
 export function encodeLibraries(libraries: readonly Library[]): string {
-  return `{"libraries":[${libraries.map(encodeLibrary).join()}]}`;
+  return writeByteJson((quote) =>
+    `{"libraries":[${libraries.map((library) => encodeLibrary(library, quote)).join()}]}`
+  );
 }
 
 const encodedSizesBytes = new WeakMap<Library, number>();
 
-/** Returns the size of the libraries' document. It encodes only those that it has not seen yet. */
+function measureLibrary(library: Library): number {
+  let quotedBytes = 0;
+  const frame = encodeLibrary(library, (text) => {
+    quotedBytes += measureQuoted(text);
+    return "";
+  });
+  return frame.length + quotedBytes;
+}
+
+/** Returns the size of the libraries' document, without building the document. */
 export function measureDocument(libraries: readonly Library[]): number {
   let sizeBytes = encodeLibraries([]).length + Math.max(0, libraries.length - 1);
   for (const library of libraries) {
-    if (!encodedSizesBytes.has(library)) {
-      encodedSizesBytes.set(library, encodeLibrary(library).length);
-    }
+    if (!encodedSizesBytes.has(library)) encodedSizesBytes.set(library, measureLibrary(library));
     sizeBytes += encodedSizesBytes.get(library)!;
   }
   return sizeBytes;

@@ -13,6 +13,7 @@ import {
   encodeCollection,
   type InlineCollection,
   type Kind,
+  measureJson,
 } from "./codec.ts";
 import { LargeHash, LargeSet, LargeSortedSet, type Sliceable } from "./large_collections.ts";
 import { SortedSet } from "./sorted_set.ts";
@@ -76,9 +77,13 @@ function measureUnits(document: string, part: InlineCollection | undefined): num
   return document.length * Cost.documentByte + (part ? countMembers(part) * Cost.search : 0);
 }
 
-/** Yields the partial documents of a collection, at least one. */
-export function* splitIntoDocuments(collection: AnyCollection): Generator<string, void> {
+/** Yields the partial documents of a collection, at least one. `admit` first gets each size. */
+export function* splitIntoDocuments(
+  collection: AnyCollection,
+  admit?: (leastBytes: number) => void,
+): Generator<string, void> {
   for (const part of split(collection)) {
+    admit?.(measureJson(part, true));
     yield runIndivisible(() => encodeCollection(part), (text) => measureUnits(text, part));
   }
 }

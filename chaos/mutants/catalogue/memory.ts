@@ -206,8 +206,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     name: "scripts-outside-the-ledger",
     breaks: "a script takes no more than the free memory",
     file: "src/redis/lua/script_memory.ts",
-    target: "if (!fits()) return false;",
-    replacement: "if (!fits()) return true;",
+    target: "return fits();",
+    replacement: "return true;",
     recipe: byScenario("script"),
   },
   {

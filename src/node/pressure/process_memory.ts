@@ -12,6 +12,7 @@
 // A collection is forced only there, or when the estimate looks outdated while memory is short.
 
 import {
+  MEMORY_ANNOUNCED_SHARE_MIN,
   MEMORY_RESIDENT_RATIO_MAX,
   MEMORY_SHORT_SHARE,
   MEMORY_UNUSED_BYTES_MIN,
@@ -175,7 +176,7 @@ export class ProcessMemory {
    * they fit in its headroom now. The allocator returns its free memory only a little later.
    */
   makeRoomFor(sizeBytes: number): boolean {
-    if (sizeBytes < GAIN_SHARE * this.#maxBytes || !this.canCollect) return true;
+    if (sizeBytes < MEMORY_ANNOUNCED_SHARE_MIN * this.#maxBytes || !this.canCollect) return true;
     // The copies of a value that was only read are young, and cheap to collect.
     this.collectYoungIfDue();
     this.#sample();

@@ -21,6 +21,7 @@ import {
 } from "../../redis_data/codec.ts";
 import { Cost, runIndivisible, spend, spendBytes } from "../../redis_data/budget.ts";
 import type { PatchedString } from "../../redis_data/patched_string.ts";
+import type { HeadroomMeter } from "../headroom.ts";
 
 /** Type of a key's value as Redis clients see it. */
 export type ValueType = Kind | "string";
@@ -119,11 +120,13 @@ const DECODED_MEMBER_UNITS: Readonly<Record<Kind, number>> = {
 export function decodeRecord<K extends Kind>(
   record: RecordView | undefined,
   kind: K,
+  headroom?: HeadroomMeter,
 ): CollectionKinds[K] | undefined {
   if (record === undefined) return undefined;
   if (kindOf(record.contentType) !== kind) throw new CommandError(WRONG_TYPE);
   if (isCollectionMarker(record.value)) throw new CommandError(NO_LOCAL_REPLICA);
   const document = readValue(record.value);
+  headroom?.requireParsed(document);
   const collection = runIndivisible(
     () => decodeStoredCollection(kind, document),
     (decoded) =>

@@ -11,6 +11,7 @@ import type {
   InlineKinds,
   Kind,
 } from "../../redis_data/codec.ts";
+import type { HeadroomMeter } from "../headroom.ts";
 import { decodeRecord } from "./accessor.ts";
 
 interface CacheEntry {
@@ -26,6 +27,11 @@ export class DecodedCache {
   readonly #entries = new Map<Key, CacheEntry>();
   /** Total stored size of the cached collections. */
   #sizeBytes = 0;
+  readonly #meterHeadroom: (() => HeadroomMeter) | undefined;
+
+  constructor(meterHeadroom?: () => HeadroomMeter) {
+    this.#meterHeadroom = meterHeadroom;
+  }
 
   /**
    * Removes and returns a record's collection if it is cached. The caller takes ownership, because
@@ -46,7 +52,8 @@ export class DecodedCache {
    */
   read<K extends Kind>(record: RecordView | undefined, kind: K): CollectionKinds[K] | undefined {
     if (record === undefined) return undefined;
-    const collection = this.take(record, kind) ?? decodeRecord(record, kind) as InlineKinds[K];
+    const collection = this.take(record, kind) ??
+      decodeRecord(record, kind, this.#meterHeadroom?.()) as InlineKinds[K];
     const { key, revision, value } = record;
     this.keep(key, { kind, collection, revision, sizeBytes: storedLength(value) });
     return collection;

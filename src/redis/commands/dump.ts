@@ -1,6 +1,7 @@
 // DUMP and RESTORE, with which tools copy a key of any type. The payload (`dump_payload.ts`) holds a
 // string as one part, and a collection as its partial documents.
 
+import { estimateParsedBytes } from "../../base/binary_safe_json.ts";
 import { BYTES_TYPE } from "../../base/content_type.ts";
 import { Level } from "../../base/levels.ts";
 import { isPauseDue } from "../../redis_data/budget.ts";
@@ -12,12 +13,16 @@ import { mapInSteps, type Steps } from "../../redis_data/steps.ts";
 import type { Expiry } from "../../store/types.ts";
 import { PayloadWriter, readParts } from "../dump_payload.ts";
 import { syntaxError, valueTooLong } from "../errors.ts";
+import type { HeadroomMeter } from "../headroom.ts";
 import { toStoreValue } from "../values.ts";
 import { parseInteger } from "./arguments.ts";
 import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "./command.ts";
 import { parseWriteExpiry } from "./expiry.ts";
 
-function dump({ words: [, key] }: Call): CollectionAccess {
+/** Number of copies of a document on its way into a payload. */
+const PART_COPIES = 4;
+
+function dump({ context, words: [, key] }: Call): CollectionAccess {
   return {
     keys: [key],
     isBulk: true,
@@ -28,7 +33,12 @@ function dump({ words: [, key] }: Call): CollectionAccess {
       if (type === "string") {
         payload.add({ contentType: BYTES_TYPE, value: collections.text(key)! });
       } else {
-        for (const value of splitIntoDocuments(collections.find(key, type)!)) {
+        const headroom = context.meterHeadroom();
+        const admit = (sizeBytes: number) => {
+          payload.checkRoom(sizeBytes);
+          headroom.require(PART_COPIES * sizeBytes);
+        };
+        for (const value of splitIntoDocuments(collections.find(key, type)!, admit)) {
           payload.add({ contentType: CONTENT_TYPES[type], value });
           if (isPauseDue()) yield;
         }
@@ -41,13 +51,18 @@ function dump({ words: [, key] }: Call): CollectionAccess {
 /** Decodes the payload of DUMP. Throws `CommandError`. */
 export function* decodeDump(
   payload: string,
+  headroom?: HeadroomMeter,
 ): Steps<string | { readonly kind: Kind; readonly collection: InlineCollection }> {
   const parts = yield* mapInSteps(readParts(payload, "value"), (part) => part);
   const type = parts.at(0)?.contentType ?? "";
   if (type === BYTES_TYPE && parts.length === 1) return parts[0].value;
   const kind = kindOf(type);
   if (kind !== undefined && parts.every(({ contentType }) => contentType === type)) {
-    const collection = yield* joinDocuments(kind, parts.map(({ value }) => value));
+    const documents = parts.values().map(({ value }) => {
+      headroom?.require(estimateParsedBytes(value), payload.length);
+      return value;
+    });
+    const collection = yield* joinDocuments(kind, documents);
     if (collection !== undefined) return { kind, collection };
   }
   throw new CommandError("ERR Bad data format");
@@ -88,7 +103,7 @@ function restore(call: Call): CollectionAccess {
       if (!replaces && collections.heldBy(key) !== undefined) {
         throw new CommandError("BUSYKEY Target key name already exists.");
       }
-      const decoded = yield* decodeDump(payload);
+      const decoded = yield* decodeDump(payload, call.context.meterHeadroom());
       const text = typeof decoded === "string" ? decoded : "";
       const { valueSizeBytesMax } = call.context.service;
       if (text.length > valueSizeBytesMax) return valueTooLong(valueSizeBytesMax);

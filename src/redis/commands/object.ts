@@ -16,12 +16,13 @@ import { readMetadata, readOne } from "./read_helpers.ts";
 
 /** Maximum length of a string that Redis stores with the `embstr` encoding. */
 const EMBEDDED_LENGTH_MAX = 44;
-function encodingOf({ encodings }: RedisContext, record: RecordView | undefined): Reply {
+function encodingOf(context: RedisContext, record: RecordView | undefined): Reply {
+  const { encodings } = context;
   const kind = record && kindOf(record.contentType);
   if (kind !== undefined) {
     return isCollectionMarker(record!.value)
       ? encodings.forLargeCollection(kind)
-      : encodings.forCollection(kind, decodeRecord(record, kind)!);
+      : encodings.forCollection(kind, decodeRecord(record, kind, context.meterHeadroom())!);
   }
   const value = readString(record);
   if (value === null) return null;

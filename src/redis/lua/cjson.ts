@@ -220,7 +220,7 @@ function encodeString(lua: Interpreter, text: string, output: Output): void {
   for (let at = 0; at < text.length; at += BATCH_SIZE) {
     const escaped = JSON.stringify(text.slice(at, at + BATCH_SIZE)).slice(1, -1)
       .replaceAll("/", "\\/").replaceAll("\x7f", "\\u007f");
-    lua.charge(escaped.length);
+    lua.charge(escaped.length, escaped.length);
     output.write(escaped);
   }
   output.write('"');

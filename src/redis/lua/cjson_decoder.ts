@@ -2,7 +2,7 @@
 // numbers, `inf` and `nan`.
 
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
-import type { Interpreter, LuaState } from "./interpreter.ts";
+import { type Interpreter, type LuaState, SMALL_VALUE_BYTES } from "./interpreter.ts";
 
 /** Settings of one `cjson` instance. */
 export interface JsonSettings {
@@ -169,7 +169,7 @@ class Reader {
     let text = "";
     this.#at++;
     for (;;) {
-      this.#lua.charge(1);
+      this.#lua.charge(1, SMALL_VALUE_BYTES);
       text += this.#take(PLAIN_TEXT);
       const sign = this.#document[this.#at] ?? "\0";
       if (sign === "\0") return this.#fault("unexpected end of string");

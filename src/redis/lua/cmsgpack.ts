@@ -13,6 +13,8 @@ import { toInt32 } from "./numbers.ts";
 /** Maximum nesting of encoded tables. Deeper tables are encoded as nil, as in Redis. */
 const DEPTH_MAX = 16;
 const READ_DEPTH_MAX = 1000;
+/** Largest encoding of a value, apart from the content of a string or table. */
+const SCALAR_BYTES_MAX = 9;
 
 /** Allocator for the bytes of a string while it is decoded. */
 const slab = new Slab();
@@ -58,6 +60,8 @@ function packScalar(
   depth: number,
 ): boolean {
   if (writer.length > REDIS_SCRIPT_MEMORY_BYTES_MAX) throw new LimitExceeded("memory");
+  // A growing writer copies all its bytes, and so does the result.
+  lua.takeHeadroom(SCALAR_BYTES_MAX, writer.length);
   const type = lua.typeAt(state, -1);
   if (type === LuaType.String) packText(writer, lua.stringAt(state, -1));
   else if (type === LuaType.Number) packNumber(writer, lua.numberAt(state, -1));

@@ -4,6 +4,8 @@
 // A library's code runs anew for every call, with only the registration API. Its variables therefore
 // carry nothing from one call, attempt or token to the next, and every node computes the same.
 
+import { REDIS_LIBRARIES_SIZE_BYTES_MAX } from "../../base/limits.ts";
+
 /** The flags of a function, in the order in which FUNCTION LIST shows them. */
 export const SCRIPT_FLAGS: readonly string[] = [
   "no-writes",
@@ -127,7 +129,14 @@ end
 local function list_functions(chunk)
   wanted = nil
   local _, ordered = register_all(chunk)
+  -- Functions can share one string, which would be copied for each of them.
+  local size = 0
   for i, own in ipairs(ordered) do
+    size = size + #own.function_name + #(own.description or "") + #(own.flags or "")
+    if size > ${REDIS_LIBRARIES_SIZE_BYTES_MAX} then
+      reject("the names and descriptions exceed the limit of ${REDIS_LIBRARIES_SIZE_BYTES_MAX} " ..
+        "bytes; nothing was done")
+    end
     ordered[i] = {own.function_name, own.description or false, own.flags or {}}
   end
   return ordered

@@ -8,11 +8,9 @@ import type { Engine } from "./engine.ts";
 export class ScriptMemory implements MemoryHolder {
   /** The engines that are idle or run a script. */
   readonly engines = new Set<Engine>();
-  readonly #ledger: MemoryLedger;
   #roomBytes = Infinity;
 
   constructor(ledger: MemoryLedger) {
-    this.#ledger = ledger;
     ledger.register("scripts", this);
   }
 
@@ -37,8 +35,6 @@ export class ScriptMemory implements MemoryHolder {
     const fits = () =>
       this.measureBytes() + sizeBytes <= Math.max(this.#roomBytes, REDIS_LUA_KEPT_SIZE_BYTES);
     if (!fits()) { for (const claim of this.listClaims()) claim.revoke(); }
-    if (!fits()) return false;
-    this.#ledger.announce(this.measureBytes() + sizeBytes);
-    return true;
+    return fits();
   }
 }

@@ -2,7 +2,13 @@
 // from the library's manual, with Redis's limits.
 
 import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
-import { type Interpreter, type LuaFunction, type LuaState, LuaType } from "./interpreter.ts";
+import {
+  type Interpreter,
+  type LuaFunction,
+  type LuaState,
+  LuaType,
+  SMALL_VALUE_BYTES,
+} from "./interpreter.ts";
 import { toUint64 } from "./numbers.ts";
 
 const SIZES: Readonly<Record<string, number>> = {
@@ -88,7 +94,7 @@ class Layout {
   /** Returns the next field, with the padding that it needs at `offset`. */
   next(offset: number): Field | undefined {
     while (this.#at < this.#letters.length) {
-      this.#lua.charge(1);
+      this.#lua.charge(1, SMALL_VALUE_BYTES);
       const kind = this.#letters[this.#at++];
       if (kind === "<" || kind === ">") this.#isLittle = kind === "<";
       else if (kind === "!") this.#align();

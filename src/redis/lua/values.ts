@@ -21,7 +21,7 @@ import {
   VerbatimReply,
 } from "../../redis_data/resp/reply.ts";
 import type { Steps } from "../../redis_data/steps.ts";
-import { type Interpreter, type LuaState, LuaType } from "./interpreter.ts";
+import { type Interpreter, type LuaState, LuaType, SMALL_VALUE_BYTES } from "./interpreter.ts";
 import { formatGeneral, toInt64 } from "./numbers.ts";
 
 /** Number of significant digits that round-trips every double. */
@@ -223,6 +223,7 @@ class ReplyReader {
     const lua = this.#lua;
     const state = this.#state;
     this.#count(VALUE_OVERHEAD_BYTES);
+    lua.takeHeadroom(SMALL_VALUE_BYTES, this.#sizeBytes);
     switch (lua.typeAt(state, -1)) {
       case LuaType.String:
         return this.#readString();

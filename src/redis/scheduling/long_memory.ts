@@ -4,6 +4,7 @@
 
 import { REDIS_LONG_HELD_BYTES_MAX, REDIS_LONG_REQUESTS_MAX } from "../../base/limits.ts";
 import type { MemoryHolder, MemoryLedger } from "../../node/memory_ledger.ts";
+import { HeadroomMeter } from "../headroom.ts";
 
 /** Fraction of the memory limit that the oldest request may take from the node's headroom. */
 const HEADROOM_SHARE = 1 / 5;
@@ -12,6 +13,7 @@ export class LongMemory implements MemoryHolder {
   readonly #ledger: MemoryLedger;
   /** The size of each request that holds records, oldest first. */
   readonly #sizesBytes = new Map<object, number>();
+  readonly #meters = new WeakMap<object, HeadroomMeter>();
   #roomBytes = Infinity;
 
   constructor(ledger: MemoryLedger) {
@@ -32,18 +34,23 @@ export class LongMemory implements MemoryHolder {
     return this.#sizesBytes.keys().next().value === request;
   }
 
-  /** Records the size of a request. Returns false, and counts nothing, if that does not fit. */
-  hold(request: object, sizeBytes: number): boolean {
+  /**
+   * Records the size of a request, whose commit will take `commitBytes` more. Returns false, and
+   * counts nothing, if that does not fit.
+   */
+  hold(request: object, sizeBytes: number, commitBytes = 0): boolean {
     const grownBytes = sizeBytes - (this.#sizesBytes.get(request) ?? 0);
     this.#sizesBytes.set(request, sizeBytes);
     const bytesMin = REDIS_LONG_HELD_BYTES_MAX / REDIS_LONG_REQUESTS_MAX;
     const fits = this.isOldest(request)
       ? sizeBytes <= Math.max(bytesMin, this.#roomBytes + HEADROOM_SHARE * this.#ledger.maxBytes)
       : grownBytes <= 0 || this.measureBytes() <= Math.max(bytesMin, this.#roomBytes);
+    const meter = this.#meters.get(request) ?? new HeadroomMeter(this.#ledger);
+    this.#meters.set(request, meter);
     // The next slice will probably grow as much.
-    if (fits) this.#ledger.announce(grownBytes);
-    else this.#sizesBytes.set(request, 0);
-    return fits;
+    if (fits && meter.take(Math.max(0, grownBytes), commitBytes)) return true;
+    this.#sizesBytes.set(request, 0);
+    return false;
   }
 
   release(request: object): void {

@@ -152,11 +152,11 @@ groups:
         annotations:
           summary: "p99 fsync latency on {{ $labels.instance }} exceeds 100 ms, which delays writes"
       - alert: PontoonSlowWrites
-        expr: histogram_quantile(0.99, sum by (cluster, le) (rate(pontoon_request_duration_seconds_bucket{operation="put"}[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum by (cluster, le) (rate(pontoon_request_duration_seconds_bucket{operation=~"put|delete|ttl|txn"}[5m]))) > 0.5
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "p99 put latency exceeds 500 ms"
+          summary: "p99 write latency exceeds 500 ms"
       - alert: PontoonUnknownOutcomes
         expr: sum by (cluster) (rate(pontoon_answers_total{status="504"}[5m])) > 0
         for: 5m

@@ -22,6 +22,7 @@ import type { RouteContext } from "./route_context.ts";
 import { ROUTES } from "./routes.ts";
 import { TimeSlices } from "../node/api/time_slices.ts";
 import { rejectConditionalHeaders, rejectUnsupportedHeaders } from "./unsupported_headers.ts";
+import { classifyBody } from "./request_labels.ts";
 
 const TXN_COMPARES = {
   names: ["if", "reserve"],
@@ -85,8 +86,9 @@ export class JsonRoutes implements ApiDescription {
   async post(
     route: DocumentRoute,
     request: Request,
-    { path, query, principal, client }: RouteContext,
+    target: RouteContext,
   ): Promise<Response> {
+    const { path, query, principal, client } = target;
     parseQuery(query, []);
     const headers = new RequestHeaders(request.headers);
     requireJson(headers);
@@ -107,6 +109,7 @@ export class JsonRoutes implements ApiDescription {
       longList,
       service.documentSizeBytesMax,
     );
+    target.labels = classifyBody(route, document);
     const rejected = principal && authorizeBody(route, document, principal);
     if (rejected !== undefined) return rejected;
     const checked = (await this.#load()).get(route);

@@ -2,6 +2,7 @@
 
 import type { RequestClient } from "../node/api/response_budget.ts";
 import type { Principal, Role } from "../auth/mod.ts";
+import type { RequestLabels } from "./request_labels.ts";
 
 /**
  * Admission control for the calls in a `POST /calls` request, based on the token's current rights.
@@ -32,4 +33,6 @@ export interface RouteContext {
   /** Set only for a route that `carries` calls. */
   readonly gate?: CallGate;
   readonly client: RequestClient;
+  /** What the body says about how the request counts, once it has been read. */
+  labels?: RequestLabels | undefined;
 }

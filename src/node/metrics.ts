@@ -78,8 +78,9 @@ export class NodeMetrics {
   /** Number of open watch streams. */
   watchers = 0;
 
-  recordResponse(operation: Operation, status: number, durationMs: number): void {
-    this.requests[operation].observeMs(durationMs);
+  /** Counts a request of any frontend. One that waits for another client has no `durationMs`. */
+  recordResponse(operation: Operation, status: number, durationMs: number | undefined): void {
+    if (durationMs !== undefined) this.requests[operation].observeMs(durationMs);
     const responses = this.responseCounts.get(operation)!;
     responses.set(status, (responses.get(status) ?? 0) + 1);
   }

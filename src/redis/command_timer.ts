@@ -5,11 +5,17 @@
 // Redis, that includes replication. Of the commands that are executed together, the first is
 // charged for all, so that a slow pipeline makes one entry. Time that a command spends blocked does
 // not count.
+//
+// In the request metrics, each command instead has the whole time that its client has waited, and a
+// transaction is one request.
 
 import type { Principal } from "../auth/mod.ts";
+import type { NodeMetrics, Operation } from "../node/metrics.ts";
 import type { Clock } from "../platform/ports.ts";
-import { ErrorReply, type Reply } from "../redis_data/resp/reply.ts";
+import { ErrorReply, QUEUED, type Reply } from "../redis_data/resp/reply.ts";
 import type { Client } from "./client.ts";
+import type { CommandInfo } from "./commands/command_info.ts";
+import { classifyCommand, toHttpStatus } from "./request_labels.ts";
 import type { SlowLog } from "./slow_log.ts";
 import type { RedisStats } from "./stats.ts";
 
@@ -17,7 +23,12 @@ interface TimerDeps {
   readonly clock: Clock;
   readonly stats: RedisStats;
   readonly slowLog: SlowLog;
+  readonly service: { readonly meters: Pick<NodeMetrics, "recordResponse"> };
+  readonly commands: { peek(request: readonly string[]): CommandInfo | undefined };
 }
+
+/** Cache of the operation of each command, by name. It is null if the command does not count. */
+const operations = new Map<string, Operation | null>();
 
 /**
  * Whether a request has failed without being executed, has its reply already, or must still run.
@@ -43,6 +54,10 @@ export class CommandTimer {
   #isCharged = false;
   /** Time of the last reply that was charged. */
   #repliedMs = -Infinity;
+  /** Time of the last reply to a blocked command, for which its successors have waited. */
+  #unblockedMs = -Infinity;
+  /** The operation as which the open transaction counts. */
+  #queued: "get" | "txn" = "get";
 
   constructor(deps: TimerDeps, client: Client) {
     this.#deps = deps;
@@ -69,6 +84,7 @@ export class CommandTimer {
     if (reply instanceof ErrorReply) stats.countError(reply.text);
     if (name === undefined) return;
     const counts = stats.forCommand(name);
+    if (state !== "pending") this.#countRequest(name, words, reply, 0);
     if (state === "rejected") return void counts.rejectedCalls++;
     counts.calls++;
     if (reply instanceof ErrorReply) counts.failedCalls++;
@@ -79,6 +95,11 @@ export class CommandTimer {
     if (!this.#isCharged) this.#repliedMs = clock.monotonicMs();
     this.#isCharged = true;
     const durationUs = this.#isBlocked ? 0 : Math.round((this.#repliedMs - startMs) * 1000);
+    if (this.#isBlocked) this.#unblockedMs = this.#repliedMs;
+    if (state === "pending") {
+      const waitedMs = this.#repliedMs - Math.max(lastUsedMs, this.#unblockedMs);
+      this.#countRequest(name, words, reply, this.#isBlocked ? undefined : waitedMs);
+    }
     this.#isBlocked = false;
     counts.durationUs += durationUs;
     if (durationUs < slowLog.thresholdUs || slowLog.thresholdUs < 0) return;
@@ -91,5 +112,23 @@ export class CommandTimer {
       address,
       clientName,
     });
+  }
+
+  #countRequest(
+    name: string,
+    words: readonly string[],
+    reply: Reply,
+    durationMs: number | undefined,
+  ): void {
+    let operation = name === "exec" ? this.#queued : operations.get(name);
+    if (operation === undefined) {
+      const command = this.#deps.commands.peek(words);
+      operations.set(name, operation = (command && classifyCommand(command)) ?? null);
+    }
+    if (name === "multi") this.#queued = "get";
+    if (operation === null) return;
+    if (reply !== QUEUED) {
+      this.#deps.service.meters.recordResponse(operation, toHttpStatus(reply), durationMs);
+    } else if (operation !== "get" && operation !== "scan") this.#queued = "txn";
   }
 }

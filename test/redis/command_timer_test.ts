@@ -10,6 +10,7 @@ import { createClient, spy } from "./doubles.ts";
 function createTimer(thresholdUs = 0) {
   const deps = {
     clock: new VirtualClock({ runsDeferred: true }),
+    commands: { peek: () => undefined },
     stats: new RedisStats(0),
     slowLog: { thresholdUs, add: spy() },
   };

@@ -79,9 +79,9 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     replacement: 'if (lastKey === "") {',
     also: {
       file: "src/auth/scope.ts",
-      target: "return this.checkRole(need) ?? this.#checkRange(start, end);",
+      target: "return this.checkRole(need) ?? this.#checkRange(need, start, end);",
       replacement: `const isResumed = start.endsWith("\\0");
-    return this.checkRole(need) ?? (isResumed ? undefined : this.#checkRange(start, end));`,
+    return this.checkRole(need) ?? (isResumed ? undefined : this.#checkRange(need, start, end));`,
     },
   },
 ];

@@ -2,6 +2,7 @@
 
 import { Cursors } from "../../../src/redis/cursors.ts";
 import { Flusher } from "../../../src/redis/flush.ts";
+import { HeadroomMeter } from "../../../src/redis/headroom.ts";
 import { FakeNode } from "../../http/fake_node.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { createRacingClock, handle } from "./calls.ts";
@@ -20,6 +21,7 @@ export function createKeyspace(keys, { stepMs = 0, database = 0, principal } = {
     flusher: new Flusher(new SeededRandom(1)),
     noteWrite: () => {},
     serviceFor: () => node,
+    meterHeadroom: () => new HeadroomMeter(undefined),
     optionsFor: () => ({}),
     partitionsFor: () => node.partitions,
   };

@@ -8,7 +8,9 @@ import { COLLECTION_MARKER } from "../../../src/store/value.ts";
 import { handle, recordWith, resultsWith } from "./calls.ts";
 
 Deno.test("a large collection has Redis's encoding for large ones, without being read", () => {
-  const plan = handle("work", "OBJECT ENCODING k", { context: { encodings: new Encodings() } });
+  const plan = handle("work", "OBJECT ENCODING k", {
+    context: { encodings: new Encodings(), meterHeadroom() {} },
+  });
   const encodings = ["hash", "zset", "list"].map((kind) => {
     const record = recordWith(COLLECTION_MARKER, { contentType: CONTENT_TYPES[kind] });
     return plan.reply([{ kind: "get", record }]);

@@ -192,7 +192,7 @@ Deno.test("an interpreter is kept after errors, until it has compiled too many s
 
 Deno.test("an interpreter is replaced once it has grown large, or run out of memory", () => {
   const { run, countInterpreters } = createCountingEngine();
-  assertEquals(run("return #ARGV[1]", "x".repeat(11 * MIB)), 11 * MIB);
+  assertEquals(run("return #ARGV[1]", "x".repeat(15 * MIB)), 15 * MIB);
   const concatenation = `local s = ARGV[1] return ${new Array(70).fill("s").join("..")}`;
   assertThrows(() => run(concatenation, "x".repeat(MIB)), LimitExceeded, "memory limit");
   assertEquals([run("return 1"), countInterpreters()], [1, 3]);

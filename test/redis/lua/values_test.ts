@@ -82,13 +82,18 @@ Deno.test("a script pauses while a long reply becomes a table", async () => {
 
 Deno.test("a returned value may fill the reply limit exactly", () => {
   const read = (length) =>
-    replyAt({ typeAt: () => LuaType.String, lengthAt: () => length, stringAt: () => "text" }, 0);
+    replyAt({
+      typeAt: () => LuaType.String,
+      lengthAt: () => length,
+      stringAt: () => "text",
+      takeHeadroom() {},
+    }, 0);
   assertEquals(read(REDIS_REPLY_SIZE_BYTES_MAX - 3), "text");
   assertThrows(() => read(REDIS_REPLY_SIZE_BYTES_MAX - 2), OverBudget);
 });
 
 Deno.test("a value that Lua's stack has no room for is an error in either direction", () => {
-  const lua = { typeAt: () => LuaType.Table, reserve: () => false };
+  const lua = { typeAt: () => LuaType.Table, reserve: () => false, takeHeadroom() {} };
   assertEquals(replyAt(lua, 0), new ErrorReply("ERR reached lua stack limit"));
   assertThrows(() => pushReply(lua, 0, [], 2), RangeError, "nested too deeply");
 });

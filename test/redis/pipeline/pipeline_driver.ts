@@ -21,7 +21,7 @@ export async function openContext(handlers = {}, options = {}) {
       : COMMAND_TABLE.named(name);
   const find = (words) =>
     words[0] in handlers ? { command: named(words[0]), words } : COMMAND_TABLE.find(words);
-  context.commands = { named, find };
+  context.commands = { named, find, peek: COMMAND_TABLE.peek };
   /** Resolves space-separated commands as MULTI queues them. */
   const toQueued = (...lines: string[]) =>
     lines.map((line) => ({ ...find(line.split(" ")), database: 0 }));

@@ -55,8 +55,8 @@ Deno.test("commands require a token and are restricted to its roles and key pref
   assertEquals(await client.call("AUTH", "ann", "all"), "OK");
   assertEquals(await client.call("SET", "a", 1), "OK");
   await assertErrorReply(
-    client.call("CLIENT", "LIST"),
-    "NOPERM this user has no permissions to run the 'client|list' command",
+    client.call("CLIENT", "KILL", "ID", 1),
+    "NOPERM this user has no permissions to run the 'client|kill' command",
   );
   assertEquals(await client.call("AUTH", "reader"), "OK");
   assertEquals(await client.call("GET", "a"), "1");

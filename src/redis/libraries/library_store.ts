@@ -10,6 +10,7 @@
 
 import { allowsChange, type Principal } from "../../auth/mod.ts";
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
+import { registerGauges } from "../../base/gauges.ts";
 import { LIBRARIES_KEY } from "../../base/library_keys.ts";
 import type { Failure } from "../../node/service.ts";
 import type { Library } from "../../redis_data/libraries.ts";
@@ -66,6 +67,7 @@ export class LibraryStore {
       reader: this.#reader,
       submit: (key, submission) => this.#submit(key, submission),
     });
+    registerGauges(options.clock, { "changes of libraries": () => this.#writer.size });
   }
 
   /** Returns the libraries of the client's own set. Throws `CommandError`. */

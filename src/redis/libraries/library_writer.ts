@@ -49,6 +49,11 @@ export class LibraryWriter {
     this.#options = options;
   }
 
+  /** Number of sets that are being changed. */
+  get size(): number {
+    return this.#waiting.size;
+  }
+
   /** Replaces a set with the result of `edit`. Throws `CommandError`. */
   change(key: Key, edit: Edit): Promise<void> {
     const change = { ...Promise.withResolvers<void>(), edit };

@@ -253,7 +253,7 @@ export async function checkAccess(round: Round): Promise<void> {
     ...["PSUBSCRIBE *", "SUBSCRIBE __keyspace@0__:F", "PSUBSCRIBE __keyspace@0__:F*", "DBSIZE"],
     ...[
       "CLIENT TRACKING ON BCAST PREFIX F",
-      "CLIENT LIST",
+      "CLIENT KILL USER root",
       "MONITOR",
       "CONFIG SET timeout 0",
       "FLUSHDB",
@@ -261,7 +261,7 @@ export async function checkAccess(round: Round): Promise<void> {
   ].map((line) => line.replace(/(?<=[ :])[OF]\b/g, (one) => one === "O" ? own : foreign));
   await session.expect([`SET ${own} v`, "OK"]);
   await session.expect(...forbidden.map((line) => [line, NO_PERMISSION] as const));
-  await session.expect([`KEYS *${name}`, [own]]);
+  await session.expect([`KEYS *${name}`, [own]], ["CLIENT LIST", /^(.* user=a .*\n)+$/]);
   await session.receive(`psubscribe __keyspace@0__:*${name}`);
   await root.expect([`DEL ${foreign}`, 1], [`DEL ${own}`, 1]);
   await round.env.sleep(50);

@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { connect, type ConnectOptions, type Kv } from "../../../src/client/mod.ts";
 import { preloadSchemaRoutes } from "../../../src/http/app.ts";
+import { preloadInterpreter } from "../../../src/redis/lua/scripts.ts";
 import { banAmbient } from "../world/ambient.ts";
 import { simulatedFetch, simulatedGlobals } from "../world/runtime.ts";
 import { Incarnation } from "../world/clock.ts";
@@ -38,6 +39,8 @@ export async function withSdkCluster(
 ): Promise<void> {
   await new Response("warm").text();
   await preloadSchemaRoutes();
+  // Compiling the interpreter takes real time, in which any amount of simulated time could pass.
+  if (options.redis) await preloadInterpreter();
   const cluster = new IdleCluster(options);
   const { scheduler, nodes } = cluster;
   const clients = new Incarnation(scheduler, "clients");

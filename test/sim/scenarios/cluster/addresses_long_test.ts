@@ -1,7 +1,8 @@
 // Tests address discovery: nodes restart at new addresses, individually or all together.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { type IdleCluster, ignoringProcessExit, withIdleCluster } from "../../idle_cluster.ts";
+import { type IdleCluster, ignoringProcessExit } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 const LIMIT_MS = 30_000;
 
@@ -110,7 +111,7 @@ Deno.test("nodes are rediscovered after each takes over the next node's address"
 for (const isHome of [false, true]) {
   const where = isHome ? "at the same address" : "at another address";
   Deno.test(`a partitioned node exits when a newer process runs on a copy of its data ${where}`, async () => {
-    await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
+    await withIdleCluster({ nodes: 3, partitions: 4, checksInvariants: false }, async (cluster) => {
       const original = cluster.nodes[2];
       await assertWrites(cluster);
       const others = ["n0", "n1", "copy"];

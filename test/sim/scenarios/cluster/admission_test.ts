@@ -5,7 +5,8 @@ import { assert, assertEquals } from "@std/assert";
 import { Cost } from "../../../../src/node/admission/cost.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const CLUSTER = { nodes: 1, partitions: 1, redis: true, memoryMaxBytes: 256 << 20 };
 

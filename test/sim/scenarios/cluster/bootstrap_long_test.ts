@@ -1,7 +1,7 @@
 // Tests that a cluster finishes bootstrapping after a power cut during its first start.
 
 import { assertEquals } from "@std/assert";
-import { withCluster } from "../../idle_cluster.ts";
+import { withCluster } from "../checked_cluster.ts";
 
 const PARTITIONS = 6;
 

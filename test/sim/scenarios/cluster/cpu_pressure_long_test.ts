@@ -2,7 +2,8 @@
 // which is much cheaper than a load.
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const findReplicas = (cluster) => cluster.replicas().filter(({ partition }) => partition === 1);
 const findTerm = (cluster) =>

@@ -7,7 +7,8 @@ import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
 // A node loads this module on demand, which takes real time.
 import "../../../../src/http/metrics.ts";
 import { requireHealing } from "../../checks/healing.ts";
-import { ignoringProcessExit, withCluster, withIdleCluster } from "../../idle_cluster.ts";
+import { ignoringProcessExit } from "../../idle_cluster.ts";
+import { withCluster, withIdleCluster } from "../checked_cluster.ts";
 import { fetchJson, launch, listRunning } from "./machines.ts";
 
 const DEAD_AFTER_MS = 2000;

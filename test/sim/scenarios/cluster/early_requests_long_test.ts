@@ -4,7 +4,8 @@ import { assert, assertEquals } from "@std/assert";
 import { TestClient } from "../../../redis/client.ts";
 import { testSeed } from "../../../support/seed.ts";
 import { Incarnation } from "../../world/clock.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const SEEDS = 6;

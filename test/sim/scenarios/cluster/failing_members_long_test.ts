@@ -10,7 +10,7 @@ import { ReplicaManager } from "../../../../src/node/hosting/replica_manager.ts"
 import { SnapshotTransfers } from "../../../../src/node/hosting/snapshot_transfers.ts";
 import { MemberPolls } from "../../../../src/node/cluster/health/member_polls.ts";
 import { SnapshotStore } from "../../../../src/snapshot/mod.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { fetchJson, findKey, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
 
 const DEAD_AFTER_MS = 10_000;

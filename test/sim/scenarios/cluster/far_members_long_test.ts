@@ -1,7 +1,7 @@
 // Tests the failure detector with a high-latency member.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 /** One-way delays: a satellite link, and close to the highest at which nodes can still connect. */
 const AWAY_MS = 300;

@@ -3,7 +3,8 @@
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 const ONE_WAY_MS = 30;
 const LARGE = new Uint8Array(20_000).map((_, i) => (i * i * 2654435761) % 251 + i % 5);

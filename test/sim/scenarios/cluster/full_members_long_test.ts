@@ -5,7 +5,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { LEADER_DISK_FREE_BYTES_MIN } from "../../../../src/base/limits.ts";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { fetchJson, findKey, launch, listUnwritable, listVoters } from "./machines.ts";
 

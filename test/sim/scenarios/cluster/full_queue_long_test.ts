@@ -3,7 +3,8 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 

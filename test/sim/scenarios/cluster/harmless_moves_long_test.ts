@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { MetaProposals } from "../../../../src/node/routing/meta_proposals.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { launch, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
 
 const DEAD_AFTER_MS = 20_000;

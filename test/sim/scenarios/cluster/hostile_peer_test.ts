@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { encodeRequest, RequestKind } from "../../../../src/node/peer/peer_codec.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("a malformed forwarded write is rejected without crashing any node", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {

@@ -4,7 +4,7 @@
 import { assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { requireHealing } from "../../checks/healing.ts";
-import { withCluster, withIdleCluster } from "../../idle_cluster.ts";
+import { withCluster, withIdleCluster } from "../checked_cluster.ts";
 
 const DEAD_AFTER_MS = 2000;
 const OPTIONS = { nodes: 3, partitions: 2, deadAfterMs: DEAD_AFTER_MS };

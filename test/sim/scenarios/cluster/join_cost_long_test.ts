@@ -2,7 +2,8 @@
 // which `scripts/bench/scale.ts` measures.
 
 import { assert, assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 const INTERVAL_MS = 4;
 

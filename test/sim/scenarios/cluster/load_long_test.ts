@@ -8,7 +8,8 @@ import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
 import { SeededRandom } from "../../world/random.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const OPTIONS = { nodes: 3, partitions: 2, redis: true };
 

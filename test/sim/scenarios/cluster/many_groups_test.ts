@@ -1,7 +1,7 @@
 // Tests that a node with many replicas tolerates a process pause without elections.
 
 import { assertEquals } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("a one-second pause of a node with many groups causes no election", async () => {
   await withIdleCluster({ nodes: 3, partitions: 140 }, async (cluster) => {

@@ -2,7 +2,8 @@
 // and leadership transfers.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { type IdleCluster, ignoringProcessExit, withIdleCluster } from "../../idle_cluster.ts";
+import { type IdleCluster, ignoringProcessExit } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const KEYS = 40;

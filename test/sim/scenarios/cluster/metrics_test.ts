@@ -1,7 +1,7 @@
 // Tests that each node's metrics count the work done on that node.
 
 import { assert, assertEquals } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("metrics count reads, applies, elections and cached idempotent results", async () => {
   await withIdleCluster({ nodes: 3, partitions: 2 }, async (cluster) => {

@@ -1,7 +1,7 @@
 // Tests the catch-up of a new replica. The theme `moves-under-elections` tests moves under faults.
 
 import { assert, assertEquals } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("a learner is promoted only after it has caught up on a short log of large entries", async () => {
   await withIdleCluster({ nodes: 4, partitions: 1 }, async (cluster) => {

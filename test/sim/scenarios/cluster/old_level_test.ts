@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { withCluster } from "../../idle_cluster.ts";
+import { withCluster } from "../checked_cluster.ts";
 
 Deno.test("counters, locks and range deletion fail with feature-level below their level", async () => {
   await withCluster({ nodes: 3, partitions: 1 }, async (cluster) => {

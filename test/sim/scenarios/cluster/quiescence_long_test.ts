@@ -4,7 +4,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { onPeerSuspected } from "../../../../src/node/hosting/peer_events.ts";
 import { MessageType, newMessage } from "../../../../src/raft/mod.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const OPTIONS = { nodes: 3, partitions: 12 };
@@ -183,7 +184,7 @@ Deno.test("followers forget a wrongly suspected leader and rediscover it within 
       .filter(({ partition }) => led.some((one) => one.partition === partition));
     // The leader may respond at any moment, so every event is checked.
     let hasForgotten = false;
-    cluster.scheduler.afterEvent = () => {
+    cluster.afterEvent = () => {
       hasForgotten ||= followers.every(({ replica }) => !replica.asleep && replica.leader === 0);
     };
     incarnation.run(() => onPeerSuspected(hosting, topology, nodeId));

@@ -1,7 +1,8 @@
 // Tests that `DELETE /keys` without an idempotency key outlasts a change of leader.
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const KEYS = 8000;
 

@@ -3,14 +3,10 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import {
-  type IdleCluster,
-  type IdleOptions,
-  ignoringProcessExit,
-  withIdleCluster,
-} from "../../idle_cluster.ts";
+import { type IdleCluster, type IdleOptions, ignoringProcessExit } from "../../idle_cluster.ts";
+import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const ONE_WAY_MS = 75;

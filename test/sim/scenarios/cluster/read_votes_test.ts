@@ -11,7 +11,8 @@ import {
   RequestKind,
 } from "../../../../src/node/peer/peer_codec.ts";
 import { encodeEnvelope } from "../../../../src/store/mod.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 /** Writes the key `k`, and returns the leader and a follower with probes for their traffic. */
 async function prepare(cluster: IdleCluster) {

@@ -8,9 +8,9 @@ import {
 } from "../../../../src/node/peer/watch_codec.ts";
 import { WHOLE_REVISION } from "../../../../src/store/mod.ts";
 import { testSeed } from "../../../support/seed.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
 
 Deno.test("a node forwards writes while its long polls are at their limit", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {

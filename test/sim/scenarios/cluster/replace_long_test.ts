@@ -1,7 +1,8 @@
 // Tests rolling disk replacement, paced only by the readiness and `/health/stoppable` checks.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withCluster, withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const PARTITIONS = 8;

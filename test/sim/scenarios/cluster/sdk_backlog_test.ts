@@ -1,7 +1,8 @@
 // The SDK under a backlog of its own calls, against simulated nodes that have CPU time to spare.
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const CLUSTER = { nodes: 1, partitions: 1 };
 

@@ -2,7 +2,8 @@
 // forwarding. Each test injects exactly one cause.
 
 import { assert, assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const SLOW_MS = 100;

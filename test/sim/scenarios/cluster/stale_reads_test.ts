@@ -3,7 +3,8 @@
 // See `docs/reference/http/keys.md`.
 
 import { assert, assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 

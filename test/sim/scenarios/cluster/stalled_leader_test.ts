@@ -1,7 +1,8 @@
 // Tests that a node keeps its leaderships through stalls that are shorter than an election timeout.
 
 import { assertEquals } from "@std/assert";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 Deno.test("a leader that runs only briefly between stalls is not replaced", async () => {
   await withSdkCluster({ nodes: 3, partitions: 12 }, async ({ cluster, connect, fetch }) => {

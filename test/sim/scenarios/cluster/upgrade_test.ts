@@ -6,7 +6,8 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import type { LevelView } from "../../../../src/node/service.ts";
 import type { ProtocolVersions } from "../../../../src/transport/mod.ts";
-import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withCluster, withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const OLD: ProtocolVersions = { oldest: 1, newest: Level.First };

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { DROPPED_PREFIX_LENGTH_MAX, HISTORY_BYTES_MAX } from "../../../../src/base/limits.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const FIVE_NODES = { nodes: 5, partitions: 2 };
 const range = (length) => Array.from({ length }, (_, i) => i);

@@ -3,7 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 Deno.test("pipelined DELs across partitions outwait a second without a leader", () =>
   withSdkCluster({ nodes: 3, partitions: 2, redis: true }, async ({ cluster }) => {

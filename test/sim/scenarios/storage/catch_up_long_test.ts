@@ -2,7 +2,8 @@
 // from the WAL on disk, and need at most one snapshot however long its transfer takes.
 
 import { assert, assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import type { RunningReplica } from "../../world/cluster_state.ts";

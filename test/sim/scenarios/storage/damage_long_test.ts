@@ -4,7 +4,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { Fault } from "../../faults/faults.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { runSchedule } from "../../run.ts";
 import { drawSchedule, type SimSchedule } from "../../schedule.ts";
 
@@ -152,7 +152,7 @@ Deno.test("a replica whose creation record was lost with the WAL tail is not rec
 });
 
 Deno.test("a replica that restarts with an older log than it acknowledged is replaced", async () => {
-  await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
+  await withIdleCluster({ nodes: 3, partitions: 4, checksInvariants: false }, async (cluster) => {
     const [requested, , old] = cluster.nodes;
     const write = async (round: number) => {
       for (let i = 0; i < 40; i++) {

@@ -1,7 +1,7 @@
 // Tests salvaging a partition from a surviving replica after the permanent loss of its quorum.
 
 import { assert, assertEquals } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("salvage returns a survivor's full log, including entries not known to be committed", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {

@@ -1,7 +1,7 @@
 // Tests that a client learns the result of its write although the disks have filled since.
 
 import { assertEquals } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("a disk that is almost full rejects new writes, but answers a retry", () =>
   withIdleCluster({ nodes: 1, partitions: 1 }, async (cluster) => {

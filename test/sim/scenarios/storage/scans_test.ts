@@ -5,7 +5,8 @@ import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { RequestKind } from "../../../../src/node/peer/peer_codec.ts";
 import { EventParser } from "../../../../src/client/watches/sse.ts";
-import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withCluster, withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const KEYS = Array.from({ length: 120 }, (_, i) => `k${String(i).padStart(3, "0")}`);

@@ -3,7 +3,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { WAL_REPLAY_PIECE_BYTES } from "../../../../src/base/limits.ts";
-import { type IdleOptions, ignoringProcessExit, withIdleCluster } from "../../idle_cluster.ts";
+import { type IdleOptions, ignoringProcessExit } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import {
   hostedOn,

@@ -1,7 +1,7 @@
 // Tests a tiered cluster in which another program fills the disk of one node.
 
 import { assertEquals } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 const OPTIONS = {
   nodes: 3,

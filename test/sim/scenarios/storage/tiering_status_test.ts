@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 // prom-client reads the clock when it is loaded, which a running simulation forbids.
 import "../../../../src/http/metrics.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { keyAt, range, TieredPartition } from "../../drivers/tiered_partition.ts";
 
 const BUDGET_BYTES = 16 * 1024;

@@ -3,7 +3,8 @@
 // must not expire because of it (invariants: partition-time, steady-time).
 
 import { assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const BEHIND_MS = 10 * 60_000;

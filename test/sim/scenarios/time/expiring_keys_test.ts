@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { meterCpu } from "../../world/cpu_meter.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 /** Counts the live keys, and stores the count. */

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { ExpiryHoldRecorder } from "../../workloads/api/expiry_holds.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("a leader postpones only a reserved key, and within the bound", () =>
   withIdleCluster({ nodes: 1, partitions: 1 }, async (cluster) => {

@@ -2,7 +2,8 @@
 // applies (invariant: lease-expiry).
 
 import { checkLeaseDeadline } from "../../workloads/api/scenarios.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 Deno.test("a disturbance does not end a lease early", () =>
   withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster, connect }) => {

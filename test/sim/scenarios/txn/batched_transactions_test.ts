@@ -1,7 +1,8 @@
 // Tests the cross-partition transactions that the SDK sends in batches of calls.
 
 import { assertEquals } from "@std/assert";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const SHAPE = { nodes: 1, partitions: 4 };
 const KEYS = ["a", "b", "c", "d"];

@@ -1,7 +1,7 @@
 // Tests that every write of the SDK applies once under its `idempotencyKey`.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const LIST = "application/x-redis-list+json";
 const put = (key) => ({ op: "put", key, value: 1 });

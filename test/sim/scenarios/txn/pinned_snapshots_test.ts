@@ -2,7 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { SNAPSHOTS_PER_TOKEN_MAX } from "../../../../src/base/limits.ts";
-import { repeat, sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const SHAPE = { nodes: 3, partitions: 4 };
 const OPTIONS = { forward: "forward", timeoutMs: 20_000 };

@@ -5,7 +5,8 @@ import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import type { Failure, ReadManyResponse } from "../../../../src/node/service.ts";
 import type { ManyReadQuery } from "../../../../src/store/mod.ts";
-import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withCluster, withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const VALUES = 40;

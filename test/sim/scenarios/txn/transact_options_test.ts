@@ -3,7 +3,8 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { PontoonError } from "../../../../src/client/mod.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const SMALL = { nodes: 1, partitions: 2 };
 const valuesOf = async (kv, ...keys) => (await kv.getMany(keys)).map(({ value }) => value);

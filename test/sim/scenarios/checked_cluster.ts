@@ -1,0 +1,15 @@
+// The clusters of the scripted scenarios, which check the safety invariants after every event.
+// A scenario that does what the invariants rule out passes `checksInvariants: false`.
+
+import * as sdk from "../drivers/sdk_cluster.ts";
+import * as idle from "../idle_cluster.ts";
+
+function addInvariants<Body>(
+  run: (options: idle.IdleOptions, body: Body) => Promise<void>,
+): typeof run {
+  return (options, body) => run({ checksInvariants: true, ...options }, body);
+}
+
+export const withCluster = addInvariants(idle.withCluster);
+export const withIdleCluster = addInvariants(idle.withIdleCluster);
+export const withSdkCluster = addInvariants(sdk.withSdkCluster);

@@ -120,8 +120,15 @@ function planFiles(
   const together = pass === "first";
   // CPU-bound files run at a lower priority than the file that waits for elections and timers.
   const yields = jobs > 1 && files.some(({ suite }) => suite.alone);
-  const optionsOf = ({ alone, urgent = false, timeoutMs }: TestFile["suite"]) => {
-    return { root, outDir, timeoutMs, yields: yields && !alone && !urgent, isRetry: !together };
+  const optionsOf = ({ alone, urgent = false, simulates, timeoutMs }: TestFile["suite"]) => {
+    return {
+      root,
+      outDir,
+      timeoutMs,
+      simulates,
+      yields: yields && !alone && !urgent,
+      isRetry: !together,
+    };
   };
   const sharing = Map.groupBy(
     files.filter(({ suite }) => together && suite.shares),
@@ -137,12 +144,11 @@ function planFiles(
   for (const [kind, group] of sharing) {
     const max = kind === "fast" ? FILES_TOGETHER_MAX.fast : FILES_TOGETHER_MAX.slow;
     const count = Math.ceil(group.length / max);
-    const { yields } = optionsOf(group[0].suite);
     for (let i = 0; i < count; i++) {
       const [from, to] = [i, i + 1].map((part) => Math.floor(part * group.length / count));
       const paths = group.slice(from, to).map(({ path }) => path);
       const module = `${kind.replaceAll("/", "__")}_${i + 1}`;
-      const options = { root, outDir, timeoutMs: TOGETHER_TIMEOUT_MS, yields };
+      const options = { ...optionsOf(group[0].suite), timeoutMs: TOGETHER_TIMEOUT_MS };
       const run = () => runTogether(paths, module, options);
       planned.push({ name: `${paths[0]} and ${paths.length - 1} more`, alone: false, paths, run });
     }

@@ -3,8 +3,15 @@
 
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
+import CONFIG from "../../deno.json" with { type: "json" };
 import { type ProcessResult, runBounded } from "./bounded_process.ts";
 import { parseJunit, type TestCase } from "./junit.ts";
+
+/** With native syntax, seconds of simulated time would pass while a node loads a module lazily. */
+const SIMULATOR_FLAGS = CONFIG.tasks.sim.command.split(" ")
+  .filter((word) => word.startsWith("--v8-flags=")).map((word) =>
+    word.replace("--allow-natives-syntax,", "")
+  );
 
 /** The result of one test file. */
 export interface FileResult {
@@ -88,6 +95,8 @@ export interface RunFileOptions {
   readonly timeoutMs: number;
   /** Whether the process runs at a low priority. */
   readonly yields?: boolean;
+  /** Whether the process gets the simulator's V8 flags. */
+  readonly simulates?: boolean;
   /** Whether the file has failed before in this run. A retry keeps the log of the first run. */
   readonly isRetry?: boolean;
 }
@@ -105,6 +114,7 @@ async function runModule(
     args: [
       "test",
       "--no-check",
+      ...options.simulates ? SIMULATOR_FLAGS : [],
       // Tests start processes anyway, and opening files under /dev requires all permissions.
       "--allow-all",
       "--preload=scripts/test/orphan_guard.ts",

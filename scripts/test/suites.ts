@@ -26,6 +26,8 @@ export interface Suite {
   readonly urgent?: boolean;
   /** Whether the file can share a process with other files, because it changes no global state. */
   readonly shares: boolean;
+  /** Whether the file runs with the V8 flags of the task `sim`, which save CPU time. */
+  readonly simulates?: boolean;
   /** The time after which the file is killed and counts as failed. */
   readonly timeoutMs: number;
 }
@@ -97,6 +99,7 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/sim/themes/themes_long_test.ts": { timeoutMs: 1_200_000 },
   "test/sim/scenarios/storage/cache_eviction_long_test.ts": HEAVY,
   "test/sim/smoke_test.ts": HEAVY,
+  "test/sim/scenarios": { ...SLOW, shares: true, simulates: true, timeoutMs: SLOW_TIMEOUT_MS },
   "test/sim": { ...SLOW, shares: true, timeoutMs: SLOW_TIMEOUT_MS },
 
   "test/cli/e2e": PATIENT,

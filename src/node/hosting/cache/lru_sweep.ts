@@ -170,8 +170,7 @@ export class LruSweep {
     const nowMs = this.#ports.clock.monotonicMs();
     const stride = Math.ceil(sample.length / AGES_SAMPLE_SIZE);
     const entries = sample.flatMap(({ key }, i) => {
-      const range = { start: key, end: `${key}\0`, reverse: false };
-      const [record] = i % stride === 0 ? store.recordsIn(range) : [];
+      const record = i % stride === 0 ? store.findInPlace(key) : undefined;
       if (record === undefined || !this.#isEvictable(record)) return [];
       const ageMs = Math.max(0, nowMs - this.#findLastUseMs(record, nowMs));
       return [{ ageMs, sizeBytes: store.measureMemory(record) }];

@@ -86,7 +86,7 @@ export class ProcessMemory {
   #earlierLowestBytes = Infinity;
   #periodEndMs = -Infinity;
   /** The runtime's own memory: the smallest resident size ever seen beyond objects and buffers. */
-  #runtimeBytes = Infinity;
+  #runtimeBytes: number;
   #usedBytes = 0;
   #residentBytes = 0;
   /** Free memory that the allocator retains. */
@@ -114,6 +114,7 @@ export class ProcessMemory {
     this.#clock = clock;
     this.#process = process;
     this.#maxBytes = maxBytes;
+    this.#runtimeBytes = process.runtimeBytesMax ?? Infinity;
     const lackedBytes = Math.max(0, MEMORY_WORKING_BYTES - WORKING_SHARE * maxBytes);
     this.#reservedBytes = this.canCollect ? lackedBytes : 0;
   }

@@ -5,18 +5,16 @@
 // urgent. A small request for one key waits before all of that, because nothing else then needs to
 // be kept while it waits, or to be done if it is rejected.
 
-import { BODY_WHOLE_SIZE_BYTES_MAX } from "../base/limits.ts";
+import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
 import { Cost, estimateCost } from "../node/admission/cost.ts";
 import type { AdmissionGate, Urgency, Waiter } from "../node/admission/gate.ts";
 import type { Ticket } from "../node/admission/ticket.ts";
 import type { Failure } from "../node/api/api_types.ts";
-import type { RequestClient } from "../node/api/response_budget.ts";
+import { type RequestClient, WAITING_CONNECTION_BYTES } from "../node/api/response_budget.ts";
 import { RequestError } from "./problem.ts";
 import type { BodyAdmission } from "./request_body.ts";
 import type { Route } from "./route.ts";
 
-/** Size of a body that is read even if the gate is crowded. Its connection needs more than that. */
-const SMALL_SIZE_BYTES_MAX = 4096;
 /** Size up to which a transaction is parsed to find out whether it is urgent. */
 const URGENT_SIZE_BYTES_MAX = 256 * 1024;
 
@@ -99,6 +97,7 @@ export class SlowAdmission implements BodyAdmission {
     request: Request,
     client: RequestClient,
     ticket: Ticket,
+    readonly isPaced = false,
   ) {
     this.#gate = gate;
     this.#route = route;
@@ -113,11 +112,11 @@ export class SlowAdmission implements BodyAdmission {
   /** Returns whether the request waits before its route runs, and so before its body is read. */
   waitsUnread(sizeBytes: number): boolean {
     const { keys, method } = this.#route;
-    return keys === "path" ? sizeBytes <= SMALL_SIZE_BYTES_MAX : !hasBody(method);
+    return keys === "path" ? sizeBytes <= CONNECTION_ALLOWANCE_BYTES : !hasBody(method);
   }
 
   isLarge(sizeBytes: number): boolean {
-    return sizeBytes > (this.#gate.isCrowded ? SMALL_SIZE_BYTES_MAX : BODY_WHOLE_SIZE_BYTES_MAX);
+    return !this.#ticket.tryHold(sizeBytes);
   }
 
   recordProgress(receivedBytes: number, sizeBytes: number): Promise<void> | undefined {
@@ -148,13 +147,16 @@ export class SlowAdmission implements BodyAdmission {
     return this.#wait({ cost, isWrite, heldBytes: isLarge ? 0 : sizeBytes });
   }
 
-  #wait(demand: Pick<Waiter, "cost" | "isWrite" | "uploadBytes" | "heldBytes">): Promise<void> {
+  #wait(
+    demand: Pick<Waiter, "cost" | "isWrite" | "uploadBytes" | "heldBytes">,
+  ): Promise<void> {
     const client = this.#client;
     const { signal } = client;
     return new Promise((start, reject) =>
       this.#gate.wait({
         ...demand,
         ticket: this.#ticket,
+        connectionBytes: WAITING_CONNECTION_BYTES,
         flow: client.name,
         timeoutMs: this.#timeoutMs,
         isGone: () => signal.aborted,

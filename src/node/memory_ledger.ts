@@ -6,10 +6,12 @@
 // | views     | Records that only snapshot scans read   | Dropping a view                          |
 // | backups   | Records that only partition dumps read  | Ending a dump                            |
 // | responses | Responses that clients have yet to read | Delaying new ones, aborting unread ones  |
-// | uploads   | Large requests and Redis transactions   | Leaving new ones unread                  |
+// | uploads   | Request bodies and Redis transactions   | Leaving new ones unread                  |
 // | scripts   | Lua's heaps, records of long requests   | Dropping idle ones, delaying or failing  |
 // | log       | Log entries for followers that lag      | Shrinking the window                     |
 // | histories | Old values that watchers can resume at  | Trimming by the leader                   |
+//
+// Responses and uploads share one budget (`connection_budget.ts`).
 //
 // Memory that a reader retains is a claim, which the ledger can revoke. The memory guard says how
 // much room there is, and the ledger decides which claims must go.
@@ -29,6 +31,7 @@ import {
   type MemoryAccount,
   type MemoryBalances,
 } from "../base/memory_accounts.ts";
+import { ConnectionBudget } from "./connection_budget.ts";
 
 /** The states of a reader, in the order in which their claims are revoked. */
 const READER_STATES = ["finished", "stalled", "active"] as const;
@@ -78,6 +81,7 @@ function getBounds(account: MemoryAccount): readonly [sizeBytes: number, share: 
 export class MemoryLedger {
   /** The node's memory limit, or Infinity if it has none. */
   readonly maxBytes: number;
+  readonly connections: ConnectionBudget;
   /** The guard's callback for `announce`. */
   onAnnounced: ((sizeBytes: number) => boolean) | undefined;
   /** Returns the time until the memory that the guard has just freed has left the process. */
@@ -86,6 +90,15 @@ export class MemoryLedger {
 
   constructor(maxBytes = Infinity) {
     this.maxBytes = maxBytes;
+    const budget = this.connections = new ConnectionBudget(
+      this.getBoundBytes("responses"),
+      (sizeBytes) => this.announce(sizeBytes),
+    );
+    this.register("uploads", { measureBytes: () => budget.measureBytes("uploads") });
+    this.register("responses", {
+      measureBytes: () => budget.measureBytes("responses") + budget.measureBytes("pushes"),
+      setRoom: (roomBytes) => budget.setRoom(roomBytes),
+    });
   }
 
   /** Returns the size within which the holders of an account must keep it. */

@@ -16,7 +16,7 @@ Deno.test("a node rejects a watch at its limit, and accepts one again after anot
   api.node.events = () => idle;
   const route = new WatchRoute(api.routeParts());
   const request = rawRequest("GET", "/watch?key=a");
-  const open = () => route.handle(request, api.node, {} as never);
+  const open = () => route.handle(request, api.node, { client: {} } as never);
   const first = await open();
   for (let i = 1; i < WATCHES_MAX; i++) await open();
   const rejected = await open();

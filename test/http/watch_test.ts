@@ -1,6 +1,6 @@
 // Tests of `GET /watch`: events, ordering, resumption and stream termination.
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { HISTORY_EVENTS_MAX } from "../../src/base/limits.ts";
 import { encodeBase64Url } from "../../src/http/base64url.ts";
 import { readWatchCursor, watchCursor } from "../../src/http/cursor_codec.ts";
@@ -126,9 +126,9 @@ Deno.test("an idle watch's cursor advances with progress events", async () => {
   await stream.cancel();
 });
 
-Deno.test("when too many events are queued, the longest-stalled watch is aborted", async () => {
+Deno.test("a stalled watch delays no other, and loses nothing by waiting for memory", async () => {
   const api = new Api();
-  const watches = new WatchRoute(api.routeParts(), 1000);
+  const watches = new WatchRoute(api.routeParts(1000));
   const client = { name: "", hasGone: false, signal: new AbortController().signal };
   const open = async () =>
     new EventStream(
@@ -137,18 +137,18 @@ Deno.test("when too many events are queued, the longest-stalled watch is aborted
   const stalled = await open();
   const reads = await open();
   await reads.next();
-  for (let i = 0; i < 10; i++) {
+  for (let i = 0; i < 30; i++) {
     await api.put("/key/k", "v".repeat(100));
     assertEquals((await reads.changes(1)).length, 1);
   }
-  await assertRejects(() => stalled.next(), Error, "stopped reading");
-  assertEquals(watches.count, 1);
+  assertEquals((await stalled.changes(30)).length, 30);
+  await stalled.cancel();
   await reads.cancel();
 });
 
 Deno.test("a watch whose backlog alone exceeds the limit of all queues can resume", async () => {
   const api = new Api();
-  const watches = new WatchRoute(api.routeParts(), 1000);
+  const watches = new WatchRoute(api.routeParts(1000));
   const client = { name: "", hasGone: false, signal: new AbortController().signal };
   const { watchCursor } = (await api.get("/keys")).json;
   for (let i = 0; i < 10; i++) await api.put("/key/k", "v".repeat(100));

@@ -20,6 +20,7 @@ import { ResponseBudget } from "../../src/node/api/response_budget.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { flush, VirtualClock } from "../support/virtual_clock.ts";
 import { ScriptedNode, unmet } from "./support.ts";
+import { ConnectionBudget } from "../../src/node/connection_budget.ts";
 
 const VERSIONS = '{"supportedVersions":[1,2,3]}';
 const WATCH = new MessageWriter().bytes(1, new MessageWriter().latin1(1, "k").take()).take();
@@ -32,7 +33,7 @@ function encodeRead(limit) {
 /** Returns routes on a scripted node. A body that is an error fails to be read. */
 function setUp({ node = new ScriptedNode(), ...options } = {}) {
   const clock = new VirtualClock();
-  const budget = new ResponseBudget(clock, Infinity);
+  const budget = new ResponseBudget(clock, new ConnectionBudget(Infinity));
   const logged = [];
   const routes = new KvConnectRoutes({
     ...node.options,
@@ -160,7 +161,10 @@ Deno.test("an eventual endpoint reads locally, but writes through the leader", a
 Deno.test("a watch or a read that may exceed a chunk needs memory from the budget", async () => {
   const wanted = [];
   const { post } = setUp({
-    responseBudget: { begin: (_, sizeBytes) => void wanted.push(sizeBytes) },
+    responseBudget: {
+      connections: new ConnectionBudget(0),
+      begin: (_, sizeBytes) => void wanted.push(sizeBytes),
+    },
   });
   assertEquals((await post("db/snapshot_read", encodeRead(1))).status, 200);
   for (
@@ -199,7 +203,9 @@ Deno.test("a stopping node ends a watch cleanly", async () => {
 Deno.test("a node rejects a watch at its limit, and accepts one again after another ends", async () => {
   let endLast;
   const signal = { addEventListener: (_, listener) => endLast = listener };
-  const { node, post } = setUp({ responseBudget: { begin: () => ({ signal }) } });
+  const { node, post } = setUp({
+    responseBudget: { connections: new ConnectionBudget(0), begin: () => ({ signal }) },
+  });
   let count = 0;
   const never = new Promise(() => {});
   node.readMany = () => (count++, never);

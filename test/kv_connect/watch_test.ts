@@ -36,7 +36,7 @@ async function watch(...steps) {
   const readKeys = () => steps[0] instanceof Error ? Promise.reject(steps.shift()) : steps.shift();
   const { signal, abort, listeners } = countedSignal();
   const host = { clock, service: { events, isCutOffFrom: () => false }, databases: { readKeys } };
-  const response = { signal, hold: (sizeBytes) => held.push(sizeBytes) };
+  const response = { signal, reserve() {}, hold: (sizeBytes) => held.push(sizeBytes) };
   const source = watchFrames(host, new Database("db"), ["a", "b"], snapshotAt(1), response);
   assertEquals((await source.next()).value, frameAt(1));
   const consume = () =>

@@ -2,7 +2,6 @@
 
 import { assertEquals } from "@std/assert";
 import {
-  REDIS_PUSHED_SIZE_BYTES_MAX,
   REDIS_READ_SIZE_BYTES_MAX,
   REDIS_REPLY_PIECE_SIZE_BYTES,
   REDIS_REPLY_SIZE_BYTES_MAX,
@@ -13,31 +12,32 @@ import { OK, PushReply } from "../../src/redis_data/resp/reply.ts";
 import { runTurns } from "../support/virtual_clock.ts";
 import { openContext } from "./pipeline/pipeline_driver.ts";
 import { FakeSocket, sizedReply, until } from "./doubles.ts";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
+import { ConnectionSet } from "../../src/redis/connection_set.ts";
 
 async function connect(handlers = {}) {
   const { context, clock } = await openContext(handlers);
   const socket = new FakeSocket();
-  const held = { bytes: 0 };
   const connection = new ClientConnection(context, socket, {
     id: 1,
-    onHeldChange: (bytes) => held.bytes += bytes,
+    set: new ConnectionSet(clock, new MemoryLedger()),
   });
   void connection.run();
   await runTurns();
-  return { context, clock, socket, held, connection };
+  return { context, clock, socket, connection };
 }
 
 const PUSH = new PushReply([1]);
 const PUSHED = "*1\r\n:1\r\n";
 
 Deno.test("the bytes of both directions and the time of the last request are recorded", async () => {
-  const { socket, context, clock, connection, held } = await connect();
+  const { socket, context, clock, connection } = await connect();
   clock.nowMs = 7;
   await socket.receive("PING\r\n");
   clock.nowMs = 9;
   await socket.receive("PI");
   const { readBytes, writtenBytes } = context.stats.counts;
-  assertEquals([readBytes, writtenBytes, connection.client.lastUsedMs, held.bytes], [8, 7, 7, 0]);
+  assertEquals([readBytes, writtenBytes, connection.client.lastUsedMs], [8, 7, 7]);
 });
 
 Deno.test("a push during a command is written with the command's reply", async () => {
@@ -52,7 +52,7 @@ Deno.test("a push during a command is written with the command's reply", async (
 });
 
 Deno.test("writes never overlap, and a client counts as stalled while one is in progress", async () => {
-  const { socket, clock, connection, held } = await connect();
+  const { socket, clock, connection } = await connect();
   const gate = Promise.withResolvers();
   socket.gate = gate.promise;
   clock.nowMs = 5;
@@ -60,22 +60,10 @@ Deno.test("writes never overlap, and a client counts as stalled while one is in 
     connection.push(PUSH);
     await runTurns();
   }
-  assertEquals([socket.written, connection.stalledMs(8), held.bytes], [[PUSHED], 3, PUSHED.length]);
+  assertEquals([socket.written, connection.stalledMs(8)], [[PUSHED], 3]);
   gate.resolve();
   await runTurns();
-  assertEquals([socket.written, connection.stalledMs(8), held.bytes], [[PUSHED, PUSHED], 0, 0]);
-});
-
-Deno.test("unwritten pushes may fill their limit exactly, and written ones no longer count", async () => {
-  const { socket, connection, held } = await connect();
-  connection.push(PUSH);
-  await runTurns();
-  socket.gate = new Promise(() => {});
-  connection.push(new PushReply([sizedReply(REDIS_PUSHED_SIZE_BYTES_MAX - "*1\r\n".length)]));
-  await runTurns();
-  assertEquals([socket.isClosed, held.bytes], [false, REDIS_PUSHED_SIZE_BYTES_MAX]);
-  connection.push(PUSH);
-  assertEquals([socket.isClosed, held.bytes], [true, 0]);
+  assertEquals([socket.written, connection.stalledMs(8)], [[PUSHED, PUSHED], 0]);
 });
 
 Deno.test("a failed write closes the connection", async () => {
@@ -98,20 +86,20 @@ Deno.test("a large reply is written a piece per turn, and an oversized one becom
   ], 1]);
 });
 
-Deno.test("an incomplete request is held and can stall only beyond the size of one read", async () => {
-  const { socket, connection, held } = await connect();
+Deno.test("an incomplete request can stall only beyond the size of one read", async () => {
+  const { socket, connection } = await connect();
   const wordOverheadBytes = 32;
   await socket.receive(
     `*1\r\n$${2 * REDIS_READ_SIZE_BYTES_MAX}\r\n${
       "x".repeat(REDIS_READ_SIZE_BYTES_MAX - wordOverheadBytes)
     }`,
   );
-  assertEquals([connection.stalledMs(3), held.bytes], [0, 0]);
+  assertEquals(connection.stalledMs(3), 0);
   await socket.receive("x");
-  assertEquals([connection.stalledMs(3), held.bytes], [3, REDIS_READ_SIZE_BYTES_MAX + 1]);
+  assertEquals(connection.stalledMs(3), 3);
   socket.close();
   await runTurns();
-  assertEquals([connection.stalledMs(3), held.bytes], [0, 0]);
+  assertEquals(connection.stalledMs(3), 0);
 });
 
 Deno.test("requests that arrive during a blocking command are counted and executed after it", async () => {

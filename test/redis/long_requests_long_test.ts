@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import {
-  REDIS_HELD_SIZE_BYTES_MAX,
   REDIS_LONG_GRACE_MS,
   REDIS_LONG_REQUESTS_MAX,
   REDIS_SCRIPT_MEMORY_BYTES_MAX,
@@ -15,6 +14,7 @@ import { failureOf } from "../http/fake_node.ts";
 import { replies, type TestClient } from "./client.ts";
 import { codes, waitFor } from "./contention_harness.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 
 /** Lua code that needs more than one time slice. */
 const LINGER = "for i = 1, 2500 do redis.call('PING') end";
@@ -264,7 +264,7 @@ Deno.test("a script's messages are published over several turns of the event loo
 
 Deno.test("long requests that wait count against the memory of all connections", async () => {
   const clock = new SwitchClock();
-  await using test = await TestRedisServer.open({ clock });
+  await using test = await TestRedisServer.open({ clock, ledger: new MemoryLedger(2 ** 26) });
   // The node may close any of the connections, so the number of requests need not grow after that.
   let isAnyClosed = false;
   const start = async (...words: string[]) => {
@@ -277,7 +277,7 @@ Deno.test("long requests that wait count against the memory of all connections",
   for (let i = 0; i < REDIS_LONG_REQUESTS_MAX; i++) {
     started.push(await start("EVAL", `${ENDLESS} return 1`, "0"));
   }
-  const argument = "x".repeat(REDIS_HELD_SIZE_BYTES_MAX / 32);
+  const argument = "x".repeat(2 ** 20);
   for (let i = 0; i < 32; i++) {
     started.push(await start("EVAL", `${LINGER} return 1`, "0", argument));
   }

@@ -5,7 +5,8 @@ import * as limits from "../../src/base/limits.ts";
 import { encodeRequest, replies } from "./client.ts";
 import { openGuarded } from "./commands/calls.ts";
 import { until } from "./doubles.ts";
-import { TestRedisServer } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 
 /** Returns the lines before that of `ECHO end`, without their times. */
 async function readLines(monitor, sender): Promise<string[]> {
@@ -67,7 +68,10 @@ Deno.test("only an administrator that may read all keys monitors, and sees no to
 });
 
 Deno.test("a monitor that does not read is disconnected, and delays nobody", async () => {
-  await using test = await TestRedisServer.openUnhurried();
+  await using test = await TestRedisServer.open({
+    clock: new ManualClock(),
+    ledger: new MemoryLedger(2 ** 20),
+  });
   const [idle, client] = [await test.network.dial("127.0.0.1:1"), await test.client()];
   await idle.write(new TextEncoder().encode("MONITOR\r\n"));
   await until(() => test.door.monitors.isActive);
@@ -76,7 +80,7 @@ Deno.test("a monitor that does not read is disconnected, and delays nobody", asy
   idle.peer.close = () => (close(), idle.resume());
   const text = "x".repeat(limits.REDIS_MONITOR_LINE_SIZE_BYTES_MAX);
   for (let sent = 0; test.door.monitors.isActive; sent += text.length) {
-    assert(sent < 2 * limits.REDIS_PUSHED_SIZE_BYTES_MAX);
+    assert(sent < limits.CONNECTIONS_SIZE_BYTES_MIN);
     await client.call("ECHO", text);
   }
 });

@@ -25,7 +25,7 @@ import {
 } from "../../src/redis/protocol/request_parser.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import { testSeed } from "../support/seed.ts";
-import { ReplyBuffer, replyText } from "../../src/redis_data/resp/reply_encoder.ts";
+import { replyText } from "../../src/redis_data/resp/reply_encoder.ts";
 
 /**
  * Parses all requests in `text`, feeding the parser chunks of the sizes that `pieceBytes` returns.
@@ -141,18 +141,5 @@ Deno.test("every reply type is encoded in RESP2 and RESP3", () => {
   ];
   for (const [reply, resp2, resp3] of cases) {
     assertEquals([replyText(reply, 2), replyText(reply, 3)], [resp2, resp3]);
-  }
-});
-
-Deno.test("the reply buffer preserves arbitrary bytes of any length", () => {
-  const buffer = new ReplyBuffer();
-  const bytes = latin1FromBytes(Uint8Array.from({ length: 256 }, (_, i) => i));
-  for (const texts of [["short", bytes], ["x".repeat(10_000), bytes.repeat(3000), "end", bytes]]) {
-    for (const text of texts) buffer.add(text, 2);
-    const expected = texts.map((text) => replyText(text, 2)).join("");
-    assertEquals(buffer.length, expected.length);
-    let taken = "";
-    while (buffer.length > 0) taken += latin1FromBytes(buffer.take());
-    assertEquals(taken, expected);
   }
 });

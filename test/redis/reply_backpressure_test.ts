@@ -1,15 +1,11 @@
 // Tests backpressure on large replies, which are produced in chunks as fast as the client reads.
 
 import { assert, assertEquals } from "@std/assert";
-import { until } from "../../scripts/support/wait.ts";
-import { MemoryLedger } from "../../src/node/memory_ledger.ts";
-import type { Connection } from "../../src/platform/ports.ts";
 import { encodeRequest } from "./client.ts";
-import { ManualClock, TestRedisServer } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 import { MemoryNetwork } from "./memory_network.ts";
 
 const LONG = 200_000;
-const MiB = 1024 * 1024;
 
 /** Pipelines that each request 400 large values. */
 const PIPELINES: Readonly<Record<string, (string | number)[][]>> = {
@@ -62,35 +58,4 @@ Deno.test("MGET and EXEC return several large values in full", async () => {
   assertEquals(await client.call("MGET", ...keys, "none"), [...keys.map(() => value), null]);
   const replies = await client.pipeline([["MULTI"], ...keys.map((key) => ["GET", key]), ["EXEC"]]);
   assertEquals(replies.at(-1), keys.map(() => value));
-});
-
-Deno.test("the slowest client is disconnected first when buffered replies exceed the total limit", async () => {
-  const clock = new ManualClock({ holdsTimers: true });
-  const ledger = new MemoryLedger();
-  await using test = await TestRedisServer.open({ clock, ledger, requestTimeoutMs: 60_000 });
-  const client = await test.client();
-  await client.call("SET", "long", "x".repeat(MiB));
-  // Four of these replies leave room for a fifth read to start, whose reply exceeds the limit.
-  const valueCount = 55;
-  const many = new TextEncoder().encode(encodeRequest(["MGET", ...Array(valueCount).fill("long")]));
-  const ends: { readonly connection: Connection; resume(): void }[] = [];
-  const isOpen = ({ connection }: typeof ends[0]) =>
-    connection.write(new Uint8Array()).then(() => true, () => false);
-  for (let count = 1; count <= 5; count++) {
-    const connection = await test.network.dial("127.0.0.1:1");
-    ends.push({ connection, resume: MemoryNetwork.stall(connection) });
-    await connection.write(many);
-    await until(
-      "the reply is held, or has displaced another",
-      30_000,
-      async () => ledger.read().responses >= count * valueCount * MiB || !await isOpen(ends[0]),
-    );
-    clock.advanceSync(500);
-  }
-  assertEquals(await Promise.all(ends.map(isOpen)), [false, true, true, true, true]);
-  assertEquals(await client.call("PING"), "PONG");
-  for (const { connection, resume } of ends) {
-    connection.close();
-    resume();
-  }
 });

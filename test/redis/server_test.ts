@@ -2,15 +2,12 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { REVOCATION_POLL_MS } from "../../src/auth/mod.ts";
-import {
-  REDIS_HELD_SIZE_BYTES_MAX,
-  REDIS_STALLED_MS_MAX,
-  REDIS_SWEEP_INTERVAL_MS,
-} from "../../src/base/limits.ts";
+import { REDIS_STALLED_MS_MAX, REDIS_SWEEP_INTERVAL_MS } from "../../src/base/limits.ts";
 import { OPEN_ACCESS } from "./open_access.ts";
 import { runTurns } from "../support/virtual_clock.ts";
 import { openContext } from "./pipeline/pipeline_driver.ts";
 import { createPrincipal, FakeSocket, sizedReply, spy, until } from "./doubles.ts";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 
 async function openServer(handlers = {}, options = {}) {
   const listeners = [];
@@ -61,25 +58,14 @@ Deno.test("the sweeps close a connection once it has stalled for the limit", asy
   assertEquals([stalled.isClosed, idle.isClosed], [true, false]);
 });
 
-Deno.test("buffered replies may fill the total limit, beyond which the costliest client is closed", async () => {
-  const sized = { respond: ({ words }) => Array(Number(words[1])).fill(sizedReply(2 ** 20)) };
-  const { connect, clock } = await openServer({
-    sized,
-    tiny: { respond: () => 1 },
-    rest: { respond: ({ words }) => [sizedReply(Number(words[1]))] },
-  });
-  const mebibytes = REDIS_HELD_SIZE_BYTES_MAX / 2 ** 20;
+Deno.test("replies that could not wait for memory cost the slowest clients their connections", async () => {
+  const sized = { respond: () => Array(8).fill(sizedReply(2 ** 20)) };
+  const ledger = new MemoryLedger(2 ** 26);
+  const { connect, clock } = await openServer({ sized }, { ledger });
   const sockets = [];
-  for (const count of [mebibytes / 4 - 1, mebibytes / 4, mebibytes / 4, mebibytes / 4]) {
-    sockets.push(await connect(`sized ${count}\r\n`, NEVER));
-    clock.nowMs += sockets.length === 2 ? 1000 : 0;
-  }
-  sockets.push(
-    await connect(`rest ${2 ** 20 - 4 * "*64\r\n".length - "*1\r\n".length}\r\n`, NEVER),
-  );
-  assertEquals(sockets.filter(({ isClosed }) => isClosed), []);
-  await connect("tiny\r\n", NEVER);
-  assertEquals(sockets.map(({ isClosed }) => isClosed), [false, true, false, false, false]);
+  for (let i = 0; i < 12; i++, clock.nowMs += 100) sockets.push(await connect("sized\r\n", NEVER));
+  assertEquals([sockets[0].isClosed, sockets.at(-1).isClosed], [true, false]);
+  assertEquals(ledger.read().responses < ledger.maxBytes, true);
 });
 
 Deno.test("revocations are polled again and again", async () => {

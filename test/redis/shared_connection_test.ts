@@ -6,6 +6,8 @@ import { OK } from "../../src/redis_data/resp/reply.ts";
 import { runTurns, VirtualClock } from "../support/virtual_clock.ts";
 import { FakeSocket } from "./doubles.ts";
 import { openContext } from "./pipeline/pipeline_driver.ts";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
+import { ConnectionSet } from "../../src/redis/connection_set.ts";
 
 async function connect() {
   const clock = new VirtualClock({ runsDeferred: true });
@@ -13,7 +15,10 @@ async function connect() {
   const steps = ({ client }) => (client.line.noteCommit(), new Promise((done) => end = done));
   const { context } = await openContext({ commit: { steps } }, { clock });
   const socket = new FakeSocket();
-  const connection = new ClientConnection(context, socket, { id: 1, onHeldChange() {} });
+  const connection = new ClientConnection(context, socket, {
+    id: 1,
+    set: new ConnectionSet(context.clock, new MemoryLedger()),
+  });
   void connection.run();
   /** Sends requests, of which one commits in 8 ms, and sends `during` meanwhile. */
   const commit = async (requests: string, during = "") => {

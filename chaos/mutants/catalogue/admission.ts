@@ -385,7 +385,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     breaks: "rejections do not take the CPU time of the requests that could be served",
     recipe: frontendTest("body"),
     file: "src/http/admission.ts",
-    target: 'keys === "path" ? sizeBytes <= SMALL_SIZE_BYTES_MAX',
+    target: 'keys === "path" ? sizeBytes <= CONNECTION_ALLOWANCE_BYTES',
     replacement: 'keys === "path" ? sizeBytes === 0',
   },
   {

@@ -98,9 +98,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "a watch delivers every change exactly once",
     seenIn: "a cursor that advances before its events are sent",
     file: "src/http/watch/watch_session.ts",
-    target: `        const { revision, subIndex } = event;
-        this.#positions[index] = { partition, position: { revision, subIndex } };`,
-    replacement: "        this.#positions[index] = { partition, position: response.position };",
+    target: "{ partition, position: { revision, subIndex } };",
+    replacement: "{ partition, position: { revision, subIndex, ...response.position as object } };",
   },
   {
     name: "watch-duplicate",

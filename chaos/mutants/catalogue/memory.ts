@@ -118,8 +118,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     name: "small-uploads-wait-for-large-ones",
     breaks: "small bodies have their own share",
     file: UPLOADS,
-    target: "const [small, medium, large] = this.shares;",
-    replacement: "const [small, medium, large] = this.shares.map(() => this.shares[0]);",
+    target: "const [short, small, medium, large] = shares;",
+    replacement: "const [short, small, medium, large] = shares.map(() => shares[1]);",
     recipe: byGate("smaller"),
   },
   {
@@ -157,9 +157,10 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "large-redis-replies-never-wait",
     breaks: "the unsent replies fit the memory limit",
-    file: "src/redis/reply_budget.ts",
-    target: "while (this.#waiting.length > 0 && this.#hasRoom) {",
-    replacement: "while (this.#waiting.length > 0) {",
+    file: "src/redis/reply_memory.ts",
+    target:
+      "if (!this.budget.tryResize(this.#reservation, this.#measure(reservedBytes))) return false;",
+    replacement: "this.budget.resize(this.#reservation, this.#measure(reservedBytes));",
     recipe: byScenario("pause"),
   },
   {

@@ -55,11 +55,6 @@ export const SCAN_RESPONSE_SIZE_BYTES_MAX = 16 * MiB;
  */
 export const WATCH_QUEUE_SIZE_BYTES_MAX = 256 * KiB;
 /**
- * Maximum size of all watchers' send queues on a node. Beyond it, the slowest watchers are
- * disconnected. A single queue may exceed it, by at most one batch per watched partition.
- */
-export const WATCH_QUEUES_SIZE_BYTES_MAX = 128 * MiB;
-/**
  * Maximum number of watch streams on one node, which take 60 to 80 KB each. Beyond it, a new watch
  * is rejected with 503 `overloaded`.
  */

@@ -21,6 +21,8 @@ export class MultiplexedStream {
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   /** Callbacks of watches that are blocked by backpressure. */
   #waiting: (() => void)[] = [];
+  /** The watch of which a part of an event has been forwarded. Nothing else may be sent. */
+  #sender: ReadableStreamDefaultReader<Uint8Array> | undefined;
   #isOver = false;
 
   /**
@@ -40,7 +42,8 @@ export class MultiplexedStream {
 
   /** Sends a comment, so that the client can distinguish an idle stream from a hung node. */
   tick(): void {
-    if (!this.#beats || this.#isOver || (this.#controller!.desiredSize ?? 0) <= 0) return;
+    if (!this.#beats || this.#isOver || this.#sender !== undefined) return;
+    if ((this.#controller!.desiredSize ?? 0) <= 0) return;
     this.#controller!.enqueue(utf8Bytes(":\n\n"));
   }
 
@@ -53,15 +56,21 @@ export class MultiplexedStream {
     const reader = session.stream.getReader();
     if (this.#isOver) return cancelWatch(reader);
     this.#readers.set(name, reader);
-    this.#carry(name, reader);
+    this.#carry(name, reader, session);
   }
 
   /** Cancels a watch without sending a final event. Does nothing if the name is unknown. */
   remove(name: string): void {
-    cancelWatch(this.#readers.get(name));
+    const reader = this.#readers.get(name);
+    this.#readers.delete(name);
+    if (reader !== this.#sender) cancelWatch(reader);
   }
 
-  async #carry(name: string, reader: ReadableStreamDefaultReader<Uint8Array>): Promise<void> {
+  async #carry(
+    name: string,
+    reader: ReadableStreamDefaultReader<Uint8Array>,
+    session: WatchSession,
+  ): Promise<void> {
     // A watch that stays blocked for too long closes itself. Racing each wait against
     // `reader.closed` would retain one promise reaction per wait until then.
     let isClosed = false;
@@ -77,8 +86,17 @@ export class MultiplexedStream {
           await new Promise<void>((resolve) => this.#waiting.push(endWait = resolve));
         }
         const { done, value } = await reader.read();
-        if (done || this.#isOver) break;
+        while (!done && !this.#isOver && (this.#sender ?? reader) !== reader) {
+          await new Promise<void>((resolve) => this.#waiting.push(resolve));
+        }
+        const wasSender = this.#sender === reader;
+        if (done || this.#isOver || !wasSender && this.#readers.get(name) !== reader) break;
+        this.#sender = session.isInsideEvent ? reader : undefined;
         this.#controller!.enqueue(value);
+        if (!wasSender || session.isInsideEvent) continue;
+        this.#proceed();
+        // A watch that was removed inside an event has now finished it.
+        if (this.#readers.get(name) !== reader) cancelWatch(reader);
       }
     } catch (error) {
       // The watch aborted itself without a final event. Only the end of the stream can notify the
@@ -86,8 +104,8 @@ export class MultiplexedStream {
       if (!this.#isOver) this.#controller!.error(error);
       this.#end();
     }
-    this.#readers.delete(name);
-    if (this.#readers.size > 0 || this.#isOver) return;
+    if (this.#readers.get(name) === reader) this.#readers.delete(name);
+    if (this.#readers.size > 0 || this.#sender !== undefined || this.#isOver) return;
     this.#controller!.close();
     this.#end();
   }
@@ -99,7 +117,7 @@ export class MultiplexedStream {
   #end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    for (const reader of this.#readers.values()) cancelWatch(reader);
+    for (const reader of [...this.#readers.values(), this.#sender]) cancelWatch(reader);
     this.#proceed();
     this.#onEnd();
   }

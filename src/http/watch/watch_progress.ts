@@ -7,7 +7,12 @@ import { WHOLE_REVISION } from "../../store/mod.ts";
 
 /** Formats a server-sent event. `id` is the cursor for resuming after it. */
 export function eventText(event: string, id: string, data: string): string {
-  return `event: ${event}\nid: ${id}\ndata: ${data}\n\n`;
+  return `${eventHead(event, id)}${data}\n\n`;
+}
+
+/** Formats the part of an event before its data. */
+export function eventHead(event: string, id: string): string {
+  return `event: ${event}\nid: ${id}\ndata: `;
 }
 
 /** Formats progress events and caches the last one. */

@@ -66,7 +66,9 @@ export class MemoryQueues<Item extends Demand> {
   }
 
   #findLane({ waiter: { isWrite, ticket, uploadBytes = 0 } }: Item): Lane<Item> | undefined {
-    if (uploadBytes > 0) return this.#toRead.get(this.#uploads.findShare(uploadBytes));
+    if (uploadBytes > 0) {
+      return this.#toRead.get(this.#uploads.findShare(uploadBytes, ticket.isTransaction));
+    }
     const share = ticket.pendingShare;
     if (share !== undefined) return this.#toRun.get(share);
     return isWrite && this.#isDelayingWrites() ? this.#toWrite : undefined;

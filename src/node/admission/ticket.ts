@@ -17,11 +17,15 @@ export class Ticket {
   waitedMs = 0;
   /** Whether the request consists of several Redis commands. */
   isPipeline = false;
+  /** Whether the request is an open Redis transaction. */
+  isTransaction = false;
   /** Number of rounds of replication that the request may take. */
   readonly rounds: number;
   readonly #resources: Resources;
   #cohort: Cohort | undefined;
   #cost = 0;
+  /** Size at which the request counts while it is not an upload. */
+  #shortBytes = 0;
   #upload: Upload | undefined;
 
   constructor(resources: Resources, rounds: number) {
@@ -34,9 +38,18 @@ export class Ticket {
     return this.#upload !== undefined;
   }
 
+  /** Counts a short request. Returns false instead if it needs a share of the upload budget. */
+  tryHold(sizeBytes: number): boolean {
+    const isHeld = sizeBytes === this.#shortBytes ||
+      this.#resources.uploads.tryResizeShort(this.#shortBytes, sizeBytes);
+    if (isHeld) this.#shortBytes = sizeBytes;
+    return isHeld;
+  }
+
   /** Takes a share of the upload budget, whether or not there is room. */
   reserve(sizeBytes: number): void {
-    this.#upload = this.#resources.uploads.enter(sizeBytes);
+    this.tryHold(0);
+    this.#upload = this.#resources.uploads.enter(sizeBytes, this.isTransaction);
   }
 
   /** The share in which a large request that has arrived waits to be executed, if it does. */
@@ -89,16 +102,23 @@ export class Ticket {
       this.#resources.window.finish(this.#cohort, this.#cost, this.rounds, isLargeValue);
     }
     this.#cohort = undefined;
-    if (keepsUpload && this.#upload?.stage === "arriving") this.#resources.onRelease();
-    else this.release();
+    if (keepsUpload && (this.#upload?.stage ?? "arriving") === "arriving") {
+      this.#resources.onRelease();
+    } else this.release();
   }
 
   /** Ends the claim of a request that now waits for something else, such as a leader or a lock. */
   release(): void {
-    const { onRelease, uploads, window } = this.#resources;
-    if (this.#cohort !== undefined) window.release(this.#cohort, this.#cost);
-    if (this.#upload !== undefined) uploads.release(this.#upload);
-    this.#cohort = this.#upload = undefined;
-    onRelease();
+    if (this.#upload !== undefined) this.#resources.uploads.release(this.#upload);
+    this.#upload = undefined;
+    this.tryHold(0);
+    this.leaveWindow();
+  }
+
+  /** Ends only the claim on CPU time. */
+  leaveWindow(): void {
+    if (this.#cohort !== undefined) this.#resources.window.release(this.#cohort, this.#cost);
+    this.#cohort = undefined;
+    this.#resources.onRelease();
   }
 }

@@ -42,6 +42,7 @@ export interface WireFailure {
   leaderNodeId?: string;
   isReserved?: boolean;
   isCutOff?: boolean;
+  sizeBytes?: number;
   ticket?: number;
   barrierAgeMs?: number;
   epoch?: number;

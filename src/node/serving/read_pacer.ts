@@ -9,7 +9,7 @@ import type { MemoryLedger } from "../memory_ledger.ts";
 import type { ReadScope } from "./read_scope.ts";
 
 /** Size below which a value is not counted, so that small reads cost nothing. */
-const COUNTED_BYTES_MIN = 256 * 1024;
+const COUNTED_BYTES_MIN = 8 * 1024;
 
 export class ReadPacer {
   readonly #clock: Pick<Clock, "defer">;

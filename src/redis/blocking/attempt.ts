@@ -11,7 +11,9 @@ import { listPartitions, runInOrder } from "../pipeline/connection_order.ts";
 import {
   fromCollectionAccess,
   type SpeculationResult,
+  toResult,
 } from "../speculation/speculative_command.ts";
+import { attemptWithClaim } from "../pipeline/reply_claim.ts";
 
 /** A call whose words another node may replace for later attempts. */
 type RetriedCall = Call & { words: readonly string[] };
@@ -133,11 +135,19 @@ function speculate(
 ): Promise<SpeculationResult> {
   const { context, client } = call;
   const forwardable: ForwardableCommand = { call, noteWords: (words) => call.words = words };
-  return context.speculate(client, routeKeys(call, edit.keys)!, {
+  const partition = routeKeys(call, edit.keys)!;
+  const command = {
     ...fromCollectionAccess(edit),
     forwardable,
     offload: { isAllowed: () => mayOffload && !client.isLeaving },
-  });
+  };
+  // One entry can go to any number of readers. A consumer takes its entry out of memory instead.
+  const { memory } = client.line;
+  if (memory === undefined || !onlyReads(call)) {
+    return context.speculate(client, partition, command);
+  }
+  return attemptWithClaim(memory, command, (one) => context.attempt(client, partition, one))
+    .then(toResult);
 }
 
 function onlyReads({ context, words }: Call): boolean {

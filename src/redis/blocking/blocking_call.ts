@@ -58,6 +58,13 @@ export async function executeBlocking(
       const ended = await Promise.race([waiter.waitForWakeup(), end]);
       retry?.cancel();
       if (ended !== undefined) return ended.reply;
+      // One entry of a stream wakes all of its readers.
+      const turn = blockingCall.servesAllKeys ? client.line.awaitTurn?.() : undefined;
+      const endedSince = turn && await Promise.race([turn, end]);
+      if (endedSince) {
+        leavesSomething = true;
+        return endedSince.reply;
+      }
       found = await attempt(call, blockingCall, true);
       const isOfOtherType = found instanceof ErrorReply && found.text === WRONG_TYPE;
       if (isOfOtherType && blockingCall.ignoresOtherTypes) continue;

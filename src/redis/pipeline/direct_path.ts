@@ -86,7 +86,11 @@ export class DirectPath {
       }
       const isBounded = onlyReads && (isLargeRead ? canPace(batch) : canSplit(batch));
       const readBytesMax = isBounded ? REDIS_READ_RESULTS_SIZE_BYTES_MAX : undefined;
-      const outcome = await context.submit(client, partition, { operations, readBytesMax });
+      const outcome = await context.submit(client, partition, {
+        operations,
+        readBytesMax,
+        memory: client.line.memory,
+      });
       if (!outcome.ok) noteFailure(this.#caller, [partition], outcome, onlyReads);
       if (!outcome.ok && outcome.code === "read-too-large" && isBounded && !canPace(batch)) {
         const read = () => this.execute(partition, [batch], true);

@@ -20,9 +20,10 @@ import {
   splitByCommand,
   toRejection,
 } from "./operation_batch.ts";
+import type { ReplyClaim } from "./reply_claim.ts";
 
 /** A speculative command with a callback for its result. */
-export interface Job extends SpeculativeCommand {
+export interface Job extends SpeculativeCommand, Omit<ReplyClaim, "forwardable"> {
   /** Keys that are only read, for the hit and miss counters. */
   readonly readKeys?: readonly Key[] | undefined;
   /** The request, if it may use keys that it does not name. */

@@ -1,8 +1,9 @@
 // Submits a connection's jobs to the optimistic executor (`scheduling/optimistic_executor.ts`), in
 // order and under backpressure. A job that must wait is returned with its successors, and submitted
-// again later. It waits in two cases:
+// again later. It waits in three cases:
 //
 // - The client must first read the replies that are queued.
+// - The node has no memory for its reply (`reply_claim.ts`).
 // - It is a script that leaves its queue while other partitions are executing earlier requests. A
 //   script may use keys of any partition (invariant: connection-order).
 
@@ -28,6 +29,7 @@ import {
 import type { Item } from "./items.ts";
 import type { Job } from "./jobs.ts";
 import { BACKLOG_FULL, type ReplyQueue } from "./reply_queue.ts";
+import { awaitClaim, claimReply, tryClaimExpected } from "./reply_claim.ts";
 
 export class OptimisticPath {
   /** Whether several partitions are executing their work. */
@@ -50,6 +52,7 @@ export class OptimisticPath {
       const attempts = await Promise.all(left.map((job) => this.#run(partition, job, early)));
       left = left.filter((_, i) => isReturned(attempts[i]));
       await this.#replies.applyBackpressure();
+      if (left[0]?.wantedBytes) await awaitClaim(this.#caller.client.line.memory!, left[0]);
       if (early.has(left[0])) {
         return void this.#deferred.set(left[0].script!, () => this.execute(partition, left));
       }
@@ -88,6 +91,7 @@ export class OptimisticPath {
       await context.attempt(client, partition, {
         ...job,
         mayLeave,
+        mustWait: () => this.#lacksMemory(job),
         offload: {
           isAllowed: () => !this.#replies.isFull && !this.#replies.isBacklogFull && mayLeave(),
           onReply: (reply) => this.#countReply(job, measureReply(reply, 2)),
@@ -113,9 +117,15 @@ export class OptimisticPath {
     if (this.#replies.isFull) throw new Reroute("deferred");
     if (this.#replies.isBacklogFull) return BACKLOG_FULL;
     if (job.script !== undefined && !job.onlyReads) guardUndeclaredKeys(this.#caller, txn);
+    const { memory } = this.#caller.client.line;
+    if (this.#lacksMemory(job)) throw new Reroute("deferred");
     const before = txn.readBytes;
     const countAfterCommit = (reply: Reply, sizeBytes: number) => {
       const readBytes = Math.max(txn.readBytes - before, sizeBytes);
+      // A job without a reply of its own keeps the values that it has read.
+      if (memory !== undefined) {
+        claimReply(memory, job, reply, reply === null ? readBytes : sizeBytes);
+      }
       const found = job.readKeys?.map((key) => txn.get(key) !== undefined) ?? [];
       txn.afterCommit(() => {
         this.#countReply(job, readBytes);
@@ -127,6 +137,11 @@ export class OptimisticPath {
       const measured = checkReplySizeInSlices(txn.slices, reply, this.#caller.client.resp);
       return andThen(measured, (sizeBytes) => countAfterCommit(reply, sizeBytes));
     });
+  }
+
+  #lacksMemory(job: Job): boolean {
+    const { memory } = this.#caller.client.line;
+    return memory !== undefined && !tryClaimExpected(memory, job);
   }
 
   #countReply(job: Job, sizeBytes: number): void {

@@ -41,7 +41,7 @@ export async function readInOrder(
   const readBytesMax = REDIS_READ_RESULTS_SIZE_BYTES_MAX;
   const reads = await Promise.all(
     parts.map(({ partition, operations }) =>
-      context.submit(client, partition, { operations, readBytesMax })
+      context.submit(client, partition, { operations, readBytesMax, memory: client.line.memory })
     ),
   );
   reads.forEach((read, i) => read.ok || noteFailure(caller, [parts[i].partition], read, true));

@@ -11,6 +11,7 @@ import type { Client } from "../client.ts";
 import type { CommandInfo } from "../commands/command_info.ts";
 import type { PeerQueries } from "../peer_queries.ts";
 import { redactSecrets } from "../slow_log.ts";
+import { sharePush } from "./shared_push.ts";
 
 const RENEWAL_MS = 1000;
 /** Number of renewal intervals that a lease lasts, which allows for a few lost renewals. */
@@ -123,7 +124,8 @@ export class Monitors {
 
   /** Pushes lines. The limit on unread pushes closes the connection of a slow monitor. */
   #deliver(lines: readonly string[], clients: readonly Client[]): void {
-    for (const client of clients) for (const line of lines) client.line.push(new Status(line));
+    const pushes = lines.map((line) => sharePush(new Status(line), clients.length));
+    for (const client of clients) for (const push of pushes) client.line.push(push);
   }
 }
 

@@ -13,7 +13,7 @@ import type { SpeculativeTxn } from "./speculative_txn.ts";
 
 /** The part of a `ForwardableCommand` that the executors use. They pass the rest on unchanged. */
 export interface Forwardable {
-  readonly call: { readonly client: Client };
+  readonly call: { readonly client: Client; readonly words: readonly string[] };
 }
 
 /** Final result of a speculative command. */
@@ -91,6 +91,8 @@ export interface SpeculativeCommand {
   readonly hasReceipt?: boolean;
   /** Returns whether it may now run outside its queue. If not, it is returned as deferred. */
   mayLeave?(): boolean;
+  /** Returns whether an execution would be deferred for lack of memory. */
+  mustWait?(): boolean;
   /** Reports that no execution so far will be committed, and that the command has to wait. */
   onDiscarded?(): void;
   /**

@@ -127,7 +127,7 @@ Deno.test("a read that has waited for memory reads again, and frees the memory",
     const { responseBudget } = deps;
     const begin = () =>
       Promise.resolve(isGranted ? responseBudget.begin(createClient(), 50, 0) : undefined);
-    const waiting = { ...deps, responseBudget: { begin } };
+    const waiting = { ...deps, responseBudget: { ...responseBudget, begin } };
     const { body } = await summarize(call(waiting, "get", "GET", "/key/a"));
     assertEquals(responseBudget.sizeBytes, 0);
     return body.code ?? body.value;

@@ -5,20 +5,20 @@ import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { WATCH_BATCH_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { watchCursor } from "../../../src/http/cursor_codec.ts";
 import { RequestError } from "../../../src/http/problem.ts";
-import { ProgressTexts } from "../../../src/http/watch/watch_progress.ts";
 import { WatchRoute } from "../../../src/http/watch/watch_route.ts";
 import { HISTORY_GONE_REMEDY } from "../../../src/http/watch/watch_session.ts";
 import { ResponseBudget } from "../../../src/node/api/response_budget.ts";
-import { flush, VirtualClock } from "../../support/virtual_clock.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
 import { failureOf } from "../fake_node.ts";
 import { assertProblem, readResponse } from "../harness.ts";
 import { at, batchUpTo, pendingHistory } from "./support.ts";
+import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
 
 const cursorAt = (...positions) =>
   watchCursor(positions.map((position, i) => ({ partition: 7 + i, position })));
 
 /** Returns a route on a node whose partitions 7 and 8 have applied index 5. */
-function setUp({ queuedSizeMax, responseBudget } = {}) {
+function setUp({ responseBudget } = {}) {
   const clock = new VirtualClock();
   const { reads, events } = pendingHistory();
   const [failures, stopListeners, scans] = [new Map(), new Set(), []];
@@ -49,8 +49,8 @@ function setUp({ queuedSizeMax, responseBudget } = {}) {
     clock,
     random: { bytes: () => Uint8Array.of(1) },
     requestTimeoutMs: 5000,
-    responseBudget: responseBudget ?? new ResponseBudget(clock, Infinity),
-  }, queuedSizeMax);
+    responseBudget: responseBudget ?? new ResponseBudget(clock, new ConnectionBudget(Infinity)),
+  });
   const send = (method, query, { headers, principal } = {}) => {
     const request = { url: `http://node/watch?${query}`, headers: new Headers(headers) };
     const requester = { client: { name: "me" }, principal };
@@ -160,25 +160,15 @@ Deno.test("of two requests for one name, the loser's watch is cancelled or never
   assertEquals([route.count, scans.length], [2, 3]);
 });
 
-Deno.test("above the limit of all queues, the watch that has waited longest is aborted", async () => {
-  const { length } = new ProgressTexts().of([{ partition: 7, position: at(5) }], ".own");
-  const { get, route, clock, reads } = setUp({ queuedSizeMax: 2 * length });
-  const isAborted = () => reads.filter((_, i) => i < 4).map(({ cancelCount }) => cancelCount > 0);
-  await (await get("key=idle")).body.getReader().read();
-  for (const key of "ab") await get(`key=${key}`);
-  assertEquals(route.count, 3);
-  clock.nowMs++;
-  await get("key=c");
-  assertEquals(isAborted(), [false, true, false, false]);
-  clock.nowMs++;
-  reads[0].resolve(batchUpTo(6, 6));
-  await flush();
-  assertEquals(isAborted().slice(0, 3), [false, true, true]);
-});
-
-Deno.test("the only watch with queued events is spared, however many others are idle", async () => {
-  const { get, route } = setUp({ queuedSizeMax: 1 });
-  await (await get("key=idle")).body.getReader().read();
-  await get("key=a");
-  assertEquals(route.count, 2);
+Deno.test("a watch is rejected while the node has no memory for its connection", async () => {
+  const connections = new ConnectionBudget(Infinity);
+  const { get } = setUp({ responseBudget: { connections } });
+  connections.limitOpenBytes(connections.openBytes = 2 ** 30);
+  const { status, headers } = await get("key=a");
+  connections.openBytes = 0;
+  assertEquals([status, headers.get("connection"), (await get("key=a")).status], [
+    503,
+    "close",
+    200,
+  ]);
 });

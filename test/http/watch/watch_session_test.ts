@@ -5,20 +5,25 @@ import { RESPONSE_STALLED_MS_MAX, WATCH_QUEUE_SIZE_BYTES_MAX } from "../../../sr
 import { EventParser } from "../../../src/client/watches/sse.ts";
 import { watchCursor } from "../../../src/http/cursor_codec.ts";
 import { ProgressTexts } from "../../../src/http/watch/watch_progress.ts";
-import {
-  eventJson,
-  PROGRESS_INTERVAL_MS,
-  WatchSession,
-} from "../../../src/http/watch/watch_session.ts";
+import { PROGRESS_INTERVAL_MS, WatchSession } from "../../../src/http/watch/watch_session.ts";
 import { flush } from "../../support/virtual_clock.ts";
 import { failureOf } from "../fake_node.ts";
 import { ALL, at, batchUpTo, pendingHistory } from "./support.ts";
+import { EventEncoder, eventJson } from "../../../src/http/watch/event_encoding.ts";
+import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
 
 /** Starts a session whose history reads the test completes. */
 function startSession(fields = {}, partitions = [7]) {
   const { reads, events } = pendingHistory();
   const logged = [];
-  const state = { nowMs: 0, queued: 0, endedCount: 0 };
+  const budget = new ConnectionBudget(Infinity);
+  const state = {
+    nowMs: 0,
+    endedCount: 0,
+    get queued() {
+      return budget.measureBytes("responses");
+    },
+  };
   const host = {
     service: { events },
     log: { log: (level, message) => logged.push(`${level}: ${message}`) },
@@ -27,7 +32,8 @@ function startSession(fields = {}, partitions = [7]) {
     label: "",
     isCutOff: () => false,
     nowMs: () => state.nowMs,
-    queued: (change) => state.queued += change,
+    encoder: new EventEncoder(budget),
+    maySendMuch: () => true,
     ended: () => state.endedCount++,
     ...fields,
   };
@@ -100,15 +106,14 @@ Deno.test("progress is sent one interval after the last event", async () => {
 });
 
 Deno.test("a stalled watch stops reading history, and is aborted if it stays stalled", async () => {
-  const { state, reads, reader, session, tickAt, respondAt } = startSession();
+  const { state, reads, reader, tickAt, respondAt } = startSession();
   await respondAt(500, batchUpTo(2, 2));
-  assertEquals(session.waitsSinceMs, 0);
   for (const [stalls, extraMs, cancelCount] of [[1, 0, 0], [1, 1, 1], [2, 1, 1]]) {
     tickAt(stalls * RESPONSE_STALLED_MS_MAX + extraMs);
     assertEquals([reads[1].cancelCount, state.endedCount], [cancelCount, 0]);
   }
   tickAt(2 * RESPONSE_STALLED_MS_MAX + 2);
-  assertEquals([state.endedCount, state.queued, session.waitsSinceMs], [1, 0, Infinity]);
+  assertEquals([state.endedCount, state.queued], [1, 0]);
   await assertRejects(() => reader.read(), Error, "stopped reading");
 });
 
@@ -167,7 +172,7 @@ Deno.test("history is read only while the queue is below its limit", async () =>
   const { reads, reader } = startSession(startingWith(WATCH_QUEUE_SIZE_BYTES_MAX));
   await flush();
   assertEquals(reads.length, 0);
-  await reader.read();
+  for (let left = WATCH_QUEUE_SIZE_BYTES_MAX; left > 0;) left -= (await reader.read()).value.length;
   await flush();
   assertEquals(reads.length, 1);
 });
@@ -177,7 +182,7 @@ Deno.test("nothing follows the final event, and a second one does not extend the
   session.cut("overloaded", "why");
   await respondAt(5, batchUpTo(2, 2));
   session.bye("again");
-  assertEquals([session.waitsSinceMs, reads.length], [0, 1]);
+  assertEquals(reads.length, 1);
   assertEquals([await readEvents(), await readEvents()], ["progress,error,overloaded", undefined]);
 });
 

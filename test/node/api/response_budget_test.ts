@@ -12,6 +12,7 @@ import {
   StreamedResponse,
 } from "../../../src/node/api/response_budget.ts";
 import { drainMicrotasks, Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
+import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
 
 const MAX = 1000;
 
@@ -30,7 +31,10 @@ function client(name: string): RequestClient & { leave(): void } {
 
 function rig() {
   const scheduler = new Scheduler();
-  const responses = new ResponseBudget(new SimClock(new Incarnation(scheduler, "n1")), MAX);
+  const responses = new ResponseBudget(
+    new SimClock(new Incarnation(scheduler, "n1")),
+    new ConnectionBudget(MAX),
+  );
   const begin = (who: RequestClient, size: number) => {
     const response = responses.begin(who, size, 1000);
     assert(response instanceof StreamedResponse, `${who.name} has to wait`);
@@ -44,36 +48,22 @@ function* endless(): Generator<string, string> {
   for (;;) yield "chunk";
 }
 
-Deno.test("a client may use half of the budget, and a queued response starts when memory is freed", async () => {
+Deno.test("a queued response starts when memory is freed", async () => {
   const { responseBudget, begin } = rig();
-  const [a, b, c] = ["a", "b", "c"].map(client);
-  const first = begin(a, 500);
-  const own = responseBudget.begin(a, 1, 1000);
-  begin(b, 300);
-  const larger = responseBudget.begin(c, 300, 1000);
-  assertEquals(responseBudget.sizeBytes, 800);
-  begin(c, 200);
-  first.shrink(400);
-  assert(await own instanceof StreamedResponse);
+  const first = begin(client("a"), MAX);
+  const queued = responseBudget.begin(client("b"), MAX, 1000);
+  first.shrink(100);
+  assert(await queued instanceof StreamedResponse);
   first.end();
   first.end();
-  assert(await larger instanceof StreamedResponse);
-  assertEquals(responseBudget.sizeBytes, 801);
-});
-
-Deno.test("a few unread bytes do not block a response that needs the client's entire share", () => {
-  const { responseBudget, begin } = rig();
-  const a = client("a");
-  responseBudget.open(a).hold(4);
-  begin(a, 10 * MAX);
-  begin(client("b"), 10 * MAX);
-  assert(responseBudget.begin(a, 1, 1000) instanceof Promise);
+  assertEquals(responseBudget.sizeBytes, MAX);
 });
 
 Deno.test("a reservation fails on timeout, on disconnect, and when the queue is full", async () => {
   const { scheduler, responseBudget, begin } = rig();
   const a = client("a");
   begin(a, 500);
+  begin(a, MAX);
   const gone = client("a");
   const waits = [responseBudget.begin(a, 1, 1000), responseBudget.begin(gone, 1, 5000)];
   for (let i = waits.length; i < RESPONSES_WAITING_MAX; i++) {
@@ -136,21 +126,14 @@ function beginUnread(begin, name, sizeBytes) {
 
 const listAborted = (responses) => responses.map(({ signal }) => signal.aborted);
 
-Deno.test("a response larger than a client's share reserves the whole share", () => {
-  const { responseBudget, begin } = rig();
-  begin(client("a"), 2 * MAX);
-  begin(client("b"), MAX / 2);
-  assertEquals(responseBudget.sizeBytes, MAX);
-});
-
 Deno.test("a new response evicts only as many long unread responses as it needs", async () => {
   const { scheduler, responseBudget, begin } = rig();
   const unread = ["a", "b", "c"].map((name) => beginUnread(begin, name, 300));
   await scheduler.runFor(RESPONSE_YIELDS_MS - 1);
-  assertEquals(await scheduler.settle(responseBudget.begin(client("d"), 500, 0)), undefined);
+  assertEquals(await scheduler.settle(responseBudget.begin(client("d"), 300, 0)), undefined);
   await scheduler.runFor(1);
-  begin(client("d"), 500);
-  assertEquals([listAborted(unread), responseBudget.sizeBytes], [[true, true, false], 800]);
+  begin(client("d"), 300);
+  assertEquals([listAborted(unread), responseBudget.sizeBytes], [[true, false, false], 900]);
 });
 
 Deno.test("a stream is aborted exactly at the stall limit, after which no timer remains", async () => {
@@ -175,13 +158,13 @@ Deno.test("a stream whose producer is slow does not count as unread", async () =
 
 Deno.test("a request that has stopped waiting gets no memory, and leaves no timer or listener", async () => {
   const { scheduler, responseBudget, begin } = rig();
-  const first = begin(client("a"), 500);
+  const first = begin(client("a"), MAX);
   const listeners = new Set();
   const signal = {
     addEventListener: (_, listener) => listeners.add(listener),
     removeEventListener: (_, listener) => listeners.delete(listener),
   };
-  const waiting = responseBudget.begin({ name: "a", signal }, 100, 1000);
+  const waiting = responseBudget.begin({ name: "a", signal }, MAX, 1000);
   for (const leave of listeners) leave();
   first.end();
   await scheduler.runFor(2000);
@@ -216,7 +199,7 @@ Deno.test("a response's signal aborts at its end, and when its producer should f
 Deno.test("one response produces chunks per turn, unless it opts out or the other has ended", async () => {
   const turns = [];
   const clock = { monotonicMs: () => 0, setTimer: () => ({}), defer: (end) => turns.push(end) };
-  const budget = new ResponseBudget(clock, MAX);
+  const budget = new ResponseBudget(clock, new ConnectionBudget(MAX));
   let made = "";
   const open = (name, inTurns) => {
     const response = budget.open(client(name));

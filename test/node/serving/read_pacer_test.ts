@@ -27,7 +27,7 @@ function startReads(sizesBytes) {
 Deno.test("large reads take turns, and small ones do not", () => {
   const { outcomes, nextTurn } = startReads(Array(5).fill(READ_BYTES_PER_TURN_MAX / 2));
   assertEquals([outcomes.length, nextTurn(), nextTurn()], [2, 4, 5]);
-  assertEquals(startReads(Array(1000).fill(64 * 1024)).outcomes.length, 1000);
+  assertEquals(startReads(Array(2000).fill(4096)).outcomes.length, 2000);
 });
 
 Deno.test("a small read does not wait behind large ones", () => {

@@ -16,6 +16,8 @@ import { failureOf } from "../../http/fake_node.ts";
 import { runTurns, VirtualClock } from "../../support/virtual_clock.ts";
 import { get, hasRevision, put, record, remove } from "../doubles.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
+import { ReplyMemory } from "../../../src/redis/reply_memory.ts";
 
 /** Returns a batcher whose requests stay in flight until the test responds to them. */
 function createBatcher(overrides = {}, options = {}) {
@@ -178,11 +180,10 @@ Deno.test("a failed batch is retried without the members that may have caused th
 });
 
 Deno.test("a large read of a batch does not make the others wait for it", async () => {
-  const largeReads = { promptBytesMax: 3000, runInTurn: (read) => read() };
-  const { requests, settled, submit } = createBatcher({}, { largeReads });
-  await submit([[get("large")], [get("a")], [get("b")]]);
+  const memory = new ReplyMemory(new ConnectionBudget(Infinity), {});
+  const { requests, settled, submit } = createBatcher();
+  await submit([[get("large")], [get("a")], [get("b")]], { memory });
   await requests[0].respond(failureOf("read-too-large"));
-  assertEquals(requests.slice(1).map(({ query }) => query.sizeBytesMax), [1000, 1000, 1000]);
   for (const request of requests.slice(2)) await request.respond();
   await requests[1].respond(failureOf("read-too-large"));
   await requests[4].respond();

@@ -1,6 +1,8 @@
 // Translates the names of options and limits that released schedules and command lines contain.
 
 const CURRENT_NAMES: ReadonlyMap<string, string> = new Map([
+  // The next entry keeps the name of the random stream.
+  ["WATCH_QUEUES_SIZE_BYTES_MAX", "RESPONSES_SIZE_BYTES_MAX"],
   ["ANSWERS_SIZE_BYTES_MAX", "RESPONSES_SIZE_BYTES_MAX"],
   ["ANSWERS_WAITING_MAX", "RESPONSES_WAITING_MAX"],
   ["ANSWER_CHUNK_SIZE_BYTES", "RESPONSE_CHUNK_SIZE_BYTES"],

@@ -138,7 +138,7 @@ Deno.test("open Redis transactions share the budget of uploads, and all commit",
     assertEquals(read().uploads, 0);
   }));
 
-Deno.test("an idle Redis transaction is disconnected only if it blocks an upload", () =>
+Deno.test("an idle Redis transaction is disconnected only if it blocks another", () =>
   withNode(64, async ({ dial }) => {
     const [idle, other] = [new TestClient(await dial()), new TestClient(await dial())];
     const pairs = (name) => Array.from("012345", (i) => [name + i, "x".repeat(MiB)]).flat();
@@ -146,7 +146,9 @@ Deno.test("an idle Redis transaction is disconnected only if it blocks an upload
     await idle.call("MSET", ...pairs("a"));
     await sleep(40_000);
     assertEquals(`${await idle.call("SET", "b", "v")}`, "QUEUED");
-    assertEquals(`${await other.call("MSET", ...pairs("c"))}`, "OK");
+    await other.call("MULTI");
+    await other.call("MSET", ...pairs("c"));
+    assertEquals(`${await other.call("EXEC")}`, "OK");
     await idle.closed;
     assertEquals(await other.call("EXISTS", "a0", "b", "c0"), 1);
   }));

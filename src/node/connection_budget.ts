@@ -1,0 +1,218 @@
+// One budget for the memory that clients hold, in all frontends (invariant: connection-budget). It
+// is a shared buffer with dynamic thresholds, as in a network switch (Choudhury and Hahne, 1998).
+//
+// | Use       | Holds                                    | When the budget is spent              |
+// | --------- | ---------------------------------------- | ------------------------------------- |
+// | uploads   | Request bodies and open transactions     | Further ones wait unread              |
+// | responses | Responses, replies and events of watches | Further ones wait unbuilt             |
+// | pushes    | Messages, which cannot be read again     | The last receivers are disconnected   |
+//
+// A response gets memory only if as much again stays free. Slow readers of large values therefore
+// always leave room for smaller ones. One response at a time may overdraw the budget, in the order
+// of arrival, so a response of any size gets its turn.
+//
+// An open connection also has a fixed cost, which no wait would free. The memory guard sets a limit
+// for those costs, beyond which new connections are rejected.
+
+import {
+  CONNECTION_ALLOWANCE_BYTES,
+  CONNECTIONS_SIZE_BYTES_MIN,
+  RESPONSE_STALLED_MS_MAX,
+  RESPONSE_YIELDS_MS,
+} from "../base/limits.ts";
+
+export type BudgetUse = "uploads" | "responses" | "pushes";
+
+/** Fraction of the free memory that the budget takes. The rest is for copies and their garbage. */
+const ROOM_SHARE = 1 / 3;
+/** Fraction of its bound that the budget keeps on a full node. */
+const BOUND_SHARE_MIN = 1 / 4;
+/** Fraction of the budget that each use can count on, whatever the others hold. */
+const USE_SHARE_MIN = 1 / 2;
+/** Fraction of the bound that may be allocated before the guard looks for garbage. */
+const CHURN_SHARE = 1 / 7;
+/** Fraction of the limit on connections that only Redis connections, the cheapest, may add. */
+const CHEAP_SHARE = 1 / 4;
+
+/** Memory for one response, or for the replies of one connection. Only the budget changes it. */
+export class Reservation {
+  sizeBytes = 0;
+
+  /** The reservations of one `client` take at most half of the budget. */
+  constructor(readonly client?: string) {}
+}
+
+interface Waiter {
+  readonly sizeBytes: number;
+  onGranted(): void;
+}
+
+export class ConnectionBudget {
+  /** The budget in effect, which is below its bound while the node has little free memory. */
+  sizeBytes: number;
+  /** The fixed costs of the open connections. */
+  openBytes = 0;
+  /** Whether the process has used up its headroom, perhaps for connections that nobody counts. */
+  isProcessFull = false;
+  #openBytesMax = Infinity;
+  readonly #boundBytes: number;
+  readonly #announce: (sizeBytes: number) => void;
+  /** What each use holds, without the overdraft. */
+  readonly #heldBytes: Record<BudgetUse, number> = { uploads: 0, responses: 0, pushes: 0 };
+  readonly #bytesByClient = new Map<string, number>();
+  #overdraft: Reservation | undefined;
+  /** The reservations that wait to grow, oldest first. */
+  readonly #waiting = new Map<Reservation, Waiter>();
+  /** A lower bound of the sizes that they wait for. */
+  #wantedBytesMin = Infinity;
+  #churnBytes = 0;
+
+  /** `announce` asks the memory guard to make room for further allocations. */
+  constructor(boundBytes: number, announce: (sizeBytes: number) => void = () => {}) {
+    this.sizeBytes = this.#boundBytes = boundBytes;
+    this.#announce = announce;
+  }
+
+  /** Number of responses that wait for memory. */
+  get waitingCount(): number {
+    return this.#waiting.size;
+  }
+
+  /** Whether a response that does not fit has to wait. */
+  get isOverdrawn(): boolean {
+    return this.#overdraft !== undefined;
+  }
+
+  /** Time for which a client may leave its output unread. It is short while others need memory. */
+  get stalledMsMax(): number {
+    const isContended = this.#waiting.size > 0 || this.measureFreeBytes("pushes") < 0;
+    return isContended ? RESPONSE_YIELDS_MS : RESPONSE_STALLED_MS_MAX;
+  }
+
+  /** Returns what a use holds or has reserved. */
+  measureBytes(use: BudgetUse): number {
+    return this.#heldBytes[use] + (use === "responses" ? this.#overdraft?.sizeBytes ?? 0 : 0);
+  }
+
+  /** Returns how much a use may hold beside the others. */
+  measureCapacityBytes(use: BudgetUse): number {
+    const { uploads, responses, pushes } = this.#heldBytes;
+    const othersBytes = uploads + responses + pushes - this.#heldBytes[use];
+    return Math.max(this.sizeBytes - othersBytes, USE_SHARE_MIN * this.sizeBytes);
+  }
+
+  /** Returns how much more a use may take. It is negative if the use holds too much. */
+  measureFreeBytes(use: BudgetUse): number {
+    return this.measureCapacityBytes(use) - this.#heldBytes[use];
+  }
+
+  /** Returns whether memory that could not wait is so far over the budget that clients must go. */
+  isOverrun(use: BudgetUse): boolean {
+    return this.#heldBytes[use] > this.sizeBytes + CONNECTIONS_SIZE_BYTES_MIN / 2;
+  }
+
+  /** Receives the memory that is left for work in flight. */
+  setRoom(roomBytes: number): void {
+    const fittedBytes = Math.min(this.#boundBytes, ROOM_SHARE * roomBytes);
+    this.sizeBytes = Math.floor(Math.max(BOUND_SHARE_MIN * this.#boundBytes, fittedBytes));
+    this.#grantWaiting();
+  }
+
+  /** Receives the memory that the fixed costs of connections may take. */
+  limitOpenBytes(sizeBytes: number): void {
+    this.#openBytesMax = Math.max(CONNECTIONS_SIZE_BYTES_MIN, sizeBytes);
+  }
+
+  /** Returns whether a connection's fixed cost fits. Its owner then adds it to `openBytes`. */
+  mayOpen(sizeBytes: number, isCheap = false): boolean {
+    return this.openBytes + sizeBytes <= this.#openBytesMax * (isCheap ? 1 + CHEAP_SHARE : 1);
+  }
+
+  /** Records a change in the memory of uploads or pushes, whose owners apply the bounds. */
+  count(use: "uploads" | "pushes", changeBytes: number): void {
+    this.#heldBytes[use] += changeBytes;
+    if (changeBytes < -CONNECTION_ALLOWANCE_BYTES) this.#grantWaiting();
+  }
+
+  /** Records an allocation that will soon be garbage. A crowd makes it faster than V8 collects it. */
+  countChurn(sizeBytes: number): void {
+    const stepBytes = CHURN_SHARE * this.#boundBytes;
+    if ((this.#churnBytes += sizeBytes) < stepBytes) return;
+    this.#churnBytes = 0;
+    this.#announce(stepBytes);
+  }
+
+  /** Resizes a reservation if there is room, and returns whether there is. */
+  tryResize(reservation: Reservation, sizeBytes: number): boolean {
+    const mayResize = this.#mayResize(reservation, sizeBytes);
+    if (mayResize) this.resize(reservation, sizeBytes);
+    return mayResize;
+  }
+
+  /** Resizes a reservation to memory that is already in use, whether or not there is room. */
+  resize(reservation: Reservation, sizeBytes: number): void {
+    const beforeBytes = reservation.sizeBytes;
+    if (sizeBytes === beforeBytes) return;
+    this.#assign(reservation, sizeBytes);
+    if (sizeBytes < beforeBytes) this.#grantWaiting();
+  }
+
+  /** Grows a reservation when its turn comes, after `tryResize` has failed. */
+  wait(reservation: Reservation, sizeBytes: number, onGranted: () => void): void {
+    this.#waiting.set(reservation, { sizeBytes, onGranted });
+    this.#wantedBytesMin = Math.min(this.#wantedBytesMin, sizeBytes);
+  }
+
+  /** Frees a reservation, and cancels its wait. */
+  release(reservation: Reservation): void {
+    this.#waiting.delete(reservation);
+    this.resize(reservation, 0);
+  }
+
+  #mayResize(reservation: Reservation, sizeBytes: number): boolean {
+    return sizeBytes <= reservation.sizeBytes || this.#overdraft === undefined ||
+      this.#overdraft === reservation || this.#fits(reservation, sizeBytes);
+  }
+
+  /** Returns whether as much would stay free as the reservation's client then holds. */
+  #fits(reservation: Reservation, sizeBytes: number): boolean {
+    const { client } = reservation;
+    const countedBytes = reservation === this.#overdraft ? 0 : reservation.sizeBytes;
+    const ownBytes = client === undefined ? countedBytes : this.#bytesByClient.get(client) ?? 0;
+    return ownBytes + 2 * (sizeBytes - countedBytes) <= this.measureFreeBytes("responses");
+  }
+
+  /** Sets the size of a reservation, which becomes or stays the overdraft if that does not fit. */
+  #assign(reservation: Reservation, sizeBytes: number): void {
+    const wasOverdraft = this.#overdraft === reservation;
+    const mayOverdraw = wasOverdraft ||
+      this.#overdraft === undefined && sizeBytes > reservation.sizeBytes;
+    const isOverdraft = mayOverdraw && sizeBytes > 0 && !this.#fits(reservation, sizeBytes);
+    if (mayOverdraw) this.#overdraft = isOverdraft ? reservation : undefined;
+    const changeBytes = (isOverdraft ? 0 : sizeBytes) - (wasOverdraft ? 0 : reservation.sizeBytes);
+    reservation.sizeBytes = sizeBytes;
+    this.#heldBytes.responses += changeBytes;
+    const { client } = reservation;
+    if (client === undefined) return;
+    const ownBytes = (this.#bytesByClient.get(client) ?? 0) + changeBytes;
+    if (ownBytes === 0) this.#bytesByClient.delete(client);
+    else this.#bytesByClient.set(client, ownBytes);
+  }
+
+  #grantWaiting(): void {
+    // An overdraft that fits by now makes way for the next.
+    if (this.#overdraft !== undefined) this.#assign(this.#overdraft, this.#overdraft.sizeBytes);
+    if (this.#waiting.size === 0) return;
+    let wantedBytesMin = Infinity;
+    for (const [reservation, { sizeBytes, onGranted }] of this.#waiting) {
+      const isSpent = this.measureFreeBytes("responses") < 2 * this.#wantedBytesMin;
+      if (this.#mayResize(reservation, sizeBytes)) {
+        this.#waiting.delete(reservation);
+        this.#assign(reservation, Math.max(sizeBytes, reservation.sizeBytes));
+        onGranted();
+      } else if (isSpent) return;
+      else wantedBytesMin = Math.min(wantedBytesMin, sizeBytes);
+    }
+    this.#wantedBytesMin = wantedBytesMin;
+  }
+}

@@ -1,8 +1,10 @@
 // Survival and capacity of nodes with default flags in small containers, beside Redis.
 //
-// `survival` puts a full cluster through the loads that need most memory, and fails if a node is
-// killed. `capacity` measures how many values fit, without a cache rule and as a busy cache, and
-// fails if they are too few. Both need Linux and the right to create memory cgroups.
+// `survival` puts a full cluster through the loads that need most memory, and then a grid of crowds
+// of clients. It fails if a node is killed. `--scenes` selects only loads, and `--cells` only crowds.
+// `capacity` measures how many values fit, without a cache rule and as a busy cache, and fails if
+// they are too few. `connections` measures an idle connection and a broadcast. All need Linux and
+// the right to create memory cgroups.
 
 import { type Capacity, measurePontoon, measureRedis } from "./containers/capacity.ts";
 import { Containers, MiB } from "./containers/containers.ts";
@@ -10,19 +12,29 @@ import { runSurvival } from "./containers/survival.ts";
 import { partsAndFlags } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
+import { measureConnections } from "./containers/connections.ts";
+import { runGrid } from "./containers/grid.ts";
 
-const USAGE = "usage: deno task bench containers [survival] [capacity] [--sizes 256,512] " +
-  "[--values 1024] [--nodes 3] [--scenes REGEXP]";
+const USAGE = "usage: deno task bench containers [survival] [capacity] [connections] " +
+  "[--sizes 256,512] [--values 1024] [--nodes 3] [--scenes REGEXP] [--cells REGEXP] " +
+  "[--grid-sizes 256,1024] [--clients 5000,500,10] [--kilobytes 2000,60,1] [--seconds 10] " +
+  "[--checkout DIR]";
 /** MiB of 1 KiB values that must fit, by the MiB of the container. */
 const CAPACITY_MIB_MIN: Readonly<Record<number, number>> = { 256: 70, 512: 250 };
 /** Fraction of what fits without a rule that a busy cache must keep. */
 const CACHE_SHARE_MIN = 0.8;
 
-const flags = partsAndFlags(USAGE, ["survival", "capacity"], {
+const flags = partsAndFlags(USAGE, ["survival", "capacity", "connections"], {
   sizes: [256, 512],
   values: [1024],
   nodes: 3,
   scenes: "",
+  cells: "",
+  "grid-sizes": [256, 1024],
+  clients: [5000, 500, 10],
+  kilobytes: [2000, 60, 1],
+  seconds: 10,
+  checkout: "",
 });
 const failures: string[] = [];
 
@@ -67,10 +79,20 @@ async function reportCapacity(): Promise<void> {
 
 async function reportSurvival(): Promise<void> {
   const rows = [];
-  for (const sizeMiB of flags.sizes) {
+  const { cells, scenes, nodes } = flags;
+  const runLoads = (containers: Containers) =>
+    runSurvival(containers, nodes, new RegExp(scenes ?? ""));
+  const runCrowds = (containers: Containers) => runGrid(containers, flags);
+  const runs = [
+    ...(cells && !scenes ? [] : flags.sizes).map((sizeMiB) => ({ sizeMiB, run: runLoads })),
+    ...(scenes && !cells ? [] : flags["grid-sizes"]).map((sizeMiB) => ({
+      sizeMiB,
+      run: runCrowds,
+    })),
+  ];
+  for (const { sizeMiB, run } of runs) {
     using containers = new Containers(sizeMiB);
-    const pattern = new RegExp(flags.scenes ?? "");
-    for await (const result of runSurvival(containers, flags.nodes, pattern)) {
+    for await (const result of run(containers)) {
       const { scene, peakBytes, outcome, failure } = result;
       if (failure !== undefined) failures.push(`${scene} in ${sizeMiB} MiB: ${failure}`);
       const peakMiB = Math.round(peakBytes / MiB);
@@ -87,8 +109,9 @@ async function reportSurvival(): Promise<void> {
   writeJson("containers-survival", rows);
 }
 
-if (flags.parts.includes("capacity")) needPrograms("redis-server", "redis-server");
+if (flags.parts.some((part) => part !== "survival")) needPrograms("redis-server", "redis-server");
 if (flags.parts.includes("survival")) await reportSurvival();
 if (flags.parts.includes("capacity")) await reportCapacity();
+if (flags.parts.includes("connections")) printTable(await measureConnections(flags.checkout));
 for (const failure of failures) console.error(`FAILED: ${failure}`);
 Deno.exit(failures.length > 0 ? 1 : 0);

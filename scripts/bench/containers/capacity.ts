@@ -50,8 +50,15 @@ export async function measurePontoon(
   return await measure(cluster.nodes[0].redis.plain, valueBytes);
 }
 
-/** Redis has no default limit, so it gets a node's. It stores nothing on disk. */
-export async function measureRedis(containers: Containers, valueBytes: number): Promise<Capacity> {
+export function measureRedis(containers: Containers, valueBytes: number): Promise<Capacity> {
+  return withRedis(containers, (port) => measure(port, valueBytes));
+}
+
+/** Runs Redis. It has no default limit, so it gets a node's. It stores nothing on disk. */
+export async function withRedis<Result>(
+  containers: Containers,
+  use: (port: number) => Promise<Result>,
+): Promise<Result> {
   const [port] = freePorts(1);
   const [program, ...wrapper] = containers.wrap("redis");
   const limitBytes = Math.floor(MEMORY_SHARE_DEFAULT * containers.sizeBytes);
@@ -60,5 +67,5 @@ export async function measureRedis(containers: Containers, valueBytes: number): 
     ...["--maxmemory", String(limitBytes)],
   ]);
   await sleep(500);
-  return await measure(port, valueBytes);
+  return await use(port);
 }

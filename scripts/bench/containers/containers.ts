@@ -33,9 +33,9 @@ export class Containers implements Disposable {
     return Number(/^(?:rss|anon) (\d+)$/m.exec(stat)![1]);
   }
 
-  startCluster(nodes: number): TestCluster {
+  startCluster(nodes: number, checkout?: string): TestCluster {
     const wrapper = (name: string) => this.wrap(name);
-    return TestCluster.start({ nodes, partitions: 8, redis: true, wrapper });
+    return TestCluster.start({ nodes, partitions: 8, redis: true, wrapper, checkout });
   }
 
   [Symbol.dispose](): void {

@@ -164,7 +164,12 @@ const CACHE_SCENES: Readonly<Record<string, Scene>> = {
 };
 
 /** Plays a scene while it samples the nodes' memory. It fails if a node ends. */
-async function play(containers: Containers, stage: Stage, scene: string, run: Scene) {
+export async function play<Own extends Pick<Stage, "cluster">>(
+  containers: Containers,
+  stage: Own,
+  scene: string,
+  run: (stage: Own) => Promise<string>,
+): Promise<SceneResult & { readonly isOver: boolean }> {
   const { nodes } = stage.cluster;
   let peakBytes = 0;
   const sampler = setInterval(() => {
@@ -173,7 +178,8 @@ async function play(containers: Containers, stage: Stage, scene: string, run: Sc
   }, SAMPLE_INTERVAL_MS);
   let failure: string | undefined;
   const outcome = await run(stage).catch((error) => failure = error.message as string);
-  await sleep(500);
+  // A killed process with thousands of sockets takes a while to end.
+  await sleep(failure === undefined ? 500 : 2000);
   clearInterval(sampler);
   const dead = nodes.find(({ process }) => process?.exit !== undefined);
   if (dead !== undefined) failure = `${dead.name} was killed`;

@@ -46,7 +46,7 @@ async function connect(
   }
 }
 
-async function send(connection: Deno.Conn, data: Uint8Array | string): Promise<void> {
+export async function send(connection: Deno.Conn, data: Uint8Array | string): Promise<void> {
   const bytes = typeof data === "string" ? new TextEncoder().encode(data) : data;
   for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
 }

@@ -1,0 +1,127 @@
+// The kinds of clients in the grid of crowds (`grid.ts`). Each sends or receives one value.
+
+import { Buffer } from "node:buffer";
+import type { Redis } from "ioredis";
+import { encodeCommand } from "./crowd.ts";
+
+/** The key, channel or database that a crowd uses. */
+export const NAME = "crowd";
+/** Size of a field of a hash, and of a command of a transaction. */
+const FIELD_BYTES = 100;
+const COMMAND_BYTES = 4000;
+const KV_VALUE_BYTES_MAX = 65_536;
+
+export interface Script {
+  readonly protocol: "http" | "redis";
+  /** Stores what the clients read. */
+  prepare?(): Promise<unknown>;
+  /** The request with which each client starts to listen. */
+  readonly greeting?: Uint8Array;
+  /** The request that all clients then send at once. */
+  readonly request?: Uint8Array;
+  /** Sends the value to the clients that listen. */
+  broadcast?(): Promise<unknown>;
+  /** Size of a response that does not contain the value. Such a client stalls in its request. */
+  readonly receiptBytes?: number;
+}
+
+/** Returns a kind's script, or undefined if it cannot have a value of this size. */
+type Kind = (value: string, admin: Redis, host: string) => Script | undefined;
+
+function encodeHttp(line: string, host: string, body: Uint8Array = Buffer.alloc(0)): Buffer {
+  const head = `${line} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${body.length}\r\n\r\n`;
+  return Buffer.concat([Buffer.from(head), body]);
+}
+
+/** Encodes a length-delimited field of a protobuf message. */
+function encodeField(number: number, ...parts: Uint8Array[]): Buffer<ArrayBuffer> {
+  const body = Buffer.concat(parts);
+  const head = [number << 3 | 2];
+  let { length } = body;
+  for (; length > 127; length >>>= 7) head.push(length & 127 | 128);
+  return Buffer.concat([Buffer.from([...head, length]), body]);
+}
+
+function split(value: string, sizeBytes: number): string[] {
+  const length = Math.ceil(value.length / sizeBytes);
+  return Array.from({ length }, (_, i) => value.slice(i * sizeBytes, (i + 1) * sizeBytes));
+}
+
+function readOverHttp(path: string): Kind {
+  return (value, admin, host) => ({
+    protocol: "http",
+    prepare: () => admin.set(NAME, value),
+    request: encodeHttp(`GET ${path}`, host),
+  });
+}
+
+const watchDenoKv: Kind = (value, _, host) => {
+  if (value.length > KV_VALUE_BYTES_MAX) return undefined;
+  const key = encodeField(1, Buffer.from("\x02k\0"));
+  const write = async (text: string) => {
+    // The two varint fields say that the value is bytes, and that the mutation is a set.
+    const bytes = encodeField(2, encodeField(1, Buffer.from(text)), Buffer.of(16, 3));
+    const body = encodeField(2, key, bytes, Buffer.of(24, 1));
+    const response = await fetch(`http://${host}/kv/${NAME}/atomic_write`, {
+      method: "POST",
+      body,
+    });
+    const detail = await response.text();
+    if (!response.ok) throw new Error(detail);
+  };
+  return {
+    protocol: "http",
+    prepare: () => write(""),
+    greeting: encodeHttp(`POST /kv/${NAME}/watch`, host, encodeField(1, key)),
+    broadcast: () => write(value),
+  };
+};
+
+export const CLIENT_KINDS: Readonly<Record<string, Kind>> = {
+  "subscribe": (value, admin) => ({
+    protocol: "redis",
+    greeting: encodeCommand("SUBSCRIBE", NAME),
+    broadcast: () => admin.publish(NAME, value),
+  }),
+  "xread": (value, admin) => ({
+    protocol: "redis",
+    request: encodeCommand("XREAD", "BLOCK", "0", "STREAMS", NAME, "0"),
+    broadcast: () => admin.xadd(NAME, "MAXLEN", 1, "*", "field", value),
+  }),
+  "get": (value, admin) => ({
+    protocol: "redis",
+    prepare: () => admin.set(NAME, value),
+    request: encodeCommand("GET", NAME),
+  }),
+  "hgetall": (value, admin) => ({
+    protocol: "redis",
+    prepare: () => admin.hset(NAME, new Map(split(value, FIELD_BYTES).entries())),
+    request: encodeCommand("HGETALL", NAME),
+  }),
+  "set": (value) => ({
+    protocol: "redis",
+    request: encodeCommand("SET", NAME, value),
+    receiptBytes: 1,
+  }),
+  "multi": (value) => {
+    const sets = split(value, COMMAND_BYTES).map((part) => encodeCommand("SET", NAME, part));
+    return {
+      protocol: "redis",
+      request: Buffer.concat([encodeCommand("MULTI"), ...sets, encodeCommand("EXEC")]),
+      receiptBytes: "+OK\r\n".length + sets.length * "+QUEUED\r\n+OK\r\n".length,
+    };
+  },
+  "watch": (value, admin, host) => ({
+    protocol: "http",
+    greeting: encodeHttp(`GET /watch?key=${NAME}`, host),
+    broadcast: () => admin.set(NAME, value),
+  }),
+  "kv-watch": watchDenoKv,
+  "download": readOverHttp(`/key/${NAME}`),
+  "scan": readOverHttp(`/keys?prefix=${NAME}`),
+  "upload": (value, _, host) => ({
+    protocol: "http",
+    request: encodeHttp(`PUT /key/${NAME}`, host, Buffer.from(value)),
+    receiptBytes: 1,
+  }),
+};

@@ -1,0 +1,68 @@
+// A crowd of equal clients on raw sockets, which are cheap enough to open thousands of.
+
+import { Buffer } from "node:buffer";
+import { KiB } from "./containers.ts";
+import { send } from "./transfers.ts";
+
+/** Number of clients that connect at once, which is below a listener's backlog. */
+const CONNECTING_MAX = 100;
+/** The buffer into which all clients read what they discard. */
+const SINK = new Uint8Array(256 * KiB);
+
+/** "rejected" is a clear refusal for lack of memory. Any other text describes a fault. */
+export type Verdict = "served" | "rejected" | string;
+
+/** Encodes a Redis command. */
+export function encodeCommand(...words: string[]): Buffer {
+  const parts = words.map((word) => `$${word.length}\r\n${word}\r\n`);
+  return Buffer.from(`*${words.length}\r\n${parts.join("")}`, "latin1");
+}
+
+export class Crowd implements Disposable {
+  /** Number of bytes that all clients have read. */
+  receivedBytes = 0;
+  readonly #connections = new Set<Deno.Conn>();
+
+  /** Connects clients. Each that has a greeting sends it, and stays only if that is served. */
+  async join(port: number, count: number, greeting?: Uint8Array): Promise<(Deno.Conn | Verdict)[]> {
+    const members: (Deno.Conn | Verdict)[] = [];
+    const joinOne = async () => {
+      const connection = await Deno.connect({ hostname: "127.0.0.1", port });
+      this.#connections.add(connection);
+      const verdict = greeting ? await this.exchange(connection, greeting, 1) : "served";
+      return verdict === "served" ? connection : verdict;
+    };
+    while (members.length < count) {
+      const length = Math.min(CONNECTING_MAX, count - members.length);
+      members.push(...await Promise.all(Array.from({ length }, joinOne)));
+    }
+    return members;
+  }
+
+  /** Sends a request and reads at least `sizeBytes`. A client that is not served disconnects. */
+  async exchange(connection: Deno.Conn, request: Uint8Array, sizeBytes: number): Promise<Verdict> {
+    send(connection, request).catch(() => {});
+    const verdict = await this.#receive(connection, sizeBytes).catch(() => "disconnected");
+    if (verdict !== "served") connection[Symbol.dispose]();
+    return verdict;
+  }
+
+  async #receive(connection: Deno.Conn, sizeBytes: number): Promise<Verdict> {
+    const head = Buffer.alloc(KiB);
+    for (let receivedBytes = 0; receivedBytes < sizeBytes;) {
+      const isHead = receivedBytes < head.length;
+      const count = await connection.read(isHead ? head : SINK);
+      if (count === null) return "disconnected";
+      const error = isHead &&
+        /^(-[A-Z]+ |HTTP\/1.1 [45]).*/m.exec(head.toString("latin1", 0, count));
+      if (error) return / 503 |max number of clients/.test(error[0]) ? "rejected" : error[0];
+      receivedBytes += count;
+      this.receivedBytes += count;
+    }
+    return "served";
+  }
+
+  [Symbol.dispose](): void {
+    for (const connection of this.#connections) connection[Symbol.dispose]();
+  }
+}

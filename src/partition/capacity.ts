@@ -216,8 +216,9 @@ class Budget {
     return Math.max(size.keys * COLD_KEY_BYTES_MIN, size.coldIndexBytes ?? 0);
   }
 
+  /** A tiered member's checkpoints omit the cold values, and its room already allows for them. */
   #measureDebt(sizesBytes: readonly number[]): number {
-    return this.#resource === "disk" ? measureDebtBytes(sizesBytes) : 0;
+    return this.#resource === "disk" && !this.#member.isTiered ? measureDebtBytes(sizesBytes) : 0;
   }
 
   #measureUse(sizesBytes: readonly number[]): number {

@@ -58,6 +58,8 @@ export interface ReplicaProgress {
   readonly recentActive: boolean;
   /** Whether the leader has no link to the replica's node. */
   readonly isDisconnected?: boolean;
+  /** Whether the learner's disk is so full that its promotion would make the group reject writes. */
+  readonly lacksSpace?: boolean;
 }
 
 /** State of a group as seen by its leader. */
@@ -221,6 +223,8 @@ function moveStep(
 ): ReconcileStep {
   const { self, configuration: conf } = group;
   const promoting = move.adding.filter((ref) => !conf.voters.includes(ref.replicaId));
+  const unfit = promoting.find((ref) => group.progress.get(ref.replicaId)?.lacksSpace);
+  if (unfit !== undefined) return wait(`replica ${unfit.replicaId} lacks disk space`);
   const lagging = promoting.find((ref) => !isCaughtUp(ref.replicaId, group));
   if (lagging !== undefined) return wait(`replica ${lagging.replicaId} is catching up`);
 

@@ -24,6 +24,8 @@ export interface StreamedImage {
 export interface ColdTier {
   /** Whether any record is cold. */
   readonly hasColdRecords: boolean;
+  /** Value files of the last received snapshot that was stored as a checkpoint. */
+  readonly convertedFiles: ReadonlySet<number>;
   /**
    * Returns undefined if every value that `entry` reads is in memory now. Otherwise fetches them,
    * with those of some later entries of `queued`, and the caller must ask again afterwards. Rejects

@@ -35,6 +35,8 @@ function measureGrowth({ writtenBytes, replacedBytes }: SnapshotWrite): number {
 export class SnapshotSpace {
   /** Number of writes that have begun. */
   beginCount = 0;
+  /** Number of writes that have ended with a complete file. */
+  finishCount = 0;
   readonly #disk: Pick<Disk, "freeBytes">;
   readonly #clock: Clock;
   readonly #load: LogLoad;
@@ -61,6 +63,11 @@ export class SnapshotSpace {
   /** Size of all snapshot files, including unfinished ones. */
   get fileBytes(): number {
     return this.#measureFileBytes();
+  }
+
+  /** Whether a snapshot is being written, or its predecessor has yet to be deleted. */
+  get isWriting(): boolean {
+    return this.#writes.size > 0;
   }
 
   /** Space that the snapshots in progress still need. */
@@ -108,6 +115,7 @@ export class SnapshotSpace {
       this.#beforeDeletion = { spareBytes, takenBytes: this.#takenBytes, untilMs };
     }
     this.#grownBytes += measureGrowth(write);
+    if (write.writtenBytes === write.expectedBytes) this.finishCount++;
     this.#writes.delete(group);
   }
 

@@ -50,6 +50,8 @@ const MARGIN_DATA_SHARE = 1 / 16;
 const MARGIN_SHARE_MIN = 1 / 32;
 /** Fraction of a small free space that a snapshot must leave. The WAL needs it meanwhile. */
 const LEFT_FREE_SHARE = 1 / 8;
+/** Fraction of the usual allowance beyond the debt with which a tight ledger works. */
+const TIGHT_SHARE = 1 / 4;
 
 /** Returns whether `state` is `other`, or worse. */
 export function hasReached(state: DiskState, other: DiskState): boolean {
@@ -82,31 +84,46 @@ export class DiskThresholds {
 
   /**
    * Returns the room that a low disk must gain beyond the minimum. The margin prevents flapping. It
-   * is smaller for little data, of which a user could not delete as much.
+   * is smaller for little data, of which a user could not delete as much. Value files need no least
+   * margin, because compaction frees them in small steps.
    */
-  findMarginBytes(dataBytes: number): number {
-    const marginBytes = Math.max(MARGIN_SHARE_MIN * this.lowBytes, MARGIN_DATA_SHARE * dataBytes);
+  findMarginBytes(dataBytes: number, hasValueFiles = false): number {
+    const leastBytes = hasValueFiles ? 0 : MARGIN_SHARE_MIN * this.lowBytes;
+    const marginBytes = Math.max(leastBytes, MARGIN_DATA_SHARE * dataBytes);
     return Math.min(marginBytes, this.ampleBytes - this.lowBytes);
   }
 
   /**
    * Converts the space that is free beyond the debt to room. The minimum room already allows for
-   * small snapshots, so half of each threshold is enough beyond the debt.
+   * small snapshots, so half of each threshold is enough beyond the debt. A tight ledger passes
+   * through the same states in less space, just before a snapshot would no longer fit.
    */
-  convertToRoom(beyondDebtBytes: number): number {
-    return beyondDebtBytes + Math.min(beyondDebtBytes, this.lowBytes / 2);
+  convertToRoom(beyondDebtBytes: number, isTight = false): number {
+    const sizeBytes = isTight
+      ? (beyondDebtBytes - this.exhaustedBytes) / TIGHT_SHARE
+      : beyondDebtBytes;
+    return sizeBytes + Math.min(sizeBytes, this.lowBytes / 2);
+  }
+
+  /** Returns the slack that is kept for Raft's own records, and for the entries in flight. */
+  findFloorBytes(isTight: boolean): number {
+    return isTight ? this.criticalBytes / 2 : this.criticalBytes;
   }
 
   /**
    * Returns the state of a disk with `roomBytes`, whose state was `before`. It is never
    * `exhausted`, which depends on the free bytes alone.
    */
-  classify(roomBytes: number, before: DiskState = "ok", dataBytes = Infinity): DiskState {
+  classify(
+    roomBytes: number,
+    before: DiskState = "ok",
+    marginBytes: number = this.findMarginBytes(Infinity),
+  ): DiskState {
     if (roomBytes < this.criticalBytes) return "critical";
     const factor = hasReached(before, "short") ? DISK_ROOM_MARGIN : 1;
     if (roomBytes < factor * this.shortBytes) return "short";
-    const marginBytes = before === "ok" ? 0 : this.findMarginBytes(dataBytes);
-    return roomBytes < this.lowBytes + marginBytes ? "low" : "ok";
+    const okBytes = this.lowBytes + (before === "ok" ? 0 : marginBytes);
+    return roomBytes < okBytes ? "low" : "ok";
   }
 
   isExhausted(freeBytes: number): boolean {

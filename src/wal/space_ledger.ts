@@ -2,18 +2,22 @@
 // cleaning-always-fits). Cleaning is a snapshot of every replica in turn, which releases the WAL.
 //
 // - The capacity is the free space and all files that cleaning replaces.
-// - The debt is the size of the largest snapshot, which is on disk twice for a while.
+// - The debt is the size of the largest snapshot, which is on disk twice for a while. Tiering
+//   adds one compaction.
 // - The room is the lesser of the spare space now, and the space that would be free beyond the debt
 //   after cleaning. It decides the state (`disk_state.ts`).
 // - The slack is the space that the WAL may still take before cleaning no longer fits.
 //
 // No accounting can keep another program from taking the debt's space, and an older version did not
-// keep it. Such a ledger is overdrawn. Rejecting writes would not bring the space back, so its room
-// is the spare space alone until the debt is covered again.
+// keep it. The ledger is then tight: it keeps the debt with a smaller allowance. If even that is
+// gone, the ledger is overdrawn. Rejecting writes would not bring the space back, so the room is the
+// spare space alone until the debt is covered again.
 
 import { measureDebtBytes } from "../base/disk_debt.ts";
+import { VALUE_FILE_BYTES_MAX } from "../base/limits.ts";
 import type { Clock, Disk } from "../platform/ports.ts";
 import { type DiskState, DiskThresholds, hasReached } from "./disk_state.ts";
+import { SlackGate } from "./slack_gate.ts";
 
 /** Time that a file system may take to free the blocks of a deleted file. */
 const FREEING_MS = 3000;
@@ -35,12 +39,24 @@ export interface LogAccount {
 export interface SnapshotAccount {
   /** Size of all snapshot files, including unfinished ones. */
   readonly fileBytes: number;
+  /** Numbers of the snapshots that have begun, and of those that have been completed. */
+  readonly beginCount: number;
+  readonly finishCount: number;
+  /** Whether a snapshot is being written, or its predecessor has yet to be deleted. */
+  readonly isWriting: boolean;
   /** Space that the snapshots in progress still need. */
   readonly neededBytes: number;
   /** Space that they have taken since the process started, beyond what they borrowed. */
   readonly grownBytes: number;
   /** Returns the free space, with the space that snapshots have only borrowed. */
   measureSpareBytes(): number;
+}
+
+/** The value files' account. */
+export interface ValueAccount {
+  /** Size of the files, including the bytes that are still buffered. */
+  readonly fileBytes: number;
+  readonly bufferedBytes: number;
 }
 
 /** The sizes of a replica's snapshots. */
@@ -62,6 +78,8 @@ interface SpaceLedgerDeps {
   readonly roomBytesMin?: number | undefined;
   /** Whether the node's own growth had reached the debt when the last process ended. */
   readonly wasFilled: boolean;
+  /** Whether the ledger was tight at that time. */
+  readonly wasTight?: boolean;
   /** Called after each measurement. */
   readonly onMeasured: () => void;
 }
@@ -69,7 +87,10 @@ interface SpaceLedgerDeps {
 /** The result of a count of the replicas and files. */
 interface Count {
   readonly capacityBytes: number;
+  /** Size of the next snapshots and of the value files. */
   readonly dataBytes: number;
+  /** The value files, if the node has or creates any. */
+  readonly values: ValueAccount | undefined;
   readonly debtBytes: number;
   /** Free space after cleaning. */
   readonly cleanBytes: number;
@@ -85,10 +106,13 @@ export class SpaceLedger {
   readonly #deps: SpaceLedgerDeps;
   #snapshots: SnapshotAccount | undefined;
   #listReplicas: () => readonly ReplicaSpace[] | undefined = () => undefined;
-  /** The reserve of a tiered node beyond the minimum room. It covers that node's debt. */
-  #reserve = { extraBytes: 0, isReached: false };
+  #measureValues: () => ValueAccount | undefined = () => undefined;
+  #gate: SlackGate | undefined;
   #roomState: DiskState = "ok";
   #cover: DebtCover;
+  #isTight: boolean;
+  /** Sum of the WAL's writes and of the data's growth, up to the last count. */
+  #spentBytes = 0;
   /** Free disk space at the last measurement, less what the WAL has written since. */
   #freeBytes = Infinity;
   /** Space that snapshots had borrowed at the last measurement. */
@@ -110,10 +134,12 @@ export class SpaceLedger {
     this.#deps = deps;
     this.thresholds = new DiskThresholds(deps.roomBytesMin);
     this.#cover = deps.wasFilled ? "filled" : "covered";
+    this.#isTight = deps.wasTight ?? false;
   }
 
   trackSnapshots(snapshots: SnapshotAccount): void {
     this.#snapshots = snapshots;
+    this.#gate = new SlackGate(this, snapshots, this.#deps.clock);
   }
 
   /** Sets the source of the replicas' sizes, which returns undefined while they are being loaded. */
@@ -121,11 +147,9 @@ export class SpaceLedger {
     this.#listReplicas = listReplicas;
   }
 
-  /** Records that value files need `extraBytes` beyond the minimum room, and whether they lack it. */
-  setReserve(extraBytes: number, isReached: boolean): void {
-    const hasChanged = isReached !== this.#reserve.isReached;
-    this.#reserve = { extraBytes, isReached };
-    if (hasChanged) this.measure();
+  /** Sets the source of the value files' sizes, which returns undefined without tiering. */
+  trackValues(measureValues: () => ValueAccount | undefined): void {
+    this.#measureValues = measureValues;
   }
 
   // ---------------------------------------------------------------------------------------- states
@@ -138,11 +162,20 @@ export class SpaceLedger {
 
   /** The state that the room alone gives. It ignores the space that a snapshot has borrowed. */
   get roomState(): DiskState {
-    return this.#roomState === "ok" && this.#reserve.isReached ? "low" : this.#roomState;
+    return this.#roomState;
   }
 
   get cover(): DebtCover {
     return this.#cover;
+  }
+
+  get isTight(): boolean {
+    return this.#isTight;
+  }
+
+  /** Whether the node has value files, or creates them. */
+  get isTiered(): boolean {
+    return this.#count?.values !== undefined;
   }
 
   // --------------------------------------------------------------------------------------- figures
@@ -161,22 +194,45 @@ export class SpaceLedger {
     return this.#freeBytes + this.#borrowedBytes - grownBytes - this.#owedBytes;
   }
 
-  /** Space that a tiered node keeps free beyond the minimum room, or 0. */
-  get extraReserveBytes(): number {
-    return this.#reserve.extraBytes;
+  /**
+   * Space that the WAL may still take before cleaning no longer fits. It can be negative. An entry
+   * that no count has seen may add its size to the next snapshot too.
+   */
+  get slackBytes(): number {
+    if (this.#count === undefined) return this.spareBytes;
+    return this.#count.slackBytes - 2 * (this.#uncountedBytes + this.#owedBytes);
   }
 
-  /** Space that the WAL may still take before cleaning no longer fits. It can be negative. */
-  get slackBytes(): number {
-    return (this.#count?.slackBytes ?? this.spareBytes) - this.#uncountedBytes - this.#owedBytes;
+  /** Slack at which entries wait for cleaning. */
+  get floorBytes(): number {
+    return this.thresholds.findFloorBytes(this.#isTight);
+  }
+
+  /** Slack that the WAL and the data's growth have used since the process started. */
+  get spentBytes(): number {
+    return this.#spentBytes + this.#uncountedBytes;
+  }
+
+  /**
+   * Slack that may be used during the snapshots in progress. These entries are still live during
+   * the next snapshot, so they get half of the WAL's space. Deletes always get a little.
+   */
+  get grantableBytes(): number {
+    // If cleaning cannot fit anyway, only the snapshots in progress keep their space.
+    const keptBytes = this.slackBytes >= 0
+      ? this.slackBytes
+      : this.#freeBytes - this.#snapshots!.neededBytes;
+    const leftBytes = keptBytes - this.floorBytes;
+    const halfBytes = (this.#deps.log.sizeBytes + leftBytes) / 2;
+    return Math.max(this.thresholds.findMarginBytes(0), Math.min(leftBytes, halfBytes));
   }
 
   /** Most further space that cleaning takes at any moment. */
   get cleaningBytes(): number {
-    return Math.max(this.#count?.cleaningBytes ?? 0, this.#reserve.extraBytes);
+    return this.#count?.cleaningBytes ?? 0;
   }
 
-  /** Estimated size of one snapshot of every replica. */
+  /** Estimated size of one snapshot of every replica, and of the value files. */
   get dataBytes(): number {
     return this.#count?.dataBytes ?? 0;
   }
@@ -189,19 +245,51 @@ export class SpaceLedger {
     const isHealthy = this.state === "ok" && this.#keepsDebt && this.slackBytes >= 0;
     const roomBytes = isHealthy
       ? Math.max(this.#currentRoomBytes, this.#cleanRoomBytes)
-      : this.#currentRoomBytes - this.#reserve.extraBytes;
+      : this.#currentRoomBytes;
     return Math.max(0, Math.floor(roomBytes));
   }
 
-  /** Whether cleaning must begin now, because it would soon no longer fit. */
+  /** Whether the slack is low, and the WAL has taken more of it than is left above the floor. */
   get isSlackShort(): boolean {
-    return this.#keepsDebt && this.thresholds.classify(this.slackBytes) === "critical";
+    const { slackBytes } = this;
+    if (this.#count === undefined || !this.#keepsDebt && this.#count.slackBytes < 0) return false;
+    return this.thresholds.classify(slackBytes) !== "ok" &&
+      this.#deps.log.sizeBytes > slackBytes - this.floorBytes;
+  }
+
+  /** Whether the slack is short, and releasing the WAL would gain enough. */
+  get isCleaningDue(): boolean {
+    return this.isSlackShort && this.#deps.log.sizeBytes >= this.thresholds.findMarginBytes(0);
+  }
+
+  /** Whether the WAL has used half of its space, so that writes may soon wait for the snapshots. */
+  get awaitsSnapshots(): boolean {
+    return this.#deps.log.sizeBytes > this.slackBytes - this.floorBytes;
   }
 
   /** Whether the state would be `ok` after cleaning. */
   get recoversByCleaning(): boolean {
-    if (this.#count === undefined || this.#reserve.extraBytes > 0) return false;
-    return this.thresholds.classify(this.#cleanRoomBytes, "low", this.dataBytes) === "ok";
+    if (this.#count === undefined) return false;
+    return this.thresholds.classify(this.#cleanRoomBytes, "low", this.#marginBytes) === "ok";
+  }
+
+  /** Returns whether a replica in this role must take no entries until cleaning has advanced. */
+  holdsEntries(role: "leader" | "follower"): boolean {
+    return this.#gate?.isClosed(role) ?? false;
+  }
+
+  /** Whether values may move from memory to value files (invariant: disk-reserve). */
+  get fitsEviction(): boolean {
+    return !hasReached(this.state, "short") &&
+      (!this.#keepsDebt || this.slackBytes >= this.floorBytes);
+  }
+
+  /** Returns whether `count` value files may be compacted at a time. The debt covers only one. */
+  fitsCompactions(count: number): boolean {
+    const { thresholds } = this;
+    const leftBytes = this.#freeBytes - (this.#count?.values?.bufferedBytes ?? 0) -
+      this.cleaningBytes - (count - 1) * VALUE_FILE_BYTES_MAX;
+    return leftBytes >= (count > 1 ? thresholds.lowBytes : thresholds.findFloorBytes(true));
   }
 
   /** Returns whether a snapshot of `sizeBytes` may be written now. */
@@ -219,12 +307,17 @@ export class SpaceLedger {
     const takenBytes = this.#owedBytes + (this.#snapshots?.neededBytes ?? 0);
     if (segment === "ballast") return takenBytes + exhaustedBytes;
     return takenBytes +
-      Math.max(ampleBytes + this.#reserve.extraBytes, shortBytes + this.cleaningBytes);
+      Math.max(ampleBytes, shortBytes + this.cleaningBytes);
+  }
+
+  /** Whether large preallocated segments must be given back. The room counts them as free. */
+  get needsPreallocated(): boolean {
+    return this.spareBytes < this.thresholds.ampleBytes && this.recoversByCleaning;
   }
 
   /** Space that retained segments must leave free. */
   get unretainedBytes(): number {
-    if (this.isStalled || this.#reserve.isReached) return Infinity;
+    if (this.isStalled) return Infinity;
     return 2 * this.thresholds.lowBytes + this.cleaningBytes;
   }
 
@@ -233,8 +326,12 @@ export class SpaceLedger {
   }
 
   get #keepsDebt(): boolean {
-    return this.#count !== undefined && this.#cover !== "overdrawn" &&
-      this.#reserve.extraBytes === 0;
+    return this.#count !== undefined && this.#cover !== "overdrawn";
+  }
+
+  get #marginBytes(): number {
+    const hasValueFiles = (this.#count?.values?.fileBytes ?? 0) > 0;
+    return this.thresholds.findMarginBytes(this.#count?.dataBytes ?? Infinity, hasValueFiles);
   }
 
   /** The room that the debt allows. */
@@ -250,8 +347,8 @@ export class SpaceLedger {
     return Math.min(this.#count!.cleanBytes, this.#debtRoomBytes);
   }
 
-  #convertToRoom({ cleanBytes, debtBytes }: Count): number {
-    return this.thresholds.convertToRoom(cleanBytes - debtBytes);
+  #convertToRoom({ cleanBytes, debtBytes }: Count, isTight = this.#isTight): number {
+    return this.thresholds.convertToRoom(cleanBytes - debtBytes, isTight);
   }
 
   // --------------------------------------------------------------------------------------- entries
@@ -266,7 +363,7 @@ export class SpaceLedger {
     this.#announcedBytes = 0;
   }
 
-  /** Records that the WAL has written queued records. */
+  /** Records that the WAL has written queued records, or that eviction has written values. */
   noteWritten(sizeBytes: number): void {
     this.#freeBytes -= sizeBytes;
     this.#uncountedBytes += sizeBytes;
@@ -291,17 +388,23 @@ export class SpaceLedger {
   measure(): void {
     this.#measureFree();
     const replicas = this.#listReplicas();
+    this.#spentBytes += this.#uncountedBytes;
     this.#uncountedBytes = 0;
     if (replicas !== undefined) {
+      const { dataBytes } = this;
       this.#count = this.#countSpace(replicas);
+      this.#spentBytes += Math.max(0, this.dataBytes - dataBytes);
       this.#cover = this.#findCover(this.#count);
     }
     this.#classify();
   }
 
   #classify(): void {
-    const dataBytes = this.#count?.dataBytes;
-    this.#roomState = this.thresholds.classify(this.#currentRoomBytes, this.#roomState, dataBytes);
+    this.#roomState = this.thresholds.classify(
+      this.#currentRoomBytes,
+      this.#roomState,
+      this.#marginBytes,
+    );
     this.#deps.onMeasured();
   }
 
@@ -314,11 +417,14 @@ export class SpaceLedger {
 
   #countSpace(replicas: readonly ReplicaSpace[]): Count {
     const { log } = this.#deps;
+    const values = this.#measureValues();
+    const valueBytes = values?.fileBytes ?? 0;
+    const compactionBytes = values === undefined ? 0 : VALUE_FILE_BYTES_MAX;
     const capacityBytes = this.#smoothCapacity(
       this.#freeBytes + log.sizeBytes + log.retainedBytes + log.measurePreallocatedBytes() +
-        (this.#snapshots?.fileBytes ?? 0),
+        (this.#snapshots?.fileBytes ?? 0) + valueBytes - (values?.bufferedBytes ?? 0),
     );
-    let [dataBytes, keptBytes, growthBytes] = [0, 0, 0];
+    let [dataBytes, keptBytes, growthBytes] = [valueBytes, valueBytes, 0];
     for (const { lastBytes, nextBytes } of replicas) {
       dataBytes += nextBytes;
       keptBytes += lastBytes;
@@ -327,11 +433,12 @@ export class SpaceLedger {
     const overlapBytes = measureDebtBytes(
       replicas.map(({ lastBytes, nextBytes }) => Math.min(lastBytes, nextBytes)),
     );
-    const cleaningBytes = Math.max(growthBytes + overlapBytes, this.#reserve.extraBytes);
+    const cleaningBytes = growthBytes + overlapBytes + compactionBytes;
     return {
       capacityBytes,
       dataBytes,
-      debtBytes: measureDebtBytes(replicas.map(({ nextBytes }) => nextBytes)),
+      values,
+      debtBytes: measureDebtBytes(replicas.map(({ nextBytes }) => nextBytes)) + compactionBytes,
       cleanBytes: capacityBytes - dataBytes,
       cleaningBytes,
       slackBytes: capacityBytes - log.sizeBytes - keptBytes - cleaningBytes,
@@ -349,8 +456,10 @@ export class SpaceLedger {
 
   /** Decides once per shortage whether the node's own growth has caused most of it. */
   #findCover(count: Count): DebtCover {
+    const { ampleBytes } = this.thresholds;
+    if (this.#convertToRoom(count, false) >= ampleBytes) this.#isTight = false;
     const roomBytes = this.#convertToRoom(count);
-    if (roomBytes >= this.thresholds.ampleBytes || this.#reserve.extraBytes > 0) {
+    if (roomBytes >= ampleBytes) {
       this.#baseline = count;
       return "covered";
     }
@@ -359,10 +468,16 @@ export class SpaceLedger {
       this.#baseline ??= count;
       return "covered";
     }
-    const before = this.#baseline;
-    if (before === undefined) return "overdrawn";
-    const takenBytes = before.capacityBytes - count.capacityBytes;
-    const grownBytes = count.dataBytes + count.debtBytes - before.dataBytes - before.debtBytes;
-    return grownBytes >= takenBytes ? "filled" : "overdrawn";
+    if (this.#baseline !== undefined && isOwnGrowth(this.#baseline, count)) return "filled";
+    if (this.#isTight) return "overdrawn";
+    this.#isTight = true;
+    this.#baseline = undefined;
+    return this.#findCover(count);
   }
+}
+
+/** Returns whether the data has taken more room between two counts than other programs have. */
+function isOwnGrowth(before: Count, after: Count): boolean {
+  const takenBytes = before.capacityBytes - after.capacityBytes;
+  return after.dataBytes + after.debtBytes - before.dataBytes - before.debtBytes >= takenBytes;
 }

@@ -75,7 +75,6 @@ async function createNode(name, { world = createWorld(), config = {}, process = 
     metadata,
     details,
     mayHaveLostGroups: false,
-    logPacer: { holdsProposals: false, dropsAppends: false },
   });
   await scheduler.settle(node.listen());
   /** Starts the node in a new cluster, whose other members never start. */

@@ -1,8 +1,7 @@
-// Tests of the jobs that react to a shortage of memory or disk space, and of value file upkeep.
+// Tests of the jobs that react to a shortage of memory, and of value file upkeep.
 
 import { assertEquals } from "@std/assert";
 import {
-  DISK_FREE_BYTES_MIN,
   HISTORY_BYTES_SHORT,
   MEMORY_RESUME_SHARE,
   MEMORY_SHORT_SHARE,
@@ -10,13 +9,10 @@ import {
   SCRUB_DELAY_MS,
   SCRUB_INTERVAL_MS,
   TRIMS_BEGUN_MAX,
-  VALUE_FILE_BYTES_MAX,
 } from "../../src/base/limits.ts";
 import { HistoryTrimming } from "../../src/node/pressure/history_trimming.ts";
-import { DiskReserve } from "../../src/node/hosting/tiering/disk_reserve.ts";
 import { Scrubbing } from "../../src/node/hosting/tiering/scrubbing.ts";
-import { createFieldLog, createVirtualTime } from "./job_harness.ts";
-import { VirtualClock } from "../support/virtual_clock.ts";
+import { createVirtualTime } from "./job_harness.ts";
 
 Deno.test("watch history is shortened when memory is short, and dropped when it is tight", () => {
   let historicValueBytes = 0;
@@ -44,59 +40,6 @@ Deno.test("watch history is shortened when memory is short, and dropped when it 
   // A long history is only halved, which may be enough.
   historicValueBytes = 40 * HISTORY_BYTES_SHORT;
   assertEquals(trim(MEMORY_SHORT_SHARE), [20 * HISTORY_BYTES_SHORT]);
-});
-
-const CHECKPOINT_BYTES = 1000;
-const EXTRA_BYTES = 2 * CHECKPOINT_BYTES + VALUE_FILE_BYTES_MAX;
-const RESERVE_BYTES = DISK_FREE_BYTES_MIN + EXTRA_BYTES;
-
-function createReserve(spills: boolean, fileBytes: number) {
-  const clock = new VirtualClock();
-  const { log, listEvents } = createFieldLog();
-  const stats = { fileBytes, bufferedBytes: 0, checkpointBytes: 0 };
-  const state = { freeBytes: 0, walReserve: [] as unknown[], reachedCount: 0 };
-  const reserve = new DiskReserve({
-    clock: clock as never,
-    log,
-    spills,
-    disk: { freeBytes: () => state.freeBytes },
-    space: { setReserve: (...given) => void (state.walReserve = given) },
-    stats: () => stats,
-    checkpointBytes: () => CHECKPOINT_BYTES,
-    onReached: () => state.reachedCount++,
-  });
-  const isReachedWith = (spareBytes: number, afterMs = 500) => {
-    state.freeBytes = RESERVE_BYTES + spareBytes;
-    clock.nowMs += afterMs;
-    reserve.tick();
-    return reserve.isReached;
-  };
-  return { reserve, stats, state, listEvents, isReachedWith };
-}
-
-Deno.test("a node that does not evict keeps a reserve only while it has value files", () => {
-  const { reserve, stats, state, isReachedWith } = createReserve(false, 1);
-  assertEquals([isReachedWith(0), reserve.sizeBytes], [true, RESERVE_BYTES]);
-  stats.fileBytes = 0;
-  assertEquals([isReachedWith(-RESERVE_BYTES), reserve.sizeBytes], [false, 0]);
-  assertEquals(state.walReserve, [0, false]);
-});
-
-Deno.test("one compaction at a time may use the reserve, down to a floor for the log", () => {
-  const { reserve, stats, state } = createReserve(true, 0);
-  const floorBytes = DISK_FREE_BYTES_MIN / 4 + CHECKPOINT_BYTES + VALUE_FILE_BYTES_MAX;
-  const rows = [
-    [RESERVE_BYTES + VALUE_FILE_BYTES_MAX, 1, 0],
-    [RESERVE_BYTES, 0, 1],
-    [floorBytes, 0, 0],
-  ];
-  for (const [leastBytes, running, freeableBytes] of rows) {
-    stats.checkpointBytes = freeableBytes;
-    for (const missingBytes of [0, 1]) {
-      state.freeBytes = leastBytes - missingBytes;
-      assertEquals(reserve.admitsCompaction(running), missingBytes === 0);
-    }
-  }
 });
 
 Deno.test("value files are scrubbed after a delay and then periodically, while any exist", async () => {

@@ -35,6 +35,7 @@ class DiskModel {
       clock: { monotonicMs: () => this.nowMs },
       log: this.log,
       wasFilled: this.ledger?.cover === "filled",
+      wasTight: this.ledger?.cover === "filled" && this.ledger.isTight,
       onMeasured() {},
     });
     const measureFileBytes = () => this.fileBytes;
@@ -42,6 +43,7 @@ class DiskModel {
       get fileBytes() {
         return measureFileBytes();
       },
+      finishCount: 0,
       neededBytes: 0,
       grownBytes: 0,
       measureSpareBytes: () => this.freeBytes(),
@@ -57,12 +59,15 @@ class DiskModel {
     }
   }
 
-  /** Logs a write if it is admitted. Like a node, it cleans up before the slack is gone. */
+  /** Logs a write if it is admitted. Cleaning begins only once the write has to wait for it. */
   write(kind, replica, sizeBytes) {
     const { ledger } = this;
     ledger.measureIfDue();
     if (!admitsWrite(ledger.state, kind)) return false;
-    if (ledger.cover !== "overdrawn" && ledger.slackBytes < 32 * MiB) this.clean();
+    if (ledger.holdsEntries("leader")) {
+      this.clean();
+      assert(!ledger.holdsEntries("leader"), "a write waits after cleaning");
+    }
     this.log.sizeBytes += sizeBytes;
     if (kind === "grows") replica.nextBytes += sizeBytes;
     ledger.noteWritten(sizeBytes);
@@ -94,8 +99,8 @@ function forEachRun(name, run) {
 }
 
 /** Returns a disk that random writes and restarts have filled, and whose log has been cleaned. */
-function fill(random) {
-  const disk = new DiskModel(random.between(500, 6000) * MiB, Array(1 + random.int(8)).fill(0));
+function fill(random, disk?) {
+  disk ??= new DiskModel(random.between(500, 6000) * MiB, Array(1 + random.int(8)).fill(0));
   const hot = random.pick(disk.replicas);
   for (let rejected = 0; rejected < 20;) {
     const replica = random.chance(0.5) ? hot : random.pick(disk.replicas);
@@ -149,10 +154,30 @@ forEachRun("256 MiB are enough if an upgrade or another program causes the defic
   shared.wait(5);
   for (const disk of [upgraded, shared]) {
     assertEquals(disk.ledger.state, "ok");
-    assertEquals(disk.ledger.cover === "overdrawn", freeBytes < dataBytes + 128 * MiB);
+    assertEquals(disk.ledger.cover === "overdrawn", freeBytes < dataBytes + 48 * MiB);
     disk.restart();
     assert(disk.write("grows", disk.replicas[0], 100));
   }
+});
+
+forEachRun("a disk that 0.6.0 has filled can be rescued again and again", (random) => {
+  const dataBytes = random.between(250, 380) * MiB;
+  const disk = new DiskModel(dataBytes + 320 * MiB, [dataBytes]);
+  for (let round = 0; round < 3; round++) {
+    disk.replicas[0].nextBytes *= 4 / 5;
+    disk.clean();
+    assertEquals(disk.ledger.state, "ok");
+    fill(random, disk);
+  }
+});
+
+Deno.test("writes do not keep waiting for a cleaning that makes no progress", () => {
+  const disk = new DiskModel(2500 * MiB, [1000 * MiB]);
+  disk.write("deletes", disk.replicas[0], 460 * MiB);
+  disk.wait(1);
+  assert(disk.ledger.holdsEntries("leader"));
+  disk.wait(3);
+  assert(!disk.ledger.holdsEntries("leader"));
 });
 
 Deno.test("a file system that frees a deleted log late rejects no write", () => {

@@ -69,8 +69,6 @@ export const VALUE_REPAIRS_SERVED_MAX = 32;
  * replica also requests a snapshot, and uses whichever arrives first.
  */
 export const VALUE_REPAIR_WAIT_MS_MAX = 5000;
-/** Maximum space beyond the disk reserve that must be free before writes are accepted again. */
-export const DISK_RESERVE_MARGIN_BYTES_MAX = 64 * MiB;
 /**
  * Maximum size of the value files that only a node's pinned views, or only its backups, retain
  * while it has reached its disk reserve. Beyond it, the largest is released.

@@ -50,7 +50,7 @@ export function checkDiskAdmission(
 ): Failure | undefined {
   const own = wal.space.state;
   let needed = shortage.findNeededState(partition);
-  // A follower at its reserve keeps what it applies in memory, until it is short and stops following.
+  // Before 0.6.0, a tiered follower at its reserve keeps following, and holds the values in memory.
   if (needed === "ok" && pressure.hasFollowerAtReserve(partition, shortage.shortMembers)) {
     needed = "low";
   }

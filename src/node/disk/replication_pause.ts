@@ -1,96 +1,225 @@
-// Backpressure on a read replica. A voter with full memory makes its leaders reject writes, which a
-// read replica must never do (invariant: read-replicas-never-count). It stops following its data
-// partitions instead, and catches up from the log or a snapshot once it has room.
+// Backpressure at a follower, which decides alone which entries it takes, so that it can recover by
+// itself (invariant: follower-keeps-room). Voters, learners and read replicas share these rules:
 //
-// A paused replica would never see the deletions that make room. One partition at a time therefore
-// keeps following, as long as its leader has less data than the local replica. While disk space is
-// short, the rules of `disk_shortage.ts` apply instead, because catching up takes space.
+// 1. A node that lacks room stops following the partitions that can do without it. To their groups,
+//    it is like a dead node.
+// 2. It keeps following the others, whose leaders reject growth. On a critical disk, it no longer
+//    catches up on them.
+// 3. A paused replica would never see the deletions that make room. One partition at a time
+//    therefore follows if its leader has shrunk enough. It asks for the leader's snapshot before the
+//    entries take the space that this snapshot needs.
+//
+// A node lacks room if its disk is short. A read replica also does if its memory is full or its
+// disk has stopped, because no leader rejects writes for it (invariant: read-replicas-never-count).
 
-import type { PartitionId } from "../../base/ids.ts";
-import type { Wal } from "../../wal/mod.ts";
+import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
+import { hasReached, type Wal } from "../../wal/mod.ts";
+import { estimateSnapshotBytes } from "../hosting/hosted_replica.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import { requestSnapshot } from "../routing/snapshot_request.ts";
+import { type MemberDisks, replacesInPlace } from "./member_disks.ts";
+import { SHRUNK_SHARE } from "./snapshot_policy.ts";
 
 /** Interval between comparisons with the leaders' sizes. */
-export const COMPARE_INTERVAL_MS = 250;
+const COMPARE_INTERVAL_MS = 250;
+/** Interval between snapshot requests. */
+const REQUEST_INTERVAL_MS = 2000;
 
-/** Source of the leaders' data sizes, which are current only while something follows them. */
-export interface LeaderSizes {
-  follow(onChange: () => void): () => void;
-  listLeaderSizes(): ReadonlyMap<PartitionId, number>;
+interface ReportedReplica {
+  readonly partition: PartitionId;
+  readonly replicaId: ReplicaId;
+  readonly trouble?: string;
 }
 
 interface ReplicationPauseDeps extends NodeDeps {
-  readonly wal: Pick<Wal, "isExhausted" | "diskStalled">;
+  readonly isReadReplica: boolean;
+  readonly wal: Wal;
   readonly memory: Pick<MemoryGuard, "isFull">;
-  readonly reportCollector: LeaderSizes;
-  readonly shortage: { readonly isShort: boolean; tick(): void };
+  readonly memberDisks: MemberDisks;
+  readonly memoryUpdates: { tellDiskRoom(roomBytes: number | undefined): void };
+  /** Source of the members' reports, which are current only while something follows them. */
+  readonly reportCollector: {
+    follow(onChange: () => void): () => void;
+    listLeaderSizes(): ReadonlyMap<PartitionId, number>;
+    reports(): ReadonlyMap<NodeId, { readonly report: { replicas: readonly ReportedReplica[] } }>;
+  };
+}
+
+/** The partition that a node follows although space is short, because that will free some. */
+interface Shrinking {
+  readonly partition: PartitionId;
+  /** The spare space that its entries must leave. */
+  readonly reservedBytes: number;
 }
 
 export class ReplicationPause {
   readonly #deps: ReplicationPauseDeps;
   /** Callback that ends the polling of reports, which lasts as long as the pause. */
   #stopPolling: (() => void) | undefined;
+  #shrinking: Shrinking | undefined;
   #nextCompareMs = 0;
+  #nextRequestMs = 0;
 
   constructor(deps: ReplicationPauseDeps) {
     this.#deps = deps;
   }
 
-  /** Why this node cannot take further entries, or undefined if it can. */
+  /** Why this node lacks room for further entries, or undefined if it has room. */
   get cause(): string | undefined {
-    const { hosting, memory, shortage, wal } = this.#deps;
-    if (memory.isFull) return "the memory is full";
-    const isDiskFull = shortage.isShort || wal.isExhausted || hosting.tiering.reserve.isReached;
-    if (isDiskFull) return "the disk is full";
-    return wal.diskStalled ? "the disk is stalled" : undefined;
+    const { isReadReplica, memory, wal } = this.#deps;
+    if (isReadReplica && memory.isFull) return "the memory is full";
+    if (this.#isShort || isReadReplica && wal.isExhausted) return "the disk is full";
+    return isReadReplica && wal.diskStalled ? "the disk is stalled" : undefined;
+  }
+
+  get #isShort(): boolean {
+    return hasReached(this.#deps.wal.space.roomState, "short");
+  }
+
+  /** Acts on a shortage that has begun since the last tick (invariant: space-counts-when-taken). */
+  beforeAppend(): void {
+    this.#deps.wal.space.measureIfDue();
+    if (this.#isShort) this.tick();
   }
 
   /** Pauses or resumes the data partitions. Call on every tick. */
   tick(): void {
-    const { clock, hosting, log, reportCollector, shortage, topology } = this.#deps;
-    shortage.tick();
-    if (shortage.isShort) return;
+    const { clock, hosting, log, memberDisks, reportCollector, topology, wal } = this.#deps;
+    memberDisks.refresh();
     const { cause } = this;
     if (cause === undefined) return this.#resume();
-    const nowMs = clock.monotonicMs();
+    this.#tell(wal.space.roomBytes);
     if (this.#stopPolling === undefined) {
       this.#stopPolling = reportCollector.follow(() => {});
-      log.log("warn", "read replica stops following its leaders", {
+      log.log("warn", "following only the partitions that need this node", {
         event: "replication.paused",
         reason: cause,
       });
-    } else if (nowMs < this.#nextCompareMs) return;
-    this.#nextCompareMs = nowMs + COMPARE_INTERVAL_MS;
-    const shrinking = findShrinking(this.#deps);
-    hosting.pause(topology.index.dataPartitions.filter((partition) => partition !== shrinking));
+    }
+    const nowMs = clock.monotonicMs();
+    if (nowMs >= this.#nextCompareMs) {
+      this.#nextCompareMs = nowMs + COMPARE_INTERVAL_MS;
+      this.#shrinking = this.#findShrinking();
+      if (this.#shrinking !== undefined) this.#makeRoomFor(this.#shrinking);
+      memberDisks.damaged = this.#listDamaged();
+    }
+    const { dataPartitions } = topology.index;
+    const others = dataPartitions.filter((one) => one !== this.#shrinking?.partition);
+    const paused = others.filter((partition) => this.#isDispensable(partition));
+    hosting.pause(paused);
+    const behind = wal.space.roomState === "critical" ? [...others] : [];
+    if (this.#shrinking && this.#lacksLogRoom(this.#shrinking)) {
+      behind.push(this.#shrinking.partition);
+    }
+    hosting.pauseCatchUp(behind);
+  }
+
+  /** Notifies the leaders, unless they must ignore this node. */
+  #tell(roomBytes: number | undefined): void {
+    if (!this.#deps.isReadReplica) this.#deps.memoryUpdates.tellDiskRoom(roomBytes);
+  }
+
+  /**
+   * Returns whether a partition that has shrunk must do without its entries. A group that needs
+   * this follower cannot wait for a snapshot, which may never fit because of its watch history.
+   */
+  #lacksLogRoom({ partition, reservedBytes }: Shrinking): boolean {
+    const { wal } = this.#deps;
+    return wal.isExhausted ||
+      wal.space.spareBytes < reservedBytes && this.#isDispensable(partition);
+  }
+
+  /** Lets a partition that has shrunk catch up on a disk that has no room for its entries. */
+  #makeRoomFor(shrinking: Shrinking): void {
+    const { clock, hosting, wal } = this.#deps;
+    if (!this.#lacksLogRoom(shrinking)) return;
+    wal.releasePreallocated();
+    const nowMs = clock.monotonicMs();
+    if (!this.#lacksLogRoom(shrinking) || nowMs < this.#nextRequestMs) return;
+    this.#nextRequestMs = nowMs + REQUEST_INTERVAL_MS;
+    requestSnapshot(this.#deps, hosting.data(shrinking.partition)!.replica);
   }
 
   #resume(): void {
     if (this.#stopPolling === undefined) return;
+    const { hosting, log, memberDisks } = this.#deps;
+    this.#tell(undefined);
     this.#stopPolling();
-    this.#stopPolling = undefined;
-    this.#deps.hosting.pause([]);
-    this.#deps.log.log("info", "read replica follows its leaders again", {
-      event: "replication.resumed",
-    });
+    this.#stopPolling = this.#shrinking = undefined;
+    memberDisks.damaged = new Map();
+    hosting.pause([]);
+    hosting.pauseCatchUp([]);
+    log.log("info", "following all partitions again", { event: "replication.resumed" });
   }
-}
 
-/** Returns the partition that would free the most by catching up, among those that `qualifies`. */
-export function findShrinking(
-  { hosting, reportCollector }: Pick<ReplicationPauseDeps, "hosting" | "reportCollector">,
-  qualifies: (leaderBytes: number, ownBytes: number, partition: PartitionId) => boolean = () =>
-    true,
-): PartitionId | undefined {
-  let best: PartitionId | undefined;
-  let bestGainBytes = 0;
-  for (const [partition, dataBytes] of reportCollector.listLeaderSizes()) {
-    const ownBytes = hosting.data(partition)?.data.store.dataBytes ?? 0;
-    const gainBytes = ownBytes - dataBytes;
-    if (gainBytes <= bestGainBytes || !qualifies(dataBytes, ownBytes, partition)) continue;
-    best = partition;
-    bestGainBytes = gainBytes;
+  #findShrinking(): Shrinking | undefined {
+    const { reportCollector, wal } = this.#deps;
+    const { space } = wal;
+    const freeBytes = space.freeBytes + (wal.isExhausted ? wal.measurePreallocatedBytes() : 0);
+    const fitting = this.#findMostShrunk(
+      (leaderBytes, ownBytes, partition) =>
+        leaderBytes < SHRUNK_SHARE * ownBytes &&
+        space.thresholds.fitsSnapshot(this.#estimateFileBytes(partition, leaderBytes), freeBytes),
+    );
+    if (fitting !== undefined) {
+      if (fitting === this.#shrinking?.partition) return this.#shrinking;
+      // The entries get half of the space that the snapshot does not need.
+      const leaderBytes = reportCollector.listLeaderSizes().get(fitting)!;
+      const fileBytes = this.#estimateFileBytes(fitting, leaderBytes);
+      return { partition: fitting, reservedBytes: (fileBytes + space.spareBytes) / 2 };
+    }
+    // Compaction frees space after any deletion, and a tiered partition may be far larger than the
+    // free space. Catching up from the log must leave the space that compaction needs.
+    const canCompact = space.isTiered && space.fitsCompactions(1);
+    const partition = canCompact || !this.#isShort ? this.#findMostShrunk() : undefined;
+    return partition === undefined ? undefined : { partition, reservedBytes: 0 };
   }
-  return best;
+
+  /** Returns the partition that would free the most by catching up, among those that `qualifies`. */
+  #findMostShrunk(
+    qualifies?: (leaderBytes: number, ownBytes: number, partition: PartitionId) => boolean,
+  ): PartitionId | undefined {
+    const { hosting, reportCollector } = this.#deps;
+    let best: PartitionId | undefined;
+    let bestGainBytes = 0;
+    for (const [partition, dataBytes] of reportCollector.listLeaderSizes()) {
+      const ownBytes = hosting.data(partition)?.data.store.dataBytes ?? 0;
+      const gainBytes = ownBytes - dataBytes;
+      if (gainBytes <= bestGainBytes) continue;
+      if (qualifies?.(dataBytes, ownBytes, partition) === false) continue;
+      best = partition;
+      bestGainBytes = gainBytes;
+    }
+    return best;
+  }
+
+  /** Converts a size in memory, which includes the indexes, to the size of its snapshot. */
+  #estimateFileBytes(partition: PartitionId, dataBytes: number): number {
+    const hosted = this.#deps.hosting.data(partition)!;
+    const { snapshotBytes } = hosted.machine.store;
+    return snapshotBytes === 0
+      ? dataBytes
+      : dataBytes * estimateSnapshotBytes(hosted) / snapshotBytes;
+  }
+
+  #listDamaged(): Map<PartitionId, Set<ReplicaId>> {
+    const damaged = new Map<PartitionId, Set<ReplicaId>>();
+    for (const { report } of this.#deps.reportCollector.reports().values()) {
+      for (const { partition, replicaId, trouble } of report.replicas) {
+        if (!trouble?.startsWith("corrupt")) continue;
+        damaged.set(partition, new Set(damaged.get(partition)).add(replicaId));
+      }
+    }
+    return damaged;
+  }
+
+  /** Returns whether this node has a follower of the partition that the group can do without. */
+  #isDispensable(partition: PartitionId): boolean {
+    const { hosting, isReadReplica, memberDisks, nodeId, topology } = this.#deps;
+    if (isReadReplica) return true;
+    if (hosting.data(partition)?.replica.isLeader !== false) return false;
+    const entry = topology.map.partitions[partition];
+    return !replacesInPlace(entry.move, nodeId) && memberDisks.hasMajority(entry);
+  }
 }

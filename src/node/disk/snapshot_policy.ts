@@ -100,8 +100,10 @@ export class SnapshotPolicy {
 
   /** Requests the snapshots that are due. Call once per tick. */
   tick(): void {
-    if (++this.#ticks % INTERVAL_TICKS !== 0) return;
     const { wal } = this.#deps;
+    if (++this.#ticks % INTERVAL_TICKS !== 0 && !wal.space.isCleaningDue) return;
+    // Writes may be waiting, so nothing else would notice the space that the last step has freed.
+    if (wal.space.isCleaningDue) wal.space.measure();
     const isScattered = wal.extraSegments > EXTRA_SEGMENTS_MAX;
     const needsSpace = wal.diskLow || wal.space.isSlackShort;
     if (wal.sizeBytes < WAL_SEGMENT_SIZE_BYTES && !needsSpace && !isScattered) return;
@@ -211,14 +213,17 @@ export class SnapshotPolicy {
     }
   }
 
-  /** Gives up the WAL's preallocated space if a snapshot that frees more fits only then. */
+  /** Gives up the WAL's preallocated space if a snapshot that frees space fits only then. */
   #makeRoom(groups: readonly Group[]): void {
     const { wal } = this.#deps;
-    const { freeBytes, thresholds } = wal.space;
+    const { freeBytes, isCleaningDue, slackBytes, thresholds } = wal.space;
     if (groups.some(({ replica }) => replica.isWritingSnapshot)) return;
     const preallocatedBytes = wal.measurePreallocatedBytes();
+    // The slack counts that space as free.
+    const isPromised = isCleaningDue && slackBytes >= thresholds.exhaustedBytes;
     const needsIt = ({ replica, lastBytes, likelyBytes }: Group) =>
-      replica.canTakeSnapshot && hasShrunk(lastBytes + replica.logBytes, likelyBytes) &&
+      replica.canTakeSnapshot &&
+      (isPromised || hasShrunk(lastBytes + replica.logBytes, likelyBytes)) &&
       !thresholds.fitsSnapshot(likelyBytes + ESTIMATE_ERROR_BYTES, freeBytes) &&
       thresholds.fitsSnapshot(likelyBytes + ESTIMATE_ERROR_BYTES, freeBytes + preallocatedBytes);
     if (groups.some(needsIt)) wal.releasePreallocated();
@@ -231,7 +236,7 @@ export class SnapshotPolicy {
   #freeSpace(able: readonly Group[], pins: ReadonlySet<PartitionId>): void {
     const { wal } = this.#deps;
     const share = wal.space.recoversByCleaning ? SLIGHTLY_SHRUNK_SHARE : SHRUNK_SHARE;
-    const releases = this.#isWorthReleasing(able.filter(({ partition }) => pins.has(partition)));
+    const releases = this.#isWorthReleasing();
     if (releases && pins.size === 0) wal.rollEarly();
     const useful = able.filter(({ partition, lastBytes, likelyBytes }) =>
       hasShrunk(lastBytes, likelyBytes, share) || releases && pins.has(partition)
@@ -241,15 +246,10 @@ export class SnapshotPolicy {
   }
 
   /** Returns whether a low disk gains enough from the snapshots that release the oldest segment. */
-  #isWorthReleasing(pinning: readonly Group[]): boolean {
+  #isWorthReleasing(): boolean {
     const { sizeBytes, space } = this.#deps.wal;
-    if (space.extraReserveBytes > 0) {
-      // At the disk reserve, compaction frees space too, so a release must be worth its checkpoints.
-      return sizeBytes >= WAL_SEGMENT_SIZE_BYTES &&
-        sizeBytes >= Math.min(LOG_SIZE_BYTES_MAX, sum(pinning, estimateCostBytes));
-    }
     const { thresholds } = space;
-    const isUrgent = space.recoversByCleaning || sizeBytes > space.slackBytes;
+    const isUrgent = space.recoversByCleaning || space.awaitsSnapshots;
     return sizeBytes >= thresholds.findMarginBytes(isUrgent ? 0 : space.dataBytes);
   }
 }

@@ -1,7 +1,7 @@
 // Transport adapter for one Raft group: maps replica IDs to nodes, and sends messages and snapshots
 // to them.
 
-import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
+import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Message } from "../../raft/mod.ts";
 import type { OutgoingSnapshot, ReplicaLinks } from "../../replica/storage_interfaces.ts";
 import { SnapshotStream } from "../../snapshot/mod.ts";
@@ -15,8 +15,6 @@ interface GroupLinksDeps {
   readonly transport: Transport;
   readonly snapshotTransfers: SnapshotTransfers;
   readonly snapshots: SharedGroupSnapshots;
-  /** Returns whether the node's replica must get no messages. */
-  readonly isSuspended: (partition: PartitionId, nodeId: NodeId) => boolean;
 }
 
 export class GroupTransport implements ReplicaLinks {
@@ -29,9 +27,9 @@ export class GroupTransport implements ReplicaLinks {
   }
 
   send(to: ReplicaId, message: Message): boolean {
-    const { topology, transport, isSuspended } = this.#deps;
+    const { topology, transport } = this.#deps;
     const nodeId = topology.nodeOf(this.#group, to);
-    if (nodeId === undefined || isSuspended(this.#group, nodeId)) return false;
+    if (nodeId === undefined) return false;
     return transport.sendRaft(nodeId, this.#group, message);
   }
 

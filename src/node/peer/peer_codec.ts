@@ -162,8 +162,10 @@ export function encodeLeadsRequest(): Uint8Array<ArrayBuffer> {
 }
 
 /** Encodes a memory pressure notification. `need` is a `MemoryPressure`. */
-export function encodeMemoryRequest(need: number): Uint8Array<ArrayBuffer> {
-  return new BytesWriter(2).u8(RequestKind.Memory).u8(need).view();
+export function encodeMemoryRequest(need: number, diskRoomBytes?: number): Uint8Array<ArrayBuffer> {
+  const writer = new BytesWriter(10).u8(RequestKind.Memory).u8(need);
+  // Older versions ignore what follows the first byte.
+  return (diskRoomBytes === undefined ? writer : writer.integer(diskRoomBytes)).view();
 }
 
 /**

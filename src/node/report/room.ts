@@ -49,7 +49,8 @@ export function measureDiskFill(hosting: ReplicaManager, wal: Wal): number {
   const sizes = [...hosting.all()].flatMap((one) =>
     one.kind === "data" ? measureDiskBytes(one) : []
   );
-  const usedBytes = sizes.reduce((sum, bytes) => sum + bytes, measureDebtBytes(sizes));
+  const debtBytes = wal.space.isTiered ? wal.space.cleaningBytes : measureDebtBytes(sizes);
+  const usedBytes = sizes.reduce((sum, bytes) => sum + bytes, debtBytes);
   const roomBytes = measureDiskRoomBytes(wal);
   return roomBytes <= 0 ? 1 : usedBytes / (usedBytes + roomBytes);
 }

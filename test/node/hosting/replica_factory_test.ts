@@ -37,7 +37,6 @@ async function open({ index = 5, kind, isDamaged, isStopped, hasColdRecords, gen
     ...calls.spies("removeLeftovers", "markDamaged"),
   };
   const factory = new ReplicaFactory({
-    isSuspended: () => false,
     platform: { clock: new VirtualClock(), random: new SeededRandom(1), log },
     tiering: { open: () => tier, isStopped },
     topology: { map: { members: [], partitions: [] } },

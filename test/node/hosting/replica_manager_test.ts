@@ -29,7 +29,8 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
     removeGroup: write("remove"),
     isDeleted: (partition, replicaId) => deleted.includes(`${partition}/${replicaId}`),
     retainFor: (measure) => wal.measureRetained = measure,
-    space: { setReserve() {}, trackReplicas() {}, measure() {}, announce() {} },
+    trackStarvation() {},
+    space: { trackValues() {}, holdsEntries() {}, trackReplicas() {}, measure() {}, announce() {} },
     hold() {},
     ...calls.spies("clearLostGroups"),
   };
@@ -53,7 +54,6 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
   const scheduler = new CallLog().spies("add", "wake", "remove", "schedule");
   const disk = new SimDisk().mount();
   const manager = new ReplicaManager({
-    isSuspended: () => false,
     ledger: new MemoryLedger(),
     platform: { clock: new VirtualClock(), random: new SeededRandom(1), log, disk },
     store: { latest() {}, find() {}, removeLeftovers() {}, ...calls.spies("removeGroup") },

@@ -1,6 +1,6 @@
 // Polls the other members for their conditions and for the partitions that they lead. A node polls
-// all members only while it needs their responses: to choose leaders, to judge a lagging follower,
-// to become ready, or to find a leader (`routing/leader_discovery.ts`).
+// all members only while it needs their responses: to choose leaders, to judge a lagging or short
+// follower, to become ready, or to find a leader (`routing/leader_discovery.ts`).
 
 import type { NodeId, PartitionId } from "../../../base/ids.ts";
 import { type LinkCost, listCoreMembers } from "../../../partition/mod.ts";
@@ -33,6 +33,8 @@ interface MemberPollsDeps extends NodeDeps {
   readonly leaderDiscovery: LeaderDiscovery;
   /** Returns whether this node's readiness depends on the other members' conditions. */
   readonly awaitsReplicas?: () => boolean;
+  /** Returns whether a partition of this node has a member that is short of disk space. */
+  readonly sharesShortage?: () => boolean;
   readonly onCondition?: (nodeId: NodeId, condition: Condition) => void;
 }
 
@@ -54,7 +56,8 @@ export class MemberPolls {
     const nowMs = clock.monotonicMs();
     if (nowMs < this.#nextMs) return;
     this.#nextMs = nowMs + INTERVAL_MS;
-    const needsConditions = this.#choosesLeaders() || wal.holdCount > 0 || awaitsReplicas?.();
+    const needsConditions = this.#choosesLeaders() || wal.holdCount > 0 || awaitsReplicas?.() ||
+      this.#deps.sharesShortage?.();
     if (!needsConditions && !leaderDiscovery.wantsPoll(nowMs - this.#polledMs)) return;
     this.#polledMs = nowMs;
     const { topology, nodeId, transport, hosting: { peerDisks } } = this.#deps;

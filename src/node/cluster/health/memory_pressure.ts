@@ -3,13 +3,12 @@
 //
 // A node that is short of memory repeatedly notifies the leaders of its partitions, which trim
 // their watch history and, once the node is full, reject writes that store values. It also notifies
-// the meta group, which assigns no new replica to a full node. A node that has reached its disk
-// reserve cannot evict, and reports that in the same way. So does a node that is short of disk
-// space, which writes could fill before gossip has spread the news.
+// the meta group, which assigns no new replica to a full node. A node that is short of disk space
+// adds its room, because writes could fill its disk before gossip has spread that figure.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../../base/ids.ts";
 import { Level } from "../../../base/levels.ts";
-import { MEMORY_RESUME_SHARE } from "../../../base/limits.ts";
+import { FOLLOWER_DISK_FREE_BYTES_MIN, MEMORY_RESUME_SHARE } from "../../../base/limits.ts";
 import { encodeMemoryRequest } from "../../peer/peer_codec.ts";
 import type { MemoryGuard } from "../../pressure/memory_guard.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
@@ -24,14 +23,14 @@ export const enum MemoryPressure {
   Short = 2,
 }
 
-/** Flag that is added to the pressure by a member at its disk reserve. Requires `Level.Tiering`. */
+/** Flag of a tiered member at its disk reserve, from `Level.Tiering` until `Level.Progress`. */
 const AT_DISK_RESERVE = 4;
 /**
  * Flag of a member whose writes must wait while it frees memory, by cache eviction or otherwise.
  * Requires `Level.OneCluster`.
  */
 const AWAITS_EVICTION = 8;
-/** Flag of a member that is short of disk space (`disk_shortage.ts`). Requires `Level.Progress`. */
+/** Flag that tells 0.6.0, which ignores the room, of a short disk. Requires `Level.Progress`. */
 const SHORT_OF_DISK = 16;
 /**
  * Flag that accompanies `AWAITS_EVICTION` if the member's stores fit, so that it frees garbage and
@@ -44,6 +43,13 @@ const TELL_INTERVAL_MS = 500;
 /** Age at which a notification expires: the member is gone, or its all-clear was lost. */
 const NEWS_MS_MAX = 2_000;
 
+interface Notification {
+  readonly need: number;
+  /** The room on the member's disk, if that is short. */
+  readonly roomBytes: number | undefined;
+  readonly atMs: number;
+}
+
 interface MemoryNewsDeps extends NodeDeps {
   readonly memory: MemoryGuard;
 }
@@ -55,27 +61,33 @@ export class MemoryPressureTracker {
   /**
    * The last notification of each member that is short of memory, with its monotonic arrival time.
    */
-  readonly #reported = new Map<NodeId, { readonly need: number; readonly atMs: number }>();
+  readonly #reported = new Map<NodeId, Notification>();
   /** The pressure that this node last reported. */
   #said: number = MemoryPressure.None;
   #nextMs = 0;
-  #isShortOfDisk = false;
+  /** The room on this node's disk, if that is short. */
+  #roomBytes: number | undefined;
 
   constructor(deps: MemoryNewsDeps) {
     this.#deps = deps;
   }
 
   /** Records a member's notification. */
-  heard(from: NodeId, need: number): void {
+  heard(from: NodeId, need: number, roomBytes?: number): void {
     this.heardCount++;
+    // Version 0.6.0 sends only flags, and acts like a short node with either of them.
+    const hasDiskFlag = (need & (SHORT_OF_DISK | AT_DISK_RESERVE)) !== 0;
+    if (hasDiskFlag && this.#deps.topology.map.level >= Level.Progress) {
+      roomBytes ??= FOLLOWER_DISK_FREE_BYTES_MIN;
+    }
     if (need === MemoryPressure.None) this.#reported.delete(from);
-    else this.#reported.set(from, { need, atMs: this.#deps.clock.monotonicMs() });
+    else this.#reported.set(from, { need, roomBytes, atMs: this.#deps.clock.monotonicMs() });
   }
 
   /** Returns whether a member, which may be this node, has no room for more values. */
   isFull(nodeId: NodeId): boolean {
-    const { memory, hosting, nodeId: own } = this.#deps;
-    if (nodeId === own) return memory.isFull || hosting.tiering.reserve.isReached;
+    const { memory, nodeId: own } = this.#deps;
+    if (nodeId === own) return memory.isFull;
     return (this.#needOf(nodeId) & (MemoryPressure.Full | AT_DISK_RESERVE)) !== 0;
   }
 
@@ -100,22 +112,15 @@ export class MemoryPressureTracker {
     return this.#hasFollower(partition, AT_DISK_RESERVE, except);
   }
 
-  /** Returns whether a member is at its disk reserve, and acts on that (`disk_shortage.ts`). */
-  pausesAtReserve(nodeId: NodeId): boolean {
-    const { hosting, nodeId: own, topology } = this.#deps;
-    if (topology.map.level < Level.Progress) return false;
-    if (nodeId === own) return hosting.tiering.reserve.isReached;
-    return (this.#needOf(nodeId) & AT_DISK_RESERVE) !== 0;
+  /** Returns the room that another member has reported, if its disk is short. */
+  findDiskRoomBytes(nodeId: NodeId): number | undefined {
+    if (this.#needOf(nodeId) === MemoryPressure.None) return undefined;
+    return this.#reported.get(nodeId)!.roomBytes;
   }
 
-  /** Returns whether another member has reported that it is short of disk space. */
-  isShortOfDisk(nodeId: NodeId): boolean {
-    return (this.#needOf(nodeId) & SHORT_OF_DISK) !== 0;
-  }
-
-  /** Reports at once that this node's shortage of disk space has begun or ended. */
-  tellDiskShortage(isShort: boolean): void {
-    this.#isShortOfDisk = isShort;
+  /** Sets the room of this node's disk while it is short. The start and the end are sent at once. */
+  tellDiskRoom(roomBytes: number | undefined): void {
+    this.#roomBytes = roomBytes;
     this.tick();
   }
 
@@ -162,8 +167,9 @@ export class MemoryPressureTracker {
       : isShort
       ? MemoryPressure.Short
       : MemoryPressure.None;
-    const isAtReserve = level >= Level.Tiering && hosting.tiering.reserve.isReached;
-    const isShortOfDisk = level >= Level.Progress && this.#isShortOfDisk;
+    const isAtReserve = level >= Level.Tiering && level < Level.Progress &&
+      hosting.tiering.reserve.isReached;
+    const isShortOfDisk = level >= Level.Progress && this.#roomBytes !== undefined;
     const isWaiting = level >= Level.OneCluster && memory.delaysWrites;
     const keepsHistories = isWaiting && level >= Level.Progress && !memory.isShort;
     const need = pressure | (isAtReserve ? AT_DISK_RESERVE : 0) |
@@ -175,7 +181,7 @@ export class MemoryPressureTracker {
     this.#nextMs = nowMs + TELL_INTERVAL_MS;
     // The first release does not support this request.
     if (level === Level.First) return;
-    const body = encodeMemoryRequest(need);
+    const body = encodeMemoryRequest(need, isShortOfDisk ? this.#roomBytes : undefined);
     for (const to of this.#listeners(isAtReserve || isShortOfDisk)) {
       if (to !== nodeId) transport.request(to, body, TELL_INTERVAL_MS);
     }

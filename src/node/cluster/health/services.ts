@@ -2,6 +2,7 @@
 
 import type { Wal } from "../../../wal/mod.ts";
 import type { CpuPressure } from "../../admission/cpu_pressure.ts";
+import { MemberDisks } from "../../disk/member_disks.ts";
 import { reportDisk } from "../../hosting/peer_disks.ts";
 import { LeaderDiscovery } from "../../routing/leader_discovery.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
@@ -27,6 +28,7 @@ interface HealthInputs {
 
 export interface HealthServices {
   readonly memberPolls: MemberPolls;
+  readonly memberDisks: MemberDisks;
   readonly memberHealth: MemberHealth;
   readonly health: ClusterHealth;
 }
@@ -43,15 +45,17 @@ export function createHealthServices(core: NodeDeps, inputs: HealthInputs): Heal
     fetchDead: async () =>
       [...(await inputs.fetchReports()).values()].flatMap(({ dead }) => dead ?? []),
   });
-  const memberPolls = new MemberPolls({
+  const memberPolls: MemberPolls = new MemberPolls({
     ...core,
     wal,
     cpuPressure,
     linkCosts,
     leaderDiscovery: new LeaderDiscovery(core),
     awaitsReplicas: () => memberHealth.isNew(core.nodeId) && !metadata.record.wasWhole,
+    sharesShortage: () => memberDisks.sharesShortage,
     onCondition: (nodeId, condition) => memberHealth.onCondition(nodeId, condition),
   });
+  const memberDisks = new MemberDisks({ ...core, wal, liveness, memberPolls, memoryUpdates });
   const health = new ClusterHealth({
     ...core,
     liveness,
@@ -60,5 +64,5 @@ export function createHealthServices(core: NodeDeps, inputs: HealthInputs): Heal
     memberPolls,
     memoryUpdates,
   });
-  return { memberPolls, memberHealth, health };
+  return { memberPolls, memberDisks, memberHealth, health };
 }

@@ -13,6 +13,7 @@ import {
 import { type AnyConfChange, ConfChangeTransition, ConfChangeType } from "../../../raft/mod.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { MetaProposals } from "../../routing/meta_proposals.ts";
+import type { MemberDisks } from "../../disk/member_disks.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
 
 /**
@@ -25,6 +26,7 @@ const GROUP_INTERVAL_MS = 100;
 const PROPOSAL_TIMEOUT_MS = 2000;
 
 interface GroupStepsDeps extends NodeDeps {
+  readonly memberDisks: Pick<MemberDisks, "isUnfitTarget">;
   readonly metaProposals: MetaProposals;
 }
 
@@ -145,8 +147,14 @@ export class ReplicaReconciler {
         matchIndex: progress.match,
         recentActive: progress.recentActive,
         isDisconnected: this.#isDisconnected(replica.group, progress.id),
+        lacksSpace: this.#lacksSpace(replica.group, progress.id),
       }])),
     };
+  }
+
+  #lacksSpace(partition: PartitionId, replicaId: ReplicaId): boolean {
+    const nodeId = this.#deps.topology.nodeOf(partition, replicaId);
+    return nodeId !== undefined && this.#deps.memberDisks.isUnfitTarget(partition, nodeId);
   }
 
   #isDisconnected(partition: PartitionId, replicaId: ReplicaId): boolean {

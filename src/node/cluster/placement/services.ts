@@ -7,6 +7,7 @@ import type { CpuPressure } from "../../admission/cpu_pressure.ts";
 import type { MetaProposals } from "../../routing/meta_proposals.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
 import type { Router } from "../../routing/router.ts";
+import type { MemberDisks } from "../../disk/member_disks.ts";
 import type { ClusterHealth } from "../health/cluster_health.ts";
 import type { LinkCosts } from "../health/link_costs.ts";
 import type { Liveness } from "../health/liveness.ts";
@@ -28,6 +29,7 @@ interface PlacementInputs {
   readonly membership: Membership;
   readonly health: ClusterHealth;
   readonly memberPolls: MemberPolls;
+  readonly memberDisks: MemberDisks;
   readonly liveness: Liveness;
   readonly linkCosts: LinkCosts;
   readonly cpuPressure: CpuPressure;
@@ -50,7 +52,7 @@ export function createPlacementServices(
   inputs: PlacementInputs,
 ): PlacementServices {
   const { cpuPressure, deadAfterMs, fetchCapacity, fetchReports, health, linkCosts } = inputs;
-  const { liveness, memberPolls, membership, metaProposals, router, wal } = inputs;
+  const { liveness, memberDisks, memberPolls, membership, metaProposals, router, wal } = inputs;
   const transfers = new LeaderTransfers(core);
   const watchdog = new MoveWatchdog({ ...core, deadAfterMs, fetchReports });
   const planning = { ...core, health, metaProposals, fetchCapacity };
@@ -58,7 +60,7 @@ export function createPlacementServices(
     transfers,
     watchdog,
     handover: new LeaderHandover({ ...core, wal, cpuPressure, memberPolls, linkCosts, liveness }),
-    reconciler: new ReplicaReconciler({ ...core, metaProposals }),
+    reconciler: new ReplicaReconciler({ ...core, memberDisks, metaProposals }),
     rebalancer: new Rebalancer({ ...planning, cpuPressure, transfers, watchdog }),
     administration: new Administration({ ...planning, membership, router }),
     maintenance: new Maintenance({ ...core, wal, liveness, health }),

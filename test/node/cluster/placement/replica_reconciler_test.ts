@@ -49,6 +49,7 @@ function createReconciler(move, configuration = createConfiguration([1, 2, 3])) 
     clock,
     log,
     topology,
+    memberDisks: { isUnfitTarget: () => false },
     transport: { isUsable: () => true },
     hosting: createHosting([createDamaged(0), createHosted(9, { isLeader: true }), leader]),
     metaProposals: {

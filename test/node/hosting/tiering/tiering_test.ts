@@ -12,21 +12,21 @@ function createTiering(config = { budgetBytes: 1e9 }) {
   const [clock, calls] = [new VirtualClock(), new CallLog()];
   const disk = Object.assign(new SimDisk().mount(), { freeBytes: () => 1e12 });
   const platform = { clock, disk, log: createLog().log };
-  const tiering = new Tiering(platform, config ?? undefined, { space: { setReserve() {} } }, {});
+  const space = { trackValues() {}, fitsEviction: true };
+  const tiering = new Tiering(platform, config ?? undefined, { space }, {});
   const tier = tiering.open(1, 1, NEWEST_LEVEL, NEWEST_LEVEL);
   Object.defineProperty(tier.machine.store, "evictableBytes", { value: 7 });
   Object.assign(tier, { evict: calls.spy("evict", false) });
   Object.assign(tier.values, calls.spies("collect", "destroy"));
   tier.start({ wantCheckpoint() {} });
-  return { clock, calls, disk, tiering, tier };
+  return { clock, calls, space, tiering, tier };
 }
 
 Deno.test("only running tiers are evictable, and none while the disk is full or stalled", () => {
-  const { disk, tiering } = createTiering();
+  const { space, tiering } = createTiering();
   Object.defineProperty(tiering.open(2, 1, 1, 1).machine.store, "evictableBytes", { value: 100 });
   assertEquals(tiering.measureEvictable(), 7);
-  disk.freeBytes = () => 0;
-  tiering.tick();
+  space.fitsEviction = false;
   assertEquals(tiering.measureEvictable(), 0);
   const stalled = createTiering().tiering;
   Object.defineProperty(stalled.valueStore, "isWriteStalled", { value: true });

@@ -301,6 +301,9 @@ Deno.test("a move to a node that runs short rejects no write of an only replica"
     assert(response.json.accepted, JSON.stringify(response));
     target.limitSpace(100 * MiB);
     await cluster.run(2 * GOSSIP_MS);
+    assertEquals(await write(cluster, leader, 1, () => "data/0"), ["ok"]);
+    target.limitSpace(50 * MiB);
+    await cluster.run(2000);
     const before = freeMiB(target);
     assertEquals(await write(cluster, leader, 8, (i) => `data/more${i}`), ["ok"]);
     assert(freeMiB(target) > before - 1, `${freeMiB(target)} of ${before} MiB`);

@@ -2,6 +2,7 @@
 // mark that limits value reads.
 
 import { assert, assertEquals } from "@std/assert";
+import { DISK_FREE_BYTES_MIN, FOLLOWER_DISK_FREE_BYTES_MIN } from "../../../../src/base/limits.ts";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { type IdleOptions, withIdleCluster } from "../../idle_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
@@ -51,7 +52,7 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
       await cluster.run(1000);
       // Otherwise replacing an older image would free the space.
       for (const node of limited) await partition.checkpoint(node);
-      for (const node of limited) node.limitSpace(tieringOn(node).reserve.sizeBytes + 512 * KiB);
+      for (const node of limited) node.limitSpace(DISK_FREE_BYTES_MIN + 512 * KiB);
       while (!limited.some((node) => tieringOn(node).reserve.isReached)) {
         assert(count < 6000, "the reserve was not reached");
         await partition.fill(range(count, count += 50));
@@ -77,24 +78,24 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
   });
 }
 
-Deno.test("a follower at its reserve holds no more data, and sees a small deletion", async () => {
+Deno.test("a short tiered follower holds no more data, and sees a small deletion", async () => {
   await withPartition({ nodes: 3 }, async (partition, nodes) => {
     const { cluster } = partition;
     await partition.fill(range(0, 2000));
     const [first, second] = nodes.filter((node) => node !== partition.leader);
     const countKeys = (node) => hostedOn(node)!.machine.store.size;
-    const reachReserve = async (node) => {
+    const runShort = async (node) => {
       await partition.checkpoint(node);
-      node.limitSpace(tieringOn(node).reserve.sizeBytes - 16 * MiB);
+      node.limitSpace(FOLLOWER_DISK_FREE_BYTES_MIN - 16 * MiB);
       await cluster.run(3000);
     };
-    await reachReserve(first);
+    await runShort(first);
     await partition.write(range(2000, 2050).map((number) => partition.newPut(number)));
     assertEquals(countKeys(first), 2000);
     await partition.delete(range(0, 100));
     await cluster.until("the deletion", 10_000, () => countKeys(first) === 1950);
 
-    await reachReserve(second);
+    await runShort(second);
     assertEquals(await request(partition, nodes[0], "PUT"), "disk-full");
     await partition.delete(range(100, 110));
     await partition.assertWhole();
@@ -108,7 +109,7 @@ Deno.test("eviction leaves the reserve, in which expiry and range deletes still 
     await partition.write(range(2000, 2100).map((number) => partition.newPut(number)));
     await partition.checkpoint(node);
     await partition.write([{ kind: "touch", key: keyAt(0), ttlMs: 3000 }]);
-    node.limitSpace(tieringOn(node).reserve.sizeBytes - 512 * KiB);
+    node.limitSpace(FOLLOWER_DISK_FREE_BYTES_MIN - 512 * KiB);
     await cluster.run(1000);
     const { store } = hostedOn(node)!.machine;
     const coldCount = store.cold!.size;
@@ -118,6 +119,8 @@ Deno.test("eviction leaves the reserve, in which expiry and range deletes still 
     assert(!await partition.on(node, () => partition.submit(node, partition.touch(1))));
     await partition.write([{ kind: "clear", start: keyAt(0), end: keyAt(2000) }]);
     await partition.fill([]);
+    await cluster.until("free space", 10_000, () => valueStats(node).fileBytes === 0);
+    node.freeSpace();
     await cluster.until("eviction", 10_000, () => store.cold!.size === 100);
     assertEquals(await request(partition, node, "PUT"), 201);
   });
@@ -130,7 +133,7 @@ Deno.test("a new follower takes no snapshot that would spill into the reserve", 
     for (const node of nodes) await partition.checkpoint(node);
     const joined = cluster.join("n2");
     await cluster.until("a new replica", 20_000, () => hostedOn(joined) !== undefined);
-    joined.limitSpace(tieringOn(joined).reserve.sizeBytes + MiB);
+    joined.limitSpace(DISK_FREE_BYTES_MIN + MiB);
     await cluster.run(5000);
     assertEquals(hostedOn(joined)!.machine.store.size, 0);
     assert(!events.includes("values.reserve_reached"));
@@ -138,6 +141,48 @@ Deno.test("a new follower takes no snapshot that would spill into the reserve", 
     await cluster.waitForMoves(60_000);
     await partition.assertWhole();
   });
+});
+
+/** Adds a tiered node whose disk has room for the partition's `count` values only once. */
+async function joinWithLittleSpace(partition: TieredPartition, count: number) {
+  const { cluster } = partition;
+  await partition.fill(range(0, count));
+  for (const node of cluster.nodes) await partition.checkpoint(node);
+  const joined = cluster.join("n2");
+  await cluster.until("a new replica", 20_000, () => hostedOn(joined) !== undefined);
+  joined.limitSpace(DISK_FREE_BYTES_MIN + 1.5 * count * KiB + 256 * KiB);
+  return joined;
+}
+
+Deno.test("a new tiered replica needs its size only once", async () => {
+  await withPartition({ nodes: 2, logWindowBytes: 4096 }, async (partition, _, events) => {
+    const joined = await joinWithLittleSpace(partition, 2000);
+    await partition.cluster.waitForMoves(20_000);
+    assert(events.includes("snapshot.sent") && !events.includes("disk.low"));
+    await partition.assertWhole();
+    joined.powerCut(false);
+    await partition.assertWhole();
+  });
+});
+
+Deno.test("a new tiered replica survives a power cut at each step of a conversion", async () => {
+  for (let step = 1, isCut = true; isCut; step++) {
+    await withPartition({ nodes: 2, logWindowBytes: 4096 }, async (partition, _, events) => {
+      const joined = await joinWithLittleSpace(partition, 200);
+      let steps = 0;
+      joined.onDiskCall = ({ kind, path }) => {
+        if (steps === 0 && !path.startsWith("values") || !/sync|rename/i.test(kind)) return;
+        if (++steps === step) joined.powerCut(false);
+      };
+      const isOver = () => steps >= step || hostedOn(joined)!.machine.store.size > 0;
+      await partition.cluster.until("the cut or the load", 20_000, isOver);
+      joined.onDiskCall = undefined;
+      isCut = steps >= step;
+      assert(isCut || step > 1, "nothing was converted");
+      await partition.assertWhole();
+      assert(!events.includes("values.file_missing"), `step ${step}`);
+    });
+  }
 });
 
 Deno.test("a damaged replica is replaced in place on a node at its reserve", async () => {
@@ -148,7 +193,6 @@ Deno.test("a damaged replica is replaced in place on a node at its reserve", asy
     for (const node of nodes) await partition.checkpoint(node);
     const damaged = nodes.find((node) => node !== partition.leader)!;
     const { replicaId } = hostedOn(damaged)!;
-    const { sizeBytes: reserveBytes } = tieringOn(damaged).reserve;
     // Restoring an older data directory loses acknowledged entries.
     const backup = cluster.join("backup");
     backup.retired = true;
@@ -159,7 +203,7 @@ Deno.test("a damaged replica is replaced in place on a node at its reserve", asy
     await cluster.run(3000);
     damaged.crash();
     damaged.copyDisk(backup);
-    damaged.limitSpace(reserveBytes - MiB);
+    damaged.limitSpace(FOLLOWER_DISK_FREE_BYTES_MIN - MiB);
     damaged.start();
     await cluster.until("a whole replacement", 30_000, () => {
       const hosted = hostedOn(damaged);

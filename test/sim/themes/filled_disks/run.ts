@@ -15,8 +15,8 @@ import type { FillingOptions } from "./theme.ts";
 /** Number of prefixes among which the data is divided. The first is deleted or expires. */
 const PARTS = 5;
 const WRITERS = 4;
-/** The theme scales sizes but not time, so this pause stands for growth of up to 100 MiB/s. */
-const WRITE_PAUSE_MS = 80;
+/** The theme scales sizes but not time, so this pause stands for growth of up to 400 MiB/s. */
+const WRITE_PAUSE_MS = 20;
 /** Time for which a full cluster accepts no data. */
 const FULL_MS = 4000;
 /** Lifetime of the keys that expire. It outlasts the growth. */

@@ -117,7 +117,7 @@ function drawGeneralFaults(random: SeededRandom, options: SimOptions): Fault[] {
 /** Fills a disk, or leaves it so little beyond the reserve that eviction uses up the rest. */
 function drawFullDisk(random: SeededRandom, { nodes, safetyMs, limits }: SimOptions): Fault[] {
   if (!random.chance(0.3)) return [];
-  const reserveBytes = DISK_FREE_BYTES_MIN + (limits!.VALUE_FILE_BYTES_MAX ?? FILE_BYTES_MAX);
+  const reserveBytes = DISK_FREE_BYTES_MIN;
   return [{
     atMs: random.int(safetyMs),
     kind: "disk-full",

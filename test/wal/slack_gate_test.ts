@@ -1,15 +1,14 @@
-// Tests the log pacer against a model of a disk with one partition, whose snapshots follow each
+// Tests the slack gate against a model of a disk with one partition, whose snapshots follow each
 // other while clients write as fast as they are allowed to.
 
 import { assert, assertEquals } from "@std/assert";
-import { LogPacer } from "../../../src/node/disk/log_pacer.ts";
-import { SnapshotSpace } from "../../../src/snapshot/space.ts";
-import { SpaceLedger } from "../../../src/wal/space_ledger.ts";
+import { SnapshotSpace } from "../../src/snapshot/space.ts";
+import { SpaceLedger } from "../../src/wal/space_ledger.ts";
 
 const MIB = 1024 * 1024;
 
 /** Returns the least free space, and the most steps of a snapshot for which writes waited. */
-function overwrite(dataMiB, diskMiB, signal: "holdsProposals" | "dropsAppends") {
+function overwrite(dataMiB, diskMiB, role: "leader" | "follower") {
   const dataBytes = dataMiB * MIB;
   const load = { logBytes: 0 };
   const wal = {
@@ -26,7 +25,6 @@ function overwrite(dataMiB, diskMiB, signal: "holdsProposals" | "dropsAppends") 
   const ledger = wal.space = new SpaceLedger({ disk, clock, log: wal, onMeasured() {} });
   ledger.trackSnapshots(space);
   ledger.trackReplicas(() => [{ lastBytes: dataBytes, nextBytes: dataBytes }]);
-  const pacer = new LogPacer({ wal, snapshots: space });
   const seen = { leastMiB: Infinity, longestWait: 0 };
   for (let round = 0; round < 6; round++) {
     ledger.measure();
@@ -37,8 +35,10 @@ function overwrite(dataMiB, diskMiB, signal: "holdsProposals" | "dropsAppends") 
     const coveredBytes = wal.sizeBytes;
     write = space.begin(1, dataBytes, dataBytes);
     for (let wait = 0; write.writtenBytes < dataBytes; write.writtenBytes += MIB) {
-      wait = pacer[signal] ? wait + 1 : 0;
+      ledger.measure();
+      wait = ledger.holdsEntries(role) ? wait + 1 : 0;
       if (wait === 0) [load.logBytes, wal.sizeBytes] = [load.logBytes + MIB, wal.sizeBytes + MIB];
+      if (wait === 0) ledger.noteWritten(MIB);
       seen.longestWait = Math.max(seen.longestWait, wait);
       seen.leastMiB = Math.min(seen.leastMiB, disk.freeBytes() / MIB);
     }
@@ -51,14 +51,17 @@ function overwrite(dataMiB, diskMiB, signal: "holdsProposals" | "dropsAppends") 
 
 Deno.test("a large partition on the minimum disk always has room for its snapshots", () => {
   for (const dataMiB of [600, 1200, 8000]) {
-    for (const signal of ["holdsProposals", "dropsAppends"] as const) {
-      const { leastMiB, longestWait } = overwrite(dataMiB, 2 * dataMiB + 500, signal);
-      assert(leastMiB >= 60, `${leastMiB} MiB free with ${dataMiB} MiB of data`);
+    for (const role of ["leader", "follower"] as const) {
+      const { leastMiB, longestWait } = overwrite(dataMiB, 2 * dataMiB + 500, role);
+      assert(
+        leastMiB >= (role === "leader" ? 60 : 44),
+        `${leastMiB} MiB free with ${dataMiB} MiB of data`,
+      );
       assert(longestWait <= dataMiB / 50, `writes waited for ${longestWait} of ${dataMiB} MiB`);
     }
   }
 });
 
 Deno.test("writes never wait for a snapshot on a disk with room", () => {
-  assertEquals(overwrite(1200, 6000, "holdsProposals").longestWait, 0);
+  assertEquals(overwrite(1200, 6000, "leader").longestWait, 0);
 });

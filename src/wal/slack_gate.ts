@@ -1,0 +1,72 @@
+// Backpressure that keeps the WAL within the ledger's slack (invariant: cleaning-always-fits).
+// Entries pass the gate before they take space, so no rate of writes can outrun it.
+//
+// 1. At the floor of the slack, entries wait for as long as cleaning makes progress.
+// 2. During a snapshot, the slack is released in proportion to the snapshot's progress. Writes then
+//    slow down, instead of reaching the floor early and waiting for the whole snapshot.
+
+import type { Clock } from "../platform/ports.ts";
+import type { SnapshotAccount, SpaceLedger } from "./space_ledger.ts";
+
+/** Time without a snapshot after which cleaning counts as stuck, so that waiting gains nothing. */
+const STUCK_MS = 1000;
+/** Fraction of a grant that is released at once. */
+const BURST_SHARE = 1 / 8;
+/** Fraction of the floor that a follower may take. Delaying a proposal is cheaper than a resend. */
+const FOLLOWER_SHARE = 1 / 4;
+
+/** The slack that may be used until the snapshots in progress are complete. */
+interface Grant {
+  readonly sizeBytes: number;
+  /** The figures of the snapshots and of the ledger when the last snapshot began. */
+  readonly beginCount: number;
+  readonly neededBytes: number;
+  readonly spentBytes: number;
+}
+
+export class SlackGate {
+  readonly #ledger: SpaceLedger;
+  readonly #snapshots: SnapshotAccount;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  #grant: Grant | undefined;
+  /** The last sign of progress since the floor was reached. */
+  #progress: { readonly finishCount: number; readonly atMs: number } | undefined;
+
+  constructor(ledger: SpaceLedger, snapshots: SnapshotAccount, clock: Pick<Clock, "monotonicMs">) {
+    this.#ledger = ledger;
+    this.#snapshots = snapshots;
+    this.#clock = clock;
+  }
+
+  /** Returns whether a leader must keep its proposals queued, or a follower drop its appends. */
+  isClosed(role: "leader" | "follower"): boolean {
+    const leewayBytes = role === "leader" ? 0 : FOLLOWER_SHARE * this.#ledger.floorBytes;
+    return this.#waitsAtFloor(leewayBytes) || this.#exceedsGrant(leewayBytes);
+  }
+
+  #waitsAtFloor(leewayBytes: number): boolean {
+    const ledger = this.#ledger;
+    const missingBytes = ledger.floorBytes - ledger.slackBytes;
+    // An exhausted disk admits only flushes, for which cleaning may be waiting.
+    if (missingBytes <= 0 || !ledger.isCleaningDue || ledger.state === "exhausted") {
+      this.#progress = undefined;
+      return false;
+    }
+    const { finishCount, isWriting } = this.#snapshots;
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#progress?.finishCount !== finishCount) this.#progress = { finishCount, atMs: nowMs };
+    return missingBytes > leewayBytes && (isWriting || nowMs - this.#progress.atMs < STUCK_MS);
+  }
+
+  #exceedsGrant(leewayBytes: number): boolean {
+    const { beginCount, neededBytes } = this.#snapshots;
+    if (neededBytes === 0) return false;
+    const { spentBytes } = this.#ledger;
+    if (this.#grant?.beginCount !== beginCount) {
+      this.#grant = { sizeBytes: this.#ledger.grantableBytes, beginCount, neededBytes, spentBytes };
+    }
+    const grant = this.#grant;
+    const releasedShare = 1 - (1 - BURST_SHARE) * neededBytes / grant.neededBytes;
+    return spentBytes - grant.spentBytes > releasedShare * (grant.sizeBytes + leewayBytes);
+  }
+}

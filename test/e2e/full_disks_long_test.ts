@@ -162,16 +162,25 @@ Deno.test("a full cluster is rescued by larger disks", { ignore }, async () => {
   await filled.assertRescued();
 });
 
-Deno.test("a node that 0.6.0 has filled is rescued by an upgrade and new nodes", {
+Deno.test("a node that 0.6.0 has filled is rescued by an upgrade, deletions and new nodes", {
   ignore: ignore || earlier === undefined,
 }, async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
   try {
     checkOutAndBuild(earlier, dir);
-    await using filled = new FilledCluster(1, SMALL_MIB, dir);
+    await using filled = new FilledCluster(1, 660, dir);
     const { cluster } = filled;
     await filled.grow();
     await filled.restart(cluster.nodes[0]);
+    // New data must not take the space that the next deletion needs.
+    for (const prefix of ["data-0-", "data-1-"]) {
+      const { length } = filled.keys;
+      await filled.delete(prefix);
+      await filled.assertRescued();
+      const keptCount = filled.keys.length;
+      await filled.grow();
+      assert(filled.keys.length > keptCount, `no value fits beside ${keptCount} of ${length}`);
+    }
     for (const name of ["n2", "n3"]) {
       filled.mount(name, LARGE_MIB);
       cluster.join(name, cluster.nodes[0]);

@@ -2,16 +2,13 @@
 // almost none of the data.
 
 import { Level } from "../../../../src/base/levels.ts";
-import { DISK_FREE_BYTES_MIN, VALUE_FILE_BYTES_MAX } from "../../../../src/base/limits.ts";
+import { DISK_FREE_BYTES_MIN } from "../../../../src/base/limits.ts";
 import { drawFault, drawLosingFault, drawOperatorFault, type Fault } from "../../faults/faults.ts";
 import type { SeededRandom } from "../../world/random.ts";
 import type { SimOptions } from "../../schedule.ts";
 import type { Plot } from "../plot.ts";
 import { listConstantKeys } from "./archive.ts";
 import { drawDamage, withTiering } from "./options.ts";
-
-/** The production value, copied before a run can shrink it. */
-const FILE_BYTES_MAX = VALUE_FILE_BYTES_MAX;
 
 const GENERAL_KINDS = [
   "crash",
@@ -115,14 +112,13 @@ function drawGeneralFaults(random: SeededRandom, options: SimOptions): Fault[] {
 }
 
 /** Fills a disk, or leaves it so little beyond the reserve that eviction uses up the rest. */
-function drawFullDisk(random: SeededRandom, { nodes, safetyMs, limits }: SimOptions): Fault[] {
+function drawFullDisk(random: SeededRandom, { nodes, safetyMs }: SimOptions): Fault[] {
   if (!random.chance(0.3)) return [];
-  const reserveBytes = DISK_FREE_BYTES_MIN;
   return [{
     atMs: random.int(safetyMs),
     kind: "disk-full",
     node: random.int(nodes),
-    freeBytes: random.pick([0, reserveBytes]) + random.pick([0, 4096, 16_384, 65_536]),
+    freeBytes: random.pick([0, DISK_FREE_BYTES_MIN]) + random.pick([0, 4096, 16_384, 65_536]),
     durationMs: 300 + random.int(1500),
   }];
 }

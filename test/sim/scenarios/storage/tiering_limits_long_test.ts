@@ -53,7 +53,8 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
       // Otherwise replacing an older image would free the space.
       for (const node of limited) await partition.checkpoint(node);
       for (const node of limited) node.limitSpace(DISK_FREE_BYTES_MIN + 512 * KiB);
-      while (!limited.some((node) => tieringOn(node).reserve.isReached)) {
+      const first = full.length < nodes ? limited[0] : partition.leader!;
+      while (!tieringOn(first).reserve.isReached) {
         assert(count < 6000, "the reserve was not reached");
         await partition.fill(range(count, count += 50));
         await cluster.run(500);
@@ -168,7 +169,7 @@ Deno.test("a new tiered replica needs its size only once", async () => {
 Deno.test("a new tiered replica survives a power cut at each step of a conversion", async () => {
   for (let step = 1, isCut = true; isCut; step++) {
     await withPartition({ nodes: 2, logWindowBytes: 4096 }, async (partition, _, events) => {
-      const joined = await joinWithLittleSpace(partition, 200);
+      const joined = await joinWithLittleSpace(partition, 700);
       let steps = 0;
       joined.onDiskCall = ({ kind, path }) => {
         if (steps === 0 && !path.startsWith("values") || !/sync|rename/i.test(kind)) return;
@@ -217,7 +218,7 @@ Deno.test("a damaged replica is replaced in place on a node at its reserve", asy
 Deno.test("compaction does not take the last space of the log", async () => {
   await withPartition({}, async (partition, [node]) => {
     await partition.fill(range(0, 400));
-    node.limitSpace(64 * MiB);
+    node.limitSpace(48 * MiB);
     await partition.cluster.run(1000);
     await partition.delete(range(0, 400, 2));
     await partition.cluster.run(5000);

@@ -32,6 +32,17 @@ Deno.test("each remedy rescues disks whose partition is larger than the minimum 
 Deno.test("each remedy rescues unequal disks", (t) =>
   play(t, REMEDIES.map((remedy) => ({ disksMiB: [4, 5, 7], partitions: 2, remedy }))));
 
+Deno.test("a flood does not take the space that cleaning needs", (t) =>
+  play(
+    t,
+    [
+      { disksMiB: [7], partitions: 1 },
+      { disksMiB: [6], partitions: 4 },
+      { disksMiB: [4, 5, 7], partitions: 2 },
+      { disksMiB: [4, 4, 5], partitions: 2, isTiered: true },
+    ].map((scene) => ({ ...scene, remedy: "delete", isFlooded: true })),
+  ));
+
 Deno.test("a restart does not let the data take the space that cleaning needs", (t) =>
   play(t, [{ disksMiB: [7], partitions: 1, remedy: "delete", restarts: true }]));
 

@@ -24,6 +24,7 @@ const TTL_SECONDS = 45;
 const REMEDY_MS_MAX = 120_000;
 const POLL_MS = 500;
 const RESTART_MS = 200;
+const TIERING = { budgetBytes: 256 * 1024 };
 const LARGE_DISK_BYTES = 64 * 1024 * 1024;
 
 export function runFilledDisks(schedule: SimSchedule, record: boolean): Promise<RunResult> {
@@ -71,6 +72,7 @@ class Play {
   #equip(node: SimNode, diskBytes: number): void {
     const segmentSizeBytes = WAL_SEGMENT_SIZE_BYTES;
     node.reconfigure({ logSizes: { segmentSizeBytes, batchSizeBytesMax: segmentSizeBytes / 2 } });
+    if (this.#filling.isTiered) node.reconfigure({ tiering: TIERING });
     node.disk.quotaBytes = diskBytes;
   }
 
@@ -109,7 +111,7 @@ class Play {
 
   async #grow(): Promise<void> {
     const { running, scheduler } = this.#fleet;
-    const { remedy, valueBytes } = this.#filling;
+    const { isFlooded, remedy, valueBytes } = this.#filling;
     const init = { method: "PUT", body: new Uint8Array(valueBytes) };
     for (let acceptedMs = scheduler.nowMs; scheduler.nowMs - acceptedMs < FULL_MS;) {
       const numbers = Array.from({ length: WRITERS }, () => this.#keyCount++);
@@ -121,7 +123,8 @@ class Play {
       const accepted = keys.filter((_, i) => statuses[i] === 201);
       this.#kept.push(...accepted.filter((key) => !isFirstPart(key)));
       if (accepted.length > 0) acceptedMs = scheduler.nowMs;
-      await scheduler.runFor(accepted.length > 0 ? WRITE_PAUSE_MS : POLL_MS);
+      if (accepted.length === 0) await scheduler.runFor(POLL_MS);
+      else if (!isFlooded) await scheduler.runFor(WRITE_PAUSE_MS);
       const full = running.find(({ disk }) => disk.freeBytes() < valueBytes);
       if (full) throw new Violation("cleaning always fits", `growth has filled ${full.name}`);
     }

@@ -15,6 +15,9 @@ export interface FillingOptions {
   readonly disksBytes: readonly number[];
   readonly valueBytes: number;
   readonly remedy: Remedy;
+  /** Whether the writers never pause. */
+  readonly isFlooded?: boolean;
+  readonly isTiered?: boolean;
   /** Whether another program takes every free byte of the full disks. */
   readonly isHogged: boolean;
   /** Whether all nodes restart once they are full. */
@@ -25,6 +28,7 @@ export interface FillingOptions {
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
+const SCALED_VALUE_LIMITS = { VALUE_FILE_BYTES_MIN: 32 * KiB, VALUE_FILE_BYTES_MAX: 128 * KiB };
 
 /** Returns the options of a run that fills the disks as `filling` says. */
 export function withFilling(
@@ -47,7 +51,7 @@ export function withFilling(
     beginsOld: false,
     tokens: false,
     lostNode: -1,
-    limits: { ...SCALED_DISK_LIMITS, WAL_START_SEGMENT_BYTES: 64 * KiB },
+    limits: { ...SCALED_DISK_LIMITS, WAL_START_SEGMENT_BYTES: 64 * KiB, ...SCALED_VALUE_LIMITS },
     fleet: { places: filling.disksBytes.map(() => ({})), steps: [] },
     filling,
   };
@@ -69,6 +73,8 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
     isHogged,
     restarts: random.chance(0.4),
     ...losesPower && { powerCut: { node: random.int(nodes), call: 1 + random.int(60) } },
+    isFlooded: random.chance(0.3),
+    isTiered: random.chance(0.3),
   };
   return { options: withFilling(drawn, random.pick([1, 2, 4]), filling), faults: [] };
 }

@@ -70,10 +70,18 @@ export class Census {
 
   #computeQuota(kind: "meta" | "data", absentVoters: readonly NodeId[]): Quota {
     const { level, replication } = this.#map;
-    const count = (members: readonly Member[]): number =>
+    const countAll = (members: readonly Member[]): number =>
       kind === "meta"
         ? countMetaVoters(members, level)
         : countDataVoters(members, replication, level);
+    const count = (members: readonly Member[]): number => {
+      const reliable = members.filter(({ nodeId }) => !this.#status.unreliable.has(nodeId));
+      const all = countAll(members);
+      // An unreliable voter that makes a group even raises the quorum, and often fails to serve it.
+      const isBurden = all > 2 && all % 2 === 0 && reliable.length === all - 1 &&
+        !reliable.some(({ nodeId }) => this.isAbsent(nodeId));
+      return isBurden ? countAll(reliable) : all;
+    };
     const listExcept = (isOut: (nodeId: NodeId) => boolean): Member[] =>
       this.#active.filter(({ nodeId }) => !isOut(nodeId) || absentVoters.includes(nodeId));
     const present = listExcept((nodeId) => this.isAbsent(nodeId));

@@ -191,6 +191,18 @@ Deno.test("an unreliable member is drained whether or not it works now, but not 
   }
 });
 
+Deno.test("an unreliable member neither stays nor becomes the fourth voter of a group", () => {
+  const [four, three] = [createCluster(4, 2, 5), join(createCluster(3, 2, 5), 4)];
+  for (const down of [[], [4]]) {
+    const status = createStatus({ unreliable: [4], down });
+    assertEquals(planMoves(three, status).steps, []);
+    const data = planMoves(four, status).steps.filter(({ command }) => command.partition > 0);
+    assertEquals(data.map(({ reason }) => reason), ["shrink", "shrink"]);
+    assertEquals(listLosers(four, status), toSet([4]));
+  }
+  assertEquals(planMoves(four, createStatus({ unreliable: [4], down: [1] })).steps, []);
+});
+
 Deno.test("a dead voter is replaced even if all other members are unreliable", () => {
   const map = join(createCluster(3, 4), 4);
   assertEquals(listLosers(map, createStatus({ dead: [3], unreliable: [1, 2, 4] })), toSet([3]));

@@ -36,6 +36,8 @@ export function measureMemoryRoom(
 
 /** Measures the disk space that data may still take before the node counts as full. */
 export function measureDiskRoomBytes(wal: Wal): number {
+  // The planner adds the replicas' current sizes, so an older count would offer their space again.
+  wal.space.measure();
   return wal.space.roomBytes - LEADER_DISK_FREE_BYTES_MIN;
 }
 

@@ -22,7 +22,7 @@ function reportOf(hosted, options = {}) {
     cacheEviction: { isOn: () => false },
     config: {},
     platform: { process, clock: { monotonicMs: () => 900 }, disk: { freeBytes: () => 1 } },
-    wal: { sizeBytes: 10, retainedBytes: 5, space: { roomBytes: 1 } },
+    wal: { sizeBytes: 10, retainedBytes: 5, space: { roomBytes: 1, measure() {} } },
     metadata: { record: { boots: 2 } },
     meters: new NodeMetrics(),
     topology: createTopology(createMap()),

@@ -8,9 +8,9 @@
 // The replica's own state is untouched until the log names the checkpoint. After an earlier crash,
 // recovery deletes the checkpoint and its files (invariant: recovery-trusts-named-checkpoint).
 
-import { SNAPSHOT_RESUME_MS } from "../../../base/limits.ts";
+import { CodecError } from "../../../base/codec.ts";
 import { sleep } from "../../../base/sleep.ts";
-import { type Clock, DiskError, type TimerHandle } from "../../../platform/ports.ts";
+import { type Clock, DiskError } from "../../../platform/ports.ts";
 import {
   type ChunkConsumer,
   SnapshotError,
@@ -45,8 +45,6 @@ export class ImageConversion implements ChunkConsumer {
   readonly #metadata: SnapshotMetadata;
   readonly #scratch: StoreMachine;
   readonly #loader: ReturnType<StoreMachine["beginLoad"]>;
-  /** Timer that frees the memory and the files if the sender falls silent. */
-  #expiry: TimerHandle | undefined;
   #isClosed = false;
 
   constructor(deps: ConversionDeps, hosted: HostedData, metadata: SnapshotMetadata) {
@@ -55,13 +53,17 @@ export class ImageConversion implements ChunkConsumer {
     this.#metadata = metadata;
     this.#scratch = hosted.tier.createScratch();
     this.#loader = this.#scratch.beginLoad(0);
-    this.#postponeExpiry();
   }
 
   async push(chunk: Uint8Array): Promise<void> {
     while (this.#mustWait(!this.#deps.valueStore.hasRoom)) await sleep(this.#deps.clock, POLL_MS);
-    this.#postponeExpiry();
-    this.#loader.push(chunk);
+    try {
+      this.#loader.push(chunk);
+    } catch (error) {
+      if (!(error instanceof CodecError)) throw error;
+      // A sender may resume from another clone, whose chunks end elsewhere.
+      throw new SnapshotError("damaged", `Cannot convert the snapshot: ${error.message}`);
+    }
     this.#hosted.tier.noteScratch(this.#loader.sizeBytes);
   }
 
@@ -69,7 +71,6 @@ export class ImageConversion implements ChunkConsumer {
     const { clock, store } = this.#deps;
     const { replica, tier } = this.#hosted;
     this.#requireWanted();
-    this.#expiry?.cancel();
     this.#loader.finish();
     await tier.sync();
     while (this.#mustWait(replica.isWritingSnapshot)) await sleep(clock, POLL_MS);
@@ -94,16 +95,10 @@ export class ImageConversion implements ChunkConsumer {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#expiry?.cancel();
     this.#loader.abort();
     this.#scratch.store.release();
     this.#hosted.tier.noteScratch(0);
     this.#hosted.tier.values.collect();
-  }
-
-  #postponeExpiry(): void {
-    this.#expiry?.cancel();
-    this.#expiry = this.#deps.clock.setTimer(SNAPSHOT_RESUME_MS, () => this.close());
   }
 
   /** Returns `isBusy`, or throws if the conversion cannot go on. */

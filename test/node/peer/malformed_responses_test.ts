@@ -59,7 +59,9 @@ for (const [name, decode] of Object.entries(DECODERS)) {
 
 Deno.test("a snapshot offer with an invalid Raft message is rejected immediately", () => {
   // The rejection uses none of the dependencies.
-  const transfers = new SnapshotTransfers({} as ConstructorParameters<typeof SnapshotTransfers>[0]);
+  const transfers = new SnapshotTransfers(
+    { clock: { monotonicMs: () => 0 } } as ConstructorParameters<typeof SnapshotTransfers>[0],
+  );
   const metadata = { group: 3, index: 8, term: 2, confState: new Uint8Array() };
   const offer = (context: Uint8Array<ArrayBuffer>) =>
     encodeTransferMessage({ kind: "offer", transfer: 1, metadata, sizeBytes: 10, context });
@@ -95,7 +97,9 @@ Deno.test("a snapshot offer with an invalid Raft message is rejected immediately
 });
 
 Deno.test("a snapshot transfer rejects invalid integers and an oversized configuration", () => {
-  const transfers = new SnapshotTransfers({} as ConstructorParameters<typeof SnapshotTransfers>[0]);
+  const transfers = new SnapshotTransfers(
+    { clock: { monotonicMs: () => 0 } } as ConstructorParameters<typeof SnapshotTransfers>[0],
+  );
   const bytes = encodeTransferMessage({
     kind: "offer",
     transfer: 1,

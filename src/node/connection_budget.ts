@@ -85,7 +85,8 @@ export class ConnectionBudget {
 
   /** Time for which a client may leave its output unread. It is short while others need memory. */
   get stalledMsMax(): number {
-    const isContended = this.#waiting.size > 0 || this.measureFreeBytes("pushes") < 0;
+    const isContended = this.isProcessFull || this.#waiting.size > 0 ||
+      this.measureFreeBytes("pushes") < 0;
     return isContended ? RESPONSE_YIELDS_MS : RESPONSE_STALLED_MS_MAX;
   }
 

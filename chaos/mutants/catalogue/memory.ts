@@ -38,8 +38,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     name: "accounts-count-as-overhead",
     breaks: "what readers retain causes no eviction and no rejection",
     file: PROCESS,
-    target: "besideBytes - this.#accountedBytes;",
-    replacement: "besideBytes - 0 * this.#accountedBytes;",
+    target: "lastingBytes - this.#accountedBytes;",
+    replacement: "lastingBytes - 0 * this.#accountedBytes;",
     recipe: byModel("readers"),
   },
   {

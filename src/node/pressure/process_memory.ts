@@ -73,6 +73,11 @@ const TRIM_DURATION_MS = 200;
 export class ProcessMemory {
   /** Memory that the process uses beyond its headroom, be it garbage. Negative if there is room. */
   excessBytes = -Infinity;
+  /**
+   * Memory of open connections that the headroom provides. It lasts, so unlike an account it does
+   * not excuse a resident size beyond the headroom.
+   */
+  openBytes = 0;
   readonly #clock: Clock;
   readonly #process: Process;
   readonly #maxBytes: number;
@@ -251,7 +256,7 @@ export class ProcessMemory {
     const isAtPeak = this.#residentBytes >= PEAK_SHARE * maxBytes;
     if (isAtPeak && this.#hasNewGarbage && sinceMs >= COLLECT_INTERVAL_MS) return true;
     const isHigh = this.#usedBytes >= COLLECT_SHARE * maxBytes || this.excessBytes >= 0;
-    const besideBytes = this.#usedBytes - this.#dataBytes;
+    const besideBytes = this.#usedBytes - this.#dataBytes - this.openBytes;
     if (!isHigh || besideBytes - this.#accountedBytes < knownBytes) return false;
     return this.#mayCollectAgain(COLLECT_INTERVAL_MS);
   }
@@ -299,24 +304,26 @@ export class ProcessMemory {
     );
     // The stores will reuse the pages that they have freed. If those counted, each eviction would
     // raise the overhead and so cause the next.
-    this.#record(Math.max(
+    this.#record(
       this.#usedBytes - this.#dataBytes,
       this.#residentBytes / MEMORY_RESIDENT_RATIO_MAX - this.#peakDataBytes,
-    ));
+    );
   }
 
   /**
    * Records a measurement of the memory beside the stores. The accounts include reservations, so
    * they keep the estimate from rising but never lower it.
    */
-  #record(besideBytes: number): void {
+  #record(usedBytes: number, residentBytes: number): void {
+    const besideBytes = Math.max(usedBytes, residentBytes);
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#periodEndMs) {
       this.#earlierLowestBytes = this.#lowestBytes;
       this.#lowestBytes = Infinity;
       this.#periodEndMs = nowMs + PERIOD_MS;
     }
-    const unaccountedBytes = besideBytes - this.#accountedBytes;
+    const lastingBytes = Math.max(usedBytes - this.openBytes, residentBytes);
+    const unaccountedBytes = lastingBytes - this.#accountedBytes;
     this.#lowestBytes = Math.min(this.#lowestBytes, unaccountedBytes);
     this.#overheadBytes = Math.min(this.#overheadBytes, besideBytes);
     this.#confirmedBytes = Math.min(this.#confirmedBytes, besideBytes);

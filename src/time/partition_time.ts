@@ -5,6 +5,7 @@
 import { Feature } from "../base/levels.ts";
 import type { Command, Store } from "../store/mod.ts";
 import type { ClockLagCommand } from "../store/types.ts";
+import { computeWallOffsetMs } from "../store/wall_time.ts";
 import type { ClusterClock } from "./cluster_clock.ts";
 import {
   chooseOriginMs,
@@ -78,6 +79,17 @@ export class PartitionTime {
   get omitsSleep(): boolean {
     const sleptMs = this.#leader?.state.sleptMs ?? this.#sleptMs;
     return this.#deps.clusterClock.sleep.claimedMs > sleptMs;
+  }
+
+  /** Whether this replica's time or, on a leader, its Unix time awaits a correction by the log. */
+  get isStale(): boolean {
+    const { clusterClock, store } = this.#deps;
+    if (this.omitsSleep) return true;
+    if (this.#leader === undefined || store.wall === undefined) return false;
+    if (findPhase(this.#leader.state, clusterClock, store) === "settled") return false;
+    const { isSettled, errorMsMax } = clusterClock.jumps;
+    const wallMs = this.nextMs() - computeWallOffsetMs(store.wall);
+    return isSettled && Math.abs(wallMs - clusterClock.read().earliestMs) > errorMsMax;
   }
 
   /**

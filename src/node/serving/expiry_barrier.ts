@@ -22,7 +22,7 @@ const VISITED_KEYS_MAX = 64;
 interface ExpiryBarrierDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly store: Pick<Store, "timeMs" | "nextExpiryMs" | "metadata" | "due" | "hasLeases">;
-  readonly time: Pick<PartitionTime, "isLeading" | "shownMs" | "omitsSleep">;
+  readonly time: Pick<PartitionTime, "isLeading" | "shownMs" | "omitsSleep" | "isStale">;
   readonly proposer: Pick<Proposer, "proposeOwn">;
 }
 
@@ -48,7 +48,7 @@ export class ExpiryBarrier {
   /** Returns whether the scope may hold a key that is live although its deadline has passed. */
   hasOverdueKey({ keys, ranges, usesTime }: ReadScope): boolean {
     const { store, time } = this.#deps;
-    if (usesTime && this.#omitsSleep) return true;
+    if (usesTime && time.isLeading && time.isStale) return true;
     const nextMs = store.nextExpiryMs();
     if (nextMs === undefined) return false;
     const nowMs = this.#omitsSleep ? Number.MAX_SAFE_INTEGER : time.shownMs();

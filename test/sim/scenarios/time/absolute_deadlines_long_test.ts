@@ -348,3 +348,13 @@ Deno.test("a copy or a rename keeps the kind of its key's expiry, at every node"
       assertAlmostEquals(await scene.call("TTL", key), 7200, 10, key);
     }
   }));
+
+Deno.test("a new leader that makes up a step gives no stream ID from the future", () =>
+  withScene({}, async (scene) => {
+    await scene.moveClocks(HOUR_MS);
+    const user = await scene.connect(scene.live.find((node) => node !== scene.leader));
+    await scene.run(11_000);
+    scene.leader.crash();
+    const id = await user.call("XADD", "events", "*", "f", 1);
+    assertAlmostEquals(parseInt(id), scene.wallMs, 5000);
+  }));

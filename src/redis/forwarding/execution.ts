@@ -84,6 +84,7 @@ export class ForwardedExecution {
       ...speculation,
       isOptional,
       hasReceipt: receipt !== undefined,
+      sender: receipt?.request.sessionId,
       takeCommit: isDryRun && ((commit) => this.#planned = commit),
       execute: (txn) => andThen(speculation.execute(txn), (reply) => this.#finish(txn, reply)),
     };

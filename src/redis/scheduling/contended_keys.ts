@@ -1,11 +1,27 @@
 // The keys on which batches have recently conflicted, and the lanes in which their commands meet.
 // `optimistic_executor.ts` has the rule that uses them.
+//
+// A command across partitions can have several contended keys, and each node sees conflicts on
+// different ones. The nodes therefore announce these keys to each other, so that all of them offload
+// the command to the same leader.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { REDIS_CONTENDED_KEYS_MAX, REDIS_CONTENDED_MS } from "../../base/limits.ts";
+import { Slowdown } from "../../base/slowdown.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Key } from "../../store/types.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+
+/** Duration of an attempt beyond which contention is remembered, and a lane waits, for longer. */
+const QUICK_ATTEMPT_MS = 40;
+/** Number of keys that one notice lists. Only a command's first contended key chooses its leader. */
+const ANNOUNCED_KEYS_MAX = 32;
+
+/** A peer query: commands on these keys belong at a leader for the next `forMs`. Frozen. */
+export interface ContentionNotice {
+  readonly contended: readonly Key[];
+  readonly forMs: number;
+}
 
 interface LaneState {
   /** Whether the lane has failed or stalled, and takes no more commands. */
@@ -22,10 +38,12 @@ interface Entry<Lane> {
 }
 
 export class ContendedKeys<Lane extends LaneState> {
+  /** The pace of recent attempts that reached their commit. */
+  readonly slowdown: Slowdown = new Slowdown(QUICK_ATTEMPT_MS);
   readonly #clock: Clock;
   readonly #keyspace: Pick<Keyspace, "homeOf" | "confirm">;
   readonly #openLane: () => Lane;
-  /** Entries in the order of expiry. */
+  /** Entries in the order of their last marks, which is also the order of their removal. */
   readonly #entries = new Map<Key, Entry<Lane>>();
   /** Partitions that may have made a lane fail, with whether a probe is in flight. */
   readonly #suspects = new Map<PartitionId, boolean>();
@@ -51,18 +69,32 @@ export class ContendedKeys<Lane extends LaneState> {
     return [...this.#entries.values()].filter(({ lane }) => lane.isBusy).length;
   }
 
+  get #rememberedMs(): number {
+    return REDIS_CONTENDED_MS * this.slowdown.factor;
+  }
+
   /** Gives the keys one lane, which also merges lanes that conflict, and returns it. */
-  mark(keys: readonly Key[], offloads = false): Lane {
+  mark(keys: readonly Key[], offloads = false, forMs: number = this.#rememberedMs): Lane {
     // Sorting makes commands with the same keys choose the same lane.
     const lane = this.findLane(keys.toSorted()) ?? this.#openLane();
-    const untilMs = this.#clock.monotonicMs() + REDIS_CONTENDED_MS;
+    const endMs = this.#clock.monotonicMs() + forMs;
     for (const key of keys) {
-      const offloadedUntilMs = offloads ? untilMs : this.#entries.get(key)?.offloadedUntilMs ?? 0;
+      const offloadedUntilMs = offloads ? endMs : this.#entries.get(key)?.offloadedUntilMs ?? 0;
       this.#entries.delete(key);
-      this.#entries.set(key, { lane, untilMs, offloadedUntilMs });
+      this.#entries.set(key, {
+        lane,
+        untilMs: Math.max(endMs, offloadedUntilMs),
+        offloadedUntilMs,
+      });
     }
     this.prune();
     return lane;
+  }
+
+  /** Applies a notice. It also tells the pace to a node that runs none of the commands yet. */
+  learn({ contended, forMs }: ContentionNotice): void {
+    this.slowdown.record(QUICK_ATTEMPT_MS * forMs / REDIS_CONTENDED_MS);
+    this.mark(contended, true, forMs);
   }
 
   findLane(keys: readonly Key[]): Lane | undefined {
@@ -93,11 +125,27 @@ export class ContendedKeys<Lane extends LaneState> {
 
   /** Returns the key at whose leader a command on the keys meets those of other nodes. */
   findMeetingKey(keys: readonly Key[]): Key | undefined {
+    return this.#listOffloaded(keys).at(0);
+  }
+
+  /** Returns whether commands on the keys are offloaded, but for less than half of a new mark. */
+  isExpiring(keys: readonly Key[]): boolean {
+    const key = this.findMeetingKey(keys);
+    const soonMs = this.#clock.monotonicMs() + this.#rememberedMs / 2;
+    return key !== undefined && this.#entries.get(key)!.offloadedUntilMs < soonMs;
+  }
+
+  /** Returns the notice that makes all nodes choose the same meeting key for the keys. */
+  toNotice(keys: readonly Key[]): ContentionNotice {
+    const contended = this.#listOffloaded([...new Set(keys)]).slice(0, ANNOUNCED_KEYS_MAX);
+    return { contended, forMs: Math.ceil(this.#rememberedMs) };
+  }
+
+  #listOffloaded(keys: readonly Key[]): Key[] {
     const isOffloaded = (key: Key) =>
       this.#entries.has(key) &&
       this.#entries.get(key)!.offloadedUntilMs > this.#clock.monotonicMs();
-    // Every node chooses the first key.
-    return keys.filter(isOffloaded).sort().at(0);
+    return keys.filter(isOffloaded).sort();
   }
 
   stopOffloading(keys: readonly Key[]): void {

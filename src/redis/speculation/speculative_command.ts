@@ -89,10 +89,14 @@ export interface SpeculativeCommand {
   readonly isBrief?: boolean;
   /** Whether its commit demands that its request is unanswered (`store/receipts.ts`). */
   readonly hasReceipt?: boolean;
+  /** The session of the node that has forwarded it. */
+  readonly sender?: string | undefined;
   /** Returns whether it may now run outside its queue. If not, it is returned as deferred. */
   mayLeave?(): boolean;
   /** Returns whether an execution would be deferred for lack of memory. */
   mustWait?(): boolean;
+  /** Returns how the command ends if its submitter no longer wants it to be executed. */
+  findWithdrawal?(): Returned | undefined;
   /** Reports that no execution so far will be committed, and that the command has to wait. */
   onDiscarded?(): void;
   /**

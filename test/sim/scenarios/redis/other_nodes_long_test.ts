@@ -113,3 +113,24 @@ Deno.test("a transaction does not commit without a function that the cluster can
     }
     assert(refusedCount > 0, "the library was always available");
   }));
+
+Deno.test("scripts that write different keys of one limiter all succeed on slow links", () =>
+  withRedisCluster(
+    { nodes: 5, partitions: 8 },
+    async ({ cluster: { nodes, network }, dial, restart }) => {
+      const keys = range(8).map((i) => `limiter:${i}`);
+      const script = `for i = 1, 7 do
+      redis.call((i + ARGV[1]) % 3 == 0 and 'INCR' or 'GET', KEYS[i])
+    end return redis.call('INCR', KEYS[8])`;
+      for (const node of nodes) await restart(node, { requestTimeoutMs: 5000 });
+      const clients = await Promise.all(range(12).map((i) => dial(nodes[i % 2])));
+      for (const from of nodes) for (const to of nodes) network.slow(from.name, to.name, 30);
+      const replies = [];
+      await Promise.all(clients.map(async (client, i) => {
+        for (const n of range(10)) {
+          replies.push(await client.call("EVAL", script, 8, ...keys, i + n));
+        }
+      }));
+      assertEquals(replies.sort((a, b) => a - b), range(120).map((i) => i + 1));
+    },
+  ));

@@ -7,7 +7,8 @@
 //
 // A round lasts as long as its slowest partition. Only prompt partitions take part: a request to
 // any other neither waits nor is waited for (invariant: linger-is-bounded). Few clients do not wait
-// either, because they leave the CPU idle and so would only lose time.
+// either, because they leave the CPU idle and so would only lose time. Nor does a burst after a
+// pause: no client has just been answered, so none is about to return.
 
 import { registerGauges } from "../../base/gauges.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -60,6 +61,7 @@ export class RequestRounds {
   readonly #promptMsMax: number;
   #promptMs: number;
   #reviewedMs = -Infinity;
+  #answeredMs = -Infinity;
   #isCheckDue = false;
 
   /** A partition whose requests take longer than `promptMsMax` is never prompt. */
@@ -90,6 +92,7 @@ export class RequestRounds {
   isGathering(partition: PartitionId, timeoutMs: number): boolean {
     return timeoutMs >= TIMEOUT_MS_MIN && this.#linger.clients >= CLIENTS_MIN &&
       !this.#linger.isBackingOff &&
+      this.#stepClock.monotonicMs() - this.#answeredMs <= COMMIT_MS_MAX &&
       this.#isPrompt(this.#findPace(partition));
   }
 
@@ -121,7 +124,7 @@ export class RequestRounds {
     const tookMs = Math.min(nowMs - member.startMs, DURATION_MS_MAX);
     pace.durationMs ??= tookMs;
     if (nowMs > pace.endedMs) pace.durationMs += SAMPLE_WEIGHT * (tookMs - pace.durationMs);
-    pace.endedMs = nowMs;
+    this.#answeredMs = pace.endedMs = nowMs;
     if (nowMs - this.#reviewedMs >= REVIEW_INTERVAL_MS) this.#review(nowMs);
     if (!this.#awaited.delete(member) || this.#awaited.size > 0) return;
     this.#linger.noteRound(tookMs);

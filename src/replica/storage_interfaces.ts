@@ -104,8 +104,13 @@ export interface GroupSnapshots {
 
 /** Sends messages to the group's replicas on other nodes. */
 export interface ReplicaLinks {
-  /** Sends a message on a best-effort basis. Returns false if it was definitely not sent. */
-  send(to: ReplicaId, message: Message): boolean;
+  /**
+   * Sends a message on a best-effort basis. Returns false if it was definitely not sent. A message
+   * that `mayWait` keeps its place on the link, but waits briefly for other traffic.
+   */
+  send(to: ReplicaId, message: Message, mayWait?: boolean): boolean;
+  /** Lets the waiting messages leave with the next flush. */
+  hasten(to: ReplicaId): void;
   /**
    * Queues a snapshot transfer. `begin` chooses the snapshot when the transfer starts, or cancels
    * it by returning undefined. Resolves to true once the receiver has stored the file durably.

@@ -193,8 +193,13 @@ export class Transport {
    * Queues a Raft message. Returns false if it was dropped because the link is down or its queue is
    * full.
    */
-  sendRaft(to: NodeId, group: PartitionId, message: Message): boolean {
-    return this.#outbound.get(to)?.sendRaft(group, message) ?? false;
+  sendRaft(to: NodeId, group: PartitionId, message: Message, mayWait?: boolean): boolean {
+    return this.#outbound.get(to)?.sendRaft(group, message, mayWait) ?? false;
+  }
+
+  /** Lets the messages that wait for other traffic to the peer leave with the next flush. */
+  hasten(to: NodeId): void {
+    this.#outbound.get(to)?.hasten();
   }
 
   /**

@@ -26,11 +26,16 @@ export class GroupTransport implements ReplicaLinks {
     this.#deps = deps;
   }
 
-  send(to: ReplicaId, message: Message): boolean {
+  send(to: ReplicaId, message: Message, mayWait?: boolean): boolean {
     const { topology, transport } = this.#deps;
     const nodeId = topology.nodeOf(this.#group, to);
     if (nodeId === undefined) return false;
-    return transport.sendRaft(nodeId, this.#group, message);
+    return transport.sendRaft(nodeId, this.#group, message, mayWait);
+  }
+
+  hasten(to: ReplicaId): void {
+    const nodeId = this.#deps.topology.nodeOf(this.#group, to);
+    if (nodeId !== undefined) this.#deps.transport.hasten(nodeId);
   }
 
   sendSnapshot(to: ReplicaId, begin: () => OutgoingSnapshot | undefined): Promise<boolean> {

@@ -26,6 +26,7 @@ export class StaleReads {
   /** Returns the replica's current staleness, or undefined if it does not satisfy `bounds`. */
   within(hosted: HostedData, bounds: StaleBounds): Staleness | undefined {
     const { replica, data } = hosted;
+    replica.notices.noteRead();
     if (!replica.serving || !replica.admitted) return undefined;
     if (bounds.minApplied !== undefined && data.appliedIndex < bounds.minApplied) {
       return undefined;

@@ -16,6 +16,7 @@
 // than a yes or a false comparison is sent back to run alone (invariant: batch-verdicts).
 
 import { assert } from "../../base/assert.ts";
+import { concatMap } from "../../base/concat_map.ts";
 import { type KeyRange, overlapsAny } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
 import { listComparedRanges, touchedBy } from "../commands/operations.ts";
@@ -51,8 +52,8 @@ export function joinMembers(
   parts: readonly MemberPart[],
   limits: TxnLimits,
 ): Pick<PrepareCommand, "txn" | "members"> {
-  const compares = parts.flatMap(({ txn }) => txn.compares);
-  const then = parts.flatMap(({ txn }) => txn.then);
+  const compares = concatMap(parts, ({ txn }) => txn.compares);
+  const then = concatMap(parts, ({ txn }) => txn.then);
   const members = parts.map(({ idempotency, txn, refusal }): BatchMember => ({
     idempotency,
     compareCount: txn.compares.length,
@@ -239,7 +240,7 @@ export function commitMembers(
   command: PrepareCommand,
   commit: (member: MemberPart) => CommandResult,
 ): CommandResult {
-  const results = splitMembers(command).flatMap((member, i) => {
+  const results = concatMap(splitMembers(command), (member, i) => {
     if (i > 0) {
       state.revisionOffset++;
       state.index++;

@@ -93,6 +93,23 @@ export class LockTable {
     return lock === undefined || !(writes || lock.writes);
   }
 
+  /** Returns whether all keys among the accesses can be locked. */
+  areFree(accesses: readonly Touched[]): boolean {
+    return this.#keys.size === 0 ||
+      accesses.every(({ start, isRange, writes }) => isRange || this.isFree(start, writes));
+  }
+
+  /** Locks each key of one transaction once, exclusively if it is written. They must be free. */
+  lockKeys(accesses: readonly Touched[]): void {
+    const read = new Set<Key>();
+    for (const { start, isRange, writes } of accesses) {
+      if (isRange) continue;
+      if (writes) this.#keys.set(start, EXCLUSIVE);
+      else read.add(start);
+    }
+    for (const key of read) if (!this.isWriting(key)) this.lock(key, false);
+  }
+
   lock(key: Key, writes: boolean): void {
     if (this.#keys.set(key, writes ? EXCLUSIVE : SHARED, false)) return;
     assert(this.isFree(key, writes), "an exclusive lock must have a single holder");

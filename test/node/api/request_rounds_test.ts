@@ -30,6 +30,12 @@ function createNode(durationsMs: number[], timeoutMs = 5000, promptMsMax?: numbe
         await scheduler.runFor(random.float());
       }
     },
+    async startBursts(count, pauseMs) {
+      const sendPart = (_, i) => sleep(i / count).then(() => write(pickAny()));
+      for (;;) {
+        await sleep(pauseMs).then(() => Promise.all(Array.from({ length: count }, sendPart)));
+      }
+    },
     async startOpenLoop(perMs) {
       for (;;) await sleep(-Math.log(1 - random.float()) / perMs).then(() => void write(pickAny()));
     },
@@ -60,6 +66,13 @@ Deno.test("few clients, distant leaders and short timeouts never wait", async ()
     const writes = await node.record(200);
     assertEquals([writes.length > count, findLongestHoldMs(writes)], [true, 0]);
   }
+});
+
+Deno.test("no part of a lone client's burst waits for another", async () => {
+  const node = createNode([7, 8]);
+  void node.startBursts(60, 200);
+  const writes = await node.record(2000);
+  assertEquals([writes.length > 400, findLongestHoldMs(writes)], [true, 0]);
 });
 
 Deno.test("an open loop keeps its latency", async () => {

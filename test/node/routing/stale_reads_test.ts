@@ -9,7 +9,12 @@ function createReads() {
   const clock = new VirtualClock();
   const fetchAppliedIndex = createStub();
   const reads = new StaleReads(clock, { fetchAppliedIndex });
-  const replica = { id: 1, serving: true, admitted: true };
+  const replica = {
+    notices: { noteRead() {} },
+    id: 1,
+    serving: true,
+    admitted: true,
+  };
   const within = (bounds) => reads.within({ partition: 1, replica, data }, bounds);
   const data = { appliedIndex: 5 };
   return { clock, probe: fetchAppliedIndex, reads, replica, within };

@@ -48,7 +48,7 @@ function rig() {
   const leader = new Leader();
   const admission = { refusal: undefined };
   const partition = new DataPartition({
-    replica: leader as never,
+    replica: Object.assign(leader, { notices: { noteRead() {} } }) as never,
     machine: leader.machine,
     clock,
     clusterClock: new ClusterClock(clock),
@@ -130,6 +130,7 @@ function createPartition({ level = NEWEST_LEVEL, verifier } = {}) {
   const state = { allowed: level, refusal: undefined };
   const log = [];
   const replica = {
+    notices: { noteRead() {} },
     group: 1,
     isLeader: true,
     serving: true,

@@ -23,6 +23,7 @@ function rig() {
   const clock = new SimClock(new Incarnation(scheduler, "a"));
   const machine = new StoreMachine(NEWEST_LEVEL, NEWEST_LEVEL);
   const replica = {
+    notices: { noteRead() {} },
     group: 1,
     isLeader: true,
     serving: true,

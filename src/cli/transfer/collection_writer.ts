@@ -23,7 +23,7 @@ import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { entryDocument, exportDocument, jsonLine } from "../format.ts";
 import type { Output } from "../io.ts";
-import { bulkCallOptions } from "./bulk_writer.ts";
+import { bulkCallOptions, clampTtlMs } from "./bulk_writer.ts";
 import { setDeadline } from "./deadline_writes.ts";
 import { permanentError } from "../../client/error.ts";
 
@@ -233,7 +233,7 @@ export class CollectionWriter {
       ...options,
       contentType,
       ifRevision: isFirst ? 0 : this.#open!.revision,
-      ttlMs: isFirst && ttlMs !== undefined ? Math.max(1, ttlMs) : undefined,
+      ttlMs: isFirst && ttlMs !== undefined ? clampTtlMs(ttlMs) : undefined,
     });
     this.#open = added.ok && more ? { key, revision: added.revision } : undefined;
     if (added.ok && !more && given.wallDeadlineMs !== undefined) {

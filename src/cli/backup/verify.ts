@@ -67,13 +67,19 @@ async function verifyFile(
   const expected = knowsRedisMark
     ? content
     : new RestoredKeys(targetState, undefined, false).computeContent();
+  const startMs = Date.now();
   const found = await source.content();
-  if (JSON.stringify(found) === JSON.stringify(expected)) {
-    return context.note("kv: the cluster matches the backup");
+  const isFound = (wanted: Content) => JSON.stringify(found) === JSON.stringify(wanted);
+  if (isFound(expected)) return context.note("kv: the cluster matches the backup");
+  const hasLastingKeys = found.lasting.hash === expected.lasting.hash;
+  // A restore leaves out the keys whose absolute deadlines have passed.
+  const policy = { mode: undefined, startMs, keepsDeadlines: false };
+  const computeUnexpired = () =>
+    new RestoredKeys(targetState, undefined, knowsRedisMark, policy).computeContent();
+  if (hasLastingKeys && isFound(computeUnexpired())) {
+    return context.note("kv: the cluster matches the backup, apart from keys that have expired");
   }
-  const where = found.lasting.hash === expected.lasting.hash
-    ? "only in keys with a TTL"
-    : "in keys without a TTL";
+  const where = hasLastingKeys ? "only in keys with a TTL" : "in keys without a TTL";
   throw new Exit(
     EXIT.error,
     `The cluster differs from the backup ${where}: ${formatContent(found, ",")}`,

@@ -32,6 +32,20 @@ Deno.test("the tools copy keys with absolute deadlines", async (t) => {
         }
       }
     });
+
+    await t.step("verify accepts a restore that has left out only expired keys", async () => {
+      const backup = `${folder}/near`;
+      await redis.flushall();
+      await redis.set("session", 1, "PXAT", Date.now() + 3_600_000);
+      await redis.set("token", 1, "PXAT", Date.now() + 2000);
+      await kv(["backup", backup]);
+      while (await redis.exists("token")) await new Promise((resolve) => setTimeout(resolve, 50));
+      await redis.flushall();
+      await kv(["restore", backup]);
+      await kv(["verify", backup, "--cluster"]);
+      await redis.del("session");
+      await kv(["verify", backup, "--cluster"], 1);
+    });
   } finally {
     redis.disconnect();
     await Deno.remove(folder, { recursive: true });

@@ -4,6 +4,7 @@ import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { Redis } from "ioredis";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { TTL_MS_MAX } from "../../../src/base/limits.ts";
+import { readState } from "../../../src/cli/transfer/resume_file.ts";
 import { run } from "../terminal.ts";
 
 Deno.test("the tools copy keys with absolute deadlines", async (t) => {
@@ -45,6 +46,25 @@ Deno.test("the tools copy keys with absolute deadlines", async (t) => {
       await kv(["verify", backup, "--cluster"]);
       await redis.del("session");
       await kv(["verify", backup, "--cluster"], 1);
+    });
+
+    await t.step("follow finishes although a TTL exceeds the longest that it can set", async () => {
+      await using target = TestCluster.start({ nodes: 1, partitions: 1 });
+      await target.ready();
+      await redis.set("text", 1, "EX", 9_999_999_999);
+      const follow = ["follow", node.http, target.nodes[0].http, "--state", `${folder}/state`];
+      let timer;
+      await run(follow, {
+        onStart: (send) => {
+          timer = setInterval(() => {
+            if (readState(`${folder}/state`) === undefined) return;
+            clearInterval(timer);
+            send("SIGINT");
+          }, 20);
+        },
+      }).finally(() => clearInterval(timer));
+      const { code, err } = await run([...follow, "--finish"]);
+      assertEquals(code, 0, err);
     });
   } finally {
     redis.disconnect();

@@ -2,7 +2,11 @@
 // does not tell.
 
 import type { Operation } from "../node/metrics.ts";
-import type { Route } from "./route.ts";
+
+/** The part of a route that says where its requests name their keys. */
+interface Route {
+  readonly keys?: string | undefined;
+}
 
 export interface RequestLabels {
   readonly operation?: Operation;

@@ -10,7 +10,15 @@
 
 import { UPTIME_RESOLUTION_MS } from "../base/clock_error.ts";
 import type { Clock } from "../platform/ports.ts";
-import type { ClusterClock } from "./cluster_clock.ts";
+import type { JumpDetector } from "./jump_detector.ts";
+import type { SleepTotals } from "./sleep_detector.ts";
+
+/** The readings of the cluster's clock (`cluster_clock.ts`) from which the baseline follows. */
+interface ClusterClock {
+  readonly jumps: Pick<JumpDetector, "changeCount" | "isSettled">;
+  readonly sleep: SleepTotals;
+  read(): { readonly earliestMs: number; readonly latestMs: number };
+}
 
 /** Largest difference between two measurements of the same boot time. */
 const ERROR_MS_MAX = 1.5 * UPTIME_RESOLUTION_MS;

@@ -6,7 +6,25 @@
 //    slow down, instead of reaching the floor early and waiting for the whole snapshot.
 
 import type { Clock } from "../platform/ports.ts";
-import type { SnapshotAccount, SpaceLedger } from "./space_ledger.ts";
+import type { DiskState } from "./disk_state.ts";
+
+/** The figures of the ledger that the gate reads. `space_ledger.ts` describes them. */
+interface SpaceLedger {
+  readonly state: DiskState;
+  readonly floorBytes: number;
+  readonly slackBytes: number;
+  readonly spentBytes: number;
+  readonly grantableBytes: number;
+  readonly isCleaningDue: boolean;
+}
+
+/** The figures of the ledger's account of snapshots. */
+interface SnapshotAccount {
+  readonly beginCount: number;
+  readonly finishCount: number;
+  readonly neededBytes: number;
+  readonly isWriting: boolean;
+}
 
 /** Time without a snapshot after which cleaning counts as stuck, so that waiting gains nothing. */
 const STUCK_MS = 1000;

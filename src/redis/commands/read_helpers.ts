@@ -10,7 +10,8 @@ import {
   textIn,
   valueTypeOf,
 } from "../collections/accessor.ts";
-import type { Call } from "./command.ts";
+import type { DecodedCache } from "../collections/decoded_cache.ts";
+import type { NodeService } from "../../node/service.ts";
 import type { CollectionAccess, OperationPlan } from "./plans.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { finish } from "../../redis_data/steps.ts";
@@ -63,7 +64,10 @@ export function readMany(
  */
 export function asPlainReads(
   edit: CollectionAccess,
-  { decodedCache: cache, service }: Call["context"],
+  { decodedCache: cache, service }: {
+    readonly decodedCache: DecodedCache;
+    readonly service: Pick<NodeService, "wallOffsetMs" | "partitionOf">;
+  },
 ): OperationPlan {
   const { keys, run } = edit;
   const unchangeable = (): never =>

@@ -85,6 +85,7 @@ export function createConfiguration(voters, confState = {}, rest = {}) {
 export function createHosted(partition, { status = {}, ...changes } = {}) {
   const transfers = [];
   const replica = {
+    notices: { noteRead() {} },
     id: 1,
     group: partition,
     term: 3,

@@ -72,7 +72,10 @@ Deno.test("XCLAIM pauses while it parses its IDs", () => {
   const stream = new Stream([], new Map([["g", new ConsumerGroup("0-0", 0)]]));
   const ids = Array.from({ length: 30_000 }, (_, i) => `1-${i}`);
   const words = ["xclaim", "k", "g", "c", "0", ...ids, "WRONG"];
-  const steps = COMMAND_TABLE.named("xclaim").edit({ words }).run({ find: () => stream }, 0);
+  const steps = COMMAND_TABLE.named("xclaim").edit({ words }).run({
+    find: () => stream,
+    wallOffsetMs: () => 0,
+  }, 0);
   // The unknown option is not reached in the first step.
   assertEquals(withStepBudget(() => steps.next()).done, false);
 });

@@ -56,6 +56,8 @@ export const ROUTE_POOLS: Readonly<Record<string, (context: RouteContext) => unk
   createRevision: revisions,
   cursor: ({ seen }) => [seen.cursor],
   end: bounds("a/2", "a/~", "a0", "a0~", "c"),
+  // A later deadline would outlast the round.
+  expiresAt: () => [1],
   from: keys,
   ifRevision: revisions,
   initial: numbers,

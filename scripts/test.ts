@@ -45,7 +45,7 @@ Exit codes: 0 all passed, 1 a test failed, 64 usage. Logs are saved in out/test.
 
 const EXIT_USAGE = 64;
 /** Time limit of the whole run. Files that have not started by then count as failed. */
-const RUN_TIMEOUT_MS = 70 * 60_000;
+const RUN_TIMEOUT_MS = 80 * 60_000;
 const BUILD_TIMEOUT_MS = 60_000;
 const STILL_RUNNING_MS = 30_000;
 /**

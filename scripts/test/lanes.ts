@@ -47,7 +47,8 @@ export async function runInLanes<Job extends { readonly alone: boolean }>(
   const extras = new Set<Promise<void>>();
   const sampler = setInterval(() => {
     const hasRoom = measureIdleCores() >= IDLE_CORES_MIN && extras.size < EXTRA_JOBS_MAX;
-    const job = hasRoom ? takeEither() : undefined;
+    // Further clusters that wait for elections would disturb each other.
+    const job = hasRoom ? computing.shift() : undefined;
     if (job === undefined) return;
     const extra: Promise<void> = run(job).finally(() => extras.delete(extra));
     extras.add(extra);

@@ -102,6 +102,7 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/sim/scenarios": { ...SLOW, shares: true, simulates: true, timeoutMs: SLOW_TIMEOUT_MS },
   "test/sim": { ...SLOW, shares: true, timeoutMs: SLOW_TIMEOUT_MS },
 
+  "test/cli/e2e/deadlines_long_test.ts": { ...PATIENT, urgent: true },
   "test/cli/e2e": PATIENT,
   "test/scripts/e2e/alerts_long_test.ts": PATIENT,
   "test/redis": SLOW,

@@ -5,7 +5,9 @@
 import { parseArgs } from "node:util";
 import { fileURLToPath } from "node:url";
 import { bypassProxy } from "../src/bypass_proxy.ts";
+import { lockFlag } from "./support/lock_file.ts";
 import { buildArguments, BUILT_VARIABLE, builtFile, NODE_SCRIPTS } from "./support/node_script.ts";
+import { run as runProgram } from "./support/run.ts";
 import { runBounded } from "./test/bounded_process.ts";
 import { runInLanes } from "./test/lanes.ts";
 import { exitWithParent } from "./test/lifetime.ts";
@@ -159,6 +161,12 @@ function planFiles(
   return planned;
 }
 
+/** Downloads all locked packages, because some tests run without a network. */
+async function downloadPackages(root: URL): Promise<void> {
+  const args = ["install", "--quiet", "--frozen", lockFlag()];
+  await runProgram(Deno.execPath(), args, { cwd: fileURLToPath(root) });
+}
+
 /** Bundles the node's entry points once for all tests. If that fails, tests start from source. */
 async function buildNodes(root: URL, outDir: URL): Promise<void> {
   const folder = fileURLToPath(outDir);
@@ -230,6 +238,7 @@ async function main(args: string[]): Promise<number> {
   exitWithParent();
   Deno.env.set(SEED_VARIABLE, String(options.seed));
   console.log(`${SEED_VARIABLE}=${options.seed}`);
+  await downloadPackages(root);
   const startedMs = performance.now();
   if (files.some(({ suite }) => suite.alone)) await buildNodes(root, outDir);
   const endsAtMs = startedMs + RUN_TIMEOUT_MS;

@@ -4,6 +4,7 @@
 
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { isAbsolute, normalize, resolve } from "node:path";
+import { lockFlag } from "../../scripts/support/lock_file.ts";
 import { isDenoCommand } from "../systems/deno_command.ts";
 import type { Command } from "../systems/node_process.ts";
 import { bundleProgram } from "./bundles.ts";
@@ -21,6 +22,7 @@ export function translateCommand(command: Command, { folder }: Host): Command {
   const paths = new Map([[Deno.execPath(), `${folder}/bin/deno`]]);
   if (isDenoCommand(command)) {
     paths.set(command.script, `${folder}/${BUNDLE}`).set(command.config, `${folder}/${CONFIG}`);
+    paths.set(lockFlag(command.root), "--no-lock");
   }
   const [program, ...args] = [command.program, ...command.args].map((word) =>
     paths.get(word) ?? word

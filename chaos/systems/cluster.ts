@@ -18,6 +18,7 @@ import type {
 } from "../types.ts";
 import { run } from "../../scripts/support/run.ts";
 import { until } from "../../scripts/support/wait.ts";
+import { downloadPackages } from "./deno_command.ts";
 import { type Command, type NodeControl, NodeProcess } from "./node_process.ts";
 import { ManagedNode } from "./managed_node.ts";
 import type { Layout, NodeLocation } from "./network_layout.ts";
@@ -186,7 +187,11 @@ export class Cluster implements System {
   }
 
   async start(): Promise<void> {
-    const { layout, seed, links } = this.#options;
+    const { kind, layout, seed, links, wrap } = this.#options;
+    // A node in a network namespace cannot reach the package registry.
+    if (wrap !== undefined) {
+      await downloadPackages(kind.command(layout.locations[0]!, layout, false));
+    }
     this.#links = links ??
       (layout.links.length > 0 ? await ProxyLinks.start(layout.links, seed) : undefined);
     if (this.#isStopped) return await this.#links?.close();

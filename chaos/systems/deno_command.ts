@@ -1,6 +1,8 @@
 // Builds the command line for a node that is a Deno program.
 
 import { fileURLToPath } from "node:url";
+import { checkoutFlags, lockFlag } from "../../scripts/support/lock_file.ts";
+import { run } from "../../scripts/support/run.ts";
 import type { Command } from "./node_process.ts";
 
 /** Resolves `relative` against the module URL `base` and returns a file system path. */
@@ -33,6 +35,16 @@ export function denoCommand(
   return {
     ...{ script, config, root },
     program: Deno.execPath(),
-    args: ["run", "--quiet", "--no-prompt", "--config", config, ...denoFlags, script, ...args],
+    args: ["run", "--quiet", "--no-prompt", "--config", config, lockFlag(root)].concat(
+      denoFlags,
+      script,
+      args,
+    ),
   };
+}
+
+/** Downloads the packages that `command` imports, if it runs one of the runner's own programs. */
+export async function downloadPackages(command: Command): Promise<void> {
+  if (!isDenoCommand(command) || command.script.endsWith(".js")) return;
+  await run(Deno.execPath(), ["cache", "--quiet", ...checkoutFlags(command.root), command.script]);
 }

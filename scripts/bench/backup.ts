@@ -11,6 +11,7 @@
 import { fileURLToPath } from "node:url";
 import type { Content } from "../../src/backup/mod.ts";
 import { residentBytes, TestCluster } from "../support/cluster.ts";
+import { checkoutFlags } from "../support/lock_file.ts";
 import { sleep } from "../support/wait.ts";
 import { fill } from "./support/fill.ts";
 import { createHttpSender } from "./support/http_connection.ts";
@@ -27,7 +28,6 @@ const LOAD_SHARE = 0.3;
 /** Time for which the load runs before measurement starts. */
 const WARM_UP_MS = 20_000;
 const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 
 function keyOf(i: number): string {
   return `key${String(i).padStart(9, "0")}`;
@@ -52,7 +52,7 @@ interface CommandEnd {
 async function kv(...args: string[]): Promise<CommandEnd> {
   const startMs = performance.now();
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--no-prompt", "--config", CONFIG, "-A", CLI, ...args, "-o", "json"],
+    args: ["run", "--quiet", "--no-prompt", ...checkoutFlags(), "-A", CLI, ...args, "-o", "json"],
     stdin: "null",
     stdout: "piped",
     stderr: "piped",

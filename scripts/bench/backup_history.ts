@@ -19,11 +19,11 @@ import { BackupWriter } from "../../src/cli/backup/file.ts";
 import type { WatchEvent } from "../../src/store/types.ts";
 import { WHOLE_REVISION } from "../../src/store/watch_position.ts";
 import { cpuMs, peakResidentBytes, TestCluster } from "../support/cluster.ts";
+import { checkoutFlags } from "../support/lock_file.ts";
 import { readFlags } from "./support/flags.ts";
 import { printTable } from "./support/report.ts";
 
 const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 const MIB = 1024 * 1024;
 const PARTITION = 1;
 const BLOCK_CHANGES = 2000;
@@ -75,7 +75,7 @@ function generateFile(path: string, changeCount: number, keyCount: number): void
 /** Runs `kv`, and returns its output with the last sample of its CPU time and peak memory. */
 async function measure(...args: string[]) {
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--config", CONFIG, "-A", CLI, ...args],
+    args: ["run", "--quiet", ...checkoutFlags(), "-A", CLI, ...args],
     stdin: "null",
     stdout: "piped",
     stderr: "piped",

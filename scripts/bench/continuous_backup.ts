@@ -9,13 +9,13 @@ import { processIo } from "../../src/cli/io.ts";
 import { runCommandLine } from "../../src/cli/program.ts";
 import { connect } from "../../src/client/mod.ts";
 import { peakResidentBytes, TestCluster } from "../support/cluster.ts";
+import { checkoutFlags } from "../support/lock_file.ts";
 import { startSeaweed } from "../support/seaweed.ts";
 import { sleep } from "../support/wait.ts";
 import { readFlags } from "./support/flags.ts";
 import { printTable } from "./support/report.ts";
 
 const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 /** The flags of `pontoon-backup.service`. */
 const V8_FLAGS = "--v8-flags=--max-semi-space-size=2";
 const REPOSITORY = "s3://backups/bench";
@@ -58,8 +58,7 @@ await using tool = new Deno.Command(Deno.execPath(), {
       "run",
       "--quiet",
       V8_FLAGS,
-      "--config",
-      CONFIG,
+      ...checkoutFlags(),
       "-A",
       CLI,
       "backup",

@@ -8,6 +8,7 @@
 import { fileURLToPath } from "node:url";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { TestCluster } from "../support/cluster.ts";
+import { lockFlag } from "../support/lock_file.ts";
 import { sleep, until } from "../support/wait.ts";
 import { BusyCollections } from "./support/busy_collections.ts";
 import { fill } from "./support/fill.ts";
@@ -35,7 +36,7 @@ await using target = await connect(to.split(","));
 const state = `${old.dir}/follow.state`;
 const follow = (...more: string[]) =>
   new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "-A", MAIN, "follow", from, to, "--state", state, ...more],
+    args: ["run", "--quiet", lockFlag(), "-A", MAIN, "follow", from, to, "--state", state, ...more],
     stdout: "piped",
     stderr: "piped",
   }).spawn();

@@ -3,6 +3,7 @@
 
 import { fileURLToPath } from "node:url";
 import { bypassProxy } from "../../src/bypass_proxy.ts";
+import { lockFlag } from "../support/lock_file.ts";
 import { CATALOGUE } from "./catalogue.ts";
 import { printTable } from "./support/report.ts";
 
@@ -25,7 +26,8 @@ function readSummary(script: URL): string {
 function findBenchmarks(): Benchmark[] {
   const rows = Object.entries(CATALOGUE);
   const found = rows.map(([name, { script, measures, flags = "-A" }]): Benchmark => {
-    const args = ["run", ...flags.split(" "), fileURLToPath(new URL(script, FOLDER))];
+    const lock = flags.includes("--no-lock") ? [] : [lockFlag()];
+    const args = ["run", ...lock, ...flags.split(" "), fileURLToPath(new URL(script, FOLDER))];
     return { name, measures, args };
   });
   const listed = new Set(["list.ts", "catalogue.ts", ...rows.map(([, { script }]) => script)]);

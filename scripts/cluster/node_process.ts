@@ -2,14 +2,13 @@
 // session, so that a terminal's Ctrl-C does not reach it.
 
 import { totalmem } from "node:os";
-import { fileURLToPath } from "node:url";
 import { MEMORY_MAX_BYTES_MIN, MEMORY_SHARE_DEFAULT } from "../../src/base/limits.ts";
+import { checkoutFlags } from "../support/lock_file.ts";
 import { fileSizeBytes, LoggedProcess } from "../support/logged_process.ts";
 import { NODE_V8_FLAGS } from "../support/node_flags.ts";
 import { nodeScript } from "../support/node_script.ts";
 import { type ClusterOptions, initialList, type NodeSpec } from "./options.ts";
 
-const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 /** Size above which a log is rotated to `node.log.1` at startup. */
 const LOG_SIZE_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -30,7 +29,7 @@ export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
     "run",
     "--quiet",
     "--no-prompt",
-    `--config=${CONFIG}`,
+    ...checkoutFlags(),
     `--allow-read=${directory}`,
     `--allow-write=${directory}`,
     `--allow-net=${host}`,

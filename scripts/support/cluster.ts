@@ -5,6 +5,7 @@
 import "./direct_to_nodes.ts";
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { checkoutFlags } from "./lock_file.ts";
 import { LoggedProcess } from "./logged_process.ts";
 import { NODE_V8_FLAGS, readNodeV8Flags } from "./node_flags.ts";
 import { builtFile, nodeScript } from "./node_script.ts";
@@ -21,7 +22,6 @@ const NODE_PERMISSIONS = [
 ];
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
 const MAIN = [nodeScript("src/main.ts")];
-const CONFIG = `${ROOT}/deno.json`;
 const LOG_TAIL_LINES = 8;
 
 /** One node of a {@linkcode TestCluster}. */
@@ -97,7 +97,7 @@ export class TestCluster implements AsyncDisposable {
   /** Starts or restarts a node's process. */
   spawn(node: TestNode, extra: readonly string[] = []): void {
     const root = node.checkout ?? ROOT;
-    const args = ["run", "--quiet", "--config", `${root}/deno.json`, ...NODE_PERMISSIONS];
+    const args = ["run", "--quiet", ...checkoutFlags(root), ...NODE_PERMISSIONS];
     args.push(node.checkout === undefined ? NODE_V8_FLAGS : readNodeV8Flags(root));
     const wrapper = this.#options.wrapper?.(node.name) ?? [];
     if (wrapper.length > 0) args.push("--allow-sys=systemMemoryInfo");
@@ -148,8 +148,7 @@ export class TestCluster implements AsyncDisposable {
     const args = [
       "run",
       "--quiet",
-      "--config",
-      CONFIG,
+      ...checkoutFlags(),
       NODE_V8_FLAGS,
       ...NODE_PERMISSIONS,
       ...MAIN,

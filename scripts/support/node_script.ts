@@ -2,6 +2,7 @@
 // built. A bundled node needs half the CPU time to start.
 
 import { ROOT } from "./bundle.ts";
+import { lockFlag } from "./lock_file.ts";
 
 /** Entry points that start a node. */
 export const NODE_SCRIPTS = ["src/main.ts", "chaos/faulty/node.ts"] as const;
@@ -18,7 +19,8 @@ export function builtFile(folder: string, script: string): string {
  * repository root.
  */
 export function buildArguments(script: string, file: string): string[] {
-  return ["bundle", "--quiet", "--format", "esm", "--platform", "deno", "--output", file, script];
+  const target = ["--format", "esm", "--platform", "deno"];
+  return ["bundle", "--quiet", lockFlag("."), ...target, "--output", file, script];
 }
 
 /** Returns the file to pass to `deno run` for `script`. */

@@ -4,6 +4,7 @@
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import CONFIG from "../../deno.json" with { type: "json" };
+import { lockFlag } from "../support/lock_file.ts";
 import { type ProcessResult, runBounded } from "./bounded_process.ts";
 import { parseJunit, type TestCase } from "./junit.ts";
 
@@ -114,6 +115,7 @@ async function runModule(
     args: [
       "test",
       "--no-check",
+      lockFlag("."),
       ...options.simulates ? SIMULATOR_FLAGS : [],
       // Tests start processes anyway, and opening files under /dev requires all permissions.
       "--allow-all",

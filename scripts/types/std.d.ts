@@ -1,4 +1,4 @@
-// Type declarations for the used parts of the two `@std` packages, which `deno.json` maps to the
+// Type declarations for the used parts of the two `@std` packages, which are mapped to the
 // untyped `npm:deno-std`. This file must have no top-level import or export, or the declarations
 // become module augmentations.
 declare module "@std/assert" {

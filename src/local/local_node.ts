@@ -39,7 +39,7 @@ function denoArguments({ dir, isTemporary, partitions }: LocalNodeOptions): stri
   const task: string = JSON.parse(readFileSync(config, "utf8")).tasks.node;
   // The package contains the node as a bundle, which needs no configuration and no downloads.
   const program = import.meta.url.endsWith(".ts")
-    ? [`--config=${config}`, resolve("./main.ts")]
+    ? [`--config=${config}`, `--lock=${resolve("../../deno.lock")}`, resolve("./main.ts")]
     : ["--no-config", "--unstable-no-legacy-abort", resolve("./main.js")];
   // Deno 2.9.6 cannot escape a comma in a permission list, so such a directory becomes the cwd.
   const allowed = dir.includes(",") ? "." : dir;

@@ -7,6 +7,7 @@
 
 import { ROOT } from "../../scripts/support/bundle.ts";
 import { findProgram } from "../../scripts/support/find_program.ts";
+import { checkoutFlags } from "../../scripts/support/lock_file.ts";
 import { run } from "../../scripts/support/run.ts";
 import { until } from "../../scripts/support/wait.ts";
 
@@ -185,8 +186,7 @@ export class SshHosts {
       Deno.execPath(),
       "run",
       "-qA",
-      "--config",
-      `${ROOT}deno.json`,
+      ...checkoutFlags(),
       `${ROOT}chaos/main.ts`,
     ];
     const started = new Started(this.runner.wrap([...main, "--out", out, ...args]), {

@@ -4,6 +4,7 @@
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { fileURLToPath } from "node:url";
+import { lockFlag } from "../../scripts/support/lock_file.ts";
 import { readDocument, sniffNdjson } from "../../src/cli/import/formats.ts";
 import { readTextFile } from "../../src/cli/input.ts";
 import { watchFiles } from "../../src/platform/deno/mod.ts";
@@ -94,7 +95,15 @@ Deno.test("a document needs a heap of a few times its size", async () => {
   const file = Deno.makeTempFileSync();
   Deno.writeTextFileSync(file, `key,value\n${rows.join("")}a,b,c\n`);
   const main = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-  const args = ["run", "-A", "--v8-flags=--max-old-space-size=48", main, "import", file];
+  const args = [
+    "run",
+    lockFlag(),
+    "-A",
+    "--v8-flags=--max-old-space-size=48",
+    main,
+    "import",
+    file,
+  ];
   const { stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
   Deno.removeSync(file);
   assertMatch(new TextDecoder().decode(stderr), /Line 300002: expected 2 columns/);

@@ -3,6 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { checkoutFlags } from "../../scripts/support/lock_file.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
 import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { run } from "../cli/terminal.ts";
@@ -10,7 +11,6 @@ import { run } from "../cli/terminal.ts";
 const KEYS = 12_000;
 const BATCH = 500;
 const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 
 async function load(node: TestNode): Promise<void> {
   const value = "v".repeat(1000);
@@ -74,7 +74,7 @@ class Writer {
 /** Runs a CLI process and kills it once `isTime` is true. Returns false if it succeeded first. */
 async function killed(args: readonly string[], isTime: () => boolean): Promise<boolean> {
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--no-prompt", "--config", CONFIG, "-A", CLI, ...args],
+    args: ["run", "--quiet", "--no-prompt", ...checkoutFlags(), "-A", CLI, ...args],
     stdin: "null",
     stdout: "null",
     stderr: "null",

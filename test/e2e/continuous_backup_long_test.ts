@@ -6,6 +6,7 @@ import { randomBytes, randomInt } from "node:crypto";
 import { createConnection, createServer } from "node:net";
 import { fileURLToPath } from "node:url";
 import { TestCluster } from "../../scripts/support/cluster.ts";
+import { checkoutFlags } from "../../scripts/support/lock_file.ts";
 import { startSeaweed } from "../../scripts/support/seaweed.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
 import { HISTORY_BYTES_MAX } from "../../src/base/limits.ts";
@@ -15,7 +16,6 @@ import { run } from "../cli/terminal.ts";
 import { lacks } from "../support/needs.ts";
 
 const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 const PREFIX = "prod é+1";
 const REPOSITORY = `s3://backups/${PREFIX}`;
 const ACCOUNTS = 10;
@@ -53,7 +53,7 @@ async function startProxy(port) {
 
 function startTool(args, env) {
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--no-prompt", "--config", CONFIG, "-A", CLI, ...args],
+    args: ["run", "--quiet", "--no-prompt", ...checkoutFlags(), "-A", CLI, ...args],
     env,
     stdin: "null",
     stdout: "null",

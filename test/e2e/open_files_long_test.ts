@@ -2,19 +2,19 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { checkoutFlags } from "../../scripts/support/lock_file.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { isReady } from "../../scripts/support/cluster.ts";
 
 const MAIN = fileURLToPath(new URL("../../src/main.ts", import.meta.url));
-const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 /** Descriptor limit for the node, which uses about 30 when idle and reserves 32 more. */
 const OPEN_FILES_MAX = 100;
 
 Deno.test("a node out of file descriptors rejects new connections, serves existing ones and recovers", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-files-" });
   const [http, peer] = freePorts(2).map((port) => `127.0.0.1:${port}`);
-  const node = ["run", "--quiet", "--config", CONFIG, "-A", MAIN, "--name", "n1"];
+  const node = ["run", "--quiet", ...checkoutFlags(), "-A", MAIN, "--name", "n1"];
   node.push("--data", `${dir}/n1`, "--http", http!, "--peer", peer!, "--lifeline", "stdin");
   const child = new Deno.Command("sh", {
     args: ["-c", `ulimit -n ${OPEN_FILES_MAX}; exec "$0" "$@"`, Deno.execPath(), ...node],

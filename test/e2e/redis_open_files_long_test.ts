@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { checkoutFlags } from "../../scripts/support/lock_file.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { DenoNetwork } from "../../src/platform/deno/mod.ts";
@@ -9,13 +10,12 @@ import { TestClient } from "../redis/client.ts";
 import { isReady } from "../../scripts/support/cluster.ts";
 
 const MAIN = fileURLToPath(new URL("../../src/main.ts", import.meta.url));
-const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 const OPEN_FILES_MAX = 128;
 
 Deno.test("a node rejects Redis clients before they take its last file descriptors", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-files-" });
   const [http, peer, redis, strict] = freePorts(4).map((port) => `127.0.0.1:${port}`);
-  const node = ["run", "--quiet", "--config", CONFIG, "-A", MAIN, "--name", "n1"];
+  const node = ["run", "--quiet", ...checkoutFlags(), "-A", MAIN, "--name", "n1"];
   node.push("--data", `${dir}/n1`, "--http", http, "--peer", peer, "--lifeline", "stdin");
   node.push("--redis", redis, "--redis-cluster", strict, "--partitions", "1");
   const child = new Deno.Command("sh", {

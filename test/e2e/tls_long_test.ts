@@ -3,6 +3,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { lockFlag } from "../../scripts/support/lock_file.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { findUncoveredHosts, isServerAuthOnly } from "../../src/platform/deno/mod.ts";
@@ -81,7 +82,7 @@ Deno.test({
     const tokenFile = `${dir}/tokens.json`;
     const issueToken = async (name: string): Promise<string> => {
       const { stdout } = await new Deno.Command(Deno.execPath(), {
-        args: ["run", "--quiet", "-A", "scripts/token.ts", name, "--file", tokenFile],
+        args: ["run", "--quiet", lockFlag(), "-A", "scripts/token.ts", name, "--file", tokenFile],
         stderr: "null",
       }).output();
       return new TextDecoder().decode(stdout).trim();
@@ -121,7 +122,16 @@ Deno.test({
     // The CLI must reach leaders over TLS and, for a backup, every node.
     const kv = async (...args: string[]) => {
       const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-        args: ["run", "--quiet", "-A", "src/cli/main.ts", "-e", `https://${http}`, ...args],
+        args: [
+          "run",
+          "--quiet",
+          lockFlag(),
+          "-A",
+          "src/cli/main.ts",
+          "-e",
+          `https://${http}`,
+          ...args,
+        ],
         env: { [args[0] === "get" ? "DENO_CERT" : "PONTOON_CA"]: ca, PONTOON_TOKEN: first },
       }).output();
       assertEquals(code, 0, new TextDecoder().decode(stderr));

@@ -6,6 +6,7 @@ import { assertEquals } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { MutatedCheckout, splitEdits } from "../../chaos/mutants/mutated_checkout.ts";
 import type { Mutant } from "../../chaos/mutants/types.ts";
+import { checkoutFlags } from "../../scripts/support/lock_file.ts";
 import { selectTurn } from "./rotation.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -62,7 +63,7 @@ Deno.test("mutants type-check", async () => {
       leaveUnchecked(tree.folder, files);
     }
     const { code, stderr } = await new Deno.Command(Deno.execPath(), {
-      args: ["check", "--quiet", "--config", `${trees[0].folder}/deno.json`, ...files],
+      args: ["check", "--quiet", ...checkoutFlags(trees[0].folder), ...files],
       cwd: trees[0].folder,
       env: { NO_COLOR: "1" },
       signal: AbortSignal.timeout(CHECK_TIMEOUT_MS),

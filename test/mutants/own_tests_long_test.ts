@@ -5,6 +5,7 @@ import { assert, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest } from "../../chaos/mutants/types.ts";
+import { lockFlag } from "../../scripts/support/lock_file.ts";
 import { selectTurn } from "./rotation.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -39,7 +40,7 @@ Deno.test("mutants with a dedicated test are killed by it", async (t) => {
         tree.switchTo(mutant);
         const [operation, ...words] = commandOf(mutant);
         const { code, stdout } = await new Deno.Command(Deno.execPath(), {
-          args: [operation, "--fail-fast", ...words],
+          args: [operation, lockFlag("."), "--fail-fast", ...words],
           cwd: tree.folder,
           env: { NO_COLOR: "1" },
           signal: AbortSignal.timeout(TIMEOUT_MS),

@@ -1,6 +1,7 @@
 // Runs the model of `model.ts` with the production limits, and with shrunk ones.
 
 import { assert } from "@std/assert";
+import { lockFlag } from "../../scripts/support/lock_file.ts";
 import { testSeed } from "../support/seed.ts";
 import { runModel } from "./model.ts";
 
@@ -21,7 +22,7 @@ Deno.test("a crash at any disk call leaves the last checkpoint whole", async () 
 Deno.test("value files match the model with shrunk limits", async () => {
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: [
-      ...["run", "-A", "--no-check", "--import-map=test/sim/import_map.json"],
+      ...["run", lockFlag(), "-A", "--no-check", "--import-map=test/sim/import_map.json"],
       ...["test/values/model.ts", String(testSeed()), "20"],
     ],
     cwd: new URL("../../", import.meta.url),

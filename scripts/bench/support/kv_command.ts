@@ -1,12 +1,13 @@
 // Runs the `kv` command of this checkout in a child process, as an operator would.
 
 import { ROOT } from "../../support/bundle.ts";
+import { checkoutFlags } from "../../support/lock_file.ts";
 import { type Command, LoggedProcess } from "../../support/logged_process.ts";
 
 const RUN_MS_MAX = 15 * 60_000;
 
 function buildCommand(args: readonly string[]): Command {
-  const start = ["run", "--quiet", "-A", "--config", `${ROOT}deno.json`, `${ROOT}src/cli/main.ts`];
+  const start = ["run", "--quiet", "-A", ...checkoutFlags(), `${ROOT}src/cli/main.ts`];
   return { program: Deno.execPath(), args: [...start, ...args] };
 }
 

@@ -2,8 +2,8 @@
 // when the runner is killed.
 
 import { assertEquals } from "@std/assert";
-import { fileURLToPath } from "node:url";
 import { shardsIn } from "../../../chaos/systems/external/redis_cluster.ts";
+import { checkoutFlags } from "../../../scripts/support/lock_file.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks, type Need } from "../../support/needs.ts";
 import { processesWith } from "../chaos_process.ts";
@@ -56,9 +56,8 @@ for (const [name, need] of Object.entries(SYSTEMS)) {
     async fn() {
       const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
       Deno.writeTextFileSync(`${dir}/bench.ts`, benchOf(name, dir));
-      const config = fileURLToPath(new URL("deno.json", ROOT));
       const bench = new Deno.Command(Deno.execPath(), {
-        args: ["run", "--quiet", "--allow-all", "--config", config, `${dir}/bench.ts`],
+        args: ["run", "--quiet", "--allow-all", ...checkoutFlags(), `${dir}/bench.ts`],
         stdout: "piped",
       }).spawn();
       try {

@@ -60,7 +60,8 @@ Deno.test("the agent can be bundled from an installed package", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   try {
     const root = `${dir}/node_modules/pontoon/`;
-    for (const name of ["chaos", "checker", "scripts", "deno.json", "deno.lock", "package.json"]) {
+    const manifests = ["deno.json", "deno.lock", "package.json", "src/import_map.json"];
+    for (const name of ["chaos", "checker", "scripts", ...manifests]) {
       cpSync(ROOT + name, root + name, { recursive: true });
     }
     const bundle = await bundleProgram(`${root}chaos/hosts/agent.ts`, root);

@@ -1,13 +1,13 @@
 // Tests of the systems under test: each serves the same key API and leaves no processes behind.
 
 import { assert, assertEquals } from "@std/assert";
-import { fileURLToPath } from "node:url";
 import { NEMESES } from "../../../chaos/nemeses/mod.ts";
 import { seededRandom } from "../../../chaos/base/random.ts";
 import { Cluster } from "../../../chaos/systems/cluster.ts";
 import { BUGGY_SYSTEMS, createSystem } from "../../../chaos/systems/mod.ts";
 import type { Layout } from "../../../chaos/systems/network_layout.ts";
 import type { SystemNode } from "../../../chaos/types.ts";
+import { checkoutFlags } from "../../../scripts/support/lock_file.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
 
@@ -217,9 +217,8 @@ Deno.test({
     `;
     const path = `${dir}/bench.ts`;
     Deno.writeTextFileSync(path, script);
-    const config = fileURLToPath(new URL("../../../deno.json", import.meta.url));
     const bench = new Deno.Command(Deno.execPath(), {
-      args: ["run", "--quiet", "--allow-all", "--config", config, path],
+      args: ["run", "--quiet", "--allow-all", ...checkoutFlags(), path],
       stdout: "piped",
     }).spawn();
     const reader = bench.stdout.getReader();

@@ -2,13 +2,12 @@
 
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import { existsSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { checkoutFlags } from "../../../scripts/support/lock_file.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { connect, openLocal } from "../../../src/local/mod.ts";
 import { processesWith } from "../../scripts/cluster_tool.ts";
 
 const MODULE = new URL("../../../src/local/mod.ts", import.meta.url).href;
-const CONFIG = fileURLToPath(new URL("../../../deno.json", import.meta.url));
 
 Deno.test("temporary stores are independent, and leave no process or directory", async () => {
   const dirs = [];
@@ -69,7 +68,7 @@ for (const [how, ending] of [["returns", ""], ["is killed", 'Deno.kill(Deno.pid,
       console.log((await kv.get("k")).value);
       ${ending}`;
     const { stdout, stderr, signal } = await new Deno.Command(Deno.execPath(), {
-      args: ["eval", "--config", CONFIG, program],
+      args: ["eval", ...checkoutFlags(), program],
       env: { HTTP_PROXY: `http://127.0.0.1:${proxy.addr.port}`, NO_PROXY: "", no_proxy: "" },
       signal: AbortSignal.timeout(90_000),
     }).output();
@@ -91,7 +90,7 @@ Deno.test("the node ignores the variables that instrument its parent", async () 
     await using kv = await openLocal({ partitions: 1 });
     console.log((await kv.set("k", 1)).ok);`;
   try {
-    const args = ["eval", "--config", CONFIG, program];
+    const args = ["eval", ...checkoutFlags(), program];
     const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
       args,
       env: { NO_COLOR: "1" },

@@ -38,26 +38,19 @@ export function renderRoutes(): string {
   );
 }
 
-/**
- * Describes each level with its doc comment, whose list becomes a section below the table. Throws
- * if a level has no comment.
- */
+/** Describes each level with the summary of its doc comment. Throws if a level has none. */
 export function renderLevels(): string {
   const source = Deno.readTextFileSync(new URL("../../src/base/levels.ts", import.meta.url));
   const comments = new Map(
     [...source.matchAll(/\/\*\*((?:(?!\*\/)[^])*)\*\/\s*(\w+): \d+,/g)]
-      .map(([, comment, name]) => [name, comment.split(/^ *\* - /m).map(unwrapComment)]),
+      .map(([, comment, name]) => [name, unwrapComment(comment.split(/^ *\* - /m)[0])]),
   );
-  const sections: string[] = [];
   const rows = Object.entries(Level).map(([name, level]) => {
     const comment = comments.get(name);
     if (comment === undefined) throw new Error(`Cannot describe Level.${name}: add a doc comment`);
-    const [summary, ...items] = comment;
-    if (items.length === 0) return [String(level), summary];
-    sections.push(`## Level ${level}\n\n${items.map((item) => `- ${item}`).join("\n")}`);
-    return [`[${level}](#level-${level})`, summary];
+    return [String(level), comment];
   });
-  return [table(["Level", "Enables"], rows), ...sections].join("\n\n");
+  return table(["Level", "Enables"], rows);
 }
 
 function unwrapComment(text: string): string {

@@ -179,7 +179,7 @@ export interface System {
   /** Returns the versions of the system's components, by name. */
   versions(): Promise<Readonly<Record<string, string>>>;
   stop(): Promise<void>;
-  /** Stops a node for good, and removes it from `nodes`. */
+  /** Stops a node permanently, and removes it from `nodes`. */
   retire?(node: SystemNode): Promise<void>;
   /** Describes a connection between two nodes that avoids the link proxy, if there is one now. */
   findBypass?(): Promise<string | undefined>;

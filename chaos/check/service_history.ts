@@ -83,7 +83,7 @@ export function listCalled(
     : members.map(({ name }) => name);
 }
 
-/** Returns those of `nodes` that have answered a call which began at `sinceMs` or later. */
+/** Returns those of `nodes` that have answered a call which started at `sinceMs` or later. */
 export function listAnswering(
   calls: readonly RecordedCall[],
   nodes: readonly string[],

@@ -72,7 +72,7 @@ class LoopDisk {
   readonly #root: string;
   #isMounted = false;
   #isProvisioned = false;
-  /** Time of the last `sync`, after which the test began. */
+  /** Time of the last `sync`, after which the test started. */
   #syncedAtMs = 0;
   #wasWritten = false;
   #busy: { readonly abort: AbortController; readonly ended: Promise<void> } | undefined;

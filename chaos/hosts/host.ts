@@ -29,7 +29,7 @@ export class Host {
   /** Why the host was lost, and when it was last heard, on the clock `performance.now()`. */
   loss: { readonly reason: string; readonly atMs: number } | undefined;
   onNodeEvent: (event: NodeEvent) => void = () => {};
-  /** The source of each file that has been uploaded for good, by its path. */
+  /** The source of each file that has been uploaded permanently, by its path. */
   readonly installed = new Map<string, string>();
   readonly #session: SshSession;
   readonly #pending = new Map<number, PromiseWithResolvers<unknown>>();

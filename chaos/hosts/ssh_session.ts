@@ -27,7 +27,7 @@ export class SshSession {
 
   constructor(destination: string) {
     ({ promise: this.ended, resolve: this.#end } = Promise.withResolvers<string>());
-    // In a session of its own, `ssh` survives the Ctrl-C after which the runner heals the faults.
+    // In a separate session, `ssh` survives the Ctrl-C after which the runner heals the faults.
     const child = this.#child = spawn("ssh", [...SSH_OPTIONS, "--", destination, "sh"], {
       detached: true,
       stdio: ["pipe", "pipe", "pipe"],

@@ -21,7 +21,7 @@ export interface LoadRequest {
 /** Rates per second during a step. */
 export interface LoadResult {
   readonly offered: number;
-  /** Successes of the writes that began at the step's rate. An earlier backlog does not count. */
+  /** Successes of the writes that started at the step's rate. An earlier backlog does not count. */
   readonly goodput: number;
 }
 

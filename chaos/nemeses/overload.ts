@@ -70,7 +70,7 @@ export async function runSpike(apply: ApplyLoad): Promise<Goodput | undefined> {
   return describe(after, "not recovered");
 }
 
-/** Runs the spike with a load from a thread of its own. */
+/** Runs the spike with a load from a separate thread. */
 async function spike({ system, stopped }: NemesisContext): Promise<Goodput | undefined> {
   const worker = new Worker(new URL("../loads/spike_worker.ts", import.meta.url), {
     type: "module",

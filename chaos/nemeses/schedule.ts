@@ -43,7 +43,7 @@ export interface ScheduleOptions {
   readonly beforeStrike?: (nemesis: string) => Promise<void>;
   /** Called when a nemesis has had its turn, before its last fault is healed. */
   readonly onTurnEnd?: (nemesis: string) => void;
-  /** Returns those of `targets` that have answered a call which began at `sinceMs` or later. */
+  /** Returns those of `targets` that have answered a call which started at `sinceMs` or later. */
   readonly listAnswering?: (targets: readonly string[], sinceMs: number) => string[];
   /** Called before a fault is healed, with the time since which it was fully in place. */
   readonly beforeHeal?: (fault: Fault, sinceMs: number) => void;

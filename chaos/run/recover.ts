@@ -174,7 +174,7 @@ async function runWithoutFaults({ log, options, run, clients }: Prepared): Promi
   });
 }
 
-/** Runs the clients as long as `isNeeded`, which is asked a few times a second, returns true. */
+/** Runs the clients as long as `isNeeded`, which is asked a few times per second, returns true. */
 async function driveWhile(
   { log, clients }: Pick<Prepared, "log" | "clients">,
   isNeeded: () => boolean,

@@ -99,7 +99,7 @@ export class ClusterNode extends ManagedNode {
   owedRestart = false;
   /** True if the node is not an initial member and must join through an existing member. */
   joining: boolean;
-  /** True if the node has been stopped for good, so that it is not a spare. */
+  /** True if the node has been stopped permanently, so that it is not a spare. */
   isRetired = false;
 
   constructor(place: NodeLocation, joining: boolean, process: NodeControl) {

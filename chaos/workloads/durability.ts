@@ -1,5 +1,5 @@
 // The `durability` workload: many keys that are rarely overwritten, a few with large values. The
-// register workloads overwrite their keys many times a second, which hides a bug that loses old
+// register workloads overwrite their keys many times per second, which hides a bug that loses old
 // data during recovery, compaction or catch-up.
 
 import { type Json, kv } from "../../checker/mod.ts";

@@ -100,7 +100,7 @@ Deno.test("a register whose values are pairs is not mistaken for independent tup
 {:process 0 :type :ok :f :write :value [8 2]}
 {:process 1 :type :invoke :f :read :value nil}
 {:process 1 :type :ok :f :read :value [7 1]}`;
-  // [8 2] replaced [7 1] before the read began.
+  // [8 2] replaced [7 1] before the read started.
   assertEquals(verdictOf(text, "register"), "illegal");
 });
 

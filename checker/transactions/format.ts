@@ -6,7 +6,7 @@ import type { Step, ToldTransaction, TransactionVerdict } from "./types.ts";
 /** Maximum number of list elements displayed. The middle of a longer list is elided. */
 const ELEMENTS_MAX = 12;
 
-/** Returns a sentence that says how much a `legal` verdict is worth. */
+/** Returns a sentence that indicates how much a `legal` verdict is worth. */
 export function describePass({ proven, consistency }: TransactionVerdict): string {
   return proven
     ? `Proven: a ${consistency} execution explains every read.`

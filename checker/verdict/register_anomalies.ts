@@ -270,7 +270,7 @@ function explainUnwritten(
   rejectedWrites: readonly Access[] = [],
   writesToAnyKey: readonly Access[] = [],
 ): RegisterAnomaly {
-  // A write that began after the read had ended explains nothing.
+  // A write that started after the read had ended explains nothing.
   const hadBegun = ({ operation }: Access) => operation.call <= endOf(read);
   const rejected = rejectedWrites.find(hadBegun);
   const writes = writesToAnyKey.filter(hadBegun);

@@ -62,7 +62,7 @@ export function denyFixed(
 export interface SlidingCounts {
   readonly previous: number;
   readonly current: number;
-  /** Time since the current interval began. */
+  /** Time since the current interval started. */
   readonly elapsedMs: number;
 }
 

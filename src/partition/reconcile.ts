@@ -276,7 +276,7 @@ function findBypassedVoter(
   leaving: readonly ReplicaId[],
   { self, configuration: conf, progress }: GroupStatus,
 ): ReplicaId | undefined {
-  // A voter that has stored the move's last entry in this log has taken a write since it began.
+  // A voter that has stored the move's last entry in this log has taken a write since it started.
   const moveIndex = Math.max(conf.confIndex, isMeta(entry) ? move.beganEpoch : 0);
   return conf.voters.find((id) => {
     if (id === self || leaving.includes(id)) return false;

@@ -63,7 +63,7 @@ export function leaderRead(raft: Raft, from: ReplicaId, context: number): boolea
 }
 
 /**
- * A follower's statement that it was still in `term` after a read began. A heartbeat response
+ * A follower's statement that it was still in `term` after a read started. A heartbeat response
  * states the same.
  */
 export interface ReadVote {

@@ -73,7 +73,7 @@ export class ReplyMemory {
     this.budget.resize(this.#reservation, 0);
   }
 
-  /** Frees the memory for good. Further replies are dropped, so they need none. */
+  /** Frees the memory permanently. Further replies are dropped, so they need none. */
   close(): void {
     this.#isClosed = true;
     this.budget.release(this.#reservation);

@@ -4,7 +4,7 @@
 // apply the read index. A round starts at the end of the turn, without waiting for more reads.
 //
 // *Invariant:* a read is served only by a round that started after the read arrived, or by a vote
-// that was cast after the read began (invariant: forwarded-read-is-a-vote).
+// that was cast after the read started (invariant: forwarded-read-is-a-vote).
 
 import { GROUP_READ_ROUNDS_KEPT_MAX, GROUP_READ_ROUNDS_MAX } from "../base/limits.ts";
 import type { LogIndex } from "../base/ids.ts";

@@ -33,7 +33,7 @@ function measureGrowth({ writtenBytes, replacedBytes }: SnapshotWrite): number {
 }
 
 export class SnapshotSpace {
-  /** Number of writes that have begun. */
+  /** Number of writes that have started. */
   beginCount = 0;
   /** Number of writes that have ended with a complete file. */
   finishCount = 0;

@@ -16,7 +16,7 @@ const NOISE_MS_MAX = 5;
 const SLEWED_MS_MAX = 75;
 /**
  * Time for which the reference must be behind before this clock slows down. A delayed sample looks
- * behind too, and making up for it afterwards would shorten the intervals that began meanwhile.
+ * behind too, and making up for it afterwards would shorten the intervals that started meanwhile.
  */
 const BEHIND_MS_MIN = 300;
 /** Time for which a jump must last. A shorter one stems from delayed samples. */

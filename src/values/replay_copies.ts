@@ -72,7 +72,7 @@ export class ReplayCopies {
   #hasWarned = false;
   /** The copies of earlier processes by revision and key, once a repair has needed them. */
   #earlier: Promise<Map<string, Copy>> | undefined;
-  /** Bytes saved since the last checkpoint began. Infinite if an earlier process saved some. */
+  /** Bytes saved since the last checkpoint started. Infinite if an earlier process saved some. */
   addedBytes = 0;
 
   constructor(

@@ -39,7 +39,7 @@ interface ReloggerDeps {
 /** A copy whose entries are being read. */
 interface Copy {
   readonly group: PartitionId;
-  /** The group's last index when the copy began. */
+  /** The group's last index when the copy started. */
   readonly lastIndex: LogIndex;
   /** Entries after `lastIndex`. */
   readonly appended: Entry[];

@@ -36,7 +36,7 @@ const FOLLOWER_SHARE = 1 / 4;
 /** The slack that may be used until the snapshots in progress are complete. */
 interface Grant {
   readonly sizeBytes: number;
-  /** The figures of the snapshots and of the ledger when the last snapshot began. */
+  /** The figures of the snapshots and of the ledger when the last snapshot started. */
   readonly beginCount: number;
   readonly neededBytes: number;
   readonly spentBytes: number;

@@ -39,7 +39,7 @@ export interface LogAccount {
 export interface SnapshotAccount {
   /** Size of all snapshot files, including unfinished ones. */
   readonly fileBytes: number;
-  /** Numbers of the snapshots that have begun, and of those that have been completed. */
+  /** Numbers of the snapshots that have started, and of those that have been completed. */
   readonly beginCount: number;
   readonly finishCount: number;
   /** Whether a snapshot is being written, or its predecessor has yet to be deleted. */

@@ -8,7 +8,7 @@ import { silentLog } from "../wal/rig.ts";
 Deno.test("a follower is too slow if it loses ground, and not if it is late, gaining or dead", () => {
   const clock = new VirtualClock();
   const pace = new FollowerPace(clock, silentLog);
-  /** Position of each follower after some seconds, in which the log grows by 100 a second. */
+  /** Position of each follower after some seconds, in which the log grows by 100 per second. */
   const followers = {
     late: (seconds) => 10_000 + 100 * (seconds - 3),
     gaining: (seconds) => 150 * seconds,

@@ -1,4 +1,4 @@
-// Validates Kubernetes manifests against the API's OpenAPI schemas. It runs as a process of its own,
+// Validates Kubernetes manifests against the API's OpenAPI schemas. It runs as a separate process,
 // so that its packages stay out of the lock file. For the YAML text in each argument, it prints one
 // line of JSON with the documents and the errors.
 

@@ -26,7 +26,7 @@ export interface ApplicationOptions {
   readonly measureFill: () => Promise<number>;
 }
 
-/** Time after which a user gives up. Some libraries would retry for ever. */
+/** Time after which a user gives up. Some libraries would retry indefinitely. */
 const PATIENCE_MS = 30_000;
 /** The share of the initial fill that belongs to the page cache. */
 const CACHE_SHARE = 0.2;

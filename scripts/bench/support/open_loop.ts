@@ -3,7 +3,7 @@
 //
 // A pause of the generator therefore counts as latency, and so does the time to open a connection.
 // Results are kept in arrays of numbers, which the garbage collector need not trace. The caller
-// should open its connections in advance, and each result says how late its request was sent.
+// should open its connections in advance, and each result indicates how late its request was sent.
 
 import { sleep } from "../../support/wait.ts";
 import { quantile } from "./measure.ts";

@@ -11,7 +11,7 @@ const VERSION = 2;
 
 /** Progress of one partition of the source. */
 export interface PartitionProgress {
-  /** Revision up to which changes have been applied. Absent until a dump has begun. */
+  /** Revision up to which changes have been applied. Absent until a dump has started. */
   position?: number;
   /** Last key of the first copy that has been written, one character per byte. */
   copiedTo?: string;

@@ -40,7 +40,7 @@ interface NodeStreamState {
   fetch: typeof fetch;
   retryAtMs: number;
   slowRetryMs: number;
-  /** Shortest time until the response to a separate request began. */
+  /** Shortest time until the response to a separate request started. */
   fetchMs: number;
 }
 

@@ -18,7 +18,7 @@ export class SnapshotTurns {
     this.#sizeBytesMax = sizeBytesMax;
   }
 
-  /** Number of turns that have begun and not ended. */
+  /** Number of turns that have started and not ended. */
   get activeCount(): number {
     return this.#activeCount;
   }

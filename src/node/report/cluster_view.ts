@@ -174,7 +174,7 @@ function partitionView(hosted: HostedReplica, { topology, memberHealth }: ViewDe
   );
   const view = (replicaId: number, role: ReplicaView["role"]): ReplicaView => {
     const nodeId = topology.nodeOf(partition, replicaId) ?? "";
-    // A dead member keeps its learner of the meta group, whose lag would grow for ever.
+    // A dead member keeps its learner of the meta group, whose lag would grow indefinitely.
     const isIgnored = hosted.kind === "meta" && role === "learner" && memberHealth.isDead(nodeId);
     const match = isIgnored ? undefined : progress.get(replicaId)?.match;
     return {

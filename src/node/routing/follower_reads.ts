@@ -113,7 +113,7 @@ export class FollowerReads {
     });
   }
 
-  /** Casts the votes, after all their reads have begun (invariant: forwarded-read-is-a-vote). */
+  /** Casts the votes, after all their reads have started (invariant: forwarded-read-is-a-vote). */
   #sendBatches(): void {
     const batches = this.#batches;
     this.#batches = new Map();

@@ -63,7 +63,7 @@ export class LeaderCache {
     return 2 * replicas.filter(({ nodeId }) => isHeard(nodeId)).length <= replicas.length;
   }
 
-  /** Returns the local replica's vote that its leader is current, for a read that has begun. */
+  /** Returns the local replica's vote that its leader is current, for a read that has started. */
   castReadVote(partition: PartitionId): ReadVote | undefined {
     return this.#deps.hosting.data(partition)?.replica.castReadVote();
   }

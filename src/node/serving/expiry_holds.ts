@@ -83,7 +83,7 @@ export class ExpiryHolds {
       if (dueMs <= nowMs || !overlapsAny([{ start: key, end: `${key}\0` }], holder)) continue;
       const known = this.#held.get(key);
       const earlier = known?.heldUntilMs === dueMs ? known : undefined;
-      // Otherwise a succession of holders could keep a key alive for ever.
+      // Otherwise a succession of holders could keep a key alive indefinitely.
       if (earlier !== undefined && earlier.holder !== holder) continue;
       const expiresAtMs = earlier?.revision === revision ? earlier.expiresAtMs : dueMs;
       found.push({ key, revision, expiresAtMs, sizeBytes, heldUntilMs, holder });

@@ -1,8 +1,8 @@
 // Reads the keys of consecutive commands in all their partitions at once, and proves afterwards
 // that the commands could have run in order (invariant: ordered-reads).
 //
-// A record that was committed before the reads began, and that a linearizable read still returns,
-// was current when they began. If all records are that old, one round suffices. Otherwise the
+// A record that was committed before the reads started, and that a linearizable read still returns,
+// was current when they started. If all records are that old, one round suffices. Otherwise the
 // commands from the first newer record on are validated, as the keys of MGET are.
 
 import type { PartitionId } from "../../base/ids.ts";
@@ -27,7 +27,7 @@ interface Part {
   readonly partition: PartitionId;
   readonly operations: TxnOperation[];
   readonly indexes: number[];
-  /** An index that the partition had committed before the reads began. */
+  /** An index that the partition had committed before the reads started. */
   readonly floor: number;
 }
 

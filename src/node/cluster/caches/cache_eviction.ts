@@ -30,7 +30,7 @@ import type { MemoryGuard } from "../../pressure/memory_guard.ts";
 import { EvictionDemand } from "../../hosting/cache/eviction_demand.ts";
 import { LruSweep } from "../../hosting/cache/lru_sweep.ts";
 
-/** Interval between reports, unless eviction is under way. */
+/** Interval between reports, unless eviction is in progress. */
 const TELL_INTERVAL_MS = 250;
 /** Number of ticks without a prospect of eviction after which a full node rejects writes. */
 const FRUITLESS_TICKS_MAX = 60;

@@ -53,7 +53,7 @@ interface Tracked {
   reported: Condition["state"] | undefined;
   /** Whether the member was new at its last response. */
   isNew: boolean;
-  /** Whether the member has responded since this node began to lead the meta group. */
+  /** Whether the member has responded since this node started to lead the meta group. */
   isCurrent: boolean;
   bootNonce: number | undefined;
   nextPollMs: number;

@@ -67,7 +67,7 @@ export class LruSweep {
   /** Memory of the other data at the end of the last pass. */
   #durableBytes = 0;
   #pausedUntilMs = 0;
-  /** Whether the survey has begun or continued the current pass. */
+  /** Whether the survey has started or continued the current pass. */
   #isSurveying = false;
 
   constructor(
@@ -139,7 +139,7 @@ export class LruSweep {
       this.#fruitlessPasses = 0;
     }
     const { keptBytes, visitedKeys } = this.#endPass(nowMs);
-    // The first of these passes may have begun earlier, and the second may have had a stale
+    // The first of these passes may have started earlier, and the second may have had a stale
     // horizon.
     if (keptBytes === 0 || ++this.#fruitlessPasses === 3) this.share = 0;
     if (keptBytes === 0) this.#pausedUntilMs = nowMs + visitedKeys * PAUSE_MS_PER_KEY;

@@ -142,14 +142,10 @@ export class SlowAdmission implements BodyAdmission {
     if (cost === 0 && !ticket.isUpload) return Promise.resolve(ticket.enter(cost));
     if (this.#gate.tryEnterUrgently(ticket, cost, urgency)) return Promise.resolve();
     // A large body has had its turn for memory, and frees that memory soonest by running.
-    const isLarge = ticket.isUpload;
-    const isWrite = mayStore(this.#route) && !isLarge;
-    return this.#wait({ cost, isWrite, heldBytes: isLarge ? 0 : sizeBytes });
+    return this.#wait({ cost, isWrite: mayStore(this.#route) && !ticket.isUpload });
   }
 
-  #wait(
-    demand: Pick<Waiter, "cost" | "isWrite" | "uploadBytes" | "heldBytes">,
-  ): Promise<void> {
+  #wait(demand: Pick<Waiter, "cost" | "isWrite" | "uploadBytes">): Promise<void> {
     const client = this.#client;
     const { signal } = client;
     return new Promise((start, reject) =>

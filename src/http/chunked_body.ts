@@ -3,15 +3,7 @@
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { RESPONSE_CHUNK_SIZE_BYTES } from "../base/limits.ts";
-import type { StreamedResponse } from "../node/api/response_budget.ts";
-
-function* splitIntoChunks(
-  bytes: Uint8Array<ArrayBuffer>,
-): Generator<Uint8Array<ArrayBuffer>, void> {
-  for (let at = 0; at < bytes.length; at += RESPONSE_CHUNK_SIZE_BYTES) {
-    yield bytes.subarray(at, at + RESPONSE_CHUNK_SIZE_BYTES);
-  }
-}
+import { splitIntoChunks, type StreamedResponse } from "../node/api/response_budget.ts";
 
 /** Converts `response` to a chunked response that releases `room` when it ends. */
 export async function chunked(response: Response, room: StreamedResponse): Promise<Response> {
@@ -20,25 +12,20 @@ export async function chunked(response: Response, room: StreamedResponse): Promi
     return response;
   }
   const bytes = await response.bytes();
-  const given = new Response(chunkedBody(bytes, room), response);
+  const given = new Response(room.streamWhole(bytes), response);
   given.headers.set("content-length", String(bytes.length));
   return given;
-}
-
-function chunkedBody(bytes: Uint8Array<ArrayBuffer>, room: StreamedResponse): BodyInit {
-  room.hold(bytes.length);
-  return room.stream(splitIntoChunks(bytes), undefined, false);
 }
 
 /**
  * Returns a JSON body whose parts are generated as the client reads, because a compressed value may
  * expand a thousandfold. `heldBytes` is the size of the data from which the parts are generated.
- * `open` reserves response memory, and is called only if the body exceeds one chunk.
+ * `open` reserves response memory, and returns undefined if a body of that size may be sent whole.
  */
 export function documentBody(
   parts: Iterator<string, void>,
   heldBytes: number,
-  open: () => StreamedResponse,
+  open: (sizeBytes: number) => StreamedResponse | undefined,
 ): BodyInit {
   let text = "";
   /** Appends parts until a chunk is full. Returns whether the body is complete. */
@@ -50,13 +37,15 @@ export function documentBody(
     }
     return false;
   };
-  if (fill()) return text;
-  const room = open();
-  room.hold(Math.max(heldBytes, text.length));
+  if (fill()) return open(text.length)?.streamWhole(text) ?? text;
+  const room = open(text.length)!;
+  room.hold(heldBytes + text.length);
   function* chunks(): Generator<Uint8Array<ArrayBuffer>, void> {
     for (let isComplete = false; text !== ""; isComplete ||= fill()) {
-      yield* splitIntoChunks(utf8Bytes(text));
+      const bytes = utf8Bytes(text);
       text = "";
+      room.hold(heldBytes + bytes.length);
+      yield* splitIntoChunks(bytes);
     }
   }
   return room.stream(chunks());

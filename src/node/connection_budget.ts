@@ -12,7 +12,8 @@
 // of arrival, so a response of any size gets its turn.
 //
 // An open connection also has a fixed cost, which no wait would free. The memory guard sets a limit
-// for those costs, beyond which new connections are rejected.
+// for those costs, beyond which new connections are rejected. The HTTP server does not report its
+// idle connections, so the guard measures them.
 
 import {
   CONNECTION_ALLOWANCE_BYTES,
@@ -44,6 +45,8 @@ export class Reservation {
 
 interface Waiter {
   readonly sizeBytes: number;
+  /** The name of its queue. */
+  readonly lane: string;
   onGranted(): void;
 }
 
@@ -54,7 +57,11 @@ export class ConnectionBudget {
   openBytes = 0;
   /** Whether the process has used up its headroom, perhaps for connections that nobody counts. */
   isProcessFull = false;
+  /** The memory outside the heap, which includes the idle HTTP connections. */
+  nativeBytes = 0;
   #openBytesMax = Infinity;
+  /** The budget, or what responses still hold of an earlier, larger one. */
+  #grantedBytes: number;
   readonly #boundBytes: number;
   readonly #announce: (sizeBytes: number) => void;
   /** What each use holds, without the overdraft. */
@@ -63,13 +70,15 @@ export class ConnectionBudget {
   #overdraft: Reservation | undefined;
   /** The reservations that wait to grow, oldest first. */
   readonly #waiting = new Map<Reservation, Waiter>();
+  /** The same, in one queue for each client and order of magnitude. */
+  readonly #lanes = new Map<string, Set<Reservation>>();
   /** A lower bound of the sizes that they wait for. */
   #wantedBytesMin = Infinity;
   #churnBytes = 0;
 
   /** `announce` asks the memory guard to make room for further allocations. */
   constructor(boundBytes: number, announce: (sizeBytes: number) => void = () => {}) {
-    this.sizeBytes = this.#boundBytes = boundBytes;
+    this.sizeBytes = this.#grantedBytes = this.#boundBytes = boundBytes;
     this.#announce = announce;
   }
 
@@ -81,6 +90,16 @@ export class ConnectionBudget {
   /** Whether a response that does not fit has to wait. */
   get isOverdrawn(): boolean {
     return this.#overdraft !== undefined;
+  }
+
+  /** Whether the idle connections may have outgrown their memory. */
+  get isCrowded(): boolean {
+    return this.isProcessFull || this.nativeBytes > this.#openBytesMax;
+  }
+
+  /** The limit on the fixed costs of connections. */
+  get openBytesMax(): number {
+    return this.#openBytesMax;
   }
 
   /** Time for which a client may leave its output unread. It is short while others need memory. */
@@ -109,13 +128,16 @@ export class ConnectionBudget {
 
   /** Returns whether memory that could not wait is so far over the budget that clients must go. */
   isOverrun(use: BudgetUse): boolean {
-    return this.#heldBytes[use] > this.sizeBytes + CONNECTIONS_SIZE_BYTES_MIN / 2;
+    const sizeBytes = use === "responses" ? this.#grantedBytes : this.sizeBytes;
+    return this.#heldBytes[use] > sizeBytes + CONNECTIONS_SIZE_BYTES_MIN / 2;
   }
 
   /** Receives the memory that is left for work in flight. */
   setRoom(roomBytes: number): void {
     const fittedBytes = Math.min(this.#boundBytes, ROOM_SHARE * roomBytes);
     this.sizeBytes = Math.floor(Math.max(BOUND_SHARE_MIN * this.#boundBytes, fittedBytes));
+    const keptBytes = Math.min(this.#grantedBytes, this.#heldBytes.responses);
+    this.#grantedBytes = Math.max(this.sizeBytes, keptBytes);
     this.#grantWaiting();
   }
 
@@ -160,14 +182,26 @@ export class ConnectionBudget {
 
   /** Grows a reservation when its turn comes, after `tryResize` has failed. */
   wait(reservation: Reservation, sizeBytes: number, onGranted: () => void): void {
-    this.#waiting.set(reservation, { sizeBytes, onGranted });
+    this.#endWait(reservation);
+    const lane = `${Math.clz32(sizeBytes)} ${reservation.client}`;
+    this.#waiting.set(reservation, { sizeBytes, lane, onGranted });
+    this.#lanes.set(lane, (this.#lanes.get(lane) ?? new Set()).add(reservation));
     this.#wantedBytesMin = Math.min(this.#wantedBytesMin, sizeBytes);
   }
 
   /** Frees a reservation, and cancels its wait. */
   release(reservation: Reservation): void {
-    this.#waiting.delete(reservation);
+    this.#endWait(reservation);
     this.resize(reservation, 0);
+  }
+
+  #endWait(reservation: Reservation): void {
+    const waiter = this.#waiting.get(reservation);
+    if (waiter === undefined) return;
+    this.#waiting.delete(reservation);
+    const lane = this.#lanes.get(waiter.lane)!;
+    lane.delete(reservation);
+    if (lane.size === 0) this.#lanes.delete(waiter.lane);
   }
 
   #mayResize(reservation: Reservation, sizeBytes: number): boolean {
@@ -204,16 +238,25 @@ export class ConnectionBudget {
     // An overdraft that fits by now makes way for the next.
     if (this.#overdraft !== undefined) this.#assign(this.#overdraft, this.#overdraft.sizeBytes);
     if (this.#waiting.size === 0) return;
+    this.#grantInOrder(this.#waiting.keys());
     let wantedBytesMin = Infinity;
-    for (const [reservation, { sizeBytes, onGranted }] of this.#waiting) {
-      const isSpent = this.measureFreeBytes("responses") < 2 * this.#wantedBytesMin;
-      if (this.#mayResize(reservation, sizeBytes)) {
-        this.#waiting.delete(reservation);
-        this.#assign(reservation, Math.max(sizeBytes, reservation.sizeBytes));
-        onGranted();
-      } else if (isSpent) return;
-      else wantedBytesMin = Math.min(wantedBytesMin, sizeBytes);
+    for (const lane of this.#lanes.values()) {
+      if (this.measureFreeBytes("responses") < 2 * this.#wantedBytesMin) return;
+      wantedBytesMin = Math.min(wantedBytesMin, this.#grantInOrder(lane));
     }
-    this.#wantedBytesMin = wantedBytesMin;
+    // A queue holds sizes down to half of its first.
+    this.#wantedBytesMin = wantedBytesMin / 2;
+  }
+
+  /** Grants waiting reservations up to the first that does not fit, and returns what that wants. */
+  #grantInOrder(reservations: Iterable<Reservation>): number {
+    for (const reservation of reservations) {
+      const { sizeBytes, onGranted } = this.#waiting.get(reservation)!;
+      if (!this.#mayResize(reservation, sizeBytes)) return sizeBytes;
+      this.#endWait(reservation);
+      this.#assign(reservation, Math.max(sizeBytes, reservation.sizeBytes));
+      onGranted();
+    }
+    return Infinity;
   }
 }

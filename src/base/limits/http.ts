@@ -108,11 +108,6 @@ export const DUMP_STEPS_AT_ONCE = 8;
 /** Maximum number of remembered attempts. The oldest is evicted first. */
 export const OLD_BACKUP_ATTEMPTS_MAX = 4096;
 /**
- * Total size of the requests that have been read and wait for admission. Beyond it, requests that
- * name a timeout are rejected with 503 `overloaded`. The others are bounded by their connections.
- */
-export const ADMISSION_WAITING_BYTES_MAX = 64 * MiB;
-/**
  * Total size of the large requests of one size class that a node executes at once. Further ones
  * wait. A request is large above `BODY_WHOLE_SIZE_BYTES_MAX`.
  */

@@ -7,7 +7,7 @@
 import type { PartitionId } from "../../base/ids.ts";
 import type { Failure, NodeService, ReadResponse, RequestOptions } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
-import { plainLength } from "../../store/mod.ts";
+import { contentLength } from "../../store/mod.ts";
 
 /** Failures that a read of fewer keys may avoid. */
 const SPLIT_CODES: ReadonlySet<string> = new Set([
@@ -15,6 +15,17 @@ const SPLIT_CODES: ReadonlySet<string> = new Set([
   "feature-level",
   "value-damaged",
 ]);
+
+/** Returns the uncompressed size of the values that were found. */
+export function measureResults(responses: readonly (ReadResponse | Failure)[]): number {
+  let plainBytes = 0;
+  for (const response of responses) {
+    if (response.ok && response.record !== undefined) {
+      plainBytes += contentLength(response.record);
+    }
+  }
+  return plainBytes;
+}
 
 export class BatchReads {
   readonly #service: NodeService;
@@ -43,18 +54,12 @@ export class BatchReads {
   }
 
   /** Reads all keys together. Returns undefined if the results exceed `sizeBytesMax`. */
-  async readAll(sizeBytesMax: number): Promise<readonly (ReadResponse | Failure)[] | undefined> {
+  async readAll(sizeBytesMax: number): Promise<(ReadResponse | Failure)[] | undefined> {
     if (this.#keys.length === 0) return [];
     const responses = await this.#readMany(this.#keys, sizeBytesMax);
     // The partitions count stored bytes, and a compressed value may expand a thousandfold.
-    let plainBytes = 0;
-    for (const response of responses ?? []) {
-      if (response.ok && response.record !== undefined) {
-        plainBytes += plainLength(response.record.value);
-      }
-    }
-    if (plainBytes <= sizeBytesMax) return responses;
-    this.#release();
+    if (measureResults(responses ?? []) <= sizeBytesMax) return responses;
+    this.release();
     return undefined;
   }
 
@@ -63,7 +68,7 @@ export class BatchReads {
    * Invalidates the records returned by the previous call.
    */
   async next(sizeBytesMax: number): Promise<readonly (ReadResponse | Failure)[]> {
-    this.#release();
+    this.release();
     for (;;) {
       const keys = this.#keys.slice(this.#read, this.#read + this.#count);
       const responses = keys.length === 1
@@ -81,17 +86,18 @@ export class BatchReads {
   /** Releases all records, including those of reads that are still in flight. */
   end(): void {
     this.#isOver = true;
-    this.#release();
+    this.release();
   }
 
-  #release(): void {
+  /** Releases the records that have been read. */
+  release(): void {
     for (const release of this.#releases.splice(0)) release();
   }
 
   async #readMany(
     keys: readonly Key[],
     sizeBytesMax: number,
-  ): Promise<readonly (ReadResponse | Failure)[] | undefined> {
+  ): Promise<(ReadResponse | Failure)[] | undefined> {
     const positions = new Map<PartitionId, number[]>();
     for (const [position, key] of keys.entries()) {
       const partition = this.#service.partitionOf(key);
@@ -120,7 +126,7 @@ export class BatchReads {
       } else if (SPLIT_CODES.has(found.code)) fits = false;
       else for (const position of own) responses[position] = found;
     }));
-    if (!fits || this.#isOver) this.#release();
+    if (!fits || this.#isOver) this.release();
     return fits ? responses : undefined;
   }
 }

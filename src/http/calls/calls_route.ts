@@ -13,7 +13,7 @@ import {
   CALLS_UNREAD_LENGTH_MAX,
 } from "../../base/limits.ts";
 import type { StreamedResponse } from "../../node/api/response_budget.ts";
-import { errorResponse, RequestError } from "../problem.ts";
+import { errorResponse, problem, RequestError } from "../problem.ts";
 import { RequestHeaders, requireJson } from "../request_headers.ts";
 import { parseQuery } from "../request_key.ts";
 import type { RouteHost } from "../route.ts";
@@ -31,6 +31,8 @@ const GREETING = '{"line":0,"answers":[]}\n';
 const STALLED_AFTER_MS = 250;
 /** Fixed overhead charged per batch, in addition to its length. */
 const LINE_LENGTH_MIN = 1024;
+/** Memory of the buffers that read a stream, and of a line that has arrived in part. */
+const READER_BYTES = 192 * 1024;
 
 /** Handles `POST /calls`. Rejects with `RequestError`. */
 export async function handleCalls(
@@ -103,7 +105,7 @@ class Exchange {
     return new Promise((resolve, reject) => {
       this.#begin(line, new TimeSlices(this.#deps.host.clock), (text, isLast) => {
         if (this.#out !== undefined) return this.#writeLine(text);
-        const response = new Response(isLast ? text : this.#stream(), LINES_TYPE);
+        const response = new Response(isLast ? this.#toBody(text) : this.#stream(), LINES_TYPE);
         // Behind a TCP load balancer, only a new connection can reach another node.
         if (this.#deps.host.service.isCutOff) response.headers.set("connection", "close");
         resolve(response);
@@ -112,11 +114,25 @@ class Exchange {
     });
   }
 
+  #toBody(text: string): BodyInit {
+    const { client, host: { responseBudget } } = this.#deps;
+    const isWhole = responseBudget.maySendWhole(client, text.length);
+    return isWhole ? text : responseBudget.open(client).streamWhole(text);
+  }
+
   /** Executes batches until the client ends the request or the node stops. */
   open(): Response {
+    const { connections } = this.#deps.host.responseBudget;
+    // The SDK can do without a stream, so streams leave half of the room to watches.
+    if (connections.openBytes + READER_BYTES > connections.openBytesMax / 2) {
+      const detail = "Cannot open the stream: too many are open. Send batches with Content-Length";
+      return problem("overloaded", detail, { headers: { connection: "close" } });
+    }
     const stream = this.#stream();
     this.#writeLine(GREETING);
-    this.#read(this.#deps.request.body?.getReader());
+    connections.openBytes += READER_BYTES;
+    this.#read(this.#deps.request.body?.getReader())
+      .finally(() => connections.openBytes -= READER_BYTES);
     return new Response(stream, LINES_TYPE);
   }
 
@@ -124,6 +140,7 @@ class Exchange {
     this.#out = this.#deps.host.responseBudget.open(this.#deps.client);
     this.#out.signal.addEventListener("abort", () => {
       this.#isOver = true;
+      this.#texts.length = 0;
       this.#broken.abort();
       this.#stop();
       this.#wake();
@@ -148,9 +165,15 @@ class Exchange {
     return { done: false, value };
   }
 
+  /** Length of the results that may be unread, which is a single line once the budget is spent. */
+  get #unreadLengthMax(): number {
+    const { connections } = this.#deps.host.responseBudget;
+    return connections.measureFreeBytes("responses") > 0 ? CALLS_UNREAD_LENGTH_MAX : 1;
+  }
+
   /** Whether the client has to read results before more calls start. */
   get #isBackedUp(): boolean {
-    return this.#length + this.#deferredLength >= CALLS_UNREAD_LENGTH_MAX;
+    return this.#length + this.#deferredLength >= this.#unreadLengthMax;
   }
 
   readonly #defer = (length: number, finish: () => void | Promise<void>): void => {
@@ -163,7 +186,7 @@ class Exchange {
     const slices = this.#serializerSlices;
     while (this.#deferred.length > 0) {
       if (slices.isOver) await slices.rest();
-      while (!this.#isOver && this.#length >= CALLS_UNREAD_LENGTH_MAX) {
+      while (!this.#isOver && this.#length >= this.#unreadLengthMax) {
         await new Promise<void>((resolve) => this.#wakeSerializer = resolve);
       }
       const [{ length, finish }] = this.#deferred;

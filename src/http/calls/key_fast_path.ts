@@ -8,6 +8,7 @@ import {
   FAST_PATH_IMMEDIATE_SIZE_BYTES_MAX,
   FAST_PATH_VALUE_SIZE_BYTES_MAX,
 } from "../../base/limits.ts";
+import type { ResponseBudget } from "../../node/api/response_budget.ts";
 import type { Operation } from "../../node/metrics.ts";
 import type {
   Failure,
@@ -75,7 +76,7 @@ export function beginKeyCall(
   for (const name in headersGiven) if (!heeded.has(name)) return undefined;
   const timeoutMs = Math.max(1, call.timeoutMs - Math.floor(ticket?.waitedMs ?? 0));
   const options = { forward, timeoutMs, client, ticket };
-  if (method === "GET") return beginGet(service, gate, call, options);
+  if (method === "GET") return beginGet(host, gate, call, options);
   if (place === undefined || sessionId === "") return undefined;
   const command = method === "PUT"
     ? parsePut(service, call)
@@ -95,7 +96,7 @@ export function beginKeyCall(
 }
 
 function beginGet(
-  service: NodeService,
+  { service, responseBudget }: CallDeps["host"],
   gate: CallGate,
   { path, query, headers }: Call,
   options: RequestOptions,
@@ -108,7 +109,11 @@ function beginGet(
   const response = bounds === undefined
     ? service.read(key, options)
     : service.readStale(key, bounds, options);
-  return { key, operation: "get", response: response.then(toReadResult) };
+  return {
+    key,
+    operation: "get",
+    response: response.then((found) => toReadResult(found, responseBudget)),
+  };
 }
 
 function parseDelete(service: NodeService, { path, query, headers }: Call): DeleteCommand {
@@ -133,7 +138,10 @@ function parsePut(
   return { kind: "put", key, value, contentType, condition, ttlMs };
 }
 
-function toReadResult(response: ReadResponse | Failure): CallResult | DeferredResult {
+function toReadResult(
+  response: ReadResponse | Failure,
+  budget: ResponseBudget,
+): CallResult | DeferredResult {
   if (!response.ok) return toFailureResult(response);
   const { record, appliedIndex, timeMs } = response;
   if (record === undefined) {
@@ -144,6 +152,8 @@ function toReadResult(response: ReadResponse | Failure): CallResult | DeferredRe
   if (typeof value !== "string" || value.length > FAST_PATH_VALUE_SIZE_BYTES_MAX) {
     return NEEDS_SEPARATE_REQUEST;
   }
+  // Only a request of its own can wait for memory without holding up the other calls.
+  if (!budget.hasRoomFor(value.length)) return NEEDS_SEPARATE_REQUEST;
   const build = () => ({ status: 200, applied: appliedIndex, text: recordJson(record, timeMs) });
   return value.length > FAST_PATH_IMMEDIATE_SIZE_BYTES_MAX
     ? { length: value.length, build }

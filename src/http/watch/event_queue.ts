@@ -21,6 +21,11 @@ export class EventQueue {
     this.#encoder = encoder;
   }
 
+  /** The buffer of which only a part has been taken. */
+  get openBuffer(): ArrayBufferLike | undefined {
+    return this.#rest?.buffer;
+  }
+
   /** Appends a part. An event ends with text, and is added whole before the next `take`. */
   add(part: string | SharedData | BatchMemory): void {
     this.#parts.push(part);

@@ -135,6 +135,11 @@ export class ProcessMemory {
       : this.overheadBytes;
   }
 
+  /** Memory that the runtime has taken since its start, for connections or as free memory. */
+  get nativeBytes(): number {
+    return this.#unusedBytes;
+  }
+
   /** Time until the last trim has taken effect. */
   get trimLeftMs(): number {
     return Math.max(0, this.#trimmedMs + TRIM_DURATION_MS - this.#clock.monotonicMs());

@@ -1,7 +1,6 @@
 // Checks who waits at the admission gate, for how long, and in which order.
 
 import { assert, assertEquals } from "@std/assert";
-import { ADMISSION_WAITING_BYTES_MAX } from "../../../src/base/limits.ts";
 import { Cost, estimateCost } from "../../../src/node/admission/cost.ts";
 import { AdmissionGate } from "../../../src/node/admission/gate.ts";
 import { NodeMetrics } from "../../../src/node/metrics.ts";
@@ -160,10 +159,13 @@ Deno.test("a request of fewer rounds may wait longer", async () => {
   assertEquals([put.state, txn.state], ["waits", "overloaded none"]);
 });
 
-Deno.test("beyond the bound on waiting bytes, a request with a timeout is rejected", () => {
-  const { send, sendMany } = setUp();
+Deno.test("beyond the budget of connections, a request with a timeout is rejected", () => {
+  const { ledger, send, sendMany } = setUp();
   sendMany(10_000);
-  const requests = sendMany(3, { heldBytes: 0.4 * ADMISSION_WAITING_BYTES_MAX, timeoutMs: 60_000 });
+  const requests = sendMany(3, {
+    heldBytes: 0.4 * ledger.connections.sizeBytes,
+    timeoutMs: 60_000,
+  });
   assertEquals(requests.map(({ state }) => state), ["waits", "waits", "overloaded none"]);
   assertEquals(send({ heldBytes: 1000 }).state, "waits");
 });

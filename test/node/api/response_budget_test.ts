@@ -67,7 +67,7 @@ Deno.test("a reservation fails on timeout, on disconnect, and when the queue is 
   const gone = client("a");
   const waits = [responseBudget.begin(a, 1, 1000), responseBudget.begin(gone, 1, 5000)];
   for (let i = waits.length; i < RESPONSES_WAITING_MAX; i++) {
-    waits.push(responseBudget.begin(a, 1, 1000));
+    waits.push(responseBudget.begin(client("a"), 1, 1000));
   }
   assertEquals(await responseBudget.begin(a, 1, 1000), undefined);
   await scheduler.runFor(1001);

@@ -179,6 +179,15 @@ Deno.test("random commands return the same replies for inline and large collecti
   }
 });
 
+Deno.test("an approximate trim leaves a short stream of small entries whole", async () => {
+  await using test = await opened(0);
+  const client = await test.client();
+  for (let i = 0; i < 99; i++) {
+    await client.call("XADD", "x", "MAXLEN", "~", 1, "*", "f", "twenty bytes of text");
+  }
+  assertEquals(await client.call("XLEN", "x"), 99);
+});
+
 Deno.test("writes batched with a read of a large collection are applied once", async () => {
   await using test = await opened(0);
   const client = await test.client();

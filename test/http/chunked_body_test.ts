@@ -25,8 +25,8 @@ Deno.test("a response without a body frees its reservation at once", async () =>
   assertEquals([response.status, response.body, responseBudget.sizeBytes], [304, null, 0]);
 });
 
-Deno.test("a longer document holds the larger of its data and its first chunk", async () => {
-  for (const [heldBytes, expected] of [[0, CHUNK + 1], [9 * CHUNK, 9 * CHUNK]]) {
+Deno.test("a longer document holds its data and its first chunk", async () => {
+  for (const [heldBytes, expected] of [[0, CHUNK + 1], [9 * CHUNK, 10 * CHUNK + 1]]) {
     const { responseBudget } = createDeps();
     const parts = ["a".repeat(CHUNK), "b", "c", "d"].values();
     const body = documentBody(parts, heldBytes, () => responseBudget.open(createClient()));

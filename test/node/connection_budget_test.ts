@@ -55,3 +55,12 @@ Deno.test("a cheap connection still fits when costly ones have reached the limit
   while (budget.mayOpen(MiB)) budget.openBytes += MiB;
   assertEquals([budget.openBytes, budget.mayOpen(MiB, true)], [100 * MiB, true]);
 });
+
+Deno.test("a budget that shrinks gives no reason to disconnect those that it has admitted", () => {
+  const budget = new ConnectionBudget(400 * MiB);
+  const [first] = askMany(50, budget, 10 * MiB);
+  budget.setRoom(0);
+  assertEquals(budget.isOverrun("responses"), false);
+  budget.resize(first, 100 * MiB);
+  assertEquals(budget.isOverrun("responses"), true);
+});

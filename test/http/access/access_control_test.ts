@@ -184,3 +184,8 @@ Deno.test("a handler that fails frees its slot", async () => {
   await assertRejects(() => call(READ, () => Promise.reject(new Error("fault"))), Error, "fault");
   assertEquals(await readVerdict(call(READ)), 200);
 });
+
+Deno.test("a request with a token keeps its delivery and its place at the gate", () => {
+  const { delivery, ticket } = setUp({}).admit(READ, { delivery: "delivery", ticket: "ticket" });
+  assertEquals([delivery, ticket], ["delivery", "ticket"]);
+});

@@ -30,7 +30,7 @@ const across = (result = RESULT, replayed = false) => (
   { ok: true, result, replayed, applied: new Map([[1, 4]]) }
 );
 
-function setUp(members, clock) {
+function setUp(members, clock, own = {}) {
   const deps = createDeps({
     write: () => createWritten(RESULT),
     evaluateReadOnly: () => across(),
@@ -51,7 +51,7 @@ function setUp(members, clock) {
   });
   service.transact = (...args) => txns.transact(...args);
   const post = (document, headers, more) =>
-    txnRoute(deps).handle(document, {
+    txnRoute({ ...deps, ...own }).handle(document, {
       ...{ headers: toHeaders(headers), body: new Uint8Array(), client: createClient() },
       ...more,
     });
@@ -167,4 +167,18 @@ Deno.test("a fault releases a new reservation", async () => {
   const { post, service } = setUp({ write: () => Promise.reject(new Error("fault")) });
   await assertRejects(() => post({ ...RESERVE, then: [GET] }), Error, "fault");
   assertEquals(service.calls.at(-1), ["releaseReservation", GRANTED]);
+});
+
+Deno.test("a read needs memory first, unless others depend on it or its key is forbidden", () => {
+  const { post, responseBudget } = setUp({}, undefined, {
+    measureValue: () => 2 * RESPONSE_CHUNK_SIZE_BYTES,
+    scope: { checkKey: (_, key) => key === FAR.key ? FAILURE : undefined },
+  });
+  responseBudget.begin = () => Promise.resolve(undefined);
+  return assertRows(async (document) => (await post(document)).status, [
+    [{ then: [GET] }, 503],
+    [{ then: [FAR] }, 200],
+    [{ then: [GET], ...RESERVE }, 200],
+    [{ then: [GET, { op: "renew", key: "a", lease: 1 }] }, 200],
+  ]);
 });

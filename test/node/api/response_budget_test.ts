@@ -262,3 +262,31 @@ Deno.test("an ended response sends neither a late chunk nor a late error", async
     assertEquals(isRead, false);
   }
 });
+
+Deno.test("a stream counts until its socket has taken it, also after it was aborted", async () => {
+  const { scheduler, responseBudget, begin } = rig();
+  const { connections } = responseBudget;
+  connections.limitOpenBytes(0);
+  const closed = Promise.withResolvers<void>();
+  const stalled = { ...client("a"), awaitDelivery: () => closed.promise };
+  await Array.fromAsync(begin(stalled, 10).streamWhole("body"));
+  assert(responseBudget.sizeBytes > 0);
+  const large = new Uint8Array(connections.openBytesMax).subarray(0, 1);
+  await responseBudget.open(stalled).stream([large].values()).getReader().read();
+  await scheduler.runFor(2 * RESPONSE_STALLED_MS_MAX);
+  assertEquals(await responseBudget.begin(client("b"), 10, 1000), undefined);
+  closed.resolve();
+  await drainMicrotasks();
+  assertEquals([responseBudget.sizeBytes, connections.openBytes], [0, 0]);
+  begin(client("b"), 10);
+});
+
+Deno.test("a node whose idle connections take too much keeps only the same few alive", () => {
+  const { responseBudget } = rig();
+  const listKept = () =>
+    ["a", "b", "c", "a"].filter((connection) => !responseBudget.mustClose({ connection }, false));
+  responseBudget.connections.limitOpenBytes(0);
+  assertEquals(listKept(), ["a", "b", "c", "a"]);
+  responseBudget.connections.nativeBytes = 2 * responseBudget.connections.openBytesMax;
+  assertEquals(listKept(), ["a", "a"]);
+});

@@ -86,6 +86,34 @@ Deno.test("a crowd of readers waits for memory, and each command takes effect on
     assertEquals(await client.call("GET", "{s}count"), "48");
   }));
 
+Deno.test("medium HTTP responses of every kind wait for a crowd to read the earlier ones", () =>
+  withNode(async ({ client, request }) => {
+    const value = VALUE.slice(0, 100 * KiB);
+    await client.call("SET", "k", value);
+    const headers = { "content-type": "application/json" };
+    const post = (document) => ({ method: "POST", headers, body: JSON.stringify(document) });
+    const get = { op: "get", key: "k" };
+    for (
+      const [path, init] of [
+        ["/key/k"],
+        ["/keys?prefix=k"],
+        ["/batch", post({ operations: [get] })],
+        ["/txn", post({ then: [get, { op: "increment", key: "{k}count" }] })],
+      ]
+    ) {
+      let builtCount = 0;
+      const responses = Array.from(
+        { length: 100 },
+        () => request(path, init).finally(() => builtCount++),
+      );
+      await sleep(2000);
+      assert(builtCount * value.length <= LIMIT_BYTES / 2, `${path}: ${builtCount}`);
+      assertEquals((await request("/key/absent")).status, 404);
+      await times(100, async (i) => assert((await (await responses[i]).text()).includes(value)));
+    }
+    assertEquals(await client.call("GET", "{k}count"), "100");
+  }));
+
 Deno.test("subscribers share a message, and only the one that stalls is disconnected", () =>
   withNode(async ({ client, send }) => {
     const [, ...late] = await times(16, () => send(["SUBSCRIBE", "c"]));

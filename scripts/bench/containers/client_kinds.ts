@@ -9,7 +9,12 @@ export const NAME = "crowd";
 /** Size of a field of a hash, and of a command of a transaction. */
 const FIELD_BYTES = 100;
 const COMMAND_BYTES = 4000;
-const KV_VALUE_BYTES_MAX = 65_536;
+/** The largest value of the kinds that have a limit of their own. */
+export const VALUE_BYTES_MAX: Readonly<Record<string, number>> = {
+  "kv-watch": 65_536,
+  "kv-get": 65_536,
+  "calls": 65_536,
+};
 
 export interface Script {
   readonly protocol: "http" | "redis";
@@ -25,11 +30,16 @@ export interface Script {
   readonly receiptBytes?: number;
 }
 
-/** Returns a kind's script, or undefined if it cannot have a value of this size. */
-type Kind = (value: string, admin: Redis, host: string) => Script | undefined;
+type Kind = (value: string, admin: Redis, host: string) => Script;
 
-function encodeHttp(line: string, host: string, body: Uint8Array = Buffer.alloc(0)): Buffer {
-  const head = `${line} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${body.length}\r\n\r\n`;
+function encodeHttp(
+  line: string,
+  host: string,
+  body: Uint8Array = Buffer.alloc(0),
+  type = "text/plain",
+): Buffer {
+  const head = `${line} HTTP/1.1\r\nhost: ${host}\r\ncontent-type: ${type}\r\n` +
+    `content-length: ${body.length}\r\n\r\n`;
   return Buffer.concat([Buffer.from(head), body]);
 }
 
@@ -47,16 +57,18 @@ function split(value: string, sizeBytes: number): string[] {
   return Array.from({ length }, (_, i) => value.slice(i * sizeBytes, (i + 1) * sizeBytes));
 }
 
-function readOverHttp(path: string): Kind {
+/** Returns the kind that gets `path`, or posts a document to it. */
+function readOverHttp(path: string, document?: object): Kind {
   return (value, admin, host) => ({
     protocol: "http",
     prepare: () => admin.set(NAME, value),
-    request: encodeHttp(`GET ${path}`, host),
+    request: document === undefined
+      ? encodeHttp(`GET ${path}`, host)
+      : encodeHttp(`POST ${path}`, host, Buffer.from(JSON.stringify(document)), "application/json"),
   });
 }
 
-const watchDenoKv: Kind = (value, _, host) => {
-  if (value.length > KV_VALUE_BYTES_MAX) return undefined;
+const useDenoKv = (action: "watch" | "snapshot_read"): Kind => (value, _, host) => {
   const key = encodeField(1, Buffer.from("\x02k\0"));
   const write = async (text: string) => {
     // The two varint fields say that the value is bytes, and that the mutation is a set.
@@ -69,6 +81,12 @@ const watchDenoKv: Kind = (value, _, host) => {
     const detail = await response.text();
     if (!response.ok) throw new Error(detail);
   };
+  if (action === "snapshot_read") {
+    // The range ends after all strings, and has a limit of one.
+    const range = encodeField(1, key, encodeField(2, Buffer.of(3)), Buffer.of(24, 1));
+    const request = encodeHttp(`POST /kv/${NAME}/${action}`, host, range);
+    return { protocol: "http", prepare: () => write(value), request };
+  }
   return {
     protocol: "http",
     prepare: () => write(""),
@@ -116,7 +134,11 @@ export const CLIENT_KINDS: Readonly<Record<string, Kind>> = {
     greeting: encodeHttp(`GET /watch?key=${NAME}`, host),
     broadcast: () => admin.set(NAME, value),
   }),
-  "kv-watch": watchDenoKv,
+  "kv-watch": useDenoKv("watch"),
+  "kv-get": useDenoKv("snapshot_read"),
+  "calls": readOverHttp("/calls", { calls: [["GET", `/key/${NAME}`, 60_000]] }),
+  "txn": readOverHttp("/txn", { then: [{ op: "get", key: NAME }] }),
+  "batch": readOverHttp("/batch", { operations: [{ op: "get", key: NAME }] }),
   "download": readOverHttp(`/key/${NAME}`),
   "scan": readOverHttp(`/keys?prefix=${NAME}`),
   "upload": (value, _, host) => ({

@@ -8,6 +8,8 @@ import { send } from "./transfers.ts";
 const CONNECTING_MAX = 100;
 /** The buffer into which all clients read what they discard. */
 const SINK = new Uint8Array(256 * KiB);
+/** A refusal for lack of memory, also inside a batch, or the advice to send a call by itself. */
+const REJECTION = /^HTTP\/1.1 503 |max number of clients|"overloaded"[,}]|\[0,0,0,null\]/;
 
 /** "rejected" is a clear refusal for lack of memory. Any other text describes a fault. */
 export type Verdict = "served" | "rejected" | string;
@@ -53,9 +55,10 @@ export class Crowd implements Disposable {
       const isHead = receivedBytes < head.length;
       const count = await connection.read(isHead ? head : SINK);
       if (count === null) return "disconnected";
-      const error = isHead &&
-        /^(-[A-Z]+ |HTTP\/1.1 [45]).*/m.exec(head.toString("latin1", 0, count));
-      if (error) return / 503 |max number of clients/.test(error[0]) ? "rejected" : error[0];
+      const text = isHead ? head.toString("latin1", 0, count) : "";
+      if (REJECTION.test(text)) return "rejected";
+      const error = /^(-[A-Z]+ |HTTP\/1.1 [45]).*/m.exec(text);
+      if (error) return error[0];
       receivedBytes += count;
       this.receivedBytes += count;
     }

@@ -9,7 +9,7 @@ import { randomBytes } from "node:crypto";
 import { Redis } from "ioredis";
 import type { TestCluster, TestNode } from "../../support/cluster.ts";
 import { sleep } from "../../support/wait.ts";
-import { CLIENT_KINDS, NAME, type Script } from "./client_kinds.ts";
+import { CLIENT_KINDS, NAME, type Script, VALUE_BYTES_MAX } from "./client_kinds.ts";
 import { type Containers, KiB } from "./containers.ts";
 import { Crowd, encodeCommand, type Verdict } from "./crowd.ts";
 import { play, type SceneResult } from "./survival.ts";
@@ -20,8 +20,10 @@ import { Writer } from "./writer.ts";
 const DATA_SHARE = 1 / 10;
 /** Number of values that a stalled client leaves unread, because its socket takes the first. */
 const UNREAD_VALUES = 4;
+/** Number of clients below which a stalled crowd has done its worst in a tenth of the time. */
+const FEW_COUNT = 100;
 const BYSTANDER_TIMEOUT_MS = 30_000;
-const BYSTANDER_PAUSE_MS = 200;
+const BYSTANDER_PAUSE_MS = 50;
 
 export interface GridOptions {
   readonly nodes: number;
@@ -52,7 +54,9 @@ function listCells({ cells = "", clients, kilobytes }: GridOptions): Cell[] {
         })
       )
     )
-  ).filter(({ name }) => new RegExp(cells).test(name));
+  ).filter(({ name, kind, sizeBytes }) =>
+    new RegExp(cells).test(name) && sizeBytes <= (VALUE_BYTES_MAX[kind] ?? Infinity)
+  );
 }
 
 /** Writes over each protocol and reads over the other. Throws if a request fails. */
@@ -78,7 +82,6 @@ async function runCell(node: TestNode, admin: Redis, cell: Cell, seconds: number
   const { kind, count, sizeBytes, isStalled } = cell;
   const value = randomBytes(sizeBytes).toString("base64").slice(0, sizeBytes);
   const script = CLIENT_KINDS[kind](value, admin, node.http);
-  if (script === undefined) return "its values are smaller";
   await admin.del(NAME);
   await script.prepare?.();
   using crowd = new Crowd();
@@ -94,7 +97,7 @@ async function runCell(node: TestNode, admin: Redis, cell: Cell, seconds: number
     }
   }
   for (let i = 0; i < (isStalled ? UNREAD_VALUES : 1); i++) await script.broadcast?.();
-  const endMs = performance.now() + 1000 * seconds;
+  const endMs = performance.now() + 1000 * seconds * (isStalled && count < FEW_COUNT ? 0.1 : 1);
   const hasProgress = () =>
     isStalled || verdicts.includes("served") || crowd.receivedBytes >= sizeBytes;
   let slowestMs = 0;
@@ -120,6 +123,16 @@ async function runCell(node: TestNode, admin: Redis, cell: Cell, seconds: number
   return outcome;
 }
 
+/** Waits until the node has seen the crowd leave, which it must survive too. */
+async function awaitDeparture(node: TestNode, admin: Redis): Promise<void> {
+  const endMs = performance.now() + BYSTANDER_TIMEOUT_MS;
+  await visit(node, admin);
+  while (!/^connected_clients:1\b/m.test(await admin.info("clients"))) {
+    if (performance.now() > endMs) throw new Error("the node still counts clients that have left");
+    await sleep(BYSTANDER_PAUSE_MS);
+  }
+}
+
 async function fill({ nodes }: TestCluster, sizeBytes: number): Promise<void> {
   using writer = new Writer(nodes[0].redis.plain, 64 * KiB);
   await writer.write(sizeBytes);
@@ -141,8 +154,12 @@ export async function* runGrid(
     }).on("error", () => {});
     while (cells.length > 0) {
       const cell = cells.shift()!;
-      const run = () => runCell(node, admin, cell, options.seconds);
-      const result = await play(containers, { cluster }, cell.name, run);
+      const run = async () => {
+        const outcome = await runCell(node, admin, cell, options.seconds);
+        await awaitDeparture(node, admin);
+        return outcome;
+      };
+      const result = await play(containers, { cluster }, cell.name, run, 0);
       yield result;
       if (result.failure !== undefined) break;
     }

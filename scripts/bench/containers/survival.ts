@@ -169,17 +169,20 @@ export async function play<Own extends Pick<Stage, "cluster">>(
   stage: Own,
   scene: string,
   run: (stage: Own) => Promise<string>,
+  settleMs = 500,
 ): Promise<SceneResult & { readonly isOver: boolean }> {
   const { nodes } = stage.cluster;
   let peakBytes = 0;
-  const sampler = setInterval(() => {
+  const sample = () => {
     const sizesBytes = nodes.map(({ name }) => containers.measureAnonymousBytes(name));
     peakBytes = Math.max(peakBytes, ...sizesBytes);
-  }, SAMPLE_INTERVAL_MS);
+  };
+  const sampler = setInterval(sample, SAMPLE_INTERVAL_MS);
+  sample();
   let failure: string | undefined;
   const outcome = await run(stage).catch((error) => failure = error.message as string);
   // A killed process with thousands of sockets takes a while to end.
-  await sleep(failure === undefined ? 500 : 2000);
+  await sleep(failure === undefined ? settleMs : 2000);
   clearInterval(sampler);
   const dead = nodes.find(({ process }) => process?.exit !== undefined);
   if (dead !== undefined) failure = `${dead.name} was killed`;

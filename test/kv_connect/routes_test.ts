@@ -163,6 +163,7 @@ Deno.test("a watch or a read that may exceed a chunk needs memory from the budge
   const { post } = setUp({
     responseBudget: {
       connections: new ConnectionBudget(0),
+      maySendWhole: () => true,
       begin: (_, sizeBytes) => void wanted.push(sizeBytes),
     },
   });

@@ -125,10 +125,9 @@ Deno.test("a read that has waited for memory reads again, and frees the memory",
     const reads = [() => found("v".repeat(CHUNK + 1)), second];
     const deps = createDeps({ read: () => reads.shift()() });
     const { responseBudget } = deps;
-    const begin = () =>
+    responseBudget.beginSized = () =>
       Promise.resolve(isGranted ? responseBudget.begin(createClient(), 50, 0) : undefined);
-    const waiting = { ...deps, responseBudget: { ...responseBudget, begin } };
-    const { body } = await summarize(call(waiting, "get", "GET", "/key/a"));
+    const { body } = await summarize(call(deps, "get", "GET", "/key/a"));
     assertEquals(responseBudget.sizeBytes, 0);
     return body.code ?? body.value;
   }, [

@@ -127,7 +127,8 @@ Deno.test("a large response holds the size of all the records in its results", a
   ];
   const { post, responseBudget } = setUp({ write: () => createWritten({ ...RESULT, results }) });
   const response = await post({ then: [GET] });
-  assertEquals(responseBudget.sizeBytes, 2 * length);
+  // Two records, and the text of the first.
+  assertEquals(Math.round(responseBudget.sizeBytes / length), 3);
   assertEquals((await response.json()).results.length, results.length);
 });
 

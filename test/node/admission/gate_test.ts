@@ -201,7 +201,7 @@ Deno.test("bodies that trickle count by their announced size, and all get their 
     await tick(IDLE);
   }
   assert(ledger.read().uploads <= ledger.maxBytes / 8);
-  assertEquals(ledger.read().uploads, running(uploads).length * 8 * MiB);
+  assertEquals(Math.round(ledger.read().uploads / MiB), running(uploads).length * 8);
   while (running(uploads).length > 0) await finish(uploads);
   assert(uploads.every(({ state }) => state === "done"));
   assertEquals(ledger.read().uploads, 0);

@@ -6,6 +6,7 @@
 
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
+import { readdirSync } from "node:fs";
 import { Redis } from "ioredis";
 import type { TestCluster, TestNode } from "../../support/cluster.ts";
 import { sleep } from "../../support/wait.ts";
@@ -24,6 +25,8 @@ const UNREAD_VALUES = 4;
 const FEW_COUNT = 100;
 const BYSTANDER_TIMEOUT_MS = 30_000;
 const BYSTANDER_PAUSE_MS = 50;
+const DEPARTURE_MS = 2000;
+const OWN_DESCRIPTORS_MAX = 200;
 
 export interface GridOptions {
   readonly nodes: number;
@@ -123,14 +126,13 @@ async function runCell(node: TestNode, admin: Redis, cell: Cell, seconds: number
   return outcome;
 }
 
-/** Waits until the node has seen the crowd leave, which it must survive too. */
-async function awaitDeparture(node: TestNode, admin: Redis): Promise<void> {
-  const endMs = performance.now() + BYSTANDER_TIMEOUT_MS;
-  await visit(node, admin);
-  while (!/^connected_clients:1\b/m.test(await admin.info("clients"))) {
-    if (performance.now() > endMs) throw new Error("the node still counts clients that have left");
+/** Returns whether the node soon closes the crowd's sockets. It first runs what they have sent. */
+async function awaitDeparture({ process }: TestNode): Promise<boolean> {
+  for (const endMs = performance.now() + DEPARTURE_MS; performance.now() < endMs;) {
     await sleep(BYSTANDER_PAUSE_MS);
+    if (readdirSync(`/proc/${process!.pid}/fd`).length < OWN_DESCRIPTORS_MAX) return true;
   }
+  return false;
 }
 
 async function fill({ nodes }: TestCluster, sizeBytes: number): Promise<void> {
@@ -138,7 +140,7 @@ async function fill({ nodes }: TestCluster, sizeBytes: number): Promise<void> {
   await writer.write(sizeBytes);
 }
 
-/** Runs the selected cells. A cluster serves them until one fails. */
+/** Runs the selected cells. A cluster serves them until one fails or leaves work behind. */
 export async function* runGrid(
   containers: Containers,
   options: GridOptions,
@@ -154,14 +156,16 @@ export async function* runGrid(
     }).on("error", () => {});
     while (cells.length > 0) {
       const cell = cells.shift()!;
+      let hasLeft = false;
       const run = async () => {
         const outcome = await runCell(node, admin, cell, options.seconds);
-        await awaitDeparture(node, admin);
+        hasLeft = await awaitDeparture(node);
+        await visit(node, admin);
         return outcome;
       };
       const result = await play(containers, { cluster }, cell.name, run, 0);
       yield result;
-      if (result.failure !== undefined) break;
+      if (result.failure !== undefined || !hasLeft) break;
     }
     admin.disconnect();
   }

@@ -1,14 +1,14 @@
 // Runs the aimed faults of the default series against the Raft store with planted bugs. The clusters
 // mostly wait, so they run side by side. Power cuts need root, and have their own file.
 
-import { assertEquals, assertMatch, assertNotEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { parseCommand } from "../../../chaos/cli/cli_options.ts";
 import { shellQuote } from "../../../chaos/options.ts";
 import { run } from "../../../chaos/run/run.ts";
 
 const STORE = fileURLToPath(new URL("../planted/raft.ts", import.meta.url));
-/** A run ends at its first violation, so only a missed bug takes this long. */
+/** A run ends at its first violation, so only the correct store and a missed bug take this long. */
 const SEARCH_MS = 40_000;
 
 /** Executes the run of the series that has the first of `nemeses`, with only those nemeses. */
@@ -17,10 +17,9 @@ async function runAimed(bug: string, nemeses: string[], environment = "") {
   const system = `cmd:${environment} ${program} {port} {name} {named-peers} {data} ${bug}`;
   const planned = parseCommand(["--system", system, "--rate", "30"], () => 1).runs
     .find((options) => options.nemeses.includes(nemeses[0]));
-  const timeLimitMs = bug === "none" ? 1000 : SEARCH_MS;
   const out = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   try {
-    return await run({ ...planned, nemeses, timeLimitMs, leadsInTurn: false }, { out });
+    return await run({ ...planned, nemeses, timeLimitMs: SEARCH_MS, leadsInTurn: false }, { out });
   } finally {
     Deno.removeSync(out, { recursive: true });
   }
@@ -33,8 +32,7 @@ Deno.test("the aimed faults expose their bugs, and do not accuse the correct sto
     runAimed("forgotten-vote", ["restart-voter"]),
     runAimed("old-term-commit", ["revive-leader"], "HIDES_LEADER=1"),
   ]);
-  // A busy machine can leave the correct store's run without enough evidence.
-  assertNotEquals(correct.valid, false, correct.reason);
+  assertEquals(correct.valid, true, correct.reason);
   assertEquals(correct.problem, undefined);
   for (const { valid, reason, options } of broken) {
     assertEquals(valid, false, `${options.system}: ${reason}`);

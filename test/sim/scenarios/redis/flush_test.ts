@@ -19,23 +19,15 @@ Deno.test("FLUSHALL finishes through a failover, and spares what is written afte
       await redis.call("MSET", ...Array.from({ length: 1000 }, (_, i) => [at + i, 1]).flat());
     }
     // Each step of the deletion now takes so long that all of them exceed the request timeout.
-    const delayLinks = (delayMs) => {
-      for (const from of cluster.nodes) {
-        for (const to of cluster.nodes) {
-          if (from !== to) cluster.network.slow(from.name, to.name, delayMs);
-        }
+    for (const from of cluster.nodes) {
+      for (const to of cluster.nodes) {
+        if (from !== to) cluster.network.slow(from.name, to.name, 150);
       }
-    };
-    delayLinks(150);
+    }
     const flushed = redis.call("FLUSHALL");
     while (findStore(follower).size === KEYS) await sleep(1);
     assert(findStore(follower).size > 0);
     leader.crash();
-    // On slow links, a split vote can outlast a request, after which a flush reports UNKNOWN.
-    delayLinks(0);
-    const survivors = cluster.nodes.filter((node) => node !== leader);
-    while (!survivors.some(({ process }) => process.running.node.api.leads(1))) await sleep(1);
-    delayLinks(150);
     assertEquals(await flushed, "OK");
     assertEquals(await redis.call("DBSIZE"), 0);
     await redis.call("SET", "7", "later");

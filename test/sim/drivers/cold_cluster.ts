@@ -140,7 +140,7 @@ export function withColdCluster(
 ): Promise<void> {
   const budgetBytesOf = { n0: 1, n1: 1, n2: 1, n3: 1 };
   return withIdleCluster(
-    { nodes: 4, partitions: 8, redis: true, budgetBytesOf },
+    { nodes: 4, partitions: 8, redis: true, budgetBytesOf, checksInvariants: true },
     async (cluster) => {
       const { scheduler, nodes } = cluster;
       // Leadership balancing raises terms too.

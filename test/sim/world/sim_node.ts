@@ -386,6 +386,9 @@ export class SimNode {
 
   /** Flips one bit of a file, even while the process is running. */
   flipBit(path: string, offset: number): void {
+    if (path.startsWith("values/")) {
+      this.undamagedFiles.getOrInsert(path, []).push(this.files().get(path)!.slice());
+    }
     this.#disk.rot(path, offset, 1);
     this.mayBeDamaged = true;
   }

@@ -168,6 +168,10 @@ function describeEffect(
   table.release();
   return JSON.stringify({ result, records }, (name, value) => {
     if (name === "revision" || name === "createRevision") return value > revision ? "new" : value;
+    // Like a revision, the number of a message depends on the commits since the prepare.
+    if (value?.kind === "receipt") {
+      return { ...value, number: value.number > 0, follows: undefined };
+    }
     if (name !== "record" || !value) return value;
     const { key, contentType, createRevision } = value;
     const expiresAtMs = isRelative(key, value.expiresAtMs) ? "relative" : value.expiresAtMs;

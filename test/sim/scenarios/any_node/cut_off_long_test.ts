@@ -1,8 +1,8 @@
 // Tests when a node counts as cut off, and what a node in a minority still serves.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { until } from "./scene.ts";
 

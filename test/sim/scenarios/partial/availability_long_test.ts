@@ -1,7 +1,8 @@
 // Tests that a cluster keeps serving behind a broken link or a stalled disk.
 
 import { assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 import { changeMap, findUnserved, keysOf, nodeOf, writeFor } from "./requests.ts";
 

@@ -3,7 +3,8 @@
 // seeds: `-- FIRST LAST`.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { findUnserved, nodeOf } from "./requests.ts";
 

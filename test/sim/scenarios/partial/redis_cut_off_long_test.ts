@@ -1,7 +1,7 @@
 // Tests what Redis clients that use no sentinel see of a node that is cut off or lags.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 const OPTIONS = { nodes: 3, partitions: 2, redis: true };

@@ -1,7 +1,8 @@
 // Tests that all sentinels name one master, and that their clients leave a node that has failed.
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { type IdleCluster, withCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withCluster, withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 const OPTIONS = { nodes: 3, partitions: 3, redis: true };

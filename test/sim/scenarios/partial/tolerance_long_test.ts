@@ -7,7 +7,8 @@ import { summarizeHealth } from "../../../../src/dashboard/health.ts";
 import { composeView } from "../../../../src/http/dashboard/build_view.ts";
 // Loaded in advance, because the simulator bans what prom-client uses while it loads.
 import "../../../../src/http/metrics.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { changeMap, nodeOf, writeFor } from "./requests.ts";
 

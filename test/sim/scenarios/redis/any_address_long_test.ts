@@ -4,7 +4,8 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { REDIS_SCRIPTS_MAX } from "../../../../src/base/limits.ts";
 import { numbered } from "../../../redis/doubles.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 const OPTIONS = { nodes: 3, partitions: 3, redis: true };

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 const OPTIONS = { nodes: 3, partitions: 3, redis: true };

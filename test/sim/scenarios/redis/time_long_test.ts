@@ -2,7 +2,7 @@
 // it restarted while the partition was idle.
 
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 const IDLE_MS = 60_000;

@@ -7,7 +7,8 @@ import { Level } from "../../../../src/base/levels.ts";
 import { applyCommand } from "../../../../src/partition/meta_machine.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 import { OPTIONS, put, withServices } from "../../drivers/service_calls.ts";
 
 const LIMIT_BYTES = 2 * 1024 * 1024;

@@ -3,7 +3,8 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { RedisUser } from "../../drivers/redis_user.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 const MiB = 1024 * 1024;
 /** Less free space than a node needs to accept writes. */

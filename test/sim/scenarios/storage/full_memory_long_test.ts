@@ -3,7 +3,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 const MiB = 1024 * 1024;
 /** A value sized so that five fill a page. */

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { hostedOn, range, TieredPartition } from "../../drivers/tiered_partition.ts";
 
 Deno.test("a tiered node applies its memory limit while it replays its log", async () => {
@@ -17,7 +17,7 @@ Deno.test("a tiered node applies its memory limit while it replays its log", asy
     await restart({});
     for (let from = 0; from < 12_000; from += 500) await partition.fill(range(from, from + 500));
     let peakBytes = 0;
-    cluster.scheduler.afterEvent = () => {
+    cluster.afterEvent = () => {
       const tiering = node.process?.running?.node.hosting.tiering;
       peakBytes = Math.max(peakBytes, tiering?.budget.usedBytes ?? 0);
     };

@@ -5,7 +5,8 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
-import { repeat, sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const VALUE = new Uint8Array(32 * KiB);
 

@@ -4,8 +4,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { APPEND_INFLIGHT_MAX } from "../../../../src/base/limits.ts";
 import { testSeed } from "../../../support/seed.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
 
 const SLOW_MS = 20_000;
 

@@ -4,7 +4,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { DISK_FREE_BYTES_MIN, FOLLOWER_DISK_FREE_BYTES_MIN } from "../../../../src/base/limits.ts";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
-import { type IdleOptions, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleOptions } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import {
   hostedOn,
@@ -187,7 +188,8 @@ Deno.test("a new tiered replica survives a power cut at each step of a conversio
 });
 
 Deno.test("a damaged replica is replaced in place on a node at its reserve", async () => {
-  await withPartition({ nodes: 3, logWindowBytes: 4096 }, async (partition, all) => {
+  const options = { nodes: 3, logWindowBytes: 4096, checksInvariants: false };
+  await withPartition(options, async (partition, all) => {
     const { cluster } = partition;
     const nodes = all.slice(0, 3);
     await partition.fill(range(0, 2000));

@@ -3,7 +3,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { type IdleOptions, ignoringProcessExit, withIdleCluster } from "../../idle_cluster.ts";
+import { type IdleOptions, ignoringProcessExit } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
+import { inspect } from "../../themes/tiering/inspection.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import {
   flipValue,
@@ -411,7 +413,7 @@ Deno.test("salvage applies uncommitted entries to cold data, and releases its cl
     assert(left.ok);
     assertEquals(valueStats(survivor).blockingReads, 0);
     const records = [...left.state.records.range("", undefined)];
-    assertEquals(records.map(({ value }) => value), [...partition.model.values()]);
+    assertEquals(inspect(() => records.map(({ value }) => value)), [...partition.model.values()]);
     assertEquals(records.filter(({ expiresAtMs }) => expiresAtMs).map(({ key }) => key), [
       keyAt(7),
     ]);

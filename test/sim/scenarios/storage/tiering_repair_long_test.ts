@@ -5,7 +5,8 @@ import { toReadFailure } from "../../../../src/node/serving/value_reads.ts";
 import { ValueReadError } from "../../../../src/values/mod.ts";
 import { decodeValueResponse, encodeValueResponse } from "../../../../src/node/peer/value_codec.ts";
 import { encodeChanges, encodeEnvelope, FILE_SPAN_BYTES } from "../../../../src/store/mod.ts";
-import { type IdleOptions, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleOptions } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import {
   flipValue,

@@ -3,7 +3,8 @@
 // partition-time, logical-expiry).
 
 import { assert, assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 
 const DAY_MS = 24 * 3600 * 1000;

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { formatSortableTime } from "../../../../src/client/coordination/delayed_messages.ts";
 import { SIMULATION_EPOCH_MS } from "../../world/clock.ts";
-import { withCluster } from "../../idle_cluster.ts";
+import { withCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 export const MINUTE_MS = 60_000;

@@ -4,7 +4,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { testSeed } from "../../../support/seed.ts";
 import { SIMULATION_EPOCH_MS } from "../../world/clock.ts";
-import { type IdleCluster, withCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 import type { SimNode } from "../../world/sim_node.ts";

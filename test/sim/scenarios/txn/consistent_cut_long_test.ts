@@ -5,7 +5,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { PINNED_VIEWS_MAX, WRITE_BARRIER_MS_MAX } from "../../../../src/base/limits.ts";
 import { WHOLE_REVISION } from "../../../../src/store/mod.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { eventsAfter } from "../../../store/events.ts";
 

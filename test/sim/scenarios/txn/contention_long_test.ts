@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { HttpClient } from "../../workloads/http_client.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { findKey, runContention } from "../../drivers/transfer_load.ts";
 

@@ -4,7 +4,8 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { RESERVATION_LEASE_MS } from "../../../../src/base/limits.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
-import { repeat, sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
 
 const SHAPE = { nodes: 3, partitions: 4 };
 const range = (length) => Array.from({ length }, (_, i) => i);

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
-import { withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../../scenarios/checked_cluster.ts";
 import { findKey } from "../../drivers/transfer_load.ts";
 
 const OLD = { protocol: { oldest: 1, newest: Level.OneCluster } };

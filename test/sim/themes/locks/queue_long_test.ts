@@ -3,7 +3,8 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../../scenarios/checked_cluster.ts";
 
 const HOUR_MS = 3_600_000;
 

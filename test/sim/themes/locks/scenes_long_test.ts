@@ -3,7 +3,8 @@
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { repeat, type SdkCluster, sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { repeat, type SdkCluster, sleep } from "../../drivers/sdk_cluster.ts";
+import { withSdkCluster } from "../../scenarios/checked_cluster.ts";
 import { Gateway, GATEWAY_URL } from "./gateway.ts";
 
 const QUIET = { hooks: { log() {} } };

@@ -128,7 +128,8 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
     const release = retain(user);
     if (isInspecting) return release;
     users.set(user, new Error("a clone"));
-    const isClone = user.liveBytes.size > 0;
+    // A converted image keeps its files without an index of their values.
+    const isClone = user.liveBytes.size > 0 && "values" in user;
     return () => {
       // A clone's files must last until now, whether or not anything has read them.
       if (users.delete(user) && isClone && isAlive()) {

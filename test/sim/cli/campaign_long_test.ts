@@ -18,7 +18,7 @@ Deno.test("a theme applies together with a fixed number of nodes", () => {
     const { theme, options } = drawWithFlags(seed, { theme: "whole-api", nodes: 5 });
     assertEquals([theme, options.nodes, options.api !== undefined], ["whole-api", 5, true]);
   }
-  assertThrows(() => drawWithFlags(1, { theme: "stale-leader", nodes: 7 }), ShapeError, "never");
+  assertThrows(() => drawWithFlags(1, { theme: "power-cuts", nodes: 7 }), ShapeError, "never");
 });
 
 Deno.test("a theme that is a part of the general one draws only its own kinds of faults", () => {

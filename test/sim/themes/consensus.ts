@@ -3,34 +3,6 @@
 import type { Fault, Target } from "../faults/faults.ts";
 import { contended, lateFrames, LEADER, repeat, type Theme } from "./plot.ts";
 
-/** Repeatedly isolates or pauses the leader, so that it is deposed without knowing it. */
-export const staleLeader: Theme = (random, drawn) => {
-  const options = { ...contended(random, drawn), networkDelayMsMean: random.pick([1, 5, 20]) };
-  const faults = repeat(random, options, 900, (atMs) => {
-    const durationMs = 500 + random.int(900);
-    if (random.chance(0.4)) return [{ atMs, kind: "pause", node: LEADER, durationMs }];
-    const lost = random.pick(["sent", "received", "both"] as const);
-    return [{ atMs, kind: "isolate", node: LEADER, lost, durationMs }];
-  });
-  return { options, faults };
-};
-
-/** Transfers leadership over slow links, so that responses reach the old leader late. */
-export const slowHandover: Theme = (random, drawn) => {
-  const options = contended(random, drawn);
-  const faults = repeat(random, options, 300, (atMs) => {
-    const from = random.int(3);
-    const to = (from + 1 + random.int(2)) % 3;
-    const delayMs = 60 + random.int(240);
-    const durationMs = 400 + random.int(600);
-    const slow: Fault = { atMs, kind: "slow-link", from, to, delayMs, durationMs };
-    const handover: Fault = { atMs: atMs + random.int(150), kind: "transfer", to: random.int(3) };
-    const cut: Fault = { atMs: atMs + random.int(150), kind: "reset", from: to, to: from };
-    return random.chance(0.7) ? [slow, handover] : [slow, cut];
-  });
-  return { options, faults };
-};
-
 /** Forces elections with slow syncs and redelivered messages. */
 export const lateElections: Theme = (random, drawn) => {
   const options = {

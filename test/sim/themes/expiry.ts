@@ -1,38 +1,9 @@
-// Themes that check TTLs and deadlines while leaders change and clocks are wrong.
+// The theme that checks TTLs and deadlines while leaders change and clocks are wrong.
 
 import type { Fault } from "../faults/faults.ts";
 import type { SimOptions } from "../schedule.ts";
 import { drawClockMoves } from "./clocks/moves.ts";
-import { contended, LEADER, repeat, type Theme } from "./plot.ts";
-
-/** Reads and writes keys with short TTLs while leaders and clocks change. */
-export const shortLives: Theme = (random, drawn) => {
-  const { readers } = drawn;
-  const options: SimOptions = {
-    ...contended(random, drawn),
-    expiringKeys: 16,
-    mix: { ...drawn.mix, get: 0.2, put: 1, txn: 0, bank: 0, ttl: 3 },
-    readers: { staleReaders: 0, watchers: 0, ...readers, scanners: 1 },
-  };
-  const faults = repeat(random, options, 600, (atMs): Fault[] => {
-    const durationMs = 100 + random.int(900);
-    switch (random.int(5)) {
-      case 0:
-        return [{ atMs, kind: "transfer", to: random.int(3) }];
-      case 1:
-        return [{ atMs, kind: "pause", node: LEADER, durationMs }];
-      case 2:
-        return [{ atMs, kind: "crash", node: LEADER, downMs: 20 + random.int(300) }];
-      case 3:
-        return [{ atMs, kind: "clock-rate", node: random.int(3), rate: random.pick([0.9, 1.1]) }];
-      default:
-        return [{ atMs, kind: "snapshot", node: random.int(3) }];
-    }
-  });
-  const offsetMs = random.pick([-86_400_000, -500, 500, 86_400_000]);
-  const jump: Fault = { atMs: random.int(3000), kind: "wall-jump", node: random.int(3), offsetMs };
-  return { options, faults: [...faults, jump] };
-};
+import { contended, repeat, type Theme } from "./plot.ts";
 
 /**
  * Keeps one clock wrong or drifting through elections and restarts, or moves all clocks. Requests are

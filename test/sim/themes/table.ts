@@ -5,23 +5,17 @@ import type { Runner } from "../run.ts";
 import type { SimOptions } from "../schedule.ts";
 import { CALM_API } from "../workloads/api/options.ts";
 import { SeededRandom } from "../world/random.ts";
-import {
-  forwardedReads,
-  lateElections,
-  movesUnderElections,
-  slowHandover,
-  staleLeader,
-} from "./consensus.ts";
+import { forwardedReads, lateElections, movesUnderElections } from "./consensus.ts";
 import { contendedTransactions, gatheredTransactions } from "./contention/theme.ts";
 import { copiesInMemory, everythingAtOnce, spreadTransactions } from "./cross_partition.ts";
 import { evictionTheme } from "./eviction/theme.ts";
-import { shortLives, wrongClock } from "./expiry.ts";
+import { wrongClock } from "./expiry.ts";
 import { runFilledDisks } from "./filled_disks/run.ts";
 import { filledDisks } from "./filled_disks/theme.ts";
 import { runFleet } from "./fleet/run.ts";
 import { noOperator } from "./fleet/theme.ts";
 import { runGeneral } from "./general/run.ts";
-import { focusGeneral, generalTheme } from "./general/theme.ts";
+import { generalTheme, type Preset } from "./general/theme.ts";
 import { runLocks } from "./locks/run.ts";
 import { locksTheme } from "./locks/theme.ts";
 import { runOverload } from "./overload/run.ts";
@@ -55,6 +49,12 @@ interface ThemeRow {
   readonly shrinksLimits?: boolean;
 }
 
+/** Returns the row of a part of `general` that has a name of its own. */
+function preset(weight: number, fixed: Preset): ThemeRow {
+  const draw: Theme = (random, drawn) => generalTheme(random, drawn, fixed);
+  return { weight, draw, shrinksLimits: true };
+}
+
 const ROWS = {
   general: { weight: 69.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
   "api-model": { weight: 2.5, calmWeight: 5, draw: apiModel, shrinksLimits: true },
@@ -67,13 +67,22 @@ const ROWS = {
   eviction: { weight: 1, draw: evictionTheme, shrinksLimits: true },
   "no-operator": { weight: 1, draw: noOperator, run: runFleet, shrinksLimits: true },
   locks: { weight: 1, draw: locksTheme, run: runLocks },
-  "stale-leader": { weight: 0.5, draw: staleLeader },
-  "slow-handover": { weight: 0.5, draw: slowHandover },
+  "stale-leader": preset(0.5, {
+    kinds: ["pause", "isolate"],
+    workloads: ["shared-keys", "ledger"],
+  }),
+  "slow-handover": preset(0.5, {
+    kinds: ["slow-link", "slow-link", "transfer", "transfer", "reset"],
+    workloads: ["shared-keys", "ledger"],
+  }),
   "late-elections": { weight: 0.5, draw: lateElections },
   "power-cuts": { weight: 0.5, draw: powerCuts },
   "moves-under-elections": { weight: 0.5, draw: movesUnderElections },
   "late-snapshots": { weight: 0.5, draw: lateSnapshots },
-  "short-lives": { weight: 0.5, draw: shortLives },
+  "short-lives": preset(0.5, {
+    kinds: ["transfer", "pause", "crash", "snapshot"],
+    workloads: ["deadlines", "shared-keys"],
+  }),
   "out-of-room": { weight: 0.5, draw: outOfRoom },
   "spread-transactions": { weight: 0.5, draw: spreadTransactions },
   "replaced-disks": { weight: 0.5, draw: replacedDisks },
@@ -84,17 +93,10 @@ const ROWS = {
   "gathered-transactions": { weight: 0.5, draw: gatheredTransactions },
   "wrong-clock": { weight: 0.5, draw: wrongClock },
   "filled-disks": { weight: 0.5, draw: filledDisks, run: runFilledDisks, shrinksLimits: true },
-  // Parts of `general` that have a name of their own.
-  "sleeping-groups": {
-    weight: 0,
-    draw: focusGeneral("pause", "power-cut", "isolate", "reset", "destroy"),
-    shrinksLimits: true,
-  },
-  "broken-links": {
-    weight: 0,
-    draw: focusGeneral("refuse", "refuse", "one-way", "one-way", "clog", "clog", "crash", "pause"),
-    shrinksLimits: true,
-  },
+  "sleeping-groups": preset(0, { kinds: ["pause", "power-cut", "isolate", "reset", "destroy"] }),
+  "broken-links": preset(0, {
+    kinds: ["refuse", "refuse", "one-way", "one-way", "clog", "clog", "crash", "pause"],
+  }),
 } as const satisfies Readonly<Record<string, ThemeRow>>;
 
 export type ThemeName = keyof typeof ROWS;

@@ -52,9 +52,11 @@ const LONG_DEAD_AFTER_MS = 20_000;
 const CROWD_CHANCE = 0.15;
 const MiB = 1024 * 1024;
 
-/** Returns the theme with only these kinds of events. A kind that is listed twice is twice as likely. */
-export function focusGeneral(...focus: Kind[]): (random: SeededRandom, drawn: SimOptions) => Plot {
-  return (random, drawn) => generalTheme(random, drawn, focus);
+/** The part of the theme that a preset fixes. */
+export interface Preset {
+  /** The kinds of events. A kind that is listed twice is twice as likely. */
+  readonly kinds?: readonly Kind[];
+  readonly workloads?: readonly WorkloadName[];
 }
 
 /** Draws the lasting clients. Some seeds lack each kind, because its requests wake partitions. */
@@ -67,7 +69,7 @@ function drawLasting(random: SeededRandom, movesClocks: boolean): GeneralOptions
   return names.map((name, i) => [name, i === crowded ? random.pick([8, 20, 40]) : 1]);
 }
 
-export function generalTheme(random: SeededRandom, drawn: SimOptions, focus?: Kind[]): Plot {
+export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Preset = {}): Plot {
   const shape = random.stream("topology");
   const founders = shape.pick([1, 1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7]);
   const spares = SPARES + Math.max(0, 2 - founders);
@@ -76,11 +78,12 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, focus?: Ki
   const redisShare = shape.pick([1, 0.5]);
   const isTiered = shape.chance(0.12);
   const load = random.stream("workloads");
-  const movesClocks = random.stream("clocks").chance(0.12);
+  const movesClocks = random.stream("clocks").chance(0.12) && !preset.workloads;
   const names = (Object.keys(WORKLOADS) as WorkloadName[])
     .filter((name) => !movesClocks || !TTL_WORKLOADS.includes(name));
   const share = load.pick([0.25, 0.5, 0.75]);
-  const workloads = [...new Set([load.pick(names), ...names.filter(() => load.chance(share))])];
+  const workloads = preset.workloads ??
+    [...new Set([load.pick(names), ...names.filter(() => load.chance(share))])];
   const disks = random.stream("disks");
   const bytesPerSecond = disks.pick([25e6, 125e6, 1e9]);
   // A tiered node reserves more space than a small disk has.
@@ -135,7 +138,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, focus?: Ki
     },
     ...isTiered && { tiering: { budgetsBytes: [1, 12_000, null], readDelayMsMean: 0.2 } },
   };
-  const { faults, durationMs } = drawEvents(random.stream("faults"), options, focus);
+  const { faults, durationMs } = drawEvents(random.stream("faults"), options, preset.kinds);
   const moving = random.stream("clock moves");
   const clocks = movesClocks &&
     faults.every(({ kind }) => kind !== "wall-jump" && kind !== "clock-rate") &&

@@ -12,11 +12,14 @@ import {
 import type { BudgetUse, ConnectionBudget } from "../node/connection_budget.ts";
 import type { Claim, MemoryLedger } from "../node/memory_ledger.ts";
 import type { Clock } from "../platform/ports.ts";
+import { COMMAND_BYTES, LargeReadTurns } from "./large_read_turns.ts";
 
 /** Memory of an idle connection. */
 const CONNECTION_BYTES = 10 * 1024;
 /** Size of the buffers for large reads, as a fraction of the budget. */
 const SPARE_SHARE = 1 / 4;
+/** Fraction of the limit on open connections that their blocked commands may add. */
+const BLOCKED_SHARE = 1 / 4;
 /** Number of connections from which they save memory at the price of some reads. */
 const FRUGAL_COUNT = 512;
 /** Size of the long pieces of messages that are written in one turn of the event loop. */
@@ -32,6 +35,9 @@ interface Member {
 
 export class ConnectionSet<Connection extends Member = Member> {
   readonly budget: ConnectionBudget;
+  readonly largeReads: LargeReadTurns;
+  /** Number of connections whose command is blocked. */
+  blockedCount = 0;
   readonly #clock: Clock;
   readonly #connections = new Map<number, Connection>();
   /** Size of the buffers for large reads. */
@@ -43,6 +49,7 @@ export class ConnectionSet<Connection extends Member = Member> {
   constructor(clock: Clock, ledger: MemoryLedger) {
     this.#clock = clock;
     this.budget = ledger.connections;
+    this.largeReads = new LargeReadTurns(this.budget);
     ledger.register("responses", { measureBytes: () => 0, listClaims: () => this.#listClaims() });
     registerGauges(clock, { "Redis connections": () => this.#connections.size });
   }
@@ -51,6 +58,13 @@ export class ConnectionSet<Connection extends Member = Member> {
   get isFull(): boolean {
     return this.#connections.size >= REDIS_CLIENTS_MAX ||
       !this.budget.mayOpen(CONNECTION_BYTES, true);
+  }
+
+  /** Whether there is memory for a further blocked command. */
+  get mayBlock(): boolean {
+    const { openBytes, openBytesMax } = this.budget;
+    const leftBytes = Math.max(0, openBytesMax - openBytes);
+    return this.blockedCount * COMMAND_BYTES < leftBytes + BLOCKED_SHARE * openBytesMax;
   }
 
   get isFrugal(): boolean {

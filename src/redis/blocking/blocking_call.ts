@@ -25,6 +25,10 @@ const TOO_MANY_KEYS = new ErrorReply(
   `ERR the command would wait for more than the limit of ${REDIS_BLOCKING_KEYS_MAX} keys`,
 );
 
+const TOO_MANY_CLIENTS = new ErrorReply(
+  "ERR max number of clients reached: this node has no memory for more that are blocked",
+);
+
 export async function executeBlocking(
   given: Call,
   blockingCall: BlockingCall,
@@ -34,6 +38,7 @@ export async function executeBlocking(
   let found = await attempt(call, blockingCall, false);
   if (!(found instanceof NoData)) return found;
   if (blockingCall.keys.length > REDIS_BLOCKING_KEYS_MAX) return TOO_MANY_KEYS;
+  if (client.line.mayBlock?.() === false) return TOO_MANY_CLIENTS;
   const waiter = context.blockedClients.enter(blockingCall);
   const over = Promise.withResolvers<Reply>();
   const hasSkipped = () => found instanceof NoData && found.hasSkipped;

@@ -115,6 +115,18 @@ Deno.test("medium HTTP responses of every kind wait for a crowd to read the earl
     assertEquals(await client.call("GET", "{k}count"), "100");
   }));
 
+Deno.test("hundreds of blocked and waiting readers all get a large value", () =>
+  withNode(async ({ client, send }) => {
+    const value = VALUE.slice(0, 5 * KiB);
+    const read = ["XREAD", "BLOCK", 0, "STREAMS", "x"];
+    await client.call("XADD", "x", "1-1", "f", value);
+    const readers = await times(600, async () => (await send([...read, 0], [...read, "1-1"]))());
+    const expectValue = async (i) => assert((await readers[i].reply()).flat(5).includes(value));
+    await times(600, expectValue);
+    await client.call("XADD", "x", "1-2", "f", value);
+    await times(600, expectValue);
+  }));
+
 Deno.test("subscribers share a message, and only the one that stalls is disconnected", () =>
   withNode(async ({ client, send }) => {
     const [, ...late] = await times(16, () => send(["SUBSCRIBE", "c"]));

@@ -1,0 +1,46 @@
+// Counting semaphores for the connections of a crowd that read large values. A command that has
+// started takes more memory than its connection, also while it waits for the memory of its reply.
+// The rest of the crowd therefore waits before it starts. Each command, partition and order of
+// magnitude has its own semaphore, so other reads do not wait behind the crowd.
+
+import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
+import type { ConnectionBudget } from "../node/connection_budget.ts";
+
+/** Size of the objects that a command holds while it runs or is blocked. */
+export const COMMAND_BYTES = 16 * 1024;
+/** Fraction of the budget that the commands of one semaphore may hold. */
+const BUDGET_SHARE = 1 / 8;
+
+/** A connection's place at a semaphore. */
+export interface ReadTurn {
+  /** Absent if the connection need not wait. */
+  readonly started: Promise<void> | undefined;
+  /** Call it once, after the turn has started. */
+  end(): void;
+}
+
+export class LargeReadTurns {
+  readonly #budget: ConnectionBudget;
+  readonly #lanes = new Map<string, { runningCount: number; readonly waiting: (() => void)[] }>();
+
+  constructor(budget: ConnectionBudget) {
+    this.#budget = budget;
+  }
+
+  /** Returns the turn for reading a value of this size, or undefined if it needs none. */
+  take(command: string, partition: number, sizeBytes: number): ReadTurn | undefined {
+    if (sizeBytes <= CONNECTION_ALLOWANCE_BYTES) return undefined;
+    const name = `${command} ${partition} ${Math.clz32(sizeBytes)}`;
+    const lane = this.#lanes.get(name) ?? { runningCount: 0, waiting: [] };
+    this.#lanes.set(name, lane);
+    const isFull = lane.runningCount * COMMAND_BYTES > BUDGET_SHARE * this.#budget.sizeBytes;
+    if (!isFull) lane.runningCount++;
+    return {
+      started: isFull ? new Promise((start) => lane.waiting.push(start)) : undefined,
+      end: () => {
+        if (lane.waiting.length > 0) lane.waiting.shift()!();
+        else if (--lane.runningCount === 0) this.#lanes.delete(name);
+      },
+    };
+  }
+}

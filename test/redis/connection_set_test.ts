@@ -1,0 +1,29 @@
+// Tests how the commands of a crowd of Redis connections share a node's memory.
+
+import { assert, assertEquals } from "@std/assert";
+import { MiB } from "../../src/base/limits/units.ts";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
+import { ConnectionSet } from "../../src/redis/connection_set.ts";
+import { VirtualClock } from "../support/virtual_clock.ts";
+
+const createSet = () => new ConnectionSet(new VirtualClock(), new MemoryLedger(128 * MiB));
+
+Deno.test("a crowd's large reads start in turns, which other reads do not wait for", async () => {
+  const { largeReads } = createSet();
+  const turns = Array.from({ length: 5000 }, () => largeReads.take("GET", 1, MiB));
+  assert(turns.at(-1).started !== undefined);
+  for (const other of [["HGET", 1, MiB], ["GET", 2, MiB], ["GET", 1, MiB / 8], ["GET", 1, 10]]) {
+    assertEquals(largeReads.take(...other)?.started, undefined);
+  }
+  for (const { started, end } of turns) end(await started);
+  assertEquals(largeReads.take("GET", 1, MiB).started, undefined);
+});
+
+Deno.test("some commands may block when connections are at their limit, but not all", () => {
+  const set = createSet();
+  set.budget.limitOpenBytes(0);
+  while (!set.isFull) set.add(set.blockedCount++, {});
+  assertEquals(set.mayBlock, false);
+  set.blockedCount = 100;
+  assertEquals(set.mayBlock, true);
+});

@@ -55,10 +55,12 @@ export class ConnectionBudget {
   sizeBytes: number;
   /** The fixed costs of the open connections. */
   openBytes = 0;
-  /** Whether the process has used up its headroom, perhaps for connections that nobody counts. */
-  isProcessFull = false;
+  /** Memory by which the process may still grow. */
+  headroomBytes = Infinity;
   /** The memory outside the heap, which includes the idle HTTP connections. */
   nativeBytes = 0;
+  /** Time until which a crowd of HTTP connections counts as arriving. */
+  arrivingUntilMs = -Infinity;
   #openBytesMax = Infinity;
   /** The budget, or what responses still hold of an earlier, larger one. */
   #grantedBytes: number;
@@ -90,6 +92,11 @@ export class ConnectionBudget {
   /** Whether a response that does not fit has to wait. */
   get isOverdrawn(): boolean {
     return this.#overdraft !== undefined;
+  }
+
+  /** Whether the process has used up its headroom, perhaps for connections that nobody counts. */
+  get isProcessFull(): boolean {
+    return this.headroomBytes <= 0;
   }
 
   /** Whether the idle connections may have outgrown their memory. */

@@ -69,6 +69,8 @@ const SHRINK_INTERVAL_MS_MAX = 60_000;
 const TRIM_INTERVAL_MS = 5_000;
 /** Time until a trim has taken effect, which is that interval while the process uses too much. */
 const TRIM_DURATION_MS = 200;
+/** Fraction of the limit from which garbage is collected early, because a burst needs its room. */
+const GARBAGE_SHARE = 1 / 6;
 
 export class ProcessMemory {
   /** Memory that the process uses beyond its headroom, be it garbage. Negative if there is room. */
@@ -78,6 +80,11 @@ export class ProcessMemory {
    * not excuse a resident size beyond the headroom.
    */
   openBytes = 0;
+  /**
+   * Time for which a trim is put off. The native memory of a crowd's connections looks like free
+   * memory, and a trim takes memory at first.
+   */
+  trimDelayMs = 0;
   readonly #clock: Clock;
   readonly #process: Process;
   readonly #maxBytes: number;
@@ -112,6 +119,8 @@ export class ProcessMemory {
   #shrunkMs = -Infinity;
   #shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
   #trimmedMs = -Infinity;
+  /** Time since which a trim has been put off. */
+  #trimWantedMs: number | undefined;
   /** Least free memory that the allocator has retained since it last returned some. */
   #leastUnusedBytes = 0;
 
@@ -157,6 +166,7 @@ export class ProcessMemory {
   measure(dataBytes: number, accountedBytes: number, copiesBytes: number, isFull: boolean): void {
     // A follower detects deletions only by the drop in data size.
     if (!isFull && this.excessBytes < 0 || dataBytes < this.#dataBytes) this.expectGarbage();
+    if (this.trimDelayMs === 0) this.#trimWantedMs = undefined;
     this.#dataBytes = dataBytes;
     this.#peakDataBytes = Math.max(this.#peakDataBytes, dataBytes);
     this.#accountedBytes = accountedBytes + copiesBytes;
@@ -262,7 +272,8 @@ export class ProcessMemory {
     if (isAtPeak && this.#hasNewGarbage && sinceMs >= COLLECT_INTERVAL_MS) return true;
     const isHigh = this.#usedBytes >= COLLECT_SHARE * maxBytes || this.excessBytes >= 0;
     const besideBytes = this.#usedBytes - this.#dataBytes - this.openBytes;
-    if (!isHigh || besideBytes - this.#accountedBytes < knownBytes) return false;
+    const garbageBytes = besideBytes - this.#accountedBytes - knownBytes;
+    if (garbageBytes < (isHigh ? 0 : GARBAGE_SHARE * maxBytes)) return false;
     return this.#mayCollectAgain(COLLECT_INTERVAL_MS);
   }
 
@@ -346,6 +357,8 @@ export class ProcessMemory {
     // What the last trim has left is fragmented, so an early trim must have more to gain.
     const keptBytes = sinceMs < TRIM_INTERVAL_MS ? this.#leastUnusedBytes : 0;
     if (sinceMs < intervalMs || this.#unusedBytes - keptBytes < unusedBytesMin) return;
+    if (nowMs - (this.#trimWantedMs ??= nowMs) < this.trimDelayMs) return;
+    this.#trimWantedMs = undefined;
     this.#leastUnusedBytes = this.#unusedBytes;
     this.#trimmedMs = nowMs;
     this.#peakDataBytes = this.#dataBytes;

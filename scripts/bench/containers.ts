@@ -17,7 +17,7 @@ import { runGrid } from "./containers/grid.ts";
 
 const USAGE = "usage: deno task bench containers [survival] [capacity] [connections] " +
   "[--sizes 256,512] [--values 1024] [--nodes 3] [--scenes REGEXP] [--cells REGEXP] " +
-  "[--grid-sizes 256,1024] [--clients 5000,10] [--kilobytes 2000,60,1] [--seconds 2] " +
+  "[--grid-sizes 256,1024] [--clients 5000,10] [--kilobytes 2000,1] [--seconds 2] " +
   "[--checkout DIR]";
 /** MiB of 1 KiB values that must fit, by the MiB of the container. */
 const CAPACITY_MIB_MIN: Readonly<Record<number, number>> = { 256: 70, 512: 250 };
@@ -32,7 +32,7 @@ const flags = partsAndFlags(USAGE, ["survival", "capacity", "connections"], {
   cells: "",
   "grid-sizes": [256, 1024],
   clients: [5000, 10],
-  kilobytes: [2000, 60, 1],
+  kilobytes: [2000, 1],
   seconds: 2,
   checkout: "",
 });

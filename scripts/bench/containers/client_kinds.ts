@@ -10,10 +10,10 @@ export const NAME = "crowd";
 const FIELD_BYTES = 100;
 const COMMAND_BYTES = 4000;
 /** The largest value of the kinds that have a limit of their own. */
-export const VALUE_BYTES_MAX: Readonly<Record<string, number>> = {
-  "kv-watch": 65_536,
-  "kv-get": 65_536,
-  "calls": 65_536,
+export const KILOBYTES_MAX: Readonly<Record<string, number>> = {
+  "kv-watch": 60,
+  "kv-get": 60,
+  "calls": 60,
 };
 
 export interface Script {

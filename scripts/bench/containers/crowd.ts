@@ -1,11 +1,14 @@
 // A crowd of equal clients on raw sockets, which are cheap enough to open thousands of.
 
 import { Buffer } from "node:buffer";
+import { sleep } from "../../support/wait.ts";
 import { KiB } from "./containers.ts";
 import { send } from "./transfers.ts";
 
 /** Number of clients that connect at once, which is below a listener's backlog. */
 const CONNECTING_MAX = 100;
+/** Time in which a server accepts them. A client beyond the backlog waits for a second. */
+const ACCEPTING_MS = 5;
 /** The buffer into which all clients read what they discard. */
 const SINK = new Uint8Array(256 * KiB);
 /** A refusal for lack of memory, also inside a batch, or the advice to send a call by itself. */
@@ -37,6 +40,7 @@ export class Crowd implements Disposable {
     while (members.length < count) {
       const length = Math.min(CONNECTING_MAX, count - members.length);
       members.push(...await Promise.all(Array.from({ length }, joinOne)));
+      if (greeting === undefined) await sleep(ACCEPTING_MS);
     }
     return members;
   }

@@ -10,7 +10,7 @@ import { readdirSync } from "node:fs";
 import { Redis } from "ioredis";
 import type { TestCluster, TestNode } from "../../support/cluster.ts";
 import { sleep } from "../../support/wait.ts";
-import { CLIENT_KINDS, NAME, type Script, VALUE_BYTES_MAX } from "./client_kinds.ts";
+import { CLIENT_KINDS, KILOBYTES_MAX, NAME, type Script } from "./client_kinds.ts";
 import { type Containers, KiB } from "./containers.ts";
 import { Crowd, encodeCommand, type Verdict } from "./crowd.ts";
 import { play, type SceneResult } from "./survival.ts";
@@ -25,7 +25,7 @@ const UNREAD_VALUES = 4;
 const FEW_COUNT = 100;
 const BYSTANDER_TIMEOUT_MS = 30_000;
 const BYSTANDER_PAUSE_MS = 50;
-const DEPARTURE_MS = 2000;
+const DEPARTURE_MS = 1500;
 const OWN_DESCRIPTORS_MAX = 200;
 
 export interface GridOptions {
@@ -48,29 +48,32 @@ interface Cell {
 }
 
 function listCells({ cells = "", clients, kilobytes }: GridOptions): Cell[] {
-  return clients.flatMap((count) =>
-    kilobytes.flatMap((size) =>
+  const all = clients.flatMap((count) =>
+    kilobytes.flatMap((wanted) =>
       Object.keys(CLIENT_KINDS).flatMap((kind) =>
-        [false, true].map((isStalled) => {
+        [false, true].map((isStalled): [string, Cell] => {
+          const size = Math.min(wanted, KILOBYTES_MAX[kind] ?? Infinity);
           const name = `${kind} ${count}x${size} ${isStalled ? "stalled" : "fast"}`;
-          return { name, kind, count, sizeBytes: 1000 * size, isStalled };
+          return [name, { name, kind, count, sizeBytes: 1000 * size, isStalled }];
         })
       )
     )
-  ).filter(({ name, kind, sizeBytes }) =>
-    new RegExp(cells).test(name) && sizeBytes <= (VALUE_BYTES_MAX[kind] ?? Infinity)
   );
+  return [...new Map(all).values()].filter(({ name }) => new RegExp(cells).test(name));
 }
 
 /** Writes over each protocol and reads over the other. Throws if a request fails. */
 async function visit({ http }: TestNode, redis: Redis): Promise<void> {
   const url = `http://${http}/key/bystander?raw=true`;
   const signal = AbortSignal.timeout(BYSTANDER_TIMEOUT_MS);
+  // The node tells clients apart by their addresses.
+  using client = Deno.createHttpClient({ localAddress: "127.0.0.2" });
   const [first, body] = [crypto.randomUUID(), crypto.randomUUID()];
   await redis.set("bystander", first);
-  const read = await (await fetch(url, { signal })).text();
+  const read = await (await fetch(url, { signal, client })).text();
   if (read !== first) throw new Error(read);
-  const written = await (await fetch(url.split("?")[0], { method: "PUT", body, signal })).text();
+  const written = await (await fetch(url.split("?")[0], { method: "PUT", body, signal, client }))
+    .text();
   if (await redis.get("bystander") !== body) throw new Error(written);
 }
 
@@ -90,8 +93,11 @@ async function runCell(node: TestNode, admin: Redis, cell: Cell, seconds: number
   using crowd = new Crowd();
   const port = script.protocol === "http" ? Number(node.http.split(":")[1]) : node.redis.plain;
   const request = isStalled ? stallRequest(script) : script.request ?? Buffer.alloc(0);
+  // A reply keeps the crowd from overflowing the backlog of the listener, which costs seconds.
+  const greeting = script.greeting ??
+    (script.protocol === "redis" ? encodeCommand("PING") : undefined);
   const verdicts: Verdict[] = [];
-  for (const member of await crowd.join(port, count, script.greeting)) {
+  for (const member of await crowd.join(port, count, greeting)) {
     if (typeof member === "string") verdicts.push(member);
     else if (isStalled) send(member, request).catch(() => {});
     else {

@@ -1,6 +1,7 @@
 // The kinds of clients in the grid of crowds (`grid.ts`). Each sends or receives one value.
 
 import { Buffer } from "node:buffer";
+import { randomBytes } from "node:crypto";
 import type { Redis } from "ioredis";
 import { encodeCommand } from "./crowd.ts";
 
@@ -136,7 +137,11 @@ export const CLIENT_KINDS: Readonly<Record<string, Kind>> = {
   }),
   "kv-watch": useDenoKv("watch"),
   "kv-get": useDenoKv("snapshot_read"),
-  "calls": readOverHttp("/calls", { calls: [["GET", `/key/${NAME}`, 60_000]] }),
+  "calls": (value, admin, host) => ({
+    ...readOverHttp("/calls", { calls: [["GET", `/key/${NAME}`, 60_000]] })(value, admin, host),
+    // A value that the node can compress needs a request of its own.
+    prepare: () => admin.set(NAME, randomBytes(value.length)),
+  }),
   "txn": readOverHttp("/txn", { then: [{ op: "get", key: NAME }] }),
   "batch": readOverHttp("/batch", { operations: [{ op: "get", key: NAME }] }),
   "download": readOverHttp(`/key/${NAME}`),

@@ -62,6 +62,7 @@ export class TestRedisServer implements AsyncDisposable {
     };
     const { clock } = options;
     if (clock !== undefined) this.node.readWallMs = () => clock.wallMs();
+    this.node.startBatcher(clock ?? new DenoClock(), new SeededRandom(2));
     this.server = new RedisServer({
       service: this.node,
       clock: new DenoClock(),

@@ -68,8 +68,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a read of an existing key returns its value",
     seenIn: "replayed results that do not retain the records that they read",
     theme: "whole-api",
-    file: "src/redis/keyspace/partition_batcher.ts",
-    target: "await restoreOmitted(this.#options, this.#partition, command.then, outcome)",
+    file: "src/node/routing/write_batcher.ts",
+    target: "await restoreOmitted(request, this.#partition, operations, outcome)",
     replacement: `(void restoreOmitted, outcome.results).map((one) =>
         one.kind === "get" && one.omitted ? { kind: one.kind, revision: 0, record: undefined } : one
       )`,

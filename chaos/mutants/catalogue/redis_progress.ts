@@ -135,7 +135,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
     name: "full-memory-fails-the-batch",
     breaks: "one request's failure does not fail another",
     recipe: long("OOM"),
-    file: "src/redis/keyspace/keyspace_results.ts",
+    file: "src/node/api/submission.ts",
     target: '  "memory-full",\n',
     replacement: "",
   },

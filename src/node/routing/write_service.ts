@@ -30,12 +30,12 @@ import { DISK_FULL, failure, featureLevelError, unknownPartition } from "../api/
 import type { KvService } from "../api/kv_service.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import { RequestOutcome } from "../api/request_outcome.ts";
-import { RequestRounds } from "../api/request_rounds.ts";
 import { PartitionSessions } from "../api/write_session.ts";
 import type { NodeDeps } from "./node_deps.ts";
 import type { Reserver } from "./reserver.ts";
 import type { Router } from "./router.ts";
 import { writeBatch, type WriteBatchDeps } from "./write_batch.ts";
+import type { WriteBatcher } from "./write_batcher.ts";
 
 export interface WriteDeps extends NodeDeps {
   readonly random: Random;
@@ -43,12 +43,12 @@ export interface WriteDeps extends NodeDeps {
   readonly wal: Wal;
   readonly meters: Pick<NodeMetrics, "requestsBegun">;
   readonly reserver: Reserver;
+  readonly batcher: WriteBatcher;
   readonly compressor: Compressor | undefined;
   readonly service: KvService;
 }
 
 export class WriteService {
-  readonly rounds: RequestRounds;
   readonly #deps: WriteDeps;
   readonly #compressor: Compressor | undefined;
   readonly #txnLimits: TxnLimits;
@@ -57,7 +57,6 @@ export class WriteService {
 
   constructor(deps: WriteDeps) {
     this.#deps = deps;
-    this.rounds = new RequestRounds(deps.clock);
     this.#compressor = deps.compressor;
     this.#clearSessions = new PartitionSessions(deps.random);
     this.#txnLimits = txnLimits(deps.service.valueSizeBytesMax);
@@ -82,7 +81,8 @@ export class WriteService {
   ): Promise<WriteResponse | Failure> {
     const send = () => this.#writeNow(command, idempotency, options);
     if (command.kind !== "put" && command.kind !== "delete") return send();
-    return this.rounds.run(this.#deps.topology.partitionOf(command.key), options.timeoutMs, send);
+    const { batcher, topology } = this.#deps;
+    return batcher.send(topology.partitionOf(command.key), options.timeoutMs, send);
   }
 
   #writeNow(

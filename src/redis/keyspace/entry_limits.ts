@@ -13,7 +13,8 @@ import {
 import { ErrorReply } from "../../redis_data/resp/reply.ts";
 import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { listKeys, payloadSizeBytes } from "./keyspace_results.ts";
+import { payloadSizeBytes } from "../../node/api/submission.ts";
+import { listKeys } from "./keyspace_results.ts";
 
 /** Where a transaction is committed. */
 export interface EntryLimits {

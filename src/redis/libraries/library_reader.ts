@@ -13,7 +13,8 @@ import { CommandError } from "../../redis_data/command_error.ts";
 import { isCollectionMarker, pageAfter, type PageQuery, plainLength } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import { FailureError } from "../errors.ts";
-import { type KeyspaceOptions, retryUntilDeadline } from "../keyspace/keyspace_results.ts";
+import { retryUntilDeadline } from "../../node/api/submission.ts";
+import type { KeyspaceOptions } from "../keyspace/keyspace_results.ts";
 import { decodeRecord, LibrarySet } from "./library_set.ts";
 
 export interface LibraryReaderOptions extends Omit<KeyspaceOptions, "forward"> {

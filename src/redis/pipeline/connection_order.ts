@@ -12,7 +12,7 @@ import type { Key } from "../../store/types.ts";
 import type { Call } from "../commands/command.ts";
 import { failureReply } from "../errors.ts";
 import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
-import { isCausedByRequest } from "../keyspace/keyspace_results.ts";
+import { isCausedByRequest } from "../../node/api/submission.ts";
 import { SpeculationError } from "../speculation/speculation_error.ts";
 import type { SpeculativeTxn } from "../speculation/speculative_txn.ts";
 

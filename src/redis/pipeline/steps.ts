@@ -7,7 +7,8 @@ import { REDIS_BATCH_SIZE_BYTES_MAX, TXN_OPERATIONS_MAX } from "../../base/limit
 import type { Key } from "../../store/types.ts";
 import type { OperationPlan } from "../commands/command.ts";
 import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
-import { isRead, listKeys, payloadSizeBytes } from "../keyspace/keyspace_results.ts";
+import { payloadSizeBytes } from "../../node/api/submission.ts";
+import { isRead, listKeys } from "../keyspace/keyspace_results.ts";
 import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
 import { routeKeys } from "./command_speculation.ts";
 import type { KeyedItem } from "./items.ts";

@@ -15,7 +15,7 @@ import type { PartitionId } from "../../base/ids.ts";
 import { REDIS_PIPELINE_MAX } from "../../base/limits.ts";
 import { TimeSlices } from "../../node/api/time_slices.ts";
 import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
-import { isCausedByRequest } from "../keyspace/keyspace_results.ts";
+import { isCausedByRequest } from "../../node/api/submission.ts";
 import { type Caller, findFailure, listPartitions, runInOrder } from "./connection_order.ts";
 import { isKeyed, type Item } from "./items.ts";
 import { resolveItem } from "./jobs.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Key, TxnOperation } from "../../store/types.ts";
-import { listAccesses } from "../keyspace/keyspace_results.ts";
+import { listAccesses } from "../../node/api/submission.ts";
 import type { Caller } from "../speculation/speculative_command.ts";
 
 /** Failures that concern only the reservation. The request continues without one. */

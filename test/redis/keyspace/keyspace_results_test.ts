@@ -5,8 +5,8 @@ import {
   isCausedByRequest,
   payloadSizeBytes,
   retryUntilDeadline,
-  toKeyspaceResult,
-} from "../../../src/redis/keyspace/keyspace_results.ts";
+  toSubmitted,
+} from "../../../src/node/api/submission.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { asyncSpy, get, put } from "../doubles.ts";
@@ -33,7 +33,7 @@ Deno.test("a transaction that the store rejects becomes a failure with the right
       ["none", "internal", "unknown"],
     ]
   ) {
-    const result = toKeyspaceResult({ kind }, 1);
+    const result = toSubmitted({ kind }, 1);
     assertEquals([result.code, result.outcome], [code, outcome]);
   }
 });

@@ -6,7 +6,7 @@ import {
   REDIS_REPLY_SIZE_BYTES_MAX,
   TXN_OPERATIONS_MAX,
 } from "../../../src/base/limits.ts";
-import { asBlindWrite } from "../../../src/redis/keyspace/blind_writes.ts";
+import { asBlindWrite } from "../../../src/node/api/blind_writes.ts";
 import {
   canBisect,
   canPace,

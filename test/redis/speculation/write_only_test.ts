@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { TXN_OPERATIONS_MAX } from "../../../src/base/limits.ts";
-import { asBlindWrite } from "../../../src/redis/keyspace/blind_writes.ts";
+import { asBlindWrite } from "../../../src/node/api/blind_writes.ts";
 import { commitWriteOnly, isWriteOnly } from "../../../src/redis/speculation/write_only.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";

@@ -5,10 +5,11 @@
 // Only the partition's leader uses this path. It learns the outcome of each proposal, so it needs
 // no idempotency session to retry (invariant: frontend-sessions).
 //
-// Measured gain: 1.3 times the SET commands, from 64 connections with pipelines of 16.
+// Unlike transactions, any number of them can be in flight. With distant followers, a write therefore
+// never waits for the round trip of an earlier batch.
 
 import { assert } from "../../base/assert.ts";
-import type { Change, WriteResponse } from "../../node/service.ts";
+import type { Change, WriteResponse } from "./api_types.ts";
 import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
 
 const ATOMIC = Symbol("atomic");

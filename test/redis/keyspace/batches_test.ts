@@ -9,9 +9,10 @@ import {
   REDIS_READ_RESULTS_SIZE_BYTES_MAX,
 } from "../../../src/base/limits.ts";
 import { busy } from "../../../src/node/api/errors.ts";
-import { markAtomic } from "../../../src/redis/keyspace/blind_writes.ts";
+import { markAtomic } from "../../../src/node/api/blind_writes.ts";
 import { getMetadata } from "../../../src/redis/keyspace/keyspace_results.ts";
-import { PartitionBatcher } from "../../../src/redis/keyspace/partition_batcher.ts";
+import { Keyspace } from "../../../src/redis/keyspace/keyspace.ts";
+import { WriteBatcher } from "../../../src/node/routing/write_batcher.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { runTurns, VirtualClock } from "../../support/virtual_clock.ts";
 import { get, hasRevision, put, record, remove } from "../doubles.ts";
@@ -40,13 +41,10 @@ function createBatcher(overrides = {}, options = {}) {
     },
     ...overrides,
   };
-  const batcher = new PartitionBatcher(7, {
-    service,
-    clock,
-    random: new SeededRandom(1),
-    timeoutMs: 100,
-    ...options,
-  });
+  const deps = { service, clock, random: new SeededRandom(1) };
+  const batcher = new WriteBatcher(deps);
+  service.submit = (...args) => batcher.submit(...args);
+  const keyspace = new Keyspace({ ...deps, timeoutMs: 100, ...options });
   const settled: string[] = [];
   const done = (result) =>
     settled.push(
@@ -55,7 +53,7 @@ function createBatcher(overrides = {}, options = {}) {
   /** Submits each list of operations, all in one turn of the event loop. */
   const submit = async (lists, more = {}) => {
     for (const operations of lists) {
-      batcher.submit({ operations: operations.map(markAtomic), failFastOnLock: false, ...more })
+      keyspace.submit(7, { operations: operations.map(markAtomic), failFastOnLock: false, ...more })
         .then(done);
     }
     await runTurns();

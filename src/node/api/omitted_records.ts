@@ -6,13 +6,8 @@
 
 import type { PartitionId, Revision } from "../../base/ids.ts";
 import type { Key, RecordView, TxnOperation, TxnOperationResult } from "../../store/types.ts";
-import { visitHistory } from "./history.ts";
-import {
-  hasEffect,
-  type KeyspaceOptions,
-  type KeyspaceSuccess,
-  retryUntilDeadline,
-} from "./keyspace_results.ts";
+import { type HistoryDeps, visitHistory } from "./history.ts";
+import { hasEffect, retryUntilDeadline, type Submitted } from "./submission.ts";
 
 interface OmittedRead {
   /** The index of the operation in its transaction. */
@@ -25,10 +20,10 @@ interface OmittedRead {
 
 /** Returns the results of `operations` with as many records restored as can be found in time. */
 export async function restoreOmitted(
-  options: KeyspaceOptions,
+  options: HistoryDeps & { readonly timeoutMs: number },
   partition: PartitionId,
   operations: readonly TxnOperation[],
-  done: KeyspaceSuccess,
+  done: Submitted,
 ): Promise<readonly TxnOperationResult[]> {
   const { service, clock, timeoutMs } = options;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
@@ -58,7 +53,7 @@ export async function restoreOmitted(
 
 function omittedReads(
   operations: readonly TxnOperation[],
-  { results, appliedIndex }: KeyspaceSuccess,
+  { results, appliedIndex }: Submitted,
 ): OmittedRead[] {
   const own: number = appliedIndex; // (invariant: revision-offset)
   const writeCounts = new Map<Key, number>();
@@ -85,7 +80,7 @@ function omittedReads(
  * unavailable.
  */
 async function versionsAt(
-  options: KeyspaceOptions,
+  options: HistoryDeps,
   partition: PartitionId,
   key: Key,
   revision: Revision,

@@ -1,11 +1,11 @@
 // Tests the restoration of records that a replayed result omits.
 
 import { assertEquals } from "@std/assert";
-import { restoreOmitted } from "../../../src/redis/keyspace/omitted_records.ts";
+import { restoreOmitted } from "../../../src/node/api/omitted_records.ts";
 import { WHOLE_REVISION } from "../../../src/store/mod.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
-import { asyncSpy, get, record } from "../doubles.ts";
+import { asyncSpy, get, record } from "../../redis/doubles.ts";
 
 const omittedAt = (revision: number) => ({ kind: "get", revision, omitted: true });
 const putAt = (revision: number, value: string) => ({ kind: "put", revision, value });

@@ -1,9 +1,9 @@
 // Tests the fast path for unconditional puts and deletes.
 
 import { assertEquals, assertStrictEquals } from "@std/assert";
-import { asBlindWrite, markAtomic } from "../../../src/redis/keyspace/blind_writes.ts";
+import { asBlindWrite, markAtomic } from "../../../src/node/api/blind_writes.ts";
 import type { TxnOperation } from "../../../src/store/types.ts";
-import { increment, put } from "../doubles.ts";
+import { increment, put } from "../../redis/doubles.ts";
 
 Deno.test("only unconditional puts and deletes of single commands become blind writes", () => {
   const remove = { kind: "delete", key: "k" } as const;

@@ -3,10 +3,16 @@
 import type { PartitionId, Revision } from "../../base/ids.ts";
 import { WHOLE_REVISION } from "../../store/mod.ts";
 import type { WatchEvent, WatchFilter } from "../../store/types.ts";
-import type { KeyspaceOptions } from "./keyspace_results.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { KvService } from "./kv_service.ts";
 
 /** Polling interval while the replica that serves the history has not yet applied a revision. */
 const CATCH_UP_PAUSE_MS = 10;
+
+export interface HistoryDeps {
+  readonly service: Pick<KvService, "events" | "readMany">;
+  readonly clock: Clock;
+}
 
 interface HistoryQuery {
   readonly filter: WatchFilter;
@@ -18,7 +24,7 @@ interface HistoryQuery {
 
 /** Calls `visit` for each event, in order. Returns false if some were not available in time. */
 export async function visitHistory(
-  { service, clock }: KeyspaceOptions,
+  { service, clock }: HistoryDeps,
   partition: PartitionId,
   { filter, after, through, deadlineMs }: HistoryQuery,
   visit: (event: WatchEvent) => void,

@@ -13,7 +13,7 @@ import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { keyText, preferText } from "../format.ts";
 import { readDump } from "../follow/dump.ts";
-import { runTimedBatch } from "../transfer/deadline_writes.ts";
+import { runTimedBatch } from "../transfer/shared_puts.ts";
 import type { BackupSource } from "./source.ts";
 
 /** Number of keys that are replaced in transactions at the same time. */

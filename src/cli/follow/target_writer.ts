@@ -29,7 +29,7 @@ import { forEachLimited } from "../transfer/concurrency.ts";
 import { setDeadline } from "../transfer/deadline_writes.ts";
 import type { Context } from "../context.ts";
 import { Exit } from "../exit.ts";
-import { preferText } from "../format.ts";
+import { decodeLatin1 } from "../format.ts";
 import {
   ChangeFeed,
   isSameDeadline,
@@ -204,11 +204,10 @@ export class TargetWriter {
           fingerprint: fingerprint.put(key, plain, contentType, ttlMs !== undefined),
           ...expiryAsSent(write),
         });
-        const bytes = bytesFromLatin1(plain);
         // Send UTF-8 as a string, because base64 is a third larger.
-        const value = preferText(bytes);
-        const put = { op: "put", key: bytesFromLatin1(key), value, contentType, ttlMs } as const;
-        bulk.add(wallDeadlineMs === undefined ? put : { ...put, wallDeadlineMs }, bytes.length);
+        const value = decodeLatin1(plain);
+        const put = { op: "put", key: decodeLatin1(key), value, contentType, ttlMs } as const;
+        bulk.add(wallDeadlineMs === undefined ? put : { ...put, wallDeadlineMs }, plain.length);
       }
     }
     for (const { fingerprint } of sent.values()) this.#intents.add(fingerprint);

@@ -13,10 +13,12 @@ import { type Comparison, type Row, runComparison } from "./runner.ts";
 import {
   denoKvFile,
   denoKvServer,
+  describePartitions,
   etcd,
   ETCD_CLIENTS,
   noConsensus,
   pontoon,
+  type PontoonOptions,
   redis,
   redisFloor,
   versions,
@@ -169,31 +171,39 @@ const TABLE = {
       "seconds": 1.5,
       "warm-up": 5,
       "pipelines": [1, 64],
-      "partitions": 8,
+      // Each further number adds a cluster.
+      "partitions": [8],
       "leaders": "",
       // Which of `cluster` and `everysec` also run, or `none`. Default: both.
       "clients": "",
       "only": "",
       "against": "",
     });
-    const { pipelines, partitions, leaders, only, against, rounds, seconds } = flags;
+    const { pipelines, partitions: [count, ...further], leaders, only, against, rounds, seconds } =
+      flags;
     const isSelected = (client: string) => flags.clients?.split(",").includes(client) ?? true;
     needPrograms("redis", "redis-server", "redis-benchmark");
-    // `redis-benchmark --cluster` rejects a cluster in which only one node has slots.
-    const isAtLeader = partitions === 1;
     const connectTo = (port: number, stack: AsyncDisposableStack) => ({
       ...connectByRedisBenchmark({ port }, pipelines),
       ...connectAsApplications(port, stack),
     });
-    const connect = ([{ redis: ports }]: readonly TestNode[], stack: AsyncDisposableStack) => ({
-      "one node": connectTo(ports.plain, stack),
-      ...!isAtLeader && isSelected("cluster") &&
-        { cluster: connectByRedisBenchmark({ port: ports.cluster, cluster: true }, pipelines) },
+    const toOptions = (partitions: number): PontoonOptions => ({
+      partitions,
+      isAtLeader: partitions === 1,
+      redis: true,
+      keyCount: 0,
+      clients: [],
+      connect: ([{ redis: ports }], stack) => ({
+        "one node": connectTo(ports.plain, stack),
+        // `redis-benchmark --cluster` rejects a cluster in which only one node has slots.
+        ...partitions > 1 && isSelected("cluster") &&
+          { cluster: connectByRedisBenchmark({ port: ports.cluster, cluster: true }, pipelines) },
+      }),
     });
-    const options = { partitions, leaders, isAtLeader, redis: true, keyCount: 0, clients: [] };
     return [{
       systems: [
-        ...versions(against, { ...options, connect }),
+        ...versions(against, { ...toOptions(count), leaders }),
+        ...further.map((count) => pontoon(describePartitions(count), toOptions(count))),
         redisFloor((port) => connectByRedisBenchmark({ port }, pipelines)),
         ...["always", ...["everysec"].filter(isSelected)].map((appendfsync) =>
           redis(appendfsync, (port, stack) => ({ [appendfsync]: connectTo(port, stack) }))

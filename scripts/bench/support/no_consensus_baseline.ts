@@ -1,18 +1,19 @@
-// Baseline for replicated writes over HTTP. The gap between it and Pontoon is the cost of Raft,
-// conditions, validation and headers.
+// Baseline for replicated writes over HTTP to one leader. The gap between it and Pontoon is the cost
+// of Raft, conditions, validation and headers.
 //
-//   deno run -A no_consensus_baseline.ts PORT DIR FOLLOWER_PORT FOLLOWER_PORT
+//   deno run -A no_consensus_baseline.ts PORT DIR PEER_PORT EARLIER_PEER_PORT…
 
+import { Buffer } from "node:buffer";
 import { Hono } from "hono";
-import { BaselineLog } from "./baseline_log.ts";
+import { BaselineNode } from "./baseline_node.ts";
 
-const [port, dir, ...followerPorts] = Deno.args;
-const log = await BaselineLog.open(dir, followerPorts);
+const [port, ...rest] = Deno.args;
+const node = await BaselineNode.start(rest);
 const values = new Map<string, Uint8Array>();
 const app = new Hono();
 app.put("/key/:key", async (context) => {
   const value = new Uint8Array(await context.req.arrayBuffer());
-  await log.commit(value);
+  await node.commit(Buffer.from(value.buffer).toString("latin1"));
   values.set(context.req.param("key"), value);
   return context.json({ ok: true }, 201);
 });

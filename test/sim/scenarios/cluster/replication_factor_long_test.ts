@@ -82,8 +82,9 @@ Deno.test("no write fails or is lost when nodes crash during replication factor 
         assert(i < 3000, `replication factor did not reach ${copies}, seed ${seed}`);
         await write();
         await cluster.run(20);
-        // Crash one node at a time, because three replicas tolerate only one failure.
-        if (i % 40 !== 20 || !cluster.nodes.every(isUp)) continue;
+        // Crash one node at a time, because three replicas tolerate only one failure. The crashes
+        // end, because a group rightly keeps five voters while any three include a failing machine.
+        if (i % 40 !== 20 || i > 400 || !cluster.nodes.every(isUp)) continue;
         const node = random.pick(others);
         node.crash();
         kills++;

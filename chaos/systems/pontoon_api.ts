@@ -21,6 +21,7 @@ export interface ClusterView {
     readonly health: string;
     readonly replicas: readonly { readonly nodeId: string; readonly role: string }[];
   }[];
+  readonly moves?: readonly unknown[];
 }
 
 /** Fetches `GET /cluster`. Rejects if the node does not respond. */

@@ -33,6 +33,8 @@ function isSettled({ partitions }: ClusterView, nodes: number): boolean {
 
 /** Returns whether every partition keeps a majority if one more of the `living` nodes fails. */
 export function toleratesFailure(view: ClusterView, living: readonly SystemNode[]): boolean {
+  // A joint configuration also needs a majority of its old voters, which the view omits.
+  if (view.moves?.length) return false;
   const ids = living.map((node) => nodeIdOf(view, node));
   return view.partitions.every(({ health, replicas }) => {
     const voters = replicas.filter(({ role }) => role === "voter");

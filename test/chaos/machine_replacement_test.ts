@@ -5,9 +5,9 @@ import { toleratesFailure } from "../../chaos/systems/pontoon_members.ts";
 
 Deno.test("a cluster tolerates a failure only if its dead voters leave it a spare vote", () => {
   const members = [..."abcde"].map((name) => ({ name, nodeId: name }));
-  const tolerates = (voters, living) => {
+  const tolerates = (voters, living, moves = []) => {
     const replicas = [...voters].map((nodeId) => ({ nodeId, role: "voter" }));
-    const view = { members, partitions: [{ health: "ok", replicas }] };
+    const view = { members, moves, partitions: [{ health: "ok", replicas }] };
     return toleratesFailure(view, [...living].map((name) => ({ name })));
   };
   assertEquals([tolerates("cde", "cde"), tolerates("abcde", "bcde")], [true, true]);
@@ -15,4 +15,5 @@ Deno.test("a cluster tolerates a failure only if its dead voters leave it a spar
     [tolerates("bcd", "cde"), tolerates("bcde", "cde"), tolerates("abcde", "cde")],
     [false, false, false],
   );
+  assertEquals(tolerates("cde", "cde", [{ adding: ["e"], removing: ["b"] }]), false);
 });

@@ -2,7 +2,7 @@
 
 import { BYPASS_CHECK } from "../check/bypass.ts";
 import type { Command } from "../cli/cli_options.ts";
-import { FAILOVER_CHECK } from "../check/coverage_checks.ts";
+import { FAILOVER_CHECK, SERVICE_CHECK } from "../check/coverage_checks.ts";
 import { netnsUnavailableReason } from "../links/netns.ts";
 import { ELECTION_NEMESES, NEW_LEADER_NEMESES } from "../nemeses/elections.ts";
 import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
@@ -116,9 +116,14 @@ function findImpossibleFaults(results: RunResults, isRepeat: boolean): OptionalF
 }
 
 /** Plans a second attempt, of twice the length, for the workloads that a run has not decided. */
-function planRepeat({ options, passed = [] }: RunResults, seed: number): RunOptions {
+function planRepeat(results: RunResults, seed: number): RunOptions {
+  const { options, passed = [], gates, faults, elapsedMs } = results;
   const workload = workloadsOf([options]).filter((name) => !passed.includes(name)).join("+");
-  return { ...options, workload, seed, timeLimitMs: 2 * options.timeLimitMs };
+  const repeat = { ...options, workload, seed, timeLimitMs: 2 * options.timeLimitMs };
+  if (faults.length === 0 || gates.every(({ name }) => name !== SERVICE_CHECK)) return repeat;
+  // At the same pace, a system that recovers slowly would be down for the same share of the run.
+  const pauseMs = Math.ceil(elapsedMs / faults.length);
+  return { ...repeat, quietMs: [pauseMs, pauseMs], timeLimitMs: 2 * Math.ceil(elapsedMs) };
 }
 
 function workloadsOf(runs: readonly RunOptions[]): string[] {

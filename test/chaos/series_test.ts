@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { bypassCheck, findCrossing } from "../../chaos/check/bypass.ts";
+import { SERVICE_CHECK } from "../../chaos/check/coverage_checks.ts";
 import { type Command, parseCommand } from "../../chaos/cli/cli_options.ts";
 import type { RunOptions } from "../../chaos/options.ts";
 import { seededRandom } from "../../chaos/base/random.ts";
@@ -90,6 +91,21 @@ Deno.test("a series is inconclusive if a workload never passes or the proxy is b
     seed === 3 ? { valid: "unknown", gates: [bypassCheck("n1 dialled n2")] } : {}
   );
   assertEquals([bypassed.valid, bypassed.runs.length], ["unknown", 3]);
+});
+
+Deno.test("a series holds for a system that takes long to restart", async () => {
+  const restartMs = 20_000;
+  const { valid } = await series(({ nemeses, quietMs: [pauseMs] = [1000] }) =>
+    nemeses.includes("kill-all") && restartMs > 2 * pauseMs
+      ? {
+        valid: "unknown",
+        gates: [{ name: SERVICE_CHECK, passed: false }],
+        faults: [{ bit: true }],
+        elapsedMs: pauseMs + restartMs,
+      }
+      : {}
+  );
+  assertEquals(valid, true);
 });
 
 Deno.test("one run with a symptom keeps a series from holding, whatever its faults", async () => {

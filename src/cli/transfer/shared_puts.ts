@@ -3,16 +3,22 @@
 // has its own result: the puts of a rejected transaction are repeated one by one.
 
 import { utf8Bytes } from "../../base/bytes.ts";
-import { BATCHED_SIZE_BYTES_MAX, TXN_REQUEST_OPERATIONS_MAX } from "../../base/limits.ts";
+import { TXN_REQUEST_OPERATIONS_MAX } from "../../base/limits.ts";
 import { ttlSeconds } from "../../client/encoding/records.ts";
 import { encodeValue } from "../../client/encoding/value.ts";
+import { BATCHED_BODY_LENGTH_MAX } from "../../client/limits.ts";
 import { type BatchOperation, type BatchResult, type Kv, PontoonError } from "../../client/mod.ts";
 import type { TxnDocument, TxnOperation } from "../../client/txn.ts";
 import type { WriteOptions } from "../../client/types.ts";
 import { putOperation, singleWriteTxn } from "../../client/write_operations.ts";
+import { forEachLimited } from "./concurrency.ts";
 
 /** Size beyond which a value costs more in a JSON document than a call of its own does. */
 const SMALL_SIZE_BYTES_MAX = 1024;
+/** Length of a transaction's puts. The SDK batches such requests, and proxies accept them. */
+const GROUP_LENGTH_MAX = BATCHED_BODY_LENGTH_MAX - 1024;
+/** Number of longer puts in flight, each of which has a request of its own. */
+const LONG_REQUESTS_MAX = 16;
 
 /** An operation of a batch. The Unix time `wallDeadlineMs` replaces the TTL of a put. */
 export type TimedOperation = BatchOperation & { readonly wallDeadlineMs?: number | undefined };
@@ -24,7 +30,8 @@ interface SharedPut {
   readonly position: number;
   readonly given: Put;
   readonly encoded: TxnOperation;
-  readonly sizeBytes: number;
+  /** Length of `encoded` as an element of a JSON array. */
+  readonly length: number;
 }
 
 /**
@@ -60,7 +67,12 @@ export async function runTimedBatch(
       ...group.filter(needsTxn).map((put) => sendTxn([put])),
     ]);
   };
-  await Promise.all([sendCalls(separate), ...groupPuts(kv, shared).map(sendTxn)]);
+  const isLong = ({ length }: SharedPut) => length > GROUP_LENGTH_MAX;
+  await Promise.all([
+    sendCalls(separate),
+    ...groupPuts(kv, shared.filter((put) => !isLong(put))).map(sendTxn),
+    forEachLimited(shared.filter(isLong), LONG_REQUESTS_MAX, (put) => sendTxn([put])),
+  ]);
   return results;
 }
 
@@ -72,7 +84,6 @@ function needsTxn({ given }: SharedPut): boolean {
 function encodePut(given: Put, position: number, isOrdered: boolean): SharedPut | undefined {
   const { key, ttlMs, wallDeadlineMs: expiresAt } = given;
   const { body, contentType } = encodeValue(given.value, given);
-  const sizeBytes = key.length + body.length;
   const isSmall = body.length <= SMALL_SIZE_BYTES_MAX;
   const expiry = expiresAt !== undefined
     ? { expiresAt }
@@ -84,20 +95,20 @@ function encodePut(given: Put, position: number, isOrdered: boolean): SharedPut 
     contentType,
   };
   const encoded = Object.assign(putOperation(key, value, {}), expiry);
-  return { position, given, encoded, sizeBytes };
+  return { position, given, encoded, length: JSON.stringify(encoded).length + 1 };
 }
 
 function* groupPuts(kv: Kv, puts: readonly SharedPut[]): Generator<SharedPut[]> {
   for (const own of Map.groupBy(puts, ({ given }) => kv.partitionOf(given.key)).values()) {
     let group: SharedPut[] = [];
-    let sizeBytes = 0;
+    let length = 0;
     for (const put of own) {
-      sizeBytes += put.sizeBytes;
+      length += put.length;
       const isFull = group.length === TXN_REQUEST_OPERATIONS_MAX ||
-        sizeBytes > BATCHED_SIZE_BYTES_MAX;
-      if (isFull && group.length > 0) {
+        length > GROUP_LENGTH_MAX;
+      if (isFull) {
         yield group;
-        [group, sizeBytes] = [[], put.sizeBytes];
+        [group, length] = [[], put.length];
       }
       group.push(put);
     }

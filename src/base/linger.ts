@@ -28,7 +28,7 @@ const COMMIT_MS = 4;
 export const COMMIT_MS_MAX = 20;
 /** Default and least bound of step 2. */
 const RETURN_MS = 1;
-/** Bound of steps 2 and 3 together. A slow CPU reads a full batch in this time. */
+/** Default bound of steps 2 and 3 together. A slow CPU reads a full batch in this time. */
 const LINGER_MS_MAX = 8;
 /** Share of a known round's duration that step 2 may take. */
 const RETURN_SHARE = 0.5;
@@ -51,6 +51,8 @@ export interface LingerOptions {
   readonly wake?: () => void;
   /** Share of the clients for which a batch waits even during a backoff. The default is none. */
   readonly backoffShare?: number;
+  /** Bound of step 2, for clients whose way back leads through other nodes. */
+  readonly returnMsMax?: number;
 }
 
 /** The wait of one batch. */
@@ -67,6 +69,7 @@ interface Wait {
 export class Linger {
   readonly #clock: LingerClock;
   readonly #backoffShare: number;
+  readonly #returnMsMax: number;
   #wake: (() => void) | undefined;
   /** Estimated number of clients. */
   #clients = 0;
@@ -81,11 +84,12 @@ export class Linger {
 
   constructor(
     clock: LingerClock,
-    { wake, backoffShare = 0 }: LingerOptions = {},
+    { wake, backoffShare = 0, returnMsMax = LINGER_MS_MAX }: LingerOptions = {},
   ) {
     this.#clock = clock;
     this.#wake = wake;
     this.#backoffShare = backoffShare;
+    this.#returnMsMax = returnMsMax;
   }
 
   get clients(): number {
@@ -109,7 +113,7 @@ export class Linger {
   /** Records the duration of the last round, which justifies a longer wait for its clients. */
   noteRound(roundMs: number): void {
     const returnMs = Math.floor(RETURN_SHARE * roundMs);
-    this.#returnMs = Math.min(Math.max(RETURN_MS, returnMs), LINGER_MS_MAX);
+    this.#returnMs = Math.min(Math.max(RETURN_MS, returnMs), this.#returnMsMax);
   }
 
   /** Returns whether no further request can be expected. Of many clients, one is always near. */

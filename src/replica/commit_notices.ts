@@ -42,6 +42,15 @@ export class CommitNotices {
     else this.#unread.delete(from);
   }
 
+  /**
+   * Sends the waiting notices in this turn. A follower that misses the commit of a configuration
+   * would still need the old voters for an election.
+   */
+  noteConfiguration(): void {
+    for (const to of this.#unread) this.#due.add(to);
+    if (this.#due.size > 0) this.#options.afterFlush(this.#hastenDue);
+  }
+
   /** Sends any message to another replica. Returns false if it was definitely not sent. */
   send(message: Message): boolean {
     const { type, to, entries } = message;

@@ -64,7 +64,11 @@ export class GroupBatching<Result> {
    */
   noteProposals(): void {
     const { queued, waiting } = this.#proposals;
-    this.#options.proposalRounds.note(this.#member, this.#isHeld ? 0 : queued, waiting);
+    this.#options.proposalRounds.note(
+      this.#member,
+      queued > 0 && this.#isHeld ? 0 : queued,
+      waiting,
+    );
   }
 
   /** Proposes the queued entries if the node-wide batch is open. */

@@ -61,6 +61,13 @@ Deno.test("the clients of a long round get half of its duration, up to 8 ms", ()
   }
 });
 
+Deno.test("a batch with a higher bound gathers the slow clients of a long round", () => {
+  const { linger, measure } = afterClients(10, { returnMsMax: 40 });
+  linger.noteRound(200);
+  assertEquals(measure([0, 2, 0], [25, 10, 0]), 25);
+  assertEquals(measure([0, 2, 0]), 40);
+});
+
 Deno.test("the last remaining client soon stops waiting", () => {
   const { measure } = afterClients(64);
   const delays = Array.from({ length: 1000 }, () => measure([0, 1, 0], [2, 1, 0]));

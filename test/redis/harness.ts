@@ -7,11 +7,14 @@ import { OPEN_ACCESS } from "./open_access.ts";
 import { DenoClock, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log, TimerHandle } from "../../src/platform/ports.ts";
 import { txnLimits } from "../../src/store/mod.ts";
-import { failureOf, FakeNode } from "../http/fake_node.ts";
+import { failureOf, FakeNode, withBatcher } from "../http/fake_node.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 import { TestClient } from "./client.ts";
 import { MemoryNetwork } from "./memory_network.ts";
+
+/** Shared, because two servers on one node must not have the same session. */
+const sessionIds = new SeededRandom(0x5e55);
 
 const PLAIN = "127.0.0.1:1";
 const STRICT = "127.0.0.1:2";
@@ -62,9 +65,7 @@ export class TestRedisServer implements AsyncDisposable {
     };
     const { clock } = options;
     if (clock !== undefined) this.node.readWallMs = () => clock.wallMs();
-    this.node.startBatcher(clock ?? new DenoClock(), new SeededRandom(2));
     this.server = new RedisServer({
-      service: this.node,
       clock: new DenoClock(),
       random: new SeededRandom(1),
       digest: new NodeDigest(),
@@ -80,6 +81,7 @@ export class TestRedisServer implements AsyncDisposable {
         return (user + system) / 1e6;
       },
       ...options,
+      service: withBatcher(options.service ?? this.node, clock ?? new DenoClock(), sessionIds),
     });
     this.door = this.server.context;
   }

@@ -10,7 +10,7 @@ const OWN_PATH = "test/docs/names_test.ts";
 const OTHER_NAMES = new Set([
   // Other software's names, and Redis features that Pontoon lacks.
   ...["removeOnComplete", "TMPDIR", "obliterate", "BUSY", "SWAPDB", "ForceSingleClient"],
-  ...["MIGRATE", "REPLICAOF", "HEXPIRE", "IFDEQ", "maxLen", "retryJobs"],
+  ...["MIGRATE", "REPLICAOF", "HEXPIRE", "IFDEQ", "maxLen", "retryJobs", "UNKNOWN_CLIENT"],
   "HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build()",
   // Placeholders and prefixes.
   ...["FILE.partial", "./MODULE.ts", "mydb", "test/fuzz/corpus/SURFACE-description.bin"],

@@ -68,7 +68,7 @@ export class MemberDisks {
     this.#short = new Set(members.filter((id) => hasReached(this.#findState(id), "short")));
   }
 
-  /** Returns the state of the worst short voter if the partition needs one, and otherwise `ok`. */
+  /** Returns `ok`, or if a short voter is needed, the state of the worst one that takes entries. */
   findNeededState(partition: PartitionId): DiskState {
     if (this.shortMembers.size === 0) return "ok";
     const entry = this.#deps.topology.map.partitions[partition];
@@ -76,9 +76,17 @@ export class MemberDisks {
     const short = this.#listVoterSets(entry).flat()
       .filter(({ nodeId }) => this.#short.has(nodeId) && !this.isUnfitTarget(partition, nodeId));
     if (short.length === 0 || this.hasMajority(entry)) return "ok";
-    return short.some(({ nodeId }) => this.#findState(nodeId) === "critical")
-      ? "critical"
-      : "short";
+    const isCritical = (nodeId: NodeId) => this.#findState(nodeId) === "critical";
+    const isSpared = (ref: ReplicaRef) =>
+      this.#isLeftBehind(partition, ref) && this.hasMajority(entry, (other) => !isCritical(other));
+    return short.some((ref) => isCritical(ref.nodeId) && !isSpared(ref)) ? "critical" : "short";
+  }
+
+  /** Returns whether a follower lacks committed entries. If it is critical, it then takes none. */
+  #isLeftBehind(partition: PartitionId, { replicaId }: ReplicaRef): boolean {
+    const core = this.#deps.hosting.data(partition)?.replica.core;
+    const progress = core?.status().progress.find(({ id }) => id === replicaId);
+    return progress !== undefined && progress.next <= core!.committed;
   }
 
   /** Returns whether the node is a move's short learner, which the group would need as a voter. */
@@ -94,12 +102,16 @@ export class MemberDisks {
     return ![...voters, ...votersOutgoing].includes(target.replicaId) && !this.hasMajority(entry);
   }
 
-  /** Returns whether the voters with room can commit by themselves, before and after any move. */
-  hasMajority(entry: PartitionEntry): boolean {
+  /**
+   * Returns whether the voters with room, and the short ones that `counts` selects, can commit by
+   * themselves, before and after any move.
+   */
+  hasMajority(entry: PartitionEntry, counts?: (short: NodeId) => boolean): boolean {
     const { memberPolls, nodeId: own, transport } = this.#deps;
     const lost = lostVoters(entry, { ...ALL_HEALTHY, damaged: this.damaged });
     const isAble = ({ nodeId, replicaId }: ReplicaRef) =>
-      !this.#short.has(nodeId) && (nodeId === own || transport.isUsable(nodeId)) &&
+      (!this.#short.has(nodeId) || counts?.(nodeId)) &&
+      (nodeId === own || transport.isUsable(nodeId)) &&
       !memberPolls.isStalled(nodeId) && !lost.includes(replicaId);
     return this.#listVoterSets(entry)
       .every((voters) => 2 * voters.filter(isAble).length > voters.length);

@@ -32,6 +32,14 @@ Deno.test("each remedy rescues disks whose partition is larger than the minimum 
 Deno.test("each remedy rescues unequal disks", (t) =>
   play(t, REMEDIES.map((remedy) => ({ disksMiB: [4, 5, 7], partitions: 2, remedy }))));
 
+Deno.test("consumers can drain unequal disks", (t) =>
+  play(
+    t,
+    [false, true].map((isTiered) => (
+      { disksMiB: [4, 5, 7], partitions: 2, remedy: "delete", drains: true, isTiered }
+    )),
+  ));
+
 Deno.test("a flood does not take the space that cleaning needs", (t) =>
   play(
     t,

@@ -1,5 +1,5 @@
 // Runs a schedule of the theme `filled-disks`:
-// 1. Add data until the cluster rejects it. No disk may run out of space meanwhile.
+// 1. Add data until the cluster rejects it. No disk may run out of space, and consumers can go on.
 // 2. Apply the remedy, during which a node may lose power.
 // 3. Require that every partition accepts writes again, and that no other key is lost.
 
@@ -57,6 +57,7 @@ class Play {
     fleet.running.forEach((node, i) => this.#equip(node, disksBytes[i]));
     await this.#await("all nodes are ready", () => this.#areReady());
     await this.#grow();
+    if (this.#filling.drains) await this.#drain();
     if (isHogged) await this.#takeEveryByte();
     if (restarts) await this.#restartAll();
     // A restart must not let the data take the space that cleaning needs.
@@ -127,6 +128,17 @@ class Play {
       else if (!isFlooded) await scheduler.runFor(WRITE_PAUSE_MS);
       const full = running.find(({ disk }) => disk.freeBytes() < valueBytes);
       if (full) throw new Violation("cleaning always fits", `growth has filled ${full.name}`);
+    }
+  }
+
+  /** Shortens values, as pops do. A cold value can be shortened only if it gets a TTL. */
+  async #drain(): Promise<void> {
+    for (const key of this.#kept.slice(-2 * WRITERS)) {
+      const path = `/key/${key}?ttl=${100 * TTL_SECONDS}`;
+      await this.#await("a consumer can go on", async () => {
+        const [status] = await this.#send([[path, { method: "PUT", body: "shorter" }]]);
+        return status === 200;
+      });
     }
   }
 

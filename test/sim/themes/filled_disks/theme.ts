@@ -18,6 +18,8 @@ export interface FillingOptions {
   /** Whether the writers never pause. */
   readonly isFlooded?: boolean;
   readonly isTiered?: boolean;
+  /** Whether clients shorten some values while the cluster is full, as consumers do. */
+  readonly drains?: boolean;
   /** Whether another program takes every free byte of the full disks. */
   readonly isHogged: boolean;
   /** Whether all nodes restart once they are full. */
@@ -75,6 +77,8 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
     ...losesPower && { powerCut: { node: random.int(nodes), call: 1 + random.int(60) } },
     isFlooded: random.chance(0.3),
     isTiered: random.chance(0.3),
+    // Among unequal disks, a critical voter may keep up, and stop consumers (`troubleshoot.md`).
+    drains: !isUnequal,
   };
   return { options: withFilling(drawn, random.pick([1, 2, 4]), filling), faults: [] };
 }

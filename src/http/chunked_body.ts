@@ -38,7 +38,8 @@ export function documentBody(
     return false;
   };
   if (fill()) return open(text.length)?.streamWhole(text) ?? text;
-  const room = open(text.length)!;
+  // The size of the rest is unknown.
+  const room = open(Infinity)!;
   room.hold(heldBytes + text.length);
   function* chunks(): Generator<Uint8Array<ArrayBuffer>, void> {
     for (let isComplete = false; text !== ""; isComplete ||= fill()) {

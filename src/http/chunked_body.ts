@@ -25,7 +25,7 @@ export async function chunked(response: Response, room: StreamedResponse): Promi
 export function documentBody(
   parts: Iterator<string, void>,
   heldBytes: number,
-  open: (sizeBytes: number) => StreamedResponse | undefined,
+  open: (sizeBytes?: number) => StreamedResponse | undefined,
 ): BodyInit {
   let text = "";
   /** Appends parts until a chunk is full. Returns whether the body is complete. */
@@ -39,7 +39,7 @@ export function documentBody(
   };
   if (fill()) return open(text.length)?.streamWhole(text) ?? text;
   // The size of the rest is unknown.
-  const room = open(Infinity)!;
+  const room = open()!;
   room.hold(heldBytes + text.length);
   function* chunks(): Generator<Uint8Array<ArrayBuffer>, void> {
     for (let isComplete = false; text !== ""; isComplete ||= fill()) {

@@ -4,7 +4,6 @@
 // Each step leaves a log that recovers to the same state, so a crash between two is harmless.
 
 import type { Disk } from "../platform/ports.ts";
-import { SEGMENT_HEADER_BYTES } from "./format.ts";
 import { scanLog } from "./recovery.ts";
 import { deleteRetained } from "./retained_segments.ts";
 
@@ -17,19 +16,21 @@ export function makeRoom(disk: Disk, folder: string): void {
   if (damages.length > 0) return;
   // The state consists of the batches that are proven durable, so none of them can be lost later.
   const firstNeeded = state.findFirstNeeded(durable.segment);
-  for (const { sequence, path, reader } of segments) {
+  for (const { sequence, path, reader, statementEnd = Infinity } of segments) {
     const end = ends.get(sequence);
     if (end === undefined || sequence < firstNeeded) {
       disk.remove(path);
       disk.syncDirectorySync(folder);
-    } else if (SEGMENT_HEADER_BYTES < end && end < reader.sizeBytes) {
-      // A segment without content keeps its first batch, which says where its predecessor ends.
-      const file = disk.open(path);
-      try {
-        file.truncateSync(end);
-      } finally {
-        file.close();
-      }
+      continue;
+    }
+    // A segment without content keeps its first commit frame, which says how much is durable.
+    const keptBytes = Math.max(end, statementEnd);
+    if (keptBytes >= reader.sizeBytes) continue;
+    const file = disk.open(path);
+    try {
+      file.truncateSync(keptBytes);
+    } finally {
+      file.close();
     }
   }
 }

@@ -75,6 +75,9 @@ export function openLog(options: OpenLogOptions): OpenedLog {
   disk.syncDirectorySync("");
   // Free the space used by an earlier attempt's temporary file.
   disk.remove(`${folder}/${TEMPORARY_NAME}`);
+  // An earlier attempt may have ended right after it renamed its segment. The scan trusts that
+  // segment, so a power loss must not undo the renaming.
+  disk.syncDirectorySync(folder);
   if (options.isShortOfRoom) makeRoom(disk, folder);
   const scan = scanLog(disk, folder);
   try {

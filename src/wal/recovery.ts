@@ -46,6 +46,8 @@ interface ScannedSegment {
    * earlier segments' content ends.
    */
   readonly isLink: boolean;
+  /** Offset at which that frame ends. */
+  readonly statementEnd?: number;
 }
 
 /** A valid batch that is not proven durable. It may exist only in the page cache. */
@@ -91,7 +93,9 @@ function* listSequences(disk: Disk, folder: string): Generator<number> {
   }
 }
 
-function findFirstCommit(reader: SegmentReader): Pick<Batch, "start" | "commit"> | undefined {
+function findFirstCommit(
+  reader: SegmentReader,
+): Pick<Batch, "start" | "end" | "commit"> | undefined {
   const head = reader.batchAt(SEGMENT_HEADER_BYTES, reader.sizeBytes, undefined);
   return "commit" in head ? head : reader.findCommit(SEGMENT_HEADER_BYTES, reader.sizeBytes);
 }
@@ -113,6 +117,7 @@ function openSegment(disk: Disk, folder: string, sequence: number): ScannedSegme
     ...base,
     statement: { segment: durableSegment, offset: durableOffset },
     isLink: found.start === SEGMENT_HEADER_BYTES,
+    statementEnd: found.end,
   };
 }
 

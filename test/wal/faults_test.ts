@@ -1,6 +1,6 @@
 // Tests the WAL's handling of failed syncs, a full disk, oversized batches and invalid appends.
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { InvariantError } from "../../src/base/assert.ts";
 import { segmentName } from "../../src/wal/format.ts";
 import { readMark } from "../../src/wal/durable_mark.ts";
@@ -226,6 +226,57 @@ Deno.test("startup on a full disk reclaims preallocated space", async () => {
     assertEquals(durable, true, `start ${start}`);
     await rig.scheduler.runFor(3000);
     assertEquals(rig.ends, []);
+  }
+});
+
+Deno.test("a log takes its ballast back, and starts after a torn first write into it", async () => {
+  for (let seed = 1; seed <= 24; seed++) {
+    const rig = new WalRig(seed, { syncDelayMs: () => 5 });
+    const { wal } = await rig.open();
+    wal.createGroup(1, 1);
+    // The checkpoint then spans several sectors.
+    wal.putNodeRecord(1, new Uint8Array(1000).fill(1));
+    const acknowledged = await appendEach(rig, wal, 2);
+    await rig.scheduler.runFor(3000);
+    wal.releasePreallocated();
+    await rig.scheduler.runFor(3000);
+    rig.disk.quotaBytes = rig.disk.usedBytes();
+    await rig.scheduler.runFor(3000);
+    assert(wal.fitsFlush, `seed ${seed}`);
+
+    wal.rollEarly();
+    await rig.scheduler.runFor(2);
+    rig.kill({ powerCut: true });
+    const again = await rig.open();
+    assertEquals(again.recovered.damages, []);
+    assertEquals(indexes(again.entries.get(1)), acknowledged, `seed ${seed}`);
+  }
+});
+
+Deno.test("entries survive a start that crashes, and a power loss during the next", async () => {
+  for (let seed = 1; seed <= 24; seed++) {
+    const rig = new WalRig(seed, { syncDelayMs: () => 1 });
+    const { disk } = rig;
+    const { wal } = await rig.open();
+    wal.createGroup(1, 1);
+    await rig.settle(wal, 3000);
+    const acknowledged: number[] = [];
+    for (let i = 1; i <= 1 + seed % 4; i++) {
+      wal.append({ group: 1, entries: entriesFrom(i, 1, 1, 5000) }, () => acknowledged.push(i));
+      await rig.settle(wal);
+    }
+    rig.kill();
+    disk.onCall = ({ kind }) => {
+      if (kind === "rename") disk.onCall = () => void rig.kill();
+    };
+    await assertRejects(() => rig.open());
+    disk.quotaBytes = disk.usedBytes();
+    disk.onCall = ({ kind }) => {
+      if (kind === "create") rig.kill({ powerCut: true });
+    };
+    await assertRejects(() => rig.open());
+    disk.quotaBytes *= 10;
+    await assertSurvives(rig, acknowledged);
   }
 });
 

@@ -126,6 +126,17 @@ export class DiskThresholds {
     return roomBytes < okBytes ? "low" : "ok";
   }
 
+  /**
+   * Returns whether a catch-up may go on and still leave room for consumers. It may take half of the
+   * state `short`, and beyond that half of the rest, if that is enough for the `missingBytes`.
+   */
+  fitsCatchUp(roomBytes: number, missingBytes = Infinity): boolean {
+    const leftBytes = roomBytes - this.criticalBytes;
+    // New data may add its size to the debt too.
+    return leftBytes >= (this.shortBytes - this.criticalBytes) / 2 ||
+      this.convertToRoom(2 * missingBytes) <= leftBytes / 2;
+  }
+
   isExhausted(freeBytes: number): boolean {
     return freeBytes < this.exhaustedBytes;
   }

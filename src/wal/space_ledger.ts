@@ -194,13 +194,10 @@ export class SpaceLedger {
     return this.#freeBytes + this.#borrowedBytes - grownBytes - this.#owedBytes;
   }
 
-  /**
-   * Space that the WAL may still take before cleaning no longer fits. It can be negative. An entry
-   * that no count has seen may add its size to the next snapshot too.
-   */
+  /** Space that the WAL may still take before cleaning no longer fits. It can be negative. */
   get slackBytes(): number {
     if (this.#count === undefined) return this.spareBytes;
-    return this.#count.slackBytes - 2 * (this.#uncountedBytes + this.#owedBytes);
+    return this.#count.slackBytes - this.#unseenBytes;
   }
 
   /** Slack at which entries wait for cleaning. */
@@ -278,6 +275,17 @@ export class SpaceLedger {
     return this.#gate?.isClosed(role) ?? false;
   }
 
+  /**
+   * Whether a follower's backlog must wait until the entries in flight are written and counted. It
+   * could otherwise pass through all states at once (invariant: space-counts-when-taken).
+   */
+  get holdsBacklog(): boolean {
+    if (!this.#keepsDebt || this.#owedBytes === 0) return false;
+    const { thresholds } = this;
+    const beyondDebtBytes = this.#count!.cleanBytes - this.#count!.debtBytes - this.#unseenBytes;
+    return !thresholds.fitsCatchUp(thresholds.convertToRoom(beyondDebtBytes, this.#isTight));
+  }
+
   /** Whether values may move from memory to value files (invariant: disk-reserve). */
   get fitsEviction(): boolean {
     return !hasReached(this.state, "short") &&
@@ -323,6 +331,11 @@ export class SpaceLedger {
 
   get #owedBytes(): number {
     return this.#deps.log.queuedBytes + this.#announcedBytes;
+  }
+
+  /** Space for the entries that no count has seen. Each may add its size to a snapshot too. */
+  get #unseenBytes(): number {
+    return 2 * (this.#uncountedBytes + this.#owedBytes);
   }
 
   get #keepsDebt(): boolean {

@@ -189,3 +189,18 @@ Deno.test("a file system that frees a deleted log late rejects no write", () => 
   disk.wait(2);
   assertEquals([disk.ledger.state, disk.ledger.cover], ["ok", "covered"]);
 });
+
+forEachRun("a backlog that arrives at once leaves room for consumers and cleaning", (random) => {
+  const disk = fill(random);
+  const { ledger, log } = disk;
+  const largest = disk.replicas.toSorted((a, b) => b.nextBytes - a.nextBytes)[0];
+  while (!ledger.holdsBacklog && ledger.thresholds.fitsCatchUp(ledger.roomBytes)) {
+    log.queuedBytes += MiB;
+  }
+  assert(log.queuedBytes > 0);
+  largest.nextBytes += log.queuedBytes;
+  log.sizeBytes += log.queuedBytes;
+  log.queuedBytes = 0;
+  disk.clean();
+  assert(admitsWrite(ledger.state, "drains"), ledger.state);
+});

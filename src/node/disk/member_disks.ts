@@ -89,6 +89,12 @@ export class MemberDisks {
     return progress !== undefined && progress.next <= core!.committed;
   }
 
+  /** Returns whether the voters with more room than this node can commit by themselves. */
+  hasRoomierMajority(entry: PartitionEntry): boolean {
+    const { roomBytes } = this.#deps.wal.space;
+    return this.hasMajority(entry, (member) => this.#findRoomBytes(member) > roomBytes);
+  }
+
   /** Returns whether the node is a move's short learner, which the group would need as a voter. */
   isUnfitTarget(partition: PartitionId, nodeId: NodeId): boolean {
     if (!this.shortMembers.has(nodeId)) return false;
@@ -122,13 +128,18 @@ export class MemberDisks {
    * another member counts as short up to the room at which it would resume.
    */
   #findState(member: NodeId): DiskState {
-    const { liveness, memoryUpdates, nodeId, wal: { space } } = this.#deps;
+    const { nodeId, wal: { space } } = this.#deps;
     if (member === nodeId) return space.roomState;
-    const roomBytes = Math.min(
+    return space.thresholds.classify(this.#findRoomBytes(member), "short");
+  }
+
+  #findRoomBytes(member: NodeId): number {
+    const { liveness, memoryUpdates, nodeId, wal } = this.#deps;
+    if (member === nodeId) return wal.space.roomBytes;
+    return Math.min(
       memoryUpdates.findDiskRoomBytes(member) ?? Infinity,
       liveness.findDiskFreeBytes(member) ?? Infinity,
     );
-    return space.thresholds.classify(roomBytes, "short");
   }
 
   /** Returns the voters before and after any move. The group may be ahead of the map. */

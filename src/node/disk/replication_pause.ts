@@ -4,7 +4,7 @@
 // 1. A node that lacks room stops following the partitions that can do without it. To their groups,
 //    it is like a dead node.
 // 2. It keeps following the others, whose leaders reject growth. On a critical disk, it no longer
-//    catches up on them.
+//    catches up on them. It stops earlier if it can, because that disk would stop the consumers.
 // 3. A paused replica would never see the deletions that make room. One partition at a time
 //    therefore follows if its leader has shrunk enough. It asks for the leader's snapshot before the
 //    entries take the space that this snapshot needs.
@@ -58,6 +58,8 @@ export class ReplicationPause {
   /** Callback that ends the polling of reports, which lasts as long as the pause. */
   #stopPolling: (() => void) | undefined;
   #shrinking: Shrinking | undefined;
+  /** The sizes of the partitions at their leaders, as of the last comparison. */
+  #leaderSizes: ReadonlyMap<PartitionId, number> = new Map();
   #nextCompareMs = 0;
   #nextRequestMs = 0;
 
@@ -100,6 +102,7 @@ export class ReplicationPause {
     const nowMs = clock.monotonicMs();
     if (nowMs >= this.#nextCompareMs) {
       this.#nextCompareMs = nowMs + COMPARE_INTERVAL_MS;
+      this.#leaderSizes = reportCollector.listLeaderSizes();
       this.#shrinking = this.#findShrinking();
       if (this.#shrinking !== undefined) this.#makeRoomFor(this.#shrinking);
       memberDisks.damaged = this.#listDamaged();
@@ -108,11 +111,21 @@ export class ReplicationPause {
     const others = dataPartitions.filter((one) => one !== this.#shrinking?.partition);
     const paused = others.filter((partition) => this.#isDispensable(partition));
     hosting.pause(paused);
-    const behind = wal.space.roomState === "critical" ? [...others] : [];
+    const behind = others.filter((partition) => !this.#mayCatchUp(partition));
     if (this.#shrinking && this.#lacksLogRoom(this.#shrinking)) {
       behind.push(this.#shrinking.partition);
     }
     hosting.pauseCatchUp(behind);
+  }
+
+  #mayCatchUp(partition: PartitionId): boolean {
+    const { hosting, memberDisks, nodeId, topology, wal: { space } } = this.#deps;
+    if (space.roomState === "critical") return false;
+    const entry = topology.map.partitions[partition];
+    const ownBytes = hosting.data(partition)?.data.store.dataBytes ?? 0;
+    const missingBytes = (this.#leaderSizes.get(partition) ?? Infinity) - ownBytes;
+    return space.thresholds.fitsCatchUp(space.roomBytes, missingBytes) ||
+      replacesInPlace(entry.move, nodeId) || !memberDisks.hasRoomierMajority(entry);
   }
 
   /** Notifies the leaders, unless they must ignore this node. */
@@ -154,7 +167,7 @@ export class ReplicationPause {
   }
 
   #findShrinking(): Shrinking | undefined {
-    const { reportCollector, wal } = this.#deps;
+    const { wal } = this.#deps;
     const { space } = wal;
     const freeBytes = space.freeBytes + (wal.isExhausted ? wal.measurePreallocatedBytes() : 0);
     const fitting = this.#findMostShrunk(
@@ -165,7 +178,7 @@ export class ReplicationPause {
     if (fitting !== undefined) {
       if (fitting === this.#shrinking?.partition) return this.#shrinking;
       // The entries get half of the space that the snapshot does not need.
-      const leaderBytes = reportCollector.listLeaderSizes().get(fitting)!;
+      const leaderBytes = this.#leaderSizes.get(fitting)!;
       const fileBytes = this.#estimateFileBytes(fitting, leaderBytes);
       return { partition: fitting, reservedBytes: (fileBytes + space.spareBytes) / 2 };
     }
@@ -180,10 +193,10 @@ export class ReplicationPause {
   #findMostShrunk(
     qualifies?: (leaderBytes: number, ownBytes: number, partition: PartitionId) => boolean,
   ): PartitionId | undefined {
-    const { hosting, reportCollector } = this.#deps;
+    const { hosting } = this.#deps;
     let best: PartitionId | undefined;
     let bestGainBytes = 0;
-    for (const [partition, dataBytes] of reportCollector.listLeaderSizes()) {
+    for (const [partition, dataBytes] of this.#leaderSizes) {
       const ownBytes = hosting.data(partition)?.data.store.dataBytes ?? 0;
       const gainBytes = ownBytes - dataBytes;
       if (gainBytes <= bestGainBytes) continue;

@@ -216,16 +216,18 @@ export class SnapshotPolicy {
   /** Gives up the WAL's preallocated space if a snapshot that frees space fits only then. */
   #makeRoom(groups: readonly Group[]): void {
     const { wal } = this.#deps;
-    const { freeBytes, isCleaningDue, slackBytes, thresholds } = wal.space;
+    const { freeBytes, isCleaningDue, thresholds } = wal.space;
     if (groups.some(({ replica }) => replica.isWritingSnapshot)) return;
     const preallocatedBytes = wal.measurePreallocatedBytes();
+    const fits = ({ likelyBytes }: Group, addedBytes: number) =>
+      thresholds.fitsSnapshot(likelyBytes + ESTIMATE_ERROR_BYTES, freeBytes + addedBytes);
     // The slack counts that space as free.
-    const isPromised = isCleaningDue && slackBytes >= thresholds.exhaustedBytes;
-    const needsIt = ({ replica, lastBytes, likelyBytes }: Group) =>
-      replica.canTakeSnapshot &&
-      (isPromised || hasShrunk(lastBytes + replica.logBytes, likelyBytes)) &&
-      !thresholds.fitsSnapshot(likelyBytes + ESTIMATE_ERROR_BYTES, freeBytes) &&
-      thresholds.fitsSnapshot(likelyBytes + ESTIMATE_ERROR_BYTES, freeBytes + preallocatedBytes);
+    const isPromised = isCleaningDue &&
+      groups.every((group) => !group.replica.canTakeSnapshot || fits(group, preallocatedBytes));
+    const needsIt = (group: Group) =>
+      group.replica.canTakeSnapshot &&
+      (isPromised || hasShrunk(group.lastBytes + group.replica.logBytes, group.likelyBytes)) &&
+      !fits(group, 0) && fits(group, preallocatedBytes);
     if (groups.some(needsIt)) wal.releasePreallocated();
   }
 

@@ -102,6 +102,27 @@ Deno.test("a follower that is behind does not spend its last room on catching up
   });
 });
 
+Deno.test("consumers go on in the room that a catch-up leaves, also after a failure", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [n0, n1, n2] = sortByRole(cluster);
+    await write(cluster, n0, 1, () => "queue");
+    const drain = async (body) =>
+      (await cluster.fetch(n0, "/key/queue", { method: "PUT", body })).status;
+    n1.limitSpace(80 * MiB);
+    n2.limitSpace(100 * MiB);
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await drain("shortened"), 200);
+    n1.crash();
+    assertEquals(await drain("shorter"), 200);
+    n1.start();
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await isStoppable(cluster, n2), true);
+    n2.crash();
+    await cluster.run(GOSSIP_MS);
+    assertEquals(await drain("short"), 200);
+  });
+});
+
 const isReady = (node) => node.process?.running?.node.api.ready().ready ?? false;
 
 /** Returns the nodes of a cluster with one partition, its leader first. */

@@ -77,9 +77,7 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
     ...losesPower && { powerCut: { node: random.int(nodes), call: 1 + random.int(60) } },
     isFlooded: random.chance(0.3),
     isTiered: random.chance(0.3),
-    // `troubleshoot.md` states two open faults. Among unequal disks, a critical voter may stop the
-    // consumers. A snapshot after their writes may lose the ballast to another program.
-    drains: !isUnequal && !isHogged,
+    drains: true,
   };
   return { options: withFilling(drawn, random.pick([1, 2, 4]), filling), faults: [] };
 }

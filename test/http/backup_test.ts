@@ -31,8 +31,9 @@ async function settled<T>(api: Api, work: Promise<T>): Promise<T> {
   return await watched;
 }
 
-async function blocksOf(api: Api, target: string): Promise<Block[]> {
-  const response = await settled(api, Promise.resolve(api.app.fetch(rawRequest("GET", target))));
+async function blocksOf(api: Api, target: string, headers = {}): Promise<Block[]> {
+  const request = rawRequest("GET", target, { headers });
+  const response = await settled(api, Promise.resolve(api.app.fetch(request)));
   assertEquals(response.status, 200, target);
   const reader = new BlockReader();
   reader.push(new Uint8Array(await settled(api, response.arrayBuffer())));
@@ -112,6 +113,14 @@ Deno.test("want=hash returns only the begin and end blocks", async () => {
   const [begin, end, ...rest] = await blocksOf(api, `${BASE}/copy?want=hash`);
   assertEquals([begin.type, end.type, rest], [BlockType.Begin, BlockType.End, []]);
   assertEquals(decodeEnd(end.payload), decodeEnd(whole.at(-1)!.payload));
+});
+
+Deno.test("a dump without the state hash has the same content hash", async () => {
+  const api = new Api();
+  await fill(api, 100);
+  const [, whole] = await blocksOf(api, `${BASE}/copy?want=hash`);
+  const [, end] = await blocksOf(api, `${BASE}/copy?want=hash`, { "pontoon-content-only": "true" });
+  assertEquals(decodeEnd(end.payload), { ...decodeEnd(whole.payload), stateHash: "0".repeat(16) });
 });
 
 Deno.test("a node limits the number of copies and releases unread ones", async () => {

@@ -22,6 +22,8 @@ const SPARE_SHARE = 1 / 4;
 const BLOCKED_SHARE = 1 / 4;
 /** Number of connections from which they save memory at the price of some reads. */
 const FRUGAL_COUNT = 512;
+/** Fraction of the limit on open connections from which they are a crowd. */
+const CROWD_SHARE = 1 / 4;
 /** Size of the long pieces of messages that are written in one turn of the event loop. */
 const TURN_BYTES = 1024 * 1024;
 
@@ -71,6 +73,11 @@ export class ConnectionSet<Connection extends Member = Member> {
     return this.#connections.size >= FRUGAL_COUNT;
   }
 
+  /** Whether the connections take so much memory that they keep nothing between their requests. */
+  get isCrowd(): boolean {
+    return this.isFrugal && this.budget.redisBytes > CROWD_SHARE * this.budget.openBytesMax;
+  }
+
   get(id: number): Connection | undefined {
     return this.#connections.get(id);
   }
@@ -81,18 +88,23 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   add(id: number, connection: Connection): void {
     this.#connections.set(id, connection);
-    this.budget.openBytes += CONNECTION_BYTES;
+    this.#countOpen(CONNECTION_BYTES);
     this.budget.countChurn(CONNECTION_BYTES);
   }
 
   delete(id: number): void {
-    if (this.#connections.delete(id)) this.budget.openBytes -= CONNECTION_BYTES;
+    if (this.#connections.delete(id)) this.#countOpen(-CONNECTION_BYTES);
   }
 
   /** Records a change in the size of a connection's buffer for large reads. */
   countSpare(changeBytes: number): void {
     this.#spareBytes += changeBytes;
+    this.#countOpen(changeBytes);
+  }
+
+  #countOpen(changeBytes: number): void {
     this.budget.openBytes += changeBytes;
+    this.budget.redisBytes += changeBytes;
   }
 
   /** Returns the size of a connection's next read: what the others leave, or else an equal share. */

@@ -30,7 +30,18 @@ export class LargeReadTurns {
   /** Returns the turn for reading a value of this size, or undefined if it needs none. */
   take(command: string, partition: number, sizeBytes: number): ReadTurn | undefined {
     if (sizeBytes <= CONNECTION_ALLOWANCE_BYTES) return undefined;
-    const name = `${command} ${partition} ${Math.clz32(sizeBytes)}`;
+    return this.#enter(`${command} ${partition} ${Math.clz32(sizeBytes)}`);
+  }
+
+  /**
+   * Returns the turn for a read whose value may be on other nodes. While replies wait for memory,
+   * the readers of each key have a semaphore.
+   */
+  takeUnmeasured([command, key]: readonly string[]): ReadTurn | undefined {
+    return this.#budget.waitingCount === 0 ? undefined : this.#enter(`${command}:${key}`);
+  }
+
+  #enter(name: string): ReadTurn {
     const lane = this.#lanes.get(name) ?? { runningCount: 0, waiting: [] };
     this.#lanes.set(name, lane);
     const isFull = lane.runningCount * COMMAND_BYTES > BUDGET_SHARE * this.#budget.sizeBytes;

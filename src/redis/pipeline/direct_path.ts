@@ -5,7 +5,7 @@ import type { PartitionId } from "../../base/ids.ts";
 import { READ_RECORDS_MAX, REDIS_READ_RESULTS_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { isCollectionMarker } from "../../store/mod.ts";
 import type { TxnOperationResult } from "../../store/types.ts";
-import { isRead } from "../keyspace/keyspace_results.ts";
+import { isRead, type KeyspaceResult } from "../keyspace/keyspace_results.ts";
 import { type Caller, findFailure, noteFailure } from "./connection_order.ts";
 import {
   canBisect,
@@ -86,7 +86,7 @@ export class DirectPath {
       }
       const isBounded = onlyReads && (isLargeRead ? canPace(batch) : canSplit(batch));
       const readBytesMax = isBounded ? REDIS_READ_RESULTS_SIZE_BYTES_MAX : undefined;
-      const outcome = await context.submit(client, partition, {
+      let outcome: KeyspaceResult | undefined = await context.submit(client, partition, {
         operations,
         readBytesMax,
         memory: client.line.memory,
@@ -111,6 +111,8 @@ export class DirectPath {
         continue;
       }
       const readBytes = deliver(batch, outcome);
+      // A suspended function retains its variables, also while the next batch waits for memory.
+      outcome = undefined;
       if (!onlyReads) continue;
       const fits = operations.length * REDIS_READ_RESULTS_SIZE_BYTES_MAX / Math.max(1, readBytes);
       this.#readsMax = Math.min(READ_RECORDS_MAX, Math.ceil(fits));

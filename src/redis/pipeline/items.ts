@@ -1,6 +1,6 @@
 // The requests that wait in a connection's pipeline, tagged with their paths (`plan.ts`).
 
-import type { Reply } from "../../redis_data/resp/reply.ts";
+import { NOTHING, type Reply } from "../../redis_data/resp/reply.ts";
 import type { Call, OperationPlan } from "../commands/command.ts";
 import { isRead } from "../keyspace/keyspace_results.ts";
 import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
@@ -43,6 +43,15 @@ export type Item = { readonly path: "reply"; readonly reply: Reply } | DeferredI
 
 export function isKeyed(item: Item): item is KeyedItem {
   return item.path !== "reply" && item.path !== "deferred";
+}
+
+/**
+ * Drops the values of an item whose reply has gone to the output. Their reservation ends when they
+ * are written, but the item lives as long as the rest of its pipeline (invariant: connection-budget).
+ */
+export function releaseReply(item: Item): void {
+  if (item.path !== "reply") item.reply = NOTHING;
+  if (item.path === "direct" && item.readBytes > 0) item.results = [];
 }
 
 /** Returns whether an item may change keys or publish messages with them. */

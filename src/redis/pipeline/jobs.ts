@@ -96,6 +96,7 @@ function taskToJob(batch: OperationBatch): Job {
       if (!result.ok) deliver(batch, result);
       else if (result.reply instanceof ErrorReply) deliver(batch, toRejection(result.reply));
       else deliver(batch, outcome!);
+      outcome = undefined;
     },
   };
 }

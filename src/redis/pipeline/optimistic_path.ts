@@ -8,16 +8,12 @@
 //   script may use keys of any partition (invariant: connection-order).
 
 import type { PartitionId } from "../../base/ids.ts";
-import type { Reply } from "../../redis_data/resp/reply.ts";
+import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
 import { measureReply } from "../../redis_data/resp/reply_encoder.ts";
 import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
 import { andThen, checkReplySizeInSlices } from "../speculation/slices.ts";
 import { Reroute } from "../speculation/speculation_error.ts";
-import {
-  type Attempt,
-  isReturned,
-  type SpeculativeCommand,
-} from "../speculation/speculative_command.ts";
+import { isReturned, type SpeculativeCommand } from "../speculation/speculative_command.ts";
 import type { SpeculativeTxn } from "../speculation/speculative_txn.ts";
 import {
   type Caller,
@@ -30,6 +26,8 @@ import type { Item } from "./items.ts";
 import type { Job } from "./jobs.ts";
 import { BACKLOG_FULL, type ReplyQueue } from "./reply_queue.ts";
 import { awaitClaim, claimReply, tryClaimExpected } from "./reply_claim.ts";
+
+const DISCONNECTED = new ErrorReply("ERR the client has disconnected; nothing was done");
 
 export class OptimisticPath {
   /** Whether several partitions are executing their work. */
@@ -49,8 +47,8 @@ export class OptimisticPath {
     for (let left = jobs; left.length > 0;) {
       /** The scripts that have tried to leave too early. */
       const early = new Set<Job>();
-      const attempts = await Promise.all(left.map((job) => this.#run(partition, job, early)));
-      left = left.filter((_, i) => isReturned(attempts[i]));
+      const areFinished = await Promise.all(left.map((job) => this.#run(partition, job, early)));
+      left = left.filter((_, i) => !areFinished[i]);
       await this.#replies.applyBackpressure();
       if (left[0]?.wantedBytes) await awaitClaim(this.#caller.client.line.memory!, left[0]);
       if (early.has(left[0])) {
@@ -75,8 +73,8 @@ export class OptimisticPath {
     return this.#replies.items.find((item) => item === own || this.#deferred.has(item));
   }
 
-  /** Attempts a job unless one of its partitions has failed, and finishes it unless it returns. */
-  async #run(partition: PartitionId, job: Job, early: Set<Job>): Promise<Attempt> {
+  /** Attempts a job unless one of its partitions has failed, and returns whether it is finished. */
+  async #run(partition: PartitionId, job: Job, early: Set<Job>): Promise<boolean> {
     const { client, context } = this.#caller;
     const { script, onlyReads = false } = job;
     const mayLeave = () => {
@@ -101,10 +99,10 @@ export class OptimisticPath {
           return this.#executeJob(job, txn);
         },
       });
-    if (isReturned(attempt)) return attempt;
+    if (isReturned(attempt)) return false;
     if (!attempt.ok) noteFailure(this.#caller, partitions, attempt, onlyReads);
     job.finish(attempt);
-    return attempt;
+    return true;
   }
 
   /** Returns a job as a command that is returned at any obstacle. The caller finishes it. */
@@ -116,6 +114,8 @@ export class OptimisticPath {
   #executeJob(job: Job, txn: SpeculativeTxn): Reply | Promise<Reply> {
     if (this.#replies.isFull) throw new Reroute("deferred");
     if (this.#replies.isBacklogFull) return BACKLOG_FULL;
+    // The reply to a client that has gone would take memory without a reservation.
+    if (this.#replies.isDisconnected && job.onlyReads && !job.mayPublish) return DISCONNECTED;
     if (job.script !== undefined && !job.onlyReads) guardUndeclaredKeys(this.#caller, txn);
     const { memory } = this.#caller.client.line;
     if (this.#lacksMemory(job)) throw new Reroute("deferred");

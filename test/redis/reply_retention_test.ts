@@ -1,0 +1,42 @@
+// Tests that a pipeline frees the replies that it has sent, because the budget no longer counts them.
+
+import { assert } from "@std/assert";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { encodeRequest } from "./client.ts";
+import { TestRedisServer } from "./harness.ts";
+import { MemoryNetwork } from "./memory_network.ts";
+
+const VALUE_BYTES = 600_000;
+const READ_COUNT = 40;
+
+function measureLiveBytes(): number {
+  setFlagsFromString("--expose-gc");
+  runInNewContext("gc(); gc()");
+  const { heapUsed, external } = Deno.memoryUsage();
+  return heapUsed + external;
+}
+
+for (const read of [["GET", "s"], ["HGETALL", "h"]]) {
+  Deno.test(`a stalled pipeline does not retain the replies that were read: ${read[0]}`, async () => {
+    await using test = await TestRedisServer.open();
+    const parts = Array.from(
+      { length: VALUE_BYTES / 1000 },
+      () => String.fromCharCode(...crypto.getRandomValues(new Uint8Array(1000))),
+    );
+    await (await test.client()).pipeline([
+      ["SET", "s", parts.join("")],
+      ["HSET", "h", ...[...parts.entries()].flat()],
+    ]);
+    const beforeBytes = measureLiveBytes();
+    const connection = await test.network.dial("127.0.0.1:1");
+    await connection.write(new TextEncoder().encode(encodeRequest(read).repeat(READ_COUNT + 8)));
+    const room = new Uint8Array(VALUE_BYTES);
+    for (let left = READ_COUNT * VALUE_BYTES; left > 0;) left -= (await connection.read(room))!;
+    const resume = MemoryNetwork.stall(connection);
+    const heldBytes = measureLiveBytes() - beforeBytes;
+    connection.close();
+    resume();
+    assert(heldBytes < READ_COUNT * VALUE_BYTES / 2, `${heldBytes} bytes are retained`);
+  });
+}

@@ -12,8 +12,8 @@
 // of arrival, so a response of any size gets its turn.
 //
 // An open connection also has a fixed cost, which no wait would free. The memory guard sets a limit
-// for those costs, beyond which new connections are rejected. The HTTP server does not report its
-// idle connections, so the guard measures them.
+// for those costs, beyond which Redis connections and streams are rejected, and HTTP connections
+// wait unread (`http/socket_pool.ts`).
 
 import {
   CONNECTION_ALLOWANCE_BYTES,
@@ -34,6 +34,8 @@ const USE_SHARE_MIN = 1 / 2;
 const CHURN_SHARE = 1 / 7;
 /** Fraction of the limit on connections that only Redis connections, the cheapest, may add. */
 const CHEAP_SHARE = 1 / 4;
+/** Fraction of that limit that a crowd leaves to the HTTP connections of others. */
+const RESERVE_SHARE = 1 / 8;
 
 /** Memory for one response, or for the replies of one connection. Only the budget changes it. */
 export class Reservation {
@@ -53,14 +55,16 @@ interface Waiter {
 export class ConnectionBudget {
   /** The budget in effect, which is below its bound while the node has little free memory. */
   sizeBytes: number;
-  /** The fixed costs of the open connections. */
+  /** The fixed costs of Redis connections, and of the HTTP requests that wait or stream. */
   openBytes = 0;
   /** Memory by which the process may still grow. */
   headroomBytes = Infinity;
-  /** The memory outside the heap, which includes the idle HTTP connections. */
-  nativeBytes = 0;
-  /** Time until which a crowd of HTTP connections counts as arriving. */
-  arrivingUntilMs = -Infinity;
+  /** The memory that is set aside for the HTTP connections being served, whatever they do. */
+  socketBytes = 0;
+  /** The part of `openBytes` that belongs to Redis connections. */
+  redisBytes = 0;
+  /** Whether HTTP connections wait to be served. */
+  isCrowded = false;
   #openBytesMax = Infinity;
   /** The budget, or what responses still hold of an earlier, larger one. */
   #grantedBytes: number;
@@ -94,14 +98,14 @@ export class ConnectionBudget {
     return this.#overdraft !== undefined;
   }
 
-  /** Whether the process has used up its headroom, perhaps for connections that nobody counts. */
+  /** Whether the process has used up its headroom. */
   get isProcessFull(): boolean {
     return this.headroomBytes <= 0;
   }
 
-  /** Whether the idle connections may have outgrown their memory. */
-  get isCrowded(): boolean {
-    return this.isProcessFull || this.nativeBytes > this.#openBytesMax;
+  /** The fixed costs of all connections. A request that waits or streams includes its socket. */
+  get fixedBytes(): number {
+    return Math.max(this.openBytes, this.redisBytes + this.socketBytes);
   }
 
   /** The limit on the fixed costs of connections. */
@@ -155,7 +159,16 @@ export class ConnectionBudget {
 
   /** Returns whether a connection's fixed cost fits. Its owner then adds it to `openBytes`. */
   mayOpen(sizeBytes: number, isCheap = false): boolean {
-    return this.openBytes + sizeBytes <= this.#openBytesMax * (isCheap ? 1 + CHEAP_SHARE : 1);
+    return isCheap
+      ? this.fixedBytes + sizeBytes <= (1 + CHEAP_SHARE) * this.#openBytesMax
+      : this.openBytes + sizeBytes <= this.#openBytesMax;
+  }
+
+  /** Returns whether an HTTP connection fits. Its owner then adds it to `socketBytes`. */
+  mayAccept(sizeBytes: number, mayUseReserve = false): boolean {
+    const reserveBytes = RESERVE_SHARE * this.#openBytesMax;
+    const leftBytes = Math.max(this.#openBytesMax - this.redisBytes, reserveBytes);
+    return this.socketBytes + sizeBytes <= leftBytes + (mayUseReserve ? reserveBytes : 0);
   }
 
   /** Records a change in the memory of uploads or pushes, whose owners apply the bounds. */

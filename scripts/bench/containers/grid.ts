@@ -6,7 +6,7 @@
 
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
-import { readdirSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { Redis } from "ioredis";
 import type { TestCluster, TestNode } from "../../support/cluster.ts";
 import { sleep } from "../../support/wait.ts";
@@ -146,15 +146,29 @@ async function fill({ nodes }: TestCluster, sizeBytes: number): Promise<void> {
   await writer.write(sizeBytes);
 }
 
-/** Runs the selected cells. A cluster serves them until one fails or leaves work behind. */
+/** Restarts the nodes with the data that they had at the first call, which is faster than a fill. */
+async function reset(cluster: TestCluster): Promise<void> {
+  await Promise.all(cluster.nodes.map((node) => cluster.kill(node)));
+  for (const node of cluster.nodes) {
+    const filledDir = `${node.dataDir}-filled`;
+    if (existsSync(filledDir)) rmSync(node.dataDir, { recursive: true });
+    else Deno.renameSync(node.dataDir, filledDir);
+    cpSync(filledDir, node.dataDir, { recursive: true });
+    cluster.spawn(node);
+  }
+  await cluster.ready();
+}
+
+/** Runs the selected cells. The same processes serve them until one fails or leaves work behind. */
 export async function* runGrid(
   containers: Containers,
   options: GridOptions,
 ): AsyncGenerator<SceneResult> {
+  await using cluster = containers.startCluster(options.nodes, options.checkout);
+  await cluster.ready();
+  await fill(cluster, DATA_SHARE * containers.sizeBytes);
   for (const cells = listCells(options); cells.length > 0;) {
-    await using cluster = containers.startCluster(options.nodes, options.checkout);
-    await cluster.ready();
-    await fill(cluster, DATA_SHARE * containers.sizeBytes);
+    await reset(cluster);
     const [node] = cluster.nodes;
     const admin = new Redis(node.redis.plain, "127.0.0.1", {
       commandTimeout: BYSTANDER_TIMEOUT_MS,

@@ -96,7 +96,7 @@ export function beginKeyCall(
 }
 
 function beginGet(
-  { service, responseBudget }: CallDeps["host"],
+  { service, measureValue, responseBudget }: CallDeps["host"],
   gate: CallGate,
   { path, query, headers }: Call,
   options: RequestOptions,
@@ -106,6 +106,10 @@ function beginGet(
     !["raw", "limit", "after", "snapshot", "moment"].some((name) => parameters.has(name));
   if (!isPlain || !gate.isFree("read", key)) return undefined;
   const bounds = parseConsistency(parameters, headers?.minApplied);
+  // A value for which there is no room would be copied only to be dropped.
+  const mayFit = responseBudget.hasRoomFor(FAST_PATH_VALUE_SIZE_BYTES_MAX) ||
+    responseBudget.hasRoomFor(measureValue?.(key) ?? 0);
+  if (!mayFit) return { key, operation: "get", response: Promise.resolve(NEEDS_SEPARATE_REQUEST) };
   const response = bounds === undefined
     ? service.read(key, options)
     : service.readStale(key, bounds, options);

@@ -53,6 +53,8 @@ const GAIN_SHARE = 1 / 32;
 const PERIOD_MS = 1500;
 /** Minimum interval between collections of garbage. Each pauses the node for milliseconds. */
 const COLLECT_INTERVAL_MS = 50;
+/** That interval as a multiple of the last collection's duration, while there is headroom. */
+const REST_DURATIONS = 4;
 /** Minimum interval between collections if the process has not grown since the last one. */
 const COLLECT_AGAIN_INTERVAL_MS = 250;
 /** That interval as a multiple of the last collection's duration, if that is more. */
@@ -80,11 +82,6 @@ export class ProcessMemory {
    * not excuse a resident size beyond the headroom.
    */
   openBytes = 0;
-  /**
-   * Time for which a trim is put off. The native memory of a crowd's connections looks like free
-   * memory, and a trim takes memory at first.
-   */
-  trimDelayMs = 0;
   readonly #clock: Clock;
   readonly #process: Process;
   readonly #maxBytes: number;
@@ -104,6 +101,8 @@ export class ProcessMemory {
   /** Free memory that the allocator retains. */
   #unusedBytes = 0;
   #emptyHeapBytes = 0;
+  /** Largest size of the heap since a thorough collection. V8 pools the pages that it gives up. */
+  #peakHeapBytes = 0;
   #dataBytes = 0;
   /** Largest size of the stores since the allocator last returned its free memory. */
   #peakDataBytes = 0;
@@ -119,8 +118,6 @@ export class ProcessMemory {
   #shrunkMs = -Infinity;
   #shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
   #trimmedMs = -Infinity;
-  /** Time since which a trim has been put off. */
-  #trimWantedMs: number | undefined;
   /** Least free memory that the allocator has retained since it last returned some. */
   #leastUnusedBytes = 0;
 
@@ -144,11 +141,6 @@ export class ProcessMemory {
       : this.overheadBytes;
   }
 
-  /** Memory that the runtime has taken since its start, for connections or as free memory. */
-  get nativeBytes(): number {
-    return this.#unusedBytes;
-  }
-
   /** Time until the last trim has taken effect. */
   get trimLeftMs(): number {
     return Math.max(0, this.#trimmedMs + TRIM_DURATION_MS - this.#clock.monotonicMs());
@@ -166,7 +158,6 @@ export class ProcessMemory {
   measure(dataBytes: number, accountedBytes: number, copiesBytes: number, isFull: boolean): void {
     // A follower detects deletions only by the drop in data size.
     if (!isFull && this.excessBytes < 0 || dataBytes < this.#dataBytes) this.expectGarbage();
-    if (this.trimDelayMs === 0) this.#trimWantedMs = undefined;
     this.#dataBytes = dataBytes;
     this.#peakDataBytes = Math.max(this.#peakDataBytes, dataBytes);
     this.#accountedBytes = accountedBytes + copiesBytes;
@@ -176,10 +167,13 @@ export class ProcessMemory {
     const nowMs = this.#clock.monotonicMs();
     // Only a thorough collection returns empty heap space. It pauses the node for longer, and
     // discards its optimized code.
+    const heapBytes = this.#process.heapBytes?.() ?? 0;
+    this.#peakHeapBytes = Math.max(this.#peakHeapBytes, heapBytes + this.#emptyHeapBytes);
     const isBloated = this.excessBytes >= 0 &&
-      this.#emptyHeapBytes >= BLOATED_SHARE * this.#maxBytes;
+      this.#peakHeapBytes - heapBytes >= BLOATED_SHARE * this.#maxBytes;
     if ((isFull || isBloated) && nowMs - this.#shrunkMs >= this.#shrinkIntervalMs) {
       this.#shrunkMs = nowMs;
+      this.#peakHeapBytes = 0;
       this.#shrinkIntervalMs = Math.min(2 * this.#shrinkIntervalMs, SHRINK_INTERVAL_MS_MAX);
       this.#collect("thorough");
     } else if (this.#isCollectionDue(nowMs)) this.#collect("quick");
@@ -204,7 +198,9 @@ export class ProcessMemory {
     const besideBytes = this.#usedBytes - this.#dataBytes;
     const fits = () => this.#residentBytes + sizeBytes <= PEAK_SHARE * this.#maxBytes;
     const isTight = !fits() || this.#usedBytes + sizeBytes >= COLLECT_SHARE * this.#maxBytes;
-    if (isTight && besideBytes >= this.#knownBytes && this.#mayCollectAgain(0)) {
+    if (
+      isTight && besideBytes >= this.#knownBytes && this.#mayCollectAgain(fits() ? this.#restMs : 0)
+    ) {
       this.#collect("quick");
     }
     if (fits()) return true;
@@ -274,7 +270,13 @@ export class ProcessMemory {
     const besideBytes = this.#usedBytes - this.#dataBytes - this.openBytes;
     const garbageBytes = besideBytes - this.#accountedBytes - knownBytes;
     if (garbageBytes < (isHigh ? 0 : GARBAGE_SHARE * maxBytes)) return false;
-    return this.#mayCollectAgain(COLLECT_INTERVAL_MS);
+    const restMs = this.excessBytes < 0 ? this.#restMs : 0;
+    return this.#mayCollectAgain(Math.max(COLLECT_INTERVAL_MS, restMs));
+  }
+
+  /** Time that a collection leaves for other work, if the next is only a precaution. */
+  get #restMs(): number {
+    return REST_DURATIONS * this.#collectionMs;
   }
 
   /** Whether the process has grown since the last collection, or work has ended that it spared. */
@@ -357,8 +359,6 @@ export class ProcessMemory {
     // What the last trim has left is fragmented, so an early trim must have more to gain.
     const keptBytes = sinceMs < TRIM_INTERVAL_MS ? this.#leastUnusedBytes : 0;
     if (sinceMs < intervalMs || this.#unusedBytes - keptBytes < unusedBytesMin) return;
-    if (nowMs - (this.#trimWantedMs ??= nowMs) < this.trimDelayMs) return;
-    this.#trimWantedMs = undefined;
     this.#leastUnusedBytes = this.#unusedBytes;
     this.#trimmedMs = nowMs;
     this.#peakDataBytes = this.#dataBytes;

@@ -2,7 +2,7 @@
 // limit that all listeners share, and lends what is left to the cache of open value files.
 //
 // The limit is the process's descriptor limit minus the reserve. It is probed instead of counted,
-// because `Deno.serve` does not report its connections. The reserved descriptors are held open, and
+// because the runtime has descriptors of its own. The reserved descriptors are held open, and
 // are released when storage needs them or the HTTP server runs out. No listener accepts a client
 // until the entire reserve has been reacquired.
 

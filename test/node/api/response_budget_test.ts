@@ -280,13 +280,3 @@ Deno.test("a stream counts until its socket has taken it, also after it was abor
   assertEquals([responseBudget.sizeBytes, connections.openBytes], [0, 0]);
   begin(client("b"), 10);
 });
-
-Deno.test("a node whose idle connections take too much keeps only the same few alive", () => {
-  const { responseBudget } = rig();
-  const listKept = () =>
-    ["a", "b", "c", "a"].filter((connection) => !responseBudget.mustClose({ connection }, false));
-  responseBudget.connections.limitOpenBytes(0);
-  assertEquals(listKept(), ["a", "b", "c", "a"]);
-  responseBudget.connections.nativeBytes = 2 * responseBudget.connections.openBytesMax;
-  assertEquals(listKept(), ["a", "a"]);
-});

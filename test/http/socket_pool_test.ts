@@ -1,0 +1,82 @@
+// Tests the admission of HTTP connections on real sockets, with a pool that has room for none but
+// the few of each host.
+
+import { assert, assertEquals } from "@std/assert";
+import { SocketPool } from "../../src/http/socket_pool.ts";
+import { ConnectionBudget } from "../../src/node/connection_budget.ts";
+import { DenoClock, DenoHttpServer } from "../../src/platform/deno/mod.ts";
+import type { HttpHandler } from "../../src/platform/ports.ts";
+
+async function listen(handler: HttpHandler) {
+  const budget = new ConnectionBudget(0);
+  budget.limitOpenBytes(0);
+  budget.socketBytes = budget.openBytesMax;
+  const clock = new DenoClock();
+  const pool = new SocketPool({ setTimer: (ms, fire) => clock.setTimer(ms / 10, fire) }, budget);
+  const server = await new DenoHttpServer().listen("127.0.0.1:0", handler, (s) => pool.admit(s));
+  const connections: Deno.Conn[] = [];
+  return {
+    budget,
+    async send(): Promise<Deno.Conn> {
+      const connection = await Deno.connect({ port: Number(server.address.split(":")[1]) });
+      connections.push(connection);
+      await connection.write(new TextEncoder().encode("GET / HTTP/1.1\r\nhost: a\r\n\r\n"));
+      return connection;
+    },
+    async [Symbol.asyncDispose]() {
+      for (const connection of connections) connection[Symbol.dispose]();
+      await server.shutdown(1000);
+    },
+  };
+}
+
+async function until(isMet: () => boolean): Promise<void> {
+  while (!isMet()) await new Promise((resolve) => setTimeout(resolve, 1));
+}
+
+async function readStatus(connection: Deno.Conn): Promise<string> {
+  const head = new Uint8Array(12);
+  await connection.read(head);
+  return new TextDecoder().decode(head).slice(-3);
+}
+
+Deno.test("connections beyond the memory wait unread, and replace only idle ones", async () => {
+  const released = Promise.withResolvers<void>();
+  let startedCount = 0;
+  await using server = await listen(() => {
+    startedCount++;
+    return released.promise.then(() => new Response("ok"));
+  });
+  server.budget.socketBytes -= 1024 * 1024;
+  const connections = await Promise.all(Array.from({ length: 80 }, server.send));
+  await until(() => server.budget.isCrowded);
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  assert(startedCount < connections.length, "all requests were read");
+  released.resolve();
+  for (const connection of connections) assertEquals(await readStatus(connection), "200");
+});
+
+Deno.test("a stream is cancelled if its connection has closed before the response", async () => {
+  const response = Promise.withResolvers<Response>();
+  let isCancelled = false;
+  await using server = await listen((_request, _address, delivery) => {
+    setTimeout(() => delivery!.disconnect!());
+    return response.promise;
+  });
+  await readStatus(await server.send());
+  await until(() => server.budget.socketBytes === server.budget.openBytesMax);
+  response.resolve(new Response(new ReadableStream({ cancel: () => void (isCancelled = true) })));
+  await until(() => isCancelled);
+});
+
+Deno.test("disconnecting a client that does not read ends its response", async () => {
+  const ended = Promise.withResolvers<void>();
+  await using server = await listen((_request, _address, delivery) => {
+    delivery!.completed.then(ended.resolve, () => ended.resolve());
+    setTimeout(() => delivery!.disconnect!(), 100);
+    return new Response(new ReadableStream({ pull: (out) => out.enqueue(new Uint8Array(1e6)) }));
+  });
+  await server.send();
+  await ended.promise;
+  await until(() => server.budget.socketBytes === server.budget.openBytesMax);
+});

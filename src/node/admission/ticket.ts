@@ -100,6 +100,7 @@ export class Ticket {
     if (this.#cohort !== undefined) {
       const isLargeValue = this.rounds === 1 && !this.isBatched(this.#cost);
       this.#resources.window.finish(this.#cohort, this.#cost, this.rounds, isLargeValue);
+      if (this.isPipeline) this.#resources.window.finishPipeline(this.#cohort, this.#cost);
     }
     this.#cohort = undefined;
     if (keepsUpload && (this.#upload?.stage ?? "arriving") === "arriving") {

@@ -67,6 +67,18 @@ Deno.test("fewer requests run after late ones, and more after prompt ones", asyn
   assertEquals(counts.slice(1).map((count, i) => Math.sign(count - counts[i])), [-1, -1, 1, 1]);
 });
 
+Deno.test("pipelines enter in smaller parts while they are very late", async () => {
+  const { gate, send, tick, finish } = setUp();
+  const wholeSize = gate.partSize;
+  const pipeline = send({ cost: wholeSize });
+  pipeline.ticket.isPipeline = true;
+  await tick(BUSY, 60);
+  await finish([pipeline]);
+  assert(gate.partSize < wholeSize);
+  await tick(IDLE, 60);
+  assertEquals(gate.partSize, wholeSize);
+});
+
 Deno.test("late requests narrow the window from what was in flight, even if they never finish", async () => {
   for (const finishes of [true, false]) {
     const { sendMany, tick, finish } = setUp();

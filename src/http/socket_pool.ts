@@ -16,7 +16,7 @@ const FEW_COUNT = 16;
 const SWEEP_MS = 250;
 /** Number of sweeps after which a connection is idle: after a response, and before any request. */
 const IDLE_SWEEPS = 6;
-const SILENT_SWEEPS = 40;
+const SILENT_SWEEPS = 120;
 
 interface Activity {
   /** Number of requests at the last sweep. */

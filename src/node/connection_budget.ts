@@ -275,6 +275,8 @@ export class ConnectionBudget {
       if (!this.#mayResize(reservation, sizeBytes)) return sizeBytes;
       this.#endWait(reservation);
       this.#assign(reservation, Math.max(sizeBytes, reservation.sizeBytes));
+      // The response that has made room is garbage now, even if nothing of it was sent.
+      this.countChurn(sizeBytes);
       onGranted();
     }
     return Infinity;

@@ -353,7 +353,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     breaks: "work does not get dearer when CPU time is short",
     recipe: gateTest("batch"),
     file: "src/node/admission/cpu_window.ts",
-    target: "isBatched && this.#used < BATCH_SIZE",
+    target: "isBatched && 2 * this.#used < this.partSize",
     replacement: "isBatched && this.#used < -BATCH_SIZE",
   },
   {

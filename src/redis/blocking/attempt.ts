@@ -11,12 +11,15 @@ import { listPartitions, runInOrder } from "../pipeline/connection_order.ts";
 import {
   fromCollectionAccess,
   type SpeculationResult,
+  type SpeculativeCommand,
   toResult,
 } from "../speculation/speculative_command.ts";
 import { attemptWithClaim } from "../pipeline/reply_claim.ts";
 
 /** A call whose words another node may replace for later attempts. */
 type RetriedCall = Call & { words: readonly string[] };
+
+const NOT_ATTEMPTED = Promise.resolve<SpeculationResult>({ ok: true, reply: NULL_ARRAY });
 
 /** Result of an attempt that has found no data. */
 export class NoData {
@@ -146,8 +149,10 @@ function speculate(
   if (memory === undefined || !onlyReads(call)) {
     return context.speculate(client, partition, command);
   }
-  return attemptWithClaim(memory, command, (one) => context.attempt(client, partition, one))
-    .then(toResult);
+  // A client may disconnect while it waits for memory, and then needs no reply.
+  const attemptOnce = (one: SpeculativeCommand) =>
+    client.isLeaving ? NOT_ATTEMPTED : context.attempt(client, partition, one);
+  return attemptWithClaim(memory, command, attemptOnce).then(toResult);
 }
 
 function onlyReads({ context, words }: Call): boolean {

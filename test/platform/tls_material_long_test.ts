@@ -213,3 +213,26 @@ Deno.test({
   sanitizeOps: false,
   sanitizeResources: false,
 });
+
+Deno.test({
+  name: "a connection that is reset before it is accepted does not pause the HTTP listener",
+  ignore: lacks("openssl"),
+  async fn() {
+    const current = await selfSigned();
+    using client = Deno.createHttpClient({ caCerts: [current.cert] });
+    for (const source of [undefined, { current, onChange() {} }]) {
+      const server = await new DenoHttpServer(source).listen(
+        "127.0.0.1:0",
+        () => new Response("a"),
+      );
+      const reset = `import { connect } from "node:net";
+        const socket = connect(${server.address.split(":")[1]}, "127.0.0.1");
+        socket.on("connect", () => socket.resetAndDestroy());`;
+      // The server cannot accept while this process waits for the child.
+      assert(new Deno.Command(Deno.execPath(), { args: ["eval", reset] }).outputSync().success);
+      const response = await fetch(`${source ? "https" : "http"}://${server.address}/`, { client });
+      assertEquals(await response.text(), "a");
+      await server.shutdown(100);
+    }
+  },
+});

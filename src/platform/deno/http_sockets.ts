@@ -5,7 +5,7 @@
 // exports but does not document. Any other than the tested version of Deno gets `Deno.serve`.
 
 import type { HttpDelivery, HttpHandler, HttpSocket } from "../ports.ts";
-import { formatAddress } from "./network.ts";
+import { acceptLive, formatAddress } from "./network.ts";
 
 export type Server = Pick<Deno.HttpServer<Deno.NetAddr>, "addr" | "finished" | "shutdown">;
 type ListenOptions = Deno.ListenOptions | Deno.ListenOptions & Deno.TlsCertifiedKeyPem;
@@ -72,6 +72,8 @@ class DenoHttpSocket implements HttpSocket {
       return responding;
     };
     try {
+      // A TLS connection has no such option. The runtime sets TCP_NODELAY, as for `Deno.serve`.
+      (this.#connection as Partial<Deno.TcpConn>).setKeepAlive?.(true);
       // A real signal would turn an error of its listener into an uncaught exception.
       const signal = { addEventListener: (_: string, abort: () => void) => this.#abort = abort };
       this.#server = serveConnection!(this.#connection, signal, respond, onError, ignore);
@@ -127,7 +129,11 @@ export function startServer(
   const accept = async () => {
     using _ = listener;
     try {
-      for (;;) onSocket(new DenoHttpSocket(await listener.accept(), handler, sockets));
+      for (;;) {
+        onSocket(
+          new DenoHttpSocket(await acceptLive<Deno.Conn<Deno.NetAddr>>(listener), handler, sockets),
+        );
+      }
     } catch (cause) {
       if (isListening) throw cause;
     }

@@ -26,6 +26,23 @@ export function parseAddressOrThrow(address: Address): { hostname: string; port:
   return result;
 }
 
+/** Accepts the next connection whose client has not reset it, as the checks of load balancers do. */
+export async function acceptLive<Accepted>(
+  listener: { accept(): Promise<Accepted> },
+): Promise<Accepted> {
+  const { ConnectionAborted, ConnectionReset, NotConnected } = Deno.errors;
+  for (;;) {
+    try {
+      return await listener.accept();
+    } catch (cause) {
+      const kinds = [NotConnected, ConnectionReset, ConnectionAborted];
+      // macOS reports EINVAL for the address of such a connection.
+      const isReset = kinds.some((kind) => cause instanceof kind) || /os error 22/.test(`${cause}`);
+      if (!isReset) throw cause;
+    }
+  }
+}
+
 class DenoConnection implements Connection {
   readonly remote: Address;
   readonly #connection: Deno.TcpConn;
@@ -80,7 +97,7 @@ export class DenoNetwork implements Network {
       for (;;) {
         let accepted: Deno.TcpConn;
         try {
-          accepted = await listener.accept();
+          accepted = await acceptLive(listener);
         } catch (cause) {
           if (cause instanceof Deno.errors.BadResource) return; // The listener was closed.
           if (cause instanceof Deno.errors.Interrupted) return;

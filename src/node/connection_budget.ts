@@ -36,6 +36,8 @@ const CHURN_SHARE = 1 / 7;
 const CHEAP_SHARE = 1 / 4;
 /** Fraction of that limit that a crowd leaves to the HTTP connections of others. */
 const RESERVE_SHARE = 1 / 8;
+/** Fraction of a stream's fixed cost that is its socket. */
+const SOCKET_SHARE = 2 / 3;
 
 /** Memory for one response, or for the replies of one connection. Only the budget changes it. */
 export class Reservation {
@@ -108,6 +110,11 @@ export class ConnectionBudget {
     return Math.max(this.openBytes, this.redisBytes + this.socketBytes);
   }
 
+  /** The part of `socketBytes` that streams and waits for locks can occupy. */
+  get lastingSocketBytes(): number {
+    return SOCKET_SHARE * (this.openBytes - this.redisBytes);
+  }
+
   /** The limit on the fixed costs of connections. */
   get openBytesMax(): number {
     return this.#openBytesMax;
@@ -167,7 +174,11 @@ export class ConnectionBudget {
   /** Returns whether an HTTP connection fits. Its owner then adds it to `socketBytes`. */
   mayAccept(sizeBytes: number, mayUseReserve = false): boolean {
     const reserveBytes = RESERVE_SHARE * this.#openBytesMax;
-    const leftBytes = Math.max(this.#openBytesMax - this.redisBytes, reserveBytes);
+    // Requests that last must leave room for others, even if the limit has fallen since they began.
+    const leftBytes = Math.max(
+      this.#openBytesMax - this.redisBytes,
+      this.lastingSocketBytes + reserveBytes,
+    );
     return this.socketBytes + sizeBytes <= leftBytes + (mayUseReserve ? reserveBytes : 0);
   }
 

@@ -2,6 +2,7 @@
 // the few of each host.
 
 import { assert, assertEquals } from "@std/assert";
+import { ResponseBudget } from "../../src/node/api/response_budget.ts";
 import { SocketPool } from "../../src/http/socket_pool.ts";
 import { ConnectionBudget } from "../../src/node/connection_budget.ts";
 import { DenoClock, DenoHttpServer } from "../../src/platform/deno/mod.ts";
@@ -79,4 +80,19 @@ Deno.test("disconnecting a client that does not read ends its response", async (
   await server.send();
   await ended.promise;
   await until(() => server.budget.socketBytes === server.budget.openBytesMax);
+});
+
+Deno.test("requests that last leave connections for their host, also after the limit falls", () => {
+  const budget = new ConnectionBudget(0);
+  const responses = new ResponseBudget(new DenoClock(), budget);
+  const pool = new SocketPool({ setTimer: () => ({ cancel() {} }) }, budget);
+  const last = () => new Promise<void>(() => {});
+  const connect = () => {
+    pool.admit({ host: "a", startedCount: 1, inFlightCount: 1, serve: last, close() {} });
+    assert(!budget.isCrowded, "the connection waits");
+  };
+  budget.limitOpenBytes(100 * 1024 * 1024);
+  do connect(); while (responses.runLasting(last) !== undefined);
+  budget.limitOpenBytes(0);
+  connect();
 });

@@ -13,5 +13,6 @@ export function defaultJobs(): number {
 export function simArguments(folder: string, script: string): string[] {
   const { tasks } = JSON.parse(Deno.readTextFileSync(`${folder}/deno.json`));
   const [, ...rest] = ((tasks.sim.command ?? tasks.sim) as string).split(" ");
-  return [...rest.slice(0, -1), script];
+  // For a script outside `folder`, Deno would find no configuration, and would empty the lock file.
+  return [...rest.slice(0, -1), "--config=deno.json", script];
 }

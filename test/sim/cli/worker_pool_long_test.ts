@@ -2,10 +2,10 @@
 // seed.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { type CampaignOptions, newCampaign, runCampaign, type Runner } from "../../cli/campaign.ts";
-import { WorkerPool } from "../../cli/worker_pool.ts";
-import { RunProcess, TERMINATION } from "../../cli/run_process.ts";
-import { drawSchedule } from "../../schedule.ts";
+import { type CampaignOptions, newCampaign, runCampaign, type Runner } from "./campaign.ts";
+import { WorkerPool } from "./worker_pool.ts";
+import { RunProcess, TERMINATION } from "./run_process.ts";
+import { drawSchedule } from "../schedule.ts";
 
 const OPTIONS: CampaignOptions = {
   out: undefined,
@@ -112,6 +112,8 @@ Deno.test("a worker process that exits or hangs fails its seed and is replaced",
       console.log(JSON.stringify({ seed }));
     }`,
   );
+  const readLock = () => Deno.readTextFileSync(new URL("../../../deno.lock", import.meta.url));
+  const lock = readLock();
   const process = new RunProcess({ script, runMsMax: 5000 });
   try {
     const results = [];
@@ -122,6 +124,7 @@ Deno.test("a worker process that exits or hangs fails its seed and is replaced",
     assertMatch(exited!.message, /exit code 7/);
     assertMatch(hung!.message, /killed after 5 s/);
     assertEquals(results.filter(({ failure }) => failure === undefined).length, 3);
+    assertEquals(readLock(), lock, "a script outside the checkout must keep the lock file");
   } finally {
     await process.end();
     Deno.removeSync(script);

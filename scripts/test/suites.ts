@@ -51,6 +51,7 @@ export const META_FILES: readonly string[] = [
   "test/mutants/kills_long_test.ts",
   "test/mutants/own_tests_long_test.ts",
   "test/sim/cli/campaign_long_test.ts",
+  "test/sim/cli/worker_pool_long_test.ts",
   "test/sim/reach/instrument_long_test.ts",
   "test/sim/reach/reach_long_test.ts",
   "test/sim/workloads/api/against_redis_long_test.ts",
@@ -59,10 +60,11 @@ export const META_FILES: readonly string[] = [
   "test/sim/scenarios/storage/batch_long_test.ts",
   "test/e2e/soak_long_test.ts",
   "test/e2e/api_mutant_long_test.ts",
-  // The chaos runner against other databases. `.ci/run` adds these files if chaos/ has changed.
+  // The chaos runner against other databases, and against stores with planted bugs.
   "test/chaos/e2e/external_systems_long_test.ts",
   "test/chaos/e2e/maelstrom_long_test.ts",
   "test/chaos/e2e/maelstrom_python_long_test.ts",
+  "test/chaos/e2e/matrix_long_test.ts",
   "test/chaos/e2e/nats_long_test.ts",
   "test/chaos/e2e/planted_bugs_long_test.ts",
   "test/chaos/e2e/power_cut_long_test.ts",
@@ -79,6 +81,8 @@ const PATIENT = { alone: false } as const;
 const SLOW = { gate: false } as const;
 /** Tests that would leave a core idle at the end if they waited for each other in one process. */
 const HEAVY = { gate: false, shares: false, timeoutMs: SLOW_TIMEOUT_MS } as const;
+/** Tests that run nodes in the simulator. A shared process compiles the node only once. */
+const SIMULATED = { ...SLOW, shares: true, simulates: true, timeoutMs: SLOW_TIMEOUT_MS } as const;
 
 /**
  * Settings for a file or folder that differ from what its path says. The longest matching path
@@ -88,6 +92,7 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/sim/fixed_seeds": { timeoutMs: 2_400_000 },
   "test/scripts/e2e/npm_package_long_test.ts": { ...PATIENT, timeoutMs: 1_800_000 },
   "test/e2e/soak_long_test.ts": { timeoutMs: 900_000 },
+  "test/cli/e2e/follow_faults_long_test.ts": PATIENT,
   "test/local/e2e": PATIENT,
   "test/scripts/e2e/release_checker_long_test.ts": PATIENT,
   "test/chaos/e2e/maelstrom_long_test.ts": PATIENT,
@@ -101,10 +106,11 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "checker/test/e2e": PATIENT,
   "test/sim/reach/reach_long_test.ts": { timeoutMs: 2_400_000 },
   "test/sim/themes/themes_long_test.ts": { timeoutMs: 1_200_000 },
-  "test/sim/scenarios/storage/cache_eviction_long_test.ts": HEAVY,
+  "test/sim/scenarios/cluster/slow_node_long_test.ts": { ...SIMULATED, ...HEAVY },
+  "test/sim/scenarios/storage/cache_eviction_long_test.ts": { ...SIMULATED, ...HEAVY },
   "test/sim/smoke_test.ts": HEAVY,
-  "test/sim/scenarios": { ...SLOW, shares: true, simulates: true, timeoutMs: SLOW_TIMEOUT_MS },
-  "test/sim": { ...SLOW, shares: true, timeoutMs: SLOW_TIMEOUT_MS },
+  "test/sim/scenarios": SIMULATED,
+  "test/sim": SIMULATED,
 
   "test/cli/e2e/deadlines_long_test.ts": { ...PATIENT, urgent: true },
   "test/cli/e2e": PATIENT,

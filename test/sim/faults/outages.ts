@@ -268,12 +268,16 @@ export class Outages {
     const { network: { scheduler: { nowMs } }, nodes } = this.#scene;
     this.#topology ??= nodes.map(({ process }) => process?.running?.node.topology)
       .find((topology) => topology?.isKnown);
-    const placed = nodes.flatMap((node) => replicasOf([node]).map((hosted) => ({ node, hosted })));
-    const byGroup = Map.groupBy(placed, ({ hosted }): PartitionId => hosted.partition);
+    const byGroup: { node: SimNode; hosted: RunningReplica }[][] = [];
+    for (const node of nodes) {
+      for (const hosted of replicasOf([node])) {
+        (byGroup[hosted.partition] ??= []).push({ node, hosted });
+      }
+    }
     const sound = core.filter((node) => this.isSound(node, nowMs));
     for (const { partition } of this.#topology?.map.partitions ?? []) {
       const group = this.#groups[partition] ??= new Group();
-      const all = byGroup.get(partition) ?? [];
+      const all = byGroup[partition] ?? [];
       const leading = all.filter(({ hosted }) => hosted.replica.isLeader);
       const [hosts, leaders] = [all, leading].map((some) => some.map(({ node }) => node));
       // A leader that hands over waits for its successor, which may be the faulty node.

@@ -45,8 +45,14 @@ export function hasBacklog(nodes: readonly SimNode[]): boolean {
 
 /** Returns the undamaged replicas of all running nodes. */
 export function replicasOf(nodes: readonly SimNode[]): RunningReplica[] {
-  return nodes.flatMap(({ process }) => [...process?.running?.node.hosting?.all() ?? []])
-    .filter((hosted): hosted is RunningReplica => hosted.kind !== "damaged");
+  // The checks call this every few events, and `flatMap` is several times slower than a loop.
+  const replicas: RunningReplica[] = [];
+  for (const { process } of nodes) {
+    for (const hosted of process?.running?.node.hosting?.all() ?? []) {
+      if (hosted.kind !== "damaged") replicas.push(hosted);
+    }
+  }
+  return replicas;
 }
 
 /** Describes a partition with no move in progress whose leader's voters differ from the map. */

@@ -158,15 +158,15 @@ function describeEffect(
     return Iterator.from(store.recordsIn(range)).filter((record) =>
       !isRange || record.revision > revision || (record.expiresAtMs ?? Infinity) > timeMs
     ).toArray();
-  }).filter(({ key }) => !isIgnored(key)).map((record) => {
-    const lists = table.lists(record.key);
-    return {
-      record,
-      items: lists && Array.from(encodeItemChunks(lists), latin1FromBytes).join(""),
-    };
+  }).filter(({ key }) => !isIgnored(key));
+  // Escaping the items of a large collection for JSON would take most of the check's time.
+  const items = records.map(({ key }) => {
+    const lists = table.lists(key);
+    return lists && Array.from(encodeItemChunks(lists), latin1FromBytes).join("");
   });
   table.release();
-  return JSON.stringify({ result, records }, (name, value) => {
+  const sized = records.map((record, i) => ({ record, itemsLength: items[i]?.length }));
+  const json = JSON.stringify({ result, records: sized }, (name, value) => {
     if (name === "revision" || name === "createRevision") return value > revision ? "new" : value;
     // Like a revision, the number of a message depends on the commits since the prepare.
     if (value?.kind === "receipt") {
@@ -179,4 +179,5 @@ function describeEffect(
     const text = typeof content === "string" ? content : latin1FromBytes(content);
     return { key, text, contentType, revision: value.revision, createRevision, expiresAtMs };
   });
+  return json + items.join("");
 }

@@ -13,7 +13,7 @@ import { Violation } from "./violation.ts";
 /** Cluster map and replicas of one node incarnation at the last check. */
 interface Seen {
   map: ClusterMap;
-  readonly held: Map<PartitionId, HostedReplica>;
+  held: readonly HostedReplica[];
 }
 
 export class Maps {
@@ -27,19 +27,24 @@ export class Maps {
     factsOf: (partition: PartitionId) => GroupFacts,
   ): void {
     let seen = this.#seen.get(hosting);
-    if (seen === undefined) this.#seen.set(hosting, seen = { map: UNKNOWN_MAP, held: new Map() });
+    if (seen === undefined) this.#seen.set(hosting, seen = { map: UNKNOWN_MAP, held: [] });
     if (map !== seen.map) {
       seen.map = map;
       noteLeavers(map, factsOf);
     }
-    for (const [partition, before] of seen.held) {
-      const now = hosting.get(partition);
-      if (now === before) continue;
-      if (now?.replicaId !== before.replicaId) checkDeleted(name, before, factsOf(partition));
-      seen.held.delete(partition);
+    if (holdsExactly(hosting, seen.held)) return;
+    for (const before of seen.held) {
+      const isKept = hosting.get(before.partition)?.replicaId === before.replicaId;
+      if (!isKept) checkDeleted(name, before, factsOf(before.partition));
     }
-    for (const hosted of hosting.all()) seen.held.set(hosted.partition, hosted);
+    seen.held = [...hosting.all()];
   }
+}
+
+function holdsExactly(hosting: ReplicaManager, held: readonly HostedReplica[]): boolean {
+  let count = 0;
+  for (const hosted of hosting.all()) if (hosted !== held[count++]) return false;
+  return count === held.length;
 }
 
 /** Records every replica that the map is removing or has removed. */

@@ -115,10 +115,16 @@ function checkEntry(watched: Watched, index: LogIndex, content: string): void {
   watched.report(new Violation("a result belongs to its own entry", message));
 }
 
+/** The entry that was split last. Each proposal of a batch looks for itself in the same entry. */
+let lastSplit: { readonly entry: string; readonly proposals: readonly string[] } | undefined;
+
 /** Returns the proposals contained in `entry`. */
-function splitEntry(entry: string): string[] {
+function splitEntry(entry: string): readonly string[] {
+  if (lastSplit?.entry === entry) return lastSplit.proposals;
   const data = bytesFromLatin1(entry);
-  return isBatchedEntry(data) ? Array.from(envelopesOf(data), latin1FromBytes) : [entry];
+  const proposals = isBatchedEntry(data) ? Array.from(envelopesOf(data), latin1FromBytes) : [entry];
+  lastSplit = { entry, proposals };
+  return proposals;
 }
 
 function checkTally(watched: Watched, { proposed, refused, applied }: Tally, reason: string): void {

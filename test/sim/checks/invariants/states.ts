@@ -55,7 +55,10 @@ export function tapMachine(
     if (store !== undefined) {
       inspect(() => checkCommit(watched, store, index, data, result as Applied, leases));
     }
-    if (isHashDue(machine, index)) checkState(watched, index);
+    if (isHashDue(machine, index)) {
+      checkState(watched, index);
+      watched.stateIndex = index;
+    }
     return result;
   };
   const image = machine.image.bind(machine);

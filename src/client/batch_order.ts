@@ -53,6 +53,7 @@ export function planRounds(
     const key = keys[position];
     const isRead = operations[position].op === "get";
     const shared = isRead ? openReads.get(key) : undefined;
+    // Reach: batch-keeps-reads-in-order
     if (shared !== undefined) return void shared.push(position);
     const call = [position];
     (rounds[round] ??= []).push(call);

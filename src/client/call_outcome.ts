@@ -20,6 +20,7 @@ export class CallOutcome {
   report<E>(error: E): E | PontoonError {
     const isUnderstated = this.#value === "unknown" && error instanceof PontoonError &&
       error.outcome === "none";
+    // Reach: sdk-outcome-stays-unknown
     if (!isUnderstated) return error;
     const { message, code, retryable, status, problem, cause } = error;
     return new PontoonError(message, {

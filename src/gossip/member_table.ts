@@ -121,6 +121,7 @@ export class MemberTable {
     const limit = RETRANSMIT_MULTIPLIER * Math.ceil(Math.log2(this.heardCount + 1));
     // One slot is reserved for the recipient's own status.
     const pickedMax = GOSSIP_UPDATES_PER_MESSAGE_MAX - 1;
+    // Reach: GOSSIP_UPDATES_PER_MESSAGE_MAX
     const fresh = [...this.#sendCounts].sort((a, b) => a[1] - b[1]).slice(0, pickedMax);
     const picked: Update[] = [];
     for (const [nodeId, times] of fresh) {

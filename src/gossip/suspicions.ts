@@ -68,6 +68,7 @@ export class Suspicions {
       // The member that raised the suspicion does not count as a confirmation.
       const confirmations = Math.min(GOSSIP_CONFIRMATIONS_MAX, confirmedBy.size - 1);
       const share = Math.log(confirmations + 1) / Math.log(GOSSIP_CONFIRMATIONS_MAX + 1);
+      // Reach: GOSSIP_CONFIRMATIONS_MAX
       if (nowMs >= startMs + Math.max(minMs, maxMs - (maxMs - minMs) * share)) due.push(nodeId);
     }
     for (const nodeId of due) this.#suspicions.delete(nodeId);

@@ -93,6 +93,7 @@ type Result = WriteResponse["applied"]["result"];
 /** Throws `KvConnectError` if the partition rejected a transaction instead of evaluating it. */
 function requireTxn(result: Result): asserts result is Extract<Result, { kind: "txn" }> {
   if (result.kind === "idempotency-table-full") {
+    // Reach: generation-claim-ends
     throw new KvConnectError(503, `Not applied: ${formatTableFull(result)}`);
   }
   if (result.kind !== "txn") throw new KvConnectError(400, `Not applied: ${result.kind}`);
@@ -329,6 +330,7 @@ export class Databases {
       if (compares === undefined) {
         // No write will validate the cached generation, and the check may name a newer one.
         const { records: [record] } = await this.#read(database, [key], []);
+        // Reach: cached-generation-is-checked
         if ((await this.#claimGeneration(database, record)).generation === generation) {
           return undefined;
         }

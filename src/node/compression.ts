@@ -99,6 +99,7 @@ export class Compressor {
     if (!(value instanceof Uint8Array) || value.length < this.#thresholdBytes) return value;
     if (value.length > COMPRESSION_SAMPLED_FROM_BYTES) {
       const middle = value.length >>> 1;
+      // Reach: COMPRESSION_SAMPLE_BYTES
       if (!this.#gains(value.subarray(middle, middle + COMPRESSION_SAMPLE_BYTES))) return value;
     }
     const zstd = zstdCompressSync(value, { params: this.#params });

@@ -215,6 +215,7 @@ export class ConnectionBudget {
   wait(reservation: Reservation, sizeBytes: number, onGranted: () => void): void {
     this.#endWait(reservation);
     const lane = `${Math.clz32(sizeBytes)} ${reservation.client}`;
+    // Reach: RESPONSES_SIZE_BYTES_MAX
     this.#waiting.set(reservation, { sizeBytes, lane, onGranted });
     this.#lanes.set(lane, (this.#lanes.get(lane) ?? new Set()).add(reservation));
     this.#wantedBytesMin = Math.min(this.#wantedBytesMin, sizeBytes);

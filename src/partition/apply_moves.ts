@@ -298,6 +298,7 @@ function completeDrops(
 
 function retire(entry: PartitionEntry, refs: readonly ReplicaRef[], epoch: LogIndex) {
   const retired = refs.map(({ replicaId, nodeId }) => ({ replicaId, nodeId, epoch }));
+  // Reach: RETIRED_KEPT_MAX
   return [...entry.retired, ...retired].slice(-RETIRED_KEPT_MAX);
 }
 

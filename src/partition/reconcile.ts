@@ -202,6 +202,7 @@ function learnerChanges(
       changes.some((change) => change.replicaId === replicaId);
     if (!present) changes.push({ type: "addLearner", replicaId });
   }
+  // Reach: MAP_CHANGES_PER_ENTRY_MAX
   return changes.slice(0, MAP_CHANGES_PER_ENTRY_MAX);
 }
 

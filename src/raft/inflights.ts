@@ -35,6 +35,7 @@ export class Inflights {
 
   /** Returns true if no message may be added until one is freed. */
   full(): boolean {
+    // Reach: APPEND_INFLIGHT_BYTES_MAX, APPEND_INFLIGHT_MAX
     return this.#count >= this.#maxMessages || this.#bytes >= this.#maxBytes;
   }
 

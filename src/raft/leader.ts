@@ -111,6 +111,7 @@ export function appendToOwnLog(raft: Raft, proposals: readonly Proposal[]): bool
   let sizeBytes = 0;
   for (let i = 0; i < proposals.length; i++) sizeBytes += proposals[i].data.length;
   const total = raft.uncommittedBytes + sizeBytes;
+  // Reach: UNCOMMITTED_SIZE_BYTES_MAX
   if (raft.uncommittedBytes > 0 && sizeBytes > 0 && total > raft.config.maxUncommittedBytes) {
     return false;
   }

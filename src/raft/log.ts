@@ -177,6 +177,7 @@ export class RaftLog {
     this.#applying = index;
     this.#applyingBytes += sizeBytes;
     // Pause if the budget is exhausted or if it truncated this batch.
+    // Reach: COMMITTED_SIZE_PER_READY_BYTES_MAX
     this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes ||
       index < this.#maxAppliable(allowUnstable);
   }

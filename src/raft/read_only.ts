@@ -53,6 +53,7 @@ export class ReadQueue {
 
 /** Accepts a local or forwarded read on the leader. Returns false if too many are pending. */
 export function leaderRead(raft: Raft, from: ReplicaId, context: number): boolean {
+  // Reach: PENDING_READS_MAX_DEFAULT
   if (raft.reads.length >= raft.config.maxPendingReads) return false;
   if (!committedInTerm(raft)) {
     raft.reads.postponed.push({ from, context });

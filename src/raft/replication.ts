@@ -44,6 +44,7 @@ export function maybeSendAppend(raft: Raft, progress: Progress, evenIfEmpty: boo
     if (!isFull) entries = compacted.entries;
   } else if (!isFull) entries = raft.log.entriesFrom(progress.next, maxMessageBytes);
   if (entries === null) return maybeSendSnapshot(raft, progress);
+  // Reach: APPEND_SIZE_BYTES_MAX
   if (entries.length === 0 && !evenIfEmpty) return false;
 
   const message = newMessage(MessageType.Append, progress.id, raft.id);

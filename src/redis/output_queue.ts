@@ -150,6 +150,7 @@ export class OutputQueue {
 
   #copy(): Uint8Array {
     const length = this.#measurePiece();
+    // Reach: REDIS_REPLY_SHORT_PIECE_SIZE_BYTES
     const buffer = this.#borrowBuffer(length);
     let at = 0;
     while (at < length && this.#next < this.#parts.length) {

@@ -101,6 +101,7 @@ export class LogCacheStorage implements Storage {
   /** Evicts entries up to at most `appliedIndex` when the cache exceeds `bytesMax`. */
   trim(appliedIndex: LogIndex, bytesMax: number): void {
     const { heldBytes } = this.#memory;
+    // Reach: LOG_WINDOW_BYTES_MAX, LOG_WINDOW_BYTES_MIN
     if (heldBytes <= bytesMax) return;
     const first = this.#memory.firstIndex();
     // Assume that entries have similar sizes, so a fraction of the bytes is that fraction of the

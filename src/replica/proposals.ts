@@ -274,6 +274,7 @@ export class Proposals<Result> {
    * any size.
    */
   #tryReserve(sizeBytes: number): boolean {
+    // Reach: PROPOSAL_QUEUE_BYTES_MAX
     if (this.#queuedBytes + sizeBytes > this.#queueBytesMax && this.#queue.length > 0) return false;
     this.#queuedBytes += sizeBytes;
     this.#queuedRequests++;

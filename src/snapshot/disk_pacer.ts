@@ -147,6 +147,7 @@ export class PacedFile {
       await this.#file.write(part, offset + done);
       done += part.length;
       this.endOffset = offset + done;
+      // Reach: SNAPSHOT_SYNC_EVERY_BYTES
       this.#unsyncedBytes += part.length;
       if (this.#unsyncedBytes === this.#stepBytes) await this.#endStep();
     }

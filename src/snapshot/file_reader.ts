@@ -170,6 +170,7 @@ export class SnapshotFileReader {
         ? 0
         : FRAME_HEADER_BYTES + frame.dataBytes;
       const full = this.#offset + lengthBytes - start > bytesMax || frame === "footer";
+      // Reach: SNAPSHOT_CHUNK_BYTES
       if (full && parts.length > 0) return { bytes: concatBytes(parts), last: false };
       const at = this.#offset;
       const found = await this.next();
@@ -193,6 +194,7 @@ export class SnapshotFileReader {
         Math.max(SNAPSHOT_READ_WINDOW_BYTES, length),
         this.sizeBytes - offset,
       );
+      // Reach: SNAPSHOT_READ_WINDOW_BYTES
       const { buffer } = this.#window;
       const window = this.#isReused && buffer.byteLength >= windowBytes
         ? new Uint8Array(buffer, 0, windowBytes)

@@ -25,6 +25,7 @@ export class Semaphore {
 
   /** Acquires a permit and runs `job`. The job starts immediately if a permit is free. */
   async run<T>(job: () => Promise<T>): Promise<T> {
+    // Reach: SNAPSHOT_TRANSFERS_MAX
     if (this.#running < this.#runningMax) this.#running++;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {

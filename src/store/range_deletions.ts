@@ -202,6 +202,7 @@ export function planDeletionStep(
     if (record.revision < id && isLiveAt(record, timeMs)) victims.push(last);
   }
   // Appending a zero byte gives the immediate successor of a key.
+  // Reach: CLEAR_BATCH_KEYS
   return {
     doomed: victims,
     next: examined < limit || last === undefined ? undefined : last + "\0",

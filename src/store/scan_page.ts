@@ -103,6 +103,8 @@ export function readPage(
     ...(want === "count" && examined !== count ? { examinedCount: examined } : {}),
   });
   for (const record of records.range(start, end, reverse)) {
+    // Reach: REDIS_SCAN_PAGE_SIZE_BYTES, SCAN_PAGES_SIZE_BYTES_MAX
+    // Reach: SCAN_PAGE_SIZE_BYTES_MAX, SCAN_PAGE_SIZE_BYTES_MIN
     if (count >= limit || sizeBytes >= sizeBytesMax || examined >= SCAN_EXAMINED_MAX) {
       return toPage(last?.key);
     }

@@ -251,6 +251,7 @@ export class WatchHistory {
     let sizeBytes = 0;
     let resume = position;
     for (let i = this.#firstAfter(position); i < this.#count; i++) {
+      // Reach: WATCH_BATCH_EVENTS_MAX, WATCH_BATCH_SIZE_BYTES_MAX, WATCH_EXAMINED_MAX
       if (
         events.length >= bounds.eventsMax || examined >= bounds.examinedMax ||
         sizeBytes >= bounds.sizeBytesMax

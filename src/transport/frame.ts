@@ -158,6 +158,7 @@ export class FrameReader {
       throw new CodecError("damaged frame header: checksum mismatch");
     }
     if (flags !== 0) throw new CodecError(`unknown frame flags ${flags}`);
+    // Reach: RECEIVE_BUFFER_BYTES
     if (lengthBytes > this.payloadBytesMax) {
       throw new CodecError(
         `oversized frame: ${lengthBytes} bytes of type ${type}, at most ${this.payloadBytesMax}`,

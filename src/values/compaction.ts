@@ -75,6 +75,7 @@ export async function compactFile(parts: ReplicaParts, file: ValueFile): Promise
     }
     return false;
   }
+  // Reach: compaction-empties-a-file
   counters.compactions++;
   return true;
 }

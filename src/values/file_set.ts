@@ -244,6 +244,7 @@ export class FileSet {
 
   #addMissing(number: number): ValueFile {
     const file = this.#add(number, 0);
+    // Reach: value-file-is-missing
     file.isDamaged = true;
     this.#resources.options.log.log("error", "a value file is missing", {
       event: "values.file_missing",

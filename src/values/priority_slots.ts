@@ -36,6 +36,7 @@ export class PrioritySlots {
 
   /** Takes a slot. Returns a promise if the caller has to wait for it. */
   acquire(priority: ReadPriority): Promise<void> | undefined {
+    // Reach: VALUE_REPAIRS_IN_FLIGHT_MAX
     if (this.#free === 0) return new Promise((resolve) => this.#waiting[priority].push(resolve));
     this.#free--;
     return undefined;

@@ -119,6 +119,7 @@ export class Reader implements ValueSource {
     const startedMs = clock.monotonicMs();
     for (;;) {
       const turn = readSlots.acquire(priority);
+      // Reach: VALUE_READS_IN_FLIGHT_MAX
       if (turn !== undefined) await turn;
       let descriptor;
       try {
@@ -258,6 +259,7 @@ export class Reader implements ValueSource {
     if (bytes instanceof Uint8Array && bytes.length !== value.length) bytes = undefined;
     this.#logRepair(file, value, bytes);
     if (!(bytes instanceof Uint8Array)) return bytes;
+    // Reach: peer-repairs-a-value
     counters.repairs++;
     // If the buffers are full, compaction repairs the value again, because its file is marked.
     if (writer.hasRoom && this.#locateLive(value)?.address === value.address) {

@@ -17,6 +17,7 @@ export async function scrubFile(parts: ReplicaParts, file: ValueFile): Promise<v
       const startMs = Math.max(nowMs, resources.scrubbedUntilMs);
       resources.scrubbedUntilMs = startMs + 1000 * sizeBytes / VALUE_SCRUB_BYTES_PER_SECOND;
       resources.counters.scrubbedBytes += sizeBytes;
+      // Reach: VALUE_SCRUB_BYTES_PER_SECOND
       await resources.sleep(startMs - nowMs);
       return !files.hasEnded;
     },

@@ -174,6 +174,7 @@ export class Writer {
   }
 
   #onWriteFailed(file: ValueFile, error: unknown): void {
+    // Reach: value-write-fails
     this.#counters.failedWrites++;
     if (!this.isStalled) {
       this.#options.log.log("warn", "cannot write a value file; keeping its values in memory", {

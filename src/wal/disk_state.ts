@@ -122,6 +122,7 @@ export class DiskThresholds {
     if (roomBytes < this.criticalBytes) return "critical";
     const factor = hasReached(before, "short") ? DISK_ROOM_MARGIN : 1;
     if (roomBytes < factor * this.shortBytes) return "short";
+    // Reach: DISK_FREE_BYTES_MIN
     const okBytes = this.lowBytes + (before === "ok" ? 0 : marginBytes);
     return roomBytes < okBytes ? "low" : "ok";
   }

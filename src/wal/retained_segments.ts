@@ -91,6 +91,7 @@ export class RetainedSegments {
   get hasExcess(): boolean {
     const oldest = this.#segments[0];
     if (oldest === undefined || this.dataBytes === undefined) return false;
+    // Reach: WAL_RETAINED_BYTES_MAX
     if (this.#sizeBytes > HELD_FACTOR * this.#budgetBytes) return true;
     const isExpired = this.#deps.clock.monotonicMs() - oldest.sinceMs > KEEP_MS;
     if (!isExpired && this.#sizeBytes <= this.#budgetBytes) return false;
@@ -113,6 +114,7 @@ export class RetainedSegments {
     for (const { sequence, sizeBytes } of [...this.#segments, ...live]) {
       if (heldBytes > 0 || this.#isHeld(sequence, group)) heldBytes += sizeBytes;
     }
+    // Reach: WAL_RETAINED_BYTES_MIN
     return heldBytes > Math.max(this.#budgetBytes, WAL_RETAINED_BYTES_MIN);
   }
 

@@ -225,6 +225,7 @@ export class SegmentPreallocator {
   async #fill(file: DiskFile, capacityBytes: number): Promise<number> {
     let filled = SEGMENT_HEADER_BYTES;
     const zeros = ZEROS.subarray(0, Math.min(capacityBytes, WAL_PREALLOCATION_SLICE_BYTES));
+    // Reach: WAL_PREALLOCATION_SLICE_BYTES
     while (filled < capacityBytes && !this.#hurried) {
       const slice = zeros.subarray(0, Math.min(zeros.length, capacityBytes - filled));
       try {

@@ -81,6 +81,7 @@ export async function chooseStart(
       `Cannot resume: ${from} is now cluster ${sourceId}, not ${stored.sourceId}. ${advice}`,
     );
   }
+  // Reach: follow-notices-a-new-target
   const replaced = `${to} is now cluster ${targetId}, not ${stored.targetId}`;
   if (sample.length > 0) throw new Exit(EXIT.conflict, `Cannot resume: ${replaced}. ${advice}`);
   if (finish) {

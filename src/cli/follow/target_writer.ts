@@ -428,6 +428,7 @@ export class TargetWriter {
   #rejectForeignWrites(keys: ReadonlySet<string>, unread: readonly number[]): void {
     if (keys.size > 0) {
       this.save();
+      // Reach: follow-keeps-foreign-writes
       throw targetInUseError(
         `another client has written to the new cluster: ${listKeys([...keys].sort())}`,
       );

@@ -141,6 +141,7 @@ export class RedisReader {
         ? VALUE_SIZE_BYTES_MAX_HARD
         : IMPORT_MEMORY_BYTES_MAX;
       if (sizeBytes > sizeBytesMax && !(sizes[i] instanceof ServerError)) {
+        // Reach: IMPORT_MEMORY_BYTES_MAX
         report(LOSSES.size, typedKey.key);
         continue;
       }
@@ -148,6 +149,7 @@ export class RedisReader {
         groups.push([]);
         groupBytes = sizeBytes;
       }
+      // Reach: IMPORT_UNKNOWN_SIZE_BYTES
       groups.at(-1)!.push(typedKey);
     }
     return groups;

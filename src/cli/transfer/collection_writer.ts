@@ -146,6 +146,7 @@ export function* renderPages(
         `Cannot copy a collection of unknown type ${contentType}: upgrade kv`,
       );
     }
+    // Reach: COLLECTION_WRITE_PAGE_SIZE_BYTES
     after = page.next;
     yield { items: bytesFromLatin1(page.document), more: after !== undefined };
   } while (after !== undefined);
@@ -243,6 +244,7 @@ export class CollectionWriter {
     if (isFirst) return ifAbsent && more ? await this.#compare(given, "") : this.#skip("existing");
     const hasExpired = added.revision === 0 &&
       performance.now() >= this.#deadlineMs - CLOCK_ERROR_MS;
+    // Reach: collection-expires-between-parts
     if (hasExpired) return this.#skip("expired");
     throw permanentError("condition-failed", "Another client is writing to the same key");
   }
@@ -268,6 +270,7 @@ export class CollectionWriter {
         contentType,
         latin1FromBytes(typeof json === "string" ? utf8Bytes(json) : json),
       );
+    // Reach: import-compares-an-existing-collection
     const items = parse(given.items) ?? [];
     // A part is empty if the source's last items were deleted while it was being read.
     if (after === null) return this.#skip(items.length > 0 ? "partial" : "existing");

@@ -10,6 +10,7 @@ export async function forEachLimited<T>(
   work: (item: T) => Promise<void>,
 ): Promise<void> {
   const waiting = [...items].reverse();
+  // Reach: FOLLOW_DUMP_CONCURRENCY, FOLLOW_POLL_CONCURRENCY, FOLLOW_REQUESTS_MAX
   const errors: unknown[] = [];
   await Promise.all(Array.from({ length: limit }, async () => {
     while (waiting.length > 0 && errors.length === 0) {

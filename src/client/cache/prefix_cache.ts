@@ -241,6 +241,7 @@ export class PrefixCache implements KvCache {
 
   #checkSize({ sizeBytes }: CacheState): void {
     if (sizeBytes <= this.#sizeBytesMax || this.#keepsReads) return;
+    // Reach: CACHE_SIZE_BYTES_MAX_DEFAULT
     throw permanentError(
       "copy-too-large",
       `The cache exceeds maxBytes (${this.#sizeBytesMax}): use a narrower prefix or raise the limit`,

@@ -58,6 +58,7 @@ export class BatchReads {
     if (this.#keys.length === 0) return [];
     const responses = await this.#readMany(this.#keys, sizeBytesMax);
     // The partitions count stored bytes, and a compressed value may expand a thousandfold.
+    // Reach: BATCH_READS_SIZE_BYTES
     if (measureResults(responses ?? []) <= sizeBytesMax) return responses;
     this.release();
     return undefined;
@@ -127,6 +128,7 @@ export class BatchReads {
       else for (const position of own) responses[position] = found;
     }));
     if (!fits || this.#isOver) this.release();
+    // Reach: BATCH_READS_SIZE_BYTES_LONG
     return fits ? responses : undefined;
   }
 }

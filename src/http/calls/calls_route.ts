@@ -173,6 +173,7 @@ class Exchange {
 
   /** Whether the client has to read results before more calls start. */
   get #isBackedUp(): boolean {
+    // Reach: CALLS_UNREAD_LENGTH_MAX
     return this.#length + this.#deferredLength >= this.#unreadLengthMax;
   }
 

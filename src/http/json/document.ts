@@ -93,6 +93,7 @@ async function scanned(
   const scan = new JsonScan(bytes, JSON_DEPTH_MAX);
   for (let isDone = false; !isDone;) {
     isDone = step(scan, JSON_SCAN_BYTES);
+    // Reach: JSON_SCAN_BYTES
     inspect(scan);
     if (steps.isOver) await steps.rest();
   }

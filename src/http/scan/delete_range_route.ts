@@ -105,6 +105,7 @@ function renderFailure(responses: readonly (WriteResponse | Failure)[]): Respons
   }
   if (failed === undefined) return undefined;
   if (failed.ok && outcome.isNone) return writeErrorResponse(failed.applied);
+  // Reach: partly-rejected-clear-is-unknown
   const cause = failed.ok
     ? failure(
       "unavailable",

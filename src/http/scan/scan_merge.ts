@@ -104,6 +104,7 @@ export class ScanMerge {
         this.#remaining.push(...rest);
       }
     }
+    // Reach: SCAN_CHUNK_RECORDS
     return taken;
   }
 }

@@ -130,6 +130,7 @@ function hashOf(digest: Digest, parts: readonly unknown[]): string {
  */
 function rangeAfter(range: KeyRange, lastKey: Key, reverse: boolean): KeyRange {
   if (lastKey < range.start || (range.end !== undefined && lastKey >= range.end)) {
+    // Reach: cursor-stays-in-its-range
     throw new RequestError("invalid-cursor", "The cursor points outside the range of this scan");
   }
   // The immediate successor of a key is that key followed by a zero byte.

@@ -83,6 +83,7 @@ export class MultiplexedStream {
     try {
       for (;;) {
         while (!isClosed && !this.#isOver && (this.#controller!.desiredSize ?? 1) <= 0) {
+          // Reach: WATCH_AHEAD_BYTES_MAX
           await new Promise<void>((resolve) => this.#waiting.push(endWait = resolve));
         }
         const { done, value } = await reader.read();

@@ -27,6 +27,7 @@ export function markAtomic(operation: TxnOperation): TxnOperation {
 
 /** Converts an operation to a blind write. Returns undefined if it needs a transaction. */
 export function asBlindWrite(operation: TxnOperation): Change | undefined {
+  // Reach: mset-stays-atomic
   if (ATOMIC in operation) return undefined;
   if (operation.kind === "delete" && !operation.previous) {
     return { command: { kind: "delete", key: operation.key } };

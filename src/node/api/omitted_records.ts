@@ -46,6 +46,7 @@ export async function restoreOmitted(
       histories.set(name, versions);
       record = versions.at(version);
     }
+    // Reach: omitted-record-is-restored
     if (record !== undefined) results[place] = { kind: "get", revision, record };
   }
   return results;

@@ -30,6 +30,7 @@ export class RequestOutcome {
     if (cause.outcome === "unknown" || this.isNone) return cause;
     // The code changes too, because the status of a rejection also promises that nothing was
     // applied.
+    // Reach: node-outcome-stays-unknown
     return this.#unknown ??
       failure("timeout", "unknown", `the request may be applied in part: ${cause.detail}`);
   }

@@ -122,6 +122,7 @@ export class SnapshotPolicy {
     const unable = groups.filter((group) =>
       !group.replica.isWritingSnapshot && !able.includes(group)
     );
+    // Reach: LOG_SIZE_BYTES_MAX
     if (needsSpace) {
       this.#relog(unable, pins, isScattered);
       if (!groups.some(({ replica }) => replica.isWritingSnapshot)) this.#freeSpace(able, pins);

@@ -32,6 +32,7 @@ export class SnapshotTurns {
     const isNext = this.#urgent.size === 0 && (isUrgent || this.#waiting.size === 0);
     const fits = isNext && this.#activeCount < SNAPSHOT_WRITES_MAX &&
       this.#activeBytes + sizeBytes <= this.#sizeBytesMax;
+    // Reach: SNAPSHOT_CLONED_BYTES_MAX, SNAPSHOT_WRITES_MAX
     if (!fits && this.#activeCount > 0) {
       return void (isUrgent ? this.#urgent : this.#waiting).add(wake);
     }

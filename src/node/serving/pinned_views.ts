@@ -218,6 +218,7 @@ export class PinnedViews {
     let totalBytes = views.reduce((total, { sizeBytes }) => total + sizeBytes, 0);
     for (const { name, partition, sizeBytes } of views) {
       if (totalBytes <= bytesMax) return;
+      // Reach: PINNED_VIEWS_RETAINED_BYTES_MAX
       if (sizeBytes > 0) this.drop(name, partition);
       totalBytes -= sizeBytes;
     }

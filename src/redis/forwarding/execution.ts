@@ -134,6 +134,7 @@ export class ForwardedExecution {
     const sizeBytesMax = this.#share * REDIS_RECEIPTS_SIZE_BYTES_MAX;
     const encoded = replyBytes <= sizeBytesMax && encodeResponse(this.#describe(reply, effects));
     if (encoded && encoded.length <= sizeBytesMax) return latin1FromBytes(encoded);
+    // Reach: REDIS_RECEIPTS_SIZE_BYTES_MAX
     if (this.#received.head.isOptional) throw new Reroute("declined");
     return latin1FromBytes(encodeResponse({ head: { failure: REPLY_LOST } }));
   }

@@ -190,6 +190,7 @@ export class WriteSet {
   expiryOf({ key, expiresAtMs }: RecordView): Expiry {
     // A time in the past deletes its key, which a later command may create again without a deadline.
     if (expiresAtMs === undefined) return NO_EXPIRY;
+    // Reach: ttl-stays-relative
     return this.#givenExpiries.get(key) ?? { kind: "at", timeMs: expiresAtMs };
   }
 

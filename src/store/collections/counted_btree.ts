@@ -443,7 +443,9 @@ export class CountedBTree {
     let size = leaf.bytes.length;
     // The leaf keeps 1/32 of its size free. Otherwise the next insert would repack it again.
     while (leaf.liveBytes + tableBytes + needed > size - (size >>> 5)) {
+      // Reach: COLLECTION_LEAF_SIZE_BYTES
       if (size === COLLECTION_LEAF_SIZE_BYTES) return false;
+      // Reach: COLLECTION_LEAF_SIZE_BYTES_MIN
       size += Math.min(size, COLLECTION_LEAF_STEP_BYTES);
     }
     this.#pack(leaf, leaf.count, size);

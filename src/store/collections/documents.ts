@@ -34,6 +34,7 @@ export class CollectionRenderer {
     { base, edits }: CollectionVersion,
     sizeBytesMax: number,
   ): string | undefined {
+    // Reach: TXN_DOCUMENTS_WORK_BYTES_MAX
     if (this.isExhausted) return undefined;
     const lists = [...base];
     const forks: CountedBTree[] = [];

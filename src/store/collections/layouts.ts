@@ -193,6 +193,7 @@ export function itemsAfter(
     const list = lists[number];
     const from = list !== undefined && after?.list === number ? placeAfter(list, layout, after) : 0;
     if (list === undefined || from >= list.size) continue;
+    // Reach: ITEMS_PAGE_SIZE_BYTES_MAX
     isFull = count >= itemsMax || sizeBytes >= sizeBytesMax;
     if (isFull) break;
     let place = from;

@@ -62,6 +62,7 @@ export function resultForCache(command: Command, result: CommandResult): Command
       leftBytes -= sizeBytes;
       return operationResult;
     }
+    // Reach: TXN_KEPT_SIZE_BYTES_MAX
     const keyState = keyStateWithoutRecord(record.revision);
     return operationResult.kind === "get"
       ? { kind: "get", ...keyState }

@@ -245,6 +245,7 @@ export class Overlay {
    */
   #findEventExpiry(lease: Revision): PartitionTimeMs | undefined {
     if (this.level < Level.Tiering) return undefined;
+    // Reach: ended-lease-keeps-its-expiry
     return Math.min(this.#leases.get(lease)!.endMs + this.#stepsMs, Number.MAX_SAFE_INTEGER);
   }
 

@@ -65,6 +65,7 @@ export class TxnContext {
    */
   count(bytes: number): boolean {
     this.#workBytes += bytes;
+    // Reach: TXN_WORK_SIZE_BYTES_MAX
     return this.#workBytes <= this.limits.workSizeBytesMax;
   }
 
@@ -76,6 +77,7 @@ export class TxnContext {
     const names = live.key.length + live.contentType.length;
     this.#responseBytes += RECORD_OVERHEAD_BYTES + names * ESCAPED_CHARACTER_BYTES +
       storedLength(live.value);
+    // Reach: TXN_RESPONSE_SIZE_BYTES_MAX
     if (this.#responseBytes > this.limits.answerSizeBytesMax) return "txn-too-large";
     const record = plainRecord(this.overlay.withFinalExpiry(live));
     if (!isCollectionMarker(record.value)) return { revision: live.revision, record };
@@ -103,6 +105,7 @@ export class TxnContext {
   /** Returns the live records of [start, end), or undefined if the range key limit is exceeded. */
   range(start: Key, end: Key): readonly RecordView[] | undefined {
     const found = this.overlay.range(start, end, this.limits.rangeKeysMax - this.#rangeKeys);
+    // Reach: TXN_RANGE_KEYS_MAX
     this.#rangeKeys += found?.length ?? 0;
     return found;
   }

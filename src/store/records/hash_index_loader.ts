@@ -31,6 +31,7 @@ export class HashIndexLoader {
   flush(): void {
     this.#table.insertAll(this.#hashes.subarray(0, this.#count), this.#first);
     this.#count = 0;
+    // Reach: INDEX_LOADER_HASHES_MIN
     this.#targetCount = Math.min(2 * this.#targetCount, INDEX_LOADER_HASHES_MAX);
   }
 }

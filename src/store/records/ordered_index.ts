@@ -214,6 +214,7 @@ export class OrderedIndex {
     leaf.copyWithin(SLOTS + position, SLOTS + position + 1, SLOTS + count);
     leaf.copyWithin(HINTS + position, HINTS + position + 1, HINTS + count);
     this.#size--;
+    // Reach: INDEX_LEAF_SLOTS_MIN
     if (count > INDEX_LEAF_SLOTS_MIN) return;
     if (count === 1) this.#dropLeaf(at);
     else if (!this.#join(at)) this.#join(at - 1);

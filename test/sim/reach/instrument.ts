@@ -3,7 +3,7 @@
 // - a comparison with it takes the branch at the bound, or a remainder wraps around;
 // - a loop that advances by it starts a second iteration; or,
 // - if the source has neither, it determines the result of `Math.min` or `Math.max`.
-// A limit that is only passed on needs a row in `probes.ts`, which replaces these rules.
+// A limit that is only passed on needs a mark and a row in `probes.ts`, which replace these rules.
 //
 // Edits keep line numbers, so stack traces and coverage apply to the original source.
 
@@ -36,12 +36,19 @@ interface Site {
   edits(isKept: (name: string) => boolean): Edit[];
 }
 
+/** The place of a probe. */
+interface Mark {
+  readonly name: string;
+  readonly path: string;
+  readonly at: number;
+}
+
 export interface Instrumented {
   /** New text of the files that changed, by path. */
   readonly files: Map<string, string>;
   /** Names of the limits and probes that some site reports. */
   readonly observed: Set<string>;
-  /** Descriptions of the probes whose fragment does not occur exactly once. */
+  /** Descriptions of the probes without exactly one mark, and of the marks without a probe. */
   readonly stale: string[];
 }
 
@@ -53,14 +60,15 @@ const MIRRORED: Readonly<Record<string, string>> = {
   "===": "===",
   "!==": "!==",
 };
+const MARKS = /\/\/ Reach: (.*)/g;
 const IMPORTS = /^import \{([^}]*)\} from "[./]+(?:base\/|client\/)?limits\.ts";/gm;
 
 /** Calls `visit` for each node inside a function, parents first. */
-function walk(node: Node, visit: (node: Node, parent: Node) => void, isInside = false): void {
+function walk(node: Node, visit: (node: Node) => void, isInside = false): void {
   isInside ||= /Function|Method/.test(node.type);
   for (const child of Object.values(node).flat() as (Node | null)[]) {
     if (typeof child?.type !== "string") continue;
-    if (isInside) visit(child, node);
+    if (isInside) visit(child);
     walk(child, visit, isInside);
   }
 }
@@ -124,22 +132,18 @@ function findLimitSites(program: Node, text: string, imported: ReadonlySet<strin
   return sites;
 }
 
-/** Returns the site before the innermost statement that contains the offset `at`. */
-function findProbeSite(program: Node, at: number, { name, when = "true" }: Probe): Site {
-  let found: readonly [Node, Node] | undefined;
-  walk(program, (node, parent) => {
-    const isStatement = /Statement$|^VariableDeclaration$/.test(node.type) &&
-      node.type !== "BlockStatement" && !(parent.type.startsWith("For") && "kind" in node);
-    if (isStatement && node.start <= at && at < node.end) found = [node, parent];
-  });
-  if (found === undefined) throw new Error(`Cannot place probe ${name}: it is not in a function`);
-  const [{ start, end }, parent] = found;
+/** Returns the site that runs a probe in the line of its mark, which starts at the offset `at`. */
+function createProbeSite(at: number, { name, when }: Probe): Site {
   const condition = when.replaceAll(/\bLIMIT\b/g, `$reach.limit("${name}")`);
-  const call = `$reach.probe("${name}", ${condition}); `;
-  const edits: Edit[] = /^(BlockStatement|SwitchCase)$/.test(parent.type)
-    ? [[start, start, call]]
-    : [[start, start, `{ ${call}`], [end, end, " }"]];
-  return { names: [name], edits: () => edits };
+  return { names: [name], edits: () => [[at, at, `$reach.probe("${name}", ${condition}); `]] };
+}
+
+function listMarks(sources: ReadonlyMap<string, string>): Mark[] {
+  return [...sources].flatMap(([path, text]) =>
+    [...text.matchAll(MARKS)].flatMap(({ 1: names, index }) =>
+      names.split(", ").map((name) => ({ name, path, at: index }))
+    )
+  );
 }
 
 function applyEdits(text: string, edits: Edit[]): string {
@@ -159,29 +163,30 @@ export function instrument(
   limits: ReadonlySet<string>,
   probes: readonly Probe[],
 ): Instrumented {
-  const stale: string[] = [];
-  const placed = probes.filter(({ name, file, before }) => {
-    const count = (sources.get(file) ?? "").split(before).length - 1;
-    if (count !== 1) stale.push(`${name}: its fragment occurs ${count} times in ${file}`);
-    return count === 1;
+  const marks = listMarks(sources);
+  const probed = new Set(probes.map(({ name }) => name));
+  const stale = marks.filter(({ name }) => !probed.has(name))
+    .map(({ name, path }) => `${name}: its mark in ${path} has no row in probes.ts`);
+  const placed = probes.flatMap((probe) => {
+    const own = marks.filter(({ name }) => name === probe.name);
+    if (own.length !== 1) stale.push(`${probe.name}: the source has ${own.length} marks for it`);
+    return own.length === 1 ? [{ ...probe, ...own[0] }] : [];
   });
-  const parsed = [...sources].flatMap(([path, text]) => {
+  const parsed = [...sources].map(([path, text]) => {
     const words = [...text.matchAll(IMPORTS)].flatMap(([, list]) => list.split(/[\s,]+/));
     const imported = new Set(words.filter((word) => limits.has(word)));
-    const own = placed.filter(({ file }) => file === path);
-    if (imported.size === 0 && own.length === 0) return [];
-    const program = parseSource(text);
-    const quoted = own.map((probe) => findProbeSite(program, text.indexOf(probe.before), probe));
-    return [{ path, text, quoted, generic: findLimitSites(program, text, imported) }];
+    const marked = placed.filter((probe) => probe.path === path)
+      .map((probe) => createProbeSite(probe.at, probe));
+    const generic = imported.size === 0 ? [] : findLimitSites(parseSource(text), text, imported);
+    return { path, text, marked, generic };
   });
-  const probed = new Set(probes.map(({ name }) => name));
   const compared = new Set(
     parsed.flatMap(({ generic }) => generic.flatMap(({ names, isClamp }) => isClamp ? [] : names)),
   );
   const files = new Map<string, string>();
   const observed = new Set(placed.map(({ name }) => name));
-  for (const { path, text, quoted, generic } of parsed) {
-    const edits = quoted.flatMap((site) => site.edits(() => true));
+  for (const { path, text, marked, generic } of parsed) {
+    const edits = marked.flatMap((site) => site.edits(() => true));
     for (const site of generic) {
       const isKept = (name: string) => !probed.has(name) && !(site.isClamp && compared.has(name));
       const kept = site.names.filter(isKept);

@@ -12,9 +12,12 @@ const HEAD = 'import { A, B } from "../base/limits.ts";\n';
 function run(body: string, x: number, probes: Probe[] = []): [unknown, string] {
   const sources = new Map([["src/a/f.ts", `${HEAD}function f(x) { ${body} }\n`]]);
   const { files } = instrument(sources, new Set(["A", "B"]), probes);
-  const line = (files.get("src/a/f.ts") ?? sources.get("src/a/f.ts")!).split("\n")[1];
+  const code = (files.get("src/a/f.ts") ?? sources.get("src/a/f.ts")!).replaceAll(
+    /^import .*\n/gm,
+    "",
+  );
   recorder.takeReached();
-  const result = new Function("$reach", "A", "B", `return ${line}`)(recorder, 3, 5)(x);
+  const result = new Function("$reach", "A", "B", `return ${code}`)(recorder, 3, 5)(x);
   return [result, recorder.takeReached().join()];
 }
 
@@ -43,11 +46,12 @@ Deno.test("reading a limit, or clamping to a limit that is also compared, does n
   assertEquals(run("return x < 0 && x > A || Math.min(x, A) > B;", 9), [false, ""]);
 });
 
-Deno.test("a quoted probe runs only with its statement, and replaces the rules for its limit", () => {
-  const body = "if (x > A) return 1; else return 2;";
-  const probes = [{ name: "A", file: "src/a/f.ts", before: "return 1", when: "x > 8" }];
+Deno.test("a probe runs only at its mark, and replaces the rules for its limit", () => {
+  const body = "if (x > A) {\n// Reach: A\nreturn 1; } return 2;";
+  const probes = [{ name: "A", when: "x > 8" }];
   assertEquals([0, 4, 9].map((x) => run(body, x, probes)), [[2, ""], [1, ""], [1, "A"]]);
   assertEquals(instrument(new Map(), new Set(), probes).stale.length, 1);
+  assertEquals(instrument(new Map([["src/f.ts", body]]), new Set(), []).stale.length, 1);
 });
 
 Deno.test("every probe matches the source, and every shrunk limit is observed", () => {

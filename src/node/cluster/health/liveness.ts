@@ -186,6 +186,7 @@ export class Liveness {
   isFull(nodeId: NodeId): boolean {
     const isOwn = nodeId === this.#deps.record.nodeId;
     const freeBytes = isOwn ? this.#ownFreeBytes : this.findDiskFreeBytes(nodeId) ?? Infinity;
+    // Reach: LEADER_DISK_FREE_BYTES_MIN
     return freeBytes < LEADER_DISK_FREE_BYTES_MIN || isOwn && this.#deps.wal.diskLow;
   }
 

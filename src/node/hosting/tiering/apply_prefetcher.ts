@@ -65,6 +65,7 @@ export class ApplyPrefetcher {
   /** Adds to the scope, so that each attempt leaves fewer values that eviction can take. */
   async #fetchAgain(needed: readonly ColdValue[]): Promise<void> {
     try {
+      // Reach: apply-fetches-again-after-its-wait
       await this.#scope.fetch(this.#values, needed, "apply");
     } catch (error) {
       // The replica may wait indefinitely for a lost value, and all replicas share one budget.

@@ -38,6 +38,7 @@ export class Compaction {
 
   async #compact({ replica, values }: PartitionTier): Promise<boolean> {
     if (replica === undefined || !this.#reserve.admitsCompaction(this.#running)) return false;
+    // Reach: VALUE_COMPACTIONS_MAX
     this.#running++;
     try {
       return await values.compact(this.#reserve.isReached);

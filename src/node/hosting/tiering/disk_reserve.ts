@@ -63,6 +63,7 @@ export class DiskReserve {
         freeBytes,
         reserveBytes,
       });
+      // Reach: eviction-reaches-the-disk-reserve
       onReached();
     } else {
       log.log("info", "disk space beyond the reserve is free again", {

@@ -32,7 +32,6 @@ which needs nothing but Node. With filters it runs every file whose path contain
   --long        run the long suite (deno task test:long)
   --meta        run the tests of the tests (deno task test:meta)
   --all         run all three suites
-  --also TEXT   add every file whose path contains TEXT, from any suite
   --gate        run only the fast tests of deno task ok
   --new-seed    draw a new seed for the random tests, instead of the fixed one
   --jobs N      number of CPU-bound files that run concurrently   [2]
@@ -63,7 +62,6 @@ interface Options {
   readonly list: boolean;
   readonly jobs: number;
   readonly filters: readonly string[];
-  readonly also: string | undefined;
   readonly seed: number;
 }
 
@@ -86,7 +84,6 @@ function readOptions(args: string[]): Options | undefined {
       long: { type: "boolean", default: false },
       meta: { type: "boolean", default: false },
       all: { type: "boolean", default: false },
-      also: { type: "string" },
       "new-seed": { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       jobs: { type: "string", default: "2" },
@@ -102,15 +99,13 @@ function readOptions(args: string[]): Options | undefined {
   if (chosen.length > 1) throw new Error(`Cannot combine --${chosen.join(" and --")}`);
   const selection = chosen.at(0) ?? (positionals.length > 0 ? "all" : "short");
   const seed = chooseRunSeed(values["new-seed"], Deno.env.get(SEED_VARIABLE));
-  return { selection, list: values.list, jobs, filters: positionals, also: values.also, seed };
+  return { selection, list: values.list, jobs, filters: positionals, seed };
 }
 
-function selectFiles(root: URL, { selection, filters, also }: Options): TestFile[] {
+function selectFiles(root: URL, { selection, filters }: Options): TestFile[] {
   const matches = ({ path }: TestFile) =>
     filters.length === 0 || filters.some((filter) => path.includes(filter));
-  return findTestFiles(root).filter((file) =>
-    isSelected(file, selection) && matches(file) || also !== undefined && file.path.includes(also)
-  );
+  return findTestFiles(root).filter((file) => isSelected(file, selection) && matches(file));
 }
 
 /** Plans one job per file. In the first pass, files that may share a process are grouped. */

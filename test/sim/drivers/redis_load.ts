@@ -78,7 +78,8 @@ export async function runRedisContention(
 ): Promise<ContentionResult> {
   await preloadInterpreter();
   let result!: ContentionResult;
-  await withIdleCluster({ nodes, partitions: 8, redis: true, seed }, async (cluster) => {
+  const shape = { nodes, partitions: 8, redis: true, seed, checksInvariants: true };
+  await withIdleCluster(shape, async (cluster) => {
     const countEntries = () =>
       cluster.replicas().filter(({ replica }) => replica.isLeader)
         .reduce((sum, { replica }) => sum + replica.appliedIndex, 0);

@@ -53,11 +53,14 @@ export function withServices(
   options: Partial<IdleOptions>,
   body: (rig: ReturnType<typeof createRig>) => Promise<void>,
 ): Promise<void> {
-  return withIdleCluster({ nodes: 3, partitions: 2, ...options }, async (cluster) => {
-    let isOver = false;
-    const running = body(createRig(cluster));
-    running.catch(() => {}).then(() => isOver = true);
-    await cluster.until("the test has ended", 600_000, () => isOver);
-    await running;
-  });
+  return withIdleCluster(
+    { nodes: 3, partitions: 2, checksInvariants: true, ...options },
+    async (cluster) => {
+      let isOver = false;
+      const running = body(createRig(cluster));
+      running.catch(() => {}).then(() => isOver = true);
+      await cluster.until("the test has ended", 600_000, () => isOver);
+      await running;
+    },
+  );
 }

@@ -63,7 +63,7 @@ export async function runContention(options: ContentionOptions): Promise<Content
   const protocol = level === undefined ? undefined : { oldest: 1, newest: level };
   const result = { commits: 0, refusals: 0, entries: 0, latencies: new Map(), errors: [] };
   await withIdleCluster(
-    { nodes, partitions: PARTITIONS, seed, protocol },
+    { nodes, partitions: PARTITIONS, seed, protocol, checksInvariants: true },
     (cluster) => runClients(cluster, { ...options, seed }, result),
   );
   return result;

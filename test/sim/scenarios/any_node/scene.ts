@@ -77,7 +77,7 @@ export async function withScene(
   // Loading a module takes real time.
   await Promise.all([preloadSchemaRoutes(), preloadInterpreter(), new Response("warm").text()]);
   await Promise.all(Object.values(load).map((one) => one()));
-  const cluster = new IdleCluster({ nodes: 3, partitions: 3, redis: true });
+  const cluster = new IdleCluster({ nodes: 3, partitions: 3, redis: true, checksInvariants: true });
   const { scheduler, network } = cluster;
   const random = new SeededRandom(2);
   const host = { scheduler, network, random, trace: new Trace(false), syncDelayMsMean: 1 };

@@ -7,7 +7,8 @@
 // 3. The margins of the status view agree with that check.
 
 import { assert, assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { findUnserved, nodeOf, writeFor } from "./requests.ts";

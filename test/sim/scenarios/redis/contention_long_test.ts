@@ -2,7 +2,7 @@
 // faults.
 
 import { assert, assertEquals } from "@std/assert";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { enqueue, produce, type Push, push } from "../../drivers/redis_load.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 

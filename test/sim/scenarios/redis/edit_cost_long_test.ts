@@ -2,7 +2,8 @@
 // wherever its keys are. The cost is counted in the bytes that the nodes log and send each other.
 
 import { assert, assertEquals } from "@std/assert";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 /** Numbers of members. The collections are all large, and the last exceeds 1 MiB. */

@@ -4,7 +4,8 @@ import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { REDIS_LONG_GRACE_MS } from "../../../../src/base/limits.ts";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 /** Returns a key for each partition, with the nodes that have a replica of it. */

@@ -6,7 +6,7 @@ import { assertEquals } from "@std/assert";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { generateRequest, REQUESTS_BY_FAMILY } from "../../../redis/random_requests.ts";
 import { testSeed } from "../../../support/seed.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 

@@ -12,8 +12,8 @@ import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
 import { meterCpu } from "../../world/cpu_meter.ts";
-import { type IdleCluster, withIdleCluster } from "../../idle_cluster.ts";
-import { withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import type { IdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
 
 const times = <T>(count: number, one: (i: number) => T) =>
   Array.from({ length: count }, (_, i) => one(i));

@@ -5,9 +5,10 @@ import { latin1FromBytes } from "../../../../src/base/bytes.ts";
 import { RECEIPT_TYPE } from "../../../../src/base/content_type.ts";
 import { Level } from "../../../../src/base/levels.ts";
 import { MEMORY_SHORT_SHARE } from "../../../../src/base/limits.ts";
-import { ignoringProcessExit, withIdleCluster } from "../../idle_cluster.ts";
+import { ignoringProcessExit } from "../../idle_cluster.ts";
+import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
-import { sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
 import { OPTIONS, put, txn, withServices } from "../../drivers/service_calls.ts";
 
 const MiB = 1024 * 1024;

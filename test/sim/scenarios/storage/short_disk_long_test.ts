@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { withIdleCluster } from "../../idle_cluster.ts";
+import { withIdleCluster } from "../checked_cluster.ts";
 
 const MiB = 1024 * 1024;
 /** Time in which all members learn of a change in free space. */

@@ -392,24 +392,32 @@ function withRelated(limits: LimitOverrides): LimitOverrides {
   return all;
 }
 
+/**
+ * The limits that change how data is laid out and divided into steps. They neither reject nor
+ * noticeably delay a request, so they excuse no error.
+ */
+const LAYOUT_LIMITS = new RegExp(
+  "^(CATCH_UP|CLEAR_BATCH|COLLECTION|EXPIRE_BATCH|HASH_SEGMENT|INDEX|LOG_WINDOW|MAP_CHANGES|" +
+    "META_VOTERS|REDIS_(DOCUMENT|EXCERPT|ITEMS_CHANGED|READ_SIZE|SMALL)|RETIRED|TREE_NODE|" +
+    "SNAPSHOTS?_(RECEIVING|TRANSFERS|WRITES)|WAL_(EXTENT|INDEX|REPLAY|START))_",
+);
+
+/** Returns whether one of `limits` can make a burst of requests wait or overflow a queue. */
+export function canThrottle(limits: LimitOverrides = {}): boolean {
+  return Object.keys(limits).some((name) => !LAYOUT_LIMITS.test(name));
+}
+
 /** Shrinks a random subset of the limits, because one small limit can mask another. */
 export function drawLimits(random: SeededRandom): LimitOverrides {
   const share = random.pick([0.1, 0.3, 0.6]);
+  if (random.chance(0.25)) return drawSubset(random, (name) => LAYOUT_LIMITS.test(name) ? 0.7 : 0);
   return drawSubset(random, (name) => name in TOOL_VALUES || name in EVICTION_VALUES ? 0 : share);
 }
 
-/**
- * Draws the limits of the theme `general`. They change how data is laid out and divided into steps,
- * and neither reject nor noticeably delay a request, so they excuse no error.
- */
+/** Draws the limits of the theme `general`. */
 export function drawGeneralLimits(random: SeededRandom): LimitOverrides {
   const share = random.pick([0, 0.3, 0.7]);
-  const names = new RegExp(
-    "^(CATCH_UP|CLEAR_BATCH|COLLECTION|EXPIRE_BATCH|HASH_SEGMENT|INDEX|LOG_WINDOW|MAP_CHANGES|" +
-      "META_VOTERS|REDIS_(DOCUMENT|EXCERPT|ITEMS_CHANGED|READ_SIZE|SMALL)|RETIRED|TREE_NODE|" +
-      "SNAPSHOTS?_(RECEIVING|TRANSFERS|WRITES)|WAL_(EXTENT|INDEX|REPLAY|START))_",
-  );
-  return drawSubset(random, (name) => names.test(name) ? share : 0);
+  return drawSubset(random, (name) => LAYOUT_LIMITS.test(name) ? share : 0);
 }
 
 /** Draws the limits of the theme `eviction`. Its small memory needs small pages and little waste. */

@@ -50,13 +50,13 @@ interface ThemeRow {
 }
 
 /** Returns the row of a part of `general` that has a name of its own. */
-function preset(weight: number, fixed: Preset): ThemeRow {
+function preset(fixed: Preset): ThemeRow {
   const draw: Theme = (random, drawn) => generalTheme(random, drawn, fixed);
-  return { weight, draw, shrinksLimits: true };
+  return { weight: 0, draw, shrinksLimits: true };
 }
 
 const ROWS = {
-  general: { weight: 69.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  general: { weight: 67.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
   "api-model": { weight: 2.5, calmWeight: 5, draw: apiModel, shrinksLimits: true },
   "whole-api": { weight: 1.5, calmWeight: 1.5, draw: wholeApi, shrinksLimits: true },
   "whole-api-upgrade": { weight: 0.5, draw: wholeApiUpgrade, shrinksLimits: true },
@@ -67,22 +67,10 @@ const ROWS = {
   eviction: { weight: 1, draw: evictionTheme, shrinksLimits: true },
   "no-operator": { weight: 1, draw: noOperator, run: runFleet, shrinksLimits: true },
   locks: { weight: 1, draw: locksTheme, run: runLocks },
-  "stale-leader": preset(0.5, {
-    kinds: ["pause", "isolate"],
-    workloads: ["shared-keys", "ledger"],
-  }),
-  "slow-handover": preset(0.5, {
-    kinds: ["slow-link", "slow-link", "transfer", "transfer", "reset"],
-    workloads: ["shared-keys", "ledger"],
-  }),
   "late-elections": { weight: 0.5, draw: lateElections },
   "power-cuts": { weight: 0.5, draw: powerCuts },
   "moves-under-elections": { weight: 0.5, draw: movesUnderElections },
   "late-snapshots": { weight: 0.5, draw: lateSnapshots },
-  "short-lives": preset(0.5, {
-    kinds: ["transfer", "pause", "crash", "snapshot"],
-    workloads: ["deadlines", "shared-keys"],
-  }),
   "out-of-room": { weight: 0.5, draw: outOfRoom },
   "spread-transactions": { weight: 0.5, draw: spreadTransactions },
   "replaced-disks": { weight: 0.5, draw: replacedDisks },
@@ -92,10 +80,19 @@ const ROWS = {
   "contended-transactions": { weight: 1, draw: contendedTransactions },
   "gathered-transactions": { weight: 0.5, draw: gatheredTransactions },
   "wrong-clock": { weight: 0.5, draw: wrongClock },
-  "filled-disks": { weight: 0.5, draw: filledDisks, run: runFilledDisks, shrinksLimits: true },
-  "sleeping-groups": preset(0, { kinds: ["pause", "power-cut", "isolate", "reset", "destroy"] }),
-  "broken-links": preset(0, {
+  "filled-disks": { weight: 4, draw: filledDisks, run: runFilledDisks, shrinksLimits: true },
+  "sleeping-groups": preset({ kinds: ["pause", "power-cut", "isolate", "reset", "destroy"] }),
+  "broken-links": preset({
     kinds: ["refuse", "refuse", "one-way", "one-way", "clog", "clog", "crash", "pause"],
+  }),
+  "stale-leader": preset({ kinds: ["pause", "isolate"], workloads: ["shared-keys", "ledger"] }),
+  "slow-handover": preset({
+    kinds: ["slow-link", "slow-link", "transfer", "transfer", "reset"],
+    workloads: ["shared-keys", "ledger"],
+  }),
+  "short-lives": preset({
+    kinds: ["transfer", "pause", "crash", "snapshot"],
+    workloads: ["deadlines", "shared-keys"],
   }),
 } as const satisfies Readonly<Record<string, ThemeRow>>;
 

@@ -1,7 +1,8 @@
 // Redis clients of several nodes append to one list, and announce each item in the same transaction.
 // The key is contended, so its leader runs commands for the other nodes. Each item must be appended
 // once, and a subscriber must get the announcements in the order of the list (invariants:
-// forwarded-exactly-once, messages-in-commit-order).
+// forwarded-exactly-once, messages-in-commit-order). Some transactions also write a key in another
+// partition.
 
 import { MESSAGE_ORDER_WAIT_MS } from "../../../src/base/limits.ts";
 import { TestClient } from "../../redis/client.ts";
@@ -36,8 +37,10 @@ export class MessageWorkload implements BurstWorkload {
   }
 
   async burst({ node, partition }: Aim): Promise<void> {
-    const { checks, env, pickNode } = this.#host;
+    const { checks, env, partitions, pickNode } = this.#host;
     const key = `${checks.prober.findTag(partition)}messages${this.#count++}`;
+    const counter = `${checks.prober.findTag(env.random.pick(partitions))}count.${key}`;
+    const keys = env.random.chance(0.25) ? [key, counter] : [key];
     const socket = await env.network.dial(env.locate(node).redis, DIAL_TIMEOUT_MS).catch(() => {});
     const subscriber = socket && new TestClient(socket);
     const arrivals: { item: string; atMs: number }[] = [];
@@ -52,35 +55,40 @@ export class MessageWorkload implements BurstWorkload {
     await Promise.all(
       Array.from(
         { length: 2 + env.random.int(CLIENTS_MAX - 1) },
-        (_, client) => this.#append(pickNode() ?? node, key, client, results),
+        (_, client) => this.#append(pickNode() ?? node, keys, client, results),
       ),
     );
     await env.sleep(DELIVERY_MS);
     subscriber?.close();
-    await this.#checkList(pickNode() ?? node, key, results);
+    await this.#checkList(pickNode() ?? node, keys, results);
     checkArrivals(key, arrivals, results);
   }
 
   /** Appends items until one fails. The reply of an item is its position, counted from 1. */
-  async #append(node: SimNode, key: string, client: number, results: Map<string, Result>) {
+  async #append(node: SimNode, keys: string[], client: number, results: Map<string, Result>) {
     const { env } = this.#host;
     using connection = await RedisConnection.open(env, node);
     const usesScript = env.random.chance(0.5);
+    const [key, ...counters] = keys;
+    const counts = counters.map((counter) => ["INCR", counter]);
     for (let left = 1 + env.random.int(ITEMS_MAX); connection && left > 0; left--) {
       const item = `${client}.${left}`;
       const commands: Command[] = usesScript
         ? [["EVAL", SCRIPT, 1, key, key, item]]
-        : [["MULTI"], ["RPUSH", key, item], ["PUBLISH", key, item], ["EXEC"]];
-      const all = await Promise.all(commands.map((command) => connection.send(command, [key])));
+        : [["MULTI"], ["RPUSH", key, item], ["PUBLISH", key, item], ...counts, ["EXEC"]];
+      const all = await Promise.all(commands.map((command) => connection.send(command, keys)));
       const result = all.at(-1)!;
       results.set(item, { ...result, reply: [result.reply].flat()[0] });
-      if (result.failure !== undefined) return requireKnownOutcome(this.#host, node, key, result);
+      if (result.failure === undefined) continue;
+      if (keys.length === 1) requireKnownOutcome(this.#host, node, key, result);
+      return;
     }
   }
 
-  async #checkList(node: SimNode, key: string, results: ReadonlyMap<string, Result>) {
+  async #checkList(node: SimNode, keys: string[], results: ReadonlyMap<string, Result>) {
+    const [key] = keys;
     using connection = await RedisConnection.open(this.#host.env, node);
-    const read = await connection?.send(["LRANGE", key, 0, -1], [key]);
+    const read = await connection?.send(["LRANGE", key, 0, -1], keys);
     if (read === undefined || read.failure !== undefined) return;
     const list = read.reply as string[];
     for (const [item, { reply, failure }] of results) {

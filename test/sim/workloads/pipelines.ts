@@ -19,11 +19,20 @@ const TRANSIT_MS_MAX = 200;
 const STOPPING = /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) /;
 /** Number of times that a reader goes through the keys of one pipeline. */
 const PASSES_MAX = 12;
+const CREATE = "return redis.call('SET', ARGV[1], 1)";
+
+interface Access {
+  write(key: string, otherKey: string): Command;
+  read(key: string): Command;
+}
+
 /** Commands that create a key, and read it, on different paths. An absent key gives 0 or nil. */
-const ACCESSES: readonly { write(key: string): Command; read(key: string): Command }[] = [
+const ACCESSES: readonly Access[] = [
   { write: (key) => ["SET", key, 1], read: (key) => ["GET", key] },
   { write: (key) => ["INCR", key], read: (key) => ["EXISTS", key] },
   { write: (key) => ["RPUSH", key, 1], read: (key) => ["LLEN", key] },
+  // Like those of job queues, this script declares a key other than the key that it writes.
+  { write: (key, other) => ["EVAL", CREATE, 1, other, key], read: (key) => ["GET", key] },
 ];
 
 export class PipelineWorkload implements BurstWorkload {
@@ -63,15 +72,21 @@ export class PipelineWorkload implements BurstWorkload {
     const mset = isMset &&
       writer.send(["MSET", ...keys.toReversed().flatMap((key) => [key, 1])], keys);
     const writing = Promise.all(
-      steps.map(({ key, write }) => mset || writer.send(write(key), keys)),
+      steps.map(({ key, write }) => mset || writer.send(write(key, keys[0]), keys)),
     )
       .finally(() => isWritten = true);
+    const rereading = writer.send(steps.at(-1)!.read(keys.at(-1)!), keys);
     const passes: Result[][] = [];
     while (!isWritten && passes.length < PASSES_MAX) {
       const reads = steps.toReversed().map(({ key, read }) => reader.send(read(key), keys));
       passes.push((await Promise.all(reads)).reverse());
     }
-    const writes = await writing;
+    const [writes, reread] = [await writing, await rereading];
+    requireThat(
+      "a pipeline keeps its order",
+      Boolean(writes.at(-1)!.failure ?? reread.failure) || Number(reread.reply) === 1,
+      () => `a read of ${keys.at(-1)} has overtaken its connection's write`,
+    );
     for (const reads of passes) {
       const last = reads.findLastIndex(({ reply, failure }) => !failure && Number(reply) === 1);
       const missed = reads.findIndex(({ reply, failure }, i) =>

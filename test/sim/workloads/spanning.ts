@@ -22,10 +22,14 @@ const STRIKE_MS = 70;
 const READS_MAX = 3;
 const CLIENTS_MAX = 3;
 const STYLES = ["DEL", "UNLINK", "MSET", "MULTI", "MULTI"] as const;
+/** A function makes a transaction depend on the partition of the libraries too. */
+const LIBRARY = `#!lua name=spanning
+redis.register_function('increment', function(keys) return redis.call('INCR', keys[1]) end)`;
 
 export class SpanningWorkload implements BurstWorkload {
   readonly #host: BurstHost;
   #count = 0;
+  #library: "unsent" | "sent" | "loaded" = "unsent";
 
   constructor(host: BurstHost) {
     this.#host = host;
@@ -34,7 +38,15 @@ export class SpanningWorkload implements BurstWorkload {
   async burst(aim: Aim): Promise<void> {
     const { env: { random }, pickNode } = this.#host;
     const others = Array.from({ length: random.int(CLIENTS_MAX) }, () => pickNode() ?? aim.node);
-    await Promise.all([aim.node, ...others].map((node) => this.#runClient({ ...aim, node })));
+    const clients = [aim.node, ...others].map((node) => this.#runClient({ ...aim, node }));
+    await Promise.all([...clients, this.#library === "unsent" && this.#loadLibrary(aim)]);
+  }
+
+  async #loadLibrary({ node }: Aim): Promise<void> {
+    this.#library = "sent";
+    using connection = await RedisConnection.open(this.#host.env, node);
+    const result = await connection?.send(["FUNCTION", "LOAD", "REPLACE", LIBRARY], undefined);
+    this.#library = result?.reply === "spanning" ? "loaded" : "unsent";
   }
 
   async #runClient({ node, partition }: Aim): Promise<void> {
@@ -51,8 +63,12 @@ export class SpanningWorkload implements BurstWorkload {
     using connection = await RedisConnection.open(env, node);
     if (connection === undefined) return;
     const style = random.pick(STYLES);
+    const increment = (key: string) =>
+      this.#library === "loaded" && random.chance(0.3)
+        ? ["FCALL", "increment", 1, key]
+        : ["INCR", key];
     const commands: Command[] = style === "MULTI"
-      ? [["MULTI"], ...keys.map((key) => ["INCR", key]), ["EXEC"]]
+      ? [["MULTI"], ...keys.map(increment), ["EXEC"]]
       : [[style, ...style === "MSET" ? keys.flatMap((key) => [key, 1]) : keys]];
     const results = await Promise.all(
       commands.map((command) => connection.send(command, undefined)),

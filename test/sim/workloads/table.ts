@@ -16,6 +16,7 @@ import { MessageWorkload } from "./messages.ts";
 import { PipelineWorkload } from "./pipelines.ts";
 import { SharedKeysWorkload } from "./shared_keys.ts";
 import { SpanningWorkload } from "./spanning.ts";
+import { StreamWorkload } from "./streams.ts";
 
 export const WORKLOADS = {
   ledger: LedgerWorkload,
@@ -28,6 +29,7 @@ export const WORKLOADS = {
   "shared-keys": SharedKeysWorkload,
   draws: DrawWorkload,
   messages: MessageWorkload,
+  streams: StreamWorkload,
 } as const satisfies Readonly<Record<string, new (host: BurstHost) => BurstWorkload>>;
 
 export type WorkloadName = keyof typeof WORKLOADS;

@@ -1,7 +1,8 @@
 // Runs a schedule of the theme `filled-disks`:
-// 1. Add data until the cluster rejects it. No disk may run out of space, and consumers can go on.
-// 2. Apply the remedy, during which a node may lose power.
-// 3. Require that every partition accepts writes again, and that no other key is lost.
+// 1. Add data until the cluster rejects it. No disk may run out of space meanwhile.
+// 2. Require that consumers can drain it, and that no move fills a small disk that joins.
+// 3. Apply the remedy, during which a node may lose power.
+// 4. Require that every partition accepts writes again, and that no other key is lost.
 
 import { WAL_SEGMENT_SIZE_BYTES } from "../../../../src/base/limits.ts";
 import { Violation } from "../../checks/invariants.ts";
@@ -25,6 +26,9 @@ const REMEDY_MS_MAX = 120_000;
 const POLL_MS = 500;
 const RESTART_MS = 200;
 const TIERING = { budgetBytes: 256 * 1024 };
+const SMALL_DISK_BYTES = 2.5 * 1024 * 1024;
+/** Time in which a new node gets its replicas. */
+const BALANCE_MS = 8000;
 const LARGE_DISK_BYTES = 64 * 1024 * 1024;
 
 export function runFilledDisks(schedule: SimSchedule, record: boolean): Promise<RunResult> {
@@ -58,6 +62,7 @@ class Play {
     await this.#await("all nodes are ready", () => this.#areReady());
     await this.#grow();
     if (this.#filling.drains) await this.#drain();
+    if (this.#filling.addsSmallDisk) await this.#addSmallDisk();
     if (isHogged) await this.#takeEveryByte();
     if (restarts) await this.#restartAll();
     // A restart must not let the data take the space that cleaning needs.
@@ -142,6 +147,16 @@ class Play {
     }
   }
 
+  async #addSmallDisk(): Promise<void> {
+    const { running, scheduler } = this.#fleet;
+    this.#launch({}, SMALL_DISK_BYTES);
+    await scheduler.runFor(BALANCE_MS);
+    const { name, process } = running.at(-1)!;
+    if (process?.running?.node.api.stats().diskLow) {
+      throw new Violation("a move leaves its target room", `moves have filled ${name}`);
+    }
+  }
+
   async #takeEveryByte(): Promise<void> {
     // The first shortage deletes the retained segments.
     for (let round = 0; round < 2; round++) {
@@ -204,9 +219,9 @@ class Play {
     });
   }
 
-  #launch(identity = {}): void {
+  #launch(identity = {}, diskBytes = LARGE_DISK_BYTES): void {
     this.#fleet.launch({}, identity);
-    this.#equip(this.#fleet.running.at(-1)!, LARGE_DISK_BYTES);
+    this.#equip(this.#fleet.running.at(-1)!, diskBytes);
   }
 
   /** Replaces each disk as soon as its node is safe to stop, starting with the smallest. */

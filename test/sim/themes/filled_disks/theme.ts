@@ -20,6 +20,8 @@ export interface FillingOptions {
   readonly isTiered?: boolean;
   /** Whether clients shorten some values while the cluster is full, as consumers do. */
   readonly drains?: boolean;
+  /** Whether a node joins the full cluster with a disk that is too small for its share. */
+  readonly addsSmallDisk?: boolean;
   /** Whether another program takes every free byte of the full disks. */
   readonly isHogged: boolean;
   /** Whether all nodes restart once they are full. */
@@ -79,5 +81,8 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
     isTiered: random.chance(0.3),
     drains: true,
   };
-  return { options: withFilling(drawn, random.pick([1, 2, 4]), filling), faults: [] };
+  const addsSmallDisk = remedy !== "replace-disks" && nodes > 1 && !isHogged && random.chance(0.4);
+  const partitions = random.pick([1, 2, 4]);
+  const options = withFilling(drawn, partitions, { ...filling, addsSmallDisk });
+  return { options, faults: [] };
 }

@@ -63,10 +63,12 @@ export interface Preset {
 function drawLasting(random: SeededRandom, movesClocks: boolean): GeneralOptions["lasting"] {
   const names = (Object.keys(LASTING_WORKLOADS) as LastingName[])
     .filter((name) =>
-      name === "lock-holders" ? random.chance(0.4) && !movesClocks : random.chance(0.8)
+      name === "lock-holders" ? random.chance(0.25) && !movesClocks : random.chance(0.8)
     );
   const crowded = random.chance(CROWD_CHANCE) ? random.int(names.length || 1) : undefined;
-  return names.map((name, i) => [name, i === crowded ? random.pick([8, 20, 40]) : 1]);
+  // A lock's waiters poll, so each costs much more than a client that only listens.
+  const drawCrowd = (name: LastingName) => name === "lock-holders" ? 6 : random.pick([8, 20, 40]);
+  return names.map((name, i) => [name, i === crowded ? drawCrowd(name) : 1]);
 }
 
 export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Preset = {}): Plot {
@@ -116,7 +118,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Pr
     spares,
     readReplicas,
     // Most faults need few partitions, and a run's CPU time grows with their number.
-    partitions: shape.pick([1, 2, 2, 2, 3, 3, 4, 4, 8, 16]),
+    partitions: shape.pick([1, 1, 2, 2, 2, 2, 2, 2, 3, 3, 3, 3, 4, 4, 8, 16]),
     replication: shape.pick([1, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5]),
     // As with the default setting, a whole series of failures may pass before a member is dead.
     deadAfterMs: shape.chance(0.25) ? LONG_DEAD_AFTER_MS : general.paceMs,

@@ -17,6 +17,7 @@ import type { SimNode } from "../../world/sim_node.ts";
 import { countWaiver } from "../../checks/tally.ts";
 import { runCanary } from "./canary.ts";
 import { connectSdk, type Environment, type FailedRequest, TIMEOUT_MS } from "./environment.ts";
+import { canThrottle } from "../../limits/ranges.ts";
 import type { Excuses } from "./excuses.ts";
 import { ExpiryHoldRecorder } from "./expiry_holds.ts";
 import { type ClockBounds, hasReply, type Verdict } from "./history.ts";
@@ -224,7 +225,7 @@ export class ApiWorkload {
     if (this.#options.dropsHistories || this.#options.raisesRevisions) {
       excuses.note("dropped histories or raised revisions");
     }
-    if (this.#hasShrunkLimits) excuses.note("shrunk limits under load");
+    if (canThrottle(this.#host.options.limits)) excuses.note("shrunk limits under load");
   }
 
   /** Observes a replica's proposals, and injects faults into them. */
@@ -478,7 +479,7 @@ export class ApiWorkload {
       await this.#tenant?.conclude();
       this.#excuses.clear();
       // The rounds send bursts, and wait only as long as a production cluster may take.
-      if (this.#hasShrunkLimits) this.#excuses.note("shrunk limits under load");
+      if (canThrottle(limits)) this.#excuses.note("shrunk limits under load");
       const unfinished = await this.#concludeScenarios(this.#scenarios);
       if (this.#options.rounds?.includes("coordination")) await sleep(ROUND_LOCK_TTL_MS);
       const running = nodes.filter(({ process }) => process?.running !== undefined);

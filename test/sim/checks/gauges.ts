@@ -35,6 +35,10 @@ function readNodeGauges({ disk, process }: SimNode): Map<string, number> {
   }
   const open = [...disk.openHandles].filter(({ path }) => path.startsWith("snapshots/"));
   readings.set("open snapshot files", open.length);
+  // A watch may linger only for a peer, which does not say that its client has left.
+  const ownCount = (readings.get("waiting watches") ?? 0) -
+    (readings.get("long polls of peers") ?? 0);
+  readings.set("waiting watches of local clients", Math.max(0, ownCount));
   return readings;
 }
 

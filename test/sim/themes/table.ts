@@ -50,13 +50,27 @@ interface ThemeRow {
 }
 
 /** Returns the row of a part of `general` that has a name of its own. */
-function preset(fixed: Preset): ThemeRow {
+function preset(fixed: Preset, weight = 0): ThemeRow {
   const draw: Theme = (random, drawn) => generalTheme(random, drawn, fixed);
-  return { weight: 0, draw, shrinksLimits: true };
+  return { weight, draw, shrinksLimits: true };
 }
 
 const ROWS = {
-  general: { weight: 67.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  general: { weight: 60.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  "busy-restarts": preset({
+    kinds: ["stop", "crash"],
+    workloads: ["hot-keys", "workers"],
+    founders: [3, 3, 4],
+    interruptMsMax: 300,
+    options: { partitions: 2, replication: 3, networkDelayMsMean: 3 },
+  }, 4.5),
+  "lost-majorities": preset({
+    kinds: ["crash", "pause", "power-cut"],
+    workloads: ["shared-connections"],
+    founders: [3],
+    interruptMsMax: 15,
+    options: { partitions: 3, replication: 1, networkDelayMsMean: 1, syncDelayMsMean: 15 },
+  }, 2.5),
   "api-model": { weight: 2.5, calmWeight: 5, draw: apiModel, shrinksLimits: true },
   "whole-api": { weight: 1.5, calmWeight: 1.5, draw: wholeApi, shrinksLimits: true },
   "whole-api-upgrade": { weight: 0.5, draw: wholeApiUpgrade, shrinksLimits: true },

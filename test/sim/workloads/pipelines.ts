@@ -35,6 +35,18 @@ const ACCESSES: readonly Access[] = [
   { write: (key, other) => ["EVAL", CREATE, 1, other, key], read: (key) => ["GET", key] },
 ];
 
+/** Requires that a write has failed if it was pipelined behind a failed write of its partition. */
+export function requireStop(earlier: readonly Result[], write: Result, what: string): void {
+  const failed = earlier.find(({ reply, repliedMs }) =>
+    STOPPING.test((reply as Error).message) && write.sentMs + TRANSIT_MS_MAX < repliedMs
+  );
+  requireThat(
+    "a pipeline stops at a failure",
+    failed === undefined || write.failure !== undefined,
+    () => `${what} succeeded behind ${failed!.reply}`,
+  );
+}
+
 export class PipelineWorkload implements BurstWorkload {
   readonly #host: BurstHost;
   #count = 0;
@@ -112,17 +124,10 @@ export class PipelineWorkload implements BurstWorkload {
       if (pauseMsMax > 0) await env.sleep(env.random.between(0, pauseMsMax));
     }
     const results = await Promise.all(pending);
-    for (const [i, { reply, failure, sentMs }] of results.entries()) {
+    for (const [i, { reply, failure }] of results.entries()) {
       if (failure !== undefined) continue;
       const earlier = results.slice(0, i);
-      const failed = earlier.find((one) =>
-        STOPPING.test((one.reply as Error).message) && sentMs + TRANSIT_MS_MAX < one.repliedMs
-      );
-      requireThat(
-        "a pipeline stops at a failure",
-        failed === undefined,
-        () => `command ${i} on ${key} at ${node.name} succeeded behind ${failed!.reply}`,
-      );
+      requireStop(earlier, results[i], `command ${i} on ${key} at ${node.name}`);
       const applied = earlier.filter(({ failure }) => failure === undefined).length;
       const possible = earlier.filter(({ failure }) => failure !== "none").length;
       const isInOrder = applied < Number(reply) && Number(reply) <= possible + 1;

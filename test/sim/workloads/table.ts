@@ -5,6 +5,7 @@ import { CollectionWorkload } from "./collections.ts";
 import { DeadlineWorkload } from "./deadlines.ts";
 import { DrawWorkload } from "./draws.ts";
 import { FlushWorkload } from "./flushes.ts";
+import { HotKeyWorkload } from "./hot_keys.ts";
 import { BlockedPops } from "./lasting/blocked_pops.ts";
 import type { LastingWorkload } from "./lasting/lasting.ts";
 import { LockHolders } from "./lasting/lock_holders.ts";
@@ -14,9 +15,11 @@ import { Watches } from "./lasting/watches.ts";
 import { BulkWorkload, LedgerWorkload } from "./ledger.ts";
 import { MessageWorkload } from "./messages.ts";
 import { PipelineWorkload } from "./pipelines.ts";
+import { SharedConnectionWorkload } from "./shared_connections.ts";
 import { SharedKeysWorkload } from "./shared_keys.ts";
 import { SpanningWorkload } from "./spanning.ts";
 import { StreamWorkload } from "./streams.ts";
+import { WorkerWorkload } from "./workers.ts";
 
 export const WORKLOADS = {
   ledger: LedgerWorkload,
@@ -30,6 +33,9 @@ export const WORKLOADS = {
   draws: DrawWorkload,
   messages: MessageWorkload,
   streams: StreamWorkload,
+  "hot-keys": HotKeyWorkload,
+  workers: WorkerWorkload,
+  "shared-connections": SharedConnectionWorkload,
 } as const satisfies Readonly<Record<string, new (host: BurstHost) => BurstWorkload>>;
 
 export type WorkloadName = keyof typeof WORKLOADS;

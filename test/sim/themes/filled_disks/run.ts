@@ -8,6 +8,7 @@ import { WAL_SEGMENT_SIZE_BYTES } from "../../../../src/base/limits.ts";
 import { Violation } from "../../checks/invariants.ts";
 import type { RunResult } from "../../run.ts";
 import type { SimSchedule } from "../../schedule.ts";
+import { replicasOf } from "../../world/cluster_state.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { Fleet } from "../fleet/fleet.ts";
 import { playFleet } from "../fleet/run.ts";
@@ -150,10 +151,18 @@ class Play {
   async #addSmallDisk(): Promise<void> {
     const { running, scheduler } = this.#fleet;
     this.#launch({}, SMALL_DISK_BYTES);
-    await scheduler.runFor(BALANCE_MS);
-    const { name, process } = running.at(-1)!;
-    if (process?.running?.node.api.stats().diskLow) {
-      throw new Violation("a move leaves its target room", `moves have filled ${name}`);
+    const node = running.at(-1)!;
+    const listEmpty = () => replicasOf([node]).filter(({ replica }) => replica.appliedIndex === 0);
+    await scheduler.runFor(BALANCE_MS / 2);
+    const begun = listEmpty();
+    await scheduler.runFor(BALANCE_MS / 2);
+    if (node.process?.running?.node.api.stats().diskLow) {
+      throw new Violation("a move leaves its target room", `moves have filled ${node.name}`);
+    }
+    const stuck = listEmpty().find((hosted) => begun.includes(hosted));
+    if (stuck !== undefined) {
+      const message = `${node.name} cannot receive partition ${stuck.partition}`;
+      throw new Violation("a move leaves its target room", message);
     }
   }
 

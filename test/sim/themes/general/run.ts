@@ -267,7 +267,8 @@ class Play {
     const burst = (chance: number) =>
       this.#burst(random, this.#workloads.filter(() => random.chance(chance)), victims, led);
     burst(random.pick(BURST_CHANCES));
-    await sleep(INTERRUPT_MS_MAX * random.float());
+    const { interruptMsMax = INTERRUPT_MS_MAX } = this.#schedule.options.general!;
+    await sleep(interruptMsMax * random.float());
     while (injector.machines.isFounderAsking) await sleep(REACTION_POLL_MS);
     for (const fault of faults) injector.inject(fault);
     burst(random.pick(BURST_CHANCES));

@@ -39,6 +39,8 @@ export interface GeneralOptions {
   readonly lasting?: readonly (readonly [LastingName, number])[];
   /** Mean time between the bursts that no fault triggers. */
   readonly burstIntervalMs: number;
+  /** Longest time by which a fault follows the bursts that it interrupts, if not the default. */
+  readonly interruptMsMax?: number;
   /** Time scale of the gaps and durations of faults. It is at most `--dead-after`. */
   readonly paceMs: number;
   /** Number of bursts of each workload in what is left of the cluster after the faults. */
@@ -47,6 +49,8 @@ export interface GeneralOptions {
 
 /** The workloads whose TTLs assume that most clocks stay right. */
 const TTL_WORKLOADS: readonly WorkloadName[] = ["deadlines", "flushes", "shared-keys"];
+/** The workloads that show little without the cluster and the faults of their presets. */
+const PRESET_WORKLOADS: readonly WorkloadName[] = ["hot-keys", "workers", "shared-connections"];
 const SPARES = 3;
 const LONG_DEAD_AFTER_MS = 20_000;
 const CROWD_CHANCE = 0.15;
@@ -57,6 +61,10 @@ export interface Preset {
   /** The kinds of events. A kind that is listed twice is twice as likely. */
   readonly kinds?: readonly Kind[];
   readonly workloads?: readonly WorkloadName[];
+  /** The numbers of founders to choose from. All of them then have a Redis port. */
+  readonly founders?: readonly number[];
+  readonly interruptMsMax?: number;
+  readonly options?: Partial<SimOptions>;
 }
 
 /** Draws the lasting clients. Some seeds lack each kind, because its requests wake partitions. */
@@ -73,15 +81,16 @@ function drawLasting(random: SeededRandom, movesClocks: boolean): GeneralOptions
 
 export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Preset = {}): Plot {
   const shape = random.stream("topology");
-  const founders = shape.pick([1, 1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7]);
+  const founders = shape.pick(preset.founders ?? [1, 1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7]);
   const spares = SPARES + Math.max(0, 2 - founders);
   const readReplicas = shape.chance(0.15) ? 1 : 0;
   const zones = shape.pick([0, 0, 0, 2, 3]);
-  const redisShare = shape.pick([1, 0.5]);
+  const redisShare = preset.founders ? 1 : shape.pick([1, 0.5]);
   const isTiered = shape.chance(0.12);
   const load = random.stream("workloads");
   const movesClocks = random.stream("clocks").chance(0.12) && !preset.workloads;
   const names = (Object.keys(WORKLOADS) as WorkloadName[])
+    .filter((name) => !PRESET_WORKLOADS.includes(name))
     .filter((name) => !movesClocks || !TTL_WORKLOADS.includes(name));
   const share = load.pick([0.25, 0.5, 0.75]);
   const workloads = preset.workloads ??
@@ -107,6 +116,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Pr
     workloads,
     lasting: drawLasting(random.stream("lasting"), movesClocks),
     burstIntervalMs: load.pick([700, 2000, 6000]),
+    ...preset.interruptMsMax && { interruptMsMax: preset.interruptMsMax },
     paceMs: shape.pick([2000, 2000, 4000, 4000, 8000]),
     aftermathBursts: load.pick([0, 1, 2]),
   };
@@ -139,6 +149,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Pr
       ...!workloads.includes("bulk") && SCALED_RETENTION_LIMITS,
     },
     ...isTiered && { tiering: { budgetsBytes: [1, 12_000, null], readDelayMsMean: 0.2 } },
+    ...preset.options,
   };
   const { faults, durationMs } = drawEvents(random.stream("faults"), options, preset.kinds);
   const moving = random.stream("clock moves");

@@ -20,6 +20,7 @@ import {
 import { checkCompleteness, checkLog } from "./invariants/logs.ts";
 import { checkRecord, Maps } from "./invariants/maps.ts";
 import { checkCampaign, checkRestart, checkVotes, tapMessages } from "./invariants/elections.ts";
+import { recordVote } from "./invariants/prepare_votes.ts";
 import { checkLoadedState, tapMachine } from "./invariants/states.ts";
 import { Violation } from "./invariants/violation.ts";
 import type { SimNode } from "../world/sim_node.ts";
@@ -33,6 +34,7 @@ export class Invariants {
   readonly #groups = new Map<PartitionId, GroupFacts>();
   readonly #responses = new ResultChecker();
   readonly #maps = new Maps();
+  readonly #prepareVotes = new Map<string, Set<PartitionId>>();
   /** Number of elections won. */
   elections = 0;
   /** Number of elections won without a leadership transfer. A healed cluster should have none. */
@@ -84,6 +86,7 @@ export class Invariants {
       process,
       replica,
       facts: this.factsOf(replica.group),
+      prepareVotes: this.#prepareVotes,
       term: 0,
       role: Role.Follower,
       commit: 0,
@@ -100,7 +103,13 @@ export class Invariants {
       report: (violation) => this.pending ??= violation,
     };
     this.#watched.set(replica, watched);
-    if (hosted.kind === "data") tapValues(watched, hosted);
+    if (hosted.kind === "data") {
+      tapValues(watched, hosted);
+      // A replica may be the first to apply an entry while it starts, before it is watched.
+      for (const { envelope } of hosted.data.store.transactions.prepared()) {
+        recordVote(watched, envelope.command);
+      }
+    }
     tapMessages(watched);
     tapChanges(watched);
     tapMachine(watched, (entry, data) => {

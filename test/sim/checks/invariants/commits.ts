@@ -24,7 +24,6 @@ import {
   SnapshotDecoder,
   Store,
   touchedBy,
-  type TxnCommand,
 } from "../../../../src/store/mod.ts";
 import type { Leases } from "../../../../src/store/leases.ts";
 import {
@@ -33,11 +32,12 @@ import {
   toRefusedResults,
 } from "../../../../src/store/txn/batch.ts";
 import { describeReplica, type GroupFacts, type Watched } from "./facts.ts";
+import { checkUnanimous, recordVote } from "./prepare_votes.ts";
 import { Violation } from "./violation.ts";
 
 /** The expected effect of a prepare. */
 interface Trial {
-  readonly txn: TxnCommand;
+  readonly prepare: PrepareCommand;
   /** Revision of the prepare. The check does not distinguish later revisions. */
   readonly revision: number;
   /** Partition time of the prepare. */
@@ -75,12 +75,14 @@ export function checkCommit(
   TRIALS.set(watched.facts, trials);
   const { command } = decodeEnvelope(data.slice());
   if (command.kind === "prepare" && result.kind === "prepared") {
+    recordVote(watched, command);
     trials.set(formatAttempt(command.attempt), runTrial(store, index, command));
   }
   if (command.kind !== "settle" || result.kind !== "txn") return;
   const trial = trials.get(formatAttempt(command.attempt));
   trials.delete(formatAttempt(command.attempt));
   if (trial === undefined) return;
+  checkUnanimous(watched, trial.prepare);
   // An overdue lease ends in the entry that releases its last lock, right after the commit.
   const after = copyLeases(store);
   const hasEnded = (key: string) => {
@@ -118,7 +120,7 @@ function runTrial(store: Store, index: LogIndex, prepare: PrepareCommand): Trial
     if (all.kind !== "txn") return all;
     return one.kind === "txn" ? { ...one, results: [...all.results, ...one.results] } : one;
   });
-  return { txn: prepare.txn, revision, timeMs: store.timeMs, copy, result };
+  return { prepare, revision, timeMs: store.timeMs, copy, result };
 }
 
 const EMPTY = new Store().freeze();
@@ -140,7 +142,7 @@ function copyRecords(store: Store): Store {
 function describeEffect(
   store: Store,
   result: CommandResult,
-  { txn, revision, timeMs }: Trial,
+  { prepare: { txn }, revision, timeMs }: Trial,
   isIgnored: (key: string) => boolean,
   commitMs: number,
 ) {

@@ -90,6 +90,8 @@ export interface Watched {
   readonly process: number;
   readonly replica: Replica;
   readonly facts: GroupFacts;
+  /** The partitions that have prepared each attempt. All replicas of the cluster share this map. */
+  readonly prepareVotes: Map<string, Set<PartitionId>>;
   term: Term;
   role: number;
   commit: LogIndex;

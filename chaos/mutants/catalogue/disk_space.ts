@@ -140,8 +140,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: RECOVERS,
     recipe: byShortDisk("behind"),
     file: "src/node/disk/replication_pause.ts",
-    target: 'wal.space.roomState === "critical" ?',
-    replacement: 'wal.space.roomState === "ok" ?',
+    target: "!this.#mayCatchUp(partition))",
+    replacement: "!this.#mayCatchUp(partition) && partition < 0)",
   },
   {
     name: "leader-fills-a-needed-follower",
@@ -172,8 +172,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: "a partition with a working majority is available",
     recipe: byShortDisk("moment"),
     file: "src/node/disk/member_disks.ts",
-    target: 'classify(roomBytes, "short");',
-    replacement: 'classify(roomBytes, this.#short.has(member) ? "short" : "ok");',
+    target: '(member), "short");',
+    replacement: '(member), this.#short.has(member) ? "short" : "ok");',
   },
   {
     name: "move-fills-a-short-follower",

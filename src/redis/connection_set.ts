@@ -19,7 +19,7 @@ const CONNECTION_BYTES = 10 * 1024;
 /** Size of the buffers for large reads, as a fraction of the budget. */
 const SPARE_SHARE = 1 / 4;
 /** Fraction of the limit on open connections that their blocked commands may add. */
-const BLOCKED_SHARE = 1 / 4;
+const BLOCKED_SHARE = 1 / 16;
 /** Number of connections from which they save memory at the price of some reads. */
 const FRUGAL_COUNT = 512;
 /** Fraction of the limit on open connections from which they are a crowd. */

@@ -30,7 +30,7 @@ export class LargeReadTurns {
   /** Returns the turn for reading a value of this size, or undefined if it needs none. */
   take(command: string, partition: number, sizeBytes: number): ReadTurn | undefined {
     if (sizeBytes <= CONNECTION_ALLOWANCE_BYTES) return undefined;
-    return this.#enter(`${command} ${partition} ${Math.clz32(sizeBytes)}`);
+    return this.#enter(`${command} ${partition} ${Math.clz32(sizeBytes)}`, sizeBytes);
   }
 
   /**
@@ -41,10 +41,14 @@ export class LargeReadTurns {
     return this.#budget.waitingCount === 0 ? undefined : this.#enter(`${command}:${key}`);
   }
 
-  #enter(name: string): ReadTurn {
+  #enter(name: string, sizeBytes = 0): ReadTurn {
     const lane = this.#lanes.get(name) ?? { runningCount: 0, waiting: [] };
     this.#lanes.set(name, lane);
-    const isFull = lane.runningCount * COMMAND_BYTES > BUDGET_SHARE * this.#budget.sizeBytes;
+    const budgetBytes = this.#budget.sizeBytes;
+    // A reply is built once before its size is reserved. A second reader must be able to wait for
+    // memory, because only that ends a stalled one early.
+    const isFull = lane.runningCount * COMMAND_BYTES > BUDGET_SHARE * budgetBytes ||
+      lane.runningCount > 1 && lane.runningCount * sizeBytes > budgetBytes;
     if (!isFull) lane.runningCount++;
     return {
       started: isFull ? new Promise((start) => lane.waiting.push(start)) : undefined,

@@ -3,6 +3,7 @@
 
 import { renderCli } from "./cli.ts";
 import { renderErrors } from "./errors.ts";
+import { renderHeadlineFigures } from "./headline_figures.ts";
 import { renderMetrics } from "./metrics.ts";
 import {
   renderClusterFlags,
@@ -14,6 +15,7 @@ import {
 
 /** Renderers by page and section name. */
 const SECTIONS: Record<string, Record<string, () => string | Promise<string>>> = {
+  "../../README.md": { figures: renderHeadlineFigures },
   "cli.md": { cli: renderCli },
   "configuration.md": { "node-flags": renderNodeFlags, "cluster-flags": renderClusterFlags },
   "errors.md": { errors: renderErrors },
@@ -23,7 +25,7 @@ const SECTIONS: Record<string, Record<string, () => string | Promise<string>>> =
   "redis-commands.md": { "redis-commands": renderRedisCommands },
 };
 
-/** File names of the pages that have generated sections. */
+/** Paths of the pages that have generated sections, relative to `docs/reference`. */
 export const GENERATED_PAGES: readonly string[] = Object.keys(SECTIONS);
 
 const END_MARKER = "<!-- /generated -->";

@@ -1,5 +1,5 @@
 // Connects to the hosts of `--hosts` and checks them. The runs of a series or campaign share the
-// connections, so that each host is logged in to and set up once.
+// connections, so the runner logs in and sets up each host only once.
 
 import { randomUUID } from "node:crypto";
 import { isIPv4 } from "node:net";
@@ -8,7 +8,7 @@ import { probePort } from "./port_probe.ts";
 
 const connected = new Map<string, Host>();
 
-/** Runs `check` on all hosts at once. Rejects with a line for each host on which it fails. */
+/** Runs `check` on all hosts concurrently. Rejects with one line for each host that fails. */
 export async function checkEach<Item extends Pick<Host, "destination">, Result>(
   hosts: readonly Item[],
   check: (host: Item, index: number) => Promise<Result>,
@@ -25,7 +25,7 @@ export async function checkEach<Item extends Pick<Host, "destination">, Result>(
 
 async function connect(destination: string, signal: AbortSignal | undefined): Promise<Host> {
   const known = connected.get(destination);
-  // An agent gives up a runner that has stalled, as it may while it writes a large report.
+  // The agent may have timed out while the runner was busy, for example writing a large report.
   if (await known?.call("finish").then(() => true, () => false)) return known!;
   await known?.close();
   const host = await Host.connect(destination, signal);
@@ -33,7 +33,7 @@ async function connect(destination: string, signal: AbortSignal | undefined): Pr
   return host;
 }
 
-/** Returns the hosts, with their agents running. Rejects with what each host lacks. */
+/** Connects to the hosts and starts their agents. Rejects with each host's unmet requirement. */
 export async function connectHosts(
   destinations: readonly string[],
   signal?: AbortSignal,
@@ -52,13 +52,13 @@ export async function connectHosts(
   });
 }
 
-/** Ends all connections, and waits until the hosts have cleaned up. */
+/** Closes all connections, and waits until the hosts have cleaned up. */
 export async function closeHosts(): Promise<void> {
   await Promise.all([...connected.values()].map((host) => host.close()));
   connected.clear();
 }
 
-/** Returns why the links between `hosts` cannot be cut, if they cannot. */
+/** Returns the reason why the links between `hosts` cannot be cut, or undefined if they can. */
 export function findLinkObstacle(hosts: readonly Host[]): string | undefined {
   const own = Deno.networkInterfaces().map(({ address }) => address);
   const obstacles = hosts.flatMap(({ destination, facts: { address, filterObstacle } }) =>

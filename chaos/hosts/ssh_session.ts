@@ -1,12 +1,12 @@
-// One session of the user's own `ssh`, with a POSIX shell at its far end. The session exchanges
-// lines, and ends by itself when the host stops answering.
+// Runs a POSIX shell on a remote host through the user's `ssh`, and exchanges lines with it. The
+// session closes automatically if the host stops responding.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { LINE_PREFIX } from "./protocol.ts";
 
 /**
- * Everything else comes from the user's configuration, the check of host keys included. Nobody can
- * answer a prompt, and `ssh` must exit even if both the runner and the host are gone.
+ * Options that disable prompts, and make `ssh` exit even if both the runner and the host have died.
+ * All other settings, including host key verification, come from the user's configuration.
  */
 const SSH_OPTIONS = [
   "BatchMode=yes",
@@ -18,7 +18,7 @@ const SSH_OPTIONS = [
 const ERROR_CHARACTERS_MAX = 1000;
 
 export class SshSession {
-  /** Resolves to the reason when the session has ended. */
+  /** Resolves when the session closes, with the reason. */
   readonly ended: Promise<string>;
   /** Receives the host's lines, without their prefix. */
   onLine: (line: string) => void = () => {};
@@ -27,7 +27,7 @@ export class SshSession {
 
   constructor(destination: string) {
     ({ promise: this.ended, resolve: this.#end } = Promise.withResolvers<string>());
-    // In a separate session, `ssh` survives the Ctrl-C after which the runner heals the faults.
+    // A detached `ssh` survives Ctrl-C, so the runner can still use it to heal the faults.
     const child = this.#child = spawn("ssh", [...SSH_OPTIONS, "--", destination, "sh"], {
       detached: true,
       stdio: ["pipe", "pipe", "pipe"],
@@ -45,25 +45,25 @@ export class SshSession {
     });
     child.stdin!.on("error", () => {});
     child.on("error", (cause) => this.#end(`cannot run ssh (${cause.message})`));
-    // `close` may never come, because a master connection of `ControlPersist` can inherit a pipe.
+    // `close` may never fire, because a `ControlPersist` master connection can inherit a pipe.
     child.on("exit", () =>
       setTimeout(() => {
         this.#end(errors.trim().split(/\r?\n/).at(-1) || "the connection was closed");
       }, 100));
   }
 
-  /** Sends `data`. Resolves when `ssh` has taken it, or has exited. */
+  /** Sends `data`. Resolves when `ssh` has accepted it or has exited. */
   async send(data: string | Uint8Array): Promise<void> {
     if (!this.#child.stdin!.writable) return;
     await new Promise((done) => this.#child.stdin!.write(data, done));
   }
 
-  /** Ends the host's input, after which the host cleans up and exits. */
+  /** Closes the remote shell's input, which makes it clean up and exit. */
   close(): void {
     this.#child.stdin!.end();
   }
 
-  /** Ends the session without the host. */
+  /** Kills `ssh` without waiting for the host. */
   abort(reason: string): void {
     this.#end(reason);
     this.#child.kill();

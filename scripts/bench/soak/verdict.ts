@@ -1,5 +1,5 @@
-// Judges the steadiness of a soak run from its record: errors and elections outside the scheduled
-// events, and costs that grow with age.
+// Checks that a soak run was stable. It fails on errors and elections outside the scheduled events,
+// and on resource use that grows over time.
 
 import type { Arrival } from "./application.ts";
 import type { NodeSample } from "./sampler.ts";
@@ -15,14 +15,14 @@ export interface SoakRecord {
 }
 
 /**
- * A figure in the first window after the warm-up, and in the last window. It is the veteran's,
- * unless its name says otherwise.
+ * A metric's values in the first window after the warm-up and in the last window. It is measured on
+ * the `veteran` node, unless its name specifies another source.
  */
 export interface Drift {
   readonly name: string;
   readonly first: number;
   readonly last: number;
-  /** Whether the figure only shows how the machine's speed has changed, and so is not judged. */
+  /** Whether the metric only tracks the machine's speed, and so cannot fail the run. */
   readonly isControl?: boolean;
 }
 
@@ -98,7 +98,7 @@ export function measureDrifts(record: SoakRecord): Drift[] {
     return nodes.length === 0 ? NaN : sum;
   };
   return [
-    // One node's time says little, because its share of the leaders and connections changes.
+    // One node's CPU time is misleading, because its share of the leaders and connections changes.
     compare("CPU time per operation on all nodes, µs", sumMicrosPerArrival, samples),
     {
       ...compare(
@@ -108,7 +108,7 @@ export function measureDrifts(record: SoakRecord): Drift[] {
       isControl: true,
     },
     compare("memory, MiB", (window) => mean(window, ({ residentBytes }) => residentBytes / MiB)),
-    // A full cache gives up memory as a leak takes it, so the resident size alone can stay flat.
+    // A full cache shrinks as a leak grows, so the resident size alone can stay flat.
     compare(
       "memory beyond the stored data, MiB",
       (window) => mean(window, ({ residentBytes, dataBytes }) => (residentBytes - dataBytes) / MiB),
@@ -123,7 +123,7 @@ export function measureDrifts(record: SoakRecord): Drift[] {
   ];
 }
 
-/** Describes the violations. A figure that could not be measured counts too. */
+/** Describes the violations. A metric that could not be measured is also a violation. */
 export function judgeSteadiness(record: SoakRecord): string[] {
   const grown = measureDrifts(record).filter(({ first, last, isControl }) =>
     !isControl && !(last <= first * (1 + GROWTH_MAX))

@@ -1,7 +1,8 @@
-// The disk states of the members, and what follows from them for each partition. Every member
-// publishes one number, its room, which the table of `wal/disk_state.ts` turns into a state.
+// Tracks each member's disk state and its effect on each partition. Every member publishes its
+// usable free space (`roomBytes`), which the table in `wal/disk_state.ts` maps to a state.
 //
-// A partition needs a short voter unless the voters with room can commit by themselves.
+// A member is "short" in the state `short` or a worse state. A partition needs its short voters
+// unless the other voters form a quorum.
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import {
@@ -33,7 +34,7 @@ export function replacesInPlace(move: Move | undefined, nodeId: NodeId): boolean
 }
 
 export class MemberDisks {
-  /** The damaged replicas, which only a node that is short of space learns of. */
+  /** The cluster's damaged replicas. Only a node that is short of space fetches this list. */
   damaged: ClusterStatus["damaged"] = ALL_HEALTHY.damaged;
   readonly #deps: MemberDisksDeps;
   #short: ReadonlySet<NodeId> = new Set();
@@ -46,7 +47,7 @@ export class MemberDisks {
 
   /** The members that are short of space, which may include this node. */
   get shortMembers(): ReadonlySet<NodeId> {
-    // A notification counts for the next proposal, instead of at the next tick.
+    // Refresh here, so that a notification affects the next proposal without waiting for a tick.
     if (this.#heardCount !== this.#deps.memoryUpdates.heardCount) this.refresh();
     return this.#short;
   }
@@ -60,7 +61,7 @@ export class MemberDisks {
     });
   }
 
-  /** Reads the members' rooms again. */
+  /** Recomputes the set of short members from their latest free space. */
   refresh(): void {
     const { memoryUpdates, topology } = this.#deps;
     this.#heardCount = memoryUpdates.heardCount;
@@ -68,7 +69,10 @@ export class MemberDisks {
     this.#short = new Set(members.filter((id) => hasReached(this.#findState(id), "short")));
   }
 
-  /** Returns `ok`, or if a short voter is needed, the state of the worst one that takes entries. */
+  /**
+   * Returns `ok` if the partition needs no short voter. Otherwise returns the worst state among
+   * the short voters that still accept entries.
+   */
   findNeededState(partition: PartitionId): DiskState {
     if (this.shortMembers.size === 0) return "ok";
     const entry = this.#deps.topology.map.partitions[partition];
@@ -82,20 +86,20 @@ export class MemberDisks {
     return short.some((ref) => isCritical(ref.nodeId) && !isSpared(ref)) ? "critical" : "short";
   }
 
-  /** Returns whether a follower lacks committed entries. If it is critical, it then takes none. */
+  /** Returns whether a follower lacks committed entries. On a critical disk, it accepts no more. */
   #isLeftBehind(partition: PartitionId, { replicaId }: ReplicaRef): boolean {
     const core = this.#deps.hosting.data(partition)?.replica.core;
     const progress = core?.status().progress.find(({ id }) => id === replicaId);
     return progress !== undefined && progress.next <= core!.committed;
   }
 
-  /** Returns whether the voters with more room than this node can commit by themselves. */
+  /** Returns whether the voters that have more free space than this node form a quorum. */
   hasRoomierMajority(entry: PartitionEntry): boolean {
     const { roomBytes } = this.#deps.wal.space;
     return this.hasMajority(entry, (member) => this.#findRoomBytes(member) > roomBytes);
   }
 
-  /** Returns whether the node is a move's short learner, which the group would need as a voter. */
+  /** Returns whether a move is adding this short node, and the group would depend on its vote. */
   isUnfitTarget(partition: PartitionId, nodeId: NodeId): boolean {
     if (!this.shortMembers.has(nodeId)) return false;
     const { hosting, topology } = this.#deps;
@@ -109,8 +113,8 @@ export class MemberDisks {
   }
 
   /**
-   * Returns whether the voters with room, and the short ones that `counts` selects, can commit by
-   * themselves, before and after any move.
+   * Returns whether the healthy voters that are not short form a quorum, both before and after any
+   * move. Short voters for which `counts` returns true are included.
    */
   hasMajority(entry: PartitionEntry, counts?: (short: NodeId) => boolean): boolean {
     const { memberPolls, nodeId: own, transport } = this.#deps;
@@ -124,8 +128,8 @@ export class MemberDisks {
   }
 
   /**
-   * Returns the state of a member's disk. Gossip can miss the moment at which a shortage began, so
-   * another member counts as short up to the room at which it would resume.
+   * Returns the state of a member's disk. Gossip can miss the start of a shortage, so a peer counts
+   * as short until its free space reaches the threshold at which it would resume.
    */
   #findState(member: NodeId): DiskState {
     const { nodeId, wal: { space } } = this.#deps;

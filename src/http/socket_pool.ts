@@ -1,6 +1,7 @@
 // Admission control for HTTP connections. A node serves as many as it has memory for
-// (`node/connection_budget.ts`). The others wait unread, which takes almost no memory, and their
-// hosts take turns. Meanwhile responses ask their clients to close, and idle connections are closed.
+// (`node/connection_budget.ts`). A further connection replaces the least recently used idle one.
+// If none is idle, it waits unread, which takes almost no memory. The hosts of waiting connections
+// take turns, and responses meanwhile ask their clients to close.
 
 import { HTTP_CONNECTIONS_WAITING_MAX } from "../base/limits.ts";
 import { FairQueue } from "../node/admission/fair_queue.ts";
@@ -14,22 +15,35 @@ const SOCKET_BYTES = 48 * 1024;
 const FEW_COUNT = 16;
 /** Idle time is counted in sweeps, because a busy node may not have read a request yet. */
 const SWEEP_MS = 250;
-/** Number of sweeps after which a connection is idle: after a response, and before any request. */
-const IDLE_SWEEPS = 6;
+/**
+ * Number of sweeps without a request after which a connection is idle. A request fails if it crosses
+ * the close, so this outlasts the 4 to 5 s for which Node.js and httpx reuse a connection.
+ */
+const IDLE_SWEEPS = 24;
+/** Number of sweeps that a client has for its first request, which it would not retry. */
 const SILENT_SWEEPS = 120;
 
-interface Activity {
-  /** Number of requests at the last sweep. */
+interface Entry {
+  readonly socket: HttpSocket;
+  readonly acceptedSweep: number;
+  /** The last sweep that found the connection in use, and its number of requests then. */
+  usedSweep: number;
   startedCount: number;
-  idleSweeps: number;
+}
+
+function isInUse({ socket, startedCount }: Entry): boolean {
+  return socket.inFlightCount > 0 || socket.startedCount !== startedCount;
 }
 
 export class SocketPool {
   readonly #budget: ConnectionBudget;
-  readonly #served = new Map<HttpSocket, Activity>();
+  readonly #served = new Set<Entry>();
   readonly #countsByHost = new Map<string, number>();
-  readonly #waiting = new FairQueue<HttpSocket>(() => 1);
+  readonly #waiting = new FairQueue<Entry>(() => 1);
   readonly #sweeper: Ticker;
+  #sweepCount = 0;
+  /** The connections that the last sweep found idle, the least recently used last. */
+  #idle: Entry[] = [];
 
   constructor(clock: Pick<Clock, "setTimer">, budget: ConnectionBudget) {
     this.#budget = budget;
@@ -38,23 +52,26 @@ export class SocketPool {
 
   /** Serves a new connection now or in its turn. */
   admit(socket: HttpSocket): void {
+    const entry = { socket, acceptedSweep: this.#sweepCount, usedSweep: 0, startedCount: 0 };
     const isFew = (this.#countsByHost.get(socket.host) ?? 0) < FEW_COUNT;
-    const isNext = isFew || this.#waiting.length === 0;
-    if (isNext && this.#budget.mayAccept(SOCKET_BYTES, isFew)) return void this.#serve(socket);
+    if (isFew && this.#budget.mayAccept(SOCKET_BYTES, true)) return void this.#serve(entry);
     if (this.#waiting.length >= HTTP_CONNECTIONS_WAITING_MAX) return socket.close();
-    this.#waiting.push(socket.host, socket);
-    this.#budget.isCrowded = true;
-    this.#sweeper.start();
+    this.#waiting.push(socket.host, entry);
+    this.#serveWaiting();
   }
 
-  async #serve(socket: HttpSocket): Promise<void> {
-    this.#served.set(socket, { startedCount: 0, idleSweeps: 0 });
-    this.#count(socket.host, 1);
+  async #serve(entry: Entry): Promise<void> {
+    entry.usedSweep = this.#sweepCount;
+    this.#served.add(entry);
+    this.#count(entry.socket.host, 1);
     this.#budget.countChurn(SOCKET_BYTES);
-    await socket.serve();
-    this.#served.delete(socket);
-    this.#count(socket.host, -1);
+    await entry.socket.serve();
+    this.#release(entry);
     this.#serveWaiting();
+  }
+
+  #release(entry: Entry): void {
+    if (this.#served.delete(entry)) this.#count(entry.socket.host, -1);
   }
 
   #count(host: string, change: 1 | -1): void {
@@ -65,27 +82,41 @@ export class SocketPool {
   }
 
   #serveWaiting(): void {
-    while (this.#waiting.length > 0 && this.#budget.mayAccept(SOCKET_BYTES)) {
-      void this.#serve(this.#waiting.shift()!);
-    }
-    if (this.#waiting.length > 0) return;
-    this.#budget.isCrowded = false;
+    const budget = this.#budget;
+    while (this.#waiting.length > 0 && this.#makeRoom()) void this.#serve(this.#waiting.shift()!);
+    budget.isCrowded = this.#waiting.length > 0;
+    // The sweeps start early, so that the idle connections are known when the pool is full.
+    const isHalfFull = this.#served.size > 0 && !budget.mayAccept(budget.socketBytes);
+    if (budget.isCrowded || isHalfFull) return this.#sweeper.start();
     this.#sweeper.stop();
+    this.#idle = [];
   }
 
-  /** Closes an idle connection for each that waits. */
+  /** Closes idle connections until a further connection fits, and returns whether it does. */
+  #makeRoom(): boolean {
+    while (!this.#budget.mayAccept(SOCKET_BYTES)) {
+      const entry = this.#idle.pop();
+      if (entry === undefined) return false;
+      if (isInUse(entry)) continue;
+      entry.socket.close();
+      this.#release(entry);
+    }
+    return true;
+  }
+
+  /** Finds the idle connections. */
   #sweep(): void {
+    const sweep = ++this.#sweepCount;
+    const idle: Entry[] = [];
+    for (const entry of this.#served) {
+      if (isInUse(entry)) entry.usedSweep = sweep;
+      entry.startedCount = entry.socket.startedCount;
+      const isNew = entry.startedCount === 0 && sweep - entry.acceptedSweep < SILENT_SWEEPS;
+      if (!isNew && sweep - entry.usedSweep >= IDLE_SWEEPS) idle.push(entry);
+    }
+    this.#idle = idle.sort((a, b) => b.usedSweep - a.usedSweep);
     this.#serveWaiting();
     // This drops the queue's references to the connections that have left it.
     this.#waiting.extract(() => false);
-    let wantedCount = this.#waiting.length;
-    for (const [socket, activity] of this.#served) {
-      const { inFlightCount, startedCount } = socket;
-      const isIdle = inFlightCount === 0 && startedCount === activity.startedCount;
-      activity.startedCount = startedCount;
-      activity.idleSweeps = isIdle ? activity.idleSweeps + 1 : 0;
-      const sweepsMax = startedCount === 0 ? SILENT_SWEEPS : IDLE_SWEEPS;
-      if (activity.idleSweeps >= sweepsMax && wantedCount-- > 0) socket.close();
-    }
   }
 }

@@ -7,13 +7,14 @@ import { SocketPool } from "../../src/http/socket_pool.ts";
 import { ConnectionBudget } from "../../src/node/connection_budget.ts";
 import { DenoClock, DenoHttpServer } from "../../src/platform/deno/mod.ts";
 import type { HttpHandler } from "../../src/platform/ports.ts";
+import { VirtualClock } from "../support/virtual_clock.ts";
 
 async function listen(handler: HttpHandler) {
   const budget = new ConnectionBudget(0);
   budget.limitOpenBytes(0);
   budget.socketBytes = budget.openBytesMax;
   const clock = new DenoClock();
-  const pool = new SocketPool({ setTimer: (ms, fire) => clock.setTimer(ms / 10, fire) }, budget);
+  const pool = new SocketPool({ setTimer: (ms, fire) => clock.setTimer(ms / 40, fire) }, budget);
   const server = await new DenoHttpServer().listen("127.0.0.1:0", handler, (s) => pool.admit(s));
   const connections: Deno.Conn[] = [];
   return {
@@ -95,4 +96,50 @@ Deno.test("requests that last leave connections for their host, also after the l
   do connect(); while (responses.runLasting(last) !== undefined);
   budget.limitOpenBytes(0);
   connect();
+});
+
+/** Returns a pool that has just filled up with connections of one host. */
+function fillPool(startedCount = 1) {
+  const [clock, budget] = [new VirtualClock(), new ConnectionBudget(0)];
+  budget.limitOpenBytes(64 * 1024 * 1024);
+  const pool = new SocketPool(clock, budget);
+  const connect = () => {
+    const socket = {
+      host: "a",
+      state: "waiting",
+      startedCount,
+      inFlightCount: 0,
+      serve: () => new Promise<void>(() => socket.state = "served"),
+      close: () => void (socket.state = "closed"),
+    };
+    pool.admit(socket);
+    return socket;
+  };
+  const sockets = [connect()];
+  while (!budget.isCrowded) sockets.push(connect());
+  return { clock, budget, connect, sockets };
+}
+
+Deno.test("a connection stays open for as long as Node.js would reuse it", async () => {
+  const { clock, sockets } = fillPool();
+  await clock.advance(5000);
+  assert(sockets.every(({ state }) => state !== "closed"));
+});
+
+Deno.test("new connections replace the least recently used ones at once", async () => {
+  const { clock, budget, connect, sockets } = fillPool();
+  await clock.advance(20_000);
+  const regular = sockets.find(({ state }) => state === "served")!;
+  regular.startedCount++;
+  await clock.advance(20_000);
+  assertEquals(connect().state, "served");
+  budget.limitOpenBytes(0);
+  assertEquals([connect().state, regular.state], ["served", "served"]);
+});
+
+Deno.test("silent connections use up their time for a first request while they wait", async () => {
+  const { clock, connect, sockets } = fillPool(0);
+  const last = Array.from({ length: 3 * sockets.length }, connect).at(-1)!;
+  await clock.advance(60_000);
+  assertEquals(last.state, "served");
 });

@@ -40,3 +40,31 @@ for (const read of [["GET", "s"], ["HGETALL", "h"]]) {
     assert(heldBytes < READ_COUNT * VALUE_BYTES / 2, `${heldBytes} bytes are retained`);
   });
 }
+
+Deno.test("a pipeline does not retain the reply of a command that was blocked", async () => {
+  const [readerCount, entryBytes] = [8, 1_500_000];
+  await using test = await TestRedisServer.open();
+  const writer = await test.client();
+  const scanning = Promise.withResolvers<void>();
+  const { service } = test.door;
+  const scan = service.scanPage.bind(service);
+  service.scanPage = (...args) => scanning.promise.then(() => scan(...args));
+  const requests = encodeRequest(["XREAD", "BLOCK", "0", "STREAMS", "x", "0"]) +
+    encodeRequest(["SCAN", "0"]);
+  const readers = Array.from({ length: readerCount }, async () => {
+    const connection = await test.network.dial("127.0.0.1:1");
+    await connection.write(new TextEncoder().encode(requests));
+    const room = new Uint8Array(65_536);
+    for (let left = entryBytes; left > 0;) left -= (await connection.read(room))!;
+  });
+  while (!`${await writer.call("INFO", "clients")}`.includes(`blocked_clients:${readerCount}`)) {
+    await new Promise((resolve) => setTimeout(resolve, 1));
+  }
+  await writer.call("XADD", "x", "*", "field", "v".repeat(entryBytes));
+  await Promise.all(readers);
+  const waitingBytes = measureLiveBytes();
+  scanning.resolve();
+  await test.server.stop(1000);
+  const heldBytes = waitingBytes - measureLiveBytes();
+  assert(heldBytes < readerCount * entryBytes / 2, `${heldBytes} bytes are retained`);
+});

@@ -41,8 +41,10 @@ export async function executeBlocking(
   if (client.line.mayBlock?.() === false) return TOO_MANY_CLIENTS;
   const waiter = context.blockedClients.enter(blockingCall);
   const over = Promise.withResolvers<Reply>();
-  const hasSkipped = () => found instanceof NoData && found.hasSkipped;
-  const timeOut = () => over.resolve(hasSkipped() ? SKIPPED : NULL_ARRAY);
+  // No closure may capture `found`. The connection keeps its callback after the reply has been sent
+  // and has left the budget, and all closures of a function share their captured variables.
+  let { hasSkipped } = found;
+  const timeOut = () => over.resolve(hasSkipped ? SKIPPED : NULL_ARRAY);
   const { timeoutMs } = blockingCall;
   const timer = timeoutMs === Infinity
     ? undefined
@@ -57,7 +59,7 @@ export async function executeBlocking(
   const end = over.promise.then((reply): { reply: Reply } => ({ reply }));
   try {
     for (;;) {
-      const retry = hasSkipped()
+      const retry = hasSkipped
         ? context.clock.setTimer(SKIPPED_RETRY_MS, () => waiter.wake())
         : undefined;
       const ended = await Promise.race([waiter.waitForWakeup(), end]);
@@ -71,6 +73,7 @@ export async function executeBlocking(
         return endedSince.reply;
       }
       found = await attempt(call, blockingCall, true);
+      hasSkipped = found instanceof NoData && found.hasSkipped;
       const isOfOtherType = found instanceof ErrorReply && found.text === WRONG_TYPE;
       if (isOfOtherType && blockingCall.ignoresOtherTypes) continue;
       // The client may have been woken for one key and have consumed from another.

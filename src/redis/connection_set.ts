@@ -18,7 +18,7 @@ import { COMMAND_BYTES, LargeReadTurns } from "./large_read_turns.ts";
 const CONNECTION_BYTES = 10 * 1024;
 /** Size of the buffers for large reads, as a fraction of the budget. */
 const SPARE_SHARE = 1 / 4;
-/** Fraction of the limit on open connections that their blocked commands may add. */
+/** Fraction of the limit on open connections that blocked commands can always count on. */
 const BLOCKED_SHARE = 1 / 16;
 /** Number of connections from which they save memory at the price of some reads. */
 const FRUGAL_COUNT = 512;
@@ -38,10 +38,10 @@ interface Member {
 export class ConnectionSet<Connection extends Member = Member> {
   readonly budget: ConnectionBudget;
   readonly largeReads: LargeReadTurns;
-  /** Number of connections whose command is blocked. */
-  blockedCount = 0;
   readonly #clock: Clock;
   readonly #connections = new Map<number, Connection>();
+  /** Memory of the blocked commands. */
+  #blockedBytes = 0;
   /** Size of the buffers for large reads. */
   #spareBytes = 0;
   /** Size of the pieces of messages in this turn, and the pieces that wait for a later one. */
@@ -64,9 +64,8 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   /** Whether there is memory for a further blocked command. */
   get mayBlock(): boolean {
-    const { openBytes, openBytesMax } = this.budget;
-    const leftBytes = Math.max(0, openBytesMax - openBytes);
-    return this.blockedCount * COMMAND_BYTES < leftBytes + BLOCKED_SHARE * openBytesMax;
+    return this.budget.mayOpen(COMMAND_BYTES) ||
+      this.#blockedBytes < BLOCKED_SHARE * this.budget.openBytesMax;
   }
 
   get isFrugal(): boolean {
@@ -100,6 +99,12 @@ export class ConnectionSet<Connection extends Member = Member> {
   countSpare(changeBytes: number): void {
     this.#spareBytes += changeBytes;
     this.#countOpen(changeBytes);
+  }
+
+  /** Records that a command has blocked, or that such a command has ended. */
+  countBlocked(change: 1 | -1): void {
+    this.#blockedBytes += change * COMMAND_BYTES;
+    this.#countOpen(change * COMMAND_BYTES);
   }
 
   #countOpen(changeBytes: number): void {

@@ -33,12 +33,9 @@ export class LargeReadTurns {
     return this.#enter(`${command} ${partition} ${Math.clz32(sizeBytes)}`, sizeBytes);
   }
 
-  /**
-   * Returns the turn for a read whose value may be on other nodes. While replies wait for memory,
-   * the readers of each key have a semaphore.
-   */
-  takeUnmeasured([command, key]: readonly string[]): ReadTurn | undefined {
-    return this.#budget.waitingCount === 0 ? undefined : this.#enter(`${command}:${key}`);
+  /** Returns the turn for reading a value that is on other nodes, or yet to be written. */
+  takeUnmeasured(command: string, key = ""): ReadTurn {
+    return this.#enter(`${command}:${key}`);
   }
 
   #enter(name: string, sizeBytes = 0): ReadTurn {

@@ -8,6 +8,18 @@ import { VirtualClock } from "../support/virtual_clock.ts";
 
 const createSet = () => new ConnectionSet(new VirtualClock(), new MemoryLedger(128 * MiB));
 
+function connectAll(set: ConnectionSet): number {
+  let count = 0;
+  while (!set.isFull) set.add(count++, {});
+  return count;
+}
+
+function blockAll(set: ConnectionSet): number {
+  let count = 0;
+  for (; set.mayBlock; count++) set.countBlocked(1);
+  return count;
+}
+
 Deno.test("a crowd's large reads start in turns, which other reads do not wait for", async () => {
   const { largeReads } = createSet();
   const turns = Array.from({ length: 5000 }, () => largeReads.take("GET", 1, MiB));
@@ -22,8 +34,17 @@ Deno.test("a crowd's large reads start in turns, which other reads do not wait f
 Deno.test("some commands may block when connections are at their limit, but not all", () => {
   const set = createSet();
   set.budget.limitOpenBytes(0);
-  while (!set.isFull) set.add(set.blockedCount++, {});
-  assertEquals(set.mayBlock, false);
-  set.blockedCount = 100;
-  assertEquals(set.mayBlock, true);
+  const count = connectAll(set);
+  const blockedCount = blockAll(set);
+  assert(blockedCount >= 100 && blockedCount < count);
+  set.countBlocked(-1);
+  assert(set.mayBlock);
+});
+
+Deno.test("later connections cannot take the memory that blocked commands hold", () => {
+  const [idle, blocked] = [createSet(), createSet()];
+  for (const set of [idle, blocked]) set.budget.limitOpenBytes(0);
+  blockAll(blocked);
+  const count = connectAll(blocked);
+  assert(count > 0 && count < connectAll(idle) / 2);
 });

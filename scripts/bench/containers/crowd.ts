@@ -1,4 +1,4 @@
-// A crowd of equal clients on raw sockets, which are cheap enough to open thousands of.
+// A crowd of identical clients. They use raw sockets, so that one process can run thousands.
 
 import { Buffer } from "node:buffer";
 import { sleep } from "../../support/wait.ts";
@@ -7,14 +7,14 @@ import { send } from "./transfers.ts";
 
 /** Number of clients that connect at once, which is below a listener's backlog. */
 const CONNECTING_MAX = 100;
-/** Time in which a server accepts them. A client beyond the backlog waits for a second. */
+/** Pause in which the server empties its backlog. An overflow would delay a client by a second. */
 const ACCEPTING_MS = 5;
-/** The buffer into which all clients read what they discard. */
+/** Shared buffer for the input that clients discard. */
 const SINK = new Uint8Array(256 * KiB);
-/** A refusal for lack of memory, also inside a batch, or the advice to send a call by itself. */
+/** Pattern of the responses that reject a request, or a call of a batch, for lack of memory. */
 const REJECTION = /^HTTP\/1.1 503 |max number of clients|"overloaded"[,}]|\[0,0,0,null\]/;
 
-/** "rejected" is a clear refusal for lack of memory. Any other text describes a fault. */
+/** Outcome of a request. Any text other than "served" and "rejected" describes a fault. */
 export type Verdict = "served" | "rejected" | string;
 
 /** Encodes a Redis command. */
@@ -28,7 +28,7 @@ export class Crowd implements Disposable {
   receivedBytes = 0;
   readonly #connections = new Set<Deno.Conn>();
 
-  /** Connects clients. Each that has a greeting sends it, and stays only if that is served. */
+  /** Connects clients, which send `greeting`. Returns a verdict for each that is not served. */
   async join(port: number, count: number, greeting?: Uint8Array): Promise<(Deno.Conn | Verdict)[]> {
     const members: (Deno.Conn | Verdict)[] = [];
     const joinOne = async () => {

@@ -34,7 +34,7 @@ export class Crowd implements Disposable {
     const joinOne = async () => {
       const connection = await Deno.connect({ hostname: "127.0.0.1", port });
       this.#connections.add(connection);
-      const verdict = greeting ? await this.exchange(connection, greeting, 1) : "served";
+      const verdict = greeting ? await this.exchange(connection, greeting, 1, true) : "served";
       return verdict === "served" ? connection : verdict;
     };
     while (members.length < count) {
@@ -46,15 +46,23 @@ export class Crowd implements Disposable {
   }
 
   /** Sends a request and reads at least `sizeBytes`. A client that is not served disconnects. */
-  async exchange(connection: Deno.Conn, request: Uint8Array, sizeBytes: number): Promise<Verdict> {
+  async exchange(
+    connection: Deno.Conn,
+    request: Uint8Array,
+    sizeBytes: number,
+    isGreeting = false,
+  ): Promise<Verdict> {
     send(connection, request).catch(() => {});
-    const verdict = await this.#receive(connection, sizeBytes).catch(() => "disconnected");
+    const verdict = await this.#receive(connection, sizeBytes, isGreeting).catch(() =>
+      "disconnected"
+    );
     if (verdict !== "served") connection[Symbol.dispose]();
     return verdict;
   }
 
-  async #receive(connection: Deno.Conn, sizeBytes: number): Promise<Verdict> {
+  async #receive(connection: Deno.Conn, sizeBytes: number, isGreeting: boolean): Promise<Verdict> {
     const head = Buffer.alloc(KiB);
+    let isLast = false;
     for (let receivedBytes = 0; receivedBytes < sizeBytes;) {
       const isHead = receivedBytes < head.length;
       const count = await connection.read(isHead ? head : SINK);
@@ -63,9 +71,12 @@ export class Crowd implements Disposable {
       if (REJECTION.test(text)) return "rejected";
       const error = /^(-[A-Z]+ |HTTP\/1.1 [45]).*/m.exec(text);
       if (error) return error[0];
+      isLast ||= text.includes("\r\nconnection: close\r\n");
       receivedBytes += count;
       this.receivedBytes += count;
     }
+    // Like an HTTP library, the client obeys that header. The stream of a watch goes on.
+    if (isLast && !isGreeting) connection[Symbol.dispose]();
     return "served";
   }
 

@@ -22,7 +22,7 @@ import type { SimNode } from "../world/sim_node.ts";
 import { dropViews } from "../themes/tiering/inspection.ts";
 import { countWaiver } from "./tally.ts";
 import { findExcess, measureWalBound } from "./bounds.ts";
-import { LeakCheck, LINGERING_GAUGES, RETRYING_GAUGES } from "./gauges.ts";
+import { LeakCheck, LINGERING_GAUGES, RETRYING_GAUGES, SNAPSHOT_GAUGES } from "./gauges.ts";
 import { type CheckedCluster, GroundTruth, isHealthy, STUCK_MS } from "./ground_truth.ts";
 import { HarmCheck } from "./harm.ts";
 import { describeFailure, Prober } from "./prober.ts";
@@ -119,9 +119,10 @@ export class ClusterChecks {
     usable.forEach(dropViews);
     const isFaulty = (node: SimNode) =>
       node.process !== undefined && (!usable.includes(node) || node.isLowOnSpace);
-    if (this.#listLost().length > 0 || this.truth.cluster.nodes.some(isFaulty)) {
+    const hasFaultyNode = this.truth.cluster.nodes.some(isFaulty);
+    if (hasFaultyNode || this.#listLost().length > 0) {
       countWaiver("the gauges of retries beside a permanent fault");
-      ignored.push(...RETRYING_GAUGES);
+      ignored.push(...RETRYING_GAUGES, ...hasFaultyNode ? SNAPSHOT_GAUGES : []);
     }
     const find = () => leaks.find(this.listServing().nodes, ignored);
     await this.#await("leaks", RELEASE_MS_MAX, find);

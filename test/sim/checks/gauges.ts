@@ -20,6 +20,10 @@ export const LINGERING_GAUGES: readonly string[] = [
 export const RETRYING_GAUGES: readonly string[] = [
   ...["routed requests", "requests that await a leader", "probes of a leader's index"],
   ...["requests to peers", "requests of peers", "transactions in recovery"],
+];
+
+/** The gauges of the snapshots that a leader sends again and again to a node with a faulty disk. */
+export const SNAPSHOT_GAUGES: readonly string[] = [
   ...["outgoing snapshots", "permits to send snapshots", "clones for snapshot streams"],
   "open snapshot files",
 ];

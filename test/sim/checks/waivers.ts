@@ -22,19 +22,27 @@ export const WAIVERS = {
     "A watch that [may have missed a change](http/watches.md#resuming) gets 410.",
   "an UNKNOWN that the Redis page lists":
     "Another node's failure causes `UNKNOWN` only in [a few cases](redis.md#errors-and-retries).",
+  // An expiry changes a watched key, as in Redis.
+  "an EXEC that aborts while keys expire": "A key expires on all replicas.",
+  "the TTL of a copy whose requests were delayed":
+    "A _TTL_ is a duration, which starts between the request and its response.",
+  // The operator has chosen these replicas, so the planner is not to blame for their loss.
+  "harm by a move that an operator has ordered":
+    "**A partition is available while a majority of its replicas is,**",
+  "repair of a node whose disk is too small":
+    "a full disk, full memory and invalid requests cause [errors](limits.md)",
+  // Such a script conflicts with every write, which would wait for it in Redis too.
+  "a bystander beside a script that reserves all keys":
+    "**Strictly serializable** and atomic, with [a few exceptions]",
 } as const;
 
 /** The gaps that no guarantee allows, each with what is missing. They are to be closed. */
 export const GAPS = {
   "a history that the search has not decided": "The checker reaches its step limit.",
-  "an EXEC that aborts while keys expire": "The history does not record an expiry as a write.",
   "the precision of a TTL under faults": "The model does not follow a partition's time.",
-  "harm by a move that an operator has ordered": "The check does not judge the order.",
   "the gauges of retries beside a permanent fault": "Those gauges do not tell groups apart.",
   "a scene that never reached its state": "The workload does not try again.",
-  "repair of a node whose disk is too small": "The node waits for room for a snapshot.",
   "a cache rule that a restarted node lacks": "The node rejects writes instead of evicting.",
-  "a bystander beside a script that reserves all keys": "The bystander waits for the script.",
 } as const;
 
 export type Waiver = keyof typeof WAIVERS | keyof typeof GAPS;

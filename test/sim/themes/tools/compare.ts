@@ -125,7 +125,7 @@ export function checkCopy(scene: Scene, expectation: Expectation): void {
     );
   };
   const slackMs = nemesis.hasFaultSince(0) ? FAULTY_SLACK_MS : SLACK_MS;
-  if (slackMs > SLACK_MS) countWaiver("the precision of a TTL under faults");
+  if (slackMs > SLACK_MS) countWaiver("the TTL of a copy whose requests were delayed");
   // Only checksums can find the changes that the source's history has dropped.
   const reliesOnChecksums = expectation.expiry === "deadline" && hasShortHistory(scene);
   const copies = target.ledger.items();

@@ -77,12 +77,9 @@ export class KeyGroup {
     return this.families.every((family) => family === "string" || family === "bitmap");
   }
 
-  /**
-   * Whether a key can get a new revision while no request is in flight, because it expires or
-   * because a large sorted set is garbage collected.
-   */
-  get changesInBackground(): boolean {
-    return this.#shortTtlMsMax > 0 || this.families.some((one) => one === "zset" || one === "lex");
+  /** Whether a key can expire during the run. */
+  get hasShortTtls(): boolean {
+    return this.#shortTtlMsMax > 0;
   }
 
   key(): string {

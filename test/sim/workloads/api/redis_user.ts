@@ -245,7 +245,7 @@ export class RedisUser {
   }
 
   async #multi(group: KeyGroup, watch?: Watch): Promise<Entry> {
-    const { history, redis, changesInBackground } = group;
+    const { history, redis, hasShortTtls } = group;
     const watcher = watch?.watcher;
     const commands = redis.commands();
     const entry = history.begin(this.name, "multi", { kind: "redis", commands, watcher });
@@ -262,7 +262,7 @@ export class RedisUser {
     const isAborted = reply === null && watch !== undefined;
     if (isAborted && !history.mayHaveWritten(watch.keys, watch.first, entry)) {
       // EXEC may abort although no key changed, for example if the watch history was dropped.
-      if (changesInBackground) countWaiver("an EXEC that aborts while keys expire");
+      if (hasShortTtls) countWaiver("an EXEC that aborts while keys expire");
       else this.env.onError("TRYAGAIN EXEC was aborted by WATCH");
     }
     history.end(entry, isAborted ? "none" : this.#toAtomicOutcome(commands, reply));

@@ -1,5 +1,5 @@
 // Measures one second of a load that has lasted for a while. Unlike the cost of a call, that includes
-// the work of timers, and the work for a node that is away.
+// the work of timers, and the work for a node that is away. The latency is the mean of its calls.
 
 import { repeat, sleep, withSdkCluster } from "../drivers/sdk_cluster.ts";
 import { connectTo } from "./clients.ts";
@@ -40,14 +40,22 @@ export async function measureSteady(): Promise<Row[]> {
       await sleep(SETTLE_MS);
       for (const [row, { staggerMs, toCommand }] of LOADS.entries()) {
         await using loops = new AsyncDisposableStack();
+        const latenciesMs: number[] = [];
         for (const { redis, key } of clients) {
-          loops.use(repeat(() => Promise.all([redis([toCommand(key)]), sleep(PERIOD_MS)])));
+          const call = async () => {
+            const sentMs = performance.now();
+            await redis([toCommand(key)]);
+            latenciesMs.push(performance.now() - sentMs);
+          };
+          loops.use(repeat(() => Promise.all([call(), sleep(PERIOD_MS)])));
           if (staggerMs > 0) await sleep(staggerMs);
         }
         await sleep(WARM_UP_MS);
         const before = meter.read();
+        latenciesMs.length = 0;
         await sleep(1000);
-        rows[row].costs.push({ ...scaleDifference(before, meter.read(), 1), ms: 0 });
+        const ms = latenciesMs.reduce((sum, one) => sum + one) / latenciesMs.length;
+        rows[row].costs.push({ ...scaleDifference(before, meter.read(), 1), ms });
       }
     }
   });

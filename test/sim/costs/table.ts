@@ -9,11 +9,14 @@ export const CONCURRENT =
   "Three nodes and eight partitions: mean latency, and the cost of 100 calls";
 export const CATCH_UP = "A follower that restarts after missing writes";
 export const STEADY = "One second of three nodes and a read replica, whose syncs take 20 ms";
+export const OVERWRITES =
+  "100 overwrites on one node, whose syncs take 20 ms. The bytes are those written to disk";
 /** The columns of the sections that do not have `PLACES`. */
 const COLUMNS: Readonly<Record<string, readonly string[]>> = {
   [CONCURRENT]: ["3 clients", "12 clients", "48 clients"],
   [CATCH_UP]: ["300 of 100 bytes", "50 of 16 KiB", "60 of 64 KiB"],
   [STEADY]: ["all running", "read replica stopped", "a voter stopped too"],
+  [OVERWRITES]: ["8 keys", "64 keys", "256 keys"],
 };
 
 /** Cost of one call: its latency, and what all nodes together send, commit and sync for it. */
@@ -31,14 +34,14 @@ const TOLERANCE = 0.2;
 /** Difference that never counts, because the recorded figures are rounded. */
 const ROUNDING: Cost = { ms: 0.5, messages: 0.5, kB: 0.1, entries: 0.5, syncs: 0.5 };
 /**
- * The same for `CONCURRENT` and `CATCH_UP`, whose batches depend on the timing. They differ by up to
+ * The same for the sections whose batches depend on the timing. They differ by up to
  * half between seeds, so only a larger difference, such as that of lost batching, counts.
  */
 const NOISY_TOLERANCE: Cost = { ms: 0.6, messages: 0.6, kB: 0.4, entries: 0.6, syncs: 0.6 };
 const NOISE: Cost = { ms: 1, messages: 25, kB: 1, entries: 20, syncs: 20 };
 
 function hasMoved(figure: keyof Cost, old: number, now: number, section?: string): boolean {
-  const allowed = section === CONCURRENT || section === CATCH_UP
+  const allowed = section === CONCURRENT || section === CATCH_UP || section === OVERWRITES
     ? NOISY_TOLERANCE[figure] * Math.min(old, now) + NOISE[figure]
     : Math.max(TOLERANCE * old, (section === STEADY ? NOISE : ROUNDING)[figure]);
   return Math.abs(now - old) > allowed;

@@ -18,6 +18,9 @@ import type { HttpResponse } from "./workload.ts";
 
 const PAUSE_MS = 60;
 const RETRY_MS = 60;
+/** Probability that a grant or a renewal is lost on its way, and the longest wait for it. */
+const LOSS_CHANCE = 0.15;
+const LOSS_MS_MAX = 1500;
 /** Bound on the ratio of two clock rates. Each clock can run up to 10% fast or slow. */
 const DRIFT = 1.25;
 /** Longest time that a response takes to reach its client. */
@@ -194,7 +197,9 @@ export class LockWorkload {
     while (!this.#isStopped) {
       const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));
       const result = await this.#http.send(node, { method, path, headers, body });
-      if (result.kind === "decided") {
+      if (path.startsWith("/lock") && this.#random.chance(LOSS_CHANCE)) {
+        await this.#http.pause(this.#random.between(0, LOSS_MS_MAX));
+      } else if (result.kind === "decided") {
         const { status, body: text } = result.response;
         trace.note(scheduler.nowMs, key, `${node.name} -> ${status} ${text.slice(0, 120)}`);
         return result.response;

@@ -66,6 +66,8 @@ export class SimDisk implements Disk {
     | ((path: string, offset: number, lengthBytes: number) => number | undefined)
     | undefined;
   syncCount = 0;
+  /** Total size of all writes. */
+  writtenBytes = 0;
   /** Handles that the current incarnation has opened through its mount and not closed. */
   readonly openHandles = new Set<DiskFile>();
 
@@ -270,6 +272,7 @@ export class SimDisk implements Disk {
       throw new DiskError("no-space", `Cannot write ${path}: no space left`);
     }
     file.write(bytes, landing);
+    this.writtenBytes += bytes.length;
   }
 
   #pathOf(file: SimFile): string | undefined {

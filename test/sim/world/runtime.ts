@@ -8,6 +8,23 @@ import type { SimNode } from "./sim_node.ts";
 /** Function that runs a callback in the clients' process, later if that process is paused. */
 export type Schedule = (delayMs: number, callback: () => void) => TimerHandle;
 
+/** Wraps `schedule` to keep each timer in `pending` until it fires or is cancelled. */
+export function trackTimers(schedule: Schedule, pending: Set<object>): Schedule {
+  return (delayMs, callback) => {
+    const timer = schedule(delayMs, () => {
+      pending.delete(timer);
+      callback();
+    });
+    pending.add(timer);
+    return {
+      cancel() {
+        pending.delete(timer);
+        timer.cancel();
+      },
+    };
+  };
+}
+
 /** Returns the replacements for `banAmbient`. */
 export function simulatedGlobals(scheduler: Scheduler, schedule: Schedule, random: SeededRandom) {
   return {

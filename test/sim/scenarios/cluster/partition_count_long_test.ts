@@ -1,5 +1,5 @@
 // A transaction gives the same result with 1 partition and with 8. The exceptions are listed in
-// docs/reference/guarantees.md, under "Cross-partition transactions".
+// docs/reference/cross-partition.md, under "Cross-partition transactions".
 
 import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";

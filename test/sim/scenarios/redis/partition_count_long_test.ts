@@ -1,6 +1,6 @@
 // A differential test: random Redis commands, transactions and scripts get the same replies from a
 // cluster with 1 partition and from a cluster with 8. The exceptions are listed in
-// docs/reference/guarantees.md.
+// docs/reference/cross-partition.md.
 
 import { assertEquals } from "@std/assert";
 import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";

@@ -133,6 +133,8 @@ class Play {
     const costs = new CostProbe(checks, random.stream("healed costs"));
     await costs.checkRequests();
     await costs.checkIdleness();
+    const hasNoTimer = () => this.#stage.clientTimers.size === 0;
+    await scheduler.runUntil("the closed clients have no timer left", DRAIN_MS_MAX, hasNoTimer);
   }
 
   /** Starts the lasting clients, and resolves when they have ended. */

@@ -11,7 +11,12 @@ import {
 } from "../../workloads/api/environment.ts";
 import { Excuses } from "../../workloads/api/excuses.ts";
 import { abbreviate } from "../../workloads/api/model/specification.ts";
-import { type Schedule, simulatedFetch, simulatedGlobals } from "../../world/runtime.ts";
+import {
+  type Schedule,
+  simulatedFetch,
+  simulatedGlobals,
+  trackTimers,
+} from "../../world/runtime.ts";
 import { CLIENT_HOST } from "../../workloads/api/workload.ts";
 import { ClusterChecks } from "../../checks/cluster_checks.ts";
 import { Incarnation, Scheduler } from "../../world/clock.ts";
@@ -52,6 +57,8 @@ export class Stage implements BurstHost {
   readonly http: HttpClient;
   readonly partitions: readonly PartitionId[];
   readonly clockSkewMs: number;
+  /** The timers that the clients have set, and that are still pending. */
+  readonly clientTimers = new Set<object>();
   /** Replacements for the globals that the clients use. */
   readonly globals: Readonly<Record<string, unknown>>;
   /** Whether workloads are running, whose errors need the faults to be sampled. */
@@ -104,7 +111,11 @@ export class Stage implements BurstHost {
     const process = new Incarnation(scheduler, CLIENT_HOST);
     const later: Schedule = (delayMs, callback) => process.schedule(delayMs, callback);
     const fetch = simulatedFetch(later, random.stream("fetch"), nodes, () => 0);
-    this.globals = simulatedGlobals(scheduler, later, random.stream("globals"));
+    this.globals = simulatedGlobals(
+      scheduler,
+      trackTimers(later, this.clientTimers),
+      random.stream("globals"),
+    );
     this.env = {
       random: random.stream("clients"),
       nodes,

@@ -42,6 +42,8 @@ export abstract class Listeners implements LastingWorkload {
   /** The partitions without which the clients cannot be served. */
   protected partitions: readonly PartitionId[];
   readonly #sessions = new Map<Session, AbortController>();
+  /** The clients that have hung up in order to reconnect at once. */
+  readonly #moving = new Set<number>();
   #isConcluding = false;
   #isStopped = false;
 
@@ -73,9 +75,10 @@ export abstract class Listeners implements LastingWorkload {
 
   async run(): Promise<void> {
     await Promise.all(this.clients.map(async (client) => {
-      for (; !this.#isStopped; await this.host.env.sleep(RECONNECT_MS)) {
+      while (!this.#isStopped) {
         const node = this.#pickNode();
         if (node !== undefined) await this.#connect(client, node);
+        if (!this.#moving.delete(client)) await this.host.env.sleep(RECONNECT_MS);
       }
     }));
   }
@@ -100,6 +103,12 @@ export abstract class Listeners implements LastingWorkload {
       !outages.isSound(node, sinceMs) || !outages.haveKeptMajority(this.listVitalGroups(), sinceMs),
       () => `${this.key} at ${node.name}: ${cause}`,
     );
+  }
+
+  /** Moves a client to any node without a pause, as a load balancer may. */
+  protected move(session: Session): void {
+    this.#moving.add(session.client);
+    this.#sessions.get(session)?.abort();
   }
 
   #listNodes(): SimNode[] {

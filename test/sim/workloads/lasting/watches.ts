@@ -1,5 +1,6 @@
 // HTTP watches of a prefix in one partition or in all, which resume from their last event. Each
 // watch must get every acknowledged put once, in the order of its partition, and no rejected put.
+// One further client moves after each put, so it resumes at replicas that are behind its cursor.
 
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { describeFailure } from "../../checks/prober.ts";
@@ -27,7 +28,7 @@ export class Watches extends Listeners {
   readonly #outcomes: (boolean | undefined)[] = [];
 
   constructor(host: BurstHost, clientCount: number) {
-    super(host, clientCount, "watched/");
+    super(host, clientCount + 1, "watched/");
     const isWide = host.env.random.chance(0.4);
     this.#prefix = isWide ? "watched/" : this.key;
     if (isWide) this.partitions = host.partitions;
@@ -51,6 +52,7 @@ export class Watches extends Listeners {
         session.isListening = true;
         if (event.event === "error" || event.event === "bye") cause = event.data;
         this.#take(client, event);
+        if (event.event === "put" && client === this.clients.at(-1)) this.move(session);
       },
     });
     const decoder = new TextDecoder();

@@ -1,12 +1,10 @@
-// Measures costs on three nodes, which all have a replica of every partition: many clients on the
-// default of eight partitions, and a follower that catches up.
+// Measures the costs of many clients on the default cluster: three nodes and eight partitions.
 
 import { sleep, withSdkCluster } from "../drivers/sdk_cluster.ts";
-import { commitIndexes, haveApplied } from "../world/cluster_state.ts";
 import { connectTo } from "./clients.ts";
 import { Meter } from "./meter.ts";
-import { type Clients, createNoise } from "./operations.ts";
-import { CATCH_UP, CONCURRENT, type Cost, type Row, scaleDifference } from "./table.ts";
+import type { Clients } from "./operations.ts";
+import { CONCURRENT, type Cost, type Row, scaleDifference } from "./table.ts";
 
 const PARTITIONS = 8;
 /** The clients are spread evenly over the nodes, and their calls over the partitions. */
@@ -29,13 +27,6 @@ const CALLS: Readonly<Record<string, Call>> = {
   "SDK set": ({ kv }, key) => kv.set(key, SMALL),
   "SDK get": ({ kv }, key) => kv.get(key),
 };
-
-/** The writes that a follower misses. */
-const BACKLOGS = [
-  { count: 300, sizeBytes: 100 },
-  { count: 50, sizeBytes: 16 * 1024 },
-  { count: 60, sizeBytes: 64 * 1024 },
-];
 
 export async function measureConcurrent(): Promise<Row[]> {
   const rows: Row[] = [];
@@ -75,30 +66,4 @@ export async function measureConcurrent(): Promise<Row[]> {
     }
   });
   return rows;
-}
-
-export async function measureCatchUp(): Promise<Row[]> {
-  const costs: Cost[] = [];
-  for (const { count, sizeBytes } of BACKLOGS) {
-    await withSdkCluster({ nodes: 3, partitions: 1, redis: true }, async (context) => {
-      const { cluster, cluster: { network, nodes } } = context;
-      using meter = new Meter(network, nodes);
-      const leadsAny = (node: typeof nodes[0]) =>
-        cluster.replicas([node]).some(({ replica }) => replica.isLeader);
-      const follower = nodes.find((node) => !leadsAny(node))!;
-      const { redis } = await connectTo(context, nodes.find((node) => node !== follower)!);
-      follower.crash();
-      const value = createNoise(sizeBytes);
-      for (let i = 0; i < count; i++) await redis([["SET", `key${i % 10}`, value]]);
-      await sleep(TAIL_MS);
-      const [before, indexes] = [meter.read(), commitIndexes(nodes)];
-      follower.start();
-      while (cluster.replicas([follower]).length < 2 || !haveApplied([follower], indexes)) {
-        await sleep(1);
-      }
-      // The time depends on the phases of ticks and of redials, so it is not recorded.
-      costs.push({ ...scaleDifference(before, meter.read(), 1), ms: 0 });
-    });
-  }
-  return [{ section: CATCH_UP, name: "until it has applied them", costs }];
 }

@@ -10,6 +10,8 @@ import type { Cost } from "./table.ts";
 export const DELAY_MS = 1;
 /** Frames that requests cause, as opposed to keepalives and gossip. */
 const COUNTED_FRAMES: readonly number[] = [FrameType.Raft, FrameType.Request, FrameType.Response];
+/** Size above which a datagram is a part of a snapshot. Gossip is smaller. */
+const GOSSIP_BYTES_MAX = 8192;
 
 export class Meter implements Disposable {
   readonly #network: SimNetwork;
@@ -44,7 +46,7 @@ export class Meter implements Disposable {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     for (let at = 0; at + FRAME_HEADER_BYTES <= bytes.length;) {
       const sizeBytes = FRAME_HEADER_BYTES + view.getUint32(at);
-      if (COUNTED_FRAMES.includes(bytes[at + 4])) {
+      if (COUNTED_FRAMES.includes(bytes[at + 4]) || sizeBytes > GOSSIP_BYTES_MAX) {
         this.#messages++;
         this.#bytes += sizeBytes;
       }

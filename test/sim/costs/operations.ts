@@ -149,6 +149,11 @@ export const OPERATIONS: Readonly<Record<string, readonly Operation[]>> = {
   ],
   "HTTP": [
     { name: "GET", fill: strings, run: ({ http }, { a }) => http("GET", toPath(a)) },
+    {
+      name: "GET, at most 1 s stale",
+      fill: strings,
+      run: ({ http }, { a }) => http("GET", `${toPath(a)}?consistency=stale&maxStaleness=1000`),
+    },
     { name: "PUT", run: ({ http }, { a }) => http("PUT", toPath(a), SMALL) },
     { name: "PUT, 64 KiB", run: ({ http }, { a }) => http("PUT", toPath(a), LARGE) },
   ],
@@ -161,6 +166,9 @@ export const OPERATIONS: Readonly<Record<string, readonly Operation[]>> = {
       run: ({ kv }, { a, far }) => kv.getMany([a, far]),
     },
     { name: "list", fill: strings, run: ({ kv }, { a }) => Array.fromAsync(kv.list(a)) },
+    { name: "increment", run: ({ kv }, { a }) => kv.increment(a) },
+    { name: "set with a TTL", run: ({ kv }, { a }) => kv.set(a, SMALL, { ttlMs: 5000 }) },
+    { name: "lock and release", run: async ({ kv }) => (await kv.lock("cost")).release() },
     { name: "transact", run: (clients, { a, b }) => transfer(clients, a, b) },
     { name: "transact, two partitions", run: (clients, { a, far }) => transfer(clients, a, far) },
   ],

@@ -5,16 +5,20 @@ export const TABLE_FILE: URL = new URL("table.txt", import.meta.url);
 const FIGURES = ["ms", "messages", "kB", "entries", "syncs"] as const;
 const PLACES = ["at the leader", "at a follower", "without a replica"];
 
+export const AFTERMATH = "Ten idle seconds after each of those sections";
 export const CONCURRENT =
   "Three nodes and eight partitions: mean latency, and the cost of 100 calls";
 export const CATCH_UP = "A follower that restarts after missing writes";
+export const LATE_CATCH_UP = "The same beyond the log cache, beside 6 MiB of data";
 export const STEADY = "One second of three nodes and a read replica, whose syncs take 20 ms";
 export const OVERWRITES =
   "100 overwrites on one node, whose syncs take 20 ms. The bytes are those written to disk";
 /** The columns of the sections that do not have `PLACES`. */
 const COLUMNS: Readonly<Record<string, readonly string[]>> = {
+  [AFTERMATH]: ["seven nodes"],
   [CONCURRENT]: ["3 clients", "12 clients", "48 clients"],
   [CATCH_UP]: ["300 of 100 bytes", "50 of 16 KiB", "60 of 64 KiB"],
+  [LATE_CATCH_UP]: ["0.5 MiB", "15 MiB", "15 MiB, and a restart"],
   [STEADY]: ["all running", "read replica stopped", "a voter stopped too"],
   [OVERWRITES]: ["8 keys", "64 keys", "256 keys"],
 };
@@ -41,7 +45,7 @@ const NOISY_TOLERANCE: Cost = { ms: 0.6, messages: 0.6, kB: 0.4, entries: 0.6, s
 const NOISE: Cost = { ms: 1, messages: 25, kB: 1, entries: 20, syncs: 20 };
 
 function hasMoved(figure: keyof Cost, old: number, now: number, section?: string): boolean {
-  const allowed = section === CONCURRENT || section === CATCH_UP || section === OVERWRITES
+  const allowed = section !== undefined && section !== STEADY
     ? NOISY_TOLERANCE[figure] * Math.min(old, now) + NOISE[figure]
     : Math.max(TOLERANCE * old, (section === STEADY ? NOISE : ROUNDING)[figure]);
   return Math.abs(now - old) > allowed;

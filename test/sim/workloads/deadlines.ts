@@ -129,11 +129,13 @@ export class DeadlineWorkload implements BurstWorkload {
     const isOverdue = await this.#hasPassed(deadline) === false && sentMs >= findLimitMs();
     // A key expires through a log entry, which a majority of the disks must store. Full disks alone
     // must not prevent that, but a full follower cannot always catch up to replace a failed voter.
-    const isWhole = checks.truth.listVoterSets(partition).flat().every(({ node }) =>
-      isHealthy(node)
-    );
-    const canStore = (one: SimNode) => !one.hasDiskFault && (isWhole || !one.isShortOfSpace);
-    if (isOverdue && !checks.truth.hasMajority(partition, canStore)) {
+    const voters = checks.truth.listVoterSets(partition).flat().map(({ node }) => node);
+    const isWhole = voters.every(isHealthy);
+    const hasGoodDisk = (one: SimNode) => !one.hasDiskFault && (isWhole || !one.isShortOfSpace);
+    // A voter that has yet to rejoin cannot make up for a faulty disk.
+    const canStore = (one: SimNode) =>
+      hasGoodDisk(one) && one.process?.running?.node.api.ready().ready === true;
+    if (isOverdue && !voters.every(hasGoodDisk) && !checks.truth.hasMajority(partition, canStore)) {
       return countWaiver("a late deadline beside faulty disks");
     }
     check("late", isOverdue);

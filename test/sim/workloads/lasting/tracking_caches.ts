@@ -8,6 +8,7 @@ import type { BurstHost } from "../burst.ts";
 import { call, Listeners, type Session } from "./listeners.ts";
 
 const RETRY_MS = 1000;
+const RACE_MS_MAX = 10;
 
 export class TrackingCaches extends Listeners {
   readonly #cached = this.clients.map(() => 0);
@@ -34,7 +35,12 @@ export class TrackingCaches extends Listeners {
     const closed = redis.closed.then(() => "connection closed");
     for (;;) {
       const invalidated = Promise.withResolvers<void>();
-      redis.onMessage = (message) => message instanceof Push && invalidated.resolve();
+      // As with Redis, an invalidation that precedes the reply concerns an earlier value.
+      let hasReply = false;
+      redis.onMessage = (message) => {
+        if (!(message instanceof Push)) hasReply = true;
+        else if (hasReply) invalidated.resolve();
+      };
       const reply = await call(redis, ["GET", this.key]);
       const hasFailed = reply instanceof Error;
       if (!hasFailed) this.#cached[session.client] = Number(reply);
@@ -43,7 +49,14 @@ export class TrackingCaches extends Listeners {
     }
   }
 
+  /** Increments twice, so that the second write races with the reads that the first one causes. */
   protected async produce(node: SimNode): Promise<boolean> {
+    const { random, sleep } = this.host.env;
+    const second = sleep(random.between(0, RACE_MS_MAX)).then(() => this.#increment(node));
+    return (await Promise.all([this.#increment(node), second])).every(Boolean);
+  }
+
+  async #increment(node: SimNode): Promise<boolean> {
     const { reply, failure } = await this.send(node, ["INCR", this.key]);
     if (failure === undefined) this.#acknowledged = Math.max(this.#acknowledged, Number(reply));
     return failure === undefined;

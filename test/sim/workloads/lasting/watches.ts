@@ -14,8 +14,10 @@ const CHECK = "a watch gets every change once";
 /** What a client has received since it last started without a cursor. */
 interface Watch {
   cursor: string;
-  /** The outcomes that the puts had when the watch started. The watch is owed the later puts. */
+  /** The outcomes that the puts had when the watch was requested. It cannot get the applied puts. */
   readonly earlier: readonly (boolean | undefined)[];
+  /** The first put that was sent after the watch's first event. It is owed the puts from there. */
+  readonly firstOwed: number;
   readonly received: Set<number>;
   /** Revision of the last event, by partition. */
   readonly revisions: Map<number, number>;
@@ -42,6 +44,7 @@ export class Watches extends Listeners {
     const { client, node, signal } = session;
     const cursor = this.#watches.get(client)?.cursor;
     const path = `/watch?prefix=${this.#prefix}${cursor === undefined ? "" : `&after=${cursor}`}`;
+    const earlier = [...this.#outcomes];
     const stream = await this.host.http.open(node, { method: "GET", path, headers: {} });
     if (stream?.status === 410) this.#restart(client, "410");
     if (stream?.status !== 200 || signal.aborted) return void stream?.close();
@@ -51,7 +54,7 @@ export class Watches extends Listeners {
       onEvent: (event) => {
         session.isListening = true;
         if (event.event === "error" || event.event === "bye") cause = event.data;
-        this.#take(client, event);
+        this.#take(client, event, earlier);
         if (event.event === "put" && client === this.clients.at(-1)) this.move(session);
       },
     });
@@ -73,10 +76,11 @@ export class Watches extends Listeners {
     this.#watches.delete(client);
   }
 
-  #take(client: number, { id, event, data }: EventSourceMessage): void {
+  #take(client: number, { id, event, data }: EventSourceMessage, earlier: Watch["earlier"]): void {
     const watch = this.#watches.getOrInsert(client, {
       cursor: id!,
-      earlier: [...this.#outcomes],
+      earlier,
+      firstOwed: this.#outcomes.length,
       received: new Set(),
       revisions: new Map(),
     });
@@ -104,9 +108,9 @@ export class Watches extends Listeners {
   }
 
   protected findUnserved(): string | undefined {
-    for (const [client, { earlier, received }] of this.#watches) {
+    for (const [client, { firstOwed, received }] of this.#watches) {
       const item = this.#outcomes.findIndex((isApplied, i) =>
-        received.has(i) ? isApplied === false : isApplied === true && i >= earlier.length
+        received.has(i) ? isApplied === false : isApplied === true && i >= firstOwed
       );
       if (item < 0) continue;
       return `${this.describe(client)} ${

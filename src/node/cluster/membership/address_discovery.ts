@@ -164,7 +164,12 @@ async function announceByCalls(
     const mute = topology.map.members
       .filter((member) => transport.isUp(member.nodeId) && !transport.isInboundUp(member.nodeId));
     const contacts = new Set(pickContacts(deps, seeds, i));
-    if (mute.length > 0) contacts.add(mute[i % mute.length].peer);
+    // The meta group may need this node, so its voters do not wait for their turn.
+    const { replicas } = topology.map.partitions[META_PARTITION];
+    mute.forEach((member, turn) => {
+      const isVoter = replicas.some((replica) => replica.nodeId === member.nodeId);
+      if (isVoter || turn === i % mute.length) contacts.add(member.peer);
+    });
     await Promise.all(
       [...contacts].map((peer) =>
         sendControlRequest(transport, peer, { ask: "moved", nodeId, details })

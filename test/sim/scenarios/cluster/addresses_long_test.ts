@@ -50,6 +50,22 @@ Deno.test("a node that moves and moves back is rediscovered, even if it never st
   });
 });
 
+Deno.test("a node that moves tells the meta group's voters together, not one after another", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const [first, second, moving] = cluster.nodes;
+    const { nodeId } = moving.process!.running!.node;
+    // Neither peer can learn the address from the other.
+    cluster.network.partition(["n0"], ["n1"]);
+    moving.crash();
+    await cluster.run(3000);
+    moving.reconfigure(at("elsewhere"));
+    moving.start();
+    const isLinked = (node: typeof first) => node.process!.running!.node.transport.isUp(nodeId);
+    await cluster.until("a peer has found n2", LIMIT_MS, () => [first, second].some(isLinked));
+    await cluster.until("both have found n2", 100, () => [first, second].every(isLinked));
+  });
+});
+
 Deno.test("a cluster re-forms from the new --initial list after every address changes", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     await assertWrites(cluster);

@@ -80,9 +80,9 @@ Deno.test("tracking works for a new client after all earlier clients have stoppe
   }
 });
 
-Deno.test("a key that changes during a read is invalidated after the reply", async () => {
+async function changeDuringRead(...options: string[]): Promise<void> {
   await using test = await TestRedisServer.open();
-  const [client, other] = [await caching(test), await test.client()];
+  const [client, other] = [await caching(test, ...options), await test.client()];
   const { readMany } = test.node;
   test.node.readMany = async function (...call) {
     const result = await readMany.apply(test.node, call);
@@ -101,6 +101,11 @@ Deno.test("a key that changes during a read is invalidated after the reply", asy
   await client.call("GET", "a");
   await client.call("PING");
   assertEquals(order, [["invalidate", ["a"]], null, ["invalidate", ["a"]], "PONG"]);
+}
+
+Deno.test("a key that changes during a read is invalidated after the reply", async (t) => {
+  await t.step("by default", () => changeDuringRead());
+  await t.step("with BCAST", () => changeDuringRead("BCAST"));
 });
 
 Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT control which invalidations a client receives", async () => {

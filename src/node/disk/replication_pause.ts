@@ -169,7 +169,7 @@ export class ReplicationPause {
   #findShrinking(): Shrinking | undefined {
     const { wal } = this.#deps;
     const { space } = wal;
-    const freeBytes = space.freeBytes + (wal.isExhausted ? wal.measurePreallocatedBytes() : 0);
+    const freeBytes = space.freeBytes + wal.measurePreallocatedBytes();
     const fitting = this.#findMostShrunk(
       (leaderBytes, ownBytes, partition) =>
         leaderBytes < SHRUNK_SHARE * ownBytes &&

@@ -451,3 +451,22 @@ Deno.test("a group that needs a short follower does not wait for a snapshot that
     assertEquals((await cluster.fetch(leader, "/key/kept/0", { method: "DELETE" })).status, 200);
   });
 });
+
+Deno.test("a short follower catches up if the snapshot fits only with the WAL's unused space", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    // The simulator's usual segments are too small to make a difference.
+    for (const node of cluster.nodes) {
+      node.crash();
+      node.reconfigure({ logSizes: { segmentSizeBytes: 4 * MiB, batchSizeBytesMax: 2 * MiB } });
+      node.start();
+    }
+    await cluster.run(GOSSIP_MS);
+    // The disk is not exhausted, but its free space alone is too small for the remaining data.
+    const sizes = { kept: 16, deleted: 4, free: 17, backlog: 0 };
+    const [leader, other, short] = await shrink(cluster, sizes);
+    await cluster.until("it has the deletion", 30_000, () => storedMiB(cluster, short) < 17);
+    other.crash();
+    await cluster.run(GOSSIP_MS);
+    assertEquals((await cluster.fetch(leader, "/key/kept/0", { method: "DELETE" })).status, 200);
+  });
+});

@@ -144,6 +144,11 @@ export class DiskThresholds {
 
   /** Returns whether a snapshot of `sizeBytes` may be written into `freeBytes`. */
   fitsSnapshot(sizeBytes: number, freeBytes: number): boolean {
-    return sizeBytes <= freeBytes - Math.min(LEFT_FREE_SHARE * freeBytes, this.exhaustedBytes);
+    return this.findSnapshotSpace(sizeBytes) <= freeBytes;
+  }
+
+  /** Returns the free space that a snapshot of `sizeBytes` needs, since it must leave some. */
+  findSnapshotSpace(sizeBytes: number): number {
+    return Math.min(sizeBytes / (1 - LEFT_FREE_SHARE), sizeBytes + this.exhaustedBytes);
   }
 }

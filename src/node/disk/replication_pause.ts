@@ -49,7 +49,7 @@ interface ReplicationPauseDeps extends NodeDeps {
 /** The partition that a node follows although space is short, because that will free some. */
 interface Shrinking {
   readonly partition: PartitionId;
-  /** The spare space that its entries must leave. */
+  /** The unused space that its entries must leave. */
   readonly reservedBytes: number;
 }
 
@@ -135,19 +135,35 @@ export class ReplicationPause {
 
   /**
    * Returns whether a partition that has shrunk must do without its entries. A group that needs
-   * this follower cannot wait for a snapshot, which may never fit because of its watch history.
+   * this follower does not wait for a snapshot that has proved too large, because of its watch history.
    */
   #lacksLogRoom({ partition, reservedBytes }: Shrinking): boolean {
+    return this.#deps.wal.isExhausted ||
+      this.#measureUnusedBytes() < reservedBytes &&
+        (this.#isDispensable(partition) || this.#judgeOffer(partition) !== "too large");
+  }
+
+  /** Compares the unused space with the snapshot that the leader has last offered, if any. */
+  #judgeOffer(partition: PartitionId): "may fit" | "needs the ballast" | "too large" {
+    const { hosting, wal } = this.#deps;
+    const missingBytes = hosting.snapshotTransfers.measureMissingBytes(partition);
+    if (missingBytes === 0) return "may fit";
+    return missingBytes <= wal.measurePreallocatedBytes() ? "needs the ballast" : "too large";
+  }
+
+  /** Returns the spare space, with the space that the WAL has preallocated and can give back. */
+  #measureUnusedBytes(): number {
     const { wal } = this.#deps;
-    return wal.isExhausted ||
-      wal.space.spareBytes < reservedBytes && this.#isDispensable(partition);
+    return wal.space.spareBytes + wal.measurePreallocatedBytes();
   }
 
   /** Lets a partition that has shrunk catch up on a disk that has no room for its entries. */
   #makeRoomFor(shrinking: Shrinking): void {
     const { clock, hosting, wal } = this.#deps;
     if (!this.#lacksLogRoom(shrinking)) return;
-    wal.releasePreallocated();
+    if (wal.isExhausted || this.#judgeOffer(shrinking.partition) === "needs the ballast") {
+      wal.releasePreallocated();
+    }
     const nowMs = clock.monotonicMs();
     if (!this.#lacksLogRoom(shrinking) || nowMs < this.#nextRequestMs) return;
     this.#nextRequestMs = nowMs + REQUEST_INTERVAL_MS;
@@ -180,7 +196,8 @@ export class ReplicationPause {
       // The entries get half of the space that the snapshot does not need.
       const leaderBytes = this.#leaderSizes.get(fitting)!;
       const fileBytes = this.#estimateFileBytes(fitting, leaderBytes);
-      return { partition: fitting, reservedBytes: (fileBytes + space.spareBytes) / 2 };
+      const neededBytes = space.thresholds.findSnapshotSpace(fileBytes);
+      return { partition: fitting, reservedBytes: (neededBytes + this.#measureUnusedBytes()) / 2 };
     }
     // Compaction frees space after any deletion, and a tiered partition may be far larger than the
     // free space. Catching up from the log must leave the space that compaction needs.

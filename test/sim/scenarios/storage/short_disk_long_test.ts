@@ -462,7 +462,7 @@ Deno.test("a short follower catches up if the snapshot fits only with the WAL's 
     }
     await cluster.run(GOSSIP_MS);
     // The disk is not exhausted, but its free space alone is too small for the remaining data.
-    const sizes = { kept: 16, deleted: 4, free: 17, backlog: 0 };
+    const sizes = { kept: 16, deleted: 4, free: 17, backlog: 8 };
     const [leader, other, short] = await shrink(cluster, sizes);
     await cluster.until("it has the deletion", 30_000, () => storedMiB(cluster, short) < 17);
     other.crash();

@@ -196,3 +196,16 @@ Deno.test("followers forget a wrongly suspected leader and rediscover it within 
     assertEquals(cluster.leaders(), leaders);
   });
 });
+
+Deno.test("a group quiesces although all clocks have jumped beyond a running TTL", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const put = (path: string) =>
+      cluster.fetch(cluster.nodes[0], path, { method: "PUT", body: "v" });
+    await put("/key/session?ttl=1000");
+    for (const node of cluster.nodes) node.jumpWall(3_600_000);
+    await cluster.run(5000);
+    await put("/key/other");
+    await cluster.until("the group is quiesced", 10_000, () => cluster.isQuiesced());
+    assertEquals((await cluster.fetch(cluster.nodes[0], "/key/session")).status, 200);
+  });
+});

@@ -29,6 +29,7 @@ const WAIT_MS_MAX = 20_000;
 /** Time in which the nodes notice that their clocks have been corrected. */
 const NOTICE_MS = 1000;
 const DEADLINES_MAX = 3;
+const LOSS_CHANCE = 0.3;
 const JSON_BODY = { "content-type": "application/json" };
 
 const KINDS = ["relative", "absolute", "lock", "queue"] as const;
@@ -85,6 +86,8 @@ export class DeadlineWorkload implements BurstWorkload {
     const deadline = this.#name(random.pick(this.#kinds), partition);
     const { kind, key } = deadline;
     const ttlMs = 1000 * (isLate ? TTL_SECONDS[0] : random.pick(this.#ttlsSeconds));
+    // The client loses this grant, and repeats its request when a part of the TTL has passed.
+    if (kind === "lock" && random.chance(LOSS_CHANCE)) void this.#create(node, deadline, ttlMs);
     await sleep(NOTICE_MS);
     const [earliestMs, affectedMs] = [Date.now() + ttlMs, outages.measureAffectedMs(key)];
     const { leaders } = checks.truth.cluster.invariants.factsOf(partition);
@@ -209,7 +212,7 @@ export class DeadlineWorkload implements BurstWorkload {
     const attempt = await this.#host.http.send(node, {
       method,
       path,
-      headers: JSON_BODY,
+      headers: path === "/lock" ? { ...JSON_BODY, "idempotency-key": key } : JSON_BODY,
       body,
       keys: [key],
     });

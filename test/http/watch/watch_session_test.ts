@@ -81,6 +81,15 @@ Deno.test("only an outage that lasts over 10 s without a break ends a watch", as
   assertEquals([await readEvents(), await readEvents()], ["error,no-leader", undefined]);
 });
 
+Deno.test("two brief outages end no watch, although no change comes between them", async () => {
+  const { respondAt, readEvents, tickAt } = startSession();
+  await respondAt(0, failureOf("no-leader"));
+  tickAt(15_000);
+  await respondAt(15_000, failureOf("no-leader"));
+  await respondAt(15_200, batchUpTo(2, 2));
+  assertEquals(await readEvents(), "progress,delete");
+});
+
 Deno.test("a watch ends with bye if it is forbidden, and logs an internal error", async () => {
   const rows = [
     [failureOf("forbidden"), "progress,bye", []],

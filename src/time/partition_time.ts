@@ -53,6 +53,8 @@ export class PartitionTime {
   #reported: Reading | undefined;
   /** The machine's confirmed sleep at the later of these two readings. */
   #sleptMs = 0;
+  /** The jump detector's count at that moment. */
+  #changeCount = 0;
 
   constructor(deps: PartitionTimeDeps) {
     this.#deps = deps;
@@ -81,11 +83,13 @@ export class PartitionTime {
     return this.#deps.clusterClock.sleep.claimedMs > sleptMs;
   }
 
-  /** Whether this replica's time or, on a leader, its Unix time awaits a correction by the log. */
+  /** Whether this replica's time or its Unix time awaits a correction by the log or the leader. */
   get isStale(): boolean {
     const { clusterClock, store } = this.#deps;
     if (this.omitsSleep) return true;
-    if (this.#leader === undefined || store.wall === undefined) return false;
+    if (store.wall === undefined) return false;
+    // A leader that is elected after a jump starts at the new time, which no entry may show yet.
+    if (this.#leader === undefined) return this.#changeCount !== clusterClock.jumps.changeCount;
     if (findPhase(this.#leader.state, clusterClock, store) === "settled") return false;
     const { isSettled, errorMsMax } = clusterClock.jumps;
     const wallMs = this.nextMs() - computeWallOffsetMs(store.wall);
@@ -174,7 +178,7 @@ export class PartitionTime {
     if (timeMs === this.#seen.timeMs) return;
     this.#seen = this.#readingOf(timeMs);
     this.#reported = undefined;
-    this.#sleptMs = this.#deps.clusterClock.sleep.confirmedMs;
+    this.#noteClockEvents();
   }
 
   /**
@@ -184,7 +188,13 @@ export class PartitionTime {
   noteLeaderTime(timeMs: number): void {
     this.note();
     this.#reported = this.#readingOf(Math.max(timeMs, this.#seen.timeMs));
-    this.#sleptMs = this.#deps.clusterClock.sleep.confirmedMs;
+    this.#noteClockEvents();
+  }
+
+  #noteClockEvents(): void {
+    const { jumps, sleep } = this.#deps.clusterClock;
+    this.#sleptMs = sleep.confirmedMs;
+    this.#changeCount = jumps.changeCount;
   }
 
   /**

@@ -349,6 +349,21 @@ Deno.test("a copy or a rename keeps the kind of its key's expiry, at every node"
     }
   }));
 
+Deno.test("a follower's stream ID follows a step that no entry shows yet", () =>
+  withScene({}, async (scene) => {
+    const users = new Map();
+    for (const node of scene.live) users.set(node, await scene.connect(node));
+    for (const user of users.values()) await user.call("XADD", "events", "*", "f", 1);
+    await scene.run(500);
+    const followers = scene.live.filter((node) => node !== scene.leader);
+    scene.leader.powerCut(true);
+    await scene.moveClocks(HOUR_MS);
+    await scene.run(3000);
+    const follower = followers.find(({ process }) => !process.running.node.api.leads(1));
+    const id = await users.get(follower).call("XADD", "events", "*", "f", 1);
+    assertAlmostEquals(parseInt(id), scene.wallMs, 500);
+  }));
+
 Deno.test("a new leader that makes up a step gives no stream ID from the future", () =>
   withScene({}, async (scene) => {
     await scene.moveClocks(HOUR_MS);

@@ -464,6 +464,7 @@ Deno.test("a short follower catches up if the snapshot fits only with the WAL's 
     // The disk is not exhausted, but its free space alone is too small for the remaining data.
     const sizes = { kept: 16, deleted: 4, free: 17, backlog: 8 };
     const [leader, other, short] = await shrink(cluster, sizes);
+    cluster.replicas([leader]).find(({ kind }) => kind === "data").data.trimHistory(0);
     await cluster.until("it has the deletion", 30_000, () => storedMiB(cluster, short) < 17);
     other.crash();
     await cluster.run(GOSSIP_MS);

@@ -166,7 +166,9 @@ export class ReplicationPause {
     }
     const nowMs = clock.monotonicMs();
     if (!this.#lacksLogRoom(shrinking) || nowMs < this.#nextRequestMs) return;
-    this.#nextRequestMs = nowMs + REQUEST_INTERVAL_MS;
+    // A fresh offer can take three requests, and a group that needs this follower waits for it.
+    const isAwaited = !wal.isExhausted && !this.#isDispensable(shrinking.partition);
+    this.#nextRequestMs = nowMs + (isAwaited ? COMPARE_INTERVAL_MS : REQUEST_INTERVAL_MS);
     requestSnapshot(this.#deps, hosting.data(shrinking.partition)!.replica);
   }
 

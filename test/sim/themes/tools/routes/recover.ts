@@ -4,6 +4,7 @@ import { META_PARTITION } from "../../../../../src/base/ids.ts";
 import { Level, READABLE_LEVEL } from "../../../../../src/base/levels.ts";
 import { EntryType } from "../../../../../src/raft/mod.ts";
 import { StoreMachine } from "../../../../../src/store/mod.ts";
+import { findNewestMap } from "../../../checks/healing.ts";
 import { replicasOf } from "../../../world/cluster_state.ts";
 import { inspect } from "../../tiering/inspection.ts";
 import { checkCopy, checkRevisions } from "../compare.ts";
@@ -70,8 +71,17 @@ export async function recoverSurvivors(scene: Scene): Promise<void> {
     const urls = survivors.map(({ name }) => `http://${name}:80`).join();
     return ["recover", FILE, "-e", urls, "--lost", names.join()];
   };
-  if (random.chance(0.4)) {
-    const wrong = random.pick([names.slice(1), [...names, "n9"]]);
+  if (random.chance(0.4) && survivors.some(({ process }) => process?.running)) {
+    // A member without data may be left out.
+    const { members, partitions } = findNewestMap(survivors);
+    const hosts = partitions.slice(META_PARTITION + 1).flatMap(({ replicas }) => replicas)
+      .map(({ nodeId }) => members.find((member) => member.nodeId === nodeId)?.name);
+    const omitted = names.find((name) => hosts.includes(name));
+    const unknown = [...names, "n9"];
+    const wrong = random.pick([
+      omitted ? names.filter((name) => name !== omitted) : unknown,
+      unknown,
+    ]);
     await shell.expectRefusal(command(wrong), /is unreachable|Unknown member/);
     require(!machine.exists(FILE), "a refused command writes nothing", `${FILE} exists`);
   }

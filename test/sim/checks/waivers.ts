@@ -39,7 +39,6 @@ export const WAIVERS = {
 /** The gaps that no guarantee allows, each with what is missing. They are to be closed. */
 export const GAPS = {
   "a history that the search has not decided": "The checker reaches its step limit.",
-  "the precision of a TTL under faults": "The model does not follow a partition's time.",
   "the gauges of retries beside a permanent fault": "Those gauges do not tell groups apart.",
   "a scene that never reached its state": "The workload does not try again.",
   "a cache rule that a restarted node lacks": "The node rejects writes instead of evicting.",

@@ -92,10 +92,8 @@ const RUN_GROUPS_MAX = 24;
 const MIRRORS_MAX = 3;
 const SCENARIO_CLIENTS = 2;
 const SPECULATIVE_STYLES: readonly Style[] = ["multi", "eval", "pipeline"];
-/** Maximum lag of partition time under a stable leader. */
+/** Maximum lag of partition time. */
 const LAG_MS = 100;
-/** Maximum lag of a new leader's time, which is as old as the votes that elected it. */
-const ELECTION_LAG_MS = 1500;
 /** Idle time before a restart, long enough to detect a partition time that has stopped. */
 const IDLE_MS = ELECTION_LAG_MS + 500;
 
@@ -614,7 +612,7 @@ export class ApiWorkload {
     // A node that restarts while a clock is wrong may start its partitions' time at that clock.
     const mayLag = this.#env.hasClockFaults || this.#env.mayExpireLate && hasRestarts;
     const clock: ClockBounds = {
-      lagMs: mayLag ? Infinity : hasFaults ? ELECTION_LAG_MS : LAG_MS,
+      lagMs: mayLag ? Infinity : LAG_MS,
       leadMs: this.#env.hasDrift ? DRIFT_LEAD_MS : this.#env.mayExpireLate ? JUMP_LEAD_MS : 0,
       lingerMs: 500,
       stableFromMs: hasFaults ? this.#calmFromMs + 2000 : 0,
@@ -623,19 +621,10 @@ export class ApiWorkload {
     if (this.#env.hasClockFaults) {
       countWaiver("expiry beside two wrong clocks");
     } else if (mayLag) countWaiver("a late deadline beside a wrong clock");
-    const afterRestart = {
-      ...clock,
-      lagMs: Math.max(clock.lagMs, ELECTION_LAG_MS),
-      stableFromMs: Infinity,
-    };
-    const verdicts = this.#groups.map(({ history }, i) => {
-      const bounds = i < this.#groupsBeforeRestart ? clock : afterRestart;
-      if (bounds.lagMs !== ELECTION_LAG_MS) return history.check(bounds);
-      const strict = history.check({ ...bounds, lagMs: LAG_MS });
-      if (strict.violation === undefined && !strict.undecided) return strict;
-      countWaiver("the precision of a TTL under faults");
-      return history.check(bounds);
-    });
+    const afterRestart = { ...clock, stableFromMs: Infinity };
+    const verdicts = this.#groups.map(({ history }, i) =>
+      history.check(i < this.#groupsBeforeRestart ? clock : afterRestart)
+    );
     return verdicts.find(({ violation }) => violation !== undefined) ??
       { undecided: verdicts.some(({ undecided }) => undecided) };
   }

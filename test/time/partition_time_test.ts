@@ -15,6 +15,7 @@ function createTime() {
     elapsedMs: () => clock.monotonicMs(),
     measureMs: (startMs) => clock.monotonicMs() - startMs,
     sleep: { claimedMs: 0, confirmedMs: 0 },
+    jumps: { changeCount: 0 },
     restartCount: 0,
     repayCount: 0,
   };

@@ -148,8 +148,8 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     breaks: "follower-keeps-room",
     theme: "general",
     file: "src/node/disk/replication_pause.ts",
-    target: "reservedBytes: (fileBytes + space.spareBytes) / 2",
-    replacement: "reservedBytes: 0 * fileBytes",
+    target: "reservedBytes: (neededBytes + this.#measureUnusedBytes()) / 2",
+    replacement: "reservedBytes: 0 * neededBytes",
   },
   {
     name: "burst-of-appends-fills-the-disk",

@@ -135,7 +135,8 @@ export class ReplicationPause {
 
   /**
    * Returns whether a partition that has shrunk must do without its entries. A group that needs
-   * this follower does not wait for a snapshot that has proved too large, because of its watch history.
+   * this follower does not wait for a snapshot that has proved too large, as its watch history can
+   * make it.
    */
   #lacksLogRoom({ partition, reservedBytes }: Shrinking): boolean {
     return this.#deps.wal.isExhausted ||

@@ -16,7 +16,14 @@ function createReaper(dueMs: number | undefined, asleep = false) {
     pending.push(done);
   };
   const pacer = { isPaused: false, sizeBatch: (keysMax) => keysMax, noteBatch: () => {} };
-  const deps = { clock, time, store, pacer, replica: { asleep }, proposer: { proposeOwn } };
+  const deps = {
+    clock,
+    time,
+    store,
+    pacer,
+    replica: { asleep, isLeader: true },
+    proposer: { proposeOwn },
+  };
   return {
     reaper: new TtlReaper(deps as never),
     scheduler,

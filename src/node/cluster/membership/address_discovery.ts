@@ -165,7 +165,7 @@ async function announceByCalls(
       .filter((member) => transport.isUp(member.nodeId) && !transport.isInboundUp(member.nodeId));
     const contacts = new Set(pickContacts(deps, seeds, i));
     // The meta group may need this node, so its voters do not wait for their turn.
-    const { replicas } = topology.map.partitions[META_PARTITION];
+    const replicas = topology.map.partitions[META_PARTITION]?.replicas ?? [];
     mute.forEach((member, turn) => {
       const isVoter = replicas.some((replica) => replica.nodeId === member.nodeId);
       if (isVoter || turn === i % mute.length) contacts.add(member.peer);

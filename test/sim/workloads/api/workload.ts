@@ -95,7 +95,7 @@ const SPECULATIVE_STYLES: readonly Style[] = ["multi", "eval", "pipeline"];
 /** Maximum lag of partition time. */
 const LAG_MS = 100;
 /** Idle time before a restart, long enough to detect a partition time that has stopped. */
-const IDLE_MS = ELECTION_LAG_MS + 500;
+const IDLE_MS = 2000;
 
 interface Host extends ClientHost {
   readonly network: SimNetwork;

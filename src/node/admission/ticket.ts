@@ -83,7 +83,7 @@ export class Ticket {
   /** Takes a place in the window, whether or not there is room. */
   enter(cost: number): void {
     this.#cost = cost;
-    this.#cohort = this.#resources.window.enter(cost, this.isBatched(cost));
+    this.#cohort = this.#resources.window.enter(cost, this.isBatched(cost), this.isPipeline);
     this.startUpload();
   }
 

@@ -5,6 +5,7 @@ import { Cost, estimateCost } from "../../../src/node/admission/cost.ts";
 import { AdmissionGate } from "../../../src/node/admission/gate.ts";
 import { NodeMetrics } from "../../../src/node/metrics.ts";
 import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
+import { ConnectionAdmission } from "../../../src/redis/admission.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 const MiB = 1024 * 1024;
@@ -77,6 +78,30 @@ Deno.test("pipelines enter in smaller parts while they are very late", async () 
   assert(gate.partSize < wholeSize);
   await tick(IDLE, 60);
   assertEquals(gate.partSize, wholeSize);
+});
+
+Deno.test("a busy node starts no pipeline beside a slow one, and then only a smaller part", async () => {
+  const { gate, tick } = setUp();
+  const requests = Array(gate.partSize).fill({ words: ["SET", "k", "v"] });
+  const [first, second] = [1, 2].map(() => new ConnectionAdmission(gate, {}, {}));
+  assertEquals(await first.enter(requests), requests.length);
+  let count;
+  second.enter(requests).then((admitted) => count = admitted);
+  await tick(BUSY, 80);
+  assertEquals(count, undefined);
+  first.finish();
+  await tick(BUSY);
+  assert(count > 0 && count < requests.length, `${count}`);
+});
+
+Deno.test("a pipeline that never finishes does not keep the window of a busy node", async () => {
+  const { gate, send, tick } = setUp();
+  const requests = Array(gate.partSize).fill({ words: ["SET", "k", "v"] });
+  await new ConnectionAdmission(gate, {}, {}).enter(requests);
+  const next = send({ cost: Cost.range });
+  assertEquals(next.state, "waits");
+  await tick(BUSY, 200);
+  assertEquals(next.state, "runs");
 });
 
 Deno.test("late requests narrow the window from what was in flight, even if they never finish", async () => {

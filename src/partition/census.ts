@@ -20,6 +20,12 @@ import {
 } from "./map.ts";
 import { type ClusterStatus, isAbsent, needsRepair } from "./status.ts";
 
+/**
+ * Number of voters below which a group keeps its dead or unreliable voters. Two voters tolerate no
+ * more than three of which one is dead, and the dead one may yet return.
+ */
+export const VOTERS_KEPT_MIN = 3;
+
 /** What the members allow for one group. */
 export interface Quota {
   /** Number of voters up to which the group grows. */
@@ -77,10 +83,12 @@ export class Census {
     const count = (members: readonly Member[]): number => {
       const reliable = members.filter(({ nodeId }) => !this.#status.unreliable.has(nodeId));
       const all = countAll(members);
-      // An unreliable voter that makes a group even raises the quorum, and often fails to serve it.
-      const isBurden = all > 2 && all % 2 === 0 && reliable.length === all - 1 &&
+      if (reliable.length >= all || reliable.length < VOTERS_KEPT_MIN) return all;
+      // Unreliable voters may raise the quorum, and often fail to serve it.
+      const few = countAll(reliable);
+      const isBurden = countTolerated(reliable.length, all) < countTolerated(few, few) &&
         !reliable.some(({ nodeId }) => this.isAbsent(nodeId));
-      return isBurden ? countAll(reliable) : all;
+      return isBurden ? few : all;
     };
     const listExcept = (isOut: (nodeId: NodeId) => boolean): Member[] =>
       this.#active.filter(({ nodeId }) => !isOut(nodeId) || absentVoters.includes(nodeId));
@@ -90,4 +98,9 @@ export class Census {
     // A further host or zone can lower the count.
     return { votersMin, votersMax: Math.max(votersMin, count(living)) };
   }
+}
+
+/** Returns how many of a group's working voters may fail. */
+function countTolerated(working: number, voters: number): number {
+  return working - Math.floor(voters / 2) - 1;
 }

@@ -82,10 +82,16 @@ function hasProvenMajority(
   return 2 * voters.filter(isProven).length > voters.length;
 }
 
-/** Returns whether the partition's move is optional, and a voter that it keeps does not work. */
-export function bypassesRepair(entry: PartitionEntry, status: ClusterStatus): boolean {
-  return entry.move?.isOptional === true &&
-    intendedVoters(entry).some((ref) =>
-      entry.replicas.includes(ref) && !isWorking(entry, status, ref)
-    );
+/**
+ * Returns whether the partition's move is optional, and must be cancelled. Either a voter that it
+ * keeps does not work, or it would grow the group onto a disk that has filled up. Even before its
+ * promotion, that replica makes the group depend on its other full voters.
+ */
+export function hasBecomeHarmful(entry: PartitionEntry, status: ClusterStatus): boolean {
+  const { move, replicas } = entry;
+  if (move?.isOptional !== true) return false;
+  const after = intendedVoters(entry);
+  if (after.some((ref) => replicas.includes(ref) && !isWorking(entry, status, ref))) return true;
+  return replicas.length >= TOLERANT_VOTERS_MIN && after.length > replicas.length &&
+    move.adding.some(({ nodeId }) => status.full.has(nodeId) || status.exhausted.has(nodeId));
 }

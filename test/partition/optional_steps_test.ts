@@ -203,6 +203,28 @@ Deno.test("an unreliable member neither stays nor becomes the fourth voter of a 
   assertEquals(planMoves(four, createStatus({ unreliable: [4], down: [1] })).steps, []);
 });
 
+Deno.test("a group of five drops two unreliable voters, but neither one nor three", () => {
+  const map = createCluster(5, 2, 5);
+  for (const down of [[], [4], [4, 5]]) {
+    const status = createStatus({ unreliable: [4, 5], down });
+    assertEquals(planMoves(map, status).steps.map(({ reason }) => reason), Array(3).fill("shrink"));
+    assertEquals(listLosers(map, status), toSet([4, 5]));
+    assertEquals(planMoves(join(createCluster(3, 2, 5), 4, 5), status).steps, []);
+  }
+  for (const ill of [{ unreliable: [5] }, { unreliable: [3, 4, 5] }, { down: [1] }]) {
+    assertEquals(planMoves(map, createStatus({ unreliable: [4, 5], ...ill })).steps, []);
+  }
+});
+
+Deno.test("growth onto a disk that fills up is cancelled, unless the group lacks a third voter", () => {
+  for (const count of [2, 3]) {
+    const map = { ...join(createCluster(count, 1, 5), 9), level: Level.Progress };
+    const { command } = planMoves(map, ALL_HEALTHY).steps.find((one) => one.command.partition > 0);
+    const reasons = listReasons(mustApply(map, command), { ...ALL_HEALTHY, full: toSet([9]) });
+    assertEquals(reasons.includes("stalled"), count === 3);
+  }
+});
+
 Deno.test("a dead voter is replaced even if all other members are unreliable", () => {
   const map = join(createCluster(3, 4), 4);
   assertEquals(listLosers(map, createStatus({ dead: [3], unreliable: [1, 2, 4] })), toSet([3]));

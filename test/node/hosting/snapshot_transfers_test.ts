@@ -126,6 +126,17 @@ Deno.test("a lost link aborts only the transfers to its node", async () => {
   }
 });
 
+Deno.test("a transfer that keeps failing for one reason warns once", async () => {
+  const { lines, transfers, send } = createNode();
+  for (let attempt = 0; attempt < 3; attempt++) {
+    const sending = send("b");
+    await flush();
+    transfers.linkLost("b");
+    await sending;
+  }
+  assertEquals(lines.filter(({ level }) => level === "warn").length, 1);
+});
+
 Deno.test("a read replica has a queue of its own, and a stop ends queued transfers too", async () => {
   const { transfers, send } = createNode();
   assertEquals(await peek(transfers.send("b", 3, () => {})), false);

@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { RunProcess } from "../../cli/run_process.ts";
+import { runSeeds } from "../../fixed_seeds/seeds.ts";
 import { drawSchedule } from "../../schedule.ts";
 import { REMEDIES, withFilling } from "./theme.ts";
 
@@ -53,6 +54,9 @@ Deno.test("a flood does not take the space that cleaning needs", (t) =>
 
 Deno.test("a restart does not let the data take the space that cleaning needs", (t) =>
   play(t, [{ disksMiB: [7], partitions: 1, remedy: "delete", restarts: true }]));
+
+Deno.test("a restarted node is ready although its leaders' snapshots do not fit", (t) =>
+  runSeeds(t, [940541]));
 
 Deno.test("nodes without a free byte start, and can be flushed", (t) =>
   play(

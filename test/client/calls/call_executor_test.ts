@@ -217,6 +217,22 @@ Deno.test("a call without a response ends exactly at its deadline, and names the
   ]);
 });
 
+Deno.test("a retry that the deadline cuts short neither hides a rejection nor blames its node", async () => {
+  using runtime = new FakeRuntime();
+  const rejection = Promise.withResolvers();
+  const overrides = { deadlines: new DeadlineTimer(), mayResend: () => true };
+  const { caller, hosts } = setUp([rejection.promise, untilAborted], overrides);
+  const call = observe(caller.call(WRITE, { timeoutMs: 1000 }));
+  await runtime.advanceTo(900);
+  rejection.resolve(problem(503, "overloaded"));
+  await flush();
+  await runtime.advanceTo(1000);
+  assertEquals(failure(call), "deadline, unknown");
+  assert(call.error.message.includes("2 attempts, last error: overloaded"), call.error.message);
+  await caller.call(READ);
+  assertEquals(hosts(), "a,a,a");
+});
+
 Deno.test("a call fails at once if half of Retry-After lies beyond its deadline", async () => {
   for (const status of [429, 502]) {
     for (const [timeoutMs, sleeps] of [[1000, [1000]], [999, []]]) {

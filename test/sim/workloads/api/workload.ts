@@ -300,14 +300,16 @@ export class ApiWorkload {
     this.#excuses.note("a full memory", 0);
   }
 
-  /** Fills the memory of all nodes, or of one node that has a replica of every partition. */
+  /** Fills the memory of all nodes, or of one node whose replicas no other node can take. */
   async #checkFullMemory(running: readonly SimNode[]): Promise<void> {
     const { random } = this.#env;
     const countStores = (node: SimNode) =>
       [...node.process!.running!.node.hosting?.stores() ?? []].length;
     // The memory of a read replica does not block writes.
-    const node = random.pick(running.filter(({ config }) => config.role !== "read-replica"));
-    const isAlone = countStores(node) === this.#host.options.partitions && random.chance(0.5);
+    const voters = running.filter(({ config }) => config.role !== "read-replica");
+    const node = random.pick(voters);
+    const holdsAll = (one: SimNode) => countStores(one) === this.#host.options.partitions;
+    const isAlone = holdsAll(node) && random.chance(0.5) && voters.every(holdsAll);
     const setFull = (isFull: boolean) => {
       for (const full of isAlone ? [node] : running) {
         full.residentBytes = isFull ? FULL_BYTES : undefined;

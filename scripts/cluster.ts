@@ -41,14 +41,14 @@ function shortPath(path: string): string {
 
 function announcement({ nodes }: ClusterOptions): string {
   const url = (index: number) => `http://${nodes[index % nodes.length].http}`;
-  const redis = nodes.find((node) => node.redis !== undefined)?.redis;
+  const redis = nodes.flatMap((node) => node.redis?.plain ?? []);
   return [
     "",
     "cluster ready",
     ...nodes.map(({ name, http, logPath, role }) =>
       `  ${name}  http://${http}  log ${shortPath(logPath)}${role ? `  ${role}` : ""}`
     ),
-    ...(redis === undefined ? [] : [`  redis  ${redis.plain}`]),
+    ...(redis.length === 0 ? [] : [`  redis  ${redis.join("  ")}`]),
     "",
     `open ${url(0)} in a browser, or try`,
     `  curl -X PUT ${url(0)}/key/hello -d 'world'`,

@@ -38,7 +38,7 @@ export function isReady(nodes: readonly NodeStatus[]): boolean {
     ids.every((id) => newestView(nodes, id) !== undefined);
 }
 
-/** Formats each node's state and the number of partitions that it leads. */
+/** Formats each node's state and the number of groups that it leads, with the meta group. */
 export function statusLine(nodes: readonly NodeStatus[]): string {
   const states = nodes.map(({ name, state }) => `${name} ${state}`).join(", ");
   const leaders = partitionIds(nodes).map((id) => newestView(nodes, id)?.leader);
@@ -48,5 +48,5 @@ export function statusLine(nodes: readonly NodeStatus[]): string {
     count: leaders.filter((leader) => leader === name).length,
   })).filter(({ name, count }) => name !== "none" || count > 0);
   const words = counts.map(({ name, count }) => `${name} ${count}`).join(", ");
-  return `status: ${states} | leaders of ${leaders.length} partitions: ${words}`;
+  return `status: ${states} | leaders of ${leaders.length} Raft groups: ${words}`;
 }

@@ -251,7 +251,7 @@ Deno.test("statusLine() counts the leaders of many partitions", () => {
   }));
   assertEquals(
     statusLine([node("n1", { partitions }), node("n2", { partitions: [] })]),
-    "status: n1 ready, n2 ready | leaders of 6 partitions: n1 3, n2 2, none 1",
+    "status: n1 ready, n2 ready | leaders of 6 Raft groups: n1 3, n2 2, none 1",
   );
 });
 
@@ -261,7 +261,7 @@ Deno.test("statusLine() uses the leader with the highest term", () => {
   });
   assertEquals(
     statusLine([node("n1"), stale]),
-    "status: n1 ready, n2 ready | leaders of 2 partitions: n1 2, n2 0",
+    "status: n1 ready, n2 ready | leaders of 2 Raft groups: n1 2, n2 0",
   );
 });
 

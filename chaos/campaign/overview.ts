@@ -80,7 +80,7 @@ function formatVerdict(plan: CampaignPlan, finished: readonly FinishedRun[], val
     ? ""
     : " The canary, a deliberately buggy system, was caught.";
   return valid === true || left > 0
-    ? `${who} passed all of ${scale}.${caught}${rest}`
+    ? `${who} passed ${scale}.${caught}${rest}`
     : `Nothing was checked.${rest}`;
 }
 

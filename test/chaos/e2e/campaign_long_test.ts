@@ -45,7 +45,7 @@ Deno.test("in a campaign, pontoon passes under kills and the canary is caught", 
     const campaign = `${dir}/campaign-${SEED}`;
     assertStringIncludes(output, `caught: ${canary}`);
     assertStringIncludes(output, "3 of 3 runs had the expected result");
-    assertStringIncludes(Deno.readTextFileSync(`${campaign}/index.html`), "passed all of 2 runs");
+    assertStringIncludes(Deno.readTextFileSync(`${campaign}/index.html`), "passed 2 runs");
     assertCaught(`${campaign}/${canary}-register-none-${SEED}`);
     const run = `${campaign}/pontoon-register-kill-${SEED}`;
     const results = resultsIn(run);

@@ -10,7 +10,7 @@
 // A meta leader that has not yet declared it dead wants no further voters, and so starts no move.
 
 import type { NodeId } from "../base/ids.ts";
-import { countDataVoters, countMetaVoters, HostRule } from "./failure_domains.ts";
+import { canSpread, countDataVoters, countMetaVoters, HostRule } from "./failure_domains.ts";
 import {
   acceptsVoters,
   type ClusterMap,
@@ -88,7 +88,10 @@ export class Census {
       const few = countAll(reliable);
       const isBurden = countTolerated(reliable.length, all) < countTolerated(few, few) &&
         !reliable.some(({ nodeId }) => this.isAbsent(nodeId));
-      return isBurden ? few : all;
+      // A group that can survive the loss of any host or zone must not give that up.
+      const staysSpread = (domain: "host" | "zone") =>
+        canSpread(reliable, domain, few) || !canSpread(members, domain, all - 1 + all % 2);
+      return isBurden && staysSpread("host") && staysSpread("zone") ? few : all;
     };
     const listExcept = (isOut: (nodeId: NodeId) => boolean): Member[] =>
       this.#active.filter(({ nodeId }) => !isOut(nodeId) || absentVoters.includes(nodeId));

@@ -216,6 +216,17 @@ Deno.test("a group of five drops two unreliable voters, but neither one nor thre
   }
 });
 
+Deno.test("a group keeps two unreliable voters rather than give a host or zone a majority", () => {
+  const five = { ...createCluster(5, 2, 5), level: Level.Progress };
+  const status = createStatus({ unreliable: [4, 5] });
+  for (const domain of ["host", "zone"]) {
+    for (const [labels, losers] of [["aacbb", []], ["abcab", [4, 5]]]) {
+      const members = five.members.map((member, i) => ({ ...member, [domain]: labels[i] }));
+      assertEquals(listLosers({ ...five, members }, status), toSet(losers));
+    }
+  }
+});
+
 Deno.test("growth onto a disk that fills up is cancelled, unless the group lacks a third voter", () => {
   for (const count of [2, 3]) {
     const map = { ...join(createCluster(count, 1, 5), 9), level: Level.Progress };

@@ -13,10 +13,10 @@ const IDLE = { lagMs: 0, isBusy: false, roundTripMs: 0 };
 const LARGER = { cost: estimateCost(Cost.call, 6144) };
 const BUSY = { lagMs: 40, isBusy: true, roundTripMs: 0 };
 
-function setUp() {
+function setUp(deps = {}) {
   const clock = new VirtualClock();
   const ledger = new MemoryLedger(512 * MiB);
-  const gate = new AdmissionGate({ clock, meters: new NodeMetrics(), ledger });
+  const gate = new AdmissionGate({ clock, meters: new NodeMetrics(), ledger, ...deps });
   /** Sends a request, whose `state` is "waits", "runs" or the code of its rejection. */
   const send = (fields = {}) => {
     const request = {
@@ -95,13 +95,15 @@ Deno.test("a busy node starts no pipeline beside a slow one, and then only a sma
 });
 
 Deno.test("a pipeline that never finishes does not keep the window of a busy node", async () => {
-  const { gate, send, tick } = setUp();
-  const requests = Array(gate.partSize).fill({ words: ["SET", "k", "v"] });
-  await new ConnectionAdmission(gate, {}, {}).enter(requests);
-  const next = send({ cost: Cost.range });
-  assertEquals(next.state, "waits");
-  await tick(BUSY, 200);
-  assertEquals(next.state, "runs");
+  for (const [isStuck, ticks] of [[false, 200], [true, 40]]) {
+    const { gate, send, tick } = setUp({ lacksMajority: () => isStuck });
+    const requests = Array(gate.partSize).fill({ words: ["SET", "k", "v"] });
+    await new ConnectionAdmission(gate, {}, {}).enter(requests);
+    const next = send({ cost: Cost.range });
+    assertEquals(next.state, "waits");
+    await tick(BUSY, ticks);
+    assertEquals(next.state, "runs");
+  }
 });
 
 Deno.test("late requests narrow the window from what was in flight, even if they never finish", async () => {

@@ -54,6 +54,8 @@ export interface ReplicaSize {
   readonly diskBytes?: number | undefined;
   /** Memory of the index of the replica's cold values. */
   readonly coldIndexBytes?: number | undefined;
+  /** Whether the figures are those of a serving leader, and so are current. */
+  readonly isLeader?: boolean;
 }
 
 /** The reason why a replica does not fit a member. */
@@ -70,7 +72,7 @@ const SILENT: MemberCapacity = { memoryRoomBytes: 0, replicas: new Map() };
 /** The members' reports, from which the room for any placement follows. */
 export class Capacity {
   readonly #members: ReadonlyMap<NodeId, MemberCapacity>;
-  /** The largest figures that any replica of each partition has. */
+  /** The size of a new replica of each partition. */
   readonly #sizes = new Map<PartitionId, ReplicaSize>();
 
   /** `silent` lists the members that did not report. Any other absent member is unlimited. */
@@ -80,16 +82,9 @@ export class Capacity {
   ) {
     const unknown = silent.map((nodeId) => [nodeId, SILENT] as const);
     this.#members = new Map([...members, ...unknown]);
-    for (const { replicas } of members.values()) {
-      for (const [partition, size] of replicas) {
-        const known = this.#sizes.get(partition);
-        this.#sizes.set(partition, {
-          keys: Math.max(size.keys, known?.keys ?? 0),
-          dataBytes: Math.max(size.dataBytes, known?.dataBytes ?? 0),
-          diskBytes: Math.max(measureDisk(size), measureDisk(known)),
-          coldIndexBytes: Math.max(size.coldIndexBytes ?? 0, known?.coldIndexBytes ?? 0),
-        });
-      }
+    const replicas = members.values().flatMap((member) => member.replicas);
+    for (const [partition, own] of Map.groupBy(replicas, ([partition]) => partition)) {
+      this.#sizes.set(partition, estimateCopy(own.map(([, size]) => size)));
     }
   }
 
@@ -182,7 +177,7 @@ class Budget {
     this.#member = member;
     this.#sizes = sizes;
     const present = [...member.replicas.values()].map((size) => this.#measure(size));
-    const eventual = [...assigned].map((partition) => this.#measure(sizes.get(partition)));
+    const eventual = [...assigned].map((partition) => this.#measureAssigned(partition));
     const leaving = [...member.replicas].filter(([partition]) => !assigned.has(partition));
     const peak = [...eventual, ...leaving.map(([, size]) => this.#measure(size))];
     const totalBytes = member[`${resource}RoomBytes`]! + this.#measureUse(present);
@@ -197,7 +192,7 @@ class Budget {
 
   findLack(partition: PartitionId, urgency: Urgency): Lack | undefined {
     const { share, replicas } = MARGINS[urgency];
-    const sizeBytes = this.#measure(this.#sizes.get(partition));
+    const sizeBytes = this.#measureAssigned(partition);
     // An empty replica takes nothing, but only a repair should give a tight node more to store.
     if (sizeBytes === 0 && share < TIGHT_SHARE) return undefined;
     const neededBytes = sizeBytes - this.#measure(this.#member.replicas.get(partition));
@@ -208,6 +203,12 @@ class Budget {
     // The margin grows with the space that is added.
     const missingBytes = Math.ceil(shortBytes / (1 - share));
     return { resource: this.#resource, neededBytes, missingBytes };
+  }
+
+  /** A replica that the member already has may be stuck, and so may not shrink with its leader. */
+  #measureAssigned(partition: PartitionId): number {
+    const [copy, own] = [this.#sizes.get(partition), this.#member.replicas.get(partition)];
+    return Math.max(this.#measure(copy), this.#measure(own));
   }
 
   #measure(size: ReplicaSize | undefined): number {
@@ -228,4 +229,28 @@ class Budget {
 
 function measureDisk(size: ReplicaSize | undefined): number {
   return size?.diskBytes ?? size?.dataBytes ?? 0;
+}
+
+/**
+ * Returns the size of a new replica: the largest figures of the existing ones, which store their
+ * data differently. A stuck replica may hold data that has been deleted, so it counts only up to
+ * the leader's size.
+ */
+function estimateCopy(replicas: readonly ReplicaSize[]): ReplicaSize {
+  const leaders = replicas.filter(({ isLeader }) => isLeader);
+  const dataBytes = Math.max(
+    ...(leaders.length > 0 ? leaders : replicas).map((one) => one.dataBytes),
+  );
+  const findLargest = (measure: (size: ReplicaSize) => number): number =>
+    Math.max(
+      ...replicas.map((one) =>
+        Math.ceil(measure(one) * (one.dataBytes > dataBytes ? dataBytes / one.dataBytes : 1))
+      ),
+    );
+  return {
+    keys: findLargest(({ keys }) => keys),
+    dataBytes,
+    diskBytes: findLargest(measureDisk),
+    coldIndexBytes: findLargest(({ coldIndexBytes }) => coldIndexBytes ?? 0),
+  };
 }

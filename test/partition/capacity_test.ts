@@ -250,3 +250,23 @@ Deno.test("three large nodes cure any full cluster", () => {
     assertEquals([model.fullNodes, model.plan().blocked], [[], []]);
   });
 });
+
+Deno.test("deleted data that a stuck replica still holds does not block its repair", () => {
+  const model = new Model("disk", [1], [500, 500, 500]);
+  model.join(50);
+  const stuck = new Set([nodeId(1)]);
+  const status = { ...ALL_HEALTHY, down: stuck, failed: stuck };
+  for (
+    const [leaderMiB, isLeader, fits] of [[1, true, true], [1, false, false], [99, true, false]]
+  ) {
+    const sizes = [{ dataBytes: 100 * MiB }, { dataBytes: leaderMiB * MiB, isLeader }, {
+      dataBytes: MiB,
+    }];
+    const reports = model.nodes.map((n) => [nodeId(n), {
+      diskRoomBytes: model.limits[n - 1] * MiB,
+      replicas: new Map(n > 3 ? [] : [[1, { keys: 1, ...sizes[n - 1] }]]),
+    }]);
+    const { steps } = planMoves(model.map, status, new Capacity(new Map(reports)));
+    assertEquals(steps.some(({ command }) => command.partition === 1), fits);
+  }
+});

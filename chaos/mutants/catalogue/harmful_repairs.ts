@@ -16,10 +16,10 @@ export const HARMFUL_REPAIR_MUTANTS: readonly Mutant[] = [
     breaks: "a group that lacks a voter gives up no working voter",
     recipe: harmTest("successors"),
     file: "src/partition/plan.ts",
-    target: 'import { bypassesRepair, findHarm, isSafeTarget } from "./optional_steps.ts";',
+    target: 'import { findHarm, hasBecomeHarmful, isSafeTarget } from "./optional_steps.ts";',
     replacement: `import * as rules from "./optional_steps.ts";
 const { isSafeTarget } = rules;
-const bypassesRepair: typeof rules.bypassesRepair = () => false;
+const hasBecomeHarmful: typeof rules.hasBecomeHarmful = () => false;
 const findHarm: typeof rules.findHarm = () => undefined;`,
     also: {
       file: "src/partition/reconcile.ts",

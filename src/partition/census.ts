@@ -88,9 +88,9 @@ export class Census {
       const few = countAll(reliable);
       const isBurden = countTolerated(reliable.length, all) < countTolerated(few, few) &&
         !reliable.some(({ nodeId }) => this.isAbsent(nodeId));
-      // A group that can survive the loss of any host or zone must not give that up.
+      // An odd group that is spread survives the loss of any domain, and must not give that up.
       const staysSpread = (domain: "host" | "zone") =>
-        canSpread(reliable, domain, few) || !canSpread(members, domain, all - 1 + all % 2);
+        all % 2 === 0 || canSpread(reliable, domain, few) || !canSpread(members, domain, all);
       return isBurden && staysSpread("host") && staysSpread("zone") ? few : all;
     };
     const listExcept = (isOut: (nodeId: NodeId) => boolean): Member[] =>

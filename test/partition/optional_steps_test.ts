@@ -227,6 +227,13 @@ Deno.test("a group keeps two unreliable voters rather than give a host or zone a
   }
 });
 
+Deno.test("a group drops an unreliable fourth voter, even if it is alone in its zone", () => {
+  const four = createCluster(4, 2, 5);
+  const members = four.members.map((member, i) => ({ ...member, zone: "aabc"[i] }));
+  const { steps } = planMoves({ ...four, members }, createStatus({ unreliable: [4] }));
+  assertEquals(steps.filter(({ reason }) => reason === "shrink").length, 2);
+});
+
 Deno.test("growth onto a disk that fills up is cancelled, unless the group lacks a third voter", () => {
   for (const count of [2, 3]) {
     const map = { ...join(createCluster(count, 1, 5), 9), level: Level.Progress };

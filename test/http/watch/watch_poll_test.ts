@@ -51,6 +51,12 @@ Deno.test("a poll retries until its deadline, unless the failure is permanent", 
   }
 });
 
+Deno.test("a poll passes many changes of other keys within its deadline", async () => {
+  const responses = Array.from({ length: 99 }, (_, i) => batchUpTo(i + 2));
+  const { text } = await pollRanges([{ ...RANGE, until: 100 }], responses);
+  assertMatch(text, /^event: end\n/);
+});
+
 Deno.test("a poll survives a brief outage and omits the changes after its arrival", async () => {
   const { text } = await poll(failureOf("no-leader"), batchUpTo(2, 2), batchUpTo(4, 3, 4));
   assertEquals(text.match(/"revision":\d|"applied":.*/g), [

@@ -91,12 +91,20 @@ export class RangeDeleter {
 
   #step(): void {
     this.#stepsInFlight++;
-    const proposedMs = this.#deps.clock.monotonicMs();
-    this.#deps.proposer.proposeOwn({ kind: "clearStep", limit: CLEAR_BATCH_KEYS }, (result) => {
+    const { clock, pacer, proposer, store } = this.#deps;
+    const proposedMs = clock.monotonicMs();
+    const before = store.listPendingDeletions();
+    proposer.proposeOwn({ kind: "clearStep", limit: CLEAR_BATCH_KEYS }, (result) => {
       this.#stepsInFlight--;
       assert(this.#stepsInFlight >= 0, "a proposal must end only once");
-      if (result !== undefined && this.#deps.store.isClearing) {
-        this.#deps.pacer.noteBatch(CLEAR_BATCH_KEYS, proposedMs);
+      if (result !== undefined && store.isClearing) {
+        // A small deletion must not make the next one pause for as long as after a full batch.
+        let removedCount = 0;
+        for (const { deletion } of before) {
+          const after = store.clearing(deletion.id) ?? deletion;
+          removedCount += after.deletedCount - deletion.deletedCount;
+        }
+        pacer.noteBatch(removedCount, proposedMs);
       }
       // A rejected step, for example during a leadership transfer, is retried on the next tick.
       if (result !== undefined) this.tick();

@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { busy, failure } from "../../../src/node/api/errors.ts";
 import { RangeDeleter } from "../../../src/node/serving/range_deleter.ts";
+import { RemovalPacer } from "../../../src/node/serving/removal_pacer.ts";
 import { createStub, repeat, writing } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
@@ -32,7 +33,7 @@ function createDeleter(...pending) {
 }
 
 Deno.test("a deletion waits in the lock queue once per key, and steps when the key is free", async () => {
-  const { step, waiters, state, stepsAfterTick } = createDeleter({ lockedKey: "k" });
+  const { step, waiters, state, stepsAfterTick } = createDeleter({ lockedKey: "k", deletion: {} });
   assertEquals([stepsAfterTick(), stepsAfterTick(), waiters.length], [0, 0, 1]);
   waiters[0].reject();
   assertEquals([stepsAfterTick(), waiters[1].accesses], [0, [writing("k")]]);
@@ -85,4 +86,23 @@ Deno.test("each waiting client hears of the lock at which its own deletion stand
   clock.nowMs = 5000;
   deleter.tick();
   assertEquals(heard, [["a"], undefined, ["c"]]);
+});
+
+Deno.test("a lagging watcher delays the next deletion after a large one, but hardly after a small one", async () => {
+  for (const [deletedCount, stepCount] of [[2, 1], [1000, 0]]) {
+    const { clock, step, state, store } = createDeleter({ deletion: { id: 3, deletedCount: 0 } });
+    const sizes = { size: 5000, expiryCounts: { expiringKeys: 0, expiredKeys: 0 } };
+    const pacer = new RemovalPacer(clock, sizes, { latest: { raisedMs: -Infinity } });
+    const proposer = { proposeOwn: (_, done) => step().then(done) };
+    const deleter = new RangeDeleter({ clock, store, time: state, pacer, proposer });
+    pacer.sizeBatch(1);
+    pacer.noteReport();
+    deleter.tick();
+    state.deletion = { deletedCount };
+    sizes.size -= deletedCount;
+    await step.answer({ kind: "none" });
+    clock.nowMs += 50;
+    deleter.tick();
+    assertEquals(step.open().length, stepCount);
+  }
 });

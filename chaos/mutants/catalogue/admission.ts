@@ -297,8 +297,8 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     breaks: "a node starts only the work that it can finish soon",
     recipe: gateTest("flight"),
     file: "src/node/admission/cpu_window.ts",
-    target: "isLate && cohort.cost > 0",
-    replacement: "isLate && cohort.cost < 0",
+    target: "if (isLate) this",
+    replacement: "if (isLate && cohort.cost < 0) this",
   },
   {
     name: "round-trips-narrow-window",

@@ -48,7 +48,7 @@ export interface MemberCapacity {
 
 export interface ReplicaSize {
   readonly keys: number;
-  /** Size of the replica's data in both tiers, if all of it were in memory. */
+  /** Size of the replica's data in both tiers. Cold keys count at their compressed size. */
   readonly dataBytes: number;
   /** Size of the replica's data on disk. It defaults to `dataBytes`. */
   readonly diskBytes?: number | undefined;
@@ -238,18 +238,16 @@ function measureDisk(size: ReplicaSize | undefined): number {
  */
 function estimateCopy(replicas: readonly ReplicaSize[]): ReplicaSize {
   const leaders = replicas.filter(({ isLeader }) => isLeader);
-  const dataBytes = Math.max(
-    ...(leaders.length > 0 ? leaders : replicas).map((one) => one.dataBytes),
-  );
+  // A cold index is compressed, so only its number of keys compares with other replicas.
+  const unit = leaders.some(({ coldIndexBytes }) => coldIndexBytes) ? "keys" : "dataBytes";
+  const current = Math.max(...(leaders.length > 0 ? leaders : replicas).map((one) => one[unit]));
+  const scale = (one: ReplicaSize, figure: number): number =>
+    one[unit] > current ? Math.ceil(figure * current / one[unit]) : figure;
   const findLargest = (measure: (size: ReplicaSize) => number): number =>
-    Math.max(
-      ...replicas.map((one) =>
-        Math.ceil(measure(one) * (one.dataBytes > dataBytes ? dataBytes / one.dataBytes : 1))
-      ),
-    );
+    Math.max(...replicas.map((one) => scale(one, measure(one))));
   return {
     keys: findLargest(({ keys }) => keys),
-    dataBytes,
+    dataBytes: findLargest(({ dataBytes }) => dataBytes),
     diskBytes: findLargest(measureDisk),
     coldIndexBytes: findLargest(({ coldIndexBytes }) => coldIndexBytes ?? 0),
   };

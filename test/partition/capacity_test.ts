@@ -270,3 +270,17 @@ Deno.test("deleted data that a stuck replica still holds does not block its repa
     assertEquals(steps.some(({ command }) => command.partition === 1), fits);
   }
 });
+
+Deno.test("the compressed keys of a tiered leader do not make a replica fit an untiered node", () => {
+  for (const [keys, fits] of [[1000, false], [100, true]]) {
+    const leader = { keys, dataBytes: MiB, coldIndexBytes: MiB, isLeader: true };
+    const capacity = new Capacity(
+      new Map([
+        ["leader", { isTiered: true, replicas: new Map([[1, leader]]) }],
+        ["follower", { replicas: new Map([[1, { keys: 1000, dataBytes: 5 * MiB }]]) }],
+        ["target", { memoryRoomBytes: 4 * MiB, replicas: new Map() }],
+      ]),
+    );
+    assertEquals(!capacity.findRoom("target", new Set()).findLack(1, "required"), fits);
+  }
+});

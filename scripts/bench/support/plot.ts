@@ -19,7 +19,17 @@ export interface Chart {
 export const CHART_WIDTH = 480;
 export const CHART_HEIGHT = 240;
 const [LEFT, RIGHT, TOP, BOTTOM] = [52, CHART_WIDTH - 14, 46, CHART_HEIGHT - 36];
-const COLORS = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#555555"];
+const COLORS = [
+  "#0072b2",
+  "#d55e00",
+  "#009e73",
+  "#cc79a7",
+  "#e69f00",
+  "#56b4e9",
+  "#555555",
+  "#882255",
+  "#999933",
+];
 
 export function escapeMarkup(text: string): string {
   return text.replaceAll(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
@@ -66,7 +76,7 @@ export function drawChart(chart: Chart, { x = 0, y = 0 } = {}): string {
       drawText(LEFT - 6, toY(tick) + 4, tick, `text-anchor="end"`)
     ),
   ];
-  let legendX = LEFT;
+  let [legendX, legendY] = [LEFT, 29];
   for (const [i, { name, points }] of series.entries()) {
     const color = COLORS[i % COLORS.length];
     const path = points.map(([pointX, pointY], at) => {
@@ -74,8 +84,10 @@ export function drawChart(chart: Chart, { x = 0, y = 0 } = {}): string {
       return `${Number.isFinite(points[at - 1]?.[1]) ? "L" : "M"}${toX(pointX)} ${toY(pointY)}`;
     });
     parts.push(`<path d="${path.join("")}" fill="none" stroke="${color}" stroke-width="1.5"/>`);
-    parts.push(drawText(legendX, 34, name, `fill="${color}"`));
-    legendX += 14 + 6.5 * name.length;
+    const nameWidth = 6.5 * name.length;
+    if (legendX + nameWidth > RIGHT) [legendX, legendY] = [LEFT, legendY + 12];
+    parts.push(drawText(legendX, legendY, name, `fill="${color}"`));
+    legendX += 14 + nameWidth;
   }
   return `<svg xmlns="http://www.w3.org/2000/svg" x="${x}" y="${y}" width="${CHART_WIDTH}" ` +
     `height="${CHART_HEIGHT}" font-family="sans-serif" font-size="11">${parts.join("")}</svg>`;

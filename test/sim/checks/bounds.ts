@@ -56,7 +56,10 @@ function findInFiles(node: SimNode): string | undefined {
     (path) => Number.parseInt(path.slice(path.lastIndexOf("/") + 1)),
   );
   for (const [partition, paths] of snapshots) {
-    const countMax = hosting.get(partition) === undefined ? 0 : SNAPSHOTS_MAX;
+    const hosted = hosting.get(partition);
+    // A damaged replica writes no snapshots, and keeps those that it found for a recovery.
+    if (hosted?.kind === "damaged") continue;
+    const countMax = hosted === undefined ? 0 : SNAPSHOTS_MAX;
     if (hosting.isLoaded && paths.length > countMax) return `keeps the snapshots ${paths}`;
   }
   return undefined;

@@ -6,7 +6,7 @@ import { assert, assertEquals } from "@std/assert";
 import { canMount, TmpfsDisks } from "../../chaos/systems/tmpfs_disks.ts";
 import { TestCluster } from "../../scripts/support/cluster.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { checkOutAndBuild, commitNamed } from "../support/earlier_version.ts";
+import { buildRelease, commitNamed } from "../support/earlier_version.ts";
 
 const MiB = 1024 * 1024;
 const REMEDY_MS_MAX = 120_000;
@@ -165,27 +165,22 @@ Deno.test("a full cluster is rescued by larger disks", { ignore }, async () => {
 Deno.test("a node that 0.6.0 has filled is rescued by an upgrade, deletions and new nodes", {
   ignore: ignore || earlier === undefined,
 }, async () => {
-  const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
-  try {
-    checkOutAndBuild(earlier, dir);
-    await using filled = new FilledCluster(1, 660, dir);
-    const { cluster } = filled;
-    await filled.grow();
-    await filled.restart(cluster.nodes[0]);
-    // How far 0.6.0 gets depends on timing, and the rest must fit the 256 MiB that it leaves.
-    for (const prefix of ["data-0-", "data-1-"]) await filled.delete(prefix);
-    await filled.assertRescued();
-    // New data must not take the space that the next deletion needs.
-    await filled.grow();
-    await filled.delete("data-2-");
-    await filled.assertRescued();
-    await filled.grow();
-    for (const name of ["n2", "n3"]) {
-      filled.mount(name, LARGE_MIB);
-      cluster.join(name, cluster.nodes[0]);
-    }
-    await filled.assertRescued();
-  } finally {
-    Deno.removeSync(dir, { recursive: true });
+  const dir = buildRelease(earlier);
+  await using filled = new FilledCluster(1, 660, dir);
+  const { cluster } = filled;
+  await filled.grow();
+  await filled.restart(cluster.nodes[0]);
+  // How far 0.6.0 gets depends on timing, and the rest must fit the 256 MiB that it leaves.
+  for (const prefix of ["data-0-", "data-1-"]) await filled.delete(prefix);
+  await filled.assertRescued();
+  // New data must not take the space that the next deletion needs.
+  await filled.grow();
+  await filled.delete("data-2-");
+  await filled.assertRescued();
+  await filled.grow();
+  for (const name of ["n2", "n3"]) {
+    filled.mount(name, LARGE_MIB);
+    cluster.join(name, cluster.nodes[0]);
   }
+  await filled.assertRescued();
 });

@@ -13,7 +13,7 @@ import { startProxy } from "../../scripts/support/reverse_proxy.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
 import { Level } from "../../src/base/levels.ts";
 import { connect } from "../../src/client/mod.ts";
-import { checkOutAndBuild, commitNamed } from "../support/earlier_version.ts";
+import { buildRelease, commitNamed } from "../support/earlier_version.ts";
 import { lacks } from "../support/needs.ts";
 
 const RELEASE = commitNamed("2b2d2866");
@@ -91,9 +91,7 @@ Deno.test({
   name: "a lock behind HAProxy has one holder through faults, an upgrade and a rollback",
   ignore: RELEASE === undefined || lacks("haproxy"),
   async fn() {
-    const old = Deno.makeTempDirSync({ prefix: "pontoon-release-" });
-    using _old = { [Symbol.dispose]: () => Deno.removeSync(old, { recursive: true }) };
-    checkOutAndBuild(RELEASE!, old);
+    const old = buildRelease(RELEASE!);
     const released = await import(pathToFileURL(`${old}/src/client/mod.ts`).href);
     // The nodes advertise closed ports, so that the clients reach them only through the proxy.
     const closed = freePorts(3);

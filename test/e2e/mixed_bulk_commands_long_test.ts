@@ -5,7 +5,7 @@ import { Redis } from "ioredis";
 import { TestCluster } from "../../scripts/support/cluster.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { connect } from "../../src/client/mod.ts";
-import { checkOutAndBuild, commitNamed } from "../support/earlier_version.ts";
+import { buildRelease, commitNamed } from "../support/earlier_version.ts";
 import { compareStates } from "./state_hashes.ts";
 
 const WAIT_MS_MAX = 60_000;
@@ -47,29 +47,24 @@ Deno.test({
   name: "trims, stream consumers, mass expiry and a flush leave old and new replicas equal",
   ignore: commit === undefined,
   async fn() {
-    const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
-    try {
-      checkOutAndBuild(commit, dir);
-      const options = { nodes: 3, partitions: PARTITIONS, checkout: dir, redis: true };
-      await using cluster = TestCluster.start(options);
-      await cluster.ready(WAIT_MS_MAX);
-      const { nodes } = cluster;
-      const [upgraded, old] = nodes;
-      await cluster.kill(upgraded);
-      upgraded.checkout = undefined;
-      cluster.spawn(upgraded);
-      await cluster.ready(WAIT_MS_MAX);
-      await using kv = await connect(nodes.map(({ http }) => http), { timeoutMs: WAIT_MS_MAX });
-      // Each version executes the commands once, and leads one partition.
-      await kv.admin.transfer(1, upgraded.name);
-      await kv.admin.transfer(2, old.name);
-      for (const node of [upgraded, old]) {
-        const redis = new Redis(node.redis.plain, "127.0.0.1");
-        await runBulkCommands(redis, () => compareStates(nodes, PARTITIONS, WAIT_MS_MAX))
-          .finally(() => redis.disconnect());
-      }
-    } finally {
-      Deno.removeSync(dir, { recursive: true });
+    const dir = buildRelease(commit);
+    const options = { nodes: 3, partitions: PARTITIONS, checkout: dir, redis: true };
+    await using cluster = TestCluster.start(options);
+    await cluster.ready(WAIT_MS_MAX);
+    const { nodes } = cluster;
+    const [upgraded, old] = nodes;
+    await cluster.kill(upgraded);
+    upgraded.checkout = undefined;
+    cluster.spawn(upgraded);
+    await cluster.ready(WAIT_MS_MAX);
+    await using kv = await connect(nodes.map(({ http }) => http), { timeoutMs: WAIT_MS_MAX });
+    // Each version executes the commands once, and leads one partition.
+    await kv.admin.transfer(1, upgraded.name);
+    await kv.admin.transfer(2, old.name);
+    for (const node of [upgraded, old]) {
+      const redis = new Redis(node.redis.plain, "127.0.0.1");
+      await runBulkCommands(redis, () => compareStates(nodes, PARTITIONS, WAIT_MS_MAX))
+        .finally(() => redis.disconnect());
     }
   },
 });

@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { connect, type Kv, PontoonError } from "../../src/client/mod.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { checkOutAndBuild, earlierCommit } from "../support/earlier_version.ts";
+import { buildRelease, earlierCommit } from "../support/earlier_version.ts";
 import { compareStates } from "./state_hashes.ts";
 
 const WAIT_MS_MAX = 90_000;
@@ -80,65 +80,60 @@ Deno.test({
   name: "an upgrade and a rollback, each in the middle of a repair, lose nothing",
   ignore: commit === undefined,
   async fn() {
-    const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
-    try {
-      checkOutAndBuild(commit!, dir);
-      await using cluster = TestCluster.start({
-        nodes: 3,
-        partitions: PARTITIONS,
-        checkout: dir,
-        flags: ["--dead-after", "3s"],
+    const dir = buildRelease(commit!);
+    await using cluster = TestCluster.start({
+      nodes: 3,
+      partitions: PARTITIONS,
+      checkout: dir,
+      flags: ["--dead-after", "3s"],
+    });
+    await cluster.ready(WAIT_MS_MAX);
+    const [n1, n2, n3] = cluster.nodes;
+    await using kv = await connect(cluster.nodes.map(({ http }) => http));
+    const writes = new Writes(kv);
+
+    /** Destroys `lost`, and moves all nodes to `checkout` while its successor is being filled. */
+    const replace = async (
+      lost: TestNode,
+      survivors: TestNode[],
+      successor: TestNode,
+      checkout?: string,
+    ) => {
+      const nodes = [successor, ...survivors];
+      const join = ["--join", survivors.map(({ peer }) => peer).join(",")];
+      await writes.during(async () => {
+        await writes.waitForMore();
+        await cluster.kill(lost);
+        Deno.removeSync(lost.dataDir, { recursive: true });
+        cluster.nodes.push(successor);
+        cluster.spawn(successor, join);
+        await until("the repair has begun", WAIT_MS_MAX, () => hasDataReplica(successor));
+        for (const node of nodes) {
+          const votes = await countVotes(successor);
+          console.log(`${node.name} restarts while ${successor.name} votes in ${votes} groups`);
+          // A loaded machine can delay the later restarts beyond the end of the repair.
+          if (node === successor) assert(votes <= PARTITIONS, "the repair is unfinished");
+          node.checkout = checkout;
+          await restart(cluster, node, node === successor ? join : []);
+          await writes.waitForMore();
+        }
+        await until("the repair has finished", WAIT_MS_MAX, async () => {
+          const votes = await Promise.all(nodes.map(countVotes));
+          return votes.every((count) => count === PARTITIONS + 1);
+        });
       });
       await cluster.ready(WAIT_MS_MAX);
-      const [n1, n2, n3] = cluster.nodes;
-      await using kv = await connect(cluster.nodes.map(({ http }) => http));
-      const writes = new Writes(kv);
+      await writes.assertNoneLost();
+      await compareStates(nodes, PARTITIONS, WAIT_MS_MAX);
+    };
+    /** Returns a new machine at the addresses of `lost`, which runs the same version. */
+    const succeed = (lost: TestNode, name: string): TestNode => {
+      const dataDir = `${cluster.dir}/${name}`;
+      return { ...lost, name, dataDir, logFile: `${dataDir}.log`, process: undefined };
+    };
 
-      /** Destroys `lost`, and moves all nodes to `checkout` while its successor is being filled. */
-      const replace = async (
-        lost: TestNode,
-        survivors: TestNode[],
-        successor: TestNode,
-        checkout?: string,
-      ) => {
-        const nodes = [successor, ...survivors];
-        const join = ["--join", survivors.map(({ peer }) => peer).join(",")];
-        await writes.during(async () => {
-          await writes.waitForMore();
-          await cluster.kill(lost);
-          Deno.removeSync(lost.dataDir, { recursive: true });
-          cluster.nodes.push(successor);
-          cluster.spawn(successor, join);
-          await until("the repair has begun", WAIT_MS_MAX, () => hasDataReplica(successor));
-          for (const node of nodes) {
-            const votes = await countVotes(successor);
-            console.log(`${node.name} restarts while ${successor.name} votes in ${votes} groups`);
-            // A loaded machine can delay the later restarts beyond the end of the repair.
-            if (node === successor) assert(votes <= PARTITIONS, "the repair is unfinished");
-            node.checkout = checkout;
-            await restart(cluster, node, node === successor ? join : []);
-            await writes.waitForMore();
-          }
-          await until("the repair has finished", WAIT_MS_MAX, async () => {
-            const votes = await Promise.all(nodes.map(countVotes));
-            return votes.every((count) => count === PARTITIONS + 1);
-          });
-        });
-        await cluster.ready(WAIT_MS_MAX);
-        await writes.assertNoneLost();
-        await compareStates(nodes, PARTITIONS, WAIT_MS_MAX);
-      };
-      /** Returns a new machine at the addresses of `lost`, which runs the same version. */
-      const succeed = (lost: TestNode, name: string): TestNode => {
-        const dataDir = `${cluster.dir}/${name}`;
-        return { ...lost, name, dataDir, logFile: `${dataDir}.log`, process: undefined };
-      };
-
-      const n4 = succeed(n3, "n4");
-      await replace(n3, [n1, n2], n4, undefined);
-      await replace(n4, [n2, n1], succeed(n4, "n5"), dir);
-    } finally {
-      Deno.removeSync(dir, { recursive: true });
-    }
+    const n4 = succeed(n3, "n4");
+    await replace(n3, [n1, n2], n4, undefined);
+    await replace(n4, [n2, n1], succeed(n4, "n5"), dir);
   },
 });

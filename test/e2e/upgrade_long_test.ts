@@ -7,7 +7,7 @@ import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
-import { checkOutAndBuild, earlierCommit } from "../support/earlier_version.ts";
+import { buildRelease, earlierCommit } from "../support/earlier_version.ts";
 import { compareStates } from "./state_hashes.ts";
 
 const WAIT_MS_MAX = 60_000;
@@ -71,61 +71,56 @@ Deno.test({
   name: `nodes of an earlier version (${commit?.slice(0, 9)}) are replaced one by one`,
   ignore: commit === undefined,
   async fn() {
-    const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
-    try {
-      checkOutAndBuild(commit!, dir);
-      await using cluster = TestCluster.start({
-        nodes: 3,
-        partitions: PARTITIONS,
-        checkout: dir,
-        flags: ["--snapshot-log-bytes", String(SNAPSHOT_LOG_BYTES)],
-      });
-      await cluster.ready(WAIT_MS_MAX);
-      await using kv = await connect(cluster.nodes.map(({ http }) => http));
-      const values = await seed(kv);
-      const { revision } = await putOnce(cluster.nodes[0]);
+    const dir = buildRelease(commit!);
+    await using cluster = TestCluster.start({
+      nodes: 3,
+      partitions: PARTITIONS,
+      checkout: dir,
+      flags: ["--snapshot-log-bytes", String(SNAPSHOT_LOG_BYTES)],
+    });
+    await cluster.ready(WAIT_MS_MAX);
+    await using kv = await connect(cluster.nodes.map(({ http }) => http));
+    const values = await seed(kv);
+    const { revision } = await putOnce(cluster.nodes[0]);
 
-      const read = async () => {
-        for (const node of cluster.nodes) {
-          assertEquals(await putOnce(node), { revision, replayed: true });
-          await using own = await connect(node.http);
-          for (const [key, value] of values) {
-            assertEquals((await own.get(key)).value, value, `${key} through ${node.name}`);
-          }
+    const read = async () => {
+      for (const node of cluster.nodes) {
+        assertEquals(await putOnce(node), { revision, replayed: true });
+        await using own = await connect(node.http);
+        for (const [key, value] of values) {
+          assertEquals((await own.get(key)).value, value, `${key} through ${node.name}`);
         }
-      };
-      /** Replaces a node under writes, then stops the writes and compares all replicas. */
-      const replace = async (node: TestNode, checkout: string | undefined, wipe = false) => {
-        let stopped = false;
-        const counting = count(kv, () => stopped).finally(() => stopped = true);
-        try {
-          cluster.signal(node, "SIGTERM");
-          assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
-          if (wipe) Deno.removeSync(node.dataDir, { recursive: true });
-          node.checkout = checkout;
-          cluster.spawn(node);
-          await cluster.ready(WAIT_MS_MAX);
-          if (wipe) await settled(cluster);
-        } finally {
-          stopped = true;
-        }
-        for (const counted of await counting) assert(counted > 0);
-        for (let i = 0; i < COUNTERS; i++) await kv.delete(`counter-${i}`);
-        await read();
-        await compareStates(cluster.nodes, PARTITIONS, WAIT_MS_MAX);
-      };
-
-      const [n1, n2, n3] = cluster.nodes;
+      }
+    };
+    /** Replaces a node under writes, then stops the writes and compares all replicas. */
+    const replace = async (node: TestNode, checkout: string | undefined, wipe = false) => {
+      let stopped = false;
+      const counting = count(kv, () => stopped).finally(() => stopped = true);
+      try {
+        cluster.signal(node, "SIGTERM");
+        assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
+        if (wipe) Deno.removeSync(node.dataDir, { recursive: true });
+        node.checkout = checkout;
+        cluster.spawn(node);
+        await cluster.ready(WAIT_MS_MAX);
+        if (wipe) await settled(cluster);
+      } finally {
+        stopped = true;
+      }
+      for (const counted of await counting) assert(counted > 0);
+      for (let i = 0; i < COUNTERS; i++) await kv.delete(`counter-${i}`);
       await read();
-      await replace(n1, undefined, true); // Recovers from leaders of the earlier version.
-      await replace(n2, undefined);
-      await replace(n3, dir, true); // The earlier version recovers from the new one.
-      await replace(n2, dir);
-      await replace(n2, undefined);
-      await replace(n3, undefined);
-    } finally {
-      Deno.removeSync(dir, { recursive: true });
-    }
+      await compareStates(cluster.nodes, PARTITIONS, WAIT_MS_MAX);
+    };
+
+    const [n1, n2, n3] = cluster.nodes;
+    await read();
+    await replace(n1, undefined, true); // Recovers from leaders of the earlier version.
+    await replace(n2, undefined);
+    await replace(n3, dir, true); // The earlier version recovers from the new one.
+    await replace(n2, dir);
+    await replace(n2, undefined);
+    await replace(n3, undefined);
   },
 });
 
@@ -206,48 +201,43 @@ Deno.test({
   name: "an upgrade and a rollback under cross-partition Redis transactions keep replicas equal",
   ignore: commit === undefined,
   async fn() {
-    const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
-    try {
-      checkOutAndBuild(commit!, dir);
-      await using cluster = TestCluster.start({
-        nodes: 3,
-        partitions: PARTITIONS,
-        checkout: dir,
-        redis: true,
+    const dir = buildRelease(commit!);
+    await using cluster = TestCluster.start({
+      nodes: 3,
+      partitions: PARTITIONS,
+      checkout: dir,
+      redis: true,
+    });
+    await cluster.ready(WAIT_MS_MAX);
+    const { nodes } = cluster;
+    await using kv = await connect(nodes.map(({ http }) => http));
+    assertEquals(new Set(LEDGER.map((key) => kv.partitionOf(key))).size, PARTITIONS);
+    const load = new RedisLoad(nodes);
+    const step = async (change: () => Promise<unknown>) => {
+      await load.during(change);
+      const counts = (await kv.getMany(LEDGER)).map(({ value }) => Number(value));
+      assertEquals(counts, LEDGER.map(() => counts[0]));
+      const { total, unknown } = load;
+      const message = `${counts[0]} applied, ${total} acknowledged, ${unknown} unknown`;
+      assert(counts[0] >= total && counts[0] <= total + unknown, message);
+      await compareStates(nodes, PARTITIONS, WAIT_MS_MAX);
+    };
+    const replace = (node: TestNode, checkout: string | undefined) =>
+      step(async () => {
+        cluster.signal(node, "SIGTERM");
+        assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
+        node.checkout = checkout;
+        cluster.spawn(node);
+        await cluster.ready(WAIT_MS_MAX);
       });
-      await cluster.ready(WAIT_MS_MAX);
-      const { nodes } = cluster;
-      await using kv = await connect(nodes.map(({ http }) => http));
-      assertEquals(new Set(LEDGER.map((key) => kv.partitionOf(key))).size, PARTITIONS);
-      const load = new RedisLoad(nodes);
-      const step = async (change: () => Promise<unknown>) => {
-        await load.during(change);
-        const counts = (await kv.getMany(LEDGER)).map(({ value }) => Number(value));
-        assertEquals(counts, LEDGER.map(() => counts[0]));
-        const { total, unknown } = load;
-        const message = `${counts[0]} applied, ${total} acknowledged, ${unknown} unknown`;
-        assert(counts[0] >= total && counts[0] <= total + unknown, message);
-        await compareStates(nodes, PARTITIONS, WAIT_MS_MAX);
-      };
-      const replace = (node: TestNode, checkout: string | undefined) =>
-        step(async () => {
-          cluster.signal(node, "SIGTERM");
-          assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
-          node.checkout = checkout;
-          cluster.spawn(node);
-          await cluster.ready(WAIT_MS_MAX);
-        });
 
-      // Upgrade all nodes, roll all of them back, and upgrade them again.
-      for (const checkout of [undefined, dir, undefined]) {
-        for (const node of nodes) await replace(node, checkout);
-      }
-      await step(() => raiseLevel(nodes));
-      // A restart replays the prepares of both levels.
-      await replace(nodes[0], undefined);
-    } finally {
-      Deno.removeSync(dir, { recursive: true });
+    // Upgrade all nodes, roll all of them back, and upgrade them again.
+    for (const checkout of [undefined, dir, undefined]) {
+      for (const node of nodes) await replace(node, checkout);
     }
+    await step(() => raiseLevel(nodes));
+    // A restart replays the prepares of both levels.
+    await replace(nodes[0], undefined);
   },
 });
 

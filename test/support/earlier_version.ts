@@ -1,5 +1,6 @@
 // Checks out and builds an earlier release from the git history, for upgrade tests.
 
+import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { buildArguments, builtFile } from "../../scripts/support/node_script.ts";
 
@@ -14,6 +15,7 @@ export const RELEASES = [
   "2b2d2866",
   "e241b58c",
   "904f76e9",
+  "059d2d42",
 ];
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */
@@ -44,21 +46,40 @@ export function earlierCommit(): string | undefined {
   return commitNamed(Deno.env.get("PONTOON_EARLIER") || RELEASES.at(-1)!);
 }
 
-/** Writes the files of `commit` into the existing directory `dir`. */
-export function checkOut(commit: string, dir: string): void {
+/** Writes the files of `commit` into `dir`, except the tests, which `deno test` would find. */
+function checkOut(commit: string, dir: string): void {
   // A separate index file leaves the clone's index untouched.
   const env = { GIT_INDEX_FILE: `${dir}/.index` };
-  const done = git(["read-tree", commit], env) !== undefined &&
-    git(["checkout-index", "--all", `--prefix=${dir}/`], env) !== undefined;
-  if (!done) throw new Error(`Cannot check out commit ${commit} into ${dir}: git failed`);
+  const isDone = [
+    ["read-tree", commit],
+    ["rm", "--cached", "--force", "--quiet", "--", "*_test.ts"],
+    ["checkout-index", "--all", `--prefix=${dir}/`],
+  ].every((args) => git(args, env) !== undefined);
+  if (!isDone) throw new Error(`Cannot check out commit ${commit} into ${dir}: git failed`);
 }
 
-/** Works like `checkOut`, and bundles the node. */
-export function checkOutAndBuild(commit: string, dir: string): void {
-  checkOut(commit, dir);
-  const args = buildArguments("src/main.ts", builtFile(`${dir}/`, "src/main.ts"));
-  const { success, stderr } = new Deno.Command(Deno.execPath(), { args, cwd: dir }).outputSync();
-  if (!success) {
-    throw new Error(`Cannot build commit ${commit}: ${new TextDecoder().decode(stderr)}`);
+/**
+ * Returns a directory with the source and the bundled node of `commit`, a full hash. All tests and
+ * runs share the directory, and with it Deno's cache of compiled code, so no test may change it.
+ */
+export function buildRelease(commit: string): string {
+  const parent = `${ROOT}out/releases`;
+  const dir = `${parent}/${commit}`;
+  if (existsSync(dir)) return dir;
+  Deno.mkdirSync(parent, { recursive: true });
+  const cwd = Deno.makeTempDirSync({ dir: parent });
+  try {
+    checkOut(commit, cwd);
+    const args = buildArguments("src/main.ts", builtFile(`${cwd}/`, "src/main.ts"));
+    const { success, stderr } = new Deno.Command(Deno.execPath(), { args, cwd }).outputSync();
+    if (!success) {
+      throw new Error(`Cannot build commit ${commit}: ${new TextDecoder().decode(stderr)}`);
+    }
+    Deno.renameSync(cwd, dir);
+  } catch (cause) {
+    Deno.removeSync(cwd, { recursive: true });
+    // The rename fails if a concurrent test has finished the same build.
+    if (!existsSync(dir)) throw cause;
   }
+  return dir;
 }

@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
-import { checkOutAndBuild, commitNamed, RELEASES } from "../../support/earlier_version.ts";
+import { buildRelease, commitNamed, RELEASES } from "../../support/earlier_version.ts";
 
 async function program(kv: Kv): Promise<unknown[]> {
   const { revision } = await kv.set("a", { n: 1 });
@@ -74,25 +74,20 @@ for (const name of RELEASES) {
     name: `release ${name} interoperates with the current SDK and the current cluster`,
     ignore: commit === undefined,
     async fn() {
-      const dir = Deno.makeTempDirSync({ prefix: "pontoon-release-" });
-      try {
-        checkOutAndBuild(commit!, dir);
-        await using old = TestCluster.start({ nodes: 1, checkout: dir });
-        await using now = TestCluster.start({ nodes: 1 });
-        await Promise.all([old.ready(), now.ready()]);
-        await using kv = await connect(old.nodes[0].http);
-        assertEquals(await program(kv), EXPECTED, "this SDK, the release's cluster");
-        await passLock(kv, kv);
-        const sdk = await import(pathToFileURL(`${dir}/src/client/mod.ts`).href);
-        await using earlier = await sdk.connect(now.nodes[0].http);
-        assertEquals(await program(earlier), EXPECTED, "the release's SDK, this cluster");
-        if (earlier.lock === undefined) return; // The first release has no locks.
-        await using current = await connect(now.nodes[0].http);
-        await passLock(earlier, current);
-        await passLock(current, earlier);
-      } finally {
-        Deno.removeSync(dir, { recursive: true });
-      }
+      const dir = buildRelease(commit!);
+      await using old = TestCluster.start({ nodes: 1, checkout: dir });
+      await using now = TestCluster.start({ nodes: 1 });
+      await Promise.all([old.ready(), now.ready()]);
+      await using kv = await connect(old.nodes[0].http);
+      assertEquals(await program(kv), EXPECTED, "this SDK, the release's cluster");
+      await passLock(kv, kv);
+      const sdk = await import(pathToFileURL(`${dir}/src/client/mod.ts`).href);
+      await using earlier = await sdk.connect(now.nodes[0].http);
+      assertEquals(await program(earlier), EXPECTED, "the release's SDK, this cluster");
+      if (earlier.lock === undefined) return; // The first release has no locks.
+      await using current = await connect(now.nodes[0].http);
+      await passLock(earlier, current);
+      await passLock(current, earlier);
     },
   });
 }

@@ -253,7 +253,13 @@ Deno.test("a node does not listen on a public address without usable tokens and 
   // Passing the flag is not enough: the file must be valid.
   const empty = `${cluster.dir}/empty`;
   Deno.writeTextFileSync(empty, "");
-  await rejected("JSON", "--http", `0.0.0.0:${ports[1]}`, "--token-file", empty);
+  await rejected(
+    `--token-file ${empty}: the file is not JSON`,
+    "--http",
+    `0.0.0.0:${ports[1]}`,
+    "--token-file",
+    empty,
+  );
   await rejected("is empty", "--peer", `0.0.0.0:${ports[0]}`, "--secret-file", empty);
   await rejected("certificate and key", "--cert", empty, "--key", empty);
 });

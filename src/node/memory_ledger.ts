@@ -11,7 +11,7 @@
 // | log       | Log entries for followers that lag      | Shrinking the window                     |
 // | histories | Old values that watchers can resume at  | Trimming by the leader                   |
 //
-// Responses and uploads share one budget (`connection_budget.ts`).
+// Responses and uploads share one budget (`buffer_budget.ts`).
 //
 // Memory that a reader retains is a claim, which the ledger can revoke. The memory guard says how
 // much room there is, and the ledger decides which claims must go.
@@ -31,6 +31,7 @@ import {
   type MemoryAccount,
   type MemoryBalances,
 } from "../base/memory_accounts.ts";
+import { BufferBudget } from "./buffer_budget.ts";
 import { ConnectionBudget } from "./connection_budget.ts";
 
 /** The states of a reader, in the order in which their claims are revoked. */
@@ -81,7 +82,8 @@ function getBounds(account: MemoryAccount): readonly [sizeBytes: number, share: 
 export class MemoryLedger {
   /** The node's memory limit, or Infinity if it has none. */
   readonly maxBytes: number;
-  readonly connections: ConnectionBudget;
+  readonly buffers: BufferBudget;
+  readonly connections: ConnectionBudget = new ConnectionBudget();
   /** The guard's callback for `announce`. */
   onAnnounced: ((sizeBytes: number) => boolean) | undefined;
   /** Returns the time until the memory that the guard has just freed has left the process. */
@@ -90,7 +92,7 @@ export class MemoryLedger {
 
   constructor(maxBytes = Infinity) {
     this.maxBytes = maxBytes;
-    const budget = this.connections = new ConnectionBudget(
+    const budget = this.buffers = new BufferBudget(
       this.getBoundBytes("responses"),
       (sizeBytes) => this.announce(sizeBytes),
     );

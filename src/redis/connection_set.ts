@@ -1,6 +1,6 @@
-// The open Redis connections of a node, and the rules by which they share its budget
-// (`node/connection_budget.ts`): who may connect, how much each reads at once, and who is
-// disconnected.
+// The open Redis connections of a node, and the rules by which they share its budgets
+// (`node/connection_budget.ts`, `node/buffer_budget.ts`): who may connect, how much each reads at
+// once, and who is disconnected.
 
 import { registerGauges } from "../base/gauges.ts";
 import {
@@ -9,7 +9,8 @@ import {
   REDIS_STALLED_MS_MAX,
   RESPONSE_YIELDS_MS,
 } from "../base/limits.ts";
-import type { BudgetUse, ConnectionBudget } from "../node/connection_budget.ts";
+import type { BudgetUse, BufferBudget } from "../node/buffer_budget.ts";
+import type { ConnectionBudget, ConnectionUse } from "../node/connection_budget.ts";
 import type { Claim, MemoryLedger } from "../node/memory_ledger.ts";
 import type { Clock } from "../platform/ports.ts";
 import { COMMAND_BYTES, LargeReadTurns } from "./large_read_turns.ts";
@@ -18,8 +19,6 @@ import { COMMAND_BYTES, LargeReadTurns } from "./large_read_turns.ts";
 const CONNECTION_BYTES = 10 * 1024;
 /** Size of the buffers for large reads, as a fraction of the budget. */
 const SPARE_SHARE = 1 / 4;
-/** Fraction of the limit on open connections that blocked commands can always count on. */
-const BLOCKED_SHARE = 1 / 16;
 /** Number of connections from which they save memory at the price of some reads. */
 const FRUGAL_COUNT = 512;
 /** Fraction of the limit on open connections from which they are a crowd. */
@@ -36,12 +35,13 @@ interface Member {
 }
 
 export class ConnectionSet<Connection extends Member = Member> {
-  readonly budget: ConnectionBudget;
+  readonly budget: BufferBudget;
   readonly largeReads: LargeReadTurns;
   readonly #clock: Clock;
   readonly #connections = new Map<number, Connection>();
-  /** Memory of the blocked commands. */
-  #blockedBytes = 0;
+  readonly #connectionBudget: ConnectionBudget;
+  /** Memory that these connections and their blocked commands count in that budget. */
+  #openBytes = 0;
   /** Size of the buffers for large reads. */
   #spareBytes = 0;
   /** Size of the pieces of messages in this turn, and the pieces that wait for a later one. */
@@ -50,7 +50,8 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   constructor(clock: Clock, ledger: MemoryLedger) {
     this.#clock = clock;
-    this.budget = ledger.connections;
+    this.budget = ledger.buffers;
+    this.#connectionBudget = ledger.connections;
     this.largeReads = new LargeReadTurns(this.budget);
     ledger.register("responses", { measureBytes: () => 0, listClaims: () => this.#listClaims() });
     registerGauges(clock, { "Redis connections": () => this.#connections.size });
@@ -59,13 +60,12 @@ export class ConnectionSet<Connection extends Member = Member> {
   /** Whether a further connection must be rejected. */
   get isFull(): boolean {
     return this.#connections.size >= REDIS_CLIENTS_MAX ||
-      !this.budget.mayOpen(CONNECTION_BYTES, true);
+      !this.#connectionBudget.fits("redis", CONNECTION_BYTES);
   }
 
   /** Whether there is memory for a further blocked command. */
   get mayBlock(): boolean {
-    return this.budget.mayOpen(COMMAND_BYTES) ||
-      this.#blockedBytes < BLOCKED_SHARE * this.budget.openBytesMax;
+    return this.#connectionBudget.fits("waiters", COMMAND_BYTES);
   }
 
   get isFrugal(): boolean {
@@ -74,7 +74,7 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   /** Whether the connections take so much memory that they keep nothing between their requests. */
   get isCrowd(): boolean {
-    return this.isFrugal && this.budget.redisBytes > CROWD_SHARE * this.budget.openBytesMax;
+    return this.isFrugal && this.#openBytes > CROWD_SHARE * this.#connectionBudget.limitBytes;
   }
 
   get(id: number): Connection | undefined {
@@ -87,29 +87,28 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   add(id: number, connection: Connection): void {
     this.#connections.set(id, connection);
-    this.#countOpen(CONNECTION_BYTES);
+    this.#countOpen("redis", CONNECTION_BYTES);
     this.budget.countChurn(CONNECTION_BYTES);
   }
 
   delete(id: number): void {
-    if (this.#connections.delete(id)) this.#countOpen(-CONNECTION_BYTES);
+    if (this.#connections.delete(id)) this.#countOpen("redis", -CONNECTION_BYTES);
   }
 
   /** Records a change in the size of a connection's buffer for large reads. */
   countSpare(changeBytes: number): void {
     this.#spareBytes += changeBytes;
-    this.#countOpen(changeBytes);
+    this.#countOpen("redis", changeBytes);
   }
 
   /** Records that a command has blocked, or that such a command has ended. */
   countBlocked(change: 1 | -1): void {
-    this.#blockedBytes += change * COMMAND_BYTES;
-    this.#countOpen(change * COMMAND_BYTES);
+    this.#countOpen("waiters", change * COMMAND_BYTES);
   }
 
-  #countOpen(changeBytes: number): void {
-    this.budget.openBytes += changeBytes;
-    this.budget.redisBytes += changeBytes;
+  #countOpen(use: ConnectionUse, changeBytes: number): void {
+    this.#connectionBudget.count(use, changeBytes);
+    this.#openBytes += changeBytes;
   }
 
   /** Returns the size of a connection's next read: what the others leave, or else an equal share. */

@@ -4,7 +4,7 @@
 // magnitude has its own semaphore, so other reads do not wait behind the crowd.
 
 import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
-import type { ConnectionBudget } from "../node/connection_budget.ts";
+import type { BufferBudget } from "../node/buffer_budget.ts";
 
 /** Size of the objects that a command holds while it runs or is blocked. */
 export const COMMAND_BYTES = 16 * 1024;
@@ -20,10 +20,10 @@ export interface ReadTurn {
 }
 
 export class LargeReadTurns {
-  readonly #budget: ConnectionBudget;
+  readonly #budget: BufferBudget;
   readonly #lanes = new Map<string, { runningCount: number; readonly waiting: (() => void)[] }>();
 
-  constructor(budget: ConnectionBudget) {
+  constructor(budget: BufferBudget) {
     this.#budget = budget;
   }
 

@@ -8,7 +8,7 @@ import {
   REDIS_REPLY_PIECE_SIZE_BYTES,
   REDIS_REPLY_SHORT_PIECE_SIZE_BYTES,
 } from "../base/limits.ts";
-import type { ConnectionBudget } from "../node/connection_budget.ts";
+import type { BufferBudget } from "../node/buffer_budget.ts";
 import type { Reply, RespVersion } from "../redis_data/resp/reply.ts";
 import { ReplyBuffer } from "../redis_data/resp/reply_encoder.ts";
 import { type Push, type PushBytes, SharedPush } from "./push/shared_push.ts";
@@ -21,12 +21,12 @@ const SPARE_BUFFERS_MAX = 256;
 const BUFFER_SHARE = 1 / 256;
 
 /** The spare buffers of each node, by its budget. */
-const SPARES = new WeakMap<ConnectionBudget, Uint8Array[]>();
+const SPARES = new WeakMap<BufferBudget, Uint8Array[]>();
 
 export class OutputQueue {
   /** Number of bytes that have not been taken. */
   length = 0;
-  readonly #budget: ConnectionBudget;
+  readonly #budget: BufferBudget;
   readonly #spares: Uint8Array[];
   #own = new ReplyBuffer();
   /** The shared messages, and the numbers of own bytes before them. Other own bytes come last. */
@@ -44,7 +44,7 @@ export class OutputQueue {
   #buffer: Uint8Array | undefined;
   #lent: PushBytes | undefined;
 
-  constructor(budget: ConnectionBudget) {
+  constructor(budget: BufferBudget) {
     this.#budget = budget;
     SPARES.set(budget, this.#spares = SPARES.get(budget) ?? []);
   }

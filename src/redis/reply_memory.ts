@@ -1,11 +1,11 @@
-// The share of one Redis connection's replies in the node's budget (`node/connection_budget.ts`).
+// The share of one Redis connection's replies in the node's budget (`node/buffer_budget.ts`).
 //
 // The size of a reply is known only once its values have been found. A command whose reply does not
 // fit drops them, has no effect, and runs again when the memory has been reserved. A reservation
 // lasts until the output has been written, because a reply retains its values until its last piece.
 
 import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
-import { type ConnectionBudget, Reservation } from "../node/connection_budget.ts";
+import { type BufferBudget, Reservation } from "../node/buffer_budget.ts";
 
 /** The connection whose replies are counted. */
 interface ReplyOwner {
@@ -14,7 +14,7 @@ interface ReplyOwner {
 }
 
 export class ReplyMemory {
-  readonly budget: ConnectionBudget;
+  readonly budget: BufferBudget;
   readonly #owner: ReplyOwner;
   readonly #reservation = new Reservation();
   /** Memory of the replies that have been built since the output was last empty. */
@@ -26,7 +26,7 @@ export class ReplyMemory {
   #endWait: (() => void) | undefined;
   #isClosed = false;
 
-  constructor(budget: ConnectionBudget, owner: ReplyOwner) {
+  constructor(budget: BufferBudget, owner: ReplyOwner) {
     this.budget = budget;
     this.#owner = owner;
   }

@@ -10,7 +10,7 @@ import { splitUrl } from "../../src/http/request_key.ts";
 import { ResponseBudget } from "../../src/node/api/response_budget.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
-import { ConnectionBudget } from "../../src/node/connection_budget.ts";
+import { BufferBudget } from "../../src/node/buffer_budget.ts";
 
 export { utf8Bytes as bytes } from "../../src/base/bytes.ts";
 export { drainMicrotasks } from "../sim/world/scheduler.ts";
@@ -146,7 +146,7 @@ export function createDeps(members = {}, clock = new VirtualClock()) {
     log: createLog(),
     requestTimeoutMs: FORWARD.timeoutMs,
     bodies: new BodyReader(clock, 1000),
-    responseBudget: new ResponseBudget(new VirtualClock(), new ConnectionBudget(Infinity)),
+    responseBudget: new ResponseBudget(new VirtualClock(), new BufferBudget(Infinity)),
   };
 }
 

@@ -20,6 +20,7 @@ import { ResponseBudget } from "../../src/node/api/response_budget.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { flush, VirtualClock } from "../support/virtual_clock.ts";
 import { ScriptedNode, unmet } from "./support.ts";
+import { BufferBudget } from "../../src/node/buffer_budget.ts";
 import { ConnectionBudget } from "../../src/node/connection_budget.ts";
 
 const VERSIONS = '{"supportedVersions":[1,2,3]}';
@@ -33,7 +34,7 @@ function encodeRead(limit) {
 /** Returns routes on a scripted node. A body that is an error fails to be read. */
 function setUp({ node = new ScriptedNode(), ...options } = {}) {
   const clock = new VirtualClock();
-  const budget = new ResponseBudget(clock, new ConnectionBudget(Infinity));
+  const budget = new ResponseBudget(clock, new BufferBudget(Infinity));
   const logged = [];
   const routes = new KvConnectRoutes({
     ...node.options,
@@ -162,7 +163,7 @@ Deno.test("a watch or a read that may exceed a chunk needs memory from the budge
   const wanted = [];
   const { post } = setUp({
     responseBudget: {
-      connections: new ConnectionBudget(0),
+      connections: new ConnectionBudget(),
       maySendWhole: () => true,
       begin: (_, sizeBytes) => void wanted.push(sizeBytes),
     },
@@ -205,7 +206,10 @@ Deno.test("a node rejects a watch at its limit, and accepts one again after anot
   let endLast;
   const signal = { addEventListener: (_, listener) => endLast = listener };
   const { node, post } = setUp({
-    responseBudget: { connections: new ConnectionBudget(0), begin: () => ({ signal }) },
+    responseBudget: {
+      connections: new ConnectionBudget(),
+      begin: () => ({ signal, countAs() {} }),
+    },
   });
   let count = 0;
   const never = new Promise(() => {});

@@ -1,66 +1,39 @@
-// Tests the budget for the memory that clients hold.
+// Tests which clients a node admits when open connections have reached their limit.
 
 import { assert, assertEquals } from "@std/assert";
-import { ConnectionBudget, Reservation } from "../../src/node/connection_budget.ts";
+import { MiB } from "../../src/base/limits/units.ts";
+import { ConnectionBudget } from "../../src/node/connection_budget.ts";
 
-const MiB = 1024 * 1024;
+const USES = ["callStreams", "watches", "waiters", "requests", "redis"];
 
-/** Returns a reservation that has its size once it is granted. */
-function ask(budget, sizeBytes, client?: string) {
-  const reservation = new Reservation(client);
-  if (!budget.tryResize(reservation, sizeBytes)) budget.wait(reservation, sizeBytes, () => {});
-  return reservation;
+function createBudget(limitMiB) {
+  const budget = new ConnectionBudget();
+  budget.setLimit(limitMiB * MiB);
+  return budget;
 }
 
-const askMany = (count, ...request) => Array.from({ length: count }, () => ask(...request));
+/** Returns how many MiB a use could take. */
+function fill(budget, use) {
+  let count = 0;
+  for (; budget.fits(use, MiB); count++) budget.count(use, MiB);
+  return count;
+}
 
-Deno.test("a crowd stays within the budget, and leaves room for smaller responses", () => {
-  const budget = new ConnectionBudget(1000);
-  askMany(50, budget, 100);
-  assert(budget.measureBytes("responses") <= 1100);
-  assertEquals(ask(budget, 40).sizeBytes, 40);
-});
-
-Deno.test("one client leaves room for the equally large responses of others", () => {
-  const budget = new ConnectionBudget(1000);
-  askMany(50, budget, 100, "a");
-  assertEquals(ask(budget, 100, "b").sizeBytes, 100);
-});
-
-Deno.test("a response beyond the budget gets its turn among endless smaller ones", () => {
-  const budget = new ConnectionBudget(1000);
-  const crowd = askMany(20, budget, 100);
-  const large = ask(budget, 5000);
-  for (let i = 0; i < 20; i++) {
-    budget.release(crowd.shift());
-    crowd.push(ask(budget, 100));
+Deno.test("no crowd locks other kinds of clients out, even if the limit then falls", () => {
+  for (const crowd of USES) {
+    const budget = createBudget(400);
+    fill(budget, crowd);
+    budget.setLimit(100 * MiB);
+    for (const use of USES) {
+      assertEquals(fill(budget, use) > 0, use !== crowd && use !== "callStreams", use);
+    }
   }
-  assertEquals([large.sizeBytes, crowd[0].sizeBytes], [5000, 100]);
-  for (const reservation of [large, ...crowd]) budget.release(reservation);
-  assertEquals([budget.measureBytes("responses"), budget.waitingCount], [0, 0]);
 });
 
-Deno.test("uploads and messages take from the budget of responses, but never all of it", () => {
-  const countGranted = (heldBytes) => {
-    const budget = new ConnectionBudget(1000);
-    for (const use of ["uploads", "pushes"]) budget.count(use, heldBytes);
-    return askMany(50, budget, 100).filter(({ sizeBytes }) => sizeBytes > 0).length;
-  };
-  assert(countGranted(5000) > 1 && countGranted(5000) < countGranted(0));
-});
-
-Deno.test("a cheap connection still fits when costly ones have reached the limit", () => {
-  const budget = new ConnectionBudget(1000);
-  budget.limitOpenBytes(100 * MiB);
-  while (budget.mayOpen(MiB)) budget.openBytes += MiB;
-  assertEquals([budget.openBytes, budget.mayOpen(MiB, true)], [100 * MiB, true]);
-});
-
-Deno.test("a budget that shrinks gives no reason to disconnect those that it has admitted", () => {
-  const budget = new ConnectionBudget(400 * MiB);
-  const [first] = askMany(50, budget, 10 * MiB);
-  budget.setRoom(0);
-  assertEquals(budget.isOverrun("responses"), false);
-  budget.resize(first, 100 * MiB);
-  assertEquals(budget.isOverrun("responses"), true);
+Deno.test("all uses together stay near the limit, and a client that leaves makes room", () => {
+  const budget = createBudget(100);
+  const counts = USES.map((use) => fill(budget, use));
+  assert(budget.totalBytes <= 150 * MiB);
+  USES.forEach((use, i) => budget.count(use, -counts[i] * MiB));
+  assertEquals(USES.map((use) => fill(budget, use)), counts);
 });

@@ -6,7 +6,11 @@ import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 import { ConnectionSet } from "../../src/redis/connection_set.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
-const createSet = () => new ConnectionSet(new VirtualClock(), new MemoryLedger(128 * MiB));
+function createSet() {
+  const ledger = new MemoryLedger(128 * MiB);
+  ledger.connections.setLimit(0);
+  return new ConnectionSet(new VirtualClock(), ledger);
+}
 
 function connectAll(set: ConnectionSet): number {
   let count = 0;
@@ -33,7 +37,6 @@ Deno.test("a crowd's large reads start in turns, which other reads do not wait f
 
 Deno.test("some commands may block when connections are at their limit, but not all", () => {
   const set = createSet();
-  set.budget.limitOpenBytes(0);
   const count = connectAll(set);
   const blockedCount = blockAll(set);
   assert(blockedCount >= 100 && blockedCount < count);
@@ -43,7 +46,6 @@ Deno.test("some commands may block when connections are at their limit, but not 
 
 Deno.test("later connections cannot take the memory that blocked commands hold", () => {
   const [idle, blocked] = [createSet(), createSet()];
-  for (const set of [idle, blocked]) set.budget.limitOpenBytes(0);
   blockAll(blocked);
   const count = connectAll(blocked);
   assert(count > 0 && count < connectAll(idle) / 2);

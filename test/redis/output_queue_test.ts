@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { latin1FromBytes } from "../../src/base/bytes.ts";
-import { ConnectionBudget } from "../../src/node/connection_budget.ts";
+import { BufferBudget } from "../../src/node/buffer_budget.ts";
 import { OutputQueue } from "../../src/redis/output_queue.ts";
 import { SharedPush } from "../../src/redis/push/shared_push.ts";
 import { PushReply } from "../../src/redis_data/resp/reply.ts";
@@ -11,7 +11,7 @@ import { replyText } from "../../src/redis_data/resp/reply_encoder.ts";
 Deno.test("replies and messages of any bytes and length keep their order, under any budget", () => {
   const bytes = latin1FromBytes(Uint8Array.from({ length: 256 }, (_, i) => i));
   for (const [budgetBytes, resp] of [[1000, 2], [2 ** 30, 3]]) {
-    const budget = new ConnectionBudget(budgetBytes);
+    const budget = new BufferBudget(budgetBytes);
     const queue = new OutputQueue(budget);
     let [expected, taken] = ["", ""];
     for (let i = 0; i < 60; i++) {
@@ -29,7 +29,7 @@ Deno.test("replies and messages of any bytes and length keep their order, under 
 });
 
 Deno.test("a shared message counts once, until its last receiver has gone", () => {
-  const budget = new ConnectionBudget(2 ** 30);
+  const budget = new BufferBudget(2 ** 30);
   const message = new SharedPush(new PushReply(["x".repeat(100_000)]));
   const queues = Array.from({ length: 100 }, () => new OutputQueue(budget));
   for (const queue of queues) queue.push(message, 2);

@@ -123,21 +123,21 @@ class Exchange {
   /** Executes batches until the client ends the request or the node stops. */
   open(): Response {
     const { connections } = this.#deps.host.responseBudget;
-    // The SDK can do without a stream, so streams leave half of the room to watches.
-    if (connections.openBytes + READER_BYTES > connections.openBytesMax / 2) {
+    if (!connections.fits("callStreams", READER_BYTES)) {
       const detail = "Cannot open the stream: too many are open. Send batches with Content-Length";
       return problem("overloaded", detail, { headers: { connection: "close" } });
     }
     const stream = this.#stream();
     this.#writeLine(GREETING);
-    connections.openBytes += READER_BYTES;
+    connections.count("callStreams", READER_BYTES);
     this.#read(this.#deps.request.body?.getReader())
-      .finally(() => connections.openBytes -= READER_BYTES);
+      .finally(() => connections.count("callStreams", -READER_BYTES));
     return new Response(stream, LINES_TYPE);
   }
 
   #stream(): ReadableStream<Uint8Array> {
     this.#out = this.#deps.host.responseBudget.open(this.#deps.client);
+    this.#out.countAs("callStreams");
     this.#out.signal.addEventListener("abort", () => {
       this.#isOver = true;
       this.#texts.length = 0;
@@ -167,8 +167,8 @@ class Exchange {
 
   /** Length of the results that may be unread, which is a single line once the budget is spent. */
   get #unreadLengthMax(): number {
-    const { connections } = this.#deps.host.responseBudget;
-    return connections.measureFreeBytes("responses") > 0 ? CALLS_UNREAD_LENGTH_MAX : 1;
+    const { buffers } = this.#deps.host.responseBudget;
+    return buffers.measureFreeBytes("responses") > 0 ? CALLS_UNREAD_LENGTH_MAX : 1;
   }
 
   /** Whether the client has to read results before more calls start. */

@@ -4,7 +4,7 @@
 // of a crowd transfers small pieces, or streams whose end the runtime reports.
 
 import type { Clock } from "../../platform/ports.ts";
-import type { ConnectionBudget } from "../connection_budget.ts";
+import type { BufferBudget } from "../buffer_budget.ts";
 
 /** Size of a piece that needs no ration. */
 export const SMALL_PIECE_BYTES = 8 * 1024;
@@ -17,12 +17,12 @@ const IDLE_MS = 120_000;
 
 export class SocketBuffers {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #budget: ConnectionBudget;
+  readonly #budget: BufferBudget;
   readonly #rations = new Map<string, { sizeBytes: number; usedMs: number }>();
   #totalBytes = 0;
   #sweptMs = -Infinity;
 
-  constructor(clock: Pick<Clock, "monotonicMs">, budget: ConnectionBudget) {
+  constructor(clock: Pick<Clock, "monotonicMs">, budget: BufferBudget) {
     this.#clock = clock;
     this.#budget = budget;
   }

@@ -55,7 +55,7 @@ export class ReadPacer {
   #beginTurn(): void {
     // Those reads have left garbage, and the next ones will be as large.
     this.#ledger.announce(this.#readBytes);
-    this.#ledger.connections.countChurn(this.#readBytes);
+    this.#ledger.buffers.countChurn(this.#readBytes);
     this.#readBytes = 0;
     let started = 0;
     while (started < this.#waiting.length && !this.#isExhausted) this.#waiting[started++]();

@@ -27,9 +27,7 @@ export function parseAddressOrThrow(address: Address): { hostname: string; port:
 }
 
 /** Accepts the next connection whose client has not reset it, as the checks of load balancers do. */
-export async function acceptLive<Accepted>(
-  listener: { accept(): Promise<Accepted> },
-): Promise<Accepted> {
+async function acceptLive(listener: Deno.TcpListener): Promise<Deno.TcpConn> {
   const { ConnectionAborted, ConnectionReset, NotConnected } = Deno.errors;
   for (;;) {
     try {

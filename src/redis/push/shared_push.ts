@@ -2,7 +2,7 @@
 // count once in the node's budget, until the last receiver has written them.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
-import type { ConnectionBudget } from "../../node/connection_budget.ts";
+import type { BufferBudget } from "../../node/buffer_budget.ts";
 import type { PushReply, RespVersion, Status } from "../../redis_data/resp/reply.ts";
 import { replyText } from "../../redis_data/resp/reply_encoder.ts";
 
@@ -15,11 +15,11 @@ export class PushBytes {
 
   constructor(readonly bytes: Uint8Array) {}
 
-  retain(budget: ConnectionBudget): void {
+  retain(budget: BufferBudget): void {
     if (this.#receiverCount++ === 0) budget.count("pushes", this.bytes.length + OBJECT_BYTES);
   }
 
-  release(budget: ConnectionBudget): void {
+  release(budget: BufferBudget): void {
     if (--this.#receiverCount === 0) budget.count("pushes", -this.bytes.length - OBJECT_BYTES);
   }
 }

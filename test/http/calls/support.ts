@@ -4,7 +4,7 @@ import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { ResponseBudget } from "../../../src/node/api/response_budget.ts";
 import { NodeDigest } from "../../../src/platform/deno/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
-import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
+import { BufferBudget } from "../../../src/node/buffer_budget.ts";
 
 export const SESSION = "0123456789abcdef0123456789abcdef";
 /** A call that takes the general path, and one that takes the fast path. */
@@ -56,7 +56,7 @@ export function createDeps() {
     ask: (request, signal) => pending(seen.asked, { request, signal }),
   };
   const log = { log: (_level, _message, { method }) => seen.logged.push(method) };
-  const responseBudget = new ResponseBudget(clock, new ConnectionBudget(Infinity));
+  const responseBudget = new ResponseBudget(clock, new BufferBudget(Infinity));
   const bodies = { read: ({ text }) => utf8Bytes(text) };
   const host = { service, clock, log, responseBudget, bodies, digest: new NodeDigest() };
   const request = { url: "http://node/calls", headers: new Headers() };

@@ -12,6 +12,7 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 import { failureOf } from "../fake_node.ts";
 import { assertProblem, readResponse } from "../harness.ts";
 import { at, batchUpTo, pendingHistory } from "./support.ts";
+import { BufferBudget } from "../../../src/node/buffer_budget.ts";
 import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
 
 const cursorAt = (...positions) =>
@@ -49,7 +50,7 @@ function setUp({ responseBudget } = {}) {
     clock,
     random: { bytes: () => Uint8Array.of(1) },
     requestTimeoutMs: 5000,
-    responseBudget: responseBudget ?? new ResponseBudget(clock, new ConnectionBudget(Infinity)),
+    responseBudget: responseBudget ?? new ResponseBudget(clock, new BufferBudget(Infinity)),
   });
   const send = (method, query, { headers, principal } = {}) => {
     const request = { url: `http://node/watch?${query}`, headers: new Headers(headers) };
@@ -161,11 +162,12 @@ Deno.test("of two requests for one name, the loser's watch is cancelled or never
 });
 
 Deno.test("a watch is rejected while the node has no memory for its connection", async () => {
-  const connections = new ConnectionBudget(Infinity);
-  const { get } = setUp({ responseBudget: { connections } });
-  connections.limitOpenBytes(connections.openBytes = 2 ** 30);
+  const connections = new ConnectionBudget();
+  const { get } = setUp({ responseBudget: { connections, buffers: new BufferBudget(Infinity) } });
+  connections.setLimit(2 ** 30);
+  connections.count("watches", 2 ** 30);
   const { status, headers } = await get("key=a");
-  connections.openBytes = 0;
+  connections.count("watches", -(2 ** 30));
   assertEquals([status, headers.get("connection"), (await get("key=a")).status], [
     503,
     "close",

@@ -10,13 +10,13 @@ import { flush } from "../../support/virtual_clock.ts";
 import { failureOf } from "../fake_node.ts";
 import { ALL, at, batchUpTo, pendingHistory } from "./support.ts";
 import { EventEncoder, eventJson } from "../../../src/http/watch/event_encoding.ts";
-import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
+import { BufferBudget } from "../../../src/node/buffer_budget.ts";
 
 /** Starts a session whose history reads the test completes. */
 function startSession(fields = {}, partitions = [7]) {
   const { reads, events } = pendingHistory();
   const logged = [];
-  const budget = new ConnectionBudget(Infinity);
+  const budget = new BufferBudget(Infinity);
   const state = {
     nowMs: 0,
     endedCount: 0,

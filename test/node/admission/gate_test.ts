@@ -202,7 +202,7 @@ Deno.test("beyond the budget of connections, a request with a timeout is rejecte
   const { ledger, send, sendMany } = setUp();
   sendMany(10_000);
   const requests = sendMany(3, {
-    heldBytes: 0.4 * ledger.connections.sizeBytes,
+    heldBytes: 0.4 * ledger.buffers.sizeBytes,
     timeoutMs: 60_000,
   });
   assertEquals(requests.map(({ state }) => state), ["waits", "waits", "overloaded none"]);

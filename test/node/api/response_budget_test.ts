@@ -12,7 +12,7 @@ import {
   StreamedResponse,
 } from "../../../src/node/api/response_budget.ts";
 import { drainMicrotasks, Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
-import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
+import { BufferBudget } from "../../../src/node/buffer_budget.ts";
 
 const MAX = 1000;
 
@@ -33,7 +33,7 @@ function rig() {
   const scheduler = new Scheduler();
   const responses = new ResponseBudget(
     new SimClock(new Incarnation(scheduler, "n1")),
-    new ConnectionBudget(MAX),
+    new BufferBudget(MAX),
   );
   const begin = (who: RequestClient, size: number) => {
     const response = responses.begin(who, size, 1000);
@@ -199,7 +199,7 @@ Deno.test("a response's signal aborts at its end, and when its producer should f
 Deno.test("one response produces chunks per turn, unless it opts out or the other has ended", async () => {
   const turns = [];
   const clock = { monotonicMs: () => 0, setTimer: () => ({}), defer: (end) => turns.push(end) };
-  const budget = new ResponseBudget(clock, new ConnectionBudget(MAX));
+  const budget = new ResponseBudget(clock, new BufferBudget(MAX));
   let made = "";
   const open = (name, inTurns) => {
     const response = budget.open(client(name));
@@ -266,17 +266,17 @@ Deno.test("an ended response sends neither a late chunk nor a late error", async
 Deno.test("a stream counts until its socket has taken it, also after it was aborted", async () => {
   const { scheduler, responseBudget, begin } = rig();
   const { connections } = responseBudget;
-  connections.limitOpenBytes(0);
+  connections.setLimit(0);
   const closed = Promise.withResolvers<void>();
   const stalled = { ...client("a"), awaitDelivery: () => closed.promise };
   await Array.fromAsync(begin(stalled, 10).streamWhole("body"));
   assert(responseBudget.sizeBytes > 0);
-  const large = new Uint8Array(connections.openBytesMax).subarray(0, 1);
+  const large = new Uint8Array(connections.limitBytes).subarray(0, 1);
   await responseBudget.open(stalled).stream([large].values()).getReader().read();
   await scheduler.runFor(2 * RESPONSE_STALLED_MS_MAX);
   assertEquals(await responseBudget.begin(client("b"), 10, 1000), undefined);
   closed.resolve();
   await drainMicrotasks();
-  assertEquals([responseBudget.sizeBytes, connections.openBytes], [0, 0]);
+  assertEquals([responseBudget.sizeBytes, connections.totalBytes], [0, 0]);
   begin(client("b"), 10);
 });

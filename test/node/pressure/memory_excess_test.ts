@@ -320,7 +320,7 @@ Deno.test("the copies of the previous large request are collected before the nex
 
 Deno.test("open connections cost a cache entries only beyond the headroom, and never its writes", () => {
   const node = new NodeModel({ hasCaches: true, live: 800 });
-  node.ledger.connections.openBytes = 120 * MIB;
+  node.ledger.connections.count("watches", 120 * MIB);
   node.overhead += 120;
   assert(node.runCache(20_000) > 780);
   node.unused.freed = 280;

@@ -17,7 +17,7 @@ import { failureOf } from "../../http/fake_node.ts";
 import { runTurns, VirtualClock } from "../../support/virtual_clock.ts";
 import { get, hasRevision, put, record, remove } from "../doubles.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
+import { BufferBudget } from "../../../src/node/buffer_budget.ts";
 import { ReplyMemory } from "../../../src/redis/reply_memory.ts";
 
 /** Returns a batcher whose requests stay in flight until the test responds to them. */
@@ -178,7 +178,7 @@ Deno.test("a failed batch is retried without the members that may have caused th
 });
 
 Deno.test("a large read of a batch does not make the others wait for it", async () => {
-  const memory = new ReplyMemory(new ConnectionBudget(Infinity), {});
+  const memory = new ReplyMemory(new BufferBudget(Infinity), {});
   const { requests, settled, submit } = createBatcher();
   await submit([[get("large")], [get("a")], [get("b")]], { memory });
   await requests[0].respond(failureOf("read-too-large"));

@@ -3,6 +3,7 @@
 export const TABLE_FILE: URL = new URL("table.txt", import.meta.url);
 
 const FIGURES = ["ms", "messages", "kB", "entries", "syncs"] as const;
+const CELL_WIDTH = 30;
 const PLACES = ["at the leader", "at a follower", "without a replica"];
 
 export const AFTERMATH = "Ten idle seconds after each of those sections";
@@ -13,43 +14,70 @@ export const LATE_CATCH_UP = "The same beyond the log cache, beside 6 MiB of dat
 export const STEADY = "One second of three nodes and a read replica, whose syncs take 20 ms";
 export const OVERWRITES =
   "100 overwrites on one node, whose syncs take 20 ms. The bytes are those written to disk";
-/** The columns of the sections that do not have `PLACES`. */
-const COLUMNS: Readonly<Record<string, readonly string[]>> = {
-  [AFTERMATH]: ["seven nodes"],
-  [CONCURRENT]: ["3 clients", "12 clients", "48 clients"],
-  [CATCH_UP]: ["300 of 100 bytes", "50 of 16 KiB", "60 of 64 KiB"],
-  [LATE_CATCH_UP]: ["0.5 MiB", "15 MiB", "15 MiB, and a restart"],
-  [STEADY]: ["all running", "read replica stopped", "a voter stopped too"],
-  [OVERWRITES]: ["8 keys", "64 keys", "256 keys"],
-};
+export const TRAFFIC =
+  "Ordinary traffic of six servers, on a schedule: latency in ms, with syncs of 3 ms";
 
 /** Cost of one call: its latency, and what all nodes together send, commit and sync for it. */
 export type Cost = Readonly<Record<typeof FIGURES[number], number>>;
+/** The figures of one cell, by name. */
+export type Figures = Readonly<Record<string, number>>;
 
 export interface Row {
   readonly section: string;
   readonly name: string;
-  /** One cost for each column. */
-  readonly costs: readonly Cost[];
+  /** One cell for each column. */
+  readonly costs: readonly Figures[];
 }
 
-/** Share by which a figure may differ from the recorded one. */
-const TOLERANCE = 0.2;
-/** Difference that never counts, because the recorded figures are rounded. */
-const ROUNDING: Cost = { ms: 0.5, messages: 0.5, kB: 0.1, entries: 0.5, syncs: 0.5 };
-/**
- * The same for the sections whose batches depend on the timing. They differ by up to
- * half between seeds, so only a larger difference, such as that of lost batching, counts.
- */
-const NOISY_TOLERANCE: Cost = { ms: 0.6, messages: 0.6, kB: 0.4, entries: 0.6, syncs: 0.6 };
-const NOISE: Cost = { ms: 1, messages: 25, kB: 1, entries: 20, syncs: 20 };
+/** Returns the amount by which a figure may differ from the recorded one. */
+type Tolerance = (figure: string, old: number, now: number) => number;
 
-function hasMoved(figure: keyof Cost, old: number, now: number, section?: string): boolean {
-  const allowed = section !== undefined && section !== STEADY
-    ? NOISY_TOLERANCE[figure] * Math.min(old, now) + NOISE[figure]
-    : Math.max(TOLERANCE * old, (section === STEADY ? NOISE : ROUNDING)[figure]);
-  return Math.abs(now - old) > allowed;
+/** Differences that never count, because the recorded figures are rounded. */
+const ROUNDING: Figures = { ms: 0.5, messages: 0.5, kB: 0.1, entries: 0.5, syncs: 0.5 };
+/** Differences that never count in a section whose batches depend on the timing. */
+const NOISE: Figures = { ms: 1, messages: 25, kB: 1, entries: 20, syncs: 20 };
+
+const allowFifth = (least: Figures): Tolerance => (figure, old) =>
+  Math.max(0.2 * old, least[figure]);
+/** Batches differ by up to half between seeds. Lost batching makes a larger difference. */
+const allowTiming: Tolerance = (figure, old, now) =>
+  (figure === "kB" ? 0.4 : 0.6) * Math.min(old, now) + NOISE[figure];
+/** A few requests decide the p99, so it varies more than the median. Every error counts. */
+const allowQueueing: Tolerance = (figure, old, now) =>
+  figure === "errors" ? 0 : (figure === "p99" ? 1 : 0.4) * Math.min(old, now) + 2;
+
+interface Layout {
+  readonly columns: readonly string[];
+  readonly figures: readonly string[];
+  readonly tolerance: Tolerance;
 }
+
+const CALL_LAYOUT: Layout = { columns: PLACES, figures: FIGURES, tolerance: allowFifth(ROUNDING) };
+/** The sections that do not have `CALL_LAYOUT`. */
+const LAYOUTS: Readonly<Record<string, Partial<Layout>>> = {
+  [AFTERMATH]: { columns: ["seven nodes"], tolerance: allowTiming },
+  [CONCURRENT]: { columns: ["3 clients", "12 clients", "48 clients"], tolerance: allowTiming },
+  [CATCH_UP]: {
+    columns: ["300 of 100 bytes", "50 of 16 KiB", "60 of 64 KiB"],
+    tolerance: allowTiming,
+  },
+  [LATE_CATCH_UP]: {
+    columns: ["0.5 MiB", "15 MiB", "15 MiB, and a restart"],
+    tolerance: allowTiming,
+  },
+  [STEADY]: {
+    columns: ["all running", "read replica stopped", "a voter stopped too"],
+    tolerance: allowFifth(NOISE),
+  },
+  [OVERWRITES]: { columns: ["8 keys", "64 keys", "256 keys"], tolerance: allowTiming },
+  [TRAFFIC]: {
+    columns: ["three nodes", "five nodes"],
+    figures: ["median", "p99", "errors"],
+    tolerance: allowQueueing,
+  },
+};
+
+const findLayout = (section: string): Layout => ({ ...CALL_LAYOUT, ...LAYOUTS[section] });
 
 const HEADER = `\
 What one call costs in the simulator, where each message and each sync takes 1 ms. The latency is
@@ -64,11 +92,13 @@ export function scaleDifference(before: Cost, after: Cost, scale: number): Cost 
 }
 
 function formatColumns(names: readonly string[]): string {
-  return formatLine("", names.map((name) => [`    ${name}`]));
+  return formatLine("", names.map((name) => [`    ${name}`.padEnd(CELL_WIDTH)]));
 }
 
 function formatLine(name: string, groups: readonly (readonly string[])[]): string {
-  const cells = groups.map((group) => group.map((text) => text.padStart(6)).join("").padEnd(30));
+  const cells = groups.map((group) =>
+    group.map((text) => text.padStart(CELL_WIDTH / group.length)).join("")
+  );
   return [name.padEnd(30), ...cells].join(" |").trimEnd();
 }
 
@@ -77,10 +107,12 @@ export function formatTable(rows: readonly Row[]): string {
   lines.push(formatLine("", PLACES.map(() => ["ms", "msgs", "kB", "log", "syncs"])));
   for (const [section, members] of Map.groupBy(rows, ({ section }) => section)) {
     lines.push("", `# ${section}`);
-    if (section in COLUMNS) lines.push(formatColumns(COLUMNS[section]));
+    const { columns, figures } = findLayout(section);
+    if (columns !== PLACES) lines.push(formatColumns(columns));
+    if (figures !== FIGURES) lines.push(formatLine("", columns.map(() => figures)));
     for (const { name, costs } of members) {
-      const format = (cost: Cost) =>
-        FIGURES.map((figure) => cost[figure].toFixed(figure === "kB" && cost.kB < 100 ? 1 : 0));
+      const format = (cost: Figures) =>
+        figures.map((figure) => cost[figure].toFixed(figure === "kB" && cost.kB < 100 ? 1 : 0));
       lines.push(formatLine(name, costs.map(format)));
     }
   }
@@ -93,8 +125,8 @@ export function parseTable(text: string): Row[] {
     return lines.filter((line) => !line.startsWith(" ")).map((line) => {
       const [name, ...groups] = line.split("|").map((cell) => cell.trim());
       const costs = groups.map((group) => {
-        const [ms, messages, kB, entries, syncs] = group.split(/ +/).map(Number);
-        return { ms, messages, kB, entries, syncs };
+        const values = group.split(/ +/).map(Number);
+        return Object.fromEntries(findLayout(section).figures.map((name, i) => [name, values[i]]));
       });
       return { section, name, costs };
     });
@@ -104,16 +136,18 @@ export function parseTable(text: string): Row[] {
 /** Describes each row that only one table has, and each figure that has moved too far. */
 export function listChanges(recorded: readonly Row[], measured: readonly Row[]): string[] {
   const index = (rows: readonly Row[]) =>
-    new Map(rows.map(({ section, name, costs }) => [`${section}: ${name}`, costs]));
+    new Map(rows.map((row) => [`${row.section}: ${row.name}`, row]));
   const [before, after] = [index(recorded), index(measured)];
   return [...new Set([...before.keys(), ...after.keys()])].flatMap((name) => {
     const [old, now] = [before.get(name), after.get(name)];
     if (old === undefined || now === undefined) return [`${name}: ${old ? "removed" : "added"}`];
-    const section = Object.keys(COLUMNS).find((one) => name.startsWith(one));
-    return (section ? COLUMNS[section] : PLACES).flatMap((place, i) =>
-      FIGURES.filter((figure) => hasMoved(figure, old[i][figure], now[i][figure], section)).map((
-        figure,
-      ) => `${name}, ${place}: ${figure} from ${old[i][figure]} to ${+now[i][figure].toFixed(1)}`)
+    const { columns, figures, tolerance } = findLayout(old.section);
+    return columns.flatMap((column, i) =>
+      figures.flatMap((figure) => {
+        const [from, to] = [old.costs[i][figure], now.costs[i][figure]];
+        if (Math.abs(to - from) <= tolerance(figure, from, to)) return [];
+        return `${name}, ${column}: ${figure} from ${from} to ${+to.toFixed(1)}`;
+      })
     );
   });
 }

@@ -1,7 +1,7 @@
 // Tests the text form of the table of costs, and the comparison of two tables.
 
 import { assertEquals } from "@std/assert";
-import { CONCURRENT, formatTable, listChanges, parseTable } from "./table.ts";
+import { CONCURRENT, formatTable, listChanges, parseTable, TRAFFIC } from "./table.ts";
 
 const COST = { ms: 10, messages: 6, kB: 1.5, entries: 0, syncs: 3 };
 const row = (name, last = {}) => (
@@ -27,6 +27,18 @@ Deno.test("a cost of concurrent clients may vary with the timing, but not lose i
   assertEquals(parseTable(formatTable(table(30))), table(30));
   assertEquals(listChanges(table(30), table(50)), []);
   assertEquals(listChanges(table(30), table(100)).length, 1);
+});
+
+Deno.test("ordinary traffic changes with a doubled median, a tripled p99 or one error", () => {
+  const cell = { median: 20, p99: 50, errors: 0 };
+  const table = (
+    last,
+  ) => [{ section: TRAFFIC, name: "cache", costs: [cell, { ...cell, ...last }] }];
+  assertEquals(parseTable(formatTable(table({ p99: 60 }))), table({ p99: 60 }));
+  assertEquals(listChanges(table(), table({ median: 23, p99: 70 })), []);
+  for (const worse of [{ median: 40 }, { p99: 150 }, { errors: 1 }]) {
+    assertEquals(listChanges(table(), table(worse)).length, 1);
+  }
 });
 
 Deno.test("a row that only one table has is a change", () => {

@@ -16,34 +16,49 @@
 // `--results-only` accepts errors, elections and growing costs, which depend on the machine. On
 // shared cores, the CPU time of the same work varies by 30% within a run. The report therefore also
 // shows the load generator's CPU time, whose work is constant.
+//
+//   deno task bench soak --against CHECKOUT [--memory 1024,256]
+//
+// This form compares two versions under ordinary traffic, without events or a backup
+// (`soak/comparison.ts`). It fails on wrong data, on an error, and on a clearly higher median.
 
+import { resolve } from "node:path";
 import { connect } from "../../src/client/mod.ts";
 import { ROOT } from "../support/bundle.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { sleep, until } from "../support/wait.ts";
 import { Application } from "./soak/application.ts";
+import { compareVersions } from "./soak/comparison.ts";
+import { summarizeParts } from "./soak/latencies.ts";
+import { Cgroups } from "./support/cgroups.ts";
 import { runKv, startKv } from "./support/kv_command.ts";
 import { renderPage } from "./soak/page.ts";
-import { type NodeSample, sampleNode, tryFetchMetrics } from "./soak/sampler.ts";
+import { type NodeSample, sampleNode } from "./soak/sampler.ts";
 import { awaitHealth, playSchedule, type Span } from "./soak/schedule.ts";
 import { Site } from "./soak/site.ts";
 import { judgeSteadiness, measureDrifts, type SoakRecord, WINDOW_SHARE } from "./soak/verdict.ts";
 import { exitWithUsage, readFlags } from "./support/flags.ts";
-import { quantile } from "./support/measure.ts";
+import { hasPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { enterPrivateMounts, findVolumeObstacle } from "./support/slow_volumes.ts";
 
+const SOAK_DEFAULTS = { minutes: 45, rate: 200, memory: [1024], fill: 0.7, backlog: 5000 };
+const COMPARISON_DEFAULTS = { minutes: 3, rate: 80, memory: [1024, 256], fill: 0.1, backlog: 200 };
+
 const flags = readFlags({
-  minutes: 45,
-  rate: 200,
+  ...Deno.args.some((arg) => arg.startsWith("--against")) ? COMPARISON_DEFAULTS : SOAK_DEFAULTS,
+  against: "",
   spike: 20,
-  memory: 1024,
-  fill: 0.7,
-  backlog: 5000,
   disk: "",
   checkout: "",
   "results-only": false,
 });
+if (flags.against === undefined && flags.memory.length > 1) {
+  exitWithUsage("--memory takes several sizes only with --against");
+}
+const [checkout, against] = [flags.checkout, flags.against].map((path) =>
+  path && `${resolve(path)}/`
+);
 const durationMs = flags.minutes * 60_000;
 const DEFAULT_DEAD_AFTER_MS = 300_000;
 /** A short run cannot wait for the default twice. */
@@ -61,6 +76,25 @@ async function chooseDiskSpeed(remarks: string[]): Promise<number | undefined> {
   }
   await enterPrivateMounts();
   return parseInt(flags.disk) * 1e6;
+}
+
+/** Returns the nodes' cgroups, or undefined and a remark if this process cannot create any. */
+function tryCreateCgroups(remarks: string[]): Cgroups | undefined {
+  try {
+    return new Cgroups("memory");
+  } catch (error) {
+    return void remarks.push(`The nodes have --memory-max instead of a cgroup. ${error}`);
+  }
+}
+
+/** Removes all files but the logs. Returns whether any file is left. */
+function keepLogs(dir: string): boolean {
+  const kept = [...Deno.readDirSync(dir)].filter(({ name, isDirectory }) => {
+    const isKept = isDirectory ? keepLogs(`${dir}/${name}`) : name.endsWith(".log");
+    if (!isKept) Deno.removeSync(`${dir}/${name}`);
+    return isKept;
+  });
+  return kept.length > 0;
 }
 
 /** Samples all running nodes until `signal` aborts. */
@@ -119,11 +153,7 @@ async function soak(site: Site, failures: string[]): Promise<SoakRecord> {
   const { veteran, entrance } = site;
   await using application = new Application();
   await awaitHealth(site, 0);
-  const measureFill = async () => {
-    const metrics = await Promise.all(site.nodes.map(tryFetchMetrics));
-    return Math.max(0, ...metrics.map(({ memory_fill_ratio }) => memory_fill_ratio || 0));
-  };
-  await application.prepare({ entrance, backlog: flags.backlog, fill: flags.fill, measureFill });
+  await application.prepare({ site, connect, backlog: flags.backlog, fill: flags.fill });
   const repository = `${site.dir}/backup/`;
   const from = ["-e", `127.0.0.1:${entrance.http}`];
   const backup = startKv(`${site.dir}/backup.log`, "backup", repository, "--continuous", ...from);
@@ -154,12 +184,9 @@ async function soak(site: Site, failures: string[]): Promise<SoakRecord> {
 }
 
 function report(record: SoakRecord, failures: readonly string[], remarks: readonly string[]): void {
-  const parts = [...Map.groupBy(record.arrivals, ({ part }) => part)].map(([part, arrivals]) => {
-    const latencies = arrivals.map(({ latencyMs }) => latencyMs);
-    const [p50, p99] = [0.5, 0.99].map((share) => quantile(latencies, share).toFixed(1));
-    const errors = arrivals.filter(({ error }) => error !== undefined).length;
-    return { part, arrivals: arrivals.length, "p50 ms": p50, "p99 ms": p99, errors };
-  });
+  const parts = summarizeParts(record.arrivals).map(({ part, arrivals, p50Ms, p99Ms, errors }) => (
+    { part, arrivals, "p50 ms": p50Ms.toFixed(1), "p99 ms": p99Ms.toFixed(1), errors }
+  ));
   const drifts = measureDrifts(record).map(({ name, first, last }) => (
     { [record.veteran]: name, first: first.toFixed(0), last: last.toFixed(0) }
   ));
@@ -175,36 +202,47 @@ function report(record: SoakRecord, failures: readonly string[], remarks: readon
 const remarks: string[] = [];
 const failures: string[] = [];
 const diskBytesPerSecond = await chooseDiskSpeed(remarks);
-const isShort = deadAfterMs < DEFAULT_DEAD_AFTER_MS;
+const isShort = against === undefined && deadAfterMs < DEFAULT_DEAD_AFTER_MS;
 if (isShort) remarks.push(`The run is short, so the nodes have --dead-after-ms ${deadAfterMs}.`);
+if (!hasPrograms("haproxy")) {
+  remarks.push("HAProxy is not installed, so the clients connect to one node.");
+}
 const dir = Deno.makeTempDirSync({ prefix: "pontoon-soak-" });
 try {
-  await using site = await Site.start({
-    dir,
-    memoryBytes: flags.memory * 1024 * 1024,
-    diskBytesPerSecond,
-    flags: isShort ? ["--dead-after-ms", String(deadAfterMs)] : [],
-    checkout: flags.checkout,
-  });
+  await using resources = new AsyncDisposableStack();
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     Deno.addSignalListener(signal, async () => {
-      await site[Symbol.asyncDispose]();
+      await resources.disposeAsync();
       console.log(`The run was interrupted. Its files are in ${dir}.`);
       Deno.exit(1);
     });
   }
-  remarks.push(...site.remarks);
+  const cgroups = resources.use(tryCreateCgroups(remarks));
   for (const remark of remarks) console.log(remark);
-  const record = await soak(site, failures).finally(() => failures.push(...site.listCrashes()));
-  report(record, failures, remarks);
+  const machines = { dir, cgroups, diskBytesPerSecond, checkout };
+  if (against === undefined) {
+    const site = resources.use(
+      new Site({
+        ...machines,
+        memoryBytes: flags.memory[0] * 1024 * 1024,
+        flags: isShort ? ["--dead-after-ms", String(deadAfterMs)] : [],
+      }),
+    );
+    await site.start();
+    const record = await soak(site, failures).finally(() => failures.push(...site.listCrashes()));
+    report(record, failures, remarks);
+  } else {
+    const { rate, fill, backlog, memory: memoriesMiB, "results-only": isResultsOnly } = flags;
+    const load = { durationMs, rate, fill, backlog, isResultsOnly };
+    failures.push(
+      ...await compareVersions({ ...machines, ...load, resources, against, memoriesMiB }),
+    );
+  }
 } catch (error) {
   failures.push(String(error));
 }
-for (const { name } of Deno.readDirSync(dir)) {
-  if (failures.length > 0 && name.endsWith(".log")) continue;
-  Deno.removeSync(`${dir}/${name}`, { recursive: true });
-}
-if (failures.length === 0) Deno.removeSync(dir);
+if (failures.length === 0) Deno.removeSync(dir, { recursive: true });
+else keepLogs(dir);
 for (const failure of failures) console.log(`FAILED: ${failure}`);
 console.log(failures.length === 0 ? "The soak run passed." : `The logs are in ${dir}.`);
 // Libraries that have lost their cluster keep their timers.

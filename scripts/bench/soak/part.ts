@@ -1,6 +1,6 @@
 // Types and helpers that the parts of the soak run's application share.
 
-import type { Kv } from "../../../src/client/mod.ts";
+import type { connect, Kv } from "../../../src/client/mod.ts";
 import type { Random } from "../../support/seeded_random.ts";
 import type { Entrance } from "./balancer.ts";
 
@@ -19,6 +19,8 @@ export interface Part {
 
 export interface PartContext {
   readonly entrance: Entrance;
+  /** The `connect` of the SDK under test. */
+  readonly connect: typeof connect;
   /** An SDK client that finds the nodes through the balancer. */
   readonly kv: Kv;
   readonly random: Random;
@@ -27,6 +29,8 @@ export interface PartContext {
   /** Number of jobs that wait in the BullMQ queue. */
   readonly backlog: number;
 }
+
+export type StartPart = (context: PartContext) => Part | Promise<Part>;
 
 /** Returns a whole number below `count`. */
 export function pick(random: Random, count: number): number {

@@ -1,6 +1,6 @@
 // The parts of the soak run's application that use the SDK or Deno KV, with their default settings.
 
-import { connect, type Kv, type Lease } from "../../../src/client/mod.ts";
+import type { Kv, Lease } from "../../../src/client/mod.ts";
 import { sleep, until } from "../../support/wait.ts";
 import { createText, type Part, type PartContext, pick, reportMissing } from "./part.ts";
 
@@ -116,7 +116,10 @@ export async function startLocks(context: PartContext): Promise<Part> {
   const url = formatUrl(context);
   const firewalled: typeof fetch = (input, init) =>
     String(input).startsWith(`${url}/`) ? fetch(input, init) : Promise.reject(new Error("blocked"));
-  const clients = [context.kv, context.resources.use(await connect(url, { fetch: firewalled }))];
+  const clients = [
+    context.kv,
+    context.resources.use(await context.connect(url, { fetch: firewalled })),
+  ];
   const holders = new Map<string, Lease>();
   const overlaps: string[] = [];
   return {
@@ -211,7 +214,7 @@ export function startSdkVisitors(context: PartContext): Part {
     name: "SDK visitors",
     weight: 0.5,
     async serve() {
-      await using kv = await connect(formatUrl(context));
+      await using kv = await context.connect(formatUrl(context));
       await kv.increment("calls");
     },
   };

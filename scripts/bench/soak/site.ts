@@ -1,10 +1,11 @@
 // The machines of a soak run: nodes in memory cgroups, optionally on slow disks, behind a balancer.
-// Parts that this computer cannot provide are omitted, and listed in `remarks`.
+// Parts that this computer cannot provide are omitted.
 
+import { basename } from "node:path";
 import { isReady, TestCluster, type TestNode } from "../../support/cluster.ts";
 import { split } from "../../support/ports.ts";
 import { sleep, until } from "../../support/wait.ts";
-import { Cgroups } from "../support/cgroups.ts";
+import type { Cgroups } from "../support/cgroups.ts";
 import { hasPrograms } from "../support/programs.ts";
 import { SlowVolume } from "../support/slow_volumes.ts";
 import { Balancer, type Entrance } from "./balancer.ts";
@@ -12,6 +13,8 @@ import { Balancer, type Entrance } from "./balancer.ts";
 export interface SiteOptions {
   /** An empty folder for the data, the logs and the backup. */
   readonly dir: string;
+  /** Without cgroups, the nodes get `--memory-max`. */
+  readonly cgroups: Cgroups | undefined;
   /** The memory of each machine. */
   readonly memoryBytes: number;
   readonly diskBytesPerSecond: number | undefined;
@@ -34,7 +37,6 @@ const READY_MS_MAX = 180_000;
 
 export class Site implements AsyncDisposable {
   readonly dir: string;
-  readonly remarks: string[] = [];
   readonly #options: SiteOptions;
   readonly #resources = new AsyncDisposableStack();
   readonly #volumes = new Map<string, SlowVolume>();
@@ -43,24 +45,13 @@ export class Site implements AsyncDisposable {
   #cluster!: TestCluster;
   #balancer: Balancer | undefined;
 
-  private constructor(options: SiteOptions) {
+  constructor(options: SiteOptions) {
     this.#options = options;
     this.dir = options.dir;
   }
 
   /** Starts three nodes, and waits until they are ready. */
-  static async start(options: SiteOptions): Promise<Site> {
-    const site = new Site(options);
-    try {
-      await site.#start();
-      return site;
-    } catch (error) {
-      await site[Symbol.asyncDispose]();
-      throw error;
-    }
-  }
-
-  async #start(): Promise<void> {
+  async start(): Promise<void> {
     const { dir, memoryBytes, checkout } = this.#options;
     const flags = [...this.#options.flags];
     const wrapper = this.#createWrapper();
@@ -81,22 +72,16 @@ export class Site implements AsyncDisposable {
       ...checkout !== undefined && { checkout },
     }));
     if (hasPrograms("haproxy")) this.#balancer = this.#resources.use(new Balancer(dir));
-    else this.remarks.push("HAProxy is not installed, so the clients connect to one node.");
     await this.#cluster.ready(READY_MS_MAX);
     for (const node of this.nodes) await this.#balancer?.add(node);
   }
 
   /** Returns the command prefix that puts a node in its cgroup, or undefined without cgroups. */
   #createWrapper(): ((name: string) => string[]) | undefined {
-    let cgroups: Cgroups;
-    try {
-      cgroups = this.#resources.use(new Cgroups("memory"));
-    } catch (error) {
-      this.remarks.push(`The nodes have --memory-max instead of a cgroup. ${error}`);
-      return undefined;
-    }
+    const { cgroups } = this.#options;
+    if (cgroups === undefined) return undefined;
     return (name) => {
-      const dir = cgroups.create(name);
+      const dir = cgroups.create(`${basename(this.dir)}-${name}`);
       const limit = cgroups.isV2 ? "memory.max" : "memory.limit_in_bytes";
       Deno.writeTextFileSync(`${dir}/${limit}`, String(this.#options.memoryBytes));
       return ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', dir];

@@ -7,6 +7,7 @@ import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 import { PayloadWriter } from "../../src/redis/dump_payload.ts";
 import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
 import { encodeLibraries, measureDocument } from "../../src/redis_data/libraries.ts";
+import { testSeed } from "../support/seed.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
 
 const SHARED = "local s, t = ('x'):rep(10000), {} for i = 1, 200 do t[i] = s end";
@@ -71,7 +72,10 @@ Deno.test("the size of libraries is known before they are encoded", () => {
   );
   const own = fc.record({ name: text, description: fc.option(text), flags: fc.array(text) });
   const library = fc.record({ name: text, code: text, functions: fc.array(own) });
-  fc.assert(fc.property(fc.array(library), (libraries) => {
-    assertEquals(measureDocument(libraries), encodeLibraries(libraries).length);
-  }));
+  fc.assert(
+    fc.property(fc.array(library), (libraries) => {
+      assertEquals(measureDocument(libraries), encodeLibraries(libraries).length);
+    }),
+    { seed: testSeed() },
+  );
 });

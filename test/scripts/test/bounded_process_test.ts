@@ -1,6 +1,7 @@
 // Tests of the time limit, output limit and process cleanup of the test runner's child processes.
 
 import { assert, assertEquals } from "@std/assert";
+import { getPriority } from "node:os";
 import process from "node:process";
 import { runBounded } from "../../../scripts/test/bounded_process.ts";
 
@@ -51,7 +52,12 @@ Deno.test("runBounded() keeps the beginning and the end of an endless output", a
   assert(ended.output.length < 4_000_000);
 });
 
-Deno.test("runBounded() lowers the priority of a process that yields", async () => {
+/** No priority is lower. `nice deno task test` reaches it. */
+const NICENESS_MAX = 19;
+
+Deno.test("runBounded() lowers the priority of a process that yields", {
+  ignore: getPriority() >= NICENESS_MAX,
+}, async () => {
   const run = async (script: string, yields: boolean) =>
     (await runBounded("sh", { args: ["-c", script], cwd, timeoutMs: 30_000, yields })).output;
   // Only GNU's `nice` prints the niceness when it has no arguments.
@@ -61,5 +67,5 @@ Deno.test("runBounded() lowers the priority of a process that yields", async () 
   // With autogrouping, Linux ignores niceness between sessions.
   const session = async (yields: boolean) =>
     Number(/nice (.+)/.exec(await run("cat /proc/self/autogroup", yields))?.[1]);
-  if (!Number.isNaN(await session(false))) assert(await session(true) > await session(false));
+  if (await session(false) < NICENESS_MAX) assert(await session(true) > await session(false));
 });

@@ -1,4 +1,4 @@
-# The checks that need nothing but Node. `.ci/run` also runs the long suite.
+# The checks of `.ci/run`: one job for those that need only Node, and the long suite in shards.
 name: CI
 
 on:
@@ -24,9 +24,33 @@ jobs:
           node-version: 20
       - run: npx -y deno@2.9.6 task ok
       - run: npx -y deno@2.9.6 task types
-      - run: npx -y deno@2.9.6 task test
+      - run: npx -y deno@2.9.6 task test --full
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
           name: test-logs
+          path: out/test/*.log
+
+  long:
+    runs-on: ubuntu-latest
+    # `.ci/run` installs Debian's packages, and some tests make namespaces and loop devices.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build earlier releases.
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+      - run: bash .ci/run test:long --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: long-${{ matrix.shard }}-logs
           path: out/test/*.log

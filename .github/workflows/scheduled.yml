@@ -1,5 +1,5 @@
 # The checks whose result does not depend on a change alone: new seeds, and data from the network.
-# The long suite and the tests of the tests also run here.
+# The tests of the tests also run here.
 name: Scheduled
 
 on:
@@ -20,7 +20,7 @@ jobs:
       matrix:
         include:
           - name: tests
-            run: npx -y deno@2.9.6 task test --new-seed
+            run: npx -y deno@2.9.6 task test --full --new-seed
           - name: simulator
             run: |
               first=$((RANDOM * 32768 + RANDOM + 1))
@@ -53,8 +53,6 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - name: long
-            task: test:long
           - name: meta
             task: test:meta
           - name: mutants

@@ -11,12 +11,18 @@ function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`.padStart(8);
 }
 
+/** Prefers CPU time, because the elapsed time mostly reflects the other lanes. */
+function readCostMs({ cpuMs, durationMs }: FileResult): number {
+  return cpuMs ?? durationMs;
+}
+
 function sumByFolder(results: readonly FileResult[]): [string, number, number][] {
   const folders = new Map<string, [string, number, number]>();
-  for (const { path, durationMs } of results) {
+  for (const result of results) {
+    const { path } = result;
     const folder = path.includes("/") ? path.slice(0, path.lastIndexOf("/")) : path;
     const [, totalMs, files] = folders.get(folder) ?? [folder, 0, 0];
-    folders.set(folder, [folder, totalMs + durationMs, files + 1]);
+    folders.set(folder, [folder, totalMs + readCostMs(result), files + 1]);
   }
   return [...folders.values()].sort((a, b) => b[1] - a[1]);
 }
@@ -44,15 +50,15 @@ export function summarize(
 ): string[] {
   const sum = (pick: (result: FileResult) => number) =>
     results.reduce((total, result) => total + pick(result), 0);
-  const slowest = results.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, SLOWEST_SHOWN);
+  const slowest = results.toSorted((a, b) => readCostMs(b) - readCostMs(a)).slice(0, SLOWEST_SHOWN);
   const wall = `${seconds(wallMs).trim()} wall-clock time`;
   const busy = processorMs === undefined ? "" : `, ${seconds(processorMs).trim()} CPU time`;
   const lines = ["", `Time by folder (${wall}${busy})`];
   for (const [folder, totalMs, files] of sumByFolder(results)) {
     lines.push(`  ${seconds(totalMs)}  ${folder}${files > 1 ? `  ${files} files` : ""}`);
   }
-  lines.push("", "Slowest files");
-  for (const result of slowest) lines.push(`  ${seconds(result.durationMs)}  ${result.path}`);
+  lines.push("", "Slowest files, by CPU time");
+  for (const result of slowest) lines.push(`  ${seconds(readCostMs(result))}  ${result.path}`);
   const failed = results.filter((result) => result.failed > 0);
   if (failed.length > 0) lines.push("", "Failed");
   for (const { path, failures } of failed) {

@@ -1,6 +1,7 @@
 // Runs test files in a child process and counts their results. A file that fails to load, times
 // out, crashes or declares no test counts as failed, so that silence never looks like success.
 
+import { existsSync } from "node:fs";
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import CONFIG from "../../deno.json" with { type: "json" };
@@ -21,6 +22,8 @@ export interface FileResult {
   readonly failed: number;
   readonly skipped: number;
   readonly durationMs: number;
+  /** CPU time, including that of child processes. It is absent after a crash. */
+  readonly cpuMs?: number;
   /** Names of the failed tests. */
   readonly failures: readonly string[];
   /** The `needs …` reason of each skipped test that printed one. */
@@ -107,9 +110,10 @@ async function runModule(
   module: string,
   name: string,
   options: RunFileOptions,
-): Promise<{ ended: ProcessResult; cases: TestCase[]; log: string }> {
+): Promise<{ ended: ProcessResult; cases: TestCase[]; log: string; cpuMarksMs: number[] }> {
   const junit = new URL(`${name}.xml`, options.outDir);
-  await Deno.remove(junit).catch(() => {});
+  const marks = new URL(`${name}.cpu`, options.outDir);
+  for (const file of [junit, marks]) await Deno.remove(file).catch(() => {});
   const ended = await runBounded(Deno.execPath(), {
     // `--quiet` would hide what tests print, including their reasons for skipping.
     args: [
@@ -120,25 +124,29 @@ async function runModule(
       // Tests start processes anyway, and opening files under /dev requires all permissions.
       "--allow-all",
       "--preload=scripts/test/orphan_guard.ts",
+      "--preload=scripts/test/cpu_marks.ts",
       `--junit-path=${fileURLToPath(junit)}`,
       module,
     ],
     cwd: options.root,
-    env: { NO_COLOR: "1" },
+    env: { NO_COLOR: "1", PONTOON_TEST_CPU_MARKS: fileURLToPath(marks) },
     timeoutMs: options.timeoutMs,
     yields: options.yields,
   });
   const log = new URL(`${name}.log`, options.outDir);
   await Deno.writeTextFile(log, ended.output);
   const path = relative(fileURLToPath(options.root), fileURLToPath(log));
-  return { ended, cases: readReport(junit), log: path };
+  const cpuMarksMs = existsSync(marks)
+    ? Deno.readTextFileSync(marks).trim().split("\n").map(Number)
+    : [];
+  return { ended, cases: readReport(junit), log: path, cpuMarksMs };
 }
 
 /** Runs one test file in a process of its own. */
 export async function runTestFile(path: string, options: RunFileOptions): Promise<FileResult> {
   const name = path.replaceAll("/", "__") + (options.isRetry ? ".retry" : "");
-  const { ended, cases, log } = await runModule(path, name, options);
-  return { ...countResults(path, cases, ended, testsAreRequired()), log };
+  const { ended, cases, log, cpuMarksMs } = await runModule(path, name, options);
+  return { ...countResults(path, cases, ended, testsAreRequired()), log, cpuMs: cpuMarksMs.at(-1) };
 }
 
 /**
@@ -155,19 +163,24 @@ export async function runTogether(
   options: RunFileOptions,
 ): Promise<FileResult[]> {
   const module = new URL(`${name}.ts`, options.outDir);
-  const imports = paths.map((path) =>
-    `import ${JSON.stringify(new URL(path, options.root).href)};`
-  );
-  await Deno.writeTextFile(module, `${imports.join("\n")}\n`);
-  const { ended, cases, log } = await runModule(module.href, name, options);
+  const quote = (path: string) => JSON.stringify(new URL(path, options.root).href);
+  const lines = [
+    `import { markCpuTime } from ${quote("scripts/test/cpu_marks.ts")};`,
+    ...paths.map((path) =>
+      `Deno.test(${JSON.stringify(path)}, markCpuTime); await import(${quote(path)});`
+    ),
+  ];
+  await Deno.writeTextFile(module, `${lines.join("\n")}\n`);
+  const { ended, cases, log, cpuMarksMs } = await runModule(module.href, name, options);
   const isExplained = !ended.timedOut && cases.some((test) => test.outcome === "failed");
   const hasCrashed = !isExplained && (ended.timedOut || ended.code !== 0);
   const results: FileResult[] = [];
-  for (const path of paths) {
+  for (const [i, path] of paths.entries()) {
     const own = cases.filter((test) => test.path === path);
     const durationMs = own.reduce((sum, test) => sum + test.durationMs, 0);
     const share = { ...ended, code: 0, timedOut: false, durationMs };
-    const result = { ...countResults(path, own, share, testsAreRequired()), log };
+    const cpuMs = i + 1 < cpuMarksMs.length ? cpuMarksMs[i + 1] - cpuMarksMs[i] : undefined;
+    const result = { ...countResults(path, own, share, testsAreRequired()), log, cpuMs };
     const hasFailedTest = own.some((test) => test.outcome === "failed");
     const isUnclear = hasCrashed || result.failed > 0 || result.needs.length > 0;
     results.push(isUnclear && !hasFailedTest ? await runTestFile(path, options) : result);

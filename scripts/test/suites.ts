@@ -8,6 +8,9 @@
 // Any other file is a fast test that shares its process with others. `META_FILES` lists the tests of
 // the tests, which form a third suite, and `EXCEPTIONS` tunes the rest.
 
+import { existsSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+
 /** How a test file runs. */
 export interface Suite {
   /** The path of the exception that applies to the file, or "" if none does. */
@@ -71,22 +74,19 @@ export const META_FILES: readonly string[] = [
   "test/chaos/e2e/program_long_test.ts",
 ];
 
-/** Files with a time limit up to this value are grouped into larger shared processes. */
-export const QUICK_TIMEOUT_MS = 120_000;
+const QUICK_TIMEOUT_MS = 120_000;
 const SLOW_TIMEOUT_MS = 600_000;
 
 /** Files that start processes, but tolerate a loaded machine. */
 const PATIENT = { alone: false } as const;
 /** Tests that take seconds of CPU time, and are therefore left out of the gate. */
 const SLOW = { gate: false } as const;
-/** Tests that would leave a core idle at the end if they waited for each other in one process. */
-const HEAVY = { gate: false, shares: false, timeoutMs: SLOW_TIMEOUT_MS } as const;
 /** Tests that run nodes in the simulator. A shared process compiles the node only once. */
 const SIMULATED = { ...SLOW, shares: true, simulates: true, timeoutMs: SLOW_TIMEOUT_MS } as const;
 
 /**
  * Settings for a file or folder that differ from what its path says. The longest matching path
- * wins. Files start in the order of this table, so the slowest come first.
+ * wins.
  */
 export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/sim/fixed_seeds": { timeoutMs: 2_400_000 },
@@ -106,10 +106,7 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "checker/test/e2e": PATIENT,
   "test/sim/reach/reach_long_test.ts": { timeoutMs: 2_400_000 },
   "test/sim/themes/themes_long_test.ts": { timeoutMs: 1_200_000 },
-  "test/sim/scenarios/cluster/slow_node_long_test.ts": { ...SIMULATED, ...HEAVY },
-  "test/sim/scenarios/storage/cache_eviction_long_test.ts": { ...SIMULATED, ...HEAVY },
-  "test/sim/smoke_test.ts": HEAVY,
-  "test/sim/scenarios": SIMULATED,
+  "test/sim/smoke_test.ts": { ...SLOW, shares: false, timeoutMs: SLOW_TIMEOUT_MS },
   "test/sim": SIMULATED,
 
   "test/cli/e2e/deadlines_long_test.ts": { ...PATIENT, urgent: true },
@@ -153,31 +150,24 @@ export function isSelected({ suite }: TestFile, selection: Selection): boolean {
   return { gate, short: !isLong, long: isLong && !isMeta, meta: isMeta, all: true }[selection];
 }
 
-function* walk(root: URL, path: string): Generator<string> {
-  for (const entry of Deno.readDirSync(new URL(path, root))) {
-    const child = `${path}/${entry.name}`;
-    if (entry.isDirectory && entry.name !== "node_modules") yield* walk(root, child);
-    else if (entry.isFile && entry.name.endsWith("_test.ts")) yield child;
-  }
+/** Returns the sorted paths of all files in and below `paths`, which need not exist. */
+export function listFiles(root: URL, paths: readonly string[]): string[] {
+  const folder = fileURLToPath(root);
+  const walk = (path: string): string[] =>
+    [...Deno.readDirSync(folder + path)].flatMap(({ name, isDirectory, isFile }) => {
+      if (isDirectory && name !== "node_modules") return walk(`${path}/${name}`);
+      return isFile ? `${path}/${name}` : [];
+    });
+  return paths.filter((path) => existsSync(folder + path))
+    .flatMap((path) => Deno.statSync(folder + path).isFile ? path : walk(path)).sort();
 }
 
 /**
- * Returns all test files in start order: first the files that can run concurrently, then the files
- * that run alone. Each kind begins with the `EXCEPTIONS`, in their order.
+ * Returns all test files, sorted by path.
  *
  * @param root the URL of the repository root, ending with a slash
  */
 export function findTestFiles(root: URL): TestFile[] {
-  const files: TestFile[] = [];
-  for (const name of TEST_ROOTS) {
-    try {
-      for (const path of walk(root, name)) files.push({ path, suite: findSuite(path) });
-    } catch (cause) {
-      if (!(cause instanceof Deno.errors.NotFound)) throw cause;
-    }
-  }
-  const order = [...Object.keys(EXCEPTIONS), ""];
-  const rank = ({ suite }: TestFile) =>
-    order.indexOf(suite.path) + (suite.alone ? order.length : 0);
-  return files.sort((a, b) => rank(a) - rank(b) || (a.path < b.path ? -1 : 1));
+  return listFiles(root, TEST_ROOTS).filter((path) => path.endsWith("_test.ts"))
+    .map((path) => ({ path, suite: findSuite(path) }));
 }

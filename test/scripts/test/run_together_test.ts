@@ -1,6 +1,6 @@
 // Tests of running several test files in one process.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { runTogether } from "../../../scripts/test/run_file.ts";
 
@@ -57,4 +57,15 @@ Deno.test("a crash is a failure even if every file then passes alone", async () 
       `Deno.test("bad", () => { if (globalThis.isShared) Deno.kill(Deno.pid, "SIGKILL"); });`,
   });
   assertEquals(results.map(({ failed }) => failed), [1, 0]);
+});
+
+Deno.test("each file is charged the CPU time of its own tests", async () => {
+  const [idle, busy] = await together({
+    "a_test.ts": `Deno.test("waits", () => new Promise((done) => setTimeout(done, 300)));`,
+    "b_test.ts": `Deno.test("computes", () => {
+      const start = process.cpuUsage();
+      for (let used = {}; !(used.user + used.system > 200_000);) used = process.cpuUsage(start);
+    });`,
+  });
+  assert(busy.cpuMs >= 150 && idle.cpuMs < busy.cpuMs, `${idle.cpuMs} and ${busy.cpuMs}`);
 });

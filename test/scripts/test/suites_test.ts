@@ -52,12 +52,9 @@ Deno.test("only files in an e2e folder start nodes", () => {
   assertEquals(starting.map(({ path }) => path), []);
 });
 
-Deno.test("findTestFiles() searches only the roots, and puts the files that run alone last", () => {
+Deno.test("findTestFiles() searches only the roots", () => {
   const paths = FILES.map(({ path }) => path);
   assert(paths.includes("test/scripts/test/suites_test.ts"));
   assert(paths.every((path) => TEST_ROOTS.some((name) => path.startsWith(`${name}/`))));
   assertEquals(new Set(paths).size, paths.length);
-  assert(
-    FILES.slice(FILES.findIndex(({ suite }) => suite.alone)).every(({ suite }) => suite.alone),
-  );
 });

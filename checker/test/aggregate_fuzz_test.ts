@@ -3,10 +3,11 @@
 // `PONTOON_TEST_SEED` replays a run.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { IS_FULL_SCALE, scale } from "../../test/support/scale.ts";
 import { check, HistoryError, type Json, MODEL_NAMES, modelNamed } from "../mod.ts";
 import { randomFrom, SHAPES } from "./random_history.ts";
 
-const HISTORIES = Number(Deno.env.get("PONTOON_FUZZ_HISTORIES") ?? 1000);
+const HISTORIES = Number(Deno.env.get("PONTOON_FUZZ_HISTORIES") ?? scale(200, 1000));
 const SEED = Number(Deno.env.get("PONTOON_TEST_SEED") ?? Math.floor(Math.random() * 2 ** 31));
 
 interface Call {
@@ -132,6 +133,7 @@ for (const [name, oracle] of Object.entries(ORACLES)) {
         `PONTOON_TEST_SEED=${SEED}: ${JSON.stringify(calls)}`,
       );
     }
+    if (!IS_FULL_SCALE) return;
     assert(legal > HISTORIES / 10 && legal < HISTORIES * 0.9, `${legal} histories are legal`);
     console.log(`${name}: ${legal} of ${HISTORIES} legal (seed ${SEED})`);
   });

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import fc from "fast-check";
+import { IS_FULL_SCALE, scale } from "../../test/support/scale.ts";
 import { check, checkApplied, kv, type Operation } from "../mod.ts";
 
 const put = (
@@ -93,7 +94,8 @@ Deno.test("check() accepts every history that checkApplied() accepts", () => {
       if (verdict === "linearizable") assertEquals(check(history, kv()).verdict, verdict);
       seen[verdict as "illegal"]++;
     }),
-    { seed: 7, numRuns: 3000 },
+    { seed: 7, numRuns: scale(300, 3000) },
   );
+  if (!IS_FULL_SCALE) return;
   assert(seen.linearizable > 50 && seen.illegal > 50, JSON.stringify(seen));
 });

@@ -2,6 +2,7 @@
 // and on histories that are too large for the search.
 
 import { assert, assertEquals } from "@std/assert";
+import { largeTest, scale } from "../../test/support/scale.ts";
 import type { Operation } from "../history/types.ts";
 import { casRegister, check, type Json } from "../mod.ts";
 import { fifoQueue } from "../models/collections.ts";
@@ -13,7 +14,7 @@ import { findFlaw } from "../search/verify.ts";
 import { isLinearizable } from "./brute_force.ts";
 import { randomFrom } from "./random_history.ts";
 
-const HISTORIES = 4000;
+const HISTORIES = scale(400, 4000);
 const FIRST_SEED = Number(Deno.env.get("PONTOON_TEST_SEED") ?? 1);
 
 /**
@@ -132,28 +133,31 @@ function longHistory(count: number, next: (i: number) => Partial<Operation>): Op
   });
 }
 
-Deno.test("long queue and set histories are decided without search, and a lost element is reported", () => {
-  const queued = longHistory(20_000, (i) =>
-    i % 3 < 2 ? { input: { f: "enqueue", value: i } } : {
-      input: { f: "dequeue" },
-      output: i / 3 >>> 0 & 1 ? (i / 3 >>> 1) * 3 + 1 : (i / 3 >>> 1) * 3,
+largeTest(
+  "long queue and set histories are decided without search, and a lost element is reported",
+  () => {
+    const queued = longHistory(20_000, (i) =>
+      i % 3 < 2 ? { input: { f: "enqueue", value: i } } : {
+        input: { f: "dequeue" },
+        output: i / 3 >>> 0 & 1 ? (i / 3 >>> 1) * 3 + 1 : (i / 3 >>> 1) * 3,
+      });
+    const read: number[] = [];
+    const added = longHistory(20_000, (i) => {
+      if (i % 1000 === 999) return { input: { f: "read" }, output: [...read] };
+      read.push(i);
+      return { input: { f: "add", value: i } };
     });
-  const read: number[] = [];
-  const added = longHistory(20_000, (i) => {
-    if (i % 1000 === 999) return { input: { f: "read" }, output: [...read] };
-    read.push(i);
-    return { input: { f: "add", value: i } };
-  });
-  const options = { stepsMax: 0 };
-  const verdicts = [queued, added].map((operations, i) =>
-    check(operations, [fifoQueue(), set()][i]!, options)
-  );
-  assertEquals(verdicts.map(({ verdict }) => verdict), ["linearizable", "linearizable"]);
-  const lost = added.with(9999, { ...added[9999]!, output: [...read.slice(1, 9990)] });
-  const verdict = check(lost, set(), { timeoutMs: 5000 });
-  assertEquals(verdict.verdict, "illegal");
-  assert(verdict.counterexample!.operations.length > 0);
-});
+    const options = { stepsMax: 0 };
+    const verdicts = [queued, added].map((operations, i) =>
+      check(operations, [fifoQueue(), set()][i]!, options)
+    );
+    assertEquals(verdicts.map(({ verdict }) => verdict), ["linearizable", "linearizable"]);
+    const lost = added.with(9999, { ...added[9999]!, output: [...read.slice(1, 9990)] });
+    const verdict = check(lost, set(), { timeoutMs: 5000 });
+    assertEquals(verdict.verdict, "illegal");
+    assert(verdict.counterexample!.operations.length > 0);
+  },
+);
 
 /** Builds a sequential history. */
 function inTurn(...calls: [input: Json, output?: Json][]): Operation[] {
@@ -193,28 +197,31 @@ Deno.test("the counterexample for a read that lacks an element omits the other e
   assertEquals(verdict.counterexample!.operations.length, 2);
 });
 
-Deno.test("unwritten and stale register reads are found without search, with a minimal counterexample", () => {
-  const random = randomFrom(7);
-  const draw = (count: number) => Math.floor(random() * count);
-  let value = 0;
-  const calls = longHistory(3_000, () => {
-    const from = value;
-    if (random() < 0.4) return { input: { f: "read" }, output: from };
-    value = draw(5);
-    return random() < 0.5
-      ? { input: { f: "write", value }, output: null }
-      : { input: { f: "cas", value: [from, value] }, output: true };
-  });
-  const nobodys = calls.with(2_000, { ...calls[2_000]!, input: { f: "read" }, output: 9 });
-  const response = check(nobodys, casRegister(0), { stepsMax: 1 });
-  assertEquals([response.verdict, response.counterexample!.operations], ["illegal", [2_000]]);
-  const stale = inTurn(
-    [{ f: "write", value: 1 }, null],
-    [{ f: "write", value: 2 }, null],
-    [{ f: "write", value: 2 }, null],
-    [{ f: "read" }, 2],
-    [{ f: "read" }, 1],
-  );
-  const { verdict, counterexample } = check(stale, casRegister(0));
-  assertEquals([verdict, counterexample!.operations], ["illegal", [3, 4]]);
-});
+largeTest(
+  "unwritten and stale register reads are found without search, with a minimal counterexample",
+  () => {
+    const random = randomFrom(7);
+    const draw = (count: number) => Math.floor(random() * count);
+    let value = 0;
+    const calls = longHistory(3_000, () => {
+      const from = value;
+      if (random() < 0.4) return { input: { f: "read" }, output: from };
+      value = draw(5);
+      return random() < 0.5
+        ? { input: { f: "write", value }, output: null }
+        : { input: { f: "cas", value: [from, value] }, output: true };
+    });
+    const nobodys = calls.with(2_000, { ...calls[2_000]!, input: { f: "read" }, output: 9 });
+    const response = check(nobodys, casRegister(0), { stepsMax: 1 });
+    assertEquals([response.verdict, response.counterexample!.operations], ["illegal", [2_000]]);
+    const stale = inTurn(
+      [{ f: "write", value: 1 }, null],
+      [{ f: "write", value: 2 }, null],
+      [{ f: "write", value: 2 }, null],
+      [{ f: "read" }, 2],
+      [{ f: "read" }, 1],
+    );
+    const { verdict, counterexample } = check(stale, casRegister(0));
+    assertEquals([verdict, counterexample!.operations], ["illegal", [3, 4]]);
+  },
+);

@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import fc from "fast-check";
+import { scale } from "../../test/support/scale.ts";
 import { checkZones } from "../search/zones.ts";
 import { canonical, equalValues, valueKey } from "../models/values.ts";
 import {
@@ -90,7 +91,7 @@ const OPTIONS = { minimize: "none" } as const;
 
 Deno.test("kv() agrees with the model that tries every revision", () => {
   const random = randomFrom(seed);
-  for (let i = 0; i < 3000; i++) {
+  for (let i = 0; i < scale(300, 3000); i++) {
     const history = randomHistory(SHAPES.kv!, random, 6);
     const expected = check(history, concreteKv, OPTIONS).verdict;
     const message = `PONTOON_TEST_SEED=${seed}, history ${i}:\n${toText(history)}`;
@@ -145,7 +146,7 @@ Deno.test("kvTxn() agrees with kv() on single-key histories without transactions
     ...SHAPES.kv!,
     input: (draw) => ({ ...SHAPES.kv!.input(draw) as object, key: "a" }),
   };
-  for (let i = 0; i < 3000; i++) {
+  for (let i = 0; i < scale(300, 3000); i++) {
     const history = randomHistory(oneKey, random, 7);
     const message = `PONTOON_TEST_SEED=${seed}, history ${i}:\n${toText(history)}`;
     assertEquals(
@@ -234,7 +235,7 @@ Deno.test("check() agrees with brute force on shrinkable histories, including ti
         expected,
       );
     }),
-    { seed, numRuns: 3000 },
+    { seed, numRuns: scale(300, 3000) },
   );
 });
 

@@ -1,6 +1,7 @@
 // Tests of the classification of anomalies in register-like histories.
 
 import { assertEquals } from "@std/assert";
+import { largeTest } from "../../test/support/scale.ts";
 import { findRegisterAnomalies, type Operation } from "../mod.ts";
 
 type Step = readonly [input: unknown, output: unknown];
@@ -59,7 +60,7 @@ Deno.test("a retried write at two revisions was applied twice", () => {
   assertEquals(anomaly!.type, "retry applied twice");
 });
 
-Deno.test("a large set keeps the count of its lost and duplicated elements", () => {
+largeTest("a large set keeps the count of its lost and duplicated elements", () => {
   const steps = Array.from({ length: 1000 }, (_, i): Step[] => {
     const all = Array.from({ length: i + 1 }, (_, n) => n).filter((n) => n % 400 !== 7);
     const add: Step = [{ f: "add", value: i }, true];

@@ -3,12 +3,13 @@
 // model, and `PONTOON_TEST_SEED` replays a run.
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { IS_FULL_SCALE, scale } from "../../test/support/scale.ts";
 import { reportTransactions } from "../cli/transactions.ts";
 import { checkTransactions, HistoryError, type Json, type Step } from "../mod.ts";
 import type { TransactionEvent, TransactionModel } from "../mod.ts";
 import { randomFrom } from "./random_history.ts";
 
-const HISTORIES = Number(Deno.env.get("PONTOON_FUZZ_HISTORIES") ?? 150);
+const HISTORIES = Number(Deno.env.get("PONTOON_FUZZ_HISTORIES") ?? scale(20, 150));
 const SEED = Number(Deno.env.get("PONTOON_TEST_SEED") ?? Math.floor(Math.random() * 2 ** 31));
 
 interface Transaction {
@@ -162,6 +163,7 @@ for (const model of ["rw-register", "list-append"] as const) {
         if (anomalyTypes[0]?.startsWith("no-")) counts.foundOnlyBySearch++;
       }
     }
+    if (!IS_FULL_SCALE) return;
     assert(counts.legal > HISTORIES && counts.illegal > HISTORIES / 5, JSON.stringify(counts));
     console.log(`${model}: ${JSON.stringify(counts)} (seed ${SEED})`);
   });

@@ -2,6 +2,7 @@
 // untrusted.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { largeTest } from "../../test/support/scale.ts";
 import { main } from "../cli/main.ts";
 
 /** Runs the command on a history and returns its exit code and everything that it printed. */
@@ -48,7 +49,7 @@ Deno.test("verdicts and errors escape the control characters of a history", asyn
   }
 });
 
-Deno.test("deep nesting exits with code 64 and reports its line, in every notation", async () => {
+largeTest("deep nesting exits with code 64 and reports its line, in every notation", async () => {
   const event = `{"process":1,"type":"invoke","f":"write","value":${nested(100_000)}}`;
   const edn = (value: string) => `{:process 1 :type :invoke :f :write :value ${value}}`;
   const histories = [

@@ -15,7 +15,7 @@ export interface Shard {
  * Bounds of the files that share a process, and thus its compiled code. A larger group would leave
  * a core idle at the end, and an interruption would lose more.
  */
-const GROUP_MAX = { files: 140, seconds: 200 };
+const GROUP_MAX = { files: 220, seconds: 200 };
 
 const sumCosts = (files: readonly TestFile[], estimate: EstimateCost): number =>
   files.reduce((sum, file) => sum + estimate(file), 0);

@@ -117,10 +117,6 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/auth": SLOW,
   "test/formats": SLOW,
   "test/docs": SLOW,
-  "test/wal/damage_test.ts": SLOW,
-  "test/store/entries/envelope_test.ts": SLOW,
-  "test/store/records/ordered_index_test.ts": SLOW,
-  "test/transport/corruption_test.ts": SLOW,
 };
 
 /** Returns how the test file with this path runs. */

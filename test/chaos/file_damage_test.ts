@@ -7,6 +7,7 @@ import { readTails, tearWrites } from "../../chaos/disks/torn_writes.ts";
 import { damageFolder, damageUnknownFiles } from "../../chaos/nemeses/unknown_files.ts";
 import { seededRandom } from "../../chaos/base/random.ts";
 import type { NodeExit, System, SystemNode } from "../../chaos/types.ts";
+import { largeTest } from "../support/scale.ts";
 
 const SEEDS = Array.from({ length: 20 }, (_, i) => i + 1);
 
@@ -52,7 +53,7 @@ Deno.test("neither an overwrite nor a write within one sector is torn", () => {
   }
 });
 
-Deno.test("damage hits a file's data, not its preallocated space", () => {
+largeTest("damage hits a file's data, not its preallocated space", () => {
   const whole = logOf(1000, 100_000);
   for (const way of ["flip", "truncate", "torn"] as const) {
     for (const seed of SEEDS) {

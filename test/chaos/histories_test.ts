@@ -11,6 +11,7 @@ import { clientApi } from "../../chaos/systems/module/client_api.ts";
 import type { SystemNode } from "../../chaos/types.ts";
 import { findWorkload } from "../../chaos/workloads/mod.ts";
 import { Session } from "../../chaos/workloads/session.ts";
+import { largeTest } from "../support/scale.ts";
 import { memoryClient } from "./memory_client.ts";
 import { EventParser } from "../../chaos/workloads/event_stream.ts";
 import { kvCall } from "../../chaos/workloads/kv_calls.ts";
@@ -140,63 +141,72 @@ Deno.test("EventParser yields the same events for any chunk size", () => {
   }
 });
 
-Deno.test("each workload's EDN history, whole or reduced to Jepsen's fields, passes its Jepsen model", async () => {
-  const client = memoryClient();
-  const handler = clientApi(() => client, () => {});
-  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, handler);
-  const node = { name: "n1", http: `127.0.0.1:${server.addr.port}` } as SystemNode;
-  // The first request makes the gateway connect.
-  await handler(new Request("http://n1/leader"));
-  for (
-    const [workload, model] of [
-      ["register", "cas-register"],
-      ["durability", "cas-register"],
-      ["cas-register", "cas-register"],
-      ["kv", "cas-register"],
-      ["set", "set"],
-      ["counter", "counter"],
-      ["bank", "bank"],
-      ["append", "list-append"],
-      ["list-append", "list-append"],
-      ["txn", "rw-register"],
-    ] as const
-  ) {
-    const lines: string[] = [];
-    const recorder = new Recorder(() => lines.length, (line) => lines.push(line));
-    const run = findWorkload(workload).start({
-      ...{ keys: 1, nodes: () => [node], random: seededRandom(1), now: () => 0 },
-      ...{ promisesApplied: false, hasIdempotency: false },
-    });
-    const pending = [...run.before ?? []];
-    for (let i = 0; i < 30; i++) {
-      // Drawing calls ahead makes some conditions fail.
-      while (pending.length < 3) pending.push(run.next(0));
-      const call = pending.shift()!;
-      const recorded = recorder.invoke(0, 0, call, "n1");
-      const timeouts = { serverTimeoutMs: 60_000, clientTimeoutMs: 60_000 };
-      const outcome = await call.perform(
-        new Session({ pick: () => node, ...timeouts, id: `${i}`, stopped: () => false }),
-      );
-      recorder.complete(recorded, outcome, 1);
-      run.saw?.(call, outcome);
+largeTest(
+  "each workload's EDN history, whole or reduced to Jepsen's fields, passes its Jepsen model",
+  async () => {
+    const client = memoryClient();
+    const handler = clientApi(() => client, () => {});
+    await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, handler);
+    const node = { name: "n1", http: `127.0.0.1:${server.addr.port}` } as SystemNode;
+    // The first request makes the gateway connect.
+    await handler(new Request("http://n1/leader"));
+    for (
+      const [workload, model] of [
+        ["register", "cas-register"],
+        ["durability", "cas-register"],
+        ["cas-register", "cas-register"],
+        ["kv", "cas-register"],
+        ["set", "set"],
+        ["counter", "counter"],
+        ["bank", "bank"],
+        ["append", "list-append"],
+        ["list-append", "list-append"],
+        ["txn", "rw-register"],
+      ] as const
+    ) {
+      const lines: string[] = [];
+      const recorder = new Recorder(() => lines.length, (line) => lines.push(line));
+      const run = findWorkload(workload).start({
+        ...{ keys: 1, nodes: () => [node], random: seededRandom(1), now: () => 0 },
+        ...{ promisesApplied: false, hasIdempotency: false },
+      });
+      const pending = [...run.before ?? []];
+      for (let i = 0; i < 30; i++) {
+        // Drawing calls ahead makes some conditions fail.
+        while (pending.length < 3) pending.push(run.next(0));
+        const call = pending.shift()!;
+        const recorded = recorder.invoke(0, 0, call, "n1");
+        const timeouts = { serverTimeoutMs: 60_000, clientTimeoutMs: 60_000 };
+        const outcome = await call.perform(
+          new Session({ pick: () => node, ...timeouts, id: `${i}`, stopped: () => false }),
+        );
+        recorder.complete(recorded, outcome, 1);
+        run.saw?.(call, outcome);
+      }
+      const whole = toEdn(lines);
+      const reduced = whole.replaceAll(/, :(input|output|node|error) .*$/gm, "}");
+      const { operations } = parseHistory(reduced, { nil: "absent" });
+      const { verdict } = model === "list-append" || model === "rw-register"
+        ? checkTransactions(operations, { model })
+        : check(operations, modelNamed({ name: model }));
+      assertEquals(verdict === "linearizable" ? "legal" : verdict, "legal", reduced);
+      const file = Deno.makeTempFileSync({ suffix: ".edn" });
+      try {
+        Deno.writeTextFileSync(file, whole);
+        assertEquals(
+          await main([file, "--model", model, "--jobs", "1"]),
+          0,
+          `${workload}: ${whole}`,
+        );
+      } finally {
+        Deno.removeSync(file);
+      }
+      assertEquals(await checkFolder(workload, lines, true), 0, workload);
+      const results = (text: string) =>
+        parseHistory(text, { nil: "absent" }).operations.map((
+          { input, output },
+        ) => [input, output]);
+      assertEquals(results(whole), results(lines.join("\n")), workload);
     }
-    const whole = toEdn(lines);
-    const reduced = whole.replaceAll(/, :(input|output|node|error) .*$/gm, "}");
-    const { operations } = parseHistory(reduced, { nil: "absent" });
-    const { verdict } = model === "list-append" || model === "rw-register"
-      ? checkTransactions(operations, { model })
-      : check(operations, modelNamed({ name: model }));
-    assertEquals(verdict === "linearizable" ? "legal" : verdict, "legal", reduced);
-    const file = Deno.makeTempFileSync({ suffix: ".edn" });
-    try {
-      Deno.writeTextFileSync(file, whole);
-      assertEquals(await main([file, "--model", model, "--jobs", "1"]), 0, `${workload}: ${whole}`);
-    } finally {
-      Deno.removeSync(file);
-    }
-    assertEquals(await checkFolder(workload, lines, true), 0, workload);
-    const results = (text: string) =>
-      parseHistory(text, { nil: "absent" }).operations.map(({ input, output }) => [input, output]);
-    assertEquals(results(whole), results(lines.join("\n")), workload);
-  }
-});
+  },
+);

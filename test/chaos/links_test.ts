@@ -8,6 +8,7 @@ import { ProxyLinks } from "../../scripts/support/link_proxy/proxy_links.ts";
 import type { Link, LinkEffect } from "../../chaos/types.ts";
 import { singleFrame } from "../../src/transport/frame_writer.ts";
 import { FrameType } from "../../src/transport/frame.ts";
+import { largeTest } from "../support/scale.ts";
 
 const PLAIN: Link = { from: "client", to: "n1" };
 const FRAMED: Link = { from: "n1", to: "n2" };
@@ -278,47 +279,52 @@ for (const effect of [{ kind: "reset" }, { kind: "flaky", meanMs: 20 }] as LinkE
   });
 }
 
-Deno.test("only complete Raft frames are duplicated or replayed, and original order is preserved", async () => {
-  await using bench = await startBench();
-  const { links, framed } = bench;
-  await links.set([FRAMED], { kind: "repeat", twice: 0.5, late: 0.5, renewMs: 50 });
-  const frame = (type: number, number: number) => {
-    const payload = new Uint8Array(300);
-    new DataView(payload.buffer).setUint32(0, number);
-    return singleFrame(type, payload);
-  };
-  let number = 0;
-  await until("frames were duplicated and replayed", async () => {
-    try {
-      using connection = await bench.dial(FRAMED);
-      await connection.write(frame(FrameType.Hello, number++));
-      for (let i = 0; i < 20; i++) {
-        await connection.write(frame(i % 2 === 0 ? FrameType.Raft : FrameType.Request, number++));
-        await new Promise((resolve) => setTimeout(resolve, 2));
+largeTest(
+  "only complete Raft frames are duplicated or replayed, and original order is preserved",
+  async () => {
+    await using bench = await startBench();
+    const { links, framed } = bench;
+    await links.set([FRAMED], { kind: "repeat", twice: 0.5, late: 0.5, renewMs: 50 });
+    const frame = (type: number, number: number) => {
+      const payload = new Uint8Array(300);
+      new DataView(payload.buffer).setUint32(0, number);
+      return singleFrame(type, payload);
+    };
+    let number = 0;
+    await until("frames were duplicated and replayed", async () => {
+      try {
+        using connection = await bench.dial(FRAMED);
+        await connection.write(frame(FrameType.Hello, number++));
+        for (let i = 0; i < 20; i++) {
+          await connection.write(frame(i % 2 === 0 ? FrameType.Raft : FrameType.Request, number++));
+          await new Promise((resolve) => setTimeout(resolve, 2));
+        }
+      } catch {
+        // The effect resets the link periodically, even before a dial has completed.
       }
-    } catch {
-      // The effect resets the link periodically, even before a dial has completed.
-    }
-    const { repeatedFrames, lateFrames } = await links.counters([FRAMED]);
-    return repeatedFrames > 5 && lateFrames > 5;
-  });
-  const seen = new Map<number, number>();
-  framed.received.forEach((_, connection) => {
-    let last = -1;
-    const own: number[] = [];
-    for (const { type, bytes } of new FrameSplitter().push(framed.bytes(connection))) {
-      const found = new DataView(bytes.buffer, bytes.byteOffset + FRAME_HEADER_BYTES).getUint32(0);
-      const times = (seen.get(found) ?? 0) + 1;
-      seen.set(found, times);
-      if (type !== FrameType.Raft) assertEquals(times, 1, `frame ${found} of type ${type}`);
-      // This connection's own frames arrive in order. Replayed frames are older than all of them.
-      if (own.length > 0 && found < own[0]!) continue;
-      own.push(found);
-      assert(found >= last, `frame ${found} after ${last}`);
-      last = found;
-    }
-  });
-});
+      const { repeatedFrames, lateFrames } = await links.counters([FRAMED]);
+      return repeatedFrames > 5 && lateFrames > 5;
+    });
+    const seen = new Map<number, number>();
+    framed.received.forEach((_, connection) => {
+      let last = -1;
+      const own: number[] = [];
+      for (const { type, bytes } of new FrameSplitter().push(framed.bytes(connection))) {
+        const found = new DataView(bytes.buffer, bytes.byteOffset + FRAME_HEADER_BYTES).getUint32(
+          0,
+        );
+        const times = (seen.get(found) ?? 0) + 1;
+        seen.set(found, times);
+        if (type !== FrameType.Raft) assertEquals(times, 1, `frame ${found} of type ${type}`);
+        // This connection's own frames arrive in order. Replayed frames are older than all of them.
+        if (own.length > 0 && found < own[0]!) continue;
+        own.push(found);
+        assert(found >= last, `frame ${found} after ${last}`);
+        last = found;
+      }
+    });
+  },
+);
 
 Deno.test("the proxy exits when its stdin closes", async () => {
   const script = fileURLToPath(new URL("../../chaos/links/proxy.ts", import.meta.url));

@@ -14,6 +14,7 @@ import type { SystemNode } from "../../chaos/types.ts";
 import { findWorkload, type WorkloadVariant } from "../../chaos/workloads/mod.ts";
 import { Recorder } from "../../chaos/workloads/recorder.ts";
 import { Session } from "../../chaos/workloads/session.ts";
+import { largeTest } from "../support/scale.ts";
 import { memoryClient } from "./memory_client.ts";
 
 /** Returns a connected gateway, and a count of its connections. */
@@ -147,18 +148,23 @@ Deno.test("an aborted transaction has failed, and needs no new connection", asyn
 for (
   const [name, isNative] of [["list-append", false], ["list-append", true], ["txn", true]] as const
 ) {
-  Deno.test(`${isNative ? "native" : "emulated"} ${name} reports lost updates only where they are forbidden`, async () => {
-    const check = (consistency: string) =>
-      runWorkload(createRacyStore(), name, { consistency, isNative });
-    assertEquals((await check("read-committed")).anomalies, undefined);
-    const { anomalies, calls } = await check("snapshot-isolation");
-    assertMatch(anomalies!.headline, /^Lost update: T1/);
-    assertEquals(anomalies!.examples![0], anomalies!.headline);
-    assertEquals(anomalies!.counts["dirty write"], undefined);
-    const section = renderTransactions(anomalies, calls);
-    assertStringIncludes(section, '<svg class="cycle"');
-    assertEquals(/;get(>|&)/.test(section), isNative);
-  });
+  largeTest(
+    `${
+      isNative ? "native" : "emulated"
+    } ${name} reports lost updates only where they are forbidden`,
+    async () => {
+      const check = (consistency: string) =>
+        runWorkload(createRacyStore(), name, { consistency, isNative });
+      assertEquals((await check("read-committed")).anomalies, undefined);
+      const { anomalies, calls } = await check("snapshot-isolation");
+      assertMatch(anomalies!.headline, /^Lost update: T1/);
+      assertEquals(anomalies!.examples![0], anomalies!.headline);
+      assertEquals(anomalies!.counts["dirty write"], undefined);
+      const section = renderTransactions(anomalies, calls);
+      assertStringIncludes(section, '<svg class="cycle"');
+      assertEquals(/;get(>|&)/.test(section), isNative);
+    },
+  );
 }
 
 Deno.test("a report counts the anomalies beyond those that it keeps as examples", async () => {

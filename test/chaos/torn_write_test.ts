@@ -3,6 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { applyTear, findTear, readImage } from "../../chaos/disks/appends.ts";
 import { TORN_WRITE } from "../../chaos/nemeses/torn_write.ts";
+import { largeTest } from "../support/scale.ts";
 
 /** Returns `length` bytes of data, padded with zeros to `size`. */
 function logOf(length, size = length) {
@@ -39,7 +40,7 @@ Deno.test("an append is torn at a sector boundary, also in a preallocated file",
   assertEquals(torn, logOf(1024, 8192));
 });
 
-Deno.test("any change other than one append rules a tear out", () => {
+largeTest("any change other than one append rules a tear out", () => {
   const changes = {
     "no change": () => {},
     "an append within a sector": (write) => write("log", logOf(1024)),

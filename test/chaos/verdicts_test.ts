@@ -18,6 +18,7 @@ import type {
   RecordedRun,
   WorkloadRun,
 } from "../../chaos/workloads/types.ts";
+import { largeTest } from "../support/scale.ts";
 
 function runOf(workload: string): WorkloadRun {
   return findWorkload(workload).start({
@@ -337,19 +338,34 @@ Deno.test("scan: a page with misordered or foreign keys is a violation", () => {
   );
 });
 
-Deno.test("the checker finds the same counterexample in a worker, and worker errors are reported", async () => {
-  const calls = callsOf([
-    ["write", { f: "put", key: "a", value: 1 }, ok({ status: 201, revision: 3 })],
-    ["read", { f: "get", key: "a" }, ok({ status: 404 })],
-  ]);
-  const evidence = { calls, faults: [], elections: [] };
-  const here = await checkRun(runOf("register"), evidence, false);
-  const there = await checkRunInWorker(runOf("register"), evidence, false, "register", () => false);
-  const { counterexample } = there.verdict!;
-  assertEquals(counterexample, here.verdict!.counterexample);
-  const failed = await checkRunInWorker(runOf("register"), evidence, false, "no such", () => false);
-  assertStringIncludes(failed.problem ?? "", "the checker's worker failed");
-});
+largeTest(
+  "the checker finds the same counterexample in a worker, and worker errors are reported",
+  async () => {
+    const calls = callsOf([
+      ["write", { f: "put", key: "a", value: 1 }, ok({ status: 201, revision: 3 })],
+      ["read", { f: "get", key: "a" }, ok({ status: 404 })],
+    ]);
+    const evidence = { calls, faults: [], elections: [] };
+    const here = await checkRun(runOf("register"), evidence, false);
+    const there = await checkRunInWorker(
+      runOf("register"),
+      evidence,
+      false,
+      "register",
+      () => false,
+    );
+    const { counterexample } = there.verdict!;
+    assertEquals(counterexample, here.verdict!.counterexample);
+    const failed = await checkRunInWorker(
+      runOf("register"),
+      evidence,
+      false,
+      "no such",
+      () => false,
+    );
+    assertStringIncludes(failed.problem ?? "", "the checker's worker failed");
+  },
+);
 
 Deno.test("predicate: two purchases of the last ticket are a violation", async () => {
   const check = (found: number[], final: number[]) => {

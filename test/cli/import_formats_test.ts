@@ -8,6 +8,7 @@ import { lockFlag } from "../../scripts/support/lock_file.ts";
 import { readDocument, sniffNdjson } from "../../src/cli/import/formats.ts";
 import { readTextFile } from "../../src/cli/input.ts";
 import { watchFiles } from "../../src/platform/deno/mod.ts";
+import { largeTest } from "../support/scale.ts";
 import { LoopbackCluster, seen } from "./backup/loopback_cluster.ts";
 import { run } from "./terminal.ts";
 
@@ -82,7 +83,7 @@ Deno.test("a key that a Consul session holds is named", async () => {
   assertMatch((await read(JSON.stringify([entry]))).warnings, /Consul session.*: leader/);
 });
 
-Deno.test("CSV rows and line numbers are right across the chunks of a large file", async () => {
+largeTest("CSV rows and line numbers are right across the chunks of a large file", async () => {
   const pairs = Array.from({ length: 9000 }, (_, i) => [`k${i}`, `a\r\n"${i}",\n`]);
   const rows = pairs.map(([key, value]) => `${key},"${value.replaceAll('"', '""')}"\r\n`);
   const file = `key,value\r\n${rows.join("")}`;
@@ -90,7 +91,7 @@ Deno.test("CSV rows and line numbers are right across the chunks of a large file
   assertMatch((await assertRejects(() => read(`${file}a,b,c`))).message, /^Line 27002: expected/);
 });
 
-Deno.test("a document needs a heap of a few times its size", async () => {
+largeTest("a document needs a heap of a few times its size", async () => {
   const rows = Array.from({ length: 300_000 }, (_, i) => `k${i},1\n`);
   const file = Deno.makeTempFileSync();
   Deno.writeTextFileSync(file, `key,value\n${rows.join("")}a,b,c\n`);

@@ -5,10 +5,11 @@ import fc from "fast-check";
 import { keyOfLatin1, keyTarget, latin1OfKey } from "../../src/client/encoding/key.ts";
 import { type Key, keyBytes } from "../../src/client/mod.ts";
 import { keyFromBase64Url, keyFromSegment, parseQuery } from "../../src/http/request_key.ts";
+import { scale } from "../support/scale.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 import { testSeed } from "../support/seed.ts";
 
-const RUNS = 300;
+const RUNS = scale(30, 300);
 /** Seed that fast-check prints on failure, so that the run can be replayed. */
 const seed = testSeed();
 
@@ -94,7 +95,7 @@ Deno.test("transactions accept any key", async () => {
       });
       await kv.atomic().delete(key).commit();
     }),
-    { numRuns: 100, seed },
+    { numRuns: scale(10, 100), seed },
   );
 });
 

@@ -5,6 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Kv, KvWatch } from "../../src/client/mod.ts";
 import { Api } from "../http/harness.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { largeTest } from "../support/scale.ts";
 import { FakeCluster, problemResponse } from "./fake_cluster.ts";
 
 const PREFIXES = Array.from({ length: 10 }, (_, i) => `p${i}/`);
@@ -73,7 +74,7 @@ Deno.test("each watch gets a separate stream behind a load balancer", async () =
   await watchTen(kv);
 });
 
-Deno.test("a slow consumer blocks no other watch and misses no event", async () => {
+largeTest("a slow consumer blocks no other watch and misses no event", async () => {
   const cluster = newCluster();
   await using kv = await cluster.connect();
   await using slow = kv.watch({ prefix: "" });

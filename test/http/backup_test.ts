@@ -17,6 +17,7 @@ import { encodeBase64Url } from "../../src/http/base64url.ts";
 import { BackupRoutes } from "../../src/http/backup/backup_routes.ts";
 import { stateHash, type StoreState, WHOLE_REVISION } from "../../src/store/mod.ts";
 import { MemoryLedger } from "../../src/node/memory_ledger.ts";
+import { largeTest } from "../support/scale.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
 import { Api, assertProblem, rawRequest } from "./harness.ts";
 
@@ -123,7 +124,7 @@ Deno.test("a dump without the state hash has the same content hash", async () =>
   assertEquals(decodeEnd(end.payload), { ...decodeEnd(whole.payload), stateHash: "0".repeat(16) });
 });
 
-Deno.test("a node limits the number of copies and releases unread ones", async () => {
+largeTest("a node limits the number of copies and releases unread ones", async () => {
   const api = new Api();
   await fill(api, 1000);
   const open = async () => await api.app.fetch(rawRequest("GET", `${BASE}/copy`));
@@ -168,48 +169,51 @@ Deno.test("a new copy is not evicted before its client can read it", async () =>
   for (const response of responses) await settled(api, response.arrayBuffer());
 });
 
-Deno.test("a copy is released soon after it is read, or when it retains too much memory", async () => {
-  const api = new Api();
-  const { store } = api.node;
-  const frozen: StoreState[] = [];
-  const freeze = store.freeze.bind(store);
-  store.freeze = () => {
-    const state = freeze();
-    frozen.push(state);
-    return state;
-  };
-  const isReleased = ({ records }: StoreState) => {
-    try {
-      return records.get("k0000") === undefined;
-    } catch {
-      return true;
-    }
-  };
-  await fill(api, 300);
-  const blocks = await blocksOf(api, `${BASE}/copy`);
-  assertEquals([blocks.at(-1)!.type, frozen.map(isReleased)], [BlockType.End, [false]]);
-  await api.scheduler.runFor(11_000);
-  assertEquals(frozen.map(isReleased), [true]);
+largeTest(
+  "a copy is released soon after it is read, or when it retains too much memory",
+  async () => {
+    const api = new Api();
+    const { store } = api.node;
+    const frozen: StoreState[] = [];
+    const freeze = store.freeze.bind(store);
+    store.freeze = () => {
+      const state = freeze();
+      frozen.push(state);
+      return state;
+    };
+    const isReleased = ({ records }: StoreState) => {
+      try {
+        return records.get("k0000") === undefined;
+      } catch {
+        return true;
+      }
+    };
+    await fill(api, 300);
+    const blocks = await blocksOf(api, `${BASE}/copy`);
+    assertEquals([blocks.at(-1)!.type, frozen.map(isReleased)], [BlockType.End, [false]]);
+    await api.scheduler.runFor(11_000);
+    assertEquals(frozen.map(isReleased), [true]);
 
-  const routes = new BackupRoutes({ ...api.routeParts(), ledger: new MemoryLedger(100_000) });
-  const small = await routes.copy(rawRequest("GET", `${BASE}/copy`), api.node, {
-    name: "",
-    hasGone: false,
-    signal: new AbortController().signal,
-  });
-  await api.scheduler.runFor(6_000);
-  assertEquals(
-    frozen.map(isReleased),
-    [true, false],
-    "a copy of unchanged records retains no extra memory",
-  );
-  await fill(api, 300);
-  // Push the old values out of the watch history, so that only the copy retains them.
-  for (let i = 0; i < 20; i++) await api.put("/key/large", "x".repeat(900_000));
-  await api.scheduler.runFor(6_000);
-  assertEquals(frozen.map(isReleased), [true, true]);
-  await assertRejects(() => small.arrayBuffer(), Error, "too much memory");
-});
+    const routes = new BackupRoutes({ ...api.routeParts(), ledger: new MemoryLedger(100_000) });
+    const small = await routes.copy(rawRequest("GET", `${BASE}/copy`), api.node, {
+      name: "",
+      hasGone: false,
+      signal: new AbortController().signal,
+    });
+    await api.scheduler.runFor(6_000);
+    assertEquals(
+      frozen.map(isReleased),
+      [true, false],
+      "a copy of unchanged records retains no extra memory",
+    );
+    await fill(api, 300);
+    // Push the old values out of the watch history, so that only the copy retains them.
+    for (let i = 0; i < 20; i++) await api.put("/key/large", "x".repeat(900_000));
+    await api.scheduler.runFor(6_000);
+    assertEquals(frozen.map(isReleased), [true, true]);
+    await assertRejects(() => small.arrayBuffer(), Error, "too much memory");
+  },
+);
 
 Deno.test("/changes returns the changes after a position, in order", async () => {
   const api = new Api();

@@ -4,6 +4,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { RESPONSE_STALLED_MS_MAX } from "../../src/base/limits.ts";
 import { StreamedResponse } from "../../src/node/api/response_budget.ts";
+import { largeTest } from "../support/scale.ts";
 import { failureOf } from "./fake_node.ts";
 import { Api, assertProblem } from "./harness.ts";
 
@@ -365,7 +366,7 @@ Deno.test("every read of a long value in a batch gets its result", async () => {
   assertEquals(responses.filter((one) => one[1] === 200 && one[3].value === value).length, 250);
 });
 
-Deno.test("long results of transactions and scans are built only as the client reads", async () => {
+largeTest("long results of transactions and scans are built only as the client reads", async () => {
   const api = new Api();
   const value = "x".repeat(500_000);
   for (const key of ["a", "b"]) await api.put(`/key/${key}`, value);

@@ -4,6 +4,7 @@
 import { assertEquals } from "@std/assert";
 import { requiredPermissions } from "../../src/http/access/permissions.ts";
 import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
+import { largeTest } from "../support/scale.ts";
 import { Api, assertProblem, type TestResponse } from "./harness.ts";
 
 const ABSENT = { "if-none-match": "*" };
@@ -144,7 +145,7 @@ Deno.test("a move renames a value of any size and requires access to both keys",
   assertEquals([...needs.roles].sort(), ["read", "write"]);
 });
 
-Deno.test("one read serializes only a limited number of large collections", async () => {
+largeTest("one read serializes only a limited number of large collections", async () => {
   const api = new Api();
   const keys = Array.from({ length: 12 }, (_, i) => `{tag}${String(i).padStart(2, "0")}`);
   for (const key of keys) await add(api, encodeURIComponent(key), list, names(10_000), ABSENT);

@@ -8,6 +8,7 @@ import { JsonFault, JsonScan } from "../../src/http/json/scan.ts";
 import { RequestError } from "../../src/http/problem.ts";
 import { TimeSlices } from "../../src/node/api/time_slices.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { scale } from "../support/scale.ts";
 import { testSeed } from "../support/seed.ts";
 import { Api, assertProblem } from "./harness.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
@@ -83,13 +84,21 @@ function randomText(random: SeededRandom): string {
 Deno.test("the scanner accepts the same input as JSON.parse, at any step size", () => {
   const random = new SeededRandom(SEED);
   let accepted = 0;
-  const texts = [...PIECES, "", " ", ...Array.from({ length: 20_000 }, () => randomText(random))];
+  const texts = [
+    ...PIECES,
+    "",
+    " ",
+    ...Array.from({ length: scale(4000, 20_000) }, () => randomText(random)),
+  ];
   for (const text of texts) {
     const expected = isJson(text);
     if (expected) accepted++;
     assertEquals(scanAccepts(text, 1 + random.int(40)), expected, JSON.stringify(text));
   }
-  assert(accepted > 5000 && accepted < texts.length - 5000, `${accepted} of ${texts.length}`);
+  assert(
+    accepted > texts.length / 4 && accepted < texts.length * 3 / 4,
+    `${accepted} of ${texts.length}`,
+  );
 });
 
 Deno.test("a large body parses to the same value while yielding to the event loop", async () => {

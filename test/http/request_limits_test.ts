@@ -6,6 +6,7 @@ import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { createApp } from "../../src/http/app.ts";
 import { BatchReads } from "../../src/http/batch/batch_reads.ts";
 import { DenoClock, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
+import { largeTest } from "../support/scale.ts";
 import { Api, rawRequest, readResponse } from "./harness.ts";
 
 const CALL = '["GET","/key/a",1000]';
@@ -38,7 +39,7 @@ Deno.test("deeply nested JSON in any field of a /calls batch returns 400", async
   assertEquals(response.status, 400);
 });
 
-Deno.test("JSON with too many values is rejected before it is parsed", async () => {
+largeTest("JSON with too many values is rejected before it is parsed", async () => {
   const api = new Api();
   const zeros = (count: number) => `[${"0,".repeat(count)}0]`;
   const items = { "content-type": "application/x-redis-list+json", "if-none-match": "*" };
@@ -54,31 +55,36 @@ Deno.test("JSON with too many values is rejected before it is parsed", async () 
   }
 });
 
-Deno.test("a large /calls batch yields to the event loop, and every call gets a result", async () => {
-  const api = new Api();
-  const clock = new DenoClock();
-  const app = createApp(api.node, {
-    clock,
-    digest: new NodeDigest(),
-    log: api.log,
-    requestTimeoutMs: 5000,
-    bodyIdleMs: 5000,
-    random: new DenoRandom(),
-  });
-  api.call = async (...given) => await readResponse(await app.fetch(rawRequest(...given)));
-  const reads = api.node.read.bind(api.node);
-  let [started, startedInFirstTurn] = [0, 0];
-  api.node.read = (...given) => {
-    if (started++ === 0) clock.defer(() => startedInFirstTurn = started);
-    // Each call takes CPU time, so that no machine can start them all in one time slice.
-    for (const endMs = performance.now() + 0.2; performance.now() < endMs;);
-    return reads(...given);
-  };
-  const response = await post(api, "/calls", `{"calls":[${Array(1000).fill(CALL)}]}`);
-  const responses = response.text.trimEnd().split("\n").flatMap((line) => JSON.parse(line).answers);
-  assertEquals(new Set(responses.map(([place]) => place)).size, 1000);
-  assert(startedInFirstTurn > 0 && startedInFirstTurn <= 256, `${startedInFirstTurn}`);
-});
+largeTest(
+  "a large /calls batch yields to the event loop, and every call gets a result",
+  async () => {
+    const api = new Api();
+    const clock = new DenoClock();
+    const app = createApp(api.node, {
+      clock,
+      digest: new NodeDigest(),
+      log: api.log,
+      requestTimeoutMs: 5000,
+      bodyIdleMs: 5000,
+      random: new DenoRandom(),
+    });
+    api.call = async (...given) => await readResponse(await app.fetch(rawRequest(...given)));
+    const reads = api.node.read.bind(api.node);
+    let [started, startedInFirstTurn] = [0, 0];
+    api.node.read = (...given) => {
+      if (started++ === 0) clock.defer(() => startedInFirstTurn = started);
+      // Each call takes CPU time, so that no machine can start them all in one time slice.
+      for (const endMs = performance.now() + 0.2; performance.now() < endMs;);
+      return reads(...given);
+    };
+    const response = await post(api, "/calls", `{"calls":[${Array(1000).fill(CALL)}]}`);
+    const responses = response.text.trimEnd().split("\n").flatMap((line) =>
+      JSON.parse(line).answers
+    );
+    assertEquals(new Set(responses.map(([place]) => place)).size, 1000);
+    assert(startedInFirstTurn > 0 && startedInFirstTurn <= 256, `${startedInFirstTurn}`);
+  },
+);
 
 Deno.test("a /calls stream that ends on an invalid batch reports the error", async () => {
   const api = new Api();

@@ -3,6 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { encodeBase64Url } from "../../src/http/base64url.ts";
+import { largeTest } from "../support/scale.ts";
 import { Api, assertProblem, rawRequest, type TestResponse } from "./harness.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
 import { SeededRandom } from "../sim/world/random.ts";
@@ -99,7 +100,7 @@ Deno.test("keysOnly omits values, and countOnly returns the count", async () => 
   assertEquals(counted.json.applied, { [PARTITION]: 3, [PARTITION + 1]: 3 });
 });
 
-Deno.test("countOnly is exact for more keys than a page examines", async () => {
+largeTest("countOnly is exact for more keys than a page examines", async () => {
   const api = new Api();
   for (let from = 10_000; from < 35_000; from += 500) {
     const operations = Array.from({ length: 500 }, (_, i) => (

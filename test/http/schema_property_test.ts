@@ -9,6 +9,7 @@ import { toRouteConfigs } from "../../src/http/openapi/spec.ts";
 import { KEY_PATH } from "../../src/http/route.ts";
 import { ROUTES } from "../../src/http/routes.ts";
 import { testSeed } from "../store/support.ts";
+import { IS_FULL_SCALE, scale } from "../support/scale.ts";
 import { Api, rawRequest } from "./harness.ts";
 
 /** The part of a zod object schema that this test uses. */
@@ -191,7 +192,8 @@ Deno.test("the /key handlers and their OpenAPI description accept the same reque
         } the request, but the handler returns ${response.status} ${text}`,
       );
     }),
-    { seed, numRuns: 800 },
+    { seed, numRuns: scale(80, 800) },
   );
+  if (!IS_FULL_SCALE) return;
   assert(accepted > 50 && rejected > 50, `${accepted} accepted, ${rejected} rejected`);
 });

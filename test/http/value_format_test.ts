@@ -13,6 +13,7 @@ import {
   storedContentType,
   valueMembers,
 } from "../../src/http/value_format.ts";
+import { largeTest } from "../support/scale.ts";
 import { assertRows, bytes, createRecord, rejected, TEXT } from "./unit_fixtures.ts";
 
 Deno.test("a content type is inferred if unspecified, and validated otherwise", () => {
@@ -61,7 +62,7 @@ Deno.test("a record may leave out its value", () => {
 Deno.test("line breaks between JSON tokens become spaces", () =>
   assertRows(oneLine, [["[1,\r\n2]", "[1,  2]"], ["[1]", "[1]"]]));
 
-Deno.test("large text stays a string, unless it has over a million control characters", () => {
+largeTest("large text stays a string, unless it has over a million control characters", () => {
   const encoding = (value) => JSON.parse(`{${valueMembers(value, "text/plain")}}`).encoding;
   const count = 2 ** 20;
   const values = ["\0".repeat(count) + "text", "\r\n\t".repeat(count), "\0".repeat(count + 1)];

@@ -12,6 +12,7 @@ import {
   V8ValueError,
 } from "../../src/deno_kv_data/v8_value.ts";
 import { Database } from "../../src/kv_connect/key_layout.ts";
+import { largeTest } from "../support/scale.ts";
 import { testSeed } from "../support/seed.ts";
 
 /** Serializes a value as Deno's client does. */
@@ -33,7 +34,7 @@ Deno.test("values are served in a V8 format version that Node can read", () => {
   assertEquals(value("application/octet-stream"), "\xff\x10I\x02");
 });
 
-Deno.test("random V8-serialized values are decoded correctly", () => {
+largeTest("random V8-serialized values are decoded correctly", () => {
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },

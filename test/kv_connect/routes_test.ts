@@ -18,6 +18,7 @@ import {
 } from "../../src/kv_connect/routes.ts";
 import { ResponseBudget } from "../../src/node/api/response_budget.ts";
 import { failureOf } from "../http/fake_node.ts";
+import { largeTest } from "../support/scale.ts";
 import { flush, VirtualClock } from "../support/virtual_clock.ts";
 import { ScriptedNode, unmet } from "./support.ts";
 import { BufferBudget } from "../../src/node/buffer_budget.ts";
@@ -202,23 +203,26 @@ Deno.test("a stopping node ends a watch cleanly", async () => {
   ]);
 });
 
-Deno.test("a node rejects a watch at its limit, and accepts one again after another ends", async () => {
-  let endLast;
-  const signal = { addEventListener: (_, listener) => endLast = listener };
-  const { node, post } = setUp({
-    responseBudget: {
-      connections: new ConnectionBudget(),
-      begin: () => ({ signal, countAs() {} }),
-    },
-  });
-  let count = 0;
-  const never = new Promise(() => {});
-  node.readMany = () => (count++, never);
-  for (let i = 0; i < KV_CONNECT_WATCHES_MAX; i++) post("db/watch", WATCH);
-  await flush();
-  await assertText(post("db/watch", WATCH), 503, "too many watches");
-  endLast();
-  post("db/watch", WATCH);
-  await flush();
-  assertEquals(count, KV_CONNECT_WATCHES_MAX + 1);
-});
+largeTest(
+  "a node rejects a watch at its limit, and accepts one again after another ends",
+  async () => {
+    let endLast;
+    const signal = { addEventListener: (_, listener) => endLast = listener };
+    const { node, post } = setUp({
+      responseBudget: {
+        connections: new ConnectionBudget(),
+        begin: () => ({ signal, countAs() {} }),
+      },
+    });
+    let count = 0;
+    const never = new Promise(() => {});
+    node.readMany = () => (count++, never);
+    for (let i = 0; i < KV_CONNECT_WATCHES_MAX; i++) post("db/watch", WATCH);
+    await flush();
+    await assertText(post("db/watch", WATCH), 503, "too many watches");
+    endLast();
+    post("db/watch", WATCH);
+    await flush();
+    assertEquals(count, KV_CONNECT_WATCHES_MAX + 1);
+  },
+);

@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import fc from "fast-check";
 import { MiB } from "../../src/base/limits/units.ts";
 import { ALL_HEALTHY, Capacity, moveBlocker, planMoves } from "../../src/partition/mod.ts";
+import { largeTest, scale } from "../support/scale.ts";
 import {
   createCluster,
   genesisMember,
@@ -110,7 +111,8 @@ class Model {
 
 const RESOURCES = ["memory", "disk"];
 const fill = (count, value) => Array(count).fill(value);
-const check = (...args) => fc.assert(fc.property(...args), { seed: testSeed(), numRuns: 150 });
+const check = (...args) =>
+  fc.assert(fc.property(...args), { seed: testSeed(), numRuns: scale(15, 150) });
 const anyResource = fc.constantFrom(...RESOURCES);
 const anySizes = fc.array(fc.integer({ min: 0, max: 300 }), { minLength: 1, maxLength: 16 });
 const anyLimits = (minLength, maxLength) =>
@@ -231,7 +233,7 @@ Deno.test("no move fills its target, and the moves end, through joins, a loss an
   });
 });
 
-Deno.test("a small node's share settles although replicas take far more than reported", () => {
+largeTest("a small node's share settles although replicas take far more than reported", () => {
   const error = fc.double({ min: 1, max: 1.8, noNaN: true });
   check(anyResource, anySizes, anyLimits(1, 1), error, (resource, sizes, [limit], error) => {
     const model = new Model(resource, sizes, fill(3, 100_000));

@@ -11,6 +11,7 @@ import {
   intendedVoters,
   planMoves,
 } from "../../src/partition/mod.ts";
+import { scale } from "../support/scale.ts";
 import {
   CLUSTER_ID,
   genesisMember,
@@ -125,7 +126,7 @@ Deno.test("any lost member can be removed from groups that have their majorities
     map = settle(map, createStatus([...dead, 1]));
     mustApply(map, { kind: "removeMember", nodeId: nodeId(1) });
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 200 });
+  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });
 
 Deno.test("a drain costs no replica because another member restarts or dies", () => {
@@ -169,5 +170,5 @@ Deno.test("after any losses and joins, a leader that has declared nobody dead mo
       assert(map.partitions.every(({ replicas }) => replicas.length >= 3));
     }
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 200 });
+  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });

@@ -9,6 +9,7 @@ import {
   MapIndex,
   planLeaders,
 } from "../../src/partition/mod.ts";
+import { scale } from "../support/scale.ts";
 import { createCluster, genesisMember, mustApply, nodeId, testSeed } from "./support.ts";
 import { drawFrom } from "./simulated_cluster.ts";
 
@@ -62,7 +63,7 @@ Deno.test("planLeaders() balances any assignment to within one and then plans no
       assertEquals(planLeaders(map, after, ALL_HEALTHY), []);
     },
   );
-  fc.assert(property, { seed, numRuns: 200 });
+  fc.assert(property, { seed, numRuns: scale(20, 200) });
 });
 
 Deno.test("planLeaders() plans no transfers when leader counts differ by at most one", () => {

@@ -11,6 +11,7 @@ import {
   planMoves,
 } from "../../src/partition/mod.ts";
 import { requiredLevel } from "../../src/partition/commands.ts";
+import { scale } from "../support/scale.ts";
 import { createCluster, memberDetails, mustApply, nodeId, testSeed } from "./support.ts";
 
 const join = (map, ...numbers) =>
@@ -277,5 +278,5 @@ Deno.test("no plan costs a majority that the proven, working members had", () =>
       }
     },
   );
-  fc.assert(property, { seed: testSeed(), numRuns: 200 });
+  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });

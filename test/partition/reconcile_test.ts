@@ -17,6 +17,7 @@ import {
   type ReconcileStep,
   type ReplicaRef,
 } from "../../src/partition/mod.ts";
+import { scale } from "../support/scale.ts";
 import { createCluster, memberDetails, nodeId, testSeed } from "./support.ts";
 import { applyChanges, drawFrom, leaveJoint, SimulatedCluster } from "./simulated_cluster.ts";
 
@@ -342,7 +343,7 @@ Deno.test("no replica becomes deletable while a leader with a stale map could st
     }
     finish(cluster, draw);
   });
-  fc.assert(property, { seed, numRuns: 250 });
+  fc.assert(property, { seed, numRuns: scale(25, 250) });
 });
 
 function beginRandomMove(

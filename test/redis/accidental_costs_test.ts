@@ -9,6 +9,7 @@ import { copyInto } from "../../src/redis_data/conversion.ts";
 import { LargeStream } from "../../src/redis_data/large_stream.ts";
 import { Stream } from "../../src/redis_data/stream.ts";
 import { CollectionEditBuilder } from "../../src/store/mod.ts";
+import { largeTest } from "../support/scale.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -16,7 +17,7 @@ function range<T>(count: number, make: (i: number) => T): T[] {
   return Array.from({ length: count }, (_, i) => make(i));
 }
 
-Deno.test("a transaction reads and sets hundreds of bits of a large bitmap", async () => {
+largeTest("a transaction reads and sets hundreds of bits of a large bitmap", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SETBIT", "seen", 8_000_000, 1);
@@ -69,7 +70,7 @@ Deno.test("repeated reads of a compressed value decompress it once", () => {
   });
 });
 
-Deno.test("a transaction rewrites a thousand hashes with one long field each", async () => {
+largeTest("a transaction rewrites a thousand hashes with one long field each", async () => {
   await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
   const client = await test.client();
   await client.pipeline(range(1000, (i) => ["HSET", `{q}${i}`, "data", "x".repeat(6000)]));
@@ -77,7 +78,7 @@ Deno.test("a transaction rewrites a thousand hashes with one long field each", a
   assertEquals(all.at(-1), range(1000, () => 1));
 });
 
-Deno.test("trimming a small share of a large sorted set changes its key once", async () => {
+largeTest("trimming a small share of a large sorted set changes its key once", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   for (let at = 0; at < 10_000; at += 2000) {

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { largeTest } from "../support/scale.ts";
 import type { TestClient } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -30,7 +31,7 @@ Deno.test("blocked clients are served in FIFO order", async () => {
   assertEquals(await pusher.call("LRANGE", "jobs", 0, -1), ["d"]);
 });
 
-Deno.test("concurrent blocked workers pop each job exactly once", async () => {
+largeTest("concurrent blocked workers pop each job exactly once", async () => {
   await using test = await TestRedisServer.open();
   const pusher = await test.client();
   const jobs = Array.from({ length: 300 }, (_, i) => `job${i}`);

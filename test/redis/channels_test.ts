@@ -2,6 +2,7 @@
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { largeTest } from "../support/scale.ts";
 import { encodeRequest, type TestClient } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -134,7 +135,7 @@ Deno.test("messages from a transaction or script are delivered only if it commit
   assertEquals(await takePushes(client), [["message", "a", "script"], ["message", "a", "keyless"]]);
 });
 
-Deno.test("RESET ends very many subscriptions at once, but not those that follow it", async () => {
+largeTest("RESET ends very many subscriptions at once, but not those that follow it", async () => {
   await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   const names = Array.from({ length: 10_000 }, (_, i) => `c${i}`);

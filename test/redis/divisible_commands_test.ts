@@ -8,6 +8,7 @@ import {
   TXN_OPERATIONS_MAX,
 } from "../../src/base/limits.ts";
 import { failureOf } from "../http/fake_node.ts";
+import { largeTest } from "../support/scale.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -63,17 +64,20 @@ Deno.test("pipelined commands keep their order and replies, whether or not they 
   }
 });
 
-Deno.test("MSET in one partition is one transaction up to the limit of MULTI, and succeeds beyond it", async () => {
-  await using test = await TestRedisServer.open();
-  test.node.isLeader = false;
-  const client = await test.client();
-  for (const count of [TXN_OPERATIONS_MAX + 1, TXN_ENTRY_OPERATIONS_MAX + 1]) {
-    const pairs = Array.from({ length: count }, (_, i) => [`{t}${i}`, 1]).flat();
-    assertEquals(await client.pipeline([["MSET", ...pairs]]), ["OK"]);
-    assertEquals(test.node.writes.splice(0).length === 1, count <= TXN_ENTRY_OPERATIONS_MAX);
-    assertEquals(await client.call("DBSIZE"), count);
-  }
-});
+largeTest(
+  "MSET in one partition is one transaction up to the limit of MULTI, and succeeds beyond it",
+  async () => {
+    await using test = await TestRedisServer.open();
+    test.node.isLeader = false;
+    const client = await test.client();
+    for (const count of [TXN_OPERATIONS_MAX + 1, TXN_ENTRY_OPERATIONS_MAX + 1]) {
+      const pairs = Array.from({ length: count }, (_, i) => [`{t}${i}`, 1]).flat();
+      assertEquals(await client.pipeline([["MSET", ...pairs]]), ["OK"]);
+      assertEquals(test.node.writes.splice(0).length === 1, count <= TXN_ENTRY_OPERATIONS_MAX);
+      assertEquals(await client.call("DBSIZE"), count);
+    }
+  },
+);
 
 for (const outcomes of [["none", "unknown"], ["unknown", "none"]] as const) {
   Deno.test(`a divided MSET returns UNKNOWN if its parts end as ${outcomes.join(", ")}`, async () => {
@@ -101,26 +105,29 @@ Deno.test("a divided DEL returns UNKNOWN if one part is applied and the other fa
   assertEquals(await client.call("MGET", "a", "far"), ["1", null]);
 });
 
-Deno.test("MGET reads one state, whatever the size of its values and of the reads before it", async () => {
-  await using test = await TestRedisServer.open();
-  const client = await test.client();
-  const value = "x".repeat(700_000);
-  await client.call("MSET", "{t}a", value, "{t}b", value, "{t}c", value);
-  const reads: (readonly string[])[] = [];
-  const readMany = test.node.readMany.bind(test.node);
-  test.node.readMany = async (partition, query, options) => {
-    const response = await readMany(partition, query, options);
-    if (response.ok) reads.push(query.keys);
-    return response;
-  };
-  for (const keys of [["{t}a", "{t}b", "{t}c"], ["{t}x", "{t}y", "{t}z"]]) {
-    for (const count of [0, 2, READ_RECORDS_MAX - 2]) {
-      const before = Array(count).fill(["GET", count === 2 ? "{t}a" : "{t}none"]);
-      await client.pipeline([...before, ["MGET", ...keys]]);
-      assertEquals(reads.at(-1)!.slice(-3), keys, `after ${count} reads`);
+largeTest(
+  "MGET reads one state, whatever the size of its values and of the reads before it",
+  async () => {
+    await using test = await TestRedisServer.open();
+    const client = await test.client();
+    const value = "x".repeat(700_000);
+    await client.call("MSET", "{t}a", value, "{t}b", value, "{t}c", value);
+    const reads: (readonly string[])[] = [];
+    const readMany = test.node.readMany.bind(test.node);
+    test.node.readMany = async (partition, query, options) => {
+      const response = await readMany(partition, query, options);
+      if (response.ok) reads.push(query.keys);
+      return response;
+    };
+    for (const keys of [["{t}a", "{t}b", "{t}c"], ["{t}x", "{t}y", "{t}z"]]) {
+      for (const count of [0, 2, READ_RECORDS_MAX - 2]) {
+        const before = Array(count).fill(["GET", count === 2 ? "{t}a" : "{t}none"]);
+        await client.pipeline([...before, ["MGET", ...keys]]);
+        assertEquals(reads.at(-1)!.slice(-3), keys, `after ${count} reads`);
+      }
     }
-  }
-});
+  },
+);
 
 Deno.test("MSET is one transaction even if the pipeline before it almost fills one", async () => {
   await using test = await TestRedisServer.open();

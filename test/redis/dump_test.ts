@@ -5,6 +5,7 @@ import { bytesFromLatin1 } from "../../src/base/bytes.ts";
 import { REDIS_DUMP_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { PayloadWriter } from "../../src/redis/dump_payload.ts";
 import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
+import { largeTest } from "../support/scale.ts";
 import { plain } from "./comparable_replies.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -37,23 +38,26 @@ async function dump(client, key) {
   return bytesFromLatin1(await client.call("DUMP", key));
 }
 
-Deno.test("RESTORE copies inline and large values of every type, with the given expiry", async () => {
-  await using test = await TestRedisServer.openUnhurried();
-  const client = await test.client();
-  await test.setTime(client, Date.now());
-  for (const [fill, [name, ...rest]] of [...listTypes(3), ...listTypes(1500)]) {
-    await client.pipeline([["DEL", "k"], ...fill]);
-    const read = async (key) => plain(await client.call(...name.split(" "), key, ...rest));
-    const payload = await dump(client, "k");
-    assertEquals(await client.call("RESTORE", "far", 100_000, payload, "REPLACE"), "OK");
-    assertEquals(await read("far"), await read("k"), name);
-    assertEquals(await client.call("TTL", "far"), 100);
-    await client.call("RESTORE", "far", 0, payload, "REPLACE");
-    assertEquals(await client.call("TTL", "far"), -1);
-    await client.call("RESTORE", "far", 1, payload, "REPLACE", "ABSTTL");
-    assertEquals(await client.call("EXISTS", "far"), 0);
-  }
-});
+largeTest(
+  "RESTORE copies inline and large values of every type, with the given expiry",
+  async () => {
+    await using test = await TestRedisServer.openUnhurried();
+    const client = await test.client();
+    await test.setTime(client, Date.now());
+    for (const [fill, [name, ...rest]] of [...listTypes(3), ...listTypes(1500)]) {
+      await client.pipeline([["DEL", "k"], ...fill]);
+      const read = async (key) => plain(await client.call(...name.split(" "), key, ...rest));
+      const payload = await dump(client, "k");
+      assertEquals(await client.call("RESTORE", "far", 100_000, payload, "REPLACE"), "OK");
+      assertEquals(await read("far"), await read("k"), name);
+      assertEquals(await client.call("TTL", "far"), 100);
+      await client.call("RESTORE", "far", 0, payload, "REPLACE");
+      assertEquals(await client.call("TTL", "far"), -1);
+      await client.call("RESTORE", "far", 1, payload, "REPLACE", "ABSTTL");
+      assertEquals(await client.call("EXISTS", "far"), 0);
+    }
+  },
+);
 
 Deno.test("a script and a transaction restore what they have just dumped", async () => {
   await using test = await TestRedisServer.openUnhurried();

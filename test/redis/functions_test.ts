@@ -5,6 +5,7 @@ import { bytesFromLatin1 } from "../../src/base/bytes.ts";
 import { REDIS_LIBRARIES_MAX, REDIS_LIBRARIES_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { PayloadWriter } from "../../src/redis/dump_payload.ts";
 import { LIBRARIES_KEY, toLibraryKey } from "../../src/base/library_keys.ts";
+import { largeTest } from "../support/scale.ts";
 import { openGuarded } from "./commands/calls.ts";
 import { plain } from "./comparable_replies.ts";
 import { defineExchanges } from "./exchanges.ts";
@@ -228,7 +229,7 @@ Deno.test("a token with prefixes cannot change the code that others run, nor lea
   assertEquals([await a.call("ACL", "WHOAMI"), await root.call("FCALL", "f", 0, "a/n")], ["a", 1]);
 });
 
-Deno.test("libraries beyond the limits are rejected", async () => {
+largeTest("libraries beyond the limits are rejected", async () => {
   await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   const half = `return '${"x".repeat(REDIS_LIBRARIES_SIZE_BYTES_MAX / 2)}'`;

@@ -9,6 +9,7 @@ import {
   measureWithin,
 } from "../../src/redis_data/geohash.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { largeTest } from "../support/scale.ts";
 import { testSeed } from "../support/seed.ts";
 import { defineExchanges } from "./exchanges.ts";
 import { TestRedisServer } from "./harness.ts";
@@ -57,7 +58,7 @@ Deno.test(defineExchanges("positions, distances and hashes have the digits of Re
   ["COMMAND GETKEYS GEORADIUSBYMEMBER cities store 1 m STORE store", ["cities", "store"]],
 ]));
 
-Deno.test("a search of a large index returns the nearest members", async () => {
+largeTest("a search of a large index returns the nearest members", async () => {
   await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   const members = Array.from(

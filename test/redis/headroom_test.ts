@@ -7,6 +7,7 @@ import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 import { PayloadWriter } from "../../src/redis/dump_payload.ts";
 import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
 import { encodeLibraries, measureDocument } from "../../src/redis_data/libraries.ts";
+import { largeTest } from "../support/scale.ts";
 import { testSeed } from "../support/seed.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
 
@@ -25,35 +26,38 @@ const SCRIPTS = [
   "for i = 1, 20 do redis.call('setrange', 'wide', 5e5, i) end",
 ];
 
-Deno.test("a node without headroom rejects requests that expand, and serves small ones", async () => {
-  const ledger = new MemoryLedger(16 * 2 ** 20);
-  await using test = await TestRedisServer.open({ clock: new ManualClock(), ledger });
-  const client = await test.client();
-  const [contentType, document] = [CONTENT_TYPES.list, JSON.stringify(Array(9000).fill(""))];
-  const put = { kind: "put", key: "document", value: bytesFromLatin1(document), contentType };
-  await test.node.write({ kind: "txn", compares: [], then: [put], else: [] }, undefined, {});
-  await client.call("MSET", ...Array.from({ length: 6000 }, (_, i) => `key:${i}`));
-  await client.call("RPUSH", "binary", new Uint8Array(20_000).fill(255));
-  const payload = new PayloadWriter("value");
-  payload.add({ contentType, value: document });
-  const requests = [
-    ["LLEN", "document"],
-    ["RESTORE", "copy", 0, bytesFromLatin1(payload.finish())],
-    ["DUMP", "binary"],
-    ["KEYS", "key:*"],
-    ["EVAL", "for i = 0, 5998, 2 do redis.call('del', 'key:' .. i) end", 0],
-    ...SCRIPTS.map((script) => ["EVAL", `redis.call('incr', 'runs') ${script}`, 0]),
-  ];
-  ledger.onAnnounced = () => false;
-  for (const request of requests) {
-    const [reply] = await client.pipeline([request]);
-    assertMatch(`${reply?.message}`, /this node has free/, request.slice(0, 2).join(" "));
-    assertEquals(await client.call("EVAL", "return redis.call('exists', 'runs')", 0), 0);
-  }
-  ledger.onAnnounced = () => true;
-  for (const request of requests) await client.call(...request);
-  assertEquals(await client.call("GET", "runs"), `${SCRIPTS.length}`);
-});
+largeTest(
+  "a node without headroom rejects requests that expand, and serves small ones",
+  async () => {
+    const ledger = new MemoryLedger(16 * 2 ** 20);
+    await using test = await TestRedisServer.open({ clock: new ManualClock(), ledger });
+    const client = await test.client();
+    const [contentType, document] = [CONTENT_TYPES.list, JSON.stringify(Array(9000).fill(""))];
+    const put = { kind: "put", key: "document", value: bytesFromLatin1(document), contentType };
+    await test.node.write({ kind: "txn", compares: [], then: [put], else: [] }, undefined, {});
+    await client.call("MSET", ...Array.from({ length: 6000 }, (_, i) => `key:${i}`));
+    await client.call("RPUSH", "binary", new Uint8Array(20_000).fill(255));
+    const payload = new PayloadWriter("value");
+    payload.add({ contentType, value: document });
+    const requests = [
+      ["LLEN", "document"],
+      ["RESTORE", "copy", 0, bytesFromLatin1(payload.finish())],
+      ["DUMP", "binary"],
+      ["KEYS", "key:*"],
+      ["EVAL", "for i = 0, 5998, 2 do redis.call('del', 'key:' .. i) end", 0],
+      ...SCRIPTS.map((script) => ["EVAL", `redis.call('incr', 'runs') ${script}`, 0]),
+    ];
+    ledger.onAnnounced = () => false;
+    for (const request of requests) {
+      const [reply] = await client.pipeline([request]);
+      assertMatch(`${reply?.message}`, /this node has free/, request.slice(0, 2).join(" "));
+      assertEquals(await client.call("EVAL", "return redis.call('exists', 'runs')", 0), 0);
+    }
+    ledger.onAnnounced = () => true;
+    for (const request of requests) await client.call(...request);
+    assertEquals(await client.call("GET", "runs"), `${SCRIPTS.length}`);
+  },
+);
 
 Deno.test("a library whose functions share a long description is rejected inside Lua", async () => {
   await using test = await TestRedisServer.openUnhurried();

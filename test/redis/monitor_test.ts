@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import * as limits from "../../src/base/limits.ts";
+import { largeTest } from "../support/scale.ts";
 import { encodeRequest, replies } from "./client.ts";
 import { openGuarded } from "./commands/calls.ts";
 import { until } from "./doubles.ts";
@@ -67,7 +68,7 @@ Deno.test("only an administrator that may read all keys monitors, and sees no to
   await until(() => !test.door.monitors.isActive);
 });
 
-Deno.test("a monitor that does not read is disconnected, and delays nobody", async () => {
+largeTest("a monitor that does not read is disconnected, and delays nobody", async () => {
   await using test = await TestRedisServer.open({
     clock: new ManualClock(),
     ledger: new MemoryLedger(2 ** 20),

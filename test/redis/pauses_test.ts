@@ -10,6 +10,7 @@ import { measureReply } from "../../src/redis_data/resp/reply_encoder.ts";
 import { Stream } from "../../src/redis_data/stream.ts";
 import { ConsumerGroup } from "../../src/redis_data/stream_group.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { largeTest } from "../support/scale.ts";
 
 const FAT = "x".repeat(1024 ** 2);
 const FAT_COUNT = 24;
@@ -37,7 +38,7 @@ function fat(kind, add) {
 
 const fatList = () => fat("list", (list) => list.splice(0, 0, FAT));
 
-Deno.test("a read of few large members pauses by their size", () => {
+largeTest("a read of few large members pauses by their size", () => {
   const hash = fat("hash", (hash, i) => hash.set(i + FAT, ""));
   const set = fat("set", (set, i) => set.add(i + FAT));
   const sorted = fat("zset", (set, i) => set.set(i + FAT, i));

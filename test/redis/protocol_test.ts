@@ -24,6 +24,7 @@ import {
   RequestParser,
 } from "../../src/redis/protocol/request_parser.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { scale } from "../support/scale.ts";
 import { testSeed } from "../support/seed.ts";
 import { replyText } from "../../src/redis_data/resp/reply_encoder.ts";
 
@@ -71,7 +72,7 @@ Deno.test("parsing does not depend on chunk boundaries", () => {
       const got = parse(all.map(encode).join(""), () => 1 + random.int(most));
       assertEquals(got.map(({ words }) => words), all);
     }),
-    { seed, numRuns: 100 },
+    { seed, numRuns: scale(10, 100) },
   );
 });
 

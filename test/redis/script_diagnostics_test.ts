@@ -1,6 +1,7 @@
 // Tests what scripts log, and the errors that are specific to this frontend's interpreter.
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { largeTest } from "../support/scale.ts";
 import { TestRedisServer } from "./harness.ts";
 
 Deno.test("redis.log writes its arguments to the node's log at the matching level", async () => {
@@ -26,11 +27,14 @@ Deno.test("an error names a line of the script only if the script is still on th
   assertEquals(tailCalled.message, "ERR boom");
 });
 
-Deno.test("the scripts of a transaction share the memory limit for retained arguments", async () => {
-  await using test = await TestRedisServer.openUnhurried();
-  const client = await test.client();
-  const script = "local s = ('x'):rep(1e6) for i = 1, 14 do redis.call('publish', 'c', s) end";
-  const scripts = Array(5).fill(["EVAL", script, 0]);
-  const results = await client.pipeline([["MULTI"], ...scripts, ["EXEC"]]);
-  assertStringIncludes(String(results.at(-1)), "exceeded the memory limit");
-});
+largeTest(
+  "the scripts of a transaction share the memory limit for retained arguments",
+  async () => {
+    await using test = await TestRedisServer.openUnhurried();
+    const client = await test.client();
+    const script = "local s = ('x'):rep(1e6) for i = 1, 14 do redis.call('publish', 'c', s) end";
+    const scripts = Array(5).fill(["EVAL", script, 0]);
+    const results = await client.pipeline([["MULTI"], ...scripts, ["EXEC"]]);
+    assertStringIncludes(String(results.at(-1)), "exceeded the memory limit");
+  },
+);

@@ -13,6 +13,7 @@ import {
   encodeCollection,
 } from "../../src/redis_data/codec.ts";
 import { expectInlineValue, plainValue } from "../../src/store/mod.ts";
+import { scale } from "../support/scale.ts";
 import { testSeed } from "../support/seed.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
@@ -59,7 +60,7 @@ Deno.test("a stream round-trips through a UTF-8 JSON document", () => {
       const read = decodeStoredCollection("stream", document);
       assertEquals(read, stream);
     }),
-    { seed: testSeed(), numRuns: 300 },
+    { seed: testSeed(), numRuns: scale(30, 300) },
   );
 });
 

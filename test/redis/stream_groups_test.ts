@@ -2,6 +2,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { largeTest } from "../support/scale.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -151,7 +152,7 @@ Deno.test("groups can be created, rewound and destroyed, and report their lag", 
   );
 });
 
-Deno.test("XREADGROUP without COUNT returns every pending entry of the consumer", async () => {
+largeTest("XREADGROUP without COUNT returns every pending entry of the consumer", async () => {
   await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
   const client = await test.client();
   const ids = Array.from({ length: 6000 }, (_, i) => `1-${i + 1}`);
@@ -164,28 +165,33 @@ Deno.test("XREADGROUP without COUNT returns every pending entry of the consumer"
   assertEquals(entries.map(([id]) => id), ids);
 });
 
-Deno.test("the groups and consumers of a large stream are changed and listed independently", async () => {
-  await using test = await TestRedisServer.open();
-  const client = await test.client();
-  const ids = Array.from({ length: 3000 }, (_, i) => `${i + 1}-0`);
-  await client.pipeline(ids.map((id) => ["XADD", "s", id, "field", "value"]));
-  for (const group of ["", "a", "ab", "b"]) {
-    await client.call("XGROUP", "CREATE", "s", group, 0);
-    await client.call("XREADGROUP", "GROUP", group, "ann", "COUNT", 1, "STREAMS", "s", ">");
-  }
-  await replies(
-    client,
-    "XREADGROUP GROUP b bob COUNT 2500 STREAMS s >",
-    "XREADGROUP GROUP b ann COUNT 1 STREAMS s >",
-    ...["MULTI", "XGROUP DESTROY s a", "XGROUP DESTROY s ab", "XGROUP CREATE s a 7-0", "EXEC"],
-  );
-  const groups = (await client.call("XINFO", "GROUPS", "s")).map(named);
-  assertEquals(
-    groups.map((group) => [group.name, group.consumers, group.pending, group["last-delivered-id"]]),
-    [["", 1, 1, "1-0"], ["a", 0, 0, "7-0"], ["b", 2, 2502, "2502-0"]],
-  );
-  const listPending = async (...range) =>
-    (await client.call("XPENDING", "s", "b", ...range)).map(([id]) => id);
-  assertEquals(await listPending("-", "+", 9, "ann"), ["1-0", "2502-0"]);
-  assertEquals(await listPending("5-0", "2400-0", 9999, "bob"), ids.slice(4, 2400));
-});
+largeTest(
+  "the groups and consumers of a large stream are changed and listed independently",
+  async () => {
+    await using test = await TestRedisServer.open();
+    const client = await test.client();
+    const ids = Array.from({ length: 3000 }, (_, i) => `${i + 1}-0`);
+    await client.pipeline(ids.map((id) => ["XADD", "s", id, "field", "value"]));
+    for (const group of ["", "a", "ab", "b"]) {
+      await client.call("XGROUP", "CREATE", "s", group, 0);
+      await client.call("XREADGROUP", "GROUP", group, "ann", "COUNT", 1, "STREAMS", "s", ">");
+    }
+    await replies(
+      client,
+      "XREADGROUP GROUP b bob COUNT 2500 STREAMS s >",
+      "XREADGROUP GROUP b ann COUNT 1 STREAMS s >",
+      ...["MULTI", "XGROUP DESTROY s a", "XGROUP DESTROY s ab", "XGROUP CREATE s a 7-0", "EXEC"],
+    );
+    const groups = (await client.call("XINFO", "GROUPS", "s")).map(named);
+    assertEquals(
+      groups.map((
+        group,
+      ) => [group.name, group.consumers, group.pending, group["last-delivered-id"]]),
+      [["", 1, 1, "1-0"], ["a", 0, 0, "7-0"], ["b", 2, 2502, "2502-0"]],
+    );
+    const listPending = async (...range) =>
+      (await client.call("XPENDING", "s", "b", ...range)).map(([id]) => id);
+    assertEquals(await listPending("-", "+", 9, "ann"), ["1-0", "2502-0"]);
+    assertEquals(await listPending("5-0", "2400-0", 9999, "bob"), ids.slice(4, 2400));
+  },
+);

@@ -13,6 +13,7 @@ import { CatchUp } from "../../src/replica/catch_up.ts";
 import { LogCacheStorage } from "../../src/replica/log_cache.ts";
 import type { SnapshotFile } from "../../src/replica/storage_interfaces.ts";
 import type { EntryRequest } from "../../src/wal/mod.ts";
+import { largeTest } from "../support/scale.ts";
 
 const FOLLOWER = 2;
 const ENTRY_BYTES = 840;
@@ -176,41 +177,44 @@ Deno.test("the entries after a snapshot stay on disk until its recipient has cau
   assertEquals(leader.log.held, undefined);
 });
 
-Deno.test("a lost, silent, stalled or removed follower holds no entries and slows no writes", async () => {
-  const ends: ((leader: Leader) => unknown)[] = [
-    (leader) => leader.catchUp.forget(FOLLOWER),
-    (leader) => {
-      const changes = [{ type: ConfChangeType.Remove, replicaId: FOLLOWER }];
-      const change = { kind: "v2", transition: 0, changes, context: new Uint8Array() } as const;
-      leader.core.applyConfChange(change, 100);
-    },
-    (leader) => {
-      const { status } = leader.core;
-      leader.core.status = () => {
-        const own = status.call(leader.core);
-        return { ...own, progress: own.progress.map((one) => ({ ...one, recentActive: false })) };
-      };
-      leader.nowMs += 6000;
-    },
-    (leader) => leader.nowMs += 131_000,
-    (leader) => {
-      leader.core.reportSnapshot(FOLLOWER, false);
-      leader.nowMs += 31_000;
-    },
-  ];
-  for (const end of ends) {
-    const leader = new Leader(100_000);
-    await leader.sendSnapshot();
-    leader.log.isHoldOverBudget = true;
-    leader.catchUp.tick();
-    leader.growTo(100);
-    assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [50, true]);
-    end(leader);
-    leader.catchUp.tick();
-    leader.growTo(2000);
-    assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [undefined, false]);
-  }
-});
+largeTest(
+  "a lost, silent, stalled or removed follower holds no entries and slows no writes",
+  async () => {
+    const ends: ((leader: Leader) => unknown)[] = [
+      (leader) => leader.catchUp.forget(FOLLOWER),
+      (leader) => {
+        const changes = [{ type: ConfChangeType.Remove, replicaId: FOLLOWER }];
+        const change = { kind: "v2", transition: 0, changes, context: new Uint8Array() } as const;
+        leader.core.applyConfChange(change, 100);
+      },
+      (leader) => {
+        const { status } = leader.core;
+        leader.core.status = () => {
+          const own = status.call(leader.core);
+          return { ...own, progress: own.progress.map((one) => ({ ...one, recentActive: false })) };
+        };
+        leader.nowMs += 6000;
+      },
+      (leader) => leader.nowMs += 131_000,
+      (leader) => {
+        leader.core.reportSnapshot(FOLLOWER, false);
+        leader.nowMs += 31_000;
+      },
+    ];
+    for (const end of ends) {
+      const leader = new Leader(100_000);
+      await leader.sendSnapshot();
+      leader.log.isHoldOverBudget = true;
+      leader.catchUp.tick();
+      leader.growTo(100);
+      assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [50, true]);
+      end(leader);
+      leader.catchUp.tick();
+      leader.growTo(2000);
+      assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [undefined, false]);
+    }
+  },
+);
 
 Deno.test("writes slow down but continue while the held entries exceed the budget", async () => {
   const leader = new Leader(100_000);

@@ -5,6 +5,7 @@ import { crc32 } from "node:zlib";
 import { bytesEqual } from "../../src/base/bytes.ts";
 import { DiskError } from "../../src/platform/ports.ts";
 import { SnapshotError } from "../../src/snapshot/mod.ts";
+import { largeTest } from "../support/scale.ts";
 import { chunksOf, confState, readAll, SnapshotRig, source } from "./rig.ts";
 
 /** Compares chunk lists. `assertEquals` would print megabytes on failure. */
@@ -92,7 +93,7 @@ Deno.test("SnapshotStore.open() rejects a newer format and names the file", asyn
   assert(error.message.includes(PATH) && error.message.includes("version 9"), error.message);
 });
 
-Deno.test("SnapshotStore.write() survives a crash at every disk call", async () => {
+largeTest("SnapshotStore.write() survives a crash at every disk call", async () => {
   for (const powerCut of [false, true]) {
     for (let call = 1;; call++) {
       const rig = new SnapshotRig(`crash ${powerCut} ${call}`);

@@ -15,6 +15,7 @@ import {
   type TransferMessage,
 } from "../../src/snapshot/mod.ts";
 import { Scheduler } from "../sim/world/clock.ts";
+import { largeTest } from "../support/scale.ts";
 import { chunksOf, readAll, SnapshotRig, source } from "./rig.ts";
 
 const CHUNKS = chunksOf(10, [1000, 700_000, 5, 2_000_000, 0, 300_000]);
@@ -217,32 +218,35 @@ Deno.test("a receiver rejects corrupt pieces, unwanted groups and snapshots that
   assertEquals(pair.installed, []);
 });
 
-Deno.test("a receiver that crashes at any disk call has either the complete file or none", async () => {
-  for (let call = 1;; call++) {
-    const pair = new Pair(`crash ${call}`);
-    const store = await pair.storeWithFile();
-    let calls = 0;
-    pair.to.disk.onCall = () => {
-      if (++calls === call) pair.to.kill({ powerCut: true });
-      return undefined;
-    };
-    const first = pair.send(store);
-    await pair.scheduler.runFor(300);
-    pair.to.disk.onCall = undefined;
-    if (calls < call) {
-      assert((await pair.scheduler.settle(first)).delivered);
-      return;
+largeTest(
+  "a receiver that crashes at any disk call has either the complete file or none",
+  async () => {
+    for (let call = 1;; call++) {
+      const pair = new Pair(`crash ${call}`);
+      const store = await pair.storeWithFile();
+      let calls = 0;
+      pair.to.disk.onCall = () => {
+        if (++calls === call) pair.to.kill({ powerCut: true });
+        return undefined;
+      };
+      const first = pair.send(store);
+      await pair.scheduler.runFor(300);
+      pair.to.disk.onCall = undefined;
+      if (calls < call) {
+        assert((await pair.scheduler.settle(first)).delivered);
+        return;
+      }
+      pair.sender.cancel("the peer died");
+      await pair.scheduler.settle(first);
+      pair.startReceiver();
+      const survived = await pair.scheduler.settle(readAll(pair.receiverStore));
+      if (survived !== undefined) assertEquals(survived, CHUNKS);
+      else assertEquals(pair.installed, []);
+      assert((await pair.scheduler.settle(pair.send(store))).delivered);
+      assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
     }
-    pair.sender.cancel("the peer died");
-    await pair.scheduler.settle(first);
-    pair.startReceiver();
-    const survived = await pair.scheduler.settle(readAll(pair.receiverStore));
-    if (survived !== undefined) assertEquals(survived, CHUNKS);
-    else assertEquals(pair.installed, []);
-    assert((await pair.scheduler.settle(pair.send(store))).delivered);
-    assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
-  }
-});
+  },
+);
 
 Deno.test("transfer messages round-trip through the codec and malformed input is rejected", () => {
   const metadata = { group: 3, index: 2 ** 40, term: 7, confState: new Uint8Array([1, 2]) };

@@ -14,6 +14,7 @@ import {
   toRefusedResults,
 } from "../../src/store/txn/batch.ts";
 import { InvariantError } from "../../src/base/assert.ts";
+import { scale } from "../support/scale.ts";
 import { bareKey, Driver, inSession, put, testSeed } from "./support.ts";
 import {
   after,
@@ -205,7 +206,7 @@ Deno.test("a committed batch has the effect of its members in sequence", () => {
     serial.advance(10);
     for (const key of "abc") assertEquals(batched.store.get(key), serial.store.get(key));
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 200 });
+  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });
 
 Deno.test("from level 24, a relative TTL starts at the commit, and an absolute one stays", () => {

@@ -12,6 +12,7 @@ import {
   type TxnCommand,
   type TxnOperation,
 } from "../../src/store/mod.ts";
+import { largeTest } from "../support/scale.ts";
 import { bareKey, Driver, inSession, put } from "./support.ts";
 import { scanStore } from "./scan.ts";
 
@@ -47,7 +48,7 @@ Deno.test("the cached result of 1,000 operations survives a snapshot and is repl
   assertEquals(textOf(driver, "n0"), "100");
 });
 
-Deno.test("encoding rejects a transaction with too many operations or comparisons", () => {
+largeTest("encoding rejects a transaction with too many operations or comparisons", () => {
   const encode = (command: TxnCommand) => () => encodeEnvelope({ timeMs: 0, command });
   const many = (length: number) => Array.from({ length }, () => increment("n"));
   encode(txn(many(TXN_ENTRY_OPERATIONS_MAX), { else: many(TXN_ENTRY_OPERATIONS_MAX) }))();

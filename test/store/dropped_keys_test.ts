@@ -11,6 +11,7 @@ import {
 import { DroppedKeys } from "../../src/store/dropped_keys.ts";
 import { matchesFilter } from "../../src/store/watch_history.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { largeTest } from "../support/scale.ts";
 import { testSeed } from "../support/seed.ts";
 
 const at = (revision, subIndex = 0) => ({ revision, subIndex });
@@ -45,7 +46,7 @@ Deno.test("a few dropped keys are told apart exactly, by key and by position", (
   assertEquals(matches(at(6)), [false, false, true, false, true]);
 });
 
-Deno.test("a flood of distinct keys takes bounded space, and spares other prefixes", () => {
+largeTest("a flood of distinct keys takes bounded space, and spares other prefixes", () => {
   const dropped = new DroppedKeys();
   const hex = () => random.int(2 ** 30).toString(16);
   drop(dropped, 0, ["config/a", ...numbered("page:", 50_000), ...numbered("", 50_000).map(hex)]);
@@ -56,7 +57,7 @@ Deno.test("a flood of distinct keys takes bounded space, and spares other prefix
   assert(encode(dropped).length < DROPPED_PREFIXES_MAX * 32);
 });
 
-Deno.test("the summary recovers from a flood, and forgets the oldest changes", () => {
+largeTest("the summary recovers from a flood, and forgets the oldest changes", () => {
   const dropped = new DroppedKeys();
   const flooded = drop(dropped, 0, numbered("user/", 5000));
   assert(dropped.mayMatch(key("user/4999x"), at(flooded - 1)));

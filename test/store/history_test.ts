@@ -3,6 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { HISTORY_EVENTS_MAX } from "../../src/base/limits.ts";
+import { largeTest } from "../support/scale.ts";
 import { Driver } from "./support.ts";
 import { eventsAfter } from "./events.ts";
 
@@ -36,7 +37,7 @@ Deno.test("trimming the history frees its memory and keeps the latest events", (
   assertEquals(eventsAfter(driver.store, last, 9)?.map(({ key }) => key), ["b"]);
 });
 
-Deno.test("a history whose ring has wrapped around can be trimmed to nothing and reused", () => {
+largeTest("a history whose ring has wrapped around can be trimmed to nothing and reused", () => {
   const driver = new Driver(Level.HistoryTrimAndReplicaCount);
   for (let i = 0; i < HISTORY_EVENTS_MAX + 10; i++) driver.put("a", "1");
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: HISTORY_EVENTS_MAX });

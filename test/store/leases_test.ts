@@ -8,6 +8,7 @@ import { LEASED_KEYS_MAX, LEASES_MAX } from "../../src/base/limits.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import type { Store, TxnCommand, TxnOperation } from "../../src/store/mod.ts";
 import { Leases } from "../../src/store/leases.ts";
+import { largeTest } from "../support/scale.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put } from "./support.ts";
 import { scanStore } from "./scan.ts";
 import { recordOf } from "./builders.ts";
@@ -125,7 +126,7 @@ Deno.test("below level Leases, clock steps expire cached results and are not in 
   assertEquals(twin.hash(), driver.hash());
 });
 
-Deno.test("the numbers of leases and of leased keys are limited", () => {
+largeTest("the numbers of leases and of leased keys are limited", () => {
   const driver = new Driver(Level.Leases);
   const many = (from: number, count: number) =>
     Array.from({ length: count }, (_, i) => held(`k${from + i}`, 1));

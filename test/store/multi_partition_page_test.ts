@@ -4,6 +4,7 @@ import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { READ_DOCUMENTS_WORK_BYTES_MAX, SCAN_EXAMINED_MAX } from "../../src/base/limits.ts";
 import { readMultiPartitionPage } from "../../src/store/multi_partition_page.ts";
+import { largeTest } from "../support/scale.ts";
 import { keysOf, pageQuery, prepareOf, putOf, times, txn } from "./builders.ts";
 import { Driver } from "./support.ts";
 
@@ -60,19 +61,22 @@ Deno.test("a page examines a limited number of records, even if all have expired
   assertEquals(read([store], { want: "keys" }, "pass"), ["", SCAN_EXAMINED_MAX - 1]);
 });
 
-Deno.test("a count ends its page by the records that it examines, not by those that it finds", () => {
-  const fill = (extra) => {
-    const driver = new Driver(Level.Tiering);
-    for (let i = 0; i < SCAN_EXAMINED_MAX; i++) driver.put(`k${i}`, "", extra);
-    return driver;
-  };
-  const countTwice = ({ store }) => {
-    const query = pageQuery({ want: "count", limit: 2 ** 32 - 1 });
-    const { count, left } = readMultiPartitionPage([store, store], query, "stop");
-    return [count, left];
-  };
-  assertEquals(countTwice(fill({})), [2 * SCAN_EXAMINED_MAX, []]);
-  const expired = fill({ ttlMs: 10 });
-  expired.advance(expired.timeMs + 20);
-  assertEquals(countTwice(expired), [0, [{ stores: [1] }]]);
-});
+largeTest(
+  "a count ends its page by the records that it examines, not by those that it finds",
+  () => {
+    const fill = (extra) => {
+      const driver = new Driver(Level.Tiering);
+      for (let i = 0; i < SCAN_EXAMINED_MAX; i++) driver.put(`k${i}`, "", extra);
+      return driver;
+    };
+    const countTwice = ({ store }) => {
+      const query = pageQuery({ want: "count", limit: 2 ** 32 - 1 });
+      const { count, left } = readMultiPartitionPage([store, store], query, "stop");
+      return [count, left];
+    };
+    assertEquals(countTwice(fill({})), [2 * SCAN_EXAMINED_MAX, []]);
+    const expired = fill({ ttlMs: 10 });
+    expired.advance(expired.timeMs + 20);
+    assertEquals(countTwice(expired), [0, [{ stores: [1] }]]);
+  },
+);

@@ -14,6 +14,7 @@ import {
   type TxnOperation,
 } from "../../src/store/mod.ts";
 import type { LeaseCaller } from "../../src/store/types.ts";
+import { largeTest } from "../support/scale.ts";
 import { generator } from "./random.ts";
 import { bareKey, Driver, inSession, put, testSeed } from "./support.ts";
 
@@ -136,7 +137,7 @@ const attach = (key: string, lease: number): TxnOperation => ({
   expiry: { kind: "lease", lease },
 });
 
-Deno.test("an owner that fills its lease quota leaves capacity for other owners", () => {
+largeTest("an owner that fills its lease quota leaves capacity for other owners", () => {
   const driver = new Driver(Level.Owners);
   for (let i = 0; i < LEASES_MAX; i++) {
     assertEquals(run(driver, { owner: A }, [grant("a")]).kind, "txn");
@@ -150,7 +151,7 @@ Deno.test("an owner that fills its lease quota leaves capacity for other owners"
   assertEquals(run(driver, { owner: A }, [grant("a")]).kind, "txn");
 });
 
-Deno.test("an owner that fills its quota of leased keys leaves capacity for other owners", () => {
+largeTest("an owner that fills its quota of leased keys leaves capacity for other owners", () => {
   for (const level of [Level.Owners - 1, Level.Owners]) {
     const driver = new Driver(level);
     const lease = run(driver, { owner: A }, [grant("a")]).revision;
@@ -179,7 +180,7 @@ Deno.test("a key can be attached only to a lease within the caller's prefixes", 
   ]);
 });
 
-Deno.test("a full quota of leased keys admits a key that it already counts", () => {
+largeTest("a full quota of leased keys admits a key that it already counts", () => {
   for (const level of [Level.Owners - 1, Level.Owners]) {
     const driver = new Driver(level);
     const foreign = run(driver, { owner: B }, [grant("b")]).revision;

@@ -6,6 +6,7 @@ import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { encodeEnvelope, StoreMachine, txnLimits } from "../../src/store/mod.ts";
 import { joinMembers } from "../../src/store/txn/batch.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { scale } from "../support/scale.ts";
 
 /** A comparison that always holds, and makes a transaction use the overlay. */
 const HOLDS = { target: "exists", key: "never", exists: false };
@@ -39,7 +40,7 @@ Deno.test("plain puts replace live, expired, leased and repeated keys as the ove
     expiry,
   });
   const drawPlain = () => put(random.pick([{ kind: "none" }, { kind: "after", ttlMs: 25 }]));
-  for (let round = 1; round <= 900; round++) {
+  for (let round = 1; round <= scale(60, 900); round++) {
     const isGrant = random.chance(0.1);
     const then = isGrant
       ? [{ kind: "grant", key: "k0", ttlMs: 45 }, put({ kind: "lease", lease: 0 })]

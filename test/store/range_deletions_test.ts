@@ -9,6 +9,7 @@ import { txnLimits } from "../../src/store/mod.ts";
 import { planDeletionStep, RangeDeletions } from "../../src/store/range_deletions.ts";
 import { Records } from "../../src/store/records/records.ts";
 import { LockTable } from "../../src/store/txn/lock_table.ts";
+import { scale } from "../support/scale.ts";
 import { bareKey, Driver, testSeed } from "./support.ts";
 import { scanStore } from "./scan.ts";
 import { recordOf, times } from "./builders.ts";
@@ -47,7 +48,7 @@ Deno.test("a range deletion removes exactly the keys written before it, across s
       assertEquals(driver.store.clearing(id)?.deletedCount, doomed.size);
     },
   );
-  fc.assert(property, { seed: testSeed(), numRuns: 200 });
+  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });
 
 Deno.test("a retried range deletion replays the first, whose result is retained for a limited time", () => {

@@ -6,6 +6,7 @@ import { CodecError } from "../../src/base/codec.ts";
 import { READABLE_LEVEL } from "../../src/base/levels.ts";
 import { InvariantError } from "../../src/base/assert.ts";
 import { SnapshotDecoder, Store } from "../../src/store/mod.ts";
+import { largeTest, scale } from "../support/scale.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put, testSeed } from "./support.ts";
 import { scanStore } from "./scan.ts";
 
@@ -53,7 +54,7 @@ Deno.test("ImageLoader rebuilds an equal state, which applies later entries iden
   assertEquals(twin.hash(), driver.hash());
 });
 
-Deno.test("a loaded state finds each of 70,000 keys, and no other key", () => {
+largeTest("a loaded state finds each of 70,000 keys, and no other key", () => {
   const keys = 70_000;
   const driver = new Driver();
   for (let i = 0; i < keys; i++) driver.put(`key-${i * 7919 % keys}`, `value ${i}`);
@@ -154,14 +155,14 @@ Deno.test("ImageLoader throws only CodecError on arbitrary bytes", () => {
       for (const [at, flip] of flips) bytes[at] ^= flip;
       tryLoad(bytes);
     }),
-    { seed, numRuns: 1500 },
+    { seed, numRuns: scale(150, 1500) },
   );
   const tail = fc.tuple(fc.integer({ min: 2, max: 8 }), fc.uint8Array({ maxLength: 100 }));
   fc.assert(
     fc.property(tail, ([item, rest]) => {
       tryLoad(Uint8Array.of(1, 1, ...new Array(24).fill(0), item, ...rest));
     }),
-    { seed, numRuns: 2000 },
+    { seed, numRuns: scale(200, 2000) },
   );
 });
 

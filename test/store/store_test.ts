@@ -12,6 +12,7 @@ import {
   HISTORY_EVENTS_MAX,
 } from "../../src/base/limits.ts";
 import type { Condition, TxnCompare } from "../../src/store/mod.ts";
+import { largeTest } from "../support/scale.ts";
 import { Driver, put } from "./support.ts";
 import { scanStore } from "./scan.ts";
 import {
@@ -155,27 +156,30 @@ Deno.test("txn compares an absent key as revision 0, and its value as unequal to
   ]);
 });
 
-Deno.test("absentSince distinguishes a key that stayed absent from one that was created and deleted", () => {
-  const driver = new Driver(Level.Absences);
-  const holds = (key: string, revision: number) => {
-    const compares = [{ target: "absentSince", key, revision }] as const;
-    const { result } = driver.apply({ kind: "txn", compares, then: [], else: [] });
-    return result.kind === "txn" && result.succeeded;
-  };
-  driver.put("old", "1", { ttlMs: 5 });
-  driver.put("lock", "1");
-  driver.apply({ kind: "delete", key: "lock" });
-  assertEquals([1, 2, 3].map((revision) => holds("lock", revision)), [false, true, true]);
-  assertEquals(holds("loch", 0), true);
-  assertEquals(holds("old", 3), false, "the key exists");
-  driver.advance(5);
-  assertEquals(holds("old", 3), true);
-  driver.reload();
-  assertEquals([holds("lock", 1), holds("lock", 2)], [false, true]);
-  for (let i = 0; i <= HISTORY_EVENTS_MAX; i++) driver.put("other");
-  assertEquals(holds("lock", 2), false, "the history does not reach back far enough");
-  assertEquals(holds("lock", driver.index), true);
-});
+largeTest(
+  "absentSince distinguishes a key that stayed absent from one that was created and deleted",
+  () => {
+    const driver = new Driver(Level.Absences);
+    const holds = (key: string, revision: number) => {
+      const compares = [{ target: "absentSince", key, revision }] as const;
+      const { result } = driver.apply({ kind: "txn", compares, then: [], else: [] });
+      return result.kind === "txn" && result.succeeded;
+    };
+    driver.put("old", "1", { ttlMs: 5 });
+    driver.put("lock", "1");
+    driver.apply({ kind: "delete", key: "lock" });
+    assertEquals([1, 2, 3].map((revision) => holds("lock", revision)), [false, true, true]);
+    assertEquals(holds("loch", 0), true);
+    assertEquals(holds("old", 3), false, "the key exists");
+    driver.advance(5);
+    assertEquals(holds("old", 3), true);
+    driver.reload();
+    assertEquals([holds("lock", 1), holds("lock", 2)], [false, true]);
+    for (let i = 0; i <= HISTORY_EVENTS_MAX; i++) driver.put("other");
+    assertEquals(holds("lock", 2), false, "the history does not reach back far enough");
+    assertEquals(holds("lock", driver.index), true);
+  },
+);
 
 Deno.test("a scan returns [start, end) in byte order, or its reverse", () => {
   const driver = new Driver();

@@ -3,6 +3,7 @@
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { ClusterClock } from "../../src/time/cluster_clock.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { largeTest } from "../support/scale.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -51,7 +52,7 @@ Deno.test("reports that an overloaded node reads late do not add up", () => {
   assert(Math.abs(clock.elapsedMs() - local.nowMs) < 100, `${clock.elapsedMs() - local.nowMs}`);
 });
 
-Deno.test("the backlogs of many short pauses do not put the clock ahead", () => {
+largeTest("the backlogs of many short pauses do not put the clock ahead", () => {
   const { local, clock } = createClock("abc");
   const random = new SeededRandom(1);
   const sentMs = { n1: 0, n2: 7 };

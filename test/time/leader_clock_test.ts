@@ -9,6 +9,7 @@ import { ClusterClock } from "../../src/time/cluster_clock.ts";
 import { PartitionTime } from "../../src/time/partition_time.ts";
 import { putOf, txn } from "../store/builders.ts";
 import { Driver, testSeed } from "../store/support.ts";
+import { scale } from "../support/scale.ts";
 
 const LIFE_MS = 1e10;
 const ERROR_MS_MAX = 100;
@@ -188,5 +189,5 @@ Deno.test("keys end within their bounds through steps, sleep, elections and down
       world.check();
     }
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 200, includeErrorInReport: true });
+  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200), includeErrorInReport: true });
 });

@@ -5,6 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Network } from "../../src/platform/ports.ts";
 import { FRAME_HEADER_BYTES, FrameType, writeFrameHeader } from "../../src/transport/frame.ts";
 import type { SeededRandom } from "../sim/world/random.ts";
+import { IS_FULL_SCALE, scale } from "../support/scale.ts";
 import { BAD_DATAGRAM, TestBench, type TestNode } from "./harness.ts";
 
 type Mutator = (bytes: Uint8Array) => boolean;
@@ -106,7 +107,7 @@ async function exercise(
 }
 
 Deno.test("corrupt frames are never delivered and each closes its link with one log line", async () => {
-  for (let seed = 1; seed <= 15; seed++) {
+  for (let seed = 1; seed <= scale(2, 15); seed++) {
     const { b, hits } = await exercise(seed, flipBits);
     // A repeated rejection within one minute is logged at debug level.
     const warnings = b.log.lines.filter(({ level, message }) =>
@@ -125,7 +126,7 @@ Deno.test("corrupt frames are never delivered and each closes its link with one 
 
 Deno.test("a mutated frame with valid checksums is either accepted or closes only its link", async () => {
   let closed = 0;
-  for (let seed = 1; seed <= 30; seed++) {
+  for (let seed = 1; seed <= scale(3, 30); seed++) {
     const { b } = await exercise(seed, forge);
     for (const { fields } of b.log.of("link from peer closed")) {
       closed += 1;
@@ -135,6 +136,7 @@ Deno.test("a mutated frame with valid checksums is either accepted or closes onl
       );
     }
   }
+  if (!IS_FULL_SCALE) return;
   assert(closed > 25, `${closed} links closed`);
 });
 

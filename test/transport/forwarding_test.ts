@@ -13,6 +13,7 @@ import {
   writeRequest,
 } from "../../src/transport/requests.ts";
 import { SendQueue } from "../../src/transport/send_queue.ts";
+import { IS_FULL_SCALE, scale } from "../support/scale.ts";
 import { TestBench, type TestNode } from "./harness.ts";
 
 const body = (...bytes: number[]) => new Uint8Array(bytes);
@@ -246,7 +247,7 @@ Deno.test("a response for an earlier incarnation of the requester is discarded",
 
 Deno.test("under random faults a request runs at most once, and never if reported as not sent", async () => {
   const seen = { responded: 0, "not-sent": 0, unknown: 0, unknownThatRan: 0 };
-  for (let seed = 1; seed <= 15; seed++) {
+  for (let seed = 1; seed <= scale(2, 15); seed++) {
     const bench = new TestBench(seed, { splitChance: 0.3 });
     const random = bench.random.stream("test");
     const [a, b] = await bench.cluster("a", "b");
@@ -286,6 +287,7 @@ Deno.test("under random faults a request runs at most once, and never if reporte
       } else seen.unknownThatRan += ran;
     }
   }
+  if (!IS_FULL_SCALE) return;
   assert(seen.responded > 500 && seen["not-sent"] > 500, JSON.stringify(seen));
   assert(seen.unknownThatRan > 50 && seen.unknown > seen.unknownThatRan, JSON.stringify(seen));
 });

@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { dialThrough } from "../../src/transport/relay.ts";
+import { scale } from "../support/scale.ts";
 import { TestBench, type TestNode } from "./harness.ts";
 
 const pathOf = (from: TestNode, to: string) =>
@@ -42,7 +43,7 @@ Deno.test("a relayed link becomes direct when its peer is seen at a new address"
 });
 
 Deno.test("a link returns to the direct path under load without losing or reordering a frame", async () => {
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= scale(1, 5); seed++) {
     const bench = new TestBench(seed, { delayMsMean: seed * 2 });
     const [a, b] = await bench.cluster("a", "b", "c");
     bench.network.partition(["a"], ["b"]);

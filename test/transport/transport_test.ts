@@ -5,12 +5,13 @@ import { DATAGRAM_QUEUE_BYTES_MAX, INBOUND_HANDSHAKES_MAX } from "../../src/base
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { PEER_QUEUE_BYTES_MAX } from "../../src/base/limits.ts";
 import { MessageType, newMessage } from "../../src/raft/mod.ts";
+import { scale } from "../support/scale.ts";
 import { TestBench } from "./harness.ts";
 
 const body = (...bytes: number[]) => new Uint8Array(bytes);
 
 Deno.test("Transport carries all kinds of frames between all nodes, in order", async () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= scale(2, 10); seed++) {
     const bench = new TestBench(seed, { splitChance: 0.4 });
     const nodes = await bench.cluster("a", "b", "c");
     const [a, b] = nodes;

@@ -5,6 +5,7 @@ import { VALUE_BUFFERED_BYTES_MAX, VALUE_FILES_OPEN_MAX } from "../../src/base/l
 import { DiskError } from "../../src/platform/ports.ts";
 import { fileNumberAt } from "../../src/values/format.ts";
 import { NO_QUOTA_BYTES } from "../sim/world/disk.ts";
+import { largeTest } from "../support/scale.ts";
 import { ValuesRig } from "./rig.ts";
 
 Deno.test("an appended value is readable at once, without the disk", () => {
@@ -23,7 +24,7 @@ Deno.test("small partitions close their files at 1 MiB", async () => {
   await replica.verify();
 });
 
-Deno.test("a full disk causes backpressure, loses nothing, and is retried", async () => {
+largeTest("a full disk causes backpressure, loses nothing, and is retried", async () => {
   const rig = new ValuesRig(1, { quotaBytes: 100_000 });
   const replica = rig.open();
   for (let i = 0; rig.store.hasRoom; i++) {

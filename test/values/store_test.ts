@@ -15,38 +15,43 @@ import { EntryType } from "../../src/raft/mod.ts";
 import { loadSnapshot } from "../../src/replica/snapshot_loader.ts";
 import { encodeEnvelope, StoreMachine } from "../../src/store/mod.ts";
 import { NO_QUOTA_BYTES } from "../sim/world/disk.ts";
+import { largeTest } from "../support/scale.ts";
 import { ValuesRig } from "./rig.ts";
 
-Deno.test("overwrites of a store's cold values keep the files within 1.6 times their size", async () => {
-  const rig = new ValuesRig();
-  const values = rig.store.open(1, 1, { cold: () => machine.store.cold });
-  const machine = new StoreMachine(NEWEST_LEVEL, NEWEST_LEVEL, values);
-  const expected = new Map();
-  let index = 0;
-  const apply = (command) =>
-    machine.apply(++index, 1, encodeEnvelope({ timeMs: 1, command }), true);
-  for (let round = 0; round < 8; round++) {
-    for (let i = 0; i < 1500; i++) {
-      const key = `key-${rig.random.int(3000)}`;
-      const value = new Uint8Array(1000).fill(index);
-      apply({ kind: "put", key, value, contentType: "text/plain" });
-      expected.set(key, latin1FromBytes(value));
+largeTest(
+  "overwrites of a store's cold values keep the files within 1.6 times their size",
+  async () => {
+    const rig = new ValuesRig();
+    const values = rig.store.open(1, 1, { cold: () => machine.store.cold });
+    const machine = new StoreMachine(NEWEST_LEVEL, NEWEST_LEVEL, values);
+    const expected = new Map();
+    let index = 0;
+    const apply = (command) =>
+      machine.apply(++index, 1, encodeEnvelope({ timeMs: 1, command }), true);
+    for (let round = 0; round < 8; round++) {
+      for (let i = 0; i < 1500; i++) {
+        const key = `key-${rig.random.int(3000)}`;
+        const value = new Uint8Array(1000).fill(index);
+        apply({ kind: "put", key, value, contentType: "text/plain" });
+        expected.set(key, latin1FromBytes(value));
+      }
+      apply({ kind: "trimHistory", sizeBytes: 0, limit: 10_000 });
+      while (machine.store.evict(Infinity) > 0);
+      await rig.settle(values.sync());
+      while (await rig.settle(values.compact()));
+      values.collect();
+      const { fileBytes, liveBytes } = values.usage();
+      assert(liveBytes > 0 && fileBytes <= 1.6 * liveBytes, `${fileBytes} bytes hold ${liveBytes}`);
     }
-    apply({ kind: "trimHistory", sizeBytes: 0, limit: 10_000 });
-    while (machine.store.evict(Infinity) > 0);
-    await rig.settle(values.sync());
-    while (await rig.settle(values.compact()));
-    values.collect();
-    const { fileBytes, liveBytes } = values.usage();
-    assert(liveBytes > 0 && fileBytes <= 1.6 * liveBytes, `${fileBytes} bytes hold ${liveBytes}`);
-  }
-  while (await rig.settle(values.scrub()));
-  const readAll = () => new Map(expected.keys().map((key) => [key, machine.store.get(key).value]));
-  assertEquals(await rig.settle(rig.store.read(readAll)), expected);
-  const { compactions, coldReads, blockingReads, damagedReads } = rig.store.stats();
-  assert(compactions > 0 && coldReads > 0);
-  assertEquals([blockingReads, damagedReads], [0, 0]);
-});
+    while (await rig.settle(values.scrub()));
+    const readAll = () =>
+      new Map(expected.keys().map((key) => [key, machine.store.get(key).value]));
+    assertEquals(await rig.settle(rig.store.read(readAll)), expected);
+    const { compactions, coldReads, blockingReads, damagedReads } = rig.store.stats();
+    assert(compactions > 0 && coldReads > 0);
+    assertEquals([blockingReads, damagedReads], [0, 0]);
+  },
+);
 
 /** Returns a replica whose keys have values of the given sizes, all cold and on the disk. */
 async function spilled(rig, partition, sizes) {
@@ -64,7 +69,7 @@ async function spilled(rig, partition, sizes) {
   return { values, machine };
 }
 
-Deno.test("a replica that waits for a lost value does not block the apply of others", async () => {
+largeTest("a replica that waits for a lost value does not block the apply of others", async () => {
   const rig = new ValuesRig();
   const keys = ["a", "b", "c", "d"];
   const sizes = keys.map((key) => [key, VALUE_FETCHED_BYTES_MAX / keys.length]);
@@ -82,21 +87,24 @@ Deno.test("a replica that waits for a lost value does not block the apply of oth
   assertEquals(healthy.prefetch(entry, () => []), undefined);
 });
 
-Deno.test("the search for a damaged entry yields to the event loop between inline values", async () => {
-  const rig = new ValuesRig();
-  const inline = Array.from({ length: 8 * VALUE_STEP_ENTRIES }, (_, i) => [`inline-${i}`, 1]);
-  const { values } = await spilled(rig, 1, [...inline, ["large", 100]]);
-  const countTurns = async () => {
-    let turns = 0;
-    rig.scheduler.afterEvent = () => turns++;
-    await rig.settle(values.scrub());
-    return turns;
-  };
-  const intactTurns = await countTurns();
-  rig.disk.rot("values/1-1/1.val", 50, 1);
-  assert(await countTurns() >= intactTurns + inline.length / VALUE_STEP_ENTRIES);
-  assertEquals(rig.store.stats().damagedFiles, 1);
-});
+largeTest(
+  "the search for a damaged entry yields to the event loop between inline values",
+  async () => {
+    const rig = new ValuesRig();
+    const inline = Array.from({ length: 8 * VALUE_STEP_ENTRIES }, (_, i) => [`inline-${i}`, 1]);
+    const { values } = await spilled(rig, 1, [...inline, ["large", 100]]);
+    const countTurns = async () => {
+      let turns = 0;
+      rig.scheduler.afterEvent = () => turns++;
+      await rig.settle(values.scrub());
+      return turns;
+    };
+    const intactTurns = await countTurns();
+    rig.disk.rot("values/1-1/1.val", 50, 1);
+    assert(await countTurns() >= intactTurns + inline.length / VALUE_STEP_ENTRIES);
+    assertEquals(rig.store.stats().damagedFiles, 1);
+  },
+);
 
 Deno.test("loading an image on a full disk waits instead of buffering the partition", async () => {
   const source = new StoreMachine(NEWEST_LEVEL, NEWEST_LEVEL);

@@ -13,6 +13,7 @@ import {
 } from "../../src/wal/format.ts";
 import { scanLog } from "../../src/wal/recovery.ts";
 import { SimDisk } from "../sim/world/disk.ts";
+import { scale } from "../support/scale.ts";
 import { describeModel, describeRecovered, LogModel } from "./model.ts";
 import { type Opened, WalRig } from "./rig.ts";
 
@@ -129,7 +130,8 @@ Deno.test("a bit flip before the mark damages the batch's groups, or all groups 
     [1, 2, 3, 4, 5, 6, 7, 8, 9],
     "the log must contain every frame type",
   );
-  for (const frame of frames) {
+  const lastOfEachType = new Map(frames.map((frame) => [frame.type, frame]));
+  for (const frame of scale([...lastOfEachType.values()], frames)) {
     const { type, segment, offset, end, named } = frame;
     // Corrupt every header byte and every ninth payload byte.
     for (let at = offset; at < end; at += at < offset + FRAME_HEADER_BYTES ? 1 : 9) {
@@ -214,7 +216,7 @@ Deno.test("damage after the mark is corruption if a later batch exists, and othe
   const last = frames.at(-1)!.batch;
   assert(frames.filter(({ batch }) => batch === last).length > 2);
   for (const { batch, segment, offset, end, type } of frames) {
-    for (let at = offset; at < end; at += 3) {
+    for (let at = offset; at < end; at += scale(29, 3)) {
       const damaged = rig.disk.clone();
       damaged.rot(segmentPath(segment), at, 1 << (at % 8));
       const { opened } = await reopen(damaged);

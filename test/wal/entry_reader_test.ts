@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Buffer } from "node:buffer";
 import type { Disk } from "../../src/platform/ports.ts";
 import type { Entry, Wal } from "../../src/wal/mod.ts";
+import { scale } from "../support/scale.ts";
 import { entriesFrom, indexes, WalRig } from "./rig.ts";
 
 const confState = new Uint8Array([1]);
@@ -74,7 +75,7 @@ function countReads(disk: Disk) {
 }
 
 Deno.test("readEntries() returns the final version of each entry, across restarts", async () => {
-  for (let seed = 0; seed < 6; seed++) {
+  for (let seed = 0; seed < scale(1, 6); seed++) {
     const rig = new WalRig(`model ${seed}`);
     const { random } = rig;
     let { wal } = await rig.open();

@@ -6,6 +6,7 @@ import { segmentName } from "../../src/wal/format.ts";
 import { readMark } from "../../src/wal/durable_mark.ts";
 import type { Log } from "../../src/platform/ports.ts";
 import type { Wal } from "../../src/wal/mod.ts";
+import { scale } from "../support/scale.ts";
 import { LogModel } from "./model.ts";
 import { entriesFrom, indexes, WalRig } from "./rig.ts";
 
@@ -139,7 +140,7 @@ Deno.test("Wal discards a segment whose preallocation ran out of space and keeps
   const calls = [["sync", 1], ["sync", 2], ["write", 1], ["write", 2], ["create", 1]] as const;
   for (const [kind, failing] of calls) {
     // The seed determines which unsynced data the power loss discards.
-    for (let seed = 1; seed <= 6; seed++) {
+    for (let seed = 1; seed <= scale(2, 6); seed++) {
       const rig = new WalRig(seed);
       await rig.open();
       rig.kill();

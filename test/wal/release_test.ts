@@ -3,6 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { segmentName } from "../../src/wal/format.ts";
 import { SimDisk } from "../sim/world/disk.ts";
+import { largeTest } from "../support/scale.ts";
 import { digestOf } from "./model.ts";
 import { BUSY, CONF, OPTIONS, pinnedLog, STUCK, stuckEntries } from "./pinned_log.ts";
 import { RecordingDisk } from "./recording_disk.ts";
@@ -76,7 +77,7 @@ Deno.test("relogged entries keep no old segment, and followers can still read th
   await assertRecovers(rig, stuckEntries());
 });
 
-Deno.test("a power cut at any step of relogging loses no entry", async () => {
+largeTest("a power cut at any step of relogging loses no entry", async () => {
   for (let step = 0, isCut = true; isCut; step++) {
     for (let variant = 0; variant < 4; variant++) {
       const { rig, wal } = await pinnedLog(`cut ${step} ${variant}`);
@@ -193,33 +194,36 @@ Deno.test("a copy that does not fit the disk does not block the log", async () =
   assert(isDurable);
 });
 
-Deno.test("a log that fills its disk starts and shrinks, with a power cut at any step", async () => {
-  const { rig: filled } = await pinnedLog("filled");
-  await filled.scheduler.runFor(200);
-  filled.kill();
-  // The last start or roll has found no room for the next segment.
-  filled.disk.remove(`wal/${segmentName(countSegments(filled))}`);
-  for (let step = 0, isCut = true; isCut; step++) {
-    const scheduled = new WalRig(`start ${step}`);
-    const disk: SimDisk = filled.disk.clone({
-      schedule: (delayMs, callback) => scheduled.scheduler.schedule(delayMs, callback),
-    });
-    const rig = Object.assign(scheduled, { disk });
-    disk.quotaBytes = disk.usedBytes();
-    let calls = 0;
-    isCut = false;
-    disk.onCall = () => {
-      if (calls++ !== step) return undefined;
-      isCut = true;
-      rig.kill({ powerCut: true });
-    };
-    const run = async () => {
-      rig.open(OPTIONS).then(({ wal }) => wal.relog(STUCK), () => {});
-      await rig.scheduler.runFor(3000);
-    };
-    await run();
-    if (isCut) await run();
-    assert(countSegments(rig) <= 4, `${countSegments(rig)} segments after step ${step}`);
-    await assertRecovers(rig, stuckEntries(), `step ${step}`);
-  }
-});
+largeTest(
+  "a log that fills its disk starts and shrinks, with a power cut at any step",
+  async () => {
+    const { rig: filled } = await pinnedLog("filled");
+    await filled.scheduler.runFor(200);
+    filled.kill();
+    // The last start or roll has found no room for the next segment.
+    filled.disk.remove(`wal/${segmentName(countSegments(filled))}`);
+    for (let step = 0, isCut = true; isCut; step++) {
+      const scheduled = new WalRig(`start ${step}`);
+      const disk: SimDisk = filled.disk.clone({
+        schedule: (delayMs, callback) => scheduled.scheduler.schedule(delayMs, callback),
+      });
+      const rig = Object.assign(scheduled, { disk });
+      disk.quotaBytes = disk.usedBytes();
+      let calls = 0;
+      isCut = false;
+      disk.onCall = () => {
+        if (calls++ !== step) return undefined;
+        isCut = true;
+        rig.kill({ powerCut: true });
+      };
+      const run = async () => {
+        rig.open(OPTIONS).then(({ wal }) => wal.relog(STUCK), () => {});
+        await rig.scheduler.runFor(3000);
+      };
+      await run();
+      if (isCut) await run();
+      assert(countSegments(rig) <= 4, `${countSegments(rig)} segments after step ${step}`);
+      await assertRecovers(rig, stuckEntries(), `step ${step}`);
+    }
+  },
+);

@@ -31,7 +31,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   {
     name: "batched-transaction-without-its-session",
     breaks: "a retried cross-partition transaction takes effect once",
-    recipe: killedBy("test/sim/scenarios/txn/batched_transactions_test.ts")("lost"),
+    recipe: killedBy("test/sim/scenarios/txn/batched_transactions_long_test.ts")("lost"),
     file: "src/client/calls/sender.ts",
     target: "encodeCall({ ...request, headers }, ",
     replacement: "encodeCall(headers && request, ",

@@ -4,7 +4,7 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const scenario = killedBy("test/sim/scenarios/time/absolute_deadlines_long_test.ts");
 const sleepTest = killedBy("test/sim/scenarios/time/sleep_long_test.ts");
-const holdTest = killedBy("test/sim/scenarios/time/expiry_holds_test.ts");
+const holdTest = killedBy("test/sim/scenarios/time/expiry_holds_long_test.ts");
 const storeTest = killedBy("test/store/wall_time_test.ts");
 
 export const CLOCK_MUTANTS: readonly Mutant[] = [
@@ -203,7 +203,7 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
   {
     name: "election-shortens-leases",
     breaks: "no lease ends early",
-    recipe: killedBy("test/sim/scenarios/time/lease_deadline_test.ts")("disturbance"),
+    recipe: killedBy("test/sim/scenarios/time/lease_deadline_long_test.ts")("disturbance"),
     file: "src/store/mutations.ts",
     target: "state.stepsMs += timeMs - state.timeMs;",
     replacement: "state.stepsMs += timeMs - state.timeMs - 1000;",

@@ -3,7 +3,7 @@
 import type { Mutant } from "../types.ts";
 
 const COLOCATION = {
-  recipe: "deno test -A --no-check test/sim/scenarios/txn/colocation_test.ts",
+  recipe: "deno test -A --no-check test/sim/scenarios/txn/colocation_long_test.ts",
   file: "src/node/txn/txn_colocation.ts",
 };
 const PLACEMENT = {

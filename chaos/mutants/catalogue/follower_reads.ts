@@ -4,7 +4,7 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const BREAKS = "a read sees every write committed before it started";
 const FOLLOWER_READS = "src/node/routing/follower_reads.ts";
-const scenario = killedBy("test/sim/scenarios/cluster/follower_reads_test.ts");
+const scenario = killedBy("test/sim/scenarios/cluster/follower_reads_long_test.ts");
 
 export const FOLLOWER_READ_MUTANTS: readonly Mutant[] = [
   {
@@ -44,7 +44,7 @@ export const FOLLOWER_READ_MUTANTS: readonly Mutant[] = [
   {
     name: "overdue-key-holds-up-a-shared-read",
     breaks: "failure-isolation",
-    recipe: killedBy("test/sim/scenarios/redis/overdue_reads_test.ts")("delays"),
+    recipe: killedBy("test/sim/scenarios/redis/overdue_reads_long_test.ts")("delays"),
     file: "src/node/serving/partition_reads.ts",
     target: "query.failsFast ? { keys: NO_KEYS, ranges, usesTime } : query;",
     replacement: "query;",

@@ -72,7 +72,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "full-tiered-follower-stops-its-partitions",
     breaks: "one full disk is no worse than one dead node",
-    recipe: killedBy("test/sim/scenarios/storage/tiered_full_disk_test.ts")("tiered"),
+    recipe: killedBy("test/sim/scenarios/storage/tiered_full_disk_long_test.ts")("tiered"),
     file: "src/node/disk/disk_admission.ts",
     target: "pressure.hasFollowerAtReserve(partition, shortage.shortMembers)",
     replacement:

@@ -4,8 +4,8 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const readOnly = killedBy("test/node/txn/read_only_txn_test.ts");
 const pins = killedBy("test/store/lease_pins_test.ts");
-const options = killedBy("test/sim/scenarios/txn/transact_options_test.ts");
-const snapshots = killedBy("test/sim/scenarios/txn/pinned_snapshots_test.ts");
+const options = killedBy("test/sim/scenarios/txn/transact_options_long_test.ts");
+const snapshots = killedBy("test/sim/scenarios/txn/pinned_snapshots_long_test.ts");
 const progress = killedBy("test/sim/scenarios/txn/transact_progress_long_test.ts");
 const sdk = killedBy("test/client/transact_test.ts");
 

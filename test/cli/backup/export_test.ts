@@ -2,6 +2,7 @@
 // cannot.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { largeTest } from "../../support/scale.ts";
 import { run } from "../terminal.ts";
 import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
 import { scanStore } from "../../store/scan.ts";
@@ -62,7 +63,7 @@ function valuesIn(file: string): { values: Set<string>; end: Record<string, unkn
   return { values: new Set(lines.map(({ value }) => value)), end };
 }
 
-Deno.test("an export is a consistent snapshot despite concurrent writes", async () => {
+largeTest("an export is a consistent snapshot despite concurrent writes", async () => {
   using folder = new Folder();
   await using cluster = await filled();
   const file = folder.file("all.ndjson");
@@ -73,31 +74,34 @@ Deno.test("an export is a consistent snapshot despite concurrent writes", async 
   assertEquals([values.size, end.oneMoment], [1, true]);
 });
 
-Deno.test("after losing its snapshot, an export restarts to a file and continues with a warning to a pipe", async () => {
-  using folder = new Folder();
-  await using cluster = await filled();
-  const file = folder.file("all.ndjson");
-  let losses = 0;
-  beforeSecondPage(cluster, () => {
-    if (++losses > 2) return;
-    cluster.node.forgetPinnedViews();
-    change(cluster);
-  });
-  const { code, err } = await run(["export", file, "-e", cluster.url]);
-  assertEquals(code, 0, err);
-  assertStringIncludes(err, "restarting the export");
-  const { values, end } = valuesIn(file);
-  assertEquals([values.size, end.oneMoment], [1, true]);
-  losses = 0;
-  const piped = await run(["export", "-e", cluster.url]);
-  assertEquals(piped.code, 0, piped.err);
-  assertStringIncludes(piped.err, "uses a later snapshot");
-  const lines = piped.out.trim().split("\n").map((line) => JSON.parse(line));
-  const { count, oneMoment, watchCursor } = lines.pop();
-  assertEquals([count, oneMoment], [KEYS, false]);
-  assertEquals(new Set(lines.map(({ key }) => key)).size, KEYS, "each key was exported once");
-  assert(watchCursor !== undefined);
-});
+largeTest(
+  "after losing its snapshot, an export restarts to a file and continues with a warning to a pipe",
+  async () => {
+    using folder = new Folder();
+    await using cluster = await filled();
+    const file = folder.file("all.ndjson");
+    let losses = 0;
+    beforeSecondPage(cluster, () => {
+      if (++losses > 2) return;
+      cluster.node.forgetPinnedViews();
+      change(cluster);
+    });
+    const { code, err } = await run(["export", file, "-e", cluster.url]);
+    assertEquals(code, 0, err);
+    assertStringIncludes(err, "restarting the export");
+    const { values, end } = valuesIn(file);
+    assertEquals([values.size, end.oneMoment], [1, true]);
+    losses = 0;
+    const piped = await run(["export", "-e", cluster.url]);
+    assertEquals(piped.code, 0, piped.err);
+    assertStringIncludes(piped.err, "uses a later snapshot");
+    const lines = piped.out.trim().split("\n").map((line) => JSON.parse(line));
+    const { count, oneMoment, watchCursor } = lines.pop();
+    assertEquals([count, oneMoment], [KEYS, false]);
+    assertEquals(new Set(lines.map(({ key }) => key)).size, KEYS, "each key was exported once");
+    assert(watchCursor !== undefined);
+  },
+);
 
 Deno.test("a cluster without snapshot scans is exported with a warning and oneMoment false", async () => {
   using folder = new Folder();

@@ -3,6 +3,7 @@
 
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { Kv } from "../../../src/client/client.ts";
+import { largeTest } from "../../support/scale.ts";
 import { run } from "../terminal.ts";
 import { failureOf, FakeNode } from "../../http/fake_node.ts";
 import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
@@ -151,7 +152,7 @@ Deno.test("a resumed import still fails for a partial collection before its chec
   assertMatch(err, /1 keys .*first pages.*: list\n/);
 });
 
-Deno.test("a resumed import counts only the complete keys since the last end line", async () => {
+largeTest("a resumed import counts only the complete keys since the last end line", async () => {
   const end = '{"done":true,"count":1}';
   const lines = [...LINES, end, parts("removed", "xy")[0], '{"key":"k","value":"v"}', end];
   for (let length = 1; length < lines.length; length++) {

@@ -8,6 +8,7 @@ import {
 } from "../../../src/base/limits.ts";
 import { readWatchCursor } from "../../../src/http/cursor_codec.ts";
 import { handleScan } from "../../../src/http/scan/scan_route.ts";
+import { largeTest } from "../../support/scale.ts";
 import {
   assertRows,
   createClient,
@@ -167,7 +168,7 @@ Deno.test("a scan reads nothing if its snapshot fails or a header is malformed",
   assertEquals(callsOf("scanPages"), []);
 });
 
-Deno.test("a scan counts the large values that it holds, and sends them in chunks", async () => {
+largeTest("a scan counts the large values that it holds, and sends them in chunks", async () => {
   const value = "v".repeat(SCAN_PAGES_SIZE_BYTES_MAX);
   for (const headers of [{}, LINES]) {
     const { deps, scan } = setUp(["ab"], value);

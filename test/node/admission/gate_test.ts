@@ -6,6 +6,7 @@ import { AdmissionGate } from "../../../src/node/admission/gate.ts";
 import { NodeMetrics } from "../../../src/node/metrics.ts";
 import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import { ConnectionAdmission } from "../../../src/redis/admission.ts";
+import { largeTest } from "../../support/scale.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 const MiB = 1024 * 1024;
@@ -188,7 +189,7 @@ Deno.test("only a request that names a timeout is rejected, and in time", async 
   assert(gone.state.endsWith("none"));
 });
 
-Deno.test("a request of fewer rounds may wait longer", async () => {
+largeTest("a request of fewer rounds may wait longer", async () => {
   const { gate, send, sendMany, tick } = setUp();
   sendMany(100_000);
   const [put, txn] = [Cost.call, Cost.document].map((baseCost) =>

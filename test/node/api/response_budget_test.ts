@@ -13,6 +13,7 @@ import {
 } from "../../../src/node/api/response_budget.ts";
 import { drainMicrotasks, Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 import { BufferBudget } from "../../../src/node/buffer_budget.ts";
+import { largeTest } from "../../support/scale.ts";
 
 const MAX = 1000;
 
@@ -59,7 +60,7 @@ Deno.test("a queued response starts when memory is freed", async () => {
   assertEquals(responseBudget.sizeBytes, MAX);
 });
 
-Deno.test("a reservation fails on timeout, on disconnect, and when the queue is full", async () => {
+largeTest("a reservation fails on timeout, on disconnect, and when the queue is full", async () => {
   const { scheduler, responseBudget, begin } = rig();
   const a = client("a");
   begin(a, 500);

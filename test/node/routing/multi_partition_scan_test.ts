@@ -20,6 +20,7 @@ import {
 import { INDEX_ONLY_QUERY, pageAfter, type PageQuery, txnLimits } from "../../../src/store/mod.ts";
 import { ValueReadError } from "../../../src/values/mod.ts";
 import { failure } from "../../../src/node/api/errors.ts";
+import { scale } from "../../support/scale.ts";
 import { NO_COLD_VALUES } from "../no_cold_values.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { Driver, put, testSeed } from "../../store/support.ts";
@@ -161,7 +162,7 @@ Deno.test("each node gets one request for all its partitions, and returns at mos
 Deno.test("a scan returns every record once and in order despite leader changes, older nodes and locks", async () => {
   const seed = testSeed();
   const random = new SeededRandom(seed);
-  for (let round = 0; round < 60; round++) {
+  for (let round = 0; round < scale(10, 60); round++) {
     const rig = new Rig(1 + random.int(12), 4);
     const values = new Map<string, string>();
     for (let i = random.int(200); i > 0; i--) {

@@ -7,6 +7,7 @@ import { failure } from "../../../src/node/api/errors.ts";
 import { RemoteFeeds } from "../../../src/node/routing/remote_feeds.ts";
 import { isAfter } from "../../../src/store/watch_position.ts";
 import { COLLECTION_MARKER, WHOLE_REVISION } from "../../../src/store/mod.ts";
+import { scale } from "../../support/scale.ts";
 import { testSeed } from "../../support/seed.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
@@ -100,7 +101,7 @@ class Partition {
 }
 
 Deno.test("every watcher gets exactly its changes, whatever the others do", async () => {
-  for (let seed = SEED; seed < SEED + 8; seed++) {
+  for (let seed = SEED; seed < SEED + scale(2, 8); seed++) {
     const random = seededRandom(seed);
     const pick = (items) => items[Math.floor(random() * items.length)];
     const partition = new Partition(random);

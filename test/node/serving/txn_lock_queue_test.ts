@@ -13,6 +13,7 @@ import { busy, NOT_LEADER } from "../../../src/node/api/errors.ts";
 import { PREPARE_WAIT_MS_MAX, TxnLockQueue } from "../../../src/node/serving/txn_lock_queue.ts";
 import { Incarnation, Scheduler, SimClock } from "../../sim/world/clock.ts";
 import { put } from "../../store/support.ts";
+import { largeTest } from "../../support/scale.ts";
 import { NO_COLD_VALUES } from "../no_cold_values.ts";
 import { attemptId, flush, reading, repeat, txn, writing } from "../doubles.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -155,18 +156,21 @@ Deno.test("neither a backlog of prepares nor a lagging clock delays a waiting wr
   assertEquals(await commit("y1"), ["write", "x2", "y2"]);
 });
 
-Deno.test("waiters are bounded in time and number, and prepares cannot crowd out writes", async () => {
-  const { prepare, write, run } = rig();
-  prepare("holder", 1, "x");
-  await run();
-  for (let i = 0; i < LOCK_QUEUE_WAITERS_MAX; i++) prepare(`p${i}`, 2, "x");
-  prepare("excess", 2, "x");
-  write("write", "x");
-  assertEquals(await run(), ["excess busy"]);
-  assertEquals(await run(300), ["write busy"]);
-  const rest = await run(400);
-  assert(rest.length === LOCK_QUEUE_WAITERS_MAX && rest.every((one) => one.endsWith(" busy")));
-});
+largeTest(
+  "waiters are bounded in time and number, and prepares cannot crowd out writes",
+  async () => {
+    const { prepare, write, run } = rig();
+    prepare("holder", 1, "x");
+    await run();
+    for (let i = 0; i < LOCK_QUEUE_WAITERS_MAX; i++) prepare(`p${i}`, 2, "x");
+    prepare("excess", 2, "x");
+    write("write", "x");
+    assertEquals(await run(), ["excess busy"]);
+    assertEquals(await run(300), ["write busy"]);
+    const rest = await run(400);
+    assert(rest.length === LOCK_QUEUE_WAITERS_MAX && rest.every((one) => one.endsWith(" busy")));
+  },
+);
 
 Deno.test("a deposed leader sends its waiters to the next leader", async () => {
   const { replica, partition, prepare, write, run } = rig();

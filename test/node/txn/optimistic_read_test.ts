@@ -6,6 +6,7 @@ import { READ_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { type OptimisticReadDeps, readAndValidate } from "../../../src/node/txn/optimistic_read.ts";
 import { failure } from "../../../src/node/api/errors.ts";
 import { Driver } from "../../store/support.ts";
+import { largeTest } from "../../support/scale.ts";
 import { createStub, OVERLOADED, peek, repeat } from "../doubles.ts";
 
 import type { ManyReadQuery } from "../../../src/store/types.ts";
@@ -110,7 +111,7 @@ Deno.test("slow rounds that fail leave time for a locking transaction", async ()
   assert(OPTIONS.timeoutMs - nowMs > 0.3 * OPTIONS.timeoutMs, `gave up after ${nowMs} ms`);
 });
 
-Deno.test("partitions share one size limit, however the large values are distributed", async () => {
+largeTest("partitions share one size limit, however the large values are distributed", async () => {
   const { drivers, reads, read } = rig(3);
   const sized = (mebibytes: number) => "x".repeat(mebibytes * 1024 * 1024);
   drivers[0].put("0a", sized(30));

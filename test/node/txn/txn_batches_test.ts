@@ -15,6 +15,7 @@ import { decodeEnvelope } from "../../../src/store/mod.ts";
 import { measureMember } from "../../../src/node/txn/txn_batches.ts";
 import { Scheduler } from "../../sim/world/clock.ts";
 import { bareKey, Driver } from "../../store/support.ts";
+import { largeTest } from "../../support/scale.ts";
 import { BOTH, createCoordinator, falseIn, PREPARED, RESERVED } from "./coordinator_fixture.ts";
 import { appliedAs, NO_PRESSURE, OVERLOADED, peek, repeat, txn } from "../doubles.ts";
 
@@ -329,24 +330,27 @@ Deno.test("the combiner groups a range with the writers of its keys, and with no
   assertEquals(turns, ["0", "abc", "d", "ef", "g"]);
 });
 
-Deno.test("a large transaction yields, sends its largest parts first, and is not recovered early", async () => {
-  const rig = new Rig();
-  rig.clock.defer = (callback) => rig.scheduler.schedule(0, callback);
-  const order = [];
-  rig.intercept = (partition, { kind }) => {
-    if (kind === "prepare") order.push(partition);
-    return kind === "settle" && order.length === 3 ? LOST : undefined;
-  };
-  const adds = (partition, length) => Array.from({ length }, (_, i) => add(`${partition}k${i}`));
-  const call = rig.start([...adds(0, 3000), ...adds(1, 4000), ...adds(2, 1)]);
-  assertEquals(await rig.finish([call]), ["unknown"]);
-  assertEquals(order, [1, 0, 2]);
-  order.length = 0;
-  await rig.recover(1050);
-  assertEquals(rig.value("0k0"), undefined);
-  await rig.recover(1200);
-  assertEquals(["0k2999", "1k3999", "2k0"].map((key) => rig.value(key)), ["1", "1", "1"]);
-});
+largeTest(
+  "a large transaction yields, sends its largest parts first, and is not recovered early",
+  async () => {
+    const rig = new Rig();
+    rig.clock.defer = (callback) => rig.scheduler.schedule(0, callback);
+    const order = [];
+    rig.intercept = (partition, { kind }) => {
+      if (kind === "prepare") order.push(partition);
+      return kind === "settle" && order.length === 3 ? LOST : undefined;
+    };
+    const adds = (partition, length) => Array.from({ length }, (_, i) => add(`${partition}k${i}`));
+    const call = rig.start([...adds(0, 3000), ...adds(1, 4000), ...adds(2, 1)]);
+    assertEquals(await rig.finish([call]), ["unknown"]);
+    assertEquals(order, [1, 0, 2]);
+    order.length = 0;
+    await rig.recover(1050);
+    assertEquals(rig.value("0k0"), undefined);
+    await rig.recover(1200);
+    assertEquals(["0k2999", "1k3999", "2k0"].map((key) => rig.value(key)), ["1", "1", "1"]);
+  },
+);
 
 Deno.test("a large transaction sends no prepare after its deadline", async () => {
   const rig = new Rig();

@@ -23,6 +23,7 @@ import {
 import { NO_USAGE } from "../../../src/node/txn/txn_parts.ts";
 import { RESERVATION_ID_MIN } from "../../../src/store/entries/envelope.ts";
 import { bareKey, Driver, put } from "../../store/support.ts";
+import { largeTest } from "../../support/scale.ts";
 import {
   appliedAs,
   createStub,
@@ -461,34 +462,43 @@ Deno.test("the size limits apply to the sum of the parts, however it is distribu
   assertEquals(await kindOf(append, 9, 8), "txn-too-large");
 });
 
-Deno.test("collections that exceed the response limit together are returned without their values", async () => {
-  const rig = new Rig(3, Level.CollectionDocuments);
-  const contentType = "application/x-redis-list+json";
-  const document = JSON.stringify(["x".repeat(1_000_000)]);
-  const { edits } = editsFromJson(contentType, document, true)!;
-  for (const i of [0, 1]) {
-    const then = [{ kind: "edit", key: `${i}list`, contentType, isNew: true, edits }] as const;
-    const compares = [{ target: "revision", key: `${i}list`, operator: "=", revision: 0 }] as const;
-    rig.drivers[i].apply({ kind: "txn", compares, then, else: [] });
-  }
-  rig.drivers[2].put("2big", document);
-  const countDocuments = async (first: number, second: number, plain: number) => {
-    const reads = [
-      ...Array(first).fill(get("0list")),
-      ...Array(second).fill(get("1list")),
-      ...Array(plain).fill(get("2big")),
-    ];
-    const { result } = await rig.run([], [...reads, put("2k")]);
-    await rig.finish(0);
-    assertEquals(rig.prepared(), [0, 0, 0]);
-    return result.results?.filter(({ record }) => record?.value === document).length ?? result.kind;
-  };
-  // As in one partition, 12 MiB hold 12 values, and only plain values can exceed the limit.
-  assertEquals(await countDocuments(11, 1, 0), 12);
-  assertEquals(await countDocuments(7, 6, 0), 12);
-  assertEquals(await countDocuments(20, 20, 5), 12);
-  assertEquals(await countDocuments(1, 1, 13), "txn-too-large");
-});
+largeTest(
+  "collections that exceed the response limit together are returned without their values",
+  async () => {
+    const rig = new Rig(3, Level.CollectionDocuments);
+    const contentType = "application/x-redis-list+json";
+    const document = JSON.stringify(["x".repeat(1_000_000)]);
+    const { edits } = editsFromJson(contentType, document, true)!;
+    for (const i of [0, 1]) {
+      const then = [{ kind: "edit", key: `${i}list`, contentType, isNew: true, edits }] as const;
+      const compares = [{
+        target: "revision",
+        key: `${i}list`,
+        operator: "=",
+        revision: 0,
+      }] as const;
+      rig.drivers[i].apply({ kind: "txn", compares, then, else: [] });
+    }
+    rig.drivers[2].put("2big", document);
+    const countDocuments = async (first: number, second: number, plain: number) => {
+      const reads = [
+        ...Array(first).fill(get("0list")),
+        ...Array(second).fill(get("1list")),
+        ...Array(plain).fill(get("2big")),
+      ];
+      const { result } = await rig.run([], [...reads, put("2k")]);
+      await rig.finish(0);
+      assertEquals(rig.prepared(), [0, 0, 0]);
+      return result.results?.filter(({ record }) => record?.value === document).length ??
+        result.kind;
+    };
+    // As in one partition, 12 MiB hold 12 values, and only plain values can exceed the limit.
+    assertEquals(await countDocuments(11, 1, 0), 12);
+    assertEquals(await countDocuments(7, 6, 0), 12);
+    assertEquals(await countDocuments(20, 20, 5), 12);
+    assertEquals(await countDocuments(1, 1, 13), "txn-too-large");
+  },
+);
 
 Deno.test("a transaction commits while one partition has not reached the new level", async () => {
   const rig = new Rig(2, Level.BindingVotes);

@@ -7,6 +7,7 @@ import { LargeHash, LargeList, LargeSortedSet } from "../../../src/redis_data/la
 import { ExcerptWriter } from "../../../src/store/collections/excerpts.ts";
 import { buildLists, CollectionEditBuilder } from "../../../src/store/mod.ts";
 import { testSeed } from "../../store/support.ts";
+import { largeTest, scale } from "../../support/scale.ts";
 
 const name = (i: number) => `m${String(i).padStart(5, "0")}`;
 
@@ -78,7 +79,7 @@ for (const [type, [Type, add, runs]] of Object.entries(TYPES)) {
       fc.property(steps, (own) => {
         assertEquals(runRemotely(Type, lists, own).outcome, runOn(Type, lists, own));
       }),
-      { seed: testSeed(), numRuns: 100 },
+      { seed: testSeed(), numRuns: scale(10, 100) },
     );
   });
 }
@@ -109,7 +110,7 @@ Deno.test("a request stops asking for a field whose items do not fit in an excer
   assertEquals([outcome, rounds], [undefined, 3]);
 });
 
-Deno.test("a request that reads or adds very many items gets all of them, if they fit", () => {
+largeTest("a request that reads or adds very many items gets all of them, if they fit", () => {
   const lists = build(LargeList, 5000, TYPES.list[1]);
   const pushAll = (list) => list.splice(0, 0, ...Array(5000).fill("x"));
   for (const steps of [[(list) => list.slice()], [pushAll]]) {

@@ -4,6 +4,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { REDIS_SCRIPT_MEMORY_BYTES_MAX } from "../../../src/base/limits.ts";
 import { GLOBALS, Interpreter } from "../../../src/redis/lua/interpreter.ts";
 import { LimitExceeded } from "../../../src/redis/lua/limits.ts";
+import { largeTest } from "../../support/scale.ts";
 import { createShortSlices, INTERPRETER_OPTIONS } from "./evaluate.ts";
 
 /** An amount of work that is far more than the interpreter does between two checks of the time. */
@@ -27,7 +28,7 @@ function createLua() {
   return { lua, state, counts, define };
 }
 
-Deno.test("strings of any length survive the growth of the memory, up to its limit", () => {
+largeTest("strings of any length survive the growth of the memory, up to its limit", () => {
   const { lua, state } = createLua();
   const texts = [0, 4096, 8192, 1, lua.sizeBytes / 2].map((length) => "\xff".repeat(length));
   for (const text of texts) lua.pushString(state, text);

@@ -9,6 +9,7 @@ import {
 import { SWITCH_MASTER_CHANNEL } from "../../../src/redis/push/channel_access.ts";
 import { Channels } from "../../../src/redis/push/channels.ts";
 import { CommandError } from "../../../src/redis_data/command_error.ts";
+import { largeTest } from "../../support/scale.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { asyncSpy, createClient, createPrincipal, spy } from "../doubles.ts";
 import { ALONE } from "./support.ts";
@@ -30,7 +31,7 @@ Deno.test("a client that leaves is removed from channels, patterns and shard cha
   assertEquals(["own", "shared"].map((name) => channels.hasSubscriber(name)), [false, true]);
 });
 
-Deno.test("patterns are admitted up to their limits, and unsubscribing makes room", () => {
+largeTest("patterns are admitted up to their limits, and unsubscribing makes room", () => {
   const longCount = REDIS_PATTERNS_SIZE_BYTES_MAX / REDIS_PATTERN_SIZE_BYTES_MAX;
   for (
     const [count, length] of [[REDIS_PATTERNS_MAX, 1], [longCount, REDIS_PATTERN_SIZE_BYTES_MAX]]

@@ -19,6 +19,7 @@ import {
 import { ErrorReply } from "../../../src/redis_data/resp/reply.ts";
 import type { RecordView } from "../../../src/store/types.ts";
 import { failureOf } from "../../http/fake_node.ts";
+import { largeTest } from "../../support/scale.ts";
 import { runTurns } from "../../support/virtual_clock.ts";
 import { hasRevision, largeRecord, numbered, put, record, spy } from "../doubles.ts";
 import {
@@ -203,7 +204,7 @@ Deno.test("a read of an expired key goes through the log unless it is stale, and
   }
 });
 
-Deno.test("a read whose comparisons exceed one log entry becomes a long request", async () => {
+largeTest("a read whose comparisons exceed one log entry becomes a long request", async () => {
   const keys = numbered(TXN_COMPARES_MAX);
   const readAll = toCommand("", (txn) => (keys.forEach((key) => txn.get(key)), 1));
   const commit = (next) =>

@@ -19,6 +19,7 @@ import { OutOfTime } from "../../../src/redis/speculation/slices.ts";
 import { ErrorReply } from "../../../src/redis_data/resp/reply.ts";
 import { buildLists } from "../../../src/store/mod.ts";
 import type { RecordView } from "../../../src/store/types.ts";
+import { largeTest } from "../../support/scale.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { editsOfSet, largeRecord, numbered, record, spy } from "../doubles.ts";
@@ -122,7 +123,7 @@ Deno.test("a long request may hold its limit of memory exactly", async () => {
   }
 });
 
-Deno.test("deferred effects count against the memory of a long request", async () => {
+largeTest("deferred effects count against the memory of a long request", async () => {
   const effect = spy();
   const command = toCommand("k", (txn) => {
     for (let i = 0; i < REDIS_LONG_HELD_BYTES_MAX / 100; i++) txn.afterCommit(effect);
@@ -237,7 +238,7 @@ Deno.test("a read of an expired key goes through the log unless it is stale, and
   }
 });
 
-Deno.test("a read whose comparisons exceed one log entry runs on a snapshot", async () => {
+largeTest("a read whose comparisons exceed one log entry runs on a snapshot", async () => {
   for (const [excess, expected] of [[0, "commit"], [1, "pin 7"]]) {
     const keyspace = new FakeKeyspace().script("read", TIMEOUT);
     const keys = numbered(TXN_COMPARES_MAX + excess);

@@ -1,6 +1,7 @@
 // Checks that the simulator accounts for every size and count limit.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { scale } from "../../support/scale.ts";
 import { BOUNDS } from "../workloads/api/rounds/bounds.ts";
 import { findCausingLimit } from "../workloads/api/rejections.ts";
 import { SeededRandom } from "../world/random.ts";
@@ -36,7 +37,7 @@ Deno.test("every range is below the production value, and takes effect", () => {
 });
 
 Deno.test("drawn limits keep their relations", () => {
-  for (let seed = 0; seed < 200; seed++) {
+  for (let seed = 0; seed < scale(20, 200); seed++) {
     const limits = drawLimits(new SeededRandom(seed));
     for (const [larger, smaller, factor] of RELATIONS) {
       const [most, least] = [larger, smaller].map((name) => limits[name] ?? limit(name));

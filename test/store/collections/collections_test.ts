@@ -18,6 +18,7 @@ import {
   txnLimits,
   type TxnOperation,
 } from "../../../src/store/mod.ts";
+import { largeTest } from "../../support/scale.ts";
 import { generator } from "../random.ts";
 import { Driver, imageOf, loaded, put, testSeed } from "../support.ts";
 import { itemOf, plain, whole } from "./support.ts";
@@ -64,92 +65,95 @@ function splice(
   return { kind: "edit", key, contentType, isNew: lists === undefined, edits: builder.take() };
 }
 
-Deno.test("large collections match an array model under random operations, on every replica", () => {
-  const random = generator(testSeed());
-  const driver = new Driver(Level.LargeCollections);
-  const model = new Map<string, string[] | "plain">();
-  const replicas: Store[] = [];
-  const frozen: { state: ReturnType<Store["freeze"]>; expected: Map<string, string[]> }[] = [];
-  const keys = ["a", "b", "c", "d"];
-  const longOnes = () =>
-    new Map([...model].flatMap(([key, held]) => held === "plain" ? [] : [[key, [...held]]]));
-  for (let step = 0; step < 600; step++) {
-    const { store } = driver;
-    const key = keys[random(4)];
-    const other = keys[random(4)];
-    const held = model.get(key);
-    const lists = store.lists(key);
-    const apply = (command: Command): CommandResult["kind"] => {
-      const { result } = driver.apply(command);
-      const data = encodeEnvelope({ timeMs: driver.timeMs, command });
-      for (const replica of replicas) replica.apply(driver.index, data, driver.term);
-      return result.kind;
-    };
-    const commit = (...then: TxnOperation[]): CommandResult["kind"] => {
-      const txn = txnOn(store, ...then);
-      if (random(5) > 0 || then.some(({ kind }) => kind === "move")) return apply(txn);
-      // Commits the transaction through two-phase commit instead.
-      const attempt = { node: "a", boot: 1, number: step };
-      const limited = { ...txn, limits: txnLimits() };
-      const kind = apply({ kind: "prepare", attempt, participants: [1, 2], txn: limited });
-      if (kind !== "prepared") return kind;
-      if (replicas.length < 5 && random(9) === 0) replicas.push(loaded(imageOf(store)));
-      return apply({ kind: "settle", attempt, commits: true });
-    };
-    const choice = random(100);
-    if (choice < 75) {
-      const items = held === undefined || held === "plain" ? [] : held;
-      const place = random(items.length + 1);
-      const removed = random(6) === 0 ? random(items.length - place + 1) : 0;
-      const value = `${step}`.padEnd(random(20) === 0 ? 3000 : 30, "-");
-      const edit = splice(lists, key, place, removed, value);
-      if (random(10) === 0) {
-        // A later operation fails, so the edit must be rolled back.
-        const fails = { kind: "append", key, bytes: new Uint8Array(1), contentType } as const;
-        assertEquals(commit(edit, fails), "txn-failed");
-      } else {
-        assertEquals(commit(edit), "txn");
-        model.set(key, items.toSpliced(place, removed, `=${value}`));
+largeTest(
+  "large collections match an array model under random operations, on every replica",
+  () => {
+    const random = generator(testSeed());
+    const driver = new Driver(Level.LargeCollections);
+    const model = new Map<string, string[] | "plain">();
+    const replicas: Store[] = [];
+    const frozen: { state: ReturnType<Store["freeze"]>; expected: Map<string, string[]> }[] = [];
+    const keys = ["a", "b", "c", "d"];
+    const longOnes = () =>
+      new Map([...model].flatMap(([key, held]) => held === "plain" ? [] : [[key, [...held]]]));
+    for (let step = 0; step < 600; step++) {
+      const { store } = driver;
+      const key = keys[random(4)];
+      const other = keys[random(4)];
+      const held = model.get(key);
+      const lists = store.lists(key);
+      const apply = (command: Command): CommandResult["kind"] => {
+        const { result } = driver.apply(command);
+        const data = encodeEnvelope({ timeMs: driver.timeMs, command });
+        for (const replica of replicas) replica.apply(driver.index, data, driver.term);
+        return result.kind;
+      };
+      const commit = (...then: TxnOperation[]): CommandResult["kind"] => {
+        const txn = txnOn(store, ...then);
+        if (random(5) > 0 || then.some(({ kind }) => kind === "move")) return apply(txn);
+        // Commits the transaction through two-phase commit instead.
+        const attempt = { node: "a", boot: 1, number: step };
+        const limited = { ...txn, limits: txnLimits() };
+        const kind = apply({ kind: "prepare", attempt, participants: [1, 2], txn: limited });
+        if (kind !== "prepared") return kind;
+        if (replicas.length < 5 && random(9) === 0) replicas.push(loaded(imageOf(store)));
+        return apply({ kind: "settle", attempt, commits: true });
+      };
+      const choice = random(100);
+      if (choice < 75) {
+        const items = held === undefined || held === "plain" ? [] : held;
+        const place = random(items.length + 1);
+        const removed = random(6) === 0 ? random(items.length - place + 1) : 0;
+        const value = `${step}`.padEnd(random(20) === 0 ? 3000 : 30, "-");
+        const edit = splice(lists, key, place, removed, value);
+        if (random(10) === 0) {
+          // A later operation fails, so the edit must be rolled back.
+          const fails = { kind: "append", key, bytes: new Uint8Array(1), contentType } as const;
+          assertEquals(commit(edit, fails), "txn-failed");
+        } else {
+          assertEquals(commit(edit), "txn");
+          model.set(key, items.toSpliced(place, removed, `=${value}`));
+        }
+      } else if (choice < 80) {
+        assertEquals(
+          commit({ kind: "put", key, value: plain("v"), contentType: "text/plain" }),
+          "txn",
+        );
+        model.set(key, "plain");
+      } else if (choice < 84) {
+        commit({ kind: "delete", key });
+        model.delete(key);
+      } else if (choice < 92) {
+        commit({ kind: "move", key, from: other });
+        const moved = model.get(other);
+        if (moved !== undefined && other !== key) {
+          model.set(key, moved);
+          model.delete(other);
+        }
+      } else if (choice < 96) {
+        commit({ kind: "touch", key, expiry: { kind: "after", ttlMs: 1_000_000 } });
+      } else if (choice < 97) {
+        commit({ kind: "touch", key, expiry: { kind: "at", timeMs: 0 } });
+        model.delete(key);
+      } else if (replicas.length < 5) {
+        replicas.push(loaded(imageOf(store)));
+        frozen.push({ state: store.freeze(), expected: longOnes() });
       }
-    } else if (choice < 80) {
-      assertEquals(
-        commit({ kind: "put", key, value: plain("v"), contentType: "text/plain" }),
-        "txn",
-      );
-      model.set(key, "plain");
-    } else if (choice < 84) {
-      commit({ kind: "delete", key });
-      model.delete(key);
-    } else if (choice < 92) {
-      commit({ kind: "move", key, from: other });
-      const moved = model.get(other);
-      if (moved !== undefined && other !== key) {
-        model.set(key, moved);
-        model.delete(other);
-      }
-    } else if (choice < 96) {
-      commit({ kind: "touch", key, expiry: { kind: "after", ttlMs: 1_000_000 } });
-    } else if (choice < 97) {
-      commit({ kind: "touch", key, expiry: { kind: "at", timeMs: 0 } });
-      model.delete(key);
-    } else if (replicas.length < 5) {
-      replicas.push(loaded(imageOf(store)));
-      frozen.push({ state: store.freeze(), expected: longOnes() });
+      const now = model.get(key);
+      assertEquals(texts(store.lists(key))?.[0] ?? [], now === "plain" ? [] : now ?? []);
+      assertEquals(store.lists(key) !== undefined, now !== undefined && now !== "plain");
     }
-    const now = model.get(key);
-    assertEquals(texts(store.lists(key))?.[0] ?? [], now === "plain" ? [] : now ?? []);
-    assertEquals(store.lists(key) !== undefined, now !== undefined && now !== "plain");
-  }
-  for (const replica of replicas) {
-    assertEquals(replica.lists("a") && texts(replica.lists("a")), texts(driver.store.lists("a")));
-    assertEquals(imageOf(replica), imageOf(driver.store));
-  }
-  for (const { state, expected } of frozen) {
-    const found = [...state.records.longValues()].map(([key, lists]) => [key, texts(lists)![0]]);
-    assertEquals(found, [...expected].sort(([a], [b]) => a < b ? -1 : 1));
-    state.records.release();
-  }
-});
+    for (const replica of replicas) {
+      assertEquals(replica.lists("a") && texts(replica.lists("a")), texts(driver.store.lists("a")));
+      assertEquals(imageOf(replica), imageOf(driver.store));
+    }
+    for (const { state, expected } of frozen) {
+      const found = [...state.records.longValues()].map(([key, lists]) => [key, texts(lists)![0]]);
+      assertEquals(found, [...expected].sort(([a], [b]) => a < b ? -1 : 1));
+      state.records.release();
+    }
+  },
+);
 
 Deno.test("a collection's items are freed however its record is removed or replaced", () => {
   const ends: Record<string, (driver: Driver) => void> = {

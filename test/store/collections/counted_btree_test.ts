@@ -10,6 +10,7 @@ import {
   COLLECTION_LEAF_SIZE_BYTES_MIN,
   COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX,
 } from "../../../src/base/limits.ts";
+import { scale } from "../../support/scale.ts";
 import { generator } from "../random.ts";
 import { testSeed } from "../support.ts";
 import { itemOf } from "../collections/support.ts";
@@ -113,7 +114,7 @@ for (const [name, keyFrom] of Object.entries(KEYS)) {
     const random = generator(testSeed());
     const list = new CountedBTree();
     const known = new Map<string, string>();
-    for (let step = 0; step < 6000; step++) {
+    for (let step = 0; step < scale(1000, 6000); step++) {
       const key = keyFrom(random);
       const wanted = bytesFromLatin1(`>${key}`);
       const place = list.find(wanted, 1);

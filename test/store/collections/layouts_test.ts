@@ -25,6 +25,7 @@ import {
 } from "../../../src/store/mod.ts";
 import { writeByteJson } from "../../../src/base/binary_safe_json.ts";
 import { JsonWriter } from "../../../src/store/collections/json_writer.ts";
+import { largeTest } from "../../support/scale.ts";
 import { generator } from "../random.ts";
 import { Driver, testSeed } from "../support.ts";
 import { copyInto } from "../../../src/redis_data/conversion.ts";
@@ -153,25 +154,28 @@ class Held {
 }
 
 for (const [kind, make] of Object.entries(MADE)) {
-  Deno.test(`a large ${kind} has the same JSON as an inline one, and can be rebuilt from its pages`, () => {
-    const name = kind as Kind;
-    const contentType = CONTENT_TYPES[name];
-    for (const count of [1, 40, 700]) {
-      const document = encodeCollection(make(count));
-      const held = new Held(contentType);
-      assertEquals(held.add(document), "txn");
-      const expected = plainly(name, document);
-      assertEquals(plainly(name, held.document), expected);
-      for (const itemsMax of [7, 100]) {
-        const copy = new Held(contentType);
-        for (const page of held.pages(itemsMax)) assertEquals(copy.add(page), "txn", page);
-        assertEquals(plainly(name, copy.document), expected);
-        assertEquals(copy.lists.map((list) => list?.size), held.lists.map((list) => list?.size));
+  largeTest(
+    `a large ${kind} has the same JSON as an inline one, and can be rebuilt from its pages`,
+    () => {
+      const name = kind as Kind;
+      const contentType = CONTENT_TYPES[name];
+      for (const count of [1, 40, 700]) {
+        const document = encodeCollection(make(count));
+        const held = new Held(contentType);
+        assertEquals(held.add(document), "txn");
+        const expected = plainly(name, document);
+        assertEquals(plainly(name, held.document), expected);
+        for (const itemsMax of [7, 100]) {
+          const copy = new Held(contentType);
+          for (const page of held.pages(itemsMax)) assertEquals(copy.add(page), "txn", page);
+          assertEquals(plainly(name, copy.document), expected);
+          assertEquals(copy.lists.map((list) => list?.size), held.lists.map((list) => list?.size));
+        }
+        const [first] = held.pages(7);
+        if (kind !== "list") assertEquals(held.add(first), "txn-failed");
       }
-      const [first] = held.pages(7);
-      if (kind !== "list") assertEquals(held.add(first), "txn-failed");
-    }
-  });
+    },
+  );
 }
 
 Deno.test("malformed JSON yields no edits, and duplicate members are merged", () => {

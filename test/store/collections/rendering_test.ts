@@ -18,6 +18,7 @@ import {
   type TxnOperation,
   WHOLE_REVISION,
 } from "../../../src/store/mod.ts";
+import { largeTest } from "../../support/scale.ts";
 import { generator } from "../random.ts";
 import { Driver, testSeed } from "../support.ts";
 import { itemOf, plain, whole } from "./support.ts";
@@ -125,7 +126,7 @@ Deno.test("a sorted set whose items are larger than its JSON is rendered if the 
   assertEquals(driver.store.read("z")!.value, MARK);
 });
 
-Deno.test("each watch event carries the collection's JSON as of its change, if that fits", () => {
+largeTest("each watch event carries the collection's JSON as of its change, if that fits", () => {
   const random = generator(testSeed());
   const driver = new Driver(Level.LargeCollections);
   const sizeBytesMax = driver.store.documentSizeBytesMax = 30_000;
@@ -196,13 +197,16 @@ Deno.test("past versions of a sorted set survive insertions by key and removals"
   ]);
 });
 
-Deno.test("every version stays available over a series of edits that spans several checkpoints", () => {
-  const driver = new Driver(Level.LargeCollections);
-  run(driver, [create("a", ["0"])]);
-  const count = 2 * PAST_VERSIONS_PER_RUN_MAX + 10;
-  for (let i = 1; i < count; i++) run(driver, [splice(driver, "a", 0, 1, String(i))]);
-  assertEquals(watched(driver, "all"), Array.from({ length: count }, (_, i) => `["${i}"]`));
-});
+largeTest(
+  "every version stays available over a series of edits that spans several checkpoints",
+  () => {
+    const driver = new Driver(Level.LargeCollections);
+    run(driver, [create("a", ["0"])]);
+    const count = 2 * PAST_VERSIONS_PER_RUN_MAX + 10;
+    for (let i = 1; i < count; i++) run(driver, [splice(driver, "a", 0, 1, String(i))]);
+    assertEquals(watched(driver, "all"), Array.from({ length: count }, (_, i) => `["${i}"]`));
+  },
+);
 
 Deno.test("a poll, and a replica that loaded a snapshot, render only a key's latest version", () => {
   const driver = new Driver(Level.LargeCollections);
@@ -217,7 +221,7 @@ Deno.test("a poll, and a replica that loaded a snapshot, render only a key's lat
   assertEquals(watched(driver, "all"), [MARK, MARK, '["z","y","x"]']);
 });
 
-Deno.test("past versions are bounded in memory, and are freed when the history is trimmed", () => {
+largeTest("past versions are bounded in memory, and are freed when the history is trimmed", () => {
   const driver = new Driver(Level.LargeCollections);
   const items = ["x".repeat(900_000)];
   run(driver, Array.from({ length: 8 }, (_, i) => create(`k${i}`, items)));

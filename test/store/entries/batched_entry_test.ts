@@ -22,6 +22,7 @@ import {
   openBatchCursor,
 } from "../../../src/store/entries/batched_entry.ts";
 import { envelopesOf } from "../../sim/drivers/batched_entry.ts";
+import { IS_FULL_SCALE, scale } from "../../support/scale.ts";
 import {
   anyCommand,
   anyIdempotency,
@@ -121,8 +122,9 @@ Deno.test("writes have the same effects in batched entries as in separate entrie
         inEntries(recordsOf(single), entries),
       );
     }),
-    { seed, numRuns: 300 },
+    { seed, numRuns: scale(30, 300) },
   );
+  if (!IS_FULL_SCALE) return;
   assert(shared > 50, `only ${shared} batched entries`);
 });
 

@@ -24,6 +24,7 @@ import {
   RESERVATION_ID_MIN,
 } from "../../../src/store/entries/envelope.ts";
 import { joinMembers } from "../../../src/store/txn/batch.ts";
+import { scale } from "../../support/scale.ts";
 import { anyCommand, anyIdempotency, anyVocabulary, inSession, put, testSeed } from "../support.ts";
 import {
   ALLOWANCE,
@@ -60,7 +61,7 @@ Deno.test("decodeEnvelope() returns what encodeEnvelope() was given", () => {
       const encoded = encodeEnvelope(envelope);
       assertEquals(plain(decodeEnvelope(encoded)), plain(envelope));
     }),
-    { seed, numRuns: 300 },
+    { seed, numRuns: scale(30, 300) },
   );
 });
 
@@ -74,7 +75,7 @@ Deno.test("encodeEnvelope() results do not share bytes", () => {
         assertEquals(plain(decodeEnvelope(bytes)), plain({ ...envelopes[i], timeMs: i }));
       });
     }),
-    { seed, numRuns: 30 },
+    { seed, numRuns: scale(3, 30) },
   );
 });
 
@@ -96,13 +97,16 @@ Deno.test("decodeEnvelope() throws only CodecError on arbitrary bytes", () => {
       assert(error instanceof CodecError, String(error));
     }
   };
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), check), { seed, numRuns: 500 });
+  fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), check), {
+    seed,
+    numRuns: scale(50, 500),
+  });
   const kind = fc.integer({ min: 0, max: 7 });
   const withHeader = fc.tuple(kind, fc.nat(3), fc.uint8Array({ maxLength: 80 }))
     .map(([command, idempotency, rest]) =>
       Uint8Array.of(1, command, idempotency, 0, 0, 0, 0, 0, 0, 0, 0, 0, ...rest)
     );
-  fc.assert(fc.property(withHeader, check), { seed, numRuns: 2000 });
+  fc.assert(fc.property(withHeader, check), { seed, numRuns: scale(200, 2000) });
   const damaged = fc.tuple(anyEnvelope, fc.nat(), fc.integer({ min: 1, max: 255 }));
   fc.assert(
     fc.property(damaged, ([envelope, at, flip]) => {
@@ -110,7 +114,7 @@ Deno.test("decodeEnvelope() throws only CodecError on arbitrary bytes", () => {
       bytes[at % bytes.length] ^= flip;
       check(bytes);
     }),
-    { seed, numRuns: 500 },
+    { seed, numRuns: scale(50, 500) },
   );
 });
 

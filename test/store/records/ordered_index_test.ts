@@ -6,6 +6,7 @@ import { KeyView } from "../../../src/store/records/key_view.ts";
 import { OrderedIndex } from "../../../src/store/records/ordered_index.ts";
 import { InvariantError } from "../../../src/base/assert.ts";
 import { INDEX_LEAF_SLOTS, INDEX_LEAF_SLOTS_MIN } from "../../../src/base/limits.ts";
+import { scale } from "../../support/scale.ts";
 import { generator } from "../random.ts";
 import { testSeed } from "../support.ts";
 import { numbered } from "../builders.ts";
@@ -32,7 +33,7 @@ for (const [name, keyFrom] of Object.entries(SHAPES)) {
     const order = new OrderedIndex(keyOf);
     const clones: { clone: OrderedIndex; expected: number[] }[] = [];
     const sorted = () => [...known].sort(([a], [b]) => a < b ? -1 : 1);
-    for (let step = 0; step < 16_000; step++) {
+    for (let step = 0; step < scale(1500, 16_000); step++) {
       const key = keyFrom(random);
       const slot = known.get(key);
       assertEquals(order.find(probeFor(key)), slot);

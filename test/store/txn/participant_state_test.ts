@@ -9,6 +9,7 @@ import {
   PREPARED_TRANSACTIONS_MAX,
 } from "../../../src/base/limits.ts";
 import { ParticipantState, readPrepared } from "../../../src/store/txn/participant_state.ts";
+import { largeTest } from "../../support/scale.ts";
 import {
   attemptOf,
   entryOf,
@@ -92,7 +93,7 @@ Deno.test("a prepared or committed attempt cannot be prepared again, and gets no
   assertEquals(state.promiseCount, 0);
 });
 
-Deno.test("the tables are full exactly at each of their limits", () => {
+largeTest("the tables are full exactly at each of their limits", () => {
   const empty = txn([]);
   const fills = [
     [PREPARED_TRANSACTIONS_MAX, (state, i) => state.prepare(partOf(i, empty))],

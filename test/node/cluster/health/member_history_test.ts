@@ -3,6 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { MemberHistory } from "../../../../src/node/cluster/health/member_history.ts";
+import { scale } from "../../../support/scale.ts";
 import { testSeed } from "../../../support/seed.ts";
 
 /** `--dead-after` in seconds, which is also the unit of all durations here. */
@@ -26,7 +27,8 @@ function play(phases, isObserverSteady = true) {
 }
 
 const repeat = (count, ...phases) => Array(count).fill(phases).flat();
-const check = (...args) => fc.assert(fc.property(...args), { seed: testSeed(), numRuns: 200 });
+const check = (...args) =>
+  fc.assert(fc.property(...args), { seed: testSeed(), numRuns: scale(20, 200) });
 const seconds = (min, max) => fc.integer({ min, max });
 const outage = (max) => fc.tuple(fc.constantFrom(...FAULTS), seconds(1, max));
 const anyPhases = fc.array(

@@ -1,6 +1,7 @@
 // Tests which errors the simulator excuses.
 
 import { assertEquals } from "@std/assert";
+import { largeTest } from "../../../support/scale.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
 import { Injector } from "../../faults/injector.ts";
 import { FAILOVER_MS } from "../../faults/outages.ts";
@@ -25,38 +26,44 @@ function withExcuses(body, limits = {}, partitions = 1) {
   });
 }
 
-Deno.test("after the failover, a fault excuses only the clients that reach no majority", () =>
-  withExcuses(async ({ injector, listExcused }) => {
-    const lasting = { atMs: 0, durationMs: 60_000 };
-    const everyone = "n0,n1,n2,any";
-    assertEquals(await listExcused(0), "");
-    injector.inject({ ...lasting, kind: "refuse", from: 0, to: 1 });
-    assertEquals([await listExcused(100), await listExcused(3 * FAILOVER_MS)], [everyone, ""]);
-    injector.inject({ ...lasting, kind: "isolate", node: 0, lost: "both" });
-    assertEquals([await listExcused(100), await listExcused(3 * FAILOVER_MS)], [everyone, "n0"]);
-    injector.inject({ ...lasting, kind: "pause", node: 1 });
-    assertEquals(await listExcused(4 * FAILOVER_MS), everyone);
-    injector.heal(undefined);
-    assertEquals(await listExcused(4 * FAILOVER_MS), "");
-  }));
+largeTest(
+  "after the failover, a fault excuses only the clients that reach no majority",
+  () =>
+    withExcuses(async ({ injector, listExcused }) => {
+      const lasting = { atMs: 0, durationMs: 60_000 };
+      const everyone = "n0,n1,n2,any";
+      assertEquals(await listExcused(0), "");
+      injector.inject({ ...lasting, kind: "refuse", from: 0, to: 1 });
+      assertEquals([await listExcused(100), await listExcused(3 * FAILOVER_MS)], [everyone, ""]);
+      injector.inject({ ...lasting, kind: "isolate", node: 0, lost: "both" });
+      assertEquals([await listExcused(100), await listExcused(3 * FAILOVER_MS)], [everyone, "n0"]);
+      injector.inject({ ...lasting, kind: "pause", node: 1 });
+      assertEquals(await listExcused(4 * FAILOVER_MS), everyone);
+      injector.heal(undefined);
+      assertEquals(await listExcused(4 * FAILOVER_MS), "");
+    }),
+);
 
-Deno.test("a crash excuses only the partitions that the node led, and requests for several", () =>
-  withExcuses(
-    async ({ excuses, injector, listExcused, nodes }) => {
-      const { api } = nodes[0].process.running.node;
-      const keys = [..."abcdefghijklmnop"];
-      const led = keys.filter((key) => api.leads(api.partitionOf(key)));
-      const isExcused = (keys) =>
-        excuses.explain(OVERLOADED, { node: nodes[1], keys }) !== undefined;
-      injector.inject({ atMs: 0, kind: "crash", node: 0, downMs: 60_000 });
-      await listExcused(100);
-      assertEquals([led.length > 0, led.length < keys.length], [true, true]);
-      assertEquals(keys.filter((key) => isExcused([key])), led);
-      assertEquals(isExcused(keys.filter((key) => !led.includes(key))), true);
-    },
-    {},
-    8,
-  ));
+largeTest(
+  "a crash excuses only the partitions that the node led, and requests for several",
+  () =>
+    withExcuses(
+      async ({ excuses, injector, listExcused, nodes }) => {
+        const { api } = nodes[0].process.running.node;
+        const keys = [..."abcdefghijklmnop"];
+        const led = keys.filter((key) => api.leads(api.partitionOf(key)));
+        const isExcused = (keys) =>
+          excuses.explain(OVERLOADED, { node: nodes[1], keys }) !== undefined;
+        injector.inject({ atMs: 0, kind: "crash", node: 0, downMs: 60_000 });
+        await listExcused(100);
+        assertEquals([led.length > 0, led.length < keys.length], [true, true]);
+        assertEquals(keys.filter((key) => isExcused([key])), led);
+        assertEquals(isExcused(keys.filter((key) => !led.includes(key))), true);
+      },
+      {},
+      8,
+    ),
+);
 
 Deno.test("a disturbance excuses only the errors that it can cause, until it has ended", () =>
   withExcuses(async ({ excuses, listExcused }) => {
@@ -71,14 +78,17 @@ Deno.test("a disturbance excuses only the errors that it can cause, until it has
     assertEquals(explain(), [undefined, undefined, undefined, limit]);
   }, { LEASES_MAX: 1 }));
 
-Deno.test("a dropped history explains only the loss of a cursor that is older", () =>
-  withExcuses(async ({ excuses, listExcused }) => {
-    const cause = "dropped histories or raised revisions";
-    excuses.note(cause, 0);
-    await listExcused(10_000);
-    const explain = (cursorAgeMs) => excuses.explain("history-gone (410)", { cursorAgeMs });
-    assertEquals([explain(10_000), explain(5000)], [cause, undefined]);
-  }));
+largeTest(
+  "a dropped history explains only the loss of a cursor that is older",
+  () =>
+    withExcuses(async ({ excuses, listExcused }) => {
+      const cause = "dropped histories or raised revisions";
+      excuses.note(cause, 0);
+      await listExcused(10_000);
+      const explain = (cursorAgeMs) => excuses.explain("history-gone (410)", { cursorAgeMs });
+      assertEquals([explain(10_000), explain(5000)], [cause, undefined]);
+    }),
+);
 
 Deno.test("a shrunk limit explains its error after the SDK has retried it", () =>
   withExcuses(({ excuses }) => {

@@ -4,6 +4,7 @@
 // - An applied proposal is in the entry at the reported index.
 // - A read never returns an expired key.
 
+import { hash } from "node:crypto";
 import { bytesFromLatin1, latin1FromBytes } from "../../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { ReadProof } from "../../../../src/node/serving/linearizable_reader.ts";
@@ -80,8 +81,8 @@ export class ResultChecker {
     };
   }
 
-  #proposed({ replica }: Watched, content: string): Tally {
-    const name = `${replica.group}/${content}`;
+  #proposed(watched: Watched, content: string): Tally {
+    const name = nameProposal(watched, content);
     let tally = this.#tallies.get(name);
     if (tally === undefined) {
       this.#tallies.set(name, tally = { proposed: 0, refused: 0, applied: 0 });
@@ -93,12 +94,19 @@ export class ResultChecker {
   /** Records that `entry` was applied for the first time on any replica. */
   applied(watched: Watched, entry: string): void {
     for (const content of splitEntry(entry)) {
-      const tally = this.#tallies.get(`${watched.replica.group}/${content}`);
+      const tally = this.#tallies.get(nameProposal(watched, content));
       if (tally === undefined) continue;
       tally.applied++;
       checkTally(watched, tally, "before");
     }
   }
+}
+
+/** Returns the key of a tally. V8 hashes only the length of a long string, so those would collide. */
+function nameProposal({ replica }: Watched, content: string): string {
+  return `${replica.group}/${
+    content.length < 16_000 ? content : hash("sha1", bytesFromLatin1(content))
+  }`;
 }
 
 function recordRejection(watched: Watched, tally: Tally, reason: string): void {

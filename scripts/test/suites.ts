@@ -1,12 +1,11 @@
 // Finds the test files and decides how each runs. Two parts of a file's path decide that:
 //
 // - A file in a folder `e2e/` starts real processes. Such files have a lane of their own, and may be
-//   retried.
-// - A file `*_long_test.ts` is in the long suite, and gets a process of its own. It takes many
-//   seconds, or needs another program, the network, the git history or data outside the repository.
+//   retried. Other files share their process.
+// - A file `*_long_test.ts` is in the long suite. It takes seconds, or needs another program, the
+//   network, the git history or data outside the repository.
 //
-// Any other file is a fast test that shares its process with others. `META_FILES` lists the tests of
-// the tests, which form a third suite, and `EXCEPTIONS` tunes the rest.
+// `META_FILES` lists the tests of the tests, which form a third suite, and `EXCEPTIONS` tunes the rest.
 
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -81,15 +80,17 @@ const SLOW_TIMEOUT_MS = 600_000;
 const PATIENT = { alone: false } as const;
 /** Tests that take seconds of CPU time, and are therefore left out of the gate. */
 const SLOW = { gate: false } as const;
-/** Tests that run nodes in the simulator. A shared process compiles the node only once. */
-const SIMULATED = { ...SLOW, shares: true, simulates: true, timeoutMs: SLOW_TIMEOUT_MS } as const;
+/** Files that have a time limit of their own, measure their process or handle its signals. */
+const APART = { shares: false } as const;
+/** Tests that run nodes in the simulator. */
+const SIMULATED = { ...SLOW, simulates: true, timeoutMs: SLOW_TIMEOUT_MS } as const;
 
 /**
  * Settings for a file or folder that differ from what its path says. The longest matching path
  * wins.
  */
 export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
-  "test/sim/fixed_seeds": { timeoutMs: 2_400_000 },
+  "test/sim/fixed_seeds": { ...APART, timeoutMs: 2_400_000 },
   "test/scripts/e2e/npm_package_long_test.ts": { ...PATIENT, timeoutMs: 1_800_000 },
   "test/e2e/soak_long_test.ts": { timeoutMs: 900_000 },
   "test/cli/e2e/follow_faults_long_test.ts": PATIENT,
@@ -105,13 +106,16 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/chaos/e2e/power_cut_long_test.ts": PATIENT,
   "checker/test/e2e": PATIENT,
   "test/sim/reach/reach_long_test.ts": { timeoutMs: 2_400_000 },
-  "test/sim/themes/themes_long_test.ts": { timeoutMs: 1_200_000 },
-  "test/sim/smoke_test.ts": { ...SLOW, shares: false, timeoutMs: SLOW_TIMEOUT_MS },
+  "test/sim/themes/themes_long_test.ts": { ...APART, timeoutMs: 1_200_000 },
+  "test/sim/smoke_test.ts": { ...SLOW, ...APART, timeoutMs: SLOW_TIMEOUT_MS },
   "test/sim": SIMULATED,
 
   "test/cli/e2e/deadlines_long_test.ts": { ...PATIENT, urgent: true },
   "test/cli/e2e": PATIENT,
   "test/scripts/e2e/alerts_long_test.ts": PATIENT,
+  "test/chaos/interrupt_watchdog_long_test.ts": APART,
+  "test/fuzz/fuzz_long_test.ts": APART,
+  "test/redis/reply_retention_long_test.ts": APART,
   "test/redis": SLOW,
   "test/cli": SLOW,
   "test/auth": SLOW,
@@ -123,6 +127,7 @@ export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
 export function findSuite(path: string): Suite {
   const startsProcesses = path.includes("/e2e/");
   const isLong = path.endsWith("_long_test.ts");
+  const isMeta = META_FILES.includes(path);
   const isFast = !startsProcesses && !isLong;
   const [exception = ""] = Object.keys(EXCEPTIONS)
     .filter((listed) => path === listed || path.startsWith(`${listed}/`))
@@ -130,11 +135,11 @@ export function findSuite(path: string): Suite {
   return {
     path: exception,
     isLong,
-    isMeta: META_FILES.includes(path),
+    isMeta,
     gate: isFast,
     startsProcesses,
     alone: startsProcesses,
-    shares: isFast,
+    shares: !startsProcesses && !isMeta,
     timeoutMs: isFast ? QUICK_TIMEOUT_MS : SLOW_TIMEOUT_MS,
     ...EXCEPTIONS[exception],
   };

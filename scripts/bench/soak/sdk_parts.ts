@@ -5,6 +5,8 @@ import { sleep, until } from "../../support/wait.ts";
 import { createText, type Part, type PartContext, pick, reportMissing } from "./part.ts";
 
 const DOCUMENT_LENGTH = 16 * 1024;
+/** 20 MiB. A small node reaches a low fill without any data. */
+const DOCUMENTS_MIN = 1280;
 const ACCOUNTS = 200;
 const OPENING_BALANCE = 1000;
 const LOCKS = 16;
@@ -58,7 +60,7 @@ export async function startDocuments(
   do {
     const first = versions.length;
     await Promise.all(Array.from({ length: 64 }, (_, i) => write(first + i, 1)));
-  } while (!await isFull());
+  } while (versions.length < DOCUMENTS_MIN || !await isFull());
   const verifyCopy = async (from: Kv) => {
     const lost = new Set(versions.keys());
     for await (const { key, value } of from.list<string>({ prefix: "document/" })) {

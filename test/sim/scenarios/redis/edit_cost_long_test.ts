@@ -7,11 +7,11 @@ import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 
 /** Numbers of members. The collections are all large, and the last exceeds 1 MiB. */
-const SIZES = [100, 1000, 6000];
-/** Allowance for heartbeats. The smallest collection has 20,000 bytes. */
+const SIZES = [100, 400, 2200];
+/** Allowance for heartbeats. The smallest collection has 50,000 bytes. */
 const NOISE_BYTES = 3000;
 const FILL_COUNT = 100;
-const member = (i: number) => String(i).padStart(200, "0");
+const member = (i: number) => String(i).padStart(500, "0");
 
 let addedCount = 0;
 

@@ -12,7 +12,7 @@ import { sleep } from "../../drivers/sdk_cluster.ts";
 import { OPTIONS, put, txn, withServices } from "../../drivers/service_calls.ts";
 
 const MiB = 1024 * 1024;
-const LIMIT_BYTES = 16 * MiB;
+const LIMIT_BYTES = 8 * MiB;
 const VALUE_BYTES = 32 * 1024;
 /** Number of values that fill the limit. */
 const FULL = LIMIT_BYTES / VALUE_BYTES;
@@ -67,10 +67,10 @@ Deno.test("a cache takes five times the memory without a rejection, and stays mo
   }));
 
 Deno.test("a small cache with several partitions is not crowded out by its watch history", () =>
-  withCaches({ "c/": "allkeys-lru" }, { memoryMaxBytes: LIMIT_BYTES / 2 }, async (rig) => {
-    const keys = names("c/", 1.5 * FULL);
+  withCaches({ "c/": "allkeys-lru" }, {}, async (rig) => {
+    const keys = names("c/", 3 * FULL);
     await rig.fill(keys);
-    const share = rig.count(keys) / (FULL / 2);
+    const share = rig.count(keys) / FULL;
     assert(share > 0.6, `the data fills ${share} of the limit`);
   }));
 
@@ -124,24 +124,24 @@ for (const role of ["leader", "follower"]) {
 }
 
 Deno.test("a partition of busy entries loses none while another has idle ones", () =>
-  withCaches({ "c/": "allkeys-lru" }, { memoryMaxBytes: LIMIT_BYTES / 4 }, async (rig) => {
+  withCaches({ "c/": "allkeys-lru" }, { memoryMaxBytes: LIMIT_BYTES / 2 }, async (rig) => {
     const { apis, fill, count, key, repeat, sleep } = rig;
     const inPartition = (partition, stem, n) => names(stem, n).map((s) => key(`${s}/`, partition));
     const busy = inPartition(1, "c/busy", 20);
     await fill(busy, { value: new Uint8Array(100) });
     const reading = repeat(20, (i) => apis[1].read(busy[i], OPTIONS).then(() => sleep(200)));
-    await fill(inPartition(2, "c/idle", FULL), {}, () => sleep(100));
+    await fill(inPartition(2, "c/idle", 2 * FULL), {}, () => sleep(100));
     await reading.stop();
     assertEquals(count(busy), busy.length);
   }));
 
 Deno.test("a full cache does not prevent the repair of a lost node", () => {
-  const options = { nodes: 4, partitions: 4, memoryMaxBytes: LIMIT_BYTES / 4, deadAfterMs: 5000 };
+  const options = { nodes: 4, partitions: 4, memoryMaxBytes: LIMIT_BYTES / 2, deadAfterMs: 5000 };
   return withCaches({ "c/": "allkeys-lru" }, options, async ({ cluster, fill, sleep }) => {
-    await fill(names("c/", FULL / 2));
+    await fill(names("c/", FULL));
     cluster.nodes[3].crash();
     while (cluster.replicaCounts(cluster.nodes[0]).n3 > 0) await sleep(1000);
-    await fill(names("c/later", FULL / 8));
+    await fill(names("c/later", FULL / 4));
   });
 });
 

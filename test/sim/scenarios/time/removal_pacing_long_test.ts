@@ -42,7 +42,10 @@ Deno.test("cuts are in time for a backup while a mass expiry uses all of the CPU
     for (let at = 0; at < 160_000; at += BATCH) {
       const expiry = { kind: "after", ttlMs: Math.round(dueMs - scheduler.nowMs) };
       const puts = Array.from({ length: BATCH }, (_, i) => put(`${at + i}`, "", { expiry }));
-      assert((await api.transact(txn(puts), undefined, OPTIONS)).ok);
+      // The invariants would copy every partition for each transaction across them.
+      for (const part of Map.groupBy(puts, ({ key }) => api.partitionOf(key)).values()) {
+        assert((await api.write(txn(part), undefined, OPTIONS)).ok);
+      }
     }
     await sleep(dueMs - scheduler.nowMs);
     using _ = meterRequests(scheduler, new Map(nodes.map(({ name }) => [name, { slowdown: 8 }])));

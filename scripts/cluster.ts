@@ -8,6 +8,7 @@ import { bypassProxy } from "../src/bypass_proxy.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { serveControl } from "./cluster/control_server.ts";
 import { claimDataDir, type DataDirClaim, type Roster } from "./cluster/data_dir.ts";
+import { authorize } from "./cluster/local_http.ts";
 import { nodeFlags, type NodeProcess } from "./cluster/node_process.ts";
 import {
   ClusterError,
@@ -18,6 +19,7 @@ import {
   nodeSpec,
   parseOptions,
 } from "./cluster/options.ts";
+import { describeOverriddenFlags } from "./cluster/overridden_flags.ts";
 import { assertPortsFree, withFreeRedisPorts } from "./cluster/ports.ts";
 import { isReady, statusLine } from "./cluster/status.ts";
 import { listenForStop } from "./cluster/shutdown_signals.ts";
@@ -39,7 +41,13 @@ function shortPath(path: string): string {
   return below === "" || below.startsWith("..") ? path : below;
 }
 
-function announcement({ nodes }: ClusterOptions): string {
+function requiresTokens({ nodeOptions }: ClusterOptions): boolean {
+  return nodeOptions.includes("--token-file");
+}
+
+function announcement(options: ClusterOptions): string {
+  const { nodes } = options;
+  const curl = requiresTokens(options) ? 'curl --oauth2-bearer "$PONTOON_TOKEN"' : "curl";
   const url = (index: number) => `http://${nodes[index % nodes.length].http}`;
   const redis = nodes.flatMap((node) => node.redis?.plain ?? []);
   return [
@@ -51,9 +59,9 @@ function announcement({ nodes }: ClusterOptions): string {
     ...(redis.length === 0 ? [] : [`  redis  ${redis.join("  ")}`]),
     "",
     `open ${url(0)} in a browser, or try`,
-    `  curl -X PUT ${url(0)}/key/hello -d 'world'`,
-    `  curl ${url(1)}/key/hello`,
-    `  curl ${url(2)}/cluster`,
+    `  ${curl} -X PUT ${url(0)}/key/hello -d 'world'`,
+    `  ${curl} ${url(1)}/key/hello`,
+    `  ${curl} ${url(2)}/cluster`,
     "",
     "Ctrl-C stops the cluster",
   ].join("\n");
@@ -154,8 +162,11 @@ class Run {
       if (status === undefined) break;
       const line = statusLine(status);
       if (line !== this.#statusLine) print(this.#statusLine = line);
-      if (!this.#ready && isReady(status)) {
+      if (!this.#ready && isReady(status, requiresTokens(this.#options))) {
         this.#ready = true;
+        if (this.#claim.existing) {
+          describeOverriddenFlags(this.#options, this.#claim.roster, status[0].view).forEach(print);
+        }
         await this.#unlessStopping(this.#declareCaches());
         if (this.#stopping !== undefined) break;
         print(announcement(this.#options));
@@ -176,7 +187,7 @@ class Run {
     const { caches = [], nodes } = this.#options;
     for (const prefix of caches) {
       const body = JSON.stringify({ prefix, policy: "allkeys-lru" });
-      const headers = { "content-type": "application/json" };
+      const headers = { "content-type": "application/json", ...authorize() };
       try {
         const url = `http://${nodes[0].http}/cluster/caches`;
         const response = await fetch(url, { method: "POST", headers, body });
@@ -258,6 +269,7 @@ async function main(): Promise<void> {
     return number > first ? { ...spec, joins: true } : spec;
   });
   assertPortsFree(nodes);
+  claim.note(claim.roster);
   const possible = withFreeRedisPorts(nodes, print);
   await new Run({ ...options, nodes: possible }, claim).untilStopped();
   claim.release();

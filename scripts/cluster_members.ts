@@ -7,8 +7,8 @@ import { parseArgs } from "node:util";
 import { connect } from "../src/client/mod.ts";
 import type { ClusterView } from "../src/node/service.ts";
 import { RemoteControl } from "./cluster/control_server.ts";
-import { requestLocal } from "./cluster/local_http.ts";
-import { isSettled, MoveProgress, newestView } from "./cluster/move_progress.ts";
+import { authorize, readToken, requestLocal } from "./cluster/local_http.ts";
+import { MoveProgress, newestView, ShareWait } from "./cluster/move_progress.ts";
 import { ClusterError, type NodeSpec } from "./cluster/options.ts";
 import { sleep } from "./support/wait.ts";
 
@@ -17,23 +17,23 @@ deno task cluster:remove NAME: remove a node from it
 
   --data DIR   the directory that was given to deno task cluster   [.pontoon]
   --help
+
+If the cluster has a --token-file, set PONTOON_TOKEN to an admin token.
 `;
 
 const POLL_INTERVAL_MS = 200;
 const ADMISSION_TIMEOUT_MS = 60_000;
-/** Time for a new member to report its room. Until then, the plan has no move for it. */
-const FIRST_MOVE_MS_MAX = 8000;
 /** Number of consecutive polls that must report completion. */
 const QUIET_POLLS = 4;
 
 async function fetchViews(nodes: readonly NodeSpec[]): Promise<ClusterView[]> {
   const responses = await Promise.all(nodes.map(async ({ http }) => {
-    try {
-      const { status, body } = await requestLocal(http, "/cluster");
-      return status === 200 ? [JSON.parse(body) as ClusterView] : [];
-    } catch {
-      return [];
+    const response = await requestLocal(http, "/cluster", { headers: authorize() })
+      .catch(() => undefined);
+    if (response?.status === 401) {
+      throw new ClusterError("the cluster requires a valid token: set PONTOON_TOKEN");
     }
+    return response?.status === 200 ? [JSON.parse(response.body) as ClusterView] : [];
   }));
   return responses.flat();
 }
@@ -54,6 +54,8 @@ async function showMoves(
 
 async function add(dataDir: string): Promise<void> {
   const control = new RemoteControl(dataDir);
+  // A missing token must fail the command before it starts a node.
+  await fetchViews(await control.nodes());
   const spec = await control.add();
   const nodes = await control.nodes();
   console.log(`${spec.name} starts: http://${spec.http}, log ${spec.logPath}`);
@@ -67,12 +69,8 @@ async function add(dataDir: string): Promise<void> {
     await sleep(POLL_INTERVAL_MS);
   }
   console.log(`${spec.name} is a member`);
-  const plannedMs = performance.now() + FIRST_MOVE_MS_MAX;
-  const done = await showMoves(
-    nodes,
-    (views) =>
-      isSettled(views) && ((member(views)?.replicas ?? 0) > 0 || performance.now() > plannedMs),
-  );
+  const wait = new ShareWait(spec.name);
+  const done = await showMoves(nodes, (views) => wait.isOver(views, performance.now()));
   const views = await fetchViews(nodes);
   const total = newestView(views)?.members.reduce((sum, { replicas }) => sum + replicas, 0);
   console.log(`${spec.name} holds ${member(views)?.replicas} of ${total} replicas, ${done} moves`);
@@ -87,7 +85,9 @@ async function remove(dataDir: string, name: string): Promise<void> {
   }
   const others = nodes.filter((node) => node.name !== name);
   {
-    await using kv = await connect(nodes.map(({ http }) => `http://${http}`));
+    await using kv = await connect(nodes.map(({ http }) => `http://${http}`), {
+      token: readToken(),
+    });
     await kv.admin.remove(name);
   }
   console.log(`${name} leaves`);

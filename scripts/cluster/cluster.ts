@@ -5,6 +5,7 @@ import { requestLocal } from "./local_http.ts";
 import { type ClusterShape, NodeProcess } from "./node_process.ts";
 import type { NodeSpec } from "./options.ts";
 import { type Observation, observe } from "./poll_status.ts";
+import { readProcesses } from "./process_table.ts";
 import type { NodeState, NodeStatus } from "./status.ts";
 
 /** Time after which a stopping node is killed. A node's own limit for a graceful stop is 5 s. */
@@ -84,10 +85,16 @@ export class Cluster {
   async status(): Promise<NodeStatus[]> {
     const nodes = this.#nodes;
     const observations = await Promise.all(nodes.map(({ spec }) => observe(spec.http)));
+    const silent = nodes.filter((node, index) =>
+      observations[index].health === "silent" && node.exit === undefined &&
+      this.#answered.has(node.spec.name)
+    );
+    const table = silent.length > 0 ? await readProcesses(silent.map(({ pid }) => pid)) : undefined;
     return nodes.map((node, index) => ({
       name: node.spec.name,
       pid: node.pid || undefined,
-      state: this.#state(node, observations[index]),
+      state: this.#state(node, observations[index], table?.get(node.pid)?.paused ?? false),
+      view: observations[index].view,
       partitions: observations[index].partitions,
     }));
   }
@@ -112,16 +119,17 @@ export class Cluster {
     for (const node of this.#nodes) node.abort();
   }
 
-  #state(node: NodeProcess, { health }: Observation): NodeState {
+  #state(node: NodeProcess, { health }: Observation, isPaused: boolean): NodeState {
     // A node that was restarted manually responds even though our child process has exited.
     if (health !== "silent") {
       this.#answered.add(node.spec.name);
       this.#silentSinceMs.delete(node);
       return health;
     }
-    if (node.exit !== undefined) {
+    // A user pauses a node on purpose, for example to see how the cluster copes.
+    if (node.exit !== undefined || isPaused) {
       this.#silentSinceMs.delete(node);
-      return "ended";
+      return node.exit === undefined ? "paused" : "ended";
     }
     if (!this.#answered.has(node.spec.name)) return "starting";
     const nowMs = performance.now();

@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { CONTROL_FILE } from "./control_server.ts";
-import { ClusterError, type ClusterOptions } from "./options.ts";
+import { ClusterError, type ClusterOptions, HOST } from "./options.ts";
 
 /**
  * Marker file that identifies a directory created by `deno task cluster`. It also serves as the
@@ -46,7 +46,7 @@ export interface DataDirClaim {
   /** Whether data from an earlier run was found and retained. */
   readonly existing: boolean;
   readonly roster: Roster;
-  /** Saves a new roster durably. */
+  /** Saves a roster and the port durably. */
   note(roster: Roster): void;
   release(): void;
 }
@@ -88,7 +88,7 @@ function rosterOf(marker: Marker): Roster {
   };
 }
 
-function countVoters({ numbers, readReplicas = [] }: Roster): number {
+export function countVoters({ numbers, readReplicas = [] }: Roster): number {
   return numbers.filter((number) => !readReplicas.includes(number)).length;
 }
 
@@ -107,12 +107,12 @@ function withReadReplicas(roster: Roster, count: number): Roster {
 }
 
 /** Returns the roster to start: the existing nodes, plus new ones if `--nodes` requests more. */
-function wantedRoster(present: Roster | undefined, { nodes, nodesGiven }: ClusterOptions): Roster {
+function wantedRoster(present: Roster | undefined, { nodes, givenShape }: ClusterOptions): Roster {
   if (present === undefined) {
     const count = nodes.length;
     return { numbers: nodes.map((_, index) => index + 1), highest: count, first: count };
   }
-  const missing = nodesGiven ? Math.max(0, nodes.length - countVoters(present)) : 0;
+  const missing = givenShape.has("nodes") ? Math.max(0, nodes.length - countVoters(present)) : 0;
   const more = Array.from({ length: missing }, (_, index) => present.highest + index + 1);
   return { ...present, numbers: [...present.numbers, ...more], highest: present.highest + missing };
 }
@@ -146,18 +146,15 @@ function entryNames(dataDir: string): string[] | undefined {
 }
 
 /**
- * Throws if the options request fewer nodes, which might not form a quorum, or a different port.
+ * Throws if the cluster would move to ports that overlap its old ones. A node cannot take an address
+ * that the cluster map still gives to another member.
  */
-function assertSameCluster(
-  marker: Marker,
-  { dataDir, nodes, nodesGiven, port }: ClusterOptions,
-): void {
-  const voters = countVoters(rosterOf(marker));
-  const enough = !nodesGiven || voters <= nodes.length;
-  if (enough && marker.port === port) return;
+function assertMovable(marker: Marker, { dataDir, port }: ClusterOptions): void {
+  const { highest } = rosterOf(marker);
+  if (port === marker.port || Math.abs(port - marker.port) >= highest) return;
   throw new ClusterError(
-    `${dataDir} contains a cluster of ${voters} nodes on port ${marker.port}: start it with ` +
-      `--nodes ${voters} --port ${marker.port}, erase it with --fresh, or choose another --data`,
+    `Cannot move the cluster in ${dataDir} from port ${marker.port} to ${port}: its nodes would ` +
+      `take each other's ports; use --port ${marker.port}, or one at least ${highest} away from it`,
   );
 }
 
@@ -185,8 +182,18 @@ function assertNoNodeRuns(dataDir: string, names: readonly string[]): void {
 function openAndLock(dataDir: string): Deno.FsFile {
   const file = Deno.openSync(join(dataDir, MARKER_FILE), { create: true, read: true, write: true });
   if (file.tryLockSync(true)) return file;
+  let address = "";
+  try {
+    const marker = readMarker(file, MARKER_FILE);
+    if (marker) address = ` at http://${HOST}:${marker.port + rosterOf(marker).numbers[0] - 1}`;
+  } catch {
+    // The marker is being rewritten, or the system does not let others read a locked file.
+  }
   file.close();
-  throw new ClusterError(`data directory ${dataDir} is locked by another cluster`);
+  throw new ClusterError(
+    `data directory ${dataDir} is locked by another cluster, which is running${address}; ` +
+      "use that one, stop it, or start a second with another --data and --port",
+  );
 }
 
 function claim(options: ClusterOptions): DataDirClaim {
@@ -210,13 +217,14 @@ function claim(options: ClusterOptions): DataDirClaim {
       // Keep the marker, so that the directory is still recognized after a crash during deletion.
       for (const name of content) Deno.removeSync(join(dataDir, name), { recursive: true });
     } else if (marker !== undefined && content.length > 0) {
-      assertSameCluster(marker, options);
+      assertMovable(marker, options);
     }
     const existing = !fresh && content.length > 0;
     const present = existing && marker !== undefined ? rosterOf(marker) : undefined;
     const roster = withReadReplicas(wantedRoster(present, options), options.readReplicas ?? 0);
     const note = (next: Roster) => writeMarker(file, next, options.port);
-    note(roster);
+    // An existing cluster keeps its port until the caller has found the new ports free.
+    writeMarker(file, roster, present === undefined ? options.port : marker!.port);
     return { existing, roster, note, release: () => file.close() };
   } catch (cause) {
     file.close();
@@ -227,8 +235,8 @@ function claim(options: ClusterOptions): DataDirClaim {
 /**
  * Creates the directory if necessary and locks it. With `fresh`, deletes its contents.
  *
- * @throws ClusterError if the directory is foreign, is in use, or has a cluster that does not match
- * the options.
+ * @throws ClusterError if the directory is foreign, is in use, or has a cluster that cannot move to
+ * the given port.
  */
 export function claimDataDir(options: ClusterOptions): DataDirClaim {
   try {

@@ -17,6 +17,19 @@ export interface LocalResponse {
   readonly body: string;
 }
 
+/** Returns the bearer token for the nodes, if it is set and this process may read it. */
+export function readToken(): string | undefined {
+  const variable = "PONTOON_TOKEN";
+  const { state } = Deno.permissions.querySync({ name: "env", variable });
+  return state === "granted" && Deno.env.get(variable) || undefined;
+}
+
+/** Returns the headers that carry the token to a node. */
+export function authorize(): Record<string, string> {
+  const token = readToken();
+  return token === undefined ? {} : { authorization: `Bearer ${token}` };
+}
+
 /** Sends one request to `address` (host:port). Rejects if no complete response arrives in time. */
 export function requestLocal(
   address: string,

@@ -7,6 +7,7 @@ import { checkoutFlags } from "../support/lock_file.ts";
 import { fileSizeBytes, LoggedProcess } from "../support/logged_process.ts";
 import { NODE_V8_FLAGS } from "../support/node_flags.ts";
 import { nodeScript } from "../support/node_script.ts";
+import { listFlagFiles } from "./forwarded_flags.ts";
 import { type ClusterOptions, initialList, type NodeSpec } from "./options.ts";
 
 /** Size above which a log is rotated to `node.log.1` at startup. */
@@ -18,8 +19,8 @@ export type ClusterShape =
   & Partial<Pick<ClusterOptions, "nodeOptions">>;
 
 /**
- * Returns the `deno` arguments for a node. Its permissions cover only its data directory and its
- * own host.
+ * Returns the `deno` arguments for a node. Its permissions cover only its data directory, the
+ * files that its flags name, and its own host.
  */
 export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
   // Deno 2.9.6 cannot escape a comma in a permission list, so such a directory becomes the cwd.
@@ -30,7 +31,7 @@ export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
     "--quiet",
     "--no-prompt",
     ...checkoutFlags(),
-    `--allow-read=${directory}`,
+    `--allow-read=${[directory, ...listFlagFiles(cluster.nodeOptions ?? [])].join()}`,
     `--allow-write=${directory}`,
     `--allow-net=${host}`,
     "--allow-sys=osUptime,statfs",
@@ -94,6 +95,8 @@ export class NodeProcess extends LoggedProcess {
    */
   stop(): void {
     this.kill("SIGTERM");
+    // A paused node handles the signal only once it runs again.
+    this.kill("SIGCONT");
     this.closeLifeline();
   }
 

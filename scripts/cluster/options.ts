@@ -5,8 +5,10 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { READ_REPLICAS_MAX } from "../../src/base/limits.ts";
 import { findCachePrefixDoubt } from "../../src/base/slips.ts";
+import { NODE_FLAGS } from "../../src/flags.ts";
+import { forwardFlag } from "./forwarded_flags.ts";
 
-const HOST = "127.0.0.1";
+export const HOST = "127.0.0.1";
 const NODES_DEFAULT = 3;
 export const NODES_MAX = 16;
 const PARTITIONS_MAX = 1024;
@@ -42,13 +44,14 @@ Usage: deno task cluster [options]
   --fresh         delete an earlier cluster's data in DIR. Fails if this command
                   did not create the directory
   --help
-  --cors-origin, --allow-host, --log-level, --slow, --dead-after,
-  --request-timeout, --value-size-max, --memory-max, --tiering, --snapshot-log-bytes
-                  passed to every node; see \`deno task node --help\`
+
+The other flags of \`deno task node\`, such as --replicas, --memory-max and --token-file, are
+passed to every node, except those for its identity, its addresses and TLS. With --token-file,
+set PONTOON_TOKEN to an admin token for --cache, cluster:add and cluster:remove.
 
 Ctrl-C stops the nodes gracefully, and a second Ctrl-C kills them. Data persists across
 restarts. Use \`deno task cluster:add\` and \`deno task cluster:remove NAME\` to resize a
-running cluster.
+running cluster. A node that hangs is restarted, but one that you pause with SIGSTOP is not.
 `;
 
 /** A usage or environment error that is reported as a single line without a stack trace. */
@@ -73,24 +76,14 @@ export interface NodeSpec {
   readonly role?: "read-replica";
 }
 
-/** Node flags that are passed through to every node. */
-const NODE_OPTIONS = [
-  ...["cors-origin", "allow-host", "log-level", "slow", "slow-ms", "dead-after", "dead-after-ms"],
-  ...[
-    "request-timeout",
-    "request-timeout-ms",
-    "value-size-max",
-    "memory-max",
-    "snapshot-log-bytes",
-  ],
-] as const;
+/** Flags for the shape of a cluster, which existing data can override. */
+const SHAPE_FLAGS = ["nodes", "read-replicas", "partitions", "replicas"] as const;
+export type ShapeFlag = typeof SHAPE_FLAGS[number];
 
 export interface ClusterOptions {
   readonly nodes: readonly NodeSpec[];
-  /**
-   * Whether `--nodes` was given. Otherwise an existing directory determines the number of nodes.
-   */
-  readonly nodesGiven: boolean;
+  /** The shape flags on the command line, without defaults. */
+  readonly givenShape: ReadonlyMap<ShapeFlag, number>;
   /** Minimum number of read replicas, in addition to `nodes`. Defaults to 0. */
   readonly readReplicas?: number;
   /** HTTP port of the first node. */
@@ -120,31 +113,35 @@ function integer(text: string, flag: string, low: number, high: number): number 
   );
 }
 
+const TEXT = { type: "string" } as const;
+/** The launcher's own flags. They replace the node's flags of the same name. */
+const OWN_FLAGS = {
+  nodes: TEXT,
+  "read-replicas": { ...TEXT, default: "0" },
+  port: { ...TEXT, default: "7001" },
+  "peer-port": TEXT,
+  "redis-port": TEXT,
+  "redis-cluster-port": TEXT,
+  data: { ...TEXT, default: ".pontoon" },
+  partitions: { ...TEXT, default: "8" },
+  redis: { type: "boolean", default: true },
+  "no-redis": { type: "boolean", default: false },
+  "no-restart": { type: "boolean", default: false },
+  cache: { ...TEXT, multiple: true },
+  fresh: { type: "boolean", default: false },
+  help: { type: "boolean", short: "h", default: false },
+} as const;
+
 function readFlags(args: string[]) {
-  const text = { type: "string" } as const;
   try {
-    return parseArgs({
-      args,
-      strict: true,
-      options: {
-        nodes: text,
-        "read-replicas": { ...text, default: "0" },
-        port: { ...text, default: "7001" },
-        "peer-port": text,
-        "redis-port": text,
-        "redis-cluster-port": text,
-        data: { ...text, default: ".pontoon" },
-        partitions: { ...text, default: "8" },
-        redis: { type: "boolean", default: true },
-        "no-redis": { type: "boolean", default: false },
-        "no-restart": { type: "boolean", default: false },
-        cache: { ...text, multiple: true },
-        tiering: { type: "boolean", default: false },
-        fresh: { type: "boolean", default: false },
-        ...Object.fromEntries(NODE_OPTIONS.map((name) => [name, { ...text, multiple: true }])),
-        help: { type: "boolean", short: "h", default: false },
-      },
-    }).values;
+    const { version: _, ...options } = { ...NODE_FLAGS, ...OWN_FLAGS };
+    const { values, tokens } = parseArgs({ args, strict: true, tokens: true, options });
+    const given = tokens.filter((token) => token.kind === "option");
+    const nodeOptions = given.filter(({ name }) => !(name in OWN_FLAGS))
+      .flatMap(({ name, value }) => forwardFlag(name, value));
+    const shapeFlags = SHAPE_FLAGS.filter((flag) => given.some(({ name }) => name === flag));
+    const givenShape = new Map(shapeFlags.map((flag) => [flag, Number(values[flag])]));
+    return { values, nodeOptions, givenShape };
   } catch (cause) {
     const message = cause instanceof Error ? cause.message : String(cause);
     throw new ClusterError(`${message.split(/\.\s|\n/)[0]} (--help lists the options)`);
@@ -158,7 +155,7 @@ function readFlags(args: string[]) {
  * @throws ClusterError if a flag is unknown or out of range.
  */
 export function parseOptions(args: string[]): ClusterOptions | undefined {
-  const values = readFlags(args);
+  const { values, nodeOptions, givenShape } = readFlags(args);
   if (values.help) return undefined;
   const voters = integer(values.nodes ?? String(NODES_DEFAULT), "--nodes", 1, NODES_MAX);
   const readReplicasMax = Math.min(READ_REPLICAS_MAX, NODES_MAX - voters);
@@ -186,17 +183,11 @@ export function parseOptions(args: string[]): ClusterOptions | undefined {
     "--redis-port": redisPorts.redisPorts?.plain,
     "--redis-cluster-port": redisPorts.redisPorts?.cluster,
   });
-  const nodesGiven = values.nodes !== undefined;
   const partitions = integer(values.partitions, "--partitions", 1, PARTITIONS_MAX);
   const place = { port: firstPort, peerPort, ...redisPorts, dataDir };
   const nodes = Array.from({ length: voters }, (_, index) => nodeSpec(index + 1, place));
   const restart = !values["no-restart"];
-  const nodeOptions = NODE_OPTIONS.flatMap((name) => {
-    const given = (values as Record<string, unknown>)[name] as string[] | undefined;
-    return given?.flatMap((value) => [`--${name}`, value]) ?? [];
-  });
-  if (values.tiering) nodeOptions.push("--tiering");
-  const shape = { nodes, nodesGiven, partitions, ...readReplicas > 0 && { readReplicas } };
+  const shape = { nodes, givenShape, partitions, ...readReplicas > 0 && { readReplicas } };
   for (const prefix of values.cache ?? []) {
     const doubt = findCachePrefixDoubt(prefix);
     if (doubt === undefined) continue;

@@ -1,7 +1,8 @@
 // Polls a node's readiness and partition status over HTTP. The poll has a timeout and never throws:
 // an unreachable node is reported as `silent`.
 
-import { requestLocal } from "./local_http.ts";
+import type { ClusterView } from "../../src/node/service.ts";
+import { authorize, requestLocal } from "./local_http.ts";
 
 /** One node's view of a partition. */
 export interface PartitionStatus {
@@ -15,19 +16,12 @@ export interface PartitionStatus {
 export interface Observation {
   readonly health: "ready" | "not ready" | "silent";
   readonly partitions: readonly PartitionStatus[];
+  readonly view?: ClusterView;
 }
 
 const SILENT: Observation = { health: "silent", partitions: [] };
 
-function parsePartitions(body: string): PartitionStatus[] {
-  const { members, partitions } = JSON.parse(body) as {
-    members: { nodeId: string; name: string }[];
-    partitions: {
-      partition: number;
-      term: number;
-      leaderNodeId?: string;
-    }[];
-  };
+function listPartitions({ members, partitions }: ClusterView): PartitionStatus[] {
   const names = new Map(members.map((member) => [member.nodeId, member.name]));
   return partitions.map(({ partition, term, leaderNodeId }) => ({
     partition,
@@ -41,11 +35,15 @@ export async function observe(address: string): Promise<Observation> {
   try {
     const [ready, cluster] = await Promise.all([
       requestLocal(address, "/health/ready"),
-      requestLocal(address, "/cluster"),
+      requestLocal(address, "/cluster", { headers: authorize() }),
     ]);
+    const view: ClusterView | undefined = cluster.status === 200
+      ? JSON.parse(cluster.body)
+      : undefined;
     return {
       health: ready.status === 200 ? "ready" : "not ready",
-      partitions: cluster.status === 200 ? parsePartitions(cluster.body) : [],
+      partitions: view === undefined ? [] : listPartitions(view),
+      view,
     };
   } catch {
     return SILENT;

@@ -1,8 +1,9 @@
 // Derives cluster readiness and the one-line status summary from the nodes' states.
 
+import type { ClusterView } from "../../src/node/service.ts";
 import type { PartitionStatus } from "./poll_status.ts";
 
-export type NodeState = "starting" | "ready" | "not ready" | "unresponsive" | "ended";
+export type NodeState = "starting" | "ready" | "not ready" | "unresponsive" | "paused" | "ended";
 
 export interface NodeStatus {
   readonly name: string;
@@ -11,6 +12,7 @@ export interface NodeStatus {
   readonly state: NodeState;
   /** The node's view of its partitions. Empty if it did not respond. */
   readonly partitions: readonly PartitionStatus[];
+  readonly view?: ClusterView;
 }
 
 function partitionIds(nodes: readonly NodeStatus[]): number[] {
@@ -31,10 +33,12 @@ function newestView(nodes: readonly NodeStatus[], partition: number): PartitionS
 
 /**
  * Returns whether all nodes are ready, a data partition exists, and every partition has a leader.
+ * If the nodes require tokens, the launcher may be unable to see any partition.
  */
-export function isReady(nodes: readonly NodeStatus[]): boolean {
+export function isReady(nodes: readonly NodeStatus[], requiresTokens = false): boolean {
   const ids = partitionIds(nodes);
-  return nodes.every((node) => node.state === "ready") && ids.length > 1 &&
+  return nodes.every((node) => node.state === "ready") &&
+    (ids.length > 1 || requiresTokens && ids.length === 0) &&
     ids.every((id) => newestView(nodes, id) !== undefined);
 }
 

@@ -10,8 +10,9 @@ import {
   LauncherMonitor,
 } from "../../scripts/cluster/launcher_watch.ts";
 import { claimDataDir, MARKER_FILE } from "../../scripts/cluster/data_dir.ts";
-import { isSettled, MoveProgress } from "../../scripts/cluster/move_progress.ts";
+import { isSettled, MoveProgress, ShareWait } from "../../scripts/cluster/move_progress.ts";
 import { nodeArguments } from "../../scripts/cluster/node_process.ts";
+import { describeOverriddenFlags } from "../../scripts/cluster/overridden_flags.ts";
 import { findLastError } from "../../scripts/support/logged_process.ts";
 import { ClusterError, type ClusterOptions, parseOptions } from "../../scripts/cluster/options.ts";
 import {
@@ -57,8 +58,14 @@ Deno.test("parseOptions() passes node flags through to every node", () => {
       "--no-restart",
     ],
   ])!;
-  const origins = ["--cors-origin", "http://a", "--cors-origin", "http://b"];
-  assertEquals(nodeOptions, [...origins, "--slow-ms", "100"]);
+  assertEquals(
+    nodeOptions.join(" "),
+    "--cors-origin http://a --slow-ms 100 --cors-origin http://b",
+  );
+  const more = ["--redis-pipelines", "unordered", "--replicas", "5", "--insecure"];
+  assertEquals(options(...more).nodeOptions, more);
+  assertThrows(() => options("--http", "a:1"), ClusterError, "would get the same value");
+  assertThrows(() => options("--cert", "a.pem"), ClusterError, "has no TLS");
   assertEquals(restart, false);
 });
 
@@ -197,23 +204,38 @@ Deno.test("claimDataDir() with --fresh empties a marked directory without follow
     assertEquals(Deno.readTextFileSync(join(dir, "outside")), "x");
   }));
 
-Deno.test("claimDataDir() rejects fewer nodes or a different port unless --fresh is given", () =>
+Deno.test("claimDataDir() keeps all nodes and rejects overlapping ports unless --fresh is given", () =>
   withTempDir((dir) => {
     claimDataDir(options("--data", dir, "--port", "7201")).release();
     claimDataDir(options("--data", dir, "--nodes", "3")).release(); // The directory has no data yet.
     Deno.mkdirSync(join(dir, "n1"));
     const fewer = ["--data", dir, "--nodes", "2"];
-    assertThrows(() => claimDataDir(options(...fewer)), ClusterError, "cluster of 3 nodes");
-    const elsewhere = ["--data", dir, "--port", "7101"];
-    assertThrows(() => claimDataDir(options(...elsewhere)), ClusterError, "on port 7001");
+    const shifted = ["--data", dir, "--port", "7003"];
+    assertThrows(() => claimDataDir(options(...shifted)), ClusterError, "at least 3 away");
+    claimDataDir(options("--data", dir, "--port", "7004")).release();
     claimDataDir(options("--data", dir, "--nodes", "5")).release();
-    const three = ["--data", dir, "--nodes", "3"];
-    assertThrows(() => claimDataDir(options(...three)), ClusterError, "cluster of 5 nodes");
-    const again = claimDataDir(options("--data", dir));
+    const again = claimDataDir(options(...fewer));
     assertEquals(again.roster, { numbers: [1, 2, 3, 4, 5], highest: 5, first: 3 });
     again.release();
-    claimDataDir(options(...fewer, "--fresh")).release();
+    const fresh = claimDataDir(options(...fewer, ...shifted, "--fresh"));
+    fresh.release();
+    assertEquals(fresh.roster.numbers, [1, 2]);
   }));
+
+Deno.test("only a given flag that differs from the existing cluster causes a warning", () => {
+  const roster = { numbers: [1, 2, 3, 4], highest: 4, first: 3, readReplicas: [4] };
+  const warn = (flags, view) =>
+    describeOverriddenFlags(options(...flags.split(" ")), roster, view)
+      .map((line) => /(--\S+) .* cluster has (.*?);/.exec(line).slice(1).join(" "));
+  const view = { routing: [{}, {}], copies: 1 };
+  assertEquals(warn("--no-redis", view), []);
+  assertEquals(warn("--nodes 3 --read-replicas 1 --partitions 2 --replicas 1", view), []);
+  assertEquals(
+    warn("--nodes 1 --read-replicas 0 --partitions 8 --replicas 3", view),
+    ["--nodes 3", "--read-replicas 1", "--partitions 2", "--replicas 1"],
+  );
+  assertEquals(warn("--partitions 8", undefined), ["--partitions its own number"]);
+});
 
 Deno.test("claimDataDir() remembers read replicas, which do not count toward --nodes", () =>
   withTempDir((dir) => {
@@ -307,6 +329,31 @@ Deno.test("isSettled() requires the planner's view and no waiting or running mov
   assert(!isSettled([movingView({ plan: { waiting: 2, blocked: [] } })]));
   assert(!isSettled([movingView({ moves: [MOVE], plan: { waiting: 0, blocked: [] } })]));
   assert(isSettled([movingView({}), movingView({ plan: { waiting: 0, blocked: [] } })]));
+});
+
+/** Returns a poll of four members and eight partitions, in which no move is planned. */
+function idlePoll(replicas, reachable = true) {
+  const members = ["n1", "n2", "n3"].map((name) => ({ name, state: "active", reachable: true }));
+  members.push({ name: "n4", state: "active", replicas, reachable });
+  return [movingView({ members, copies: 3, routing: Array(8), plan: { waiting: 0, blocked: [] } })];
+}
+
+Deno.test("cluster:add waits for the new member's share, although no move is planned", () => {
+  const wait = new ShareWait("n4");
+  assert(!wait.isOver(idlePoll(0, false), 0));
+  assert(!wait.isOver(idlePoll(0), 25_000));
+  assert(!wait.isOver(idlePoll(5), 40_000));
+  assert(wait.isOver(idlePoll(6), 41_000));
+});
+
+Deno.test("cluster:add gives up on a silent member, and accepts a smaller share otherwise", () => {
+  const waitLong = (views) => {
+    const wait = new ShareWait("n4");
+    return [0, 600_000].map((nowMs) => wait.isOver(views, nowMs));
+  };
+  assertThrows(() => waitLong(idlePoll(1, false)), ClusterError, "no response from n4");
+  assertThrows(() => waitLong([]), ClusterError, "gave up");
+  assertEquals(waitLong(idlePoll(4)), [false, true]);
 });
 
 Deno.test("StopRequests merges signals within 500 ms and treats later ones as force", () => {

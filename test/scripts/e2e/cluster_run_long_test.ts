@@ -2,6 +2,7 @@
 // and one-line errors.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { createHash } from "node:crypto";
 import { ClusterTool, freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
 import { until } from "../../../scripts/support/wait.ts";
 
@@ -79,11 +80,11 @@ Deno.test({
 });
 
 Deno.test({
-  name: "cluster reports a port in use and a locked directory in one line each",
+  name: "cluster reports a port in use and a locked directory in one line each; --fresh erases",
   ignore: !linux,
   fn: async () => {
     const port = freePortRange(1);
-    const tool = new ClusterTool("task", ["--nodes", "1", "--port", `${port}`]);
+    let tool = new ClusterTool("task", ["--nodes", "1", "--port", `${port}`]);
     try {
       await tool.prints("cluster ready");
       const other = ClusterTool.tempDir();
@@ -93,12 +94,22 @@ Deno.test({
       );
       Deno.removeSync(other, { recursive: true });
       const elsewhere = ["--nodes", "1", "--port", `${freePortRange(1)}`];
-      assertMatch(await refusal(elsewhere, tool.dir), /^pontoon: data directory \S+ is locked/);
+      assertMatch(
+        await refusal(elsewhere, tool.dir),
+        RegExp(`is locked.*127.0.0.1:${port};.*--data`),
+      );
       assertMatch(
         await refusal([...elsewhere, "--fresh"], tool.dir),
         /^pontoon: data directory \S+ is locked/,
       );
       assertEquals(await put(port, "still", "here"), 201);
+      Deno.kill(tool.runner().pid, "SIGTERM");
+      await tool.ended();
+      tool = new ClusterTool("task", ["--nodes", "1", "--port", `${port}`, "--fresh"], tool.dir);
+      await tool.prints("cluster ready");
+      const response = await fetch(`http://127.0.0.1:${port}/key/still`);
+      await response.body?.cancel();
+      assertEquals(response.status, 404);
     } finally {
       await tool.dispose();
     }
@@ -119,10 +130,11 @@ async function member(dir: string, ...args: string[]): Promise<{ code: number; o
 }
 
 Deno.test({
-  name: "cluster:add and cluster:remove print the moves, and the membership survives a restart",
+  name:
+    "cluster:add and cluster:remove print the moves, and the membership survives a move to other ports",
   ignore: !linux,
   fn: async () => {
-    const port = freePortRange(4);
+    const port = freePortRange(8);
     const dir = ClusterTool.tempDir();
     const args = ["--port", `${port}`];
     assertMatch((await member(dir, "remove", "n1")).output, /^pontoon: no cluster is running in /);
@@ -146,10 +158,11 @@ Deno.test({
       ]);
       Deno.kill(tool.runner().pid, "SIGINT");
       assertEquals((await tool.ended()).code, 0);
-      tool = new ClusterTool("task", args, dir);
+      tool = new ClusterTool("task", ["--port", `${port + 4}`, "--partitions", "2"], dir);
       await tool.prints("status: n1 ready, n3 ready, n4 ready");
+      await tool.prints("--partitions 2 has no effect, because the existing cluster has 4");
       for (let i = 0; i < 20; i++) {
-        const response = await fetch(`http://127.0.0.1:${port + 3}/key/k${i}?raw`);
+        const response = await fetch(`http://127.0.0.1:${port + 7}/key/k${i}?raw`);
         assertEquals(await response.text(), `v${i}`);
       }
     } finally {
@@ -159,24 +172,24 @@ Deno.test({
 });
 
 Deno.test({
-  name: "cluster --fresh discards existing data",
+  name: "a cluster with --token-file starts without a token, and cluster:add asks for one",
   ignore: !linux,
   fn: async () => {
-    const port = freePortRange(1);
-    const args = ["--nodes", "1", "--port", `${port}`];
+    const port = freePortRange(2);
     const dir = ClusterTool.tempDir();
-    let tool = new ClusterTool("task", args, dir);
+    const sha256 = createHash("sha256").update("secret").digest("hex");
+    const tokens = [{ name: "ops", sha256, roles: ["admin"] }];
+    Deno.writeTextFileSync(`${dir}/tokens.json`, JSON.stringify({ tokens }));
+    const args = ["--nodes", "1", "--partitions", "1", "--token-file", `${dir}/tokens.json`];
+    const tool = new ClusterTool("task", [...args, "--port", `${port}`], dir);
     try {
       await tool.prints("cluster ready");
-      assertEquals(await put(port, "old", "1"), 201);
-      Deno.kill(tool.runner().pid, "SIGTERM");
-      await tool.ended();
-      tool = new ClusterTool("task", [...args, "--fresh"], dir);
-      await tool.prints("cluster ready");
-      const response = await fetch(`http://127.0.0.1:${port}/key/old`);
-      await response.body?.cancel();
-      assertEquals(response.status, 404);
+      assertEquals(await put(port, "a", "1"), 401);
+      assertMatch((await member(dir, "add")).output, /^pontoon: .*set PONTOON_TOKEN/);
+      Deno.env.set("PONTOON_TOKEN", "secret");
+      assertMatch((await member(dir, "add")).output, /^n2 holds 1 of 2 replicas/m);
     } finally {
+      Deno.env.delete("PONTOON_TOKEN");
       await tool.dispose();
     }
   },

@@ -13,15 +13,17 @@ const HEALTH = fileURLToPath(new URL("../../../scripts/deploy/health.ts", import
 const linux = Deno.build.os === "linux";
 
 Deno.test({
-  name: "the runner and the health check each kill an unresponsive node",
+  name:
+    "the runner and the health check each kill an unresponsive node, but the runner no paused one",
   ignore: !linux,
   fn: async () => {
     const dataDir = Deno.makeTempDirSync({ prefix: "pontoon-standstill-" });
-    const [port, peerPort] = freePorts(2);
+    const [port, peerPort, closedPort] = freePorts(3);
     const ends: string[] = [];
     const shape = { nodes: [nodeSpec(1, { port, peerPort, dataDir })], partitions: 1 };
     const cluster = new Cluster(shape, (node) => {
       ends.push(node.reason());
+      node.spec.http = `127.0.0.1:${port}`;
       if (ends.length === 1) cluster.restart(node);
     }, 500);
     const state = async () => (await cluster.status())[0];
@@ -33,7 +35,14 @@ Deno.test({
       }).output();
     try {
       await ready();
-      Deno.kill((await state()).pid!, "SIGSTOP");
+      const paused = await state();
+      Deno.kill(paused.pid, "SIGSTOP");
+      // Each poll outlasts the runner's patience with a hung node.
+      for (let poll = 0; poll < 2; poll++) assertEquals((await state()).state, "paused");
+      Deno.kill(paused.pid, "SIGCONT");
+      await ready();
+      // The process runs, but the runner's polls get no response.
+      shape.nodes[0].http = `127.0.0.1:${closedPort}`;
       await until("the node has exited", 10_000, async () => await state() && ends.length === 1);
       assertEquals(ends, ["it stopped responding"]);
       await ready();

@@ -23,7 +23,7 @@ export interface IncrementOptions extends TouchOptions {
 /** Result of a successful increment. */
 export interface IncrementResult {
   readonly ok: true;
-  /** The new value. */
+  /** The new value. For `JSON.stringify`, convert it with `Number` or `String`. */
   readonly value: bigint;
   readonly revision: Revision;
 }

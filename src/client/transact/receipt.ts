@@ -6,7 +6,7 @@ import type { CallExecutor } from "../calls/call_executor.ts";
 import { base64UrlOfLatin1 } from "../encoding/base64.ts";
 import { type Key, keyOfLatin1, latin1OfKey } from "../encoding/key.ts";
 import { checkWrappedValue } from "../encoding/strict_json.ts";
-import { permanentError } from "../error.ts";
+import { permanentError, PontoonError } from "../error.ts";
 import { PagedList } from "../list.ts";
 import { TRANSACT_ITEMS_MAX_RELEASED } from "../limits.ts";
 import type { CallOptions } from "../types.ts";
@@ -15,6 +15,9 @@ import type { SnapshotReader } from "./snapshot_reader.ts";
 import { type BufferedTransaction, nextKey } from "./transaction.ts";
 
 const RECEIPT_TTL_MS_DEFAULT = 86_400_000;
+/** Every other write takes a mere name as its `idempotencyKey`, so errors explain the difference. */
+const ADVICE =
+  "transact stores its result at its idempotencyKey, so choose an unused key that you may write";
 
 interface Receipt<T> {
   readonly result: T;
@@ -29,12 +32,17 @@ export async function readReceipt<T>(
   key: Key,
   remaining: () => CallOptions,
 ): Promise<Receipt<T> | undefined> {
-  const { revision, contentType, value } = await reader.getReceipt(latin1OfKey(key));
+  const { revision, contentType, value } = await reader.getReceipt(latin1OfKey(key)).catch(
+    (cause) => {
+      if (!(cause instanceof PontoonError) || cause.status !== 403) throw cause;
+      throw new PontoonError(`${cause.message}; ${ADVICE}`, { ...cause, cause });
+    },
+  );
   if (revision === 0) return undefined;
   if (contentType !== RECEIPT_TYPE) {
     throw permanentError(
       "idempotency-key-reused",
-      `Cannot use ${key} as an idempotency key: it holds other data`,
+      `Cannot use ${key} as an idempotency key: it holds other data; ${ADVICE}`,
     );
   }
   const receipt: Receipt<T> = JSON.parse(value as string);
@@ -76,7 +84,9 @@ export function writeReceipt(
   ttlMs = RECEIPT_TTL_MS_DEFAULT,
 ): void {
   const name = latin1OfKey(key);
-  if (tx.writes.get(name)) throw new TypeError(`Cannot write ${key}: it is the idempotency key`);
+  if (tx.writes.get(name)) {
+    throw new TypeError(`Cannot write ${key}: it is the idempotency key; ${ADVICE}`);
+  }
   checkWrappedValue(result);
   const written = new Map(
     tx.writes.keys.map((writtenKey) => [routing.partitionOf(writtenKey), writtenKey]),

@@ -13,12 +13,11 @@ interface EventText {
 }
 
 function elected({ member, count, partitions, term }: EventRow): string {
-  const many = count > partitions.length;
-  const what = many
-    ? `${count} partitions`
-    : partitionsText(partitions.toSorted((a, b) => a - b), 6);
+  // `count` includes the meta group and repeated elections, so it is no number of partitions.
+  if (count > partitions.length) return `${member} was elected leader ${count} times`;
+  const what = partitionsText(partitions.toSorted((a, b) => a - b), 6);
   return `${member} was elected leader of ${what}${
-    partitions.length === 1 && !many ? `, term ${term}` : ""
+    partitions.length === 1 ? `, term ${term}` : ""
   }`;
 }
 

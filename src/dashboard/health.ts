@@ -121,7 +121,7 @@ function healthySummary(view: DashboardView): { tone: Tone; sentence: string; do
     sentence: "The cluster is healthy.",
     doing: `${counted(view.members.length, "node")} and ${
       counted(partitions, "partition")
-    }; every partition has a leader, and every replica is up to date. ${describeTolerance(view)}`
+    }; every partition has a leader, and every replica keeps up with it. ${describeTolerance(view)}`
       .trim(),
   };
 }

@@ -121,7 +121,7 @@ Deno.test("happeningWords() describes known events and falls back to the name of
   assertEquals(text("elected", { term: 7 }), "n1 was elected leader of partition 3, term 7");
   assertEquals(
     text("elected", { count: 40, partitions: [1, 2], term: 7 }),
-    "n1 was elected leader of 40 partitions",
+    "n1 was elected leader 40 times",
   );
   assertEquals(text("move-began"), "Partition 3 started moving from n2 to n4");
   assertEquals(text("move-done", { from: [] }), "Partition 3 moved to n4");

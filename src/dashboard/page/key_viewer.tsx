@@ -7,6 +7,7 @@
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import { formatDenoKvValue } from "../../deno_kv_data/v8_value.ts";
 import type { KeyFields } from "../../client/encoding/key.ts";
+import type { TxnResult } from "../../client/txn.ts";
 import { bytes as bytesText, duration, number } from "../format.ts";
 import { ApiError, call, callJson, errorText } from "./client.ts";
 import type { KeyChange } from "./key_list.ts";
@@ -81,8 +82,35 @@ interface Form {
   readonly contentType: string;
   /** TTL in seconds, or empty for none. */
   readonly ttl: string;
+  /** Whether the key expires and the user has left its TTL alone. */
+  readonly keepsTtl?: boolean;
   /** Expected revision for the write. 0 means that the key must not exist. */
   readonly revision: number;
+}
+
+/** Writes the form if the key is at `revision`. Otherwise throws `condition-failed`. */
+async function saveKey(name: KeyFields, form: Form, revision: number): Promise<void> {
+  const { text, contentType, ttl } = form;
+  if (!form.keepsTtl || revision === 0) {
+    const headers = {
+      "content-type": contentType,
+      ...(revision === 0 ? { "if-none-match": "*" } : { "if-match": `"${revision}"` }),
+    };
+    await call(keyTarget(name, ttl === "" ? {} : { ttl }), { method: "PUT", headers, body: text });
+    return;
+  }
+  // Only a transaction can keep the expiry. Setting the remaining TTL would detach a leased key.
+  const key = { key: name.key, key64: name.key64 };
+  const { succeeded, results } = await callJson<TxnResult>("/txn", {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({
+      if: [{ ...key, revision }],
+      then: [{ op: "put", ...key, value: text, contentType, keepTtl: true }],
+      else: [{ op: "get", ...key }],
+    }),
+  });
+  if (!succeeded) throw new ApiError(412, { ...results[0], code: "condition-failed" });
 }
 
 interface Props {
@@ -143,18 +171,9 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
     setBusy(false);
   };
   const save = (onTop: number) => {
-    const { key, text, contentType, ttl } = form!;
-    const target = name ?? { key };
+    const target = name ?? { key: form!.key };
     return write(
-      () =>
-        call(keyTarget(target, ttl === "" ? {} : { ttl }), {
-          method: "PUT",
-          headers: {
-            "content-type": contentType,
-            ...(onTop === 0 ? { "if-none-match": "*" } : { "if-match": `"${onTop}"` }),
-          },
-          body: text,
-        }),
+      () => saveKey(target, form!, onTop),
       () => {
         if (name === undefined) return onCreated(target);
         setForm(undefined);
@@ -182,6 +201,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
       text: editable(shown!),
       contentType: shown!.record.contentType,
       ttl: leftMs === undefined ? "" : String(Math.max(1, Math.ceil(leftMs / 1000))),
+      keepsTtl: leftMs !== undefined,
       revision: shown!.record.revision,
     });
   };
@@ -386,7 +406,7 @@ function Editor(
             placeholder="none"
             value={form.ttl}
             onInput={(event: Event) =>
-              set({ ttl: (event.target as HTMLInputElement).value.trim() })}
+              set({ ttl: (event.target as HTMLInputElement).value.trim(), keepsTtl: false })}
           />
         </label>
       </div>

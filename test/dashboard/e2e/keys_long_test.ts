@@ -4,6 +4,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
+import { connect } from "../../../src/client/mod.ts";
 import { browserTest } from "../../support/browser.ts";
 import { waitUntilHealthy, withPage } from "./page_host.ts";
 
@@ -176,5 +177,32 @@ Deno.test({
       assertEquals(await read(http, "doc/new"), "fresh");
       assert(/h/.test(await page.locator(".key-list .ttl").innerText()));
     });
+  },
+});
+
+Deno.test({
+  name: "an edit keeps the key's lease, also after a conflict, unless the TTL is changed",
+  ...browserTest,
+  async fn() {
+    await using kv = await connect(http);
+    const lease = await kv.lease("{svc}", { ttlMs: 600_000 });
+    const keys = ["{svc}kept", "{svc}detached"];
+    for (const key of keys) await kv.set(key, { by: "owner" }, { lease });
+    await withPage(`http://${http}/`, async (page) => {
+      await openKeys(page, "{svc}");
+      for (const key of keys) {
+        await row(page, key).click();
+        await page.waitForSelector(".value >> text=owner");
+        await page.click("button >> text=Edit");
+        await page.fill("textarea", '{"by":"editor"}');
+        if (key === keys[1]) await page.fill("input[inputmode=decimal]", "");
+        const { revision } = await kv.set(key, { by: "other" }, { lease });
+        await page.click("text=Save on top of revision");
+        await page.click(`text=Overwrite revision ${revision}`);
+        await page.waitForSelector(".value >> text=editor");
+      }
+    });
+    await lease.release();
+    assertEquals((await kv.getMany(keys)).map(({ value }) => value), [null, { by: "editor" }]);
   },
 });

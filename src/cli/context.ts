@@ -1,7 +1,14 @@
 // Per-command context: global options, I/O streams, the interrupt signal and a lazily connected SDK
 // client.
 
-import { connect, type Hooks, type Key, type Kv, type ReadOptions } from "../client/mod.ts";
+import {
+  connect,
+  type Hooks,
+  type Key,
+  type Kv,
+  PontoonError,
+  type ReadOptions,
+} from "../client/mod.ts";
 import { withoutResends } from "../client/calls/connect_errors.ts";
 import { usage } from "./exit.ts";
 import {
@@ -14,6 +21,7 @@ import {
 import { readTextFile } from "./input.ts";
 import type { Io, Signal } from "./io.ts";
 import { pause } from "./pause.ts";
+import { describeFailure, describeNoCluster } from "./unreachable.ts";
 
 /** The three nodes that `deno task cluster` starts. All are listed because any may be down. */
 const ENDPOINTS_DEFAULT = [7001, 7002, 7003].map((port) => `http://127.0.0.1:${port}`).join();
@@ -137,6 +145,9 @@ export class Context implements AsyncDisposable {
       token: this.token,
       hooks,
       ...this.#client && { fetch: withoutResends(this.fetch), fetchMayResend: false },
+    }).catch((cause) => {
+      if (!(cause instanceof PontoonError) || cause.code !== "connection") throw cause;
+      throw new PontoonError(describeNoCluster(this.endpoints, describeFailure(cause)), cause);
     });
   }
 

@@ -3,10 +3,10 @@
 
 import { isReplaced } from "../base/roles.ts";
 import type { ClusterView } from "../client/mod.ts";
-import { rootCauseMessage } from "../client/calls/connect_errors.ts";
 import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
 import type { Context } from "./context.ts";
 import { parseFields } from "./format.ts";
+import { describeFailure } from "./unreachable.ts";
 
 /** Time for which a search for the cluster map waits for each node. */
 export const DISCOVERY_TIMEOUT_MS = 2000;
@@ -75,31 +75,6 @@ async function queryUrl<T>(
   } catch (error) {
     return { endpoint, status: 0, error: describeFailure(error), durationMs: took() };
   }
-}
-
-/** Parts of the runtime's messages, and what they mean. The first match counts. */
-const FAILURES: readonly (readonly [RegExp, string])[] = [
-  [
-    /UnknownIssuer|BadSignature|CaUsedAsEndEntity/,
-    "certificate not trusted: pass its CA with --ca",
-  ],
-  [/certificate:.*expired/i, "certificate has expired"],
-  [/NotValidYet|not valid yet/, "certificate is not valid yet"],
-  [/NotValidForName|not valid for name/, "certificate is for another name or address"],
-  [/InvalidContentType|corrupt message/, "the node does not use TLS: try http://"],
-  [/invalid HTTP version/, "the reply is not HTTP: try https://, and check the port"],
-  [/Connection refused/i, "connection refused"],
-  [/dns error|failed to lookup/, "unknown host"],
-];
-
-/** Words the reason why a request got no usable response. */
-function describeFailure(error: unknown): string {
-  if (error instanceof Error && error.name === "TimeoutError") return "timed out";
-  if (error instanceof SyntaxError) return "the response is not JSON: is it a Pontoon node?";
-  const message = rootCauseMessage(error);
-  const reason = FAILURES.find(([pattern]) => pattern.test(message))?.[1] ??
-    message.replace(/^error sending request .*?: (client error \(\w+\): )?/, "");
-  return `no response: ${reason}`;
 }
 
 /** Sends the same request to all endpoints concurrently and returns the results in order. */

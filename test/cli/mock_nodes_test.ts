@@ -1,6 +1,7 @@
 // Tests commands against nodes that are too old, that reject writes or whose clock estimate lags.
 
 import { assertEquals, assertMatch } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { BlockType, encodeBlock, writeChanges } from "../../src/backup/mod.ts";
 import { BytesWriter } from "../../src/base/codec.ts";
 import { BackupSource } from "../../src/cli/backup/source.ts";
@@ -65,6 +66,41 @@ Deno.test("status shows the margins, and fails if a required one is missing", as
   );
   view.tolerates.node.failures = -1;
   assertEquals((await status()).code, 5);
+});
+
+Deno.test("status gives its verdict first at a terminal, and last in a pipe", async () => {
+  const margin = { failures: 1, limit: "…" };
+  const view = { tolerates: { node: margin }, brokenLinks: [], stalledDisks: [], silent: [] };
+  await using node = serve(({ url }) =>
+    url.endsWith("/cluster/status") ? Response.json(view) : problem("no-such-route", "")
+  );
+  const status = async (terminal) => (await run(["status", "-e", node.url], { terminal })).out;
+  assertMatch(await status(true), /^Cluster +healthy/);
+  assertMatch(await status(false), /^Tolerates[^]*\nCluster +healthy.*\n$/);
+  view.silent.push("n3");
+  assertMatch(await status(true), /^Cluster +degraded/);
+  margin.failures = -1;
+  assertMatch(await status(true), /^Cluster +unavailable/);
+});
+
+const findFixture = (name) => fileURLToPath(new URL(`../formats/v1/${name}`, import.meta.url));
+
+Deno.test("commands that reach no node give the same message, with the address", async () => {
+  const node = serve(() => new Response());
+  await node[Symbol.asyncDispose]();
+  for (const words of [["get", "a"], ["status"], ["restore", findFixture("backup.kvb")]]) {
+    const { code, err } = await run([...words, "-e", node.url, "--timeout", "100ms"]);
+    assertEquals(code, 5);
+    assertMatch(
+      err,
+      RegExp(`^kv: Cannot connect to ${node.url}: (connection refused|timed out)\n`),
+    );
+  }
+});
+
+Deno.test("a file that is no backup is named, with the command that reads it", async () => {
+  assertMatch((await run(["verify", findFixture("expected.jsonl")])).err, /use kv import/);
+  assertMatch((await run(["verify", findFixture("node.zst")])).err, /zstd -dc/);
 });
 
 Deno.test("drain --check --zone asks about all members of the zone", async () => {

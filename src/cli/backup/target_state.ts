@@ -10,6 +10,7 @@ import {
 import type { CacheRule } from "../../base/cache_rules.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { EXIT, Exit } from "../exit.ts";
+import { describeOtherFile } from "../input.ts";
 import { readBlocks, scanBackup } from "./file.ts";
 import {
   findSegment,
@@ -61,7 +62,8 @@ export function openTargetState(path: string, at: RestorePoint, unfinished: bool
   const all = scan(Infinity);
   const { state: whole, damage } = all;
   if (whole.isEmpty) {
-    throw new Exit(EXIT.error, `${path} is not a backup: ${damage ?? "it is empty"}`);
+    const reason = damage === undefined ? "it is empty" : describeOtherFile(path) ?? damage;
+    throw new Exit(EXIT.error, `${path} is not a backup: ${reason}`);
   }
   const isFinished = whole.trailer !== undefined && damage === undefined;
   if (!isFinished && (whole.segments().length === 0 || !unfinished)) {

@@ -346,9 +346,12 @@ async function listMembers(context: Context): Promise<void> {
     view.routing.filter(({ replicas, readers = [] }) => [...replicas, ...readers].includes(nodeId))
       .length;
   const lags = await fetchLags(context);
+  const members = view.members.toSorted((a, b) =>
+    a.name.localeCompare(b.name, "en", { numeric: true })
+  );
   print(
     context,
-    view.members.map(({ nodeId, name, http, peer, state, reachable, role, zone }) => ({
+    members.map(({ nodeId, name, http, peer, state, reachable, role, zone }) => ({
       name,
       http,
       peer,

@@ -2,15 +2,16 @@
 
 import type { Command } from "commander";
 import { Buffer } from "node:buffer";
+import { rmSync, writeFileSync } from "node:fs";
 import type { KvWatch, WatchEvent } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
-import { type EXIT, Exit, usage } from "../exit.ts";
+import { errorMessage, type EXIT, Exit, usage } from "../exit.ts";
 import { entryDocument, keyText, preferText, valueText } from "../format.ts";
 import { parseCount } from "../options.ts";
 import { NotRun, ProcessTree } from "../process_tree.ts";
 
 const VARIABLE_PREFIX = "PONTOON_WATCH_";
-/** Largest value that a command gets. Linux limits a variable to 128 KiB, and base64 adds a third. */
+/** Largest value in a variable. Linux limits a variable to 128 KiB, and base64 adds a third. */
 const VARIABLE_SIZE_BYTES = 64 * 1024;
 
 type Change = Exclude<WatchEvent, { type: "progress" }>;
@@ -44,10 +45,12 @@ A command runs without a shell, for one change at a time. If it fails, the watch
 code. Its environment has PONTOON_WATCH_TYPE (put, delete or expire), PONTOON_WATCH_KEY,
 PONTOON_WATCH_REVISION, PONTOON_WATCH_CURSOR and, for a put of up to 64 KiB, PONTOON_WATCH_VALUE.
 Binary data is in PONTOON_WATCH_KEY64 or PONTOON_WATCH_VALUE64 instead, as base64url.
+PONTOON_WATCH_VALUE_FILE names a file with the exact value, of any size, until the command ends.
 
   kv watch --prefix user/
   kv watch -o json greeting | jq .value
-  kv watch config/nginx -- nginx -s reload`,
+  kv watch config/nginx -- nginx -s reload
+  kv watch config/app -- sh -c 'cp "$PONTOON_WATCH_VALUE_FILE" app.json'`,
     )
     .action(run((context, args, options: WatchCommandOptions) => {
       const words = args.filter((word) => word !== undefined);
@@ -89,7 +92,8 @@ async function watch(
   let [count, code] = [0, 0];
   for await (const event of events) {
     if (event.type !== "progress" && command.length > 0) {
-      running = startCommand(command, event);
+      using file = saveValue(context, event);
+      running = startCommand(command, event, file?.path);
       code = await awaitCommand(context, running);
       running = undefined;
       if (code !== 0) break;
@@ -113,7 +117,37 @@ function toVariable(name: string, data: unknown): Record<string, string> {
     : { [`${VARIABLE_PREFIX}${name}64`]: Buffer.from(data).toString("base64url") };
 }
 
-function startCommand([program, ...args]: readonly string[], event: Change): ProcessTree {
+/** Saves a put's value in a file that only this user can read. Warns of each variable it lacks. */
+function saveValue(context: Context, event: Change): Disposable & { path: string } | undefined {
+  if (event.type !== "put") return undefined;
+  const { key, value } = event;
+  const warn = (name: string, reason: string) =>
+    context.note(`kv: ${VARIABLE_PREFIX}${name} is unset for ${keyText(key)}: ${reason}`);
+  if (typeof value !== "string" && !(value instanceof Uint8Array)) {
+    return void warn("VALUE", "read this large collection with kv get --items");
+  }
+  if (Buffer.byteLength(value) > VARIABLE_SIZE_BYTES) {
+    warn("VALUE", `it exceeds 64 KiB; read the file ${VARIABLE_PREFIX}VALUE_FILE`);
+  }
+  let path: string | undefined;
+  // The command may have moved the file.
+  const remove = () => void (path && rmSync(path, { force: true }));
+  try {
+    path = Deno.makeTempFileSync({ prefix: "kv-watch-" });
+    writeFileSync(path, value);
+    return { path, [Symbol.dispose]: remove };
+  } catch (error) {
+    // Most commands need no file, and must still run on a read-only file system.
+    remove();
+    return void warn("VALUE_FILE", `${errorMessage(error)}; set TMPDIR to a writable directory`);
+  }
+}
+
+function startCommand(
+  [program, ...args]: readonly string[],
+  event: Change,
+  valuePath: string | undefined,
+): ProcessTree {
   const inherited = Object.entries(Deno.env.toObject())
     .filter(([name]) => !name.startsWith(VARIABLE_PREFIX));
   const env = {
@@ -121,6 +155,7 @@ function startCommand([program, ...args]: readonly string[], event: Change): Pro
     ...toVariable("TYPE", event.type),
     ...toVariable("KEY", event.key),
     ...toVariable("VALUE", event.type === "put" ? event.value : undefined),
+    ...toVariable("VALUE_FILE", valuePath),
     ...toVariable("REVISION", String(event.revision)),
     ...toVariable("CURSOR", event.cursor),
   };

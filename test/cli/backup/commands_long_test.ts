@@ -262,7 +262,7 @@ Deno.test("a corrupt file is reported with its first bad block, and nothing is r
   }
   assertEquals(seen(target).size, 0);
   Deno.writeTextFileSync(file, "this is no backup at all, but long enough for a block");
-  assertMatch((await kv(source, "verify", file)).err, /is not a backup: block 0 at byte 0/);
+  assertMatch((await kv(source, "verify", file)).err, /is not a backup: it is text/);
   assertEquals((await kv(source, "verify", folder.file("none"))).code, 1);
 });
 

@@ -34,7 +34,7 @@ Deno.test("admin commands work through membership changes and a node failure", a
   });
 
   cluster.join("n4", cluster.nodes[1]);
-  const names = async () => (await json("member", "list")).map(({ name }) => name).sort().join();
+  const names = async () => (await json("member", "list")).map(({ name }) => name).join();
   await until("n4 is a member", TIMEOUT_MS, async () => await names() === "n1,n2,n3,n4");
   // The command exits with 4 (conflict) while the placement plan still needs the node.
   await until(

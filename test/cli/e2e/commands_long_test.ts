@@ -1,6 +1,7 @@
 // Tests the output and exit codes of the CLI's commands against a real node.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { existsSync } from "node:fs";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { run, type RunEnd, type RunInit } from "../terminal.ts";
 
@@ -357,7 +358,17 @@ Deno.test("a script can still empty the cluster with an empty prefix, and is war
   await kv(["put", "gone", "v"]);
   const { code, err } = await kv(["del", "--prefix", ""]);
   assertEquals([code, (await kv(["get", "gone"])).code], [0, 3]);
-  assertMatch(err, /--all/);
+  assertMatch(err, /deleting every key/);
+});
+
+Deno.test("del takes a prefix in etcdctl's word order, and one that begins with a dash", async () => {
+  for (const key of ["tree/a", "tree/b", "treetop", "-x"]) await kv(["put", "--", key, "v"]);
+  for (const keys of [[], [""], ["tree/", "t"]]) {
+    assertEquals((await kv(["del", ...keys, "--prefix"])).code, 2);
+  }
+  assertEquals((await kv(["del", "tree/", "--prefix", "-o", "raw"])).out, "2\n");
+  assertEquals((await kv(["del", "--prefix", "-x", "-o", "raw"])).out, "1\n");
+  assertEquals((await kv(["del", "--prefix", "tree", "--end", "", "-o", "raw"])).out, "1\n");
 });
 
 Deno.test("get --prefix lists keys, in either of etcdctl's word orders", async () => {
@@ -395,6 +406,13 @@ Deno.test("watch runs a command for each change, without a shell, and resumes at
     "put|hook|none|none|$HOME",
     "delete|hook|none|none|$HOME",
   ]);
+  const copy =
+    'cat "$PONTOON_WATCH_VALUE_FILE" >> "$0.copy"; printf "$PONTOON_WATCH_VALUE_FILE" > "$0"';
+  const { err } = await watch(watchCursor, "--limit", "3", "hook", "--", "sh", "-c", copy, log);
+  assertEquals(err.match(/PONTOON_WATCH_VALUE is unset/g).length, 1);
+  const values = [text, new Uint8Array([0, 255]), "x".repeat(200_000)];
+  assertEquals(Deno.readFileSync(`${log}.copy`), await new Blob(values).bytes());
+  assertEquals(existsSync(Deno.readTextFileSync(log)), false);
   assertEquals((await watch(after, "hook", "--", `${cluster.dir}/absent`)).code, 127);
   assertEquals((await watch(after, "hook", "true")).code, 2);
   assertMatch((await watch(after, "--limit", "1", "--", "hook")).out, /^put .* hook /);

@@ -1,0 +1,37 @@
+// Words the messages for a node or a cluster that cannot be reached.
+
+import { rootCauseMessage } from "../client/calls/connect_errors.ts";
+
+const NO_RESPONSE = "no response: ";
+
+/** Parts of the runtime's messages, and what they mean. The first match counts. */
+const FAILURES: readonly (readonly [RegExp, string])[] = [
+  [
+    /UnknownIssuer|BadSignature|CaUsedAsEndEntity/,
+    "certificate not trusted: pass its CA with --ca",
+  ],
+  [/certificate:.*expired/i, "certificate has expired"],
+  [/NotValidYet|not valid yet/, "certificate is not valid yet"],
+  [/NotValidForName|not valid for name/, "certificate is for another name or address"],
+  [/InvalidContentType|corrupt message/, "the node does not use TLS: try http://"],
+  [/invalid HTTP version/, "the reply is not HTTP: try https://, and check the port"],
+  [/Connection refused/i, "connection refused"],
+  [/dns error|failed to lookup/, "unknown host"],
+];
+
+/** Words the reason why a request got no usable response. */
+export function describeFailure(error: unknown): string {
+  if (error instanceof Error && error.name === "TimeoutError") return "timed out";
+  if (error instanceof SyntaxError) return "the response is not JSON: is it a Pontoon node?";
+  const message = rootCauseMessage(error);
+  const reason = FAILURES.find(([pattern]) => pattern.test(message))?.[1] ??
+    message.replace(/^error sending request .*?: (client error \(\w+\): )?/, "");
+  return NO_RESPONSE + reason;
+}
+
+/** Words the failure of a command that reached no node. `failure` is from `describeFailure`. */
+export function describeNoCluster(endpoints: readonly string[], failure: string): string {
+  const addresses = endpoints.map((address) => address.replace("http://", "")).join(", ");
+  return `Cannot connect to ${addresses}: ${failure.replace(NO_RESPONSE, "")}\n` +
+    "Check that the cluster is running, or name its nodes with -e or PONTOON_ENDPOINTS.";
+}

@@ -17,7 +17,7 @@ const EXIT_USAGE = 64;
 export const CHECKER_VERSION: string =
   JSON.parse(Deno.readTextFileSync(`${ROOT}checker/deno.json`)).version;
 
-const PACKAGE = {
+export const PACKAGE = {
   name: "knossos-ts",
   version: CHECKER_VERSION,
   description: "Checker for linearizability and transactional isolation",
@@ -41,7 +41,11 @@ const PACKAGE = {
 /** The bundles: output file, entry point and first line. Deno finds the types by the directive. */
 const MODULES = [
   ["mod.js", "checker/mod.ts", '// @ts-self-types="./types/mod.d.ts"\n'],
-  ["worker.js", "checker/workers/worker.ts", ""],
+  [
+    "worker.js",
+    "checker/workers/worker.ts",
+    "export {}; // Tools would otherwise take it for CommonJS.\n",
+  ],
   ["knossos.js", "checker/cli/bin.ts", "#!/usr/bin/env node\n"],
 ] as const;
 

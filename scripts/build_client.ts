@@ -32,7 +32,7 @@ await kv.close();
 The type declarations document the full API.
 `;
 
-const PACKAGE = {
+export const PACKAGE = {
   name: "pontoon-client",
   version: PONTOON_VERSION,
   description: "Client for Pontoon, a partitioned, linearizable key-value store",
@@ -114,6 +114,9 @@ type Fetch = typeof globalThis extends { fetch: infer Type } ? Type
   : (input: any, init?: any) => Promise<any>;
 `;
 
+/** Matches the start of a top-level statement, or of the comment that documents it. */
+const STATEMENT_START = /^(?=\/\*\*)|(?<!\*\/\n)^(?=[a-z])/m;
+
 /**
  * Removes from the declarations every value export that the bundle lacks, because it would be
  * undefined at run time. The compiler declares the exports of all the SDK's files. Internal classes
@@ -124,15 +127,17 @@ function declareExportsOnly(dir: string): void {
   const values = new Set(list.split(",").map((name) => name.trim()));
   const file = `${dir}/mod.d.ts`;
   const types: string[] = [];
-  const statements = Deno.readTextFileSync(file).split(/^(?=(?:export|import|declare)\b)/m)
+  const statements = Deno.readTextFileSync(file).split(STATEMENT_START)
     .flatMap((statement) => {
+      // A file's re-export would repeat the export of the declaration itself.
+      if (/^export (?:type )?\{/m.test(statement)) return [];
       const [, kind, name] =
-        /^export declare (?:abstract )?(class|function|const|let|var) ([\w$]+)/.exec(statement) ??
+        /^export declare (?:abstract )?(class|function|const|let|var) ([\w$]+)/m.exec(statement) ??
           [];
       if (name === undefined || values.has(name)) return [statement];
       if (kind === "function") return [];
       if (kind === "class") types.push(name);
-      return [statement.replace("export ", "")];
+      return [statement.replace(/^export /m, "")];
     });
   const declared = statements.filter((statement) => !statement.startsWith("import ")).join("");
   // Drop the imports that only the removed functions used.

@@ -51,3 +51,8 @@ Deno.writeTextFileSync(
   `${ROOT}out/workload/mod.js`,
   '// @ts-self-types="./mod.d.ts"\nexport {};\n',
 );
+Deno.writeTextFileSync(
+  `${ROOT}out/workload/mod.d.cts`,
+  workloadTypes.replace("/types/mod.js", "/types/mod.cjs"),
+);
+Deno.writeTextFileSync(`${ROOT}out/workload/mod.cjs`, "module.exports = {};\n");

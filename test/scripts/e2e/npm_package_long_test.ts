@@ -1,13 +1,34 @@
-// Tests the repository as an npm package. Installed in an empty project from a git URL or a tarball,
-// it must provide the `pontoon` command, the SDK and `openLocal()` without Deno on the PATH.
+// Tests the npm packages as their users consume them, without Deno on the PATH. A build is expensive,
+// so npm builds `pontoon` only once, from a git URL. A second project then installs tarballs of that
+// build: `pontoon` itself, and the two packages that it contains.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { cpSync } from "node:fs";
 import { pathToFileURL } from "node:url";
+import { PACKAGE as CHECKER } from "../../../scripts/build_checker.ts";
+import { PACKAGE as CLIENT } from "../../../scripts/build_client.ts";
 import { BUILT_VARIABLE } from "../../../scripts/support/node_script.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
 import { pageFile } from "../../support/pages.ts";
 import { freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
+import {
+  adaptProgram,
+  PROJECTS,
+  TYPED_CALLS,
+  TYPED_LOCAL,
+  writeProject,
+} from "../package_types.ts";
+
+const TOOLS = [
+  "typescript@7.1.2",
+  "typescript-oldest@npm:typescript@5.2.2",
+  "@types/node@22.20.8",
+  "publint@0.3.25",
+  "@arethetypeswrong/cli@0.18.5",
+  "jest@30",
+  "jest-environment-jsdom@30",
+];
 
 /** An installation builds the package, at a low priority beside the other tests. */
 const INSTALL_TIMEOUT_MS = 600_000;
@@ -17,6 +38,39 @@ const kv = await connect(process.argv[2]);
 await kv.set("greeting", { text: "hello" });
 console.log((await kv.get("greeting")).value.text);
 await kv.close();
+`;
+const CLIENT_PROGRAM = `
+import { connect, keyBytes, PontoonError } from "pontoon-client";
+
+const kv = await connect(process.argv[2]);
+const { revision } = await kv.set("greeting", { text: "hello" });
+const conflict = await kv.set("greeting", "x", { ifRevision: revision + 1 });
+const entry = await kv.get("greeting");
+const bytes = new Uint8Array([255, 0, 46]);
+await kv.set(bytes, bytes);
+const done = await kv.atomic().check({ key: "{t}a", revision: 0 }).set("{t}a", 1).commit();
+const listed = [];
+for await (const { key } of kv.list({ prefix: "g" })) listed.push(key);
+const many = await kv.getMany(["greeting", "none"]);
+// One signal for many calls: Node warns of more than ten listeners.
+const { signal } = new AbortController();
+await Promise.all(Array.from({ length: 30 }, () => kv.get("greeting", { signal })));
+const watches = Array.from({ length: 30 }, () => kv.watch({ prefix: "g" }, { signal }));
+await Promise.all(watches.map(({ ready }) => ready));
+for (const watch of watches) watch.close();
+const error = await kv.increment("greeting").catch((e) => e);
+await kv.close();
+console.log(JSON.stringify({
+  conflict,
+  value: entry.value,
+  bytes: [...(await connect(process.argv[2].split(","))
+    .then((other) => other.get(bytes).finally(() => other.close()))).value],
+  done: done.ok,
+  listed,
+  many: many.map(({ revision }) => revision > 0),
+  code: error instanceof PontoonError ? error.code : String(error),
+  key: keyBytes("é").length,
+}));
 `;
 const LOCAL_PROGRAM = `
 import { Kv, openLocal } from "pontoon";
@@ -58,20 +112,6 @@ test("values are read back, and a signal of jsdom ends a wait", async () => {
   }
 }, 120_000);
 `;
-const TYPED_PROGRAM = `
-import { type LocalKv, openLocal, type Transaction } from "pontoon";
-const kv: LocalKv = await openLocal({ partitions: 1, timeoutMs: 1000 });
-await kv.set(kv.url, kv.dir);
-const lease = await kv.lease("{a}");
-const stock: number | undefined = await kv.transact((tx: Transaction) => {
-  tx.guard(lease);
-  // @ts-expect-error: a key is no guard.
-  tx.guard("{a}");
-  return tx.get<number>("stock");
-}, { idempotencyKey: "done" });
-// @ts-expect-error: the option is misspelled.
-await openLocal({ directory: "data" });
-`;
 
 /** The PATH without any folder that contains Deno. */
 const path = (Deno.env.get("PATH") ?? "").split(":").filter((folder) => {
@@ -91,24 +131,127 @@ async function run(cwd, command, ...args) {
     signal: AbortSignal.timeout(INSTALL_TIMEOUT_MS),
   }).output();
   const [out, err] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
-  assertEquals(code, 0, `${command} ${args.join(" ")}: ${err}`);
+  assertEquals(code, 0, `${command} ${args.join(" ")}: ${out}${err}`);
+  if (command === "node") assertEquals(err, "");
   return out;
 }
 
-for (const origin of ["git URL", "tarball"]) {
-  Deno.test({
-    name: `the package installed from a ${origin} provides the command, the SDK and openLocal()`,
-    ignore: lacks("node"),
-    fn: () => testPackage(origin),
+const ignore = lacks("node");
+const parent = Deno.makeTempDirSync({ prefix: "pontoon npm-" });
+const [fromGit, folder] = [`${parent}/from git`, `${parent}/program`];
+const runTool = (name, ...args) => run(folder, `${folder}/node_modules/.bin/${name}`, ...args);
+
+globalThis.addEventListener("unload", () => Deno.removeSync(parent, { recursive: true }));
+
+async function install(project, ...args) {
+  Deno.mkdirSync(project, { recursive: true });
+  Deno.writeTextFileSync(`${project}/package.json`, '{"type":"module"}');
+  await run(project, "npm", "install", "--no-audit", "--no-fund", ...args);
+}
+
+async function installPackages() {
+  // npm clones a repository several times, so it gets one without the history.
+  const repository = `${parent}/pontoon.git`;
+  await run(parent, "git", "init", "--bare", repository);
+  const settings = ["user.name=a", "user.email=a@b.example", "core.compression=0", "gc.auto=0"];
+  const git = [...settings.flatMap((one) => ["-c", one]), "--git-dir", repository, "--work-tree=."];
+  await run(ROOT, "git", ...git, "add", "--all");
+  await run(ROOT, "git", ...git, "commit", "--no-gpg-sign", "--message=package");
+  await install(fromGit, "--allow-git=root", `git+${pathToFileURL(repository)}`);
+
+  // npm has installed exactly the files that it packed.
+  const built = `${fromGit}/node_modules/pontoon`;
+  await run(`${fromGit}/node_modules`, "tar", "-czf", findTarball("pontoon"), "pontoon");
+  for (const [name, manifest] of Object.entries({ client: CLIENT, checker: CHECKER })) {
+    cpSync(`${built}/out/${name}`, `${parent}/${name}`, { recursive: true });
+    Deno.writeTextFileSync(`${parent}/${name}/package.json`, JSON.stringify(manifest));
+  }
+  await run(parent, "npm", "pack", "./client", "./checker");
+  await install(folder, "--ignore-scripts", ...PACKAGES.map(findTarball), ...TOOLS);
+}
+
+const PACKAGES = ["pontoon", CLIENT.name, CHECKER.name];
+const findTarball = (name) => `${parent}/${name}-${CLIENT.version}.tgz`;
+let installed;
+
+function testInstalled(name, check) {
+  Deno.test(name, { ignore }, async () => {
+    await (installed ??= installPackages());
+    await check();
   });
 }
 
-/** Runs the tutorial's workload, which must find its bug. */
-async function testOwnWorkload(folder) {
+testInstalled("the command works when installed from a git URL and from a tarball", async () => {
+  for (const project of [fromGit, folder]) {
+    const help = await run(project, "npx", "--no-install", "pontoon", "kv", "--help");
+    assertStringIncludes(help, "Command-line client for Pontoon");
+  }
+  assertEquals(await runTool("pontoon", "--version"), `${CLIENT.version}\n`);
+  for (const command of ["cluster:add", "cluster:remove", "chaos:serve"]) {
+    assertStringIncludes(await runTool("pontoon", command, "--help"), command);
+  }
+});
+
+for (const [name, options] of Object.entries(PROJECTS)) {
+  testInstalled(
+    `tsc --strict accepts the manual's examples, and no wrong call: ${name}`,
+    async () => {
+      writeProject(`${folder}/${name}`, options);
+      await run(folder, "node", "node_modules/typescript/bin/tsc", "-p", name);
+    },
+  );
+}
+
+testInstalled(
+  "the SDK's types compile on TypeScript 5.2 without the types of Node or the DOM",
+  async () => {
+    const options = { extension: "ts", module: "commonjs", lib: ["es2022"], types: [] };
+    writeProject(`${folder}/oldest`, options, [["calls", adaptProgram(TYPED_CALLS, CLIENT.name)]]);
+    await run(folder, "node", "node_modules/typescript-oldest/bin/tsc", "-p", "oldest");
+  },
+);
+
+testInstalled("Deno finds the types of the packages", async () => {
+  saveWorkloads();
+  Deno.writeTextFileSync(`${folder}/calls.ts`, adaptProgram(TYPED_CALLS, CLIENT.name));
+  Deno.writeTextFileSync(`${folder}/typed.ts`, TYPED_LOCAL);
+  await run(folder, Deno.execPath(), "check", "calls.ts", "typed.ts", "fixed.ts");
+});
+
+testInstalled("publint and arethetypeswrong find no problem", async () => {
+  for (const name of PACKAGES) await runTool("publint", "--strict", findTarball(name));
+  // The checker's types are those of `pontoon/checker`.
+  for (const name of ["pontoon", CLIENT.name]) {
+    await runTool("attw", "--no-definitely-typed", findTarball(name));
+  }
+});
+
+/** Returns the flags with which Node loads the CommonJS build, as Jest does. */
+async function listCommonJsFlags() {
+  return (await run(folder, "node", "--help")).match(/--no-(?:experimental-)?require-module/) ?? [];
+}
+
+testInstalled("import and require() give the values that the SDK's types declare", async () => {
+  const module = `${folder}/node_modules/pontoon-client/mod`;
+  const declared = Deno.readTextFileSync(`${module}.d.ts`)
+    .match(/(?<=^export declare (?:class|function|const) )\w+/gm).sort();
+  assertEquals(Object.keys(await import(pathToFileURL(`${module}.js`).href)).sort(), declared);
+  const script =
+    'require("pontoon/checker").register(); Object.keys(require("pontoon-client")).sort().join()';
+  for (const flags of [["--no-warnings"], await listCommonJsFlags()]) {
+    const output = await run(folder, "node", ...flags, "--input-type=commonjs", "-p", script);
+    assertEquals(output.trim(), declared.join());
+  }
+});
+
+function saveWorkloads() {
   for (const file of ["booking.ts", "fixed.ts"]) {
     Deno.writeTextFileSync(`${folder}/${file}`, pageFile("docs/tutorials/own-workload.md", file));
   }
-  await run(folder, Deno.execPath(), "check", "fixed.ts");
+}
+
+testInstalled("the tutorial's workload finds its bug", async () => {
+  saveWorkloads();
   for (
     const command of [
       "chaos --nemesis none --time-limit 3s --seed 1",
@@ -118,51 +261,28 @@ async function testOwnWorkload(folder) {
     const script = `npx --no-install pontoon ${command} --workload ./booking.ts; test $? = 1`;
     assertStringIncludes(await run(folder, "sh", "-c", script), "Double booking: seat ");
   }
-}
+});
 
-async function testPackage(origin) {
-  const parent = Deno.makeTempDirSync({ prefix: "pontoon npm-" });
+testInstalled("openLocal() works on Node, Deno and Jest, and is absent for browsers", async () => {
+  Deno.writeTextFileSync(`${folder}/local.js`, LOCAL_PROGRAM);
+  for (const runtime of [["node"], [Deno.execPath(), "run", "-A"]]) {
+    assertEquals(await run(folder, ...runtime, "local.js"), "hello true\n");
+    await until("the node has exited", 20_000, () => processesWith(folder).length === 0);
+  }
+  Deno.writeTextFileSync(`${folder}/local.cjs`, COMMON_JS_PROGRAM);
+  assertEquals(await run(folder, "node", ...await listCommonJsFlags(), "local.cjs"), "hello\n");
+  Deno.writeTextFileSync(`${folder}/jsdom.test.cjs`, JSDOM_TEST);
+  await runTool("jest", "--runInBand", "--no-cache");
+  const forBrowsers = 'console.log("openLocal" in await import("pontoon"))';
+  const flags = ["--conditions=browser", "--input-type=module", "--eval", forBrowsers];
+  assertEquals(await run(folder, "node", ...flags), "false\n");
+});
+
+testInstalled("Node programs use a cluster that the command has started", async () => {
   let cluster;
   try {
-    let source = `git+${pathToFileURL(ROOT).href.replace(/\/$/, "")}`;
-    if (origin === "tarball") {
-      const output = await run(parent, "npm", "pack", "--allow-git=all", "--silent", source);
-      source = `${parent}/${output.trim().split("\n").at(-1)}`;
-    }
-    const folder = `${parent}/program`;
-    Deno.mkdirSync(folder);
-    Deno.writeTextFileSync(`${folder}/package.json`, '{"type":"module"}');
-    Deno.writeTextFileSync(`${folder}/program.js`, PROGRAM);
-    await run(folder, "npm", "install", "--allow-git=root", "--no-audit", "--no-fund", source);
-    const help = await run(folder, "npx", "--no-install", "pontoon", "kv", "--help");
-    assertStringIncludes(help, "Command-line client for Pontoon");
-
-    Deno.writeTextFileSync(`${folder}/local.js`, LOCAL_PROGRAM);
-    Deno.writeTextFileSync(`${folder}/typed.ts`, TYPED_PROGRAM);
-    for (const runtime of [["node"], [Deno.execPath(), "run", "-A"]]) {
-      assertEquals(await run(folder, ...runtime, "local.js"), "hello true\n");
-      await until("the node has exited", 20_000, () => processesWith(folder).length === 0);
-    }
-    Deno.writeTextFileSync(`${folder}/local.cjs`, COMMON_JS_PROGRAM);
-    // Without `require(esm)`, Node loads the CommonJS build, as Jest does.
-    const noEsm = (await run(folder, "node", "--help")).match(
-      /--no-(experimental-)?require-module/,
-    );
-    assertEquals(await run(folder, "node", ...noEsm?.slice(0, 1) ?? [], "local.cjs"), "hello\n");
-    await run(folder, Deno.execPath(), "check", "typed.ts");
-    if (origin === "tarball") {
-      const jest = ["jest@30", "jest-environment-jsdom@30"];
-      await run(folder, "npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", ...jest);
-      Deno.writeTextFileSync(`${folder}/jsdom.test.cjs`, JSDOM_TEST);
-      await run(folder, "npx", "--no-install", "jest", "--runInBand", "--no-cache");
-    }
-    if (origin === "git URL") await testOwnWorkload(folder);
-    const forBrowsers = 'console.log("openLocal" in await import("pontoon"))';
-    const flags = ["--conditions=browser", "--input-type=module", "--eval", forBrowsers];
-    assertEquals(await run(folder, "node", ...flags), "false\n");
-
-    const port = freePortRange(1);
-    const args = ["--nodes", "1", "--port", `${port}`, "--data", `${parent}/data`, "--no-redis"];
+    const port = freePortRange(3);
+    const args = ["--port", `${port}`, "--data", `${parent}/data`, "--no-redis"];
     cluster = new Deno.Command("npx", {
       args: ["--no-install", "pontoon", "cluster", ...args],
       cwd: folder,
@@ -178,7 +298,23 @@ async function testPackage(origin) {
       await response?.body?.cancel();
       return response?.status === 200;
     });
-    assertEquals(await run(folder, "node", "program.js", url), "hello\n");
+    for (const project of [fromGit, folder]) {
+      Deno.writeTextFileSync(`${project}/program.js`, PROGRAM);
+      assertEquals(await run(project, "node", "program.js", url), "hello\n");
+    }
+    Deno.writeTextFileSync(`${folder}/client.js`, CLIENT_PROGRAM);
+    const output = await run(folder, "node", "client.js", `${url},127.0.0.1:${port + 1}`);
+    const { conflict, ...said } = JSON.parse(output);
+    assertEquals(conflict.ok, false);
+    assertEquals(said, {
+      value: { text: "hello" },
+      bytes: [255, 0, 46],
+      done: true,
+      listed: ["greeting"],
+      many: [true, false],
+      code: "not-a-number",
+      key: 2,
+    });
     cluster.kill("SIGTERM");
     await cluster.status;
     await until(
@@ -189,6 +325,5 @@ async function testPackage(origin) {
   } finally {
     for (const { pid } of processesWith(`${parent}/data`)) Deno.kill(pid, "SIGKILL");
     await cluster?.status;
-    Deno.removeSync(parent, { recursive: true });
   }
-}
+});

@@ -67,6 +67,10 @@ async function passLock(holder: Kv, waiter: Kv): Promise<void> {
   await lease.release();
 }
 
+/** The current cluster, which the SDKs of all releases use in turn. */
+let now: TestCluster | undefined;
+Deno.test.afterAll(() => now?.[Symbol.asyncDispose]());
+
 for (const name of RELEASES) {
   const commit = commitNamed(name);
   if (commit === undefined) console.log(`skipped: commit ${name} is not in this clone's history`);
@@ -76,16 +80,17 @@ for (const name of RELEASES) {
     async fn() {
       const dir = buildRelease(commit!);
       await using old = TestCluster.start({ nodes: 1, checkout: dir });
-      await using now = TestCluster.start({ nodes: 1 });
+      now ??= TestCluster.start({ nodes: 1 });
       await Promise.all([old.ready(), now.ready()]);
       await using kv = await connect(old.nodes[0].http);
       assertEquals(await program(kv), EXPECTED, "this SDK, the release's cluster");
       await passLock(kv, kv);
+      await using current = await connect(now.nodes[0].http);
+      await current.clear("");
       const sdk = await import(pathToFileURL(`${dir}/src/client/mod.ts`).href);
       await using earlier = await sdk.connect(now.nodes[0].http);
       assertEquals(await program(earlier), EXPECTED, "the release's SDK, this cluster");
       if (earlier.lock === undefined) return; // The first release has no locks.
-      await using current = await connect(now.nodes[0].http);
       await passLock(earlier, current);
       await passLock(current, earlier);
     },

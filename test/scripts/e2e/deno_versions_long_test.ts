@@ -46,8 +46,10 @@ for (const version of SUPPORTED) {
   Deno.test(
     `a cluster, the CLI, openLocal() and the tour work on Deno ${version}`,
     { ignore },
-    async () => {
+    async (t) => {
       using deno = await install(version);
+      // Otherwise each of the three nodes would compile the source.
+      await deno.run("task", "node", "--version");
       const port = freePortRange(3);
       const options = ["--port", `${port}`, "--data", deno.data, "--no-redis"];
       const cluster = deno.command("task", "cluster", ...options).spawn();
@@ -87,16 +89,22 @@ for (const version of SUPPORTED) {
 
       const tour = await deno.run("run", "--quiet", "-A", "test/client/e2e/tour_main.ts");
       assertEquals(tour, "lost attempts: 0\n");
+
+      if (version !== TLS_DENO_VERSION_MIN) return;
+      await t.step({
+        name: "TLS works, and requires a peer's certificate",
+        ignore: lacks("openssl"),
+        fn: async () =>
+          void await deno.run(
+            "test",
+            "-A",
+            "--no-check",
+            "test/platform/tls_material_long_test.ts",
+          ),
+      });
     },
   );
 }
-
-Deno.test(`TLS works on Deno ${TLS_DENO_VERSION_MIN}, and requires a peer's certificate`, {
-  ignore: ignore || lacks("openssl"),
-}, async () => {
-  using deno = await install(TLS_DENO_VERSION_MIN);
-  await deno.run("test", "-A", "--no-check", "test/platform/tls_material_long_test.ts");
-});
 
 Deno.test(
   `the launcher, the node and the CLI stop on Deno ${UNSUPPORTED}`,

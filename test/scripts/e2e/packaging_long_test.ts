@@ -78,6 +78,10 @@ async function shipped(): Promise<string> {
   return dir;
 }
 
+/** The image's files at one path for all tests, so that nodes share their compiled code. */
+const installed = await shipped();
+Deno.test.afterAll(() => Deno.removeSync(installed, { recursive: true }));
+
 /** Runs Deno in `dir` with an almost empty environment, through `wrapper` if there is one. */
 function run(dir: string, args: readonly string[], { wrapper = [], env = {} } = {}) {
   const [program, ...first] = [...wrapper, Deno.execPath()];
@@ -95,13 +99,13 @@ function run(dir: string, args: readonly string[], { wrapper = [], env = {} } = 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
 /**
- * Returns the arguments of a deployed `deno` command with every system path moved into `dir`. That
- * includes systemd's socket, so the node can reach only a socket that the test has created.
+ * Returns the arguments of a deployed `deno` command with every system path moved into a test folder.
+ * That includes systemd's socket, so the node can reach only a socket that the test has created.
  */
 function relocate(command: readonly string[], dir: string, name: string, more = {}): string[] {
   const places = {
-    "/opt/pontoon": dir,
-    "/usr/local/lib/pontoon": dir,
+    "/opt/pontoon": installed,
+    "/usr/local/lib/pontoon": installed,
     "/etc/pontoon": `${dir}/secrets`,
     "/data": `${dir}/${name}`,
     "/var/lib/pontoon": `${dir}/${name}`,
@@ -121,7 +125,10 @@ function relocate(command: readonly string[], dir: string, name: string, more = 
 
 /** Starts a node that is killed on disposal, unless `stop()` has ended it gracefully. */
 function startNode(dir: string, args: readonly string[], options = {}) {
-  const child = run(dir, [...args, "--lifeline", "stdin"], options);
+  const child = run(dir, [...args, "--lifeline", "stdin"], {
+    env: { DENO_DIR: `${installed}/cache` },
+    ...options,
+  });
   let hasExited = false;
   const output = child.output().finally(() => hasExited = true);
   const ending = async () => {
@@ -284,7 +291,11 @@ Deno.test({
       // The wrapper is stricter than the unit: any other call kills the node.
       const filter = fileURLToPath(new URL("../with_system_calls.py", import.meta.url));
       const args = relocate([...unitCommand, ...options], dir, "n1");
-      await using node = startNode(dir, args, { wrapper: ["python3", filter, calls.join(",")] });
+      // The filter must also admit a first start, which fills an empty cache.
+      await using node = startNode(dir, args, {
+        env: {},
+        wrapper: ["python3", filter, calls.join(",")],
+      });
       await node.ready(http);
       await assertServes(http, http, headers);
       assertMatch(text((await notify.receive())[0]), /^WATCHDOG=1$/m);

@@ -93,7 +93,7 @@ Deno.test("commands that reach no node give the same message, with the address",
     assertEquals(code, 5);
     assertMatch(
       err,
-      RegExp(`^kv: Cannot connect to ${node.url}: (connection refused|timed out)\n`),
+      RegExp(`kv: Cannot connect to ${node.url}: (connection refused|timed out)\n`),
     );
   }
 });

@@ -368,7 +368,8 @@ Deno.test("del takes a prefix in etcdctl's word order, and one that begins with 
   }
   assertEquals((await kv(["del", "tree/", "--prefix", "-o", "raw"])).out, "2\n");
   assertEquals((await kv(["del", "--prefix", "-x", "-o", "raw"])).out, "1\n");
-  assertEquals((await kv(["del", "--prefix", "tree", "--end", "", "-o", "raw"])).out, "1\n");
+  const { err, out } = await kv(["del", "--end", ""]);
+  assertMatch(err + out, /deleting nothing\nremoved 0 keys/);
 });
 
 Deno.test("get --prefix lists keys, in either of etcdctl's word orders", async () => {

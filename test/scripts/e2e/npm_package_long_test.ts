@@ -192,6 +192,13 @@ testInstalled("the command works when installed from a git URL and from a tarbal
   }
 });
 
+testInstalled("a Deno that is missing or killed is not reported as a violation", async () => {
+  Deno.writeTextFileSync(`${folder}/killed`, "#!/bin/sh\nkill -9 $$\n", { mode: 0o755 });
+  const script = 'PONTOON_DENO="$PWD/$0" node_modules/.bin/pontoon check; echo $?';
+  assertEquals(await run(folder, "sh", "-c", script, "missing"), "2\n");
+  assertEquals(await run(folder, "sh", "-c", script, "killed"), "137\n");
+});
+
 for (const [name, options] of Object.entries(PROJECTS)) {
   testInstalled(
     `tsc --strict accepts the manual's examples, and no wrong call: ${name}`,

@@ -20,15 +20,15 @@ import {
   writeProject,
 } from "../package_types.ts";
 
-const TOOLS = [
-  "typescript@7.1.2",
-  "typescript-oldest@npm:typescript@5.2.2",
-  "@types/node@22.20.8",
-  "publint@0.3.25",
-  "@arethetypeswrong/cli@0.18.5",
-  "jest@30",
-  "jest-environment-jsdom@30",
-];
+const TOOLS = {
+  "typescript": "7.1.2",
+  "typescript-oldest": "npm:typescript@5.2.2",
+  "@types/node": "22.20.8",
+  "publint": "0.3.25",
+  "@arethetypeswrong/cli": "0.18.5",
+  "jest": "30",
+  "jest-environment-jsdom": "30",
+};
 
 /** An installation builds the package, at a low priority beside the other tests. */
 const INSTALL_TIMEOUT_MS = 600_000;
@@ -139,7 +139,8 @@ async function run(cwd, command, ...args) {
 const ignore = lacks("node");
 const parent = Deno.makeTempDirSync({ prefix: "pontoon npm-" });
 const [fromGit, folder] = [`${parent}/from git`, `${parent}/program`];
-const runTool = (name, ...args) => run(folder, `${folder}/node_modules/.bin/${name}`, ...args);
+const runTool = (name, ...args) => run(folder, `${parent}/node_modules/.bin/${name}`, ...args);
+const runCommand = (...args) => run(folder, `${folder}/node_modules/.bin/pontoon`, ...args);
 
 globalThis.addEventListener("unload", () => Deno.removeSync(parent, { recursive: true }));
 
@@ -167,7 +168,11 @@ async function installPackages() {
     Deno.writeTextFileSync(`${parent}/${name}/package.json`, JSON.stringify(manifest));
   }
   await run(parent, "npm", "pack", "./client", "./checker");
-  await install(folder, "--ignore-scripts", ...PACKAGES.map(findTarball), ...TOOLS);
+  await install(folder, ...PACKAGES.map(findTarball));
+
+  // Deno installs the tools' hundreds of packages far faster than npm. Projects find them in `parent`.
+  Deno.writeTextFileSync(`${parent}/package.json`, JSON.stringify({ dependencies: TOOLS }));
+  await run(parent, Deno.execPath(), "install", "--quiet", "--no-lock");
 }
 
 const PACKAGES = ["pontoon", CLIENT.name, CHECKER.name];
@@ -186,9 +191,9 @@ testInstalled("the command works when installed from a git URL and from a tarbal
     const help = await run(project, "npx", "--no-install", "pontoon", "kv", "--help");
     assertStringIncludes(help, "Command-line client for Pontoon");
   }
-  assertEquals(await runTool("pontoon", "--version"), `${CLIENT.version}\n`);
+  assertEquals(await runCommand("--version"), `${CLIENT.version}\n`);
   for (const command of ["cluster:add", "cluster:remove", "chaos:serve"]) {
-    assertStringIncludes(await runTool("pontoon", command, "--help"), command);
+    assertStringIncludes(await runCommand(command, "--help"), command);
   }
 });
 
@@ -204,7 +209,7 @@ for (const [name, options] of Object.entries(PROJECTS)) {
     `tsc --strict accepts the manual's examples, and no wrong call: ${name}`,
     async () => {
       writeProject(`${folder}/${name}`, options);
-      await run(folder, "node", "node_modules/typescript/bin/tsc", "-p", name);
+      await run(folder, "node", "../node_modules/typescript/bin/tsc", "-p", name);
     },
   );
 }
@@ -214,7 +219,7 @@ testInstalled(
   async () => {
     const options = { extension: "ts", module: "commonjs", lib: ["es2022"], types: [] };
     writeProject(`${folder}/oldest`, options, [["calls", adaptProgram(TYPED_CALLS, CLIENT.name)]]);
-    await run(folder, "node", "node_modules/typescript-oldest/bin/tsc", "-p", "oldest");
+    await run(folder, "node", "../node_modules/typescript-oldest/bin/tsc", "-p", "oldest");
   },
 );
 

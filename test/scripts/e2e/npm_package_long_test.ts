@@ -4,6 +4,7 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { cpSync } from "node:fs";
+import { arch, platform } from "node:process";
 import { pathToFileURL } from "node:url";
 import { PACKAGE as CHECKER } from "../../../scripts/build_checker.ts";
 import { PACKAGE as CLIENT } from "../../../scripts/build_client.ts";
@@ -197,12 +198,25 @@ testInstalled("the command works when installed from a git URL and from a tarbal
   }
 });
 
-testInstalled("a Deno that is missing or killed is not reported as a violation", async () => {
-  Deno.writeTextFileSync(`${folder}/killed`, "#!/bin/sh\nkill -9 $$\n", { mode: 0o755 });
-  const script = 'PONTOON_DENO="$PWD/$0" node_modules/.bin/pontoon check; echo $?';
-  assertEquals(await run(folder, "sh", "-c", script, "missing"), "2\n");
-  assertEquals(await run(folder, "sh", "-c", script, "killed"), "137\n");
-});
+Deno.test(
+  "a Deno that is missing or killed is not reported as a violation",
+  { ignore },
+  async () => {
+    const copy = `${parent}/broken`;
+    for (const path of ["deno.json", "scripts/npm", "src/local"]) {
+      cpSync(ROOT + path, `${copy}/${path}`, { recursive: true });
+    }
+    const home = `${copy}/node_modules/@deno/${platform}-${arch}${
+      platform === "linux" ? "-glibc" : ""
+    }`;
+    Deno.mkdirSync(home, { recursive: true });
+    Deno.writeTextFileSync(`${home}/package.json`, "{}");
+    const check = () => run(copy, "sh", "-c", "node scripts/npm/pontoon.mjs check; echo $?");
+    assertEquals(await check(), "2\n");
+    Deno.writeTextFileSync(`${home}/deno`, "#!/bin/sh\nkill -9 $$\n", { mode: 0o755 });
+    assertEquals(await check(), "137\n");
+  },
+);
 
 for (const [name, options] of Object.entries(PROJECTS)) {
   testInstalled(

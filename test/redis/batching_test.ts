@@ -160,7 +160,7 @@ Deno.test("a batch that exceeds its time limit is split", async () => {
   await Promise.all(Array.from({ length: 9 }, (_, i) => {
     const bytes = new Uint8Array([0x30 + i]);
     const operation = { kind: "append", key: "a", bytes, contentType: "text/plain" } as const;
-    return test.door.speculate(caller, test.node.partitionOf("a"), {
+    return test.door.dispatcher.speculate(caller, test.node.partitionOf("a"), {
       keys: ["a"],
       execute: (txn) => {
         clock.nowMs += REDIS_TRY_MS_MAX / 3 + 1;

@@ -156,7 +156,10 @@ Deno.test("an internal error in one command does not fail the rest of its batch"
   const client = await test.client();
   const [caller] = [...test.door.clients()];
   const speculation = (tryOut: () => string) =>
-    test.door.speculate(caller, test.node.partitionOf("a"), { keys: ["a"], execute: tryOut });
+    test.door.dispatcher.speculate(caller, test.node.partitionOf("a"), {
+      keys: ["a"],
+      execute: tryOut,
+    });
   const outcomes = await Promise.all([
     speculation(() => "before"),
     speculation(() => {

@@ -197,7 +197,7 @@ Deno.test("writes batched with a read of a large collection are applied once", a
   const inOne = await client.pipeline([["MULTI"], ...requests, ["EXEC"]]);
   assertEquals(inOne.at(-1), [3, 2, "list", 4]);
   // Simulates another client converting the key to a large collection after this node checked it.
-  test.door.hasLargeCollection = () => false;
+  test.door.dispatcher.hasLargeCollection = () => false;
   assertEquals(await client.pipeline(requests), [5, 2, "list", 6]);
   const again = await client.pipeline([["MULTI"], ...requests, ["EXEC"]]);
   assertEquals(again.at(-1), [7, 2, "list", 8]);

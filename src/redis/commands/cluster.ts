@@ -100,9 +100,11 @@ async function keysIn(
     slots.some(([start, end]) => slot >= start && slot < end)
   );
   const found: Key[] = [];
-  if (own === undefined || !context.partitionsFor(client).includes(own.partition)) return found;
-  const service = context.serviceFor(client);
-  const options = context.optionsFor(client);
+  if (own === undefined || !context.dispatcher.partitionsFor(client).includes(own.partition)) {
+    return found;
+  }
+  const service = context.scopes.serviceFor(client);
+  const options = context.dispatcher.optionsFor(client);
   for (const range of allowedParts(client.principal, { start: "", end: undefined })) {
     let query: PageQuery | undefined = {
       ...range,

@@ -13,7 +13,7 @@ import type { RedisContext } from "../context.ts";
 import { withNumber } from "../push/publication.ts";
 import { decodeResponse, NOT_EXECUTED, type ReceiptAddress, type Response } from "./codec.ts";
 
-type Context = Pick<RedisContext, "clock" | "service" | "submitAsNode">;
+type Context = Pick<RedisContext, "clock" | "service" | "dispatcher">;
 
 /**
  * Returns the response to each command, which is the failure `unknown` if the partition does not
@@ -41,7 +41,7 @@ async function issueVoidReceipts(
 ): Promise<readonly ReceiptResult[] | undefined> {
   const operations = addresses.map((address) => ({ kind: "receipt", ...address }) as const);
   const partition = context.service.partitionOf(addresses[0].key);
-  const outcome = await context.submitAsNode(partition, { operations });
+  const outcome = await context.dispatcher.submitAsNode(partition, { operations });
   return outcome.ok ? outcome.results as readonly ReceiptResult[] : undefined;
 }
 

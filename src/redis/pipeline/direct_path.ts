@@ -86,7 +86,7 @@ export class DirectPath {
       }
       const isBounded = onlyReads && (isLargeRead ? canPace(batch) : canSplit(batch));
       const readBytesMax = isBounded ? REDIS_READ_RESULTS_SIZE_BYTES_MAX : undefined;
-      let outcome: KeyspaceResult | undefined = await context.submit(client, partition, {
+      let outcome: KeyspaceResult | undefined = await context.dispatcher.submit(client, partition, {
         operations,
         readBytesMax,
         memory: client.line.memory,

@@ -46,7 +46,7 @@ export class LocalReads {
   noteWrites(): void {
     if (this.#client.transaction !== undefined) return;
     for (const partition of this.#writing) {
-      this.#minApplied.set(partition, this.#context.acknowledged.get(partition) ?? 0);
+      this.#minApplied.set(partition, this.#context.dispatcher.acknowledged.get(partition) ?? 0);
     }
     this.#writing.clear();
   }
@@ -60,7 +60,7 @@ export class LocalReads {
       // No invalidation would follow a value that is older than the change feed.
       const reported = isTracking ? changes.getReached(partition) : 0;
       const minApplied = Math.max(reported, this.#minApplied.get(partition) ?? 0);
-      return minApplied === 0 || this.#context.hasApplied(partition, minApplied);
+      return minApplied === 0 || this.#context.dispatcher.hasApplied(partition, minApplied);
     });
   }
 

@@ -63,7 +63,7 @@ export class PartitionOrder {
       const [task] = items;
       const { operations } = task.work;
       const partition = context.service.partitionOf((operations[0] as { readonly key: Key }).key);
-      if (!context.hidesWrongType(partition, operations)) {
+      if (!context.dispatcher.hidesWrongType(partition, operations)) {
         return this.#direct.execute(partition, [{ operations, owners: [task], positions: [0] }]);
       }
     }
@@ -168,7 +168,7 @@ export class PartitionOrder {
 
   #executePartition(partition: PartitionId, own: readonly Work[]): Promise<void> {
     const isPlain = (work: Work): work is OperationBatchBuilder =>
-      isBatch(work) && !this.#caller.context.hidesWrongType(partition, work.operations);
+      isBatch(work) && !this.#caller.context.dispatcher.hidesWrongType(partition, work.operations);
     if (own.every(isPlain)) return this.#direct.execute(partition, own);
     const [first] = own;
     if (!isBatch(first) && first.path === "multi-key") {

@@ -107,7 +107,7 @@ function planOperations(work: OperationPlan, call: Call): Item {
   const partition = routeKeys(call, speculation.keys);
   const isDirect = work.messages === undefined && partition !== CROSS_PARTITION_ID &&
     // The response to a batch with writes lacks the offset that a node without a replica needs.
-    (!isSingle || context.hasApplied(partition!, 0));
+    (!isSingle || context.dispatcher.hasApplied(partition!, 0));
   if (isDirect) return newPendingCommand(work, call);
   return toOptimistic(speculation, call, false, isWriteOnly(work) ? work : undefined);
 }
@@ -117,7 +117,7 @@ function planRead(edit: CollectionAccess, call: Call): Item {
   const { client, context } = call;
   const isDirect = routeKeys(call, edit.keys) !== CROSS_PARTITION_ID &&
     edit.keys.length <= READ_RECORDS_MAX && !edit.isBulk &&
-    !context.hasLargeCollection(client, edit.keys);
+    !context.dispatcher.hasLargeCollection(client, edit.keys);
   return isDirect
     ? newPendingCommand(asPlainReads(edit, context), call)
     : toOptimistic({ ...fromCollectionAccess(edit), mayRehearse: true }, call, true);

@@ -23,9 +23,11 @@ function block(more = {}, ...replies: unknown[]) {
     keepsOrder: () => true,
     service: new FakeNode(),
     blockedClients: { enter: () => waiter },
-    speculate: asyncSpy(
-      ...replies.map((reply) => reply?.ok === false ? reply : { ok: true, reply }),
-    ),
+    dispatcher: {
+      speculate: asyncSpy(
+        ...replies.map((reply) => reply?.ok === false ? reply : { ok: true, reply }),
+      ),
+    },
     failureToReply: (_, failure) => failureReply(failure),
   };
   const client = { isLeaving: false, failures: new Map(), line: { watchForDisconnect: spy() } };
@@ -33,7 +35,7 @@ function block(more = {}, ...replies: unknown[]) {
   const reply = observePromise(
     executeBlocking({ client, context, words: ["blpop"] }, blockingCall),
   );
-  const listAttempts = () => context.speculate.calls.map(([, , command]) => command);
+  const listAttempts = () => context.dispatcher.speculate.calls.map(([, , command]) => command);
   return { clock, client, waiter, reply, listAttempts };
 }
 

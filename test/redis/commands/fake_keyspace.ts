@@ -19,11 +19,13 @@ export function createKeyspace(keys, { stepMs = 0, database = 0, principal } = {
     random: new SeededRandom(1),
     cursors: new Cursors(new SeededRandom(1)),
     flusher: new Flusher(new SeededRandom(1)),
-    noteWrite: () => {},
-    serviceFor: () => node,
+    scopes: { serviceFor: () => node },
     meterHeadroom: () => new HeadroomMeter(undefined),
-    optionsFor: () => ({}),
-    partitionsFor: () => node.partitions,
+    dispatcher: {
+      noteWrite: () => {},
+      optionsFor: () => ({}),
+      partitionsFor: () => node.partitions,
+    },
   };
   const call = { client: { principal, failures: new Map() }, context, database };
   return { node, context, call, send: (request) => handle("steps", request, call) };

@@ -154,7 +154,7 @@ Deno.test("the messages of a command whose response is lost are published once",
 
 Deno.test("the outcome stays unknown while the partition does not respond, and below level 28", async () => {
   const silent = await openForwarding({}, losesResponse);
-  silent.context.submitAsNode = () => Promise.resolve(failureOf("no-leader"));
+  silent.context.dispatcher.submitAsNode = () => Promise.resolve(failureOf("no-leader"));
   assertEquals(await silent.offload("rpush k a"), [LOST]);
   const old = await openForwarding({}, losesResponse);
   old.node.levelOf = () => Level.Progress;

@@ -29,7 +29,7 @@ function createContext(overrides = {}) {
     clock,
     scripts,
     commands: COMMAND_TABLE,
-    attempt: asyncSpy({ ok: true, reply: "long" }),
+    dispatcher: { attempt: asyncSpy({ ok: true, reply: "long" }) },
     ...overrides,
   };
 }
@@ -80,10 +80,10 @@ Deno.test("a keyless command replies at once, or runs as a long request if it ne
     assertEquals(await executeKeyless({ context }, command), "long");
   }
   assertEquals(
-    context.attempt.calls.map(([, partition, { isLong }]) => [partition, isLong]),
+    context.dispatcher.attempt.calls.map(([, partition, { isLong }]) => [partition, isLong]),
     Array(2).fill([CROSS_PARTITION_ID, true]),
   );
-  context.attempt = asyncSpy(failureOf("no-leader"));
+  context.dispatcher.attempt = asyncSpy(failureOf("no-leader"));
   assertEquals(await executeKeyless({ context }, UNDECLARED), failureReply(failureOf("no-leader")));
 });
 

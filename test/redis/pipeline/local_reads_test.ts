@@ -15,9 +15,11 @@ function createLocalReads() {
   const { client } = createClient();
   const context = {
     service: new FakeNode(),
-    acknowledged: new Map([[7, 5], [8, 5]]),
     applied: 4,
-    hasApplied: (_partition, index) => context.applied >= index,
+    dispatcher: {
+      acknowledged: new Map([[7, 5], [8, 5]]),
+      hasApplied: (_partition, index) => context.applied >= index,
+    },
   };
   const reads = new LocalReads(context, client);
   const listLocal = () => ["k", "far"].filter((key) => reads.isCaughtUp(find(`get ${key}`)));
@@ -59,7 +61,7 @@ Deno.test("a read is not local while its replica lacks a write of the connection
     assertEquals(reads.isCaughtUp(find("eval_ro x 1 k")), local.length === 2, line);
     context.applied = 5;
     // Later writes of other connections do not count.
-    context.acknowledged.set(8, 6);
+    context.dispatcher.acknowledged.set(8, 6);
     reads.noteWrites();
     assertEquals(listLocal(), ["k", "far"], line);
   }
@@ -72,7 +74,7 @@ Deno.test("a queued write counts with the index that it has after its transactio
   reads.admit(find("del k"));
   reads.noteWrites();
   client.transaction = undefined;
-  context.acknowledged.set(7, 6);
+  context.dispatcher.acknowledged.set(7, 6);
   reads.noteWrites();
   assertEquals(listLocal(), ["far"]);
 });

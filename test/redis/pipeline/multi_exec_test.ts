@@ -269,7 +269,7 @@ Deno.test("a transaction is rejected while it is planned if its known replies ex
   const { choose, context } = await openExec({
     known: { respond: ({ words }) => sizedReply(Number(words[1])) },
   });
-  context.attempt = asyncSpy({ ok: true, reply: "ran" });
+  context.dispatcher.attempt = asyncSpy({ ok: true, reply: "ran" });
   const half = REDIS_REPLY_SIZE_BYTES_MAX / 2;
   const run = (excess) =>
     choose([`known ${half}`, `known ${half + excess}`, "lpop k", "keys *"]).steps();
@@ -292,7 +292,7 @@ Deno.test("a transaction yields between slow commands, and between the stages of
       slow: { respond: tick },
       step: { steps: tick },
     });
-    context.attempt = asyncSpy({ ok: true, reply: "ran" });
+    context.dispatcher.attempt = asyncSpy({ ok: true, reply: "ran" });
     await choose(lines).steps();
     assertEquals(clock.deferCount, deferCount);
   }

@@ -1,4 +1,4 @@
-// Tests how the shared context routes, authorizes and attributes a client's commands.
+// Tests how the dispatcher routes, authorizes and attributes a client's commands.
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -31,12 +31,12 @@ Deno.test("a client's mode decides whether its requests are forwarded, on every 
   ) {
     const { context, node } = await openContext();
     const client = createClientWith(state);
-    assertEquals(context.optionsFor(client), { forward, timeoutMs: 1000 });
+    assertEquals(context.dispatcher.optionsFor(client), { forward, timeoutMs: 1000 });
     for (
       const request of [
-        () => context.submit(client, 7, { operations: [get()] }),
-        () => context.speculate(client, 7, reading()),
-        () => context.speculate(client, 7, reading("k", { isLong: true })),
+        () => context.dispatcher.submit(client, 7, { operations: [get()] }),
+        () => context.dispatcher.speculate(client, 7, reading()),
+        () => context.dispatcher.speculate(client, 7, reading("k", { isLong: true })),
       ]
     ) {
       node.lastOptions = undefined;
@@ -50,8 +50,8 @@ Deno.test("stale reads across partitions stay local, also if a command discovers
   const { context, node } = await openContext();
   const client = createClientWith({ readsLocally: true });
   const snapshots = intercept(node, "readAtomically");
-  await context.submit(client, CROSS_PARTITION_ID, { operations: [get(), get("far")] });
-  assertEquals(await context.speculate(client, 7, { ...reading("far"), keys: ["k"] }), {
+  await context.dispatcher.submit(client, CROSS_PARTITION_ID, { operations: [get(), get("far")] });
+  assertEquals(await context.dispatcher.speculate(client, 7, { ...reading("far"), keys: ["k"] }), {
     ok: true,
     reply: null,
   });
@@ -65,10 +65,13 @@ Deno.test("the cluster-mode port serves only the partitions that this node leads
     nodeId: "a",
     routing: [{ partition: 7, leader: "b" }, { partition: 8, leader: "a" }],
   });
-  assertEquals([false, true].map((isClusterMode) => context.partitionsFor({ isClusterMode })), [[
-    7,
-    8,
-  ], [8]]);
+  assertEquals(
+    [false, true].map((isClusterMode) => context.dispatcher.partitionsFor({ isClusterMode })),
+    [[
+      7,
+      8,
+    ], [8]],
+  );
 });
 
 Deno.test("only a cluster-mode client of another leader is redirected, after a refresh of the topology", async () => {
@@ -83,7 +86,7 @@ Deno.test("only a cluster-mode client of another leader is redirected, after a r
     const client = createClientWith({ isClusterMode });
     Object.assign(context.topology, { refresh: asyncSpy(), moved: () => "moved" });
     node.nextFailure = failureOf(code);
-    const result = await context.submit(client, 7, { operations: [get()] });
+    const result = await context.dispatcher.submit(client, 7, { operations: [get()] });
     assertEquals([
       context.failureToReply(client, result, "k") === "moved",
       context.topology.refresh.calls.length > 0,
@@ -96,13 +99,13 @@ Deno.test("a client is the author of exactly the writes that have taken effect",
   const client = createClientWith();
   await context.tracking.begin(client, { noLoop: true });
   const authors = Object.assign(context.tracking.authors, { record: spy(), expect: spy() });
-  await context.submit(client, 7, { operations: [get()] });
-  await context.submit(client, 7, {
+  await context.dispatcher.submit(client, 7, { operations: [get()] });
+  await context.dispatcher.submit(client, 7, {
     operations: [put({ key: "a" }), get("a"), remove("absent"), increment("a")],
   });
   node.nextFailure = failureOf("timeout");
-  await context.submit(client, 7, { operations: [put()] });
-  await context.speculate(client, 7, writing("b"));
+  await context.dispatcher.submit(client, 7, { operations: [put()] });
+  await context.dispatcher.speculate(client, 7, writing("b"));
   assertEquals([authors.record.calls.map(([, ...change]) => change), authors.expect.calls.length], [
     [["a", 1], ["b", 2]],
     3,
@@ -114,14 +117,17 @@ Deno.test("a client's keys are confined to its token, and a revocation stops a l
   const access = { ...OPEN_ACCESS, find: () => principal };
   const { context, node } = await openContext({}, { access });
   const client = createClientWith({ principal, token: "t" });
-  assertEquals((await context.submit(client, 7, { operations: [get("other")] })).code, "forbidden");
-  assertEquals((await context.speculate(client, 7, reading("other"))).code, "forbidden");
+  assertEquals(
+    (await context.dispatcher.submit(client, 7, { operations: [get("other")] })).code,
+    "forbidden",
+  );
+  assertEquals((await context.dispatcher.speculate(client, 7, reading("other"))).code, "forbidden");
   const revoking = toCommand(
     "k",
     (txn) => (txn.operate([put()]), access.find = () => undefined, 1),
     { isLong: true },
   );
-  assertEquals([(await context.speculate(client, 7, revoking)).code, node.writes], [
+  assertEquals([(await context.dispatcher.speculate(client, 7, revoking)).code, node.writes], [
     "forbidden",
     [],
   ]);
@@ -134,7 +140,7 @@ Deno.test("a request that removes data marks its values as draining from that fe
     const { context, node } = await openContext();
     node.level = level;
     node.applyAlone(put({ key: "old" }));
-    await context.speculate(
+    await context.dispatcher.speculate(
       createClientWith(),
       7,
       toCommand("k", (txn) => txn.run({ operations: [put(), remove("old")], reply: () => 1 })),
@@ -149,7 +155,7 @@ Deno.test("the limits of a cross-partition transaction follow the lowest feature
   const operations = Array(TXN_OPERATIONS_MAX + 1).fill(remove());
   assertEquals(
     [7, CROSS_PARTITION_ID].map((partition) =>
-      context.checkEntryLimits(partition, operations) === undefined
+      context.dispatcher.checkEntryLimits(partition, operations) === undefined
     ),
     [true, false],
   );

@@ -41,8 +41,9 @@ import type { ErrorReply } from "../redis_data/resp/reply.ts";
 import { checkEntryLimits } from "./keyspace/entry_limits.ts";
 import { withPublishing } from "./speculation/publishing.ts";
 import { type LongRequestOptions, runLongRequest } from "./scheduling/long_request.ts";
-import type { ContentionNotice } from "./scheduling/contended_keys.ts";
-import { type Leaders, OptimisticExecutor } from "./scheduling/optimistic_executor.ts";
+import type { LaneAdmission } from "./scheduling/lane_admission.ts";
+import type { Leaders } from "./scheduling/queued_command.ts";
+import { OptimisticExecutor } from "./scheduling/optimistic_executor.ts";
 import type { ClientScopes } from "./client_scopes.ts";
 
 export interface DispatcherOptions
@@ -110,8 +111,14 @@ export class Dispatcher {
     });
   }
 
-  learn(notice: ContentionNotice): void {
-    this.#executors.forward.learn(notice);
+  /** The admission to the cluster's lane. */
+  get lanes(): Pick<LaneAdmission, "isIdle" | "isContended" | "receive"> {
+    return this.#executors.forward.lanes;
+  }
+
+  /** Number of keys whose commands wait in a reserving queue. */
+  get contendedKeyCount(): number {
+    return Object.values(this.#executors).reduce((sum, one) => sum + one.contendedKeyCount, 0);
   }
 
   /** Returns the keyspace for the node's own work, to which no token's scope applies. */

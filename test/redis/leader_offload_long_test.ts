@@ -79,7 +79,7 @@ Deno.test("a command that waits for its turn at the leader returns to its node, 
   node.reserve = () => turn.promise.then(reserve);
   assertEquals([await client.call("RPUSH", "l", "a"), follower.sentCount], [1, 1]);
   turn.resolve();
-  await waitFor(() => test.leader.door.contendedKeyCount === 0);
+  await waitFor(() => test.leader.door.dispatcher.contendedKeyCount === 0);
   assertEquals(await client.call("LLEN", "l"), 1);
 });
 

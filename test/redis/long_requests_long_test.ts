@@ -183,7 +183,7 @@ Deno.test("a command that has conflicted twice reserves its keys in a lane", asy
   const [client, writer] = [await test.client(), await test.client()];
   const reserved = disturbCommits(test, () => reserved.length === 0 && writer.call("INCR", "n"));
   assertEquals(await client.call("INCRBYFLOAT", "n", 0.5), "2.5");
-  await waitFor(() => test.door.contendedKeyCount === 0);
+  await waitFor(() => test.door.dispatcher.contendedKeyCount === 0);
 });
 
 Deno.test("a script whose keys keep changing reserves their common prefix", async () => {

@@ -26,7 +26,7 @@ export function submitBriefly(
   void submit({
     ...speculation,
     isBrief: true,
-    findWithdrawal: () => isLate ? { kind: "returned", reason } : undefined,
+    findObjection: () => isLate ? { kind: "returned", reason } : undefined,
     execute: (txn) => {
       if (isLate) throw new Reroute(reason);
       mayCommit = true;

@@ -11,6 +11,7 @@ import type { ReplyMemory } from "../reply_memory.ts";
 import { Reroute } from "../speculation/speculation_error.ts";
 import {
   type Attempt,
+  DEFERRED,
   type Forwardable,
   isReturned,
   type SpeculativeCommand,
@@ -96,8 +97,9 @@ export async function attemptWithClaim(
       return reply;
     });
   };
+  const findObjection = () => mustWait() ? DEFERRED : undefined;
   for (;;) {
-    const result = await attempt({ ...command, execute, mustWait });
+    const result = await attempt({ ...command, execute, findObjection });
     if (!isReturned(result) || !claim.wantedBytes) return result;
     await awaitClaim(memory, claim);
   }

@@ -5,9 +5,9 @@ import { REDIS_REPLY_SIZE_BYTES_MAX, REDIS_WORK_UNITS_MAX } from "../../../src/b
 import { COMMAND_TABLE } from "../../../src/redis/commands/table.ts";
 import { failureReply } from "../../../src/redis/errors.ts";
 import {
+  canOffload,
   executeSpeculation,
   isPlainRead,
-  isWorthOffloading,
   withRoutingKey,
 } from "../../../src/redis/pipeline/command_speculation.ts";
 import { CROSS_PARTITION_ID } from "../../../src/redis/keyspace/cross_partition.ts";
@@ -91,7 +91,7 @@ Deno.test("a request is worth offloading if it may write and all its commands be
   const judge = (lines: string, client = {}) => {
     const queued = lines.split(", ").map((line) => COMMAND_TABLE.find(line.split(" ")));
     const call = { client, context: createContext(), words: queued[0].words };
-    return isWorthOffloading(queued.length > 1 ? { call, queued } : { call });
+    return canOffload(queued.length > 1 ? { call, queued } : { call });
   };
   const worth = ["lpop k", "eval x 0", "evalsha known 0", "lpop k, ping, llen k"];
   const others = [

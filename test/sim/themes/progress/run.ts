@@ -83,7 +83,10 @@ async function play(stage: Stage): Promise<void> {
     () => findHeld(nodes, ["reservations", "long requests"]) ?? lockedKeys(nodes),
     RELEASE_MS_MAX,
   );
-  await requireNone(() => findHeld(nodes, ["keys in busy lanes"]), 2 * limit("REDIS_CONTENDED_MS"));
+  await requireNone(
+    () => findHeld(nodes, ["keys in reserving queues"]),
+    2 * limit("REDIS_CONTENDED_MS"),
+  );
 
   const { hotKeys, history } = shared;
   const final = new Map<string, unknown>();

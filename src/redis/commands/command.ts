@@ -60,6 +60,8 @@ export interface Call {
   childCount?: number;
   /** The source of its random choices, once it has made one (`random_choice.ts`). */
   seed?: number | undefined;
+  /** Sends each PUBLISH that is pipelined before the command. Call it before the command publishes. */
+  sendEarlierMessages?: () => void;
 }
 
 /**

@@ -31,7 +31,10 @@ export function withPublishing(
     ...speculation,
     execute: (txn) =>
       andThen(speculation.execute(txn), (reply) => {
-        if (txn.messages.length > 0) publishAfterCommit(txn, publisher, client);
+        if (txn.messages.length === 0) return reply;
+        const sendEarlier = speculation.forwardable?.call.sendEarlierMessages;
+        if (sendEarlier !== undefined) txn.afterCommit(sendEarlier);
+        publishAfterCommit(txn, publisher, client);
         return reply;
       }),
   };

@@ -1,34 +1,19 @@
 // Fast path for blind writes such as plain SET and DEL. They are proposed as independent changes
 // that share log entries with other clients' writes (`store/entries/batched_entry.ts`), instead of
-// as a transaction.
+// as a transaction. Several writes of one submission still form a transaction.
 //
 // Only the partition's leader uses this path. It learns the outcome of each proposal, so it needs
 // no idempotency session to retry (invariant: frontend-sessions).
 //
-// Unlike transactions, any number of them can be in flight. With distant followers, a write therefore
+// Unlike batches, any number of them can be in flight. With distant followers, a write therefore
 // never waits for the round trip of an earlier batch.
 
 import { assert } from "../../base/assert.ts";
 import type { Change, WriteResponse } from "./api_types.ts";
 import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
 
-const ATOMIC = Symbol("atomic");
-
-/**
- * Marks an operation of a command that has several, such as MSET, so that it is never a blind
- * write. Blind writes can be spread over several log entries, and a read between those would see
- * half of the command.
- */
-export function markAtomic(operation: TxnOperation): TxnOperation {
-  if (operation.kind !== "put" && operation.kind !== "delete") return operation;
-  const marked = { ...operation, [ATOMIC]: true };
-  return marked;
-}
-
 /** Converts an operation to a blind write. Returns undefined if it needs a transaction. */
 export function asBlindWrite(operation: TxnOperation): Change | undefined {
-  // Reach: mset-stays-atomic
-  if (ATOMIC in operation) return undefined;
   if (operation.kind === "delete" && !operation.previous) {
     return { command: { kind: "delete", key: operation.key } };
   }

@@ -41,11 +41,21 @@ export function requestTooLong(valueSizeBytesMax: number): CommandError {
 }
 
 /**
+ * The reply to a command that the cluster has failed. Wherever it arises, the writes that are
+ * pipelined behind the command must fail too (invariant: connection-order).
+ */
+export class FailureReply extends ErrorReply {
+  constructor(text: string, readonly failure: Failure) {
+    super(text);
+  }
+}
+
+/**
  * The error of a command that the cluster has failed. Unlike a mistake such as WRONGTYPE, it aborts
  * the transaction or script that contains the command (invariant: no-commit-without-a-command).
  */
 export class FailureError extends CommandError {
-  constructor(readonly failure: Failure, reply = failureReply(failure)) {
+  constructor(readonly failure: Failure, readonly reply: ErrorReply = failureReply(failure)) {
     super(reply.text);
   }
 }
@@ -85,13 +95,17 @@ export const OPERATION_ERRORS: Readonly<Record<OperationError, ErrorReply>> = {
 /**
  * Converts a node failure to an error reply that preserves its outcome (not applied or unknown).
  */
-export function failureReply({ code, outcome, detail }: Failure): ErrorReply {
+export function failureReply(failure: Failure): ErrorReply {
+  const { code, outcome, detail } = failure;
   if (outcome === "unknown") {
-    return new ErrorReply(`UNKNOWN The command may or may not have been applied: ${detail}`);
+    return new FailureReply(
+      `UNKNOWN The command may or may not have been applied: ${detail}`,
+      failure,
+    );
   }
   switch (code) {
     case "no-leader":
-      return new ErrorReply(`CLUSTERDOWN ${detail}`);
+      return new FailureReply(`CLUSTERDOWN ${detail}`, failure);
     case "forbidden":
       return new ErrorReply(`NOPERM ${latin1FromBytes(utf8Bytes(detail))}`);
     case "disk-full":
@@ -104,7 +118,7 @@ export function failureReply({ code, outcome, detail }: Failure): ErrorReply {
     case "unavailable":
     case "not-leader":
     case "timeout":
-      return new ErrorReply(`TRYAGAIN ${detail}`);
+      return new FailureReply(`TRYAGAIN ${detail}`, failure);
     default:
       return new ErrorReply(`ERR ${detail}`);
   }

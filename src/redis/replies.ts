@@ -30,6 +30,7 @@ export function buildReply(
 
 /** Converts a `CommandError` to a reply. Rethrows any other error. */
 export function errorReply(error: unknown): ErrorReply {
+  if (error instanceof FailureError) return error.reply;
   if (error instanceof CommandError) return new ErrorReply(error.message);
   throw error;
 }

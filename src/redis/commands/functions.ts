@@ -13,9 +13,11 @@ import { CommandError } from "../../redis_data/command_error.ts";
 import { MapReply, OK, type Reply, SetReply, Status } from "../../redis_data/resp/reply.ts";
 import type { Library } from "../../redis_data/libraries.ts";
 import { PayloadWriter, readParts } from "../dump_payload.ts";
+import { FailureError, FailureReply } from "../errors.ts";
 import { compileMatcher } from "../glob.ts";
 import { checkLimits } from "../libraries/library_set.ts";
 import { listFunctions, parseLibraryName, toLibraryScript } from "../lua/library.ts";
+import { noteFailure } from "../pipeline/connection_order.ts";
 import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
 import { tryParseInt64 } from "./arguments.ts";
 import { type Call, type Command, family } from "./command.ts";
@@ -27,10 +29,32 @@ import {
   RUNS_SCRIPT,
 } from "./scripting.ts";
 
+/** Returns an error if the cluster has failed the command, and rethrows any other. */
+function keepFailure(error: unknown): FailureError {
+  if (error instanceof FailureError && error.reply instanceof FailureReply) return error;
+  throw error;
+}
+
+/** Makes a failed change of the libraries stop the writes behind it, which may call the old code. */
+function inOrder(change: (call: Call) => Promise<Reply>): (call: Call) => Promise<Reply> {
+  return (call) =>
+    change(call).catch((error) => {
+      noteFailure(call, [], keepFailure(error).failure);
+      throw error;
+    });
+}
+
 function callFunction(mustOnlyRead: boolean): (call: Call) => Promise<SpeculativeCommand> {
   return async (call) => {
     const { client, context, words } = call;
-    const found = await context.libraries.find(client, words[1]);
+    const found = await context.libraries.find(client, words[1]).catch(keepFailure);
+    if (found instanceof FailureError) {
+      // The call fails in its turn, so that it stops its successors and none of its predecessors.
+      const execute = () => {
+        throw found;
+      };
+      return { keys: parseEvalArguments(words).keys, onlyReads: mustOnlyRead, execute };
+    }
     if (found === undefined) throw new CommandError("ERR Function not found");
     if (tryParseInt64(words[2]) === undefined) {
       throw new CommandError("ERR Bad number of keys provided");
@@ -251,28 +275,28 @@ export const FUNCTION_COMMANDS: readonly Command[] = family(BASE, [
     name: "function|load",
     arity: -3,
     summary: "Stores a library of functions in the cluster.",
-    steps: load,
+    steps: inOrder(load),
   },
   {
     ...STORES,
     name: "function|restore",
     arity: -3,
     summary: "Stores the libraries of a payload of FUNCTION DUMP.",
-    steps: restore,
+    steps: inOrder(restore),
   },
   {
     ...CHANGES,
     name: "function|delete",
     arity: 3,
     summary: "Deletes a library.",
-    steps: remove,
+    steps: inOrder(remove),
   },
   {
     ...CHANGES,
     name: "function|flush",
     arity: -2,
     summary: "Deletes all libraries.",
-    steps: flush,
+    steps: inOrder(flush),
   },
   {
     name: "function|list",

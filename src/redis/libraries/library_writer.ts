@@ -5,7 +5,8 @@
 import { Feature } from "../../base/levels.ts";
 import { findLibraryRange } from "../../base/library_keys.ts";
 import type { NodeService } from "../../node/service.ts";
-import { CommandError } from "../../redis_data/command_error.ts";
+import { failure } from "../../node/api/errors.ts";
+import { FailureError } from "../errors.ts";
 import type { Library } from "../../redis_data/libraries.ts";
 import type { Key, TxnCompare } from "../../store/types.ts";
 import type { KeyspaceSuccess, Submission } from "../keyspace/keyspace_results.ts";
@@ -15,7 +16,11 @@ import { checkLimits, haveSameCode, type Version } from "./library_set.ts";
 
 /** Number of times that a change is computed again because another node's was committed first. */
 const ATTEMPTS_MAX = 100;
-const CONTENDED = "TRYAGAIN other clients keep changing the libraries; nothing was done";
+const CONTENDED = failure(
+  "busy",
+  "none",
+  "other clients keep changing the libraries; nothing was done",
+);
 
 /** Returns the libraries after a change, or throws `CommandError`. It may be called repeatedly. */
 export type Edit = (libraries: readonly Library[]) => readonly Library[];
@@ -73,7 +78,7 @@ export class LibraryWriter {
       const compares = isComplete ? compareSet(key, records) : [];
       if ((await submit(key, { operations, compares })).succeeded && isComplete) return;
     }
-    throw new CommandError(CONTENDED);
+    throw new FailureError(CONTENDED);
   }
 
   async #drain(key: Key, waiting: Change[]): Promise<void> {
@@ -82,7 +87,7 @@ export class LibraryWriter {
       const batch = new Set(waiting.splice(0));
       try {
         for (let attempt = 0; batch.size > 0; attempt++) {
-          if (attempt === ATTEMPTS_MAX) throw new CommandError(CONTENDED);
+          if (attempt === ATTEMPTS_MAX) throw new FailureError(CONTENDED);
           await this.#attempt(key, batch);
         }
       } catch (error) {

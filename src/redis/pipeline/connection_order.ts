@@ -78,6 +78,8 @@ export function noteFailure(
   // Later commands are never started, so their outcome is `none` even if this one's is unknown.
   const stopped: Failure = { ...failure, outcome: "none" };
   for (const one of partitions) client.failures.set(one, stopped);
+  // A write without keys may concern any partition.
+  if (partitions.length === 0 && !onlyReads) client.failures.set(CROSS_PARTITION_ID, stopped);
   // The write may still take effect, and would then follow its successors in other partitions.
   if (failure.outcome === "unknown" && !onlyReads && context.keepsOrder(client)) {
     client.failures.set(CROSS_PARTITION_ID, stopped);

@@ -17,7 +17,7 @@ import { errorReply } from "../replies.ts";
 import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
 import { commitWriteOnly } from "../speculation/write_only.ts";
 import { executeSpeculation, routeKeys } from "./command_speculation.ts";
-import { type Caller, listPartitions, runInOrder } from "./connection_order.ts";
+import { type Caller, listPartitions, noteFailure, runInOrder } from "./connection_order.ts";
 import { DirectPath } from "./direct_path.ts";
 import type { Item, MultiKeyItem, OptimisticItem } from "./items.ts";
 import { batchToJobs, itemToJob, resolveItem } from "./jobs.ts";
@@ -130,6 +130,7 @@ export class PartitionOrder {
     const result = this.#replies.isBacklogFull
       ? { ok: true, reply: BACKLOG_FULL } as const
       : await executeSpeculation(item.call, item.speculation as SpeculativeCommand);
+    if (!result.ok) noteFailure(this.#caller, [], result, item.onlyReads);
     item.reply = result.ok ? result.reply : failureReply(result);
     this.#replies.countReply(item, measureReply(item.reply, 2));
     await this.#replies.applyBackpressure();

@@ -23,6 +23,7 @@ import { type BatchFailed, type BatchResult, reroute } from "../speculation/spec
 import {
   type Attempt,
   DECLINED,
+  fromReply,
   isReturned,
   type Returned,
   type SpeculativeCommand,
@@ -202,6 +203,8 @@ export abstract class CommandQueue implements Queue, BatchHooks<QueuedCommand> {
     const [first] = this.waiting;
     const next = this.#chooseNext(first, stopped);
     if (typeof next === "function") await this.runAlone(next);
+    // The queue itself has not failed, so the other owners are not concerned.
+    else if (stopped.kind === "rejected" && "code" in next) this.returnToOwner(first.owner, next);
     else this.settleFirst(next);
   }
 
@@ -212,7 +215,7 @@ export abstract class CommandQueue implements Queue, BatchHooks<QueuedCommand> {
       return command.isOptional && isCausedByRequest(stopped.failure) ? DECLINED : stopped.failure;
     }
     if (stopped.kind === "rejected") {
-      return command.isOptional ? DECLINED : { ok: true, reply: stopped.reply };
+      return command.isOptional ? DECLINED : fromReply(stopped.reply);
     }
     const route = chooseRoute(stopped.reason, command, keyspace.isConfined);
     switch (route) {

@@ -206,7 +206,7 @@ function toStopped(count: number, error: unknown): BatchRejected | BatchRerouted
   if (error instanceof SpeculationError || error instanceof OverBudget) {
     return reject(count, error.reply);
   }
-  if (error instanceof FailureError) return reject(count, new ErrorReply(error.message));
+  if (error instanceof FailureError) return reject(count, error.reply);
   // This is a bug in the server. The batch contains other clients' commands, which continue
   // without the failing one.
   return reject(count, new ErrorReply(`ERR the command failed, and nothing was done: ${error}`));

@@ -1,5 +1,5 @@
-// SCAN, KEYS, DBSIZE and RANDOMKEY inside a script. The script is suspended while the partitions
-// are read, so it is always a long request.
+// SCAN, KEYS, DBSIZE and RANDOMKEY inside a script or a transaction. It is suspended while the
+// partitions are read, so it is always a long request.
 //
 // Every page joins the script's read set (`speculation/listing.ts`). The result reflects the keys
 // that the script itself has created and deleted.

@@ -232,8 +232,11 @@ export abstract class CommandQueue implements Queue, BatchHooks<QueuedCommand> {
 
   async #forward(command: QueuedCommand, key: Key): Promise<Attempt> {
     const { leaders } = this.deps;
-    const onContention = () => this.contention.startOffloading([command]);
+    const onContention = () => {
+      if (!command.onlyReads) this.contention.startOffloading([command]);
+    };
     const attempt = await leaders!.send({ key, forwardable: command.forwardable! }, onContention);
+    if (command.onlyReads && "code" in attempt) return { ...attempt, outcome: "none" };
     return isReturned(attempt) ? await this.#runLong(command, false) : attempt;
   }
 

@@ -35,7 +35,7 @@ export interface Outgoing {
 export interface Leaders {
   /**
    * Runs a command at the leader, unless the leader has no frontend. `onContention` reports that
-   * other clients write its keys.
+   * the next writes of its keys belong there too.
    */
   send(command: Outgoing, onContention: () => void): Promise<Attempt>;
   /** Asks the leader to collect the garbage of a sorted set. Never rejects. */

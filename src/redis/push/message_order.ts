@@ -14,6 +14,9 @@
 //
 // A number never arrives if its sender has failed, so no group waits longer than
 // `MESSAGE_ORDER_WAIT_MS`. A group that arrives after its successors is delivered at once.
+//
+// A node that has just started has missed the earlier numbers. It asks its peers which numbers have
+// already been broadcast, and does not wait for those.
 
 import { registerGauges } from "../../base/gauges.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -48,7 +51,12 @@ interface Held {
   gapCount: number;
 }
 
+/** For each partition, the lowest number that a node still expects. Sent as JSON. */
+export type NextNumbers = readonly (readonly [PartitionId, number])[];
+
 interface Sequence {
+  /** Time until which a gap may stem from the node's start, if the first group had one. */
+  joiningUntilMs?: number;
   /** Lowest number that has not arrived, and has not been given up. */
   next: number;
   /** The groups with higher numbers. */
@@ -68,8 +76,13 @@ export class MessageOrder {
   readonly #candidates = new Set<Held>();
   #heldBytes = 0;
   #timer: TimerHandle | undefined;
+  readonly #askPeers: (() => Promise<NextNumbers>) | undefined;
+  #isAsking = false;
+  #hasNewGap = false;
 
-  constructor(clock: Clock) {
+  /** `askPeers` resolves with the result of `listNext` at all other nodes. */
+  constructor(clock: Clock, askPeers?: () => Promise<NextNumbers>) {
+    this.#askPeers = askPeers;
     this.#clock = clock;
     registerGauges(clock, {
       "held messages": () => this.#held.size,
@@ -102,6 +115,33 @@ export class MessageOrder {
     this.#endWaits();
   }
 
+  listNext(): NextNumbers {
+    return Array.from(this.#sequences, ([partition, { next }]) => [partition, next]);
+  }
+
+  /** Gives up the numbers that the peers have received, and that are not on their way here. */
+  async #skipMissed(): Promise<void> {
+    this.#hasNewGap = true;
+    if (this.#isAsking || this.#askPeers === undefined) return;
+    for (this.#isAsking = true; this.#hasNewGap;) {
+      this.#hasNewGap = false;
+      const broadcast = await this.#askPeers();
+      // A second round trip to every sender outlasts the broadcasts that are in flight.
+      await this.#askPeers();
+      for (const [partition, next] of broadcast) {
+        const sequence = this.#sequences.get(partition);
+        if (sequence !== undefined && this.#isJoining(sequence)) this.#skipTo(sequence, next);
+      }
+      this.#deliverReady();
+      this.#endWaits();
+    }
+    this.#isAsking = false;
+  }
+
+  #isJoining({ joiningUntilMs = -Infinity, early }: Sequence): boolean {
+    return early.size > 0 && this.#clock.monotonicMs() < joiningUntilMs;
+  }
+
   #getSequence(partition: PartitionId): Sequence {
     let sequence = this.#sequences.get(partition);
     if (sequence === undefined) {
@@ -121,6 +161,9 @@ export class MessageOrder {
     if (number < sequence.next || sequence.early.has(number)) return void held.gapCount--;
     sequence.early.set(number, { held, position });
     this.#advance(sequence);
+    // The peers connect one by one, so further gaps may follow the first.
+    if (sequence.next === 1) sequence.joiningUntilMs ??= held.untilMs;
+    if (this.#isJoining(sequence)) void this.#skipMissed();
   }
 
   /** Gives up the missing numbers below `end`. */

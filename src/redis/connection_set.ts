@@ -12,6 +12,7 @@ import {
 import type { BudgetUse, BufferBudget } from "../node/buffer_budget.ts";
 import type { ConnectionBudget, ConnectionUse } from "../node/connection_budget.ts";
 import type { Claim, MemoryLedger } from "../node/memory_ledger.ts";
+import { Ticker } from "../node/ticker.ts";
 import type { Clock } from "../platform/ports.ts";
 import { COMMAND_BYTES, LargeReadTurns } from "./large_read_turns.ts";
 
@@ -25,8 +26,15 @@ const FRUGAL_COUNT = 512;
 const CROWD_SHARE = 1 / 4;
 /** Size of the long pieces of messages that are written in one turn of the event loop. */
 const TURN_BYTES = 1024 * 1024;
+/** Interval between the checks for blocked writes. A write that lasts this long is blocked. */
+const BLOCKED_WRITE_MS = 50;
+/** Memory of the input that is read behind blocked writes, as a fraction of the budget. */
+const BACKLOG_SHARE = 1 / 2;
 
 interface Member {
+  readonly isWriting: boolean;
+  /** Reads ahead, because the client may be waiting to send more before it reads. */
+  handleBlockedWrite(stalledMs: number): void;
   /** Gives up the memory that an idle connection does not need. */
   shrink(nowMs: number): void;
   measureBytes(use: BudgetUse): number;
@@ -47,8 +55,13 @@ export class ConnectionSet<Connection extends Member = Member> {
   /** Size of the pieces of messages in this turn, and the pieces that wait for a later one. */
   #turnBytes = 0;
   readonly #writers: { readonly sizeBytes: number; resume(): void }[] = [];
+  /** The connections that have written lately. One timer serves all, because few writes block. */
+  readonly #writing = new Set<Member>();
+  readonly #writeCheck: Ticker;
+  #backlogBytes = 0;
 
   constructor(clock: Clock, ledger: MemoryLedger) {
+    this.#writeCheck = new Ticker(clock, BLOCKED_WRITE_MS, () => this.#checkWrites());
     this.#clock = clock;
     this.budget = ledger.buffers;
     this.#connectionBudget = ledger.connections;
@@ -93,6 +106,36 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   delete(id: number): void {
     if (this.#connections.delete(id)) this.#countOpen("redis", -CONNECTION_BYTES);
+    if (this.#connections.size === 0) this.#writeCheck.stop();
+  }
+
+  /** Checks from now on whether the connection's write is blocked, until the write ends. */
+  watchWrite(connection: Member): void {
+    this.#writing.add(connection);
+    this.#writeCheck.start();
+  }
+
+  #checkWrites(): void {
+    const nowMs = this.#clock.monotonicMs();
+    for (const connection of this.#writing) {
+      const stalledMs = connection.stalledMs(nowMs);
+      if (!connection.isWriting) this.#writing.delete(connection);
+      else if (stalledMs >= BLOCKED_WRITE_MS) connection.handleBlockedWrite(stalledMs);
+    }
+    if (this.#writing.size === 0) this.#writeCheck.stop();
+  }
+
+  /** Returns whether a backlog of input (`input_backlog.ts`) that has this size may grow. */
+  mayGrowBacklog(ownBytes: number): boolean {
+    return ownBytes <= CONNECTION_ALLOWANCE_BYTES ||
+      this.#backlogBytes < BACKLOG_SHARE * this.budget.sizeBytes &&
+        this.budget.measureFreeBytes("uploads") > 0;
+  }
+
+  countBacklog(changeBytes: number): void {
+    this.#backlogBytes += changeBytes;
+    this.budget.count("uploads", changeBytes);
+    if (changeBytes < 0) this.budget.countChurn(-changeBytes);
   }
 
   /** Records a change in the size of a connection's buffer for large reads. */

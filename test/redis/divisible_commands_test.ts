@@ -98,7 +98,7 @@ Deno.test("a divided DEL returns UNKNOWN if one part is applied and the other fa
   await client.call("MSET", "a", 1, "far", 2);
   const write = node.write.bind(node);
   node.write = (command, ...rest) =>
-    command.then[0].key === "a"
+    (command.then?.[0] ?? command).key === "a"
       ? Promise.resolve(failureOf("overloaded"))
       : write(command, ...rest);
   await assertRejects(() => client.call("DEL", "a", "far"), Error, "UNKNOWN");

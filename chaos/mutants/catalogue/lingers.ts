@@ -116,9 +116,9 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     name: "lane-does-not-linger",
     breaks: "concurrent writes share their rounds",
     recipe: inCluster("tasks"),
-    file: "src/redis/scheduling/optimistic_executor.ts",
-    target: "if (clients === 1 ||",
-    replacement: "if (clients >= 1 ||",
+    file: "src/redis/scheduling/lane.ts",
+    target: "if (clients <= 1 ||",
+    replacement: "if (clients >= 0 ||",
   },
   {
     name: "lingering-connection-misses-the-shutdown",

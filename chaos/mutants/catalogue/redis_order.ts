@@ -11,8 +11,8 @@ export const REDIS_ORDER_MUTANTS: readonly Mutant[] = [
     breaks: "connection-order",
     recipe: order("unlock"),
     file: "src/redis/pipeline/pipeline_executor.ts",
-    target: "items.length > 1 && context.keepsOrder(client)",
-    replacement: "items.length < 0 && context.keepsOrder(client)",
+    target: "(items.length > 1 || !context.dispatcher.lanes.isIdle())",
+    replacement: "items.length < 0",
   },
   {
     name: "pipelined-reads-are-not-validated",

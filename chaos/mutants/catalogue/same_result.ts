@@ -146,7 +146,7 @@ export const SAME_RESULT_MUTANTS: readonly Mutant[] = [
     target: "serveForwardedCommands(redisOptions);",
     replacement: "config.redis && serveForwardedCommands(redisOptions);",
     also: {
-      file: "src/redis/scheduling/optimistic_executor.ts",
+      file: "src/redis/scheduling/command_queue.ts",
       target: "return isReturned(attempt) ? await",
       replacement: 'return isReturned(attempt) && key === "" ? await',
     },

@@ -19,6 +19,7 @@ import { REDIS_RESERVE_CONFLICTS_MIN } from "../../base/limits.ts";
 import { isCausedByRequest } from "../../node/api/submission.ts";
 import type { Failure } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
+import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
 import { type BatchFailed, type BatchResult, reroute } from "../speculation/speculative_batch.ts";
 import {
   type Attempt,
@@ -231,9 +232,12 @@ export abstract class CommandQueue implements Queue, BatchHooks<QueuedCommand> {
   }
 
   async #forward(command: QueuedCommand, key: Key): Promise<Attempt> {
-    const { leaders } = this.deps;
+    const { leaders, partition } = this.deps;
     const onContention = () => {
-      if (!command.onlyReads) this.contention.startOffloading([command]);
+      // The lane's node may lack the collection too.
+      if (!command.onlyReads && partition !== CROSS_PARTITION_ID) {
+        this.contention.startOffloading([command]);
+      }
     };
     const attempt = await leaders!.send({ key, forwardable: command.forwardable! }, onContention);
     if (command.onlyReads && "code" in attempt) return { ...attempt, outcome: "none" };

@@ -14,7 +14,7 @@ import { createStub, OVERLOADED, peek, txn } from "../doubles.ts";
 /** The voters of each partition. The first one leads. */
 const VOTERS = ["cab", "abc", "abd", "bac", "bcd", "ab", "ab", "ac", "adb", "abcde"];
 const callIn = (...partitions) => (
-  { parts: partitions.map((partition) => ({ partition })), txnStartMs: 0, deadlineMs: 5000 }
+  { parts: partitions.map((one) => ({ partition: Number(one) })), txnStartMs: 0, deadlineMs: 5000 }
 );
 
 function createColocation(nodeId = "a", state = {}) {

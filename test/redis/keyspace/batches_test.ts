@@ -9,7 +9,6 @@ import {
   REDIS_READ_RESULTS_SIZE_BYTES_MAX,
 } from "../../../src/base/limits.ts";
 import { busy } from "../../../src/node/api/errors.ts";
-import { markAtomic } from "../../../src/node/api/blind_writes.ts";
 import { getMetadata } from "../../../src/redis/keyspace/keyspace_results.ts";
 import { Keyspace } from "../../../src/redis/keyspace/keyspace.ts";
 import { WriteBatcher } from "../../../src/node/routing/write_batcher.ts";
@@ -30,7 +29,7 @@ function createBatcher(overrides = {}, options = {}) {
       requests.push({ keys: keys.join(" "), count: keys.length, ...options, query, respond });
     });
   const service = {
-    leads: () => true,
+    leads: () => false,
     levelOf: () => Level.First,
     readMany: (_, query, options) =>
       hold(query.keys, options, query, { ok: true, records: query.keys.map((key) => record(key)) }),
@@ -53,7 +52,7 @@ function createBatcher(overrides = {}, options = {}) {
   /** Submits each list of operations, all in one turn of the event loop. */
   const submit = async (lists, more = {}) => {
     for (const operations of lists) {
-      keyspace.submit(7, { operations: operations.map(markAtomic), failFastOnLock: false, ...more })
+      keyspace.submit(7, { operations, failFastOnLock: false, ...more })
         .then(done);
     }
     await runTurns();

@@ -87,16 +87,21 @@ Deno.test("a keyless command replies at once, or runs as a long request if it ne
   assertEquals(await executeKeyless({ context }, UNDECLARED), failureReply(failureOf("no-leader")));
 });
 
-Deno.test("a request is worth offloading if it may write and all its commands behave alike on every node", () => {
+Deno.test("a request can be offloaded if all its commands behave alike on every node", () => {
   const judge = (lines: string, client = {}) => {
     const queued = lines.split(", ").map((line) => COMMAND_TABLE.find(line.split(" ")));
     const call = { client, context: createContext(), words: queued[0].words };
     return canOffload(queued.length > 1 ? { call, queued } : { call });
   };
-  const worth = ["lpop k", "eval x 0", "evalsha known 0", "lpop k, ping, llen k"];
-  const others = [
+  const worth = [
+    "lpop k",
     "llen k",
     "eval_ro x 0",
+    "eval x 0",
+    "evalsha known 0",
+    "lpop k, ping, llen k",
+  ];
+  const others = [
     "evalsha other 0",
     "lpop k, client id",
     "lpop k, hscan h 0",

@@ -6,7 +6,6 @@ import {
   REDIS_REPLY_SIZE_BYTES_MAX,
   TXN_OPERATIONS_MAX,
 } from "../../../src/base/limits.ts";
-import { asBlindWrite } from "../../../src/node/api/blind_writes.ts";
 import {
   canBisect,
   canPace,
@@ -54,12 +53,6 @@ Deno.test("an atomic command stays in its batch beyond the limit, and a divisibl
     do batch.add(task, at++); while (at < task.missing && batch.hasRoom(task, at));
     assertEquals(at, length);
   }
-});
-
-Deno.test("only the write of a command with one operation may become a blind write", () => {
-  const isBlind = (count) =>
-    toBatch(createTask(count, {}, remove())).operations.every(asBlindWrite);
-  assertEquals([isBlind(1), isBlind(2)], [true, false]);
 });
 
 Deno.test("a single command is paced or bisected only if it is divisible and too large", () => {

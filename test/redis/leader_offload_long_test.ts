@@ -91,7 +91,7 @@ Deno.test("a follower offloads nothing while the leader may run an older release
   assertEquals(test.follower.sentCount, 0);
 });
 
-Deno.test("offloaded and local commands of a pipeline keep their sequence", async () => {
+Deno.test("a pipeline travels whole, and keeps its sequence", async () => {
   await using test = await openContended();
   const { follower, client } = test;
   follower.clock.advanceSync(REDIS_CONTENDED_MS);
@@ -100,7 +100,7 @@ Deno.test("offloaded and local commands of a pipeline keep their sequence", asyn
     await replies(client, "del l", "rpush l a", "llen l", "del l", "rpush l b c", "lrange l 0 -1"),
     [0, 1, 1, 1, 2, ["b", "c"]],
   );
-  assertEquals(follower.sentCount, 2);
+  assertEquals(follower.sentCount, 1);
 });
 
 Deno.test("each connection has one message at the leader, and connections do not wait for each other", async () => {

@@ -122,8 +122,8 @@ Deno.test("a read carries a size limit if its leader understands it", async () =
   const follower = (level) => ({ leads: () => false, levelOf: () => level });
   for (
     const [overrides, count, expected] of [
-      [{}, 1, 5],
-      [{}, 2, REDIS_READ_RESULTS_SIZE_BYTES_MAX],
+      [{ leads: () => true }, 1, 5],
+      [{ leads: () => true }, 2, REDIS_READ_RESULTS_SIZE_BYTES_MAX],
       [follower(Level.SnapshotReads), 1, 5],
       [follower(Level.SnapshotReads - 1), 1, undefined],
     ]

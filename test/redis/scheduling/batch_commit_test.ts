@@ -80,6 +80,7 @@ Deno.test("a batch commits its writes on the condition of its reads, and then ru
     operations: [put({ key: "b" })],
     compares,
     failFastOnLeader: false,
+    turnWaitMs: undefined,
     failFastOnLock: true,
     reservation: undefined,
     isMerged: true,

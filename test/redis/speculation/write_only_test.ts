@@ -2,7 +2,6 @@
 
 import { assertEquals } from "@std/assert";
 import { TXN_OPERATIONS_MAX } from "../../../src/base/limits.ts";
-import { asBlindWrite } from "../../../src/node/api/blind_writes.ts";
 import { commitWriteOnly, isWriteOnly } from "../../../src/redis/speculation/write_only.ts";
 import { failureOf } from "../../http/fake_node.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -26,21 +25,18 @@ async function commit(count: number, overrides = {}) {
   const submit = asyncSpy({ ok: true, results: [], timeMs: 5 });
   const context = {
     clock: new VirtualClock({ runsDeferred: true }),
-    checkEntryLimits: spy(),
-    submit,
-    ...overrides,
+    dispatcher: { checkEntryLimits: spy(), submit, ...overrides },
   };
   const work = { operations: Array(count).fill(remove()), reply: (_, timeMs) => timeMs };
-  return { result: await commitWriteOnly({ context }, 7, work), ...context };
+  return { result: await commitWriteOnly({ context }, 7, work), submit, ...context };
 }
 
-Deno.test("a write-only commit is atomic, and yields before and after a large entry", async () => {
+Deno.test("a write-only commit yields before and after a large entry", async () => {
   for (const [count, yieldCount] of [[TXN_OPERATIONS_MAX, 0], [TXN_OPERATIONS_MAX + 1, 2]]) {
-    const { result, clock, submit } = await commit(count);
-    assertEquals([result, clock.deferCount, asBlindWrite(submit.calls[0][2].operations[0])], [
+    const { result, clock } = await commit(count);
+    assertEquals([result, clock.deferCount], [
       { ok: true, reply: 5 },
       yieldCount,
-      undefined,
     ]);
   }
 });

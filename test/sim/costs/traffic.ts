@@ -52,6 +52,8 @@ export async function measureTraffic(): Promise<Row[]> {
       const { network, nodes } = context.cluster;
       using _constantDelays = new Meter(network, nodes);
       for (const { disk } of nodes) disk.syncDelay = () => SYNC_MS;
+      // As on a real socket, one read returns all requests that have arrived during a commit.
+      network.options.mergesWrites = true;
       for (const [row, shape] of TRAFFIC_SHAPES.entries()) {
         const servers = await Promise.all(
           Array.from({ length: SERVERS }, (_, i) => connectTo(context, nodes[i % count])),

@@ -4,6 +4,7 @@
 // Unrelated connections share the lane, so none may hold it up (invariant: lane-isolation):
 //
 // - A connection gets only a share of each batch, and the rest of its commands go to the back.
+// - A script that computes or keeps discovering keys for long leaves as a long request.
 // - The writers of a key that stays reserved, such as by a slow script, move to a lane that waits.
 // - A lane that fails or stalls closes, and its waiting commands continue in private queues.
 
@@ -14,8 +15,8 @@ import {
 } from "../../base/limits.ts";
 import { Linger } from "../../base/linger.ts";
 import type { Slowdown } from "../../base/slowdown.ts";
-import { failure as toFailure } from "../../node/api/errors.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
+import type { Key } from "../../store/types.ts";
 import type { BatchFailed, BatchResult } from "../speculation/speculative_batch.ts";
 import { CommandQueue } from "./command_queue.ts";
 import {
@@ -24,17 +25,19 @@ import {
   type Queue,
   type QueuedCommand,
   type QueueDeps,
+  STALLED,
 } from "./queued_command.ts";
 
 /** Longest linger of a lane. A client that misses a batch waits for a whole two-phase commit. */
 const LANE_RETURN_MS_MAX = 40;
 
-const STALLED = toFailure("timeout", "none", "the commands have waited too long in a shared queue");
-
 /** Part of a batch's limits that one connection may fill. */
 const OWNER_SHARE = 1 / 8;
 /** Part of the stall time for which a batch waits for reserved keys. */
 const TURN_SHARE = 1 / 4;
+
+/** Number of fetches in a row that a batch makes for one command. A job's script needs about three. */
+const COMMAND_ROUNDS_MAX = 8;
 
 /** The part of `LaneAdmission` that a lane uses. */
 export interface LaneHost extends Contention {
@@ -48,6 +51,7 @@ export interface LaneHost extends Contention {
 export class Lane extends CommandQueue {
   readonly mayWait = true;
   readonly mayClose = true;
+  readonly commandRoundsMax = COMMAND_ROUNDS_MAX;
   readonly #host: LaneHost;
   readonly #awaitsReservations: boolean;
   readonly #linger: Linger;
@@ -112,6 +116,16 @@ export class Lane extends CommandQueue {
     // The lane counts owners, because an owner that has commands left sends no more.
     this.#clientCount = countOwners(this.waiting);
     super.settle(result);
+  }
+
+  override onConflict(
+    group: readonly QueuedCommand[],
+    count: number,
+    changed: readonly Key[],
+  ): boolean {
+    // Pipelines grow while they wait, which makes their next conflict more likely.
+    if (group.some(({ isOptional }) => isOptional)) this.#host.startOffloading(group);
+    return super.onConflict(group, count, changed);
   }
 
   override onAttempt(): void {

@@ -4,15 +4,16 @@
 // 1. A conflict marks the keys of its batch, on its own node.
 // 2. A pipeline that writes a marked key goes to the lane. Its connection's other writes follow for
 //    a moment, so that the lane's linger finds every connection in every commit.
-// 3. Both marks are renewed while the lane sees different connections write the same keys. A
-//    *guest*, which has a cheaper path than the lane, renews nothing.
+// 3. The node runs the lane itself until that conflicts too, because all writers may be its own.
+// 4. The marks are renewed while the lane sees different writers of the same keys. A *guest*, which
+//    has a cheaper path than the lane, renews nothing.
 //
 // A commit that loses a participant leaves all its keys locked. As in a pool of transactions, only
 // work with the same *risks* therefore shares a lane (invariant: lane-isolation). A healthy cluster
 // has no risks. Work inherits the risks of its keys' last writers, because their failure would
 // block it anyway, and separate lanes would conflict.
 
-import type { PartitionId } from "../../base/ids.ts";
+import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { REDIS_CONTENDED_MS } from "../../base/limits.ts";
 import { Slowdown } from "../../base/slowdown.ts";
 import type { Key } from "../../store/types.ts";
@@ -43,8 +44,10 @@ export class LaneAdmission implements Contention {
   readonly #markedKeys: RecentKeys<true>;
   /** For each marked connection, the end of its mark. */
   readonly #markedOwners = new WeakMap<object, number>();
-  /** For each key, the ID of the last client that has come to this node's lanes to write it. */
-  readonly #lastWriters: RecentKeys<number>;
+  /** Time until which the writers of other nodes are known to use the marked keys. */
+  #travelsUntilMs = -Infinity;
+  /** For each key, the last client of this node, or the other node, that has written it in a lane. */
+  readonly #lastWriters: RecentKeys<number | NodeId>;
   readonly #inheritedRisks: RecentKeys<readonly string[]>;
   /** The lanes, by their risks. */
   readonly #lanes = new Map<string, Lane>();
@@ -81,11 +84,17 @@ export class LaneAdmission implements Contention {
       (this.#markedOwners.get(owner) ?? -Infinity) > this.#deps.clock.monotonicMs();
   }
 
-  noteConflict(group: readonly QueuedCommand[]): void {
-    this.startOffloading(group);
+  noteConflict(group: readonly QueuedCommand[], _changed: readonly Key[], isShared: boolean): void {
+    if (isShared) this.startOffloading(group);
+    else this.#mark(group);
   }
 
   startOffloading(commands: readonly QueuedCommand[]): void {
+    this.#travelsUntilMs = this.#deps.clock.monotonicMs() + this.#rememberedMs;
+    this.#mark(commands);
+  }
+
+  #mark(commands: readonly QueuedCommand[]): void {
     const members = commands.filter(({ isGuest }) => !isGuest);
     this.#markedKeys.set(listDeclared(members), true, this.#rememberedMs);
     for (const owner of new Set(members.map(({ owner }) => owner))) this.#markOwner(owner);
@@ -103,18 +112,18 @@ export class LaneAdmission implements Contention {
 
   /**
    * Directs the commands that another node has sent for the lane there. Returns whether other
-   * connections write their keys.
+   * nodes write their keys.
    */
-  receive(client: { readonly id: number }, commands: readonly SpeculativeCommand[]): boolean {
+  receive(sender: NodeId, client: object, commands: readonly SpeculativeCommand[]): boolean {
     const keys = listWritten(commands);
-    const isContended = this.#noteWriter(client.id, keys);
+    const isContended = this.#noteWriter(sender, keys);
     this.#markOwner(client);
     if (isContended) this.#markedKeys.set(keys, true, this.#rememberedMs);
     return isContended;
   }
 
   /** Records the keys' writer, and returns whether one of the keys has just had another. */
-  #noteWriter(id: number, keys: readonly Key[]): boolean {
+  #noteWriter(id: number | NodeId, keys: readonly Key[]): boolean {
     this.#lastWriters.prune();
     const isShared = keys.some((key) => (this.#lastWriters.get(key) ?? id) !== id);
     this.#lastWriters.set(keys, id, this.#rememberedMs);
@@ -122,8 +131,8 @@ export class LaneAdmission implements Contention {
   }
 
   findHome({ keys }: QueuedCommand): PartitionId | undefined {
-    if (!this.#areAvailable(keys)) return undefined;
-    const { keyspace } = this.#deps;
+    const { clock, keyspace } = this.#deps;
+    if (clock.monotonicMs() >= this.#travelsUntilMs || !this.#areAvailable(keys)) return undefined;
     const risks = keyspace.listRisks();
     return keyspace.listPartitions().find((partition) => risks.get(partition) !== "no-quorum");
   }
@@ -152,7 +161,7 @@ export class LaneAdmission implements Contention {
   enter(commands: readonly QueuedCommand[]): Queue {
     const client = commands[0].forwardable?.call.client;
     if (client?.isForwarded === false && this.#noteWriter(client.id, listWritten(commands))) {
-      this.startOffloading(commands);
+      this.#mark(commands);
     }
     return this.#findLane(commands, this.#listRisks(commands));
   }

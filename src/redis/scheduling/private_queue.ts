@@ -1,7 +1,7 @@
 // The queue of one owner's commands. It may wait for anything, because it holds up nobody else. It
 // is also the only queue from which commands go to another node.
 
-import { REDIS_OFFLOADED_COMMANDS_MAX } from "../../base/limits.ts";
+import { REDIS_LANE_STALL_MS, REDIS_OFFLOADED_COMMANDS_MAX } from "../../base/limits.ts";
 import { isCausedByRequest } from "../../node/api/submission.ts";
 import type { Failure } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
@@ -9,7 +9,7 @@ import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
 import { type Attempt, isReturned } from "../speculation/speculative_command.ts";
 import { CommandQueue } from "./command_queue.ts";
 import { chooseQueue, type QueueChoice } from "./queue_choice.ts";
-import type { QueuedCommand } from "./queued_command.ts";
+import { type QueuedCommand, STALLED } from "./queued_command.ts";
 
 export class PrivateQueue extends CommandQueue {
   readonly mayWait = true;
@@ -48,13 +48,14 @@ export class PrivateQueue extends CommandQueue {
 
   /** Sends the leading commands to a leader, which may decline them from any one on. */
   async #offload(count: number, cause: QueuedCommand): Promise<void> {
-    const { contention, deps: { leaders, partition } } = this;
+    const { contention, deps: { clock, leaders, partition } } = this;
     const home = contention.findHome(cause);
     if (home === undefined) return;
     // Reach: REDIS_OFFLOADED_COMMANDS_MAX
     const sent = this.waiting.slice(0, Math.min(count, REDIS_OFFLOADED_COMMANDS_MAX));
     // The receipts are stored under a key of the client, because its token may allow no other.
     const [key] = cause.keys;
+    const sentMs = clock.monotonicMs();
     const attempts = await leaders!.offload(
       sent.map(({ forwardable }) => ({ key, forwardable: forwardable! })),
       partition === CROSS_PARTITION_ID
@@ -64,6 +65,9 @@ export class PrivateQueue extends CommandQueue {
     let failure: Failure | undefined;
     for (const attempt of attempts) {
       if (isReturned(attempt)) {
+        // Another attempt here would wait a whole timeout for whatever has stalled the lane.
+        const hasStalled = clock.monotonicMs() - sentMs >= REDIS_LANE_STALL_MS;
+        if (hasStalled && cause.isOptional) failure ??= STALLED;
         // The later commands stay too, so that they run as one batch.
         this.waiting = this.waiting.map((command) => ({ ...command, offload: undefined }));
         break;
@@ -76,6 +80,8 @@ export class PrivateQueue extends CommandQueue {
     }
     if (failure === undefined) return;
     // No command may take effect without its predecessor (invariant: connection-order).
-    for (const { done } of this.waiting.splice(0)) done({ ...failure, outcome: "none" });
+    for (const { done } of this.waiting.splice(0)) {
+      done(failure.outcome === "none" ? failure : { ...failure, outcome: "none" });
+    }
   }
 }

@@ -1,6 +1,8 @@
 // The types that the queues of the optimistic executor share (`optimistic_executor.ts`).
 
 import type { PartitionId } from "../../base/ids.ts";
+import { failure } from "../../node/api/errors.ts";
+import type { Failure } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import type { BatchResult } from "../speculation/speculative_batch.ts";
 import type {
@@ -9,6 +11,13 @@ import type {
   SpeculativeCommand,
 } from "../speculation/speculative_command.ts";
 import type { BatchCommitOptions, Stopped } from "./batch_commit.ts";
+
+/** The end of optional commands that a lane has given up. Their submitter looks for the cause. */
+export const STALLED: Failure = failure(
+  "timeout",
+  "none",
+  "the commands have waited too long in a shared queue",
+);
 
 export interface QueuedCommand extends SpeculativeCommand {
   /**
@@ -53,7 +62,7 @@ export interface Leaders {
 export interface RemoteLane {
   /** The partition whose leader runs the lane. */
   readonly home: PartitionId;
-  /** Reports that other connections write the commands' keys there. */
+  /** Reports that other nodes write the commands' keys there. */
   onContention(): void;
 }
 

@@ -84,6 +84,8 @@ export interface BatchNeedsKeys {
   readonly kind: "needs-keys";
   readonly count: number;
   readonly missing: ReadonlySet<Key>;
+  /** Number of leading commands that have had all their keys. */
+  readonly readyCount?: number;
 }
 
 /** The end of one execution. */
@@ -118,6 +120,7 @@ function executeWithinBudget(
   const writers: boolean[] = [];
   const missing = new Set<Key>();
   let count = 0;
+  let readyCount = 0;
   try {
     for (const speculation of group) {
       if (count > 0 && (txn.isFull || stopwatch.read() >= REDIS_TRY_MS_MAX)) break;
@@ -131,6 +134,7 @@ function executeWithinBudget(
         checkReplySize(reply);
         replies.push(reply);
         writers.push(txn.writeCount > writeCount);
+        if (missing.size === 0 && readSet.guessed.size === 0) readyCount++;
       } catch (error) {
         // Continue with the other commands to discover their keys too, since each fetch costs a
         // round trip.
@@ -139,10 +143,12 @@ function executeWithinBudget(
       }
     }
     for (const key of readSet.guessed) missing.add(key);
-    if (missing.size > 0) return { kind: "needs-keys", count, missing };
+    if (missing.size > 0) return { kind: "needs-keys", count, missing, readyCount };
     return buildResult(txn, readSet, txn.operations(), options, replies, writers);
   } catch (error) {
-    if (readSet.guessed.size > 0) return { kind: "needs-keys", count, missing: readSet.guessed };
+    if (readSet.guessed.size > 0) {
+      return { kind: "needs-keys", count, missing: readSet.guessed, readyCount };
+    }
     const stopped = error instanceof OverBudget ? reroute(count, "long") : toStopped(count, error);
     return { ...stopped, blamesLast: replies.length < count };
   } finally {

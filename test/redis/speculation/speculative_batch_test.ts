@@ -100,16 +100,23 @@ Deno.test("a key that one command creates and the next deletes appears in the wr
 
 Deno.test("missing keys are collected from all commands, and outweigh the errors after them", () => {
   const group = [reading("x1"), failing(REJECTED), reading("x2")];
-  assertEquals(execute(group), { kind: "needs-keys", count: 3, missing: new Set(["x1", "x2"]) });
+  assertEquals(execute(group), {
+    kind: "needs-keys",
+    count: 3,
+    missing: new Set(["x1", "x2"]),
+    readyCount: 0,
+  });
   assertEquals(execute(group, { guesses: true }), {
     kind: "needs-keys",
     count: 2,
     missing: new Set(["x1"]),
+    readyCount: 0,
   });
   assertEquals(execute([reading("x1")], { guesses: true }), {
     kind: "needs-keys",
     count: 1,
     missing: new Set(["x1"]),
+    readyCount: 0,
   });
 });
 

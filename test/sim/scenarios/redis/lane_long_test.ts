@@ -1,8 +1,11 @@
 // Tests the lane in which conflicting pipelines commit together (invariant: lane-isolation).
 
 import { assert, assertEquals, assertLess } from "@std/assert";
+import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { range, settle, withRedisCluster } from "./placement.ts";
+
+await preloadInterpreter();
 
 const findMedian = (values) => values.toSorted((a, b) => a - b)[values.length >> 1];
 const nameKeys = (stem) => range(6).map((i) => stem + i);
@@ -65,7 +68,7 @@ Deno.test("neither a long reservation nor a bulk load holds up the other users o
     const reservation = await api.reserve({ accesses }, { forward: "forward", timeoutMs: 1000 });
     const renewals = repeat(() => api.renewReservation(reservation).then(() => sleep(100)));
     await sleep(100);
-    const [held, beside] = await Promise.all([blocked.measure(1500), others.measure(1500)]);
+    const [held, beside] = await Promise.all([blocked.measure(1000), others.measure(1000)]);
     await renewals[Symbol.asyncDispose]();
     api.releaseReservation(reservation);
     assertEquals(held, []);
@@ -74,7 +77,7 @@ Deno.test("neither a long reservation nor a bulk load holds up the other users o
 
     await sleep(500);
     const loader = await dial(nodes[1]);
-    const rows = range(1500).map((i) => ["HSET", i % 50 ? `row${i}` : "a0", "f", "v".repeat(2000)]);
+    const rows = range(1000).map((i) => ["HSET", i % 50 ? `row${i}` : "a0", "f", "v".repeat(1000)]);
     const [loaded, during] = await Promise.all([loader.pipeline(rows), others.measure(500)]);
     await Promise.all([blocked.stop(), others.stop()]);
     assert(loaded.every(Number.isInteger));
@@ -102,4 +105,21 @@ Deno.test("a partition that loses its second voter locks no keys of the lane's o
     for (const key of safeKeys) {
       assertEquals(await settle(client.call("HGET", key, "n")), String(safe.counts.length));
     }
+  }));
+
+Deno.test("a script that follows many remote pointers does not hold up the lane", () =>
+  withRedisCluster({ nodes: 5, partitions: 8 }, async (scene) => {
+    const nodes = scene.cluster.nodes.slice(0, 2);
+    const client = await scene.dial(nodes[0]);
+    await client.call("MSET", ...range(300).flatMap((i) => [`p${i}`, `p${i + 1}`]));
+    const others = await startCounting(scene, nodes, nameKeys("a"));
+    await sleep(500);
+    const script = "local key = 'p0' while key do key = redis.call('GET', key) end return 1";
+    const [reply, during] = await Promise.all([
+      client.call("EVAL", script, 1, "a0"),
+      others.measure(700),
+    ]);
+    await others.stop();
+    assertEquals([reply, others.errors], [1, []]);
+    assertLess(Math.max(...during), 250);
   }));

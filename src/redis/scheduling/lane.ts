@@ -17,6 +17,7 @@ import { Linger } from "../../base/linger.ts";
 import type { Slowdown } from "../../base/slowdown.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
 import type { Key } from "../../store/types.ts";
+import { STALLED } from "../speculation/speculative_command.ts";
 import type { BatchFailed, BatchResult } from "../speculation/speculative_batch.ts";
 import { CommandQueue } from "./command_queue.ts";
 import {
@@ -25,7 +26,6 @@ import {
   type Queue,
   type QueuedCommand,
   type QueueDeps,
-  STALLED,
 } from "./queued_command.ts";
 
 /** Longest linger of a lane. A client that misses a batch waits for a whole two-phase commit. */

@@ -6,10 +6,10 @@ import { isCausedByRequest } from "../../node/api/submission.ts";
 import type { Failure } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
-import { type Attempt, isReturned } from "../speculation/speculative_command.ts";
+import { type Attempt, isReturned, STALLED } from "../speculation/speculative_command.ts";
 import { CommandQueue } from "./command_queue.ts";
 import { chooseQueue, type QueueChoice } from "./queue_choice.ts";
-import { type QueuedCommand, STALLED } from "./queued_command.ts";
+import type { QueuedCommand } from "./queued_command.ts";
 
 export class PrivateQueue extends CommandQueue {
   readonly mayWait = true;

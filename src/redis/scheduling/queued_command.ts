@@ -1,8 +1,6 @@
 // The types that the queues of the optimistic executor share (`optimistic_executor.ts`).
 
 import type { PartitionId } from "../../base/ids.ts";
-import { failure } from "../../node/api/errors.ts";
-import type { Failure } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import type { BatchResult } from "../speculation/speculative_batch.ts";
 import type {
@@ -11,13 +9,6 @@ import type {
   SpeculativeCommand,
 } from "../speculation/speculative_command.ts";
 import type { BatchCommitOptions, Stopped } from "./batch_commit.ts";
-
-/** The end of optional commands that a lane has given up. Their submitter looks for the cause. */
-export const STALLED: Failure = failure(
-  "timeout",
-  "none",
-  "the commands have waited too long in a shared queue",
-);
 
 export interface QueuedCommand extends SpeculativeCommand {
   /**

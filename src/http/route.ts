@@ -70,6 +70,8 @@ interface Row {
    * also served as `/key…?key64=`.
    */
   readonly path: string;
+  /** Further literal paths that serve the same route. */
+  readonly aliases?: readonly string[];
   /** One-line summary for the route index, the API reference and `/openapi.json`. */
   readonly text: string;
   /** Summary of the parameters or body, for the route index. */
@@ -98,11 +100,6 @@ interface Row {
   readonly anyHost?: true;
   /** Operation label for the request metrics. */
   readonly counts?: Operation;
-  /**
-   * Whether this subresource's suffix, such as `/ttl`, is reserved: other methods do not treat it
-   * as the end of a key.
-   */
-  readonly reserved?: true;
   /** Hint appended to the 405 response for other methods. */
   readonly hint?: string;
 }

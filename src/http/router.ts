@@ -83,11 +83,6 @@ export function createRouter({ routes, createHandler, access, log }: RouterOptio
     access?.guard(route, next) ?? next;
   const reject = guard(undefined, rejectUnrouted);
 
-  // Hono runs the first match, so reserved suffixes such as /ttl are registered before /key/*.
-  for (const route of routes.filter(({ reserved }) => reserved)) {
-    const others = METHODS.filter((method) => method !== route.method);
-    app.on(others, toPattern(route), (c) => c.notFound());
-  }
   for (const route of routes) {
     if (route.method === "HEAD") continue; // Hono dispatches HEAD to the GET handler.
     const head = routes.find(({ method, path }) => method === "HEAD" && path === route.path);
@@ -96,7 +91,7 @@ export function createRouter({ routes, createHandler, access, log }: RouterOptio
     const handler: Handler<{ Bindings: RequestEnvironment }> = ({ req: { raw }, env }) =>
       raw.method === "HEAD" ? serveHead(raw, env) : serve(raw, env);
     routesByHandler.set(handler, route);
-    app.on(route.method, toPattern(route), handler);
+    app.on(route.method, [toPattern(route), ...route.aliases ?? []], handler);
   }
   app.notFound((c) => reject(c.req.raw, c.env));
   app.onError((error, c) => errorResponse(error, c.req.method, log));

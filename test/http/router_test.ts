@@ -7,7 +7,8 @@ import { assertRows, createLog, createRequest, summarize } from "./unit_fixtures
 const ROUTES = [
   { method: "GET", path: "/key/{key}" },
   { method: "HEAD", path: "/key/{key}" },
-  { method: "POST", path: "/key/{key}/ttl", reserved: true, hint: "escape it" },
+  { method: "POST", path: "/key/{key}/ttl" },
+  { method: "POST", path: "/form", hint: "post it" },
   { method: "POST", path: "/key/{key}/items" },
   { method: "GET", path: "/page" },
   { method: "GET", path: "/stream", withoutHead: true },
@@ -42,7 +43,7 @@ Deno.test("a 405 lists the allowed methods, and has a hint only if the route has
     ["PUT", "/page", [405, "GET, HEAD", "PUT is not allowed on this path"]],
     ["PUT", "/stream", [405, "GET", "PUT is not allowed on this path"]],
     ["HEAD", "/stream", [405, "GET", undefined]],
-    ["GET", "/key/a/ttl", [405, "POST", "GET is not allowed on this path; escape it"]],
+    ["GET", "/form", [405, "POST", "GET is not allowed on this path; post it"]],
   ]));
 
 Deno.test("an unknown path is repeated up to 200 characters", async () => {

@@ -48,7 +48,7 @@ Deno.test("an unsupported method returns 405 with an Allow header", async () => 
     ["/cluster/level", ["GET"], "POST"],
     ["/key/a", ["POST", "PATCH", "OPTIONS"], "GET, HEAD, PUT, DELETE"],
     ["/key", ["POST"], "GET, HEAD, PUT, DELETE"],
-    ["/key/a/ttl", ["GET", "PUT", "DELETE", "HEAD"], "POST"],
+    ["/key/a/ttl", ["PATCH"], "GET, HEAD, PUT, POST, DELETE"],
     ["/watch", ["HEAD", "PUT"], "GET, POST, DELETE"],
   ];
   for (const [target, methods, allow] of expected) {
@@ -59,6 +59,31 @@ Deno.test("an unsupported method returns 405 with an Allow header", async () => 
       if (method !== "HEAD") assertProblem(response, "method-not-allowed", method);
     }
   }
+});
+
+Deno.test("a key may end in the name of a subresource, which only POST addresses", async () => {
+  const api = new Api();
+  await api.put("/key/cfg", "parent");
+  for (const key of ["cfg/ttl", "cfg/items", "cfg/increment"]) {
+    assertEquals((await api.put(`/key/${key}`, "60")).json.key, key);
+    assertEquals((await api.get(`/key/${key}?raw`)).text, "60");
+    assertEquals((await post(api, `/key/${key}/ttl`, { ttl: 5 })).json.key, key);
+    await api.call("DELETE", `/key/${key}`);
+    assertProblem(await api.get(`/key/${key}`), "not-found");
+  }
+  assertEquals((await post(api, "/key/cfg/ttl", { ttl: 5 })).json.key, "cfg");
+});
+
+Deno.test("a browser also finds the dashboard at /dashboard", async () => {
+  const api = new Api();
+  const open = async (path) => (await api.get(path, { accept: "text/html" })).text;
+  for (const path of ["/dashboard", "/dashboard/"]) assert(await open(path) === await open("/"));
+});
+
+Deno.test("a document that is sent as a form is told which header it lacks", async () => {
+  const form = { "content-type": "application/x-www-form-urlencoded" };
+  const response = await post(new Api(), "/txn", {}, form);
+  assertProblem(response, "unsupported-media-type", "Content-Type: application/json");
 });
 
 Deno.test("the HTTP API reference lists every route", () => {

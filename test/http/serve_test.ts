@@ -1,6 +1,8 @@
 // Tests of the HTTP API behind a real server on loopback, for behaviour that needs a socket.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { sleep } from "../../scripts/support/wait.ts";
+import { utf8Bytes } from "../../src/base/bytes.ts";
 import { createApp } from "../../src/http/app.ts";
 import {
   DenoClock,
@@ -14,28 +16,37 @@ import { FakeNode } from "./fake_node.ts";
 const BODY_IDLE_MS = 150;
 
 /** Runs `body` against a listening API. */
-async function serving(
-  body: (port: number, node: FakeNode, url: string) => Promise<void>,
-): Promise<void> {
+async function serving(body, bodyIdleMs = BODY_IDLE_MS): Promise<void> {
   const node = new FakeNode();
+  const server = new DenoHttpServer();
   const app = createApp(node, {
     clock: new DenoClock(),
     digest: new NodeDigest(),
     random: new DenoRandom(),
     log: new DenoLog("error", {}),
     requestTimeoutMs: 5000,
-    bodyIdleMs: BODY_IDLE_MS,
+    bodyIdleMs,
+    server,
   });
-  const listener = await new DenoHttpServer().listen(
-    "127.0.0.1:0",
-    (request) => app.fetch(request),
-  );
+  const listener = await server.listen("127.0.0.1:0", (request) => app.fetch(request));
   const port = Number(listener.address.split(":")[1]);
   try {
-    await body(port, node, `http://${listener.address}`);
+    await body(port, node, `http://${listener.address}`, listener);
   } finally {
     await listener.shutdown(1000);
   }
+}
+
+/** Starts a PUT of "abcd" with each framing, and returns the connections and what they must add. */
+function startUploads(port: number) {
+  return Promise.all([
+    ["content-length: 4\r\n\r\nab", "cd"],
+    ["transfer-encoding: chunked\r\n\r\n2\r\nab\r\n", "2\r\ncd\r\n0\r\n\r\n"],
+  ].map(async ([start, rest], i) => {
+    const connection = await Deno.connect({ hostname: "127.0.0.1", port });
+    await connection.write(utf8Bytes(`PUT /key/${i} HTTP/1.1\r\nhost: a\r\n${start}`));
+    return { connection, rest: utf8Bytes(rest) };
+  }));
 }
 
 /** Sends raw bytes, and reads the response's headers and `Content-Length` bytes of body. */
@@ -167,3 +178,32 @@ Deno.test("a truncated body causes no write", async () => {
     assertEquals(node.writes.length, 0);
   });
 });
+
+Deno.test("a stop finishes the uploads in flight", () =>
+  serving(async (port, _node, _url, listener) => {
+    const uploads = await startUploads(port);
+    const stopped = listener.shutdown(60_000);
+    for (const { connection, rest } of uploads) {
+      await sleep(50); // The client is slow.
+      await connection.write(rest);
+      assertMatch(await readRawResponse(connection), /^HTTP\/1.1 201 /);
+      connection.close();
+    }
+    await stopped;
+  }, 60_000));
+
+Deno.test("a body gets 400 if its client cuts it off, and 503 if a stop does", () =>
+  serving(async (port, node, _url, listener) => {
+    const unfinished = await startUploads(port);
+    for (const { connection } of await startUploads(port)) {
+      await connection.closeWrite();
+      assertMatch(await readRawResponse(connection), /^HTTP\/1.1 400 [^]*body-incomplete/);
+      connection.close();
+    }
+    await listener.shutdown(0);
+    for (const { connection } of unfinished) {
+      assertMatch(await readRawResponse(connection), /^HTTP\/1.1 503 [^]*"outcome":"none"/);
+      connection.close();
+    }
+    assertEquals(node.writes.length, 0);
+  }, 60_000));

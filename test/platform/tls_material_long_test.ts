@@ -2,7 +2,10 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { connect } from "node:net";
+import { sleep } from "../../scripts/support/wait.ts";
+import { BodyReader } from "../../src/http/request_body.ts";
 import {
+  DenoClock,
   DenoHttpServer,
   oneAtATime,
   TlsNetwork,
@@ -235,4 +238,39 @@ Deno.test({
       await server.shutdown(100);
     }
   },
+});
+
+Deno.test({
+  name: "a renewed certificate takes effect after the uploads in flight",
+  ignore: lacks("openssl"),
+  async fn() {
+    const [first, second] = [await selfSigned(), await selfSigned()];
+    for (const http2 of [false, true]) {
+      const source = new HandSource(first);
+      const server = new DenoHttpServer(source);
+      const bodies = new BodyReader(new DenoClock(), 60_000, server);
+      const started = Promise.withResolvers<void>();
+      const listener = await server.listen("127.0.0.1:0", async (request) => {
+        started.resolve();
+        return new Response(await bodies.read(request, null, 100));
+      });
+      const echo = async ({ cert }, body) => {
+        using client = Deno.createHttpClient({ caCerts: [cert], http1: !http2, http2 });
+        const init = { method: "PUT", body, client, signal: AbortSignal.timeout(10_000) };
+        return await (await fetch(`https://${listener.address}/`, init)).text();
+      };
+      const sendSlowly = async function* () {
+        yield Uint8Array.of(97);
+        await started.promise;
+        source.change(second);
+        await sleep(100);
+        yield Uint8Array.of(98);
+      };
+      assertEquals(await echo(first, ReadableStream.from(sendSlowly())), "ab");
+      await reached(async () => assertEquals(await echo(second, "c"), "c"));
+      await listener.shutdown(100);
+    }
+  },
+  sanitizeOps: false,
+  sanitizeResources: false,
 });

@@ -203,15 +203,17 @@ class Exchange {
     this.#stop = () => void reader?.cancel().catch(() => {});
     const forget = this.#deps.host.service.onStopping(this.#stop);
     const decoder = new TextDecoder();
-    const { clock, log } = this.#deps.host;
+    const { bodies, clock, log } = this.#deps.host;
     const say = (text: string) => this.#writeLine(text);
     let rest = "";
     try {
       while (reader !== undefined) {
         await this.#waitForCapacity();
         if (this.#isOver) break;
-        // A read fails only if the client has disconnected, which is no error of the node.
-        const chunk = await reader.read().catch(() => this.#broken.abort());
+        // The calls in flight go on if the server has cut the body, but not if the client has left.
+        const chunk = await reader.read().catch(() => {
+          if (!bodies.mayBeCutByServer) this.#broken.abort();
+        });
         if (chunk === undefined) rest = "";
         if (chunk === undefined || chunk.done) break;
         const lines = decoder.decode(chunk.value, { stream: true }).split("\n");

@@ -6,6 +6,7 @@
 
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
+import { waitAtMost } from "./wait.ts";
 
 /** Number of concurrent lookups, which is a quarter of Deno's blocking threads. */
 const LOOKUPS_MAX = 8;
@@ -20,15 +21,6 @@ type Lookup = (hostname: string) => Promise<readonly string[]>;
 
 const lookUpInSystem: Lookup = async (hostname) =>
   (await lookup(hostname, { all: true })).map(({ address }) => address);
-
-/** Waits until `work` settles, but for at most `limitMs`. */
-function waitAtMost(work: Promise<unknown>, limitMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, limitMs);
-    const finish = () => resolve(clearTimeout(timer));
-    work.then(finish, finish);
-  });
-}
 
 export class Resolver {
   readonly #lookUp: Lookup;

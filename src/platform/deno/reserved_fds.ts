@@ -7,6 +7,7 @@
 // until the entire reserve has been reacquired.
 
 import type { DescriptorBudget } from "../ports.ts";
+import { toDiskErrorCode } from "./disk_errors.ts";
 
 /**
  * Size of the reserve, for WAL segments, snapshot transfers, peer links and lazily loaded modules.
@@ -97,6 +98,20 @@ export class ReservedFds implements DescriptorBudget {
     return true;
   }
 
+  /**
+   * Calls `run` with `count` descriptors free, or not at all. If that needs the reserve, the reserve
+   * is taken back before a listener can accept more connections, and topped up a little later.
+   */
+  runWithFree(count: number, run: () => void): void {
+    if (this.#countFree(count) === count) return run();
+    if (!this.isHeld) return;
+    for (const file of this.#files.splice(0)) file.close();
+    if (this.#countFree(count) === count) run();
+    if (this.#fill()) return;
+    if (!this.isHeld) this.release();
+    else Deno.unrefTimer(setTimeout(() => this.isHeld && this.#fill(), RETRY_MS));
+  }
+
   onShortage(reclaim: () => void): void {
     this.#reclaimers.push(reclaim);
   }
@@ -115,7 +130,7 @@ export class ReservedFds implements DescriptorBudget {
       while (files.length < countMax) files.push(Deno.openSync(this.#path));
     } catch (cause) {
       // Other errors are unrelated to the descriptor limit and must not lock out all clients.
-      if (!/too many open files/i.test(String(cause))) return countMax;
+      if (toDiskErrorCode(cause) !== "no-files") return countMax;
     } finally {
       for (const file of files) file.close();
     }
@@ -125,10 +140,16 @@ export class ReservedFds implements DescriptorBudget {
   #take(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
+    if (!this.#fill()) this.release();
+  }
+
+  /** Opens the descriptors that the reserve lacks, and returns whether it is complete. */
+  #fill(): boolean {
     try {
       while (this.#files.length < COUNT) this.#files.push(Deno.openSync(this.#path));
+      return true;
     } catch {
-      this.release();
+      return false;
     }
   }
 

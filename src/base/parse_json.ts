@@ -4,6 +4,9 @@
 
 const STRING = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?/g;
 
+/** Replaces a parsed value. `context` has the source text of a primitive. */
+type Revive = (value: unknown, context?: { readonly source?: string }) => unknown;
+
 function hasDoubtfulName(value: unknown): boolean {
   if (typeof value !== "object" || value === null) return false;
   if (Array.isArray(value)) return value.some(hasDoubtfulName);
@@ -11,21 +14,24 @@ function hasDoubtfulName(value: unknown): boolean {
 }
 
 /** Parses valid JSON with numbered field names, and then restores the names. */
-function parseByNumbers(text: string): unknown {
+function parseByNumbers(text: string, revive?: Revive): unknown {
   const names: string[] = [];
   const numbered = text.replace(
     STRING,
     (match, literal: string, colon?: string) =>
       colon === undefined ? match : `"${names.push(JSON.parse(literal)) - 1}":`,
   );
-  return JSON.parse(numbered, (_name, value: unknown) => {
-    if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
+  return JSON.parse(numbered, (_name, value: unknown, context?: object) => {
+    if (typeof value !== "object" || value === null || Array.isArray(value)) {
+      return revive ? revive(value, context) : value;
+    }
     return Object.fromEntries(Object.entries(value).map(([at, item]) => [names[Number(at)], item]));
   });
 }
 
-/** Works like `JSON.parse`, but never confuses field names. */
-export function parseJson(text: string): unknown {
-  const value: unknown = JSON.parse(text);
-  return text.includes("\\") && hasDoubtfulName(value) ? parseByNumbers(text) : value;
+/** Works like `JSON.parse`, but never confuses field names. `revive` must keep objects. */
+export function parseJson(text: string, revive?: Revive): unknown {
+  const reviver = revive && ((_: string, item: unknown, context?: object) => revive(item, context));
+  const value: unknown = JSON.parse(text, reviver);
+  return text.includes("\\") && hasDoubtfulName(value) ? parseByNumbers(text, revive) : value;
 }

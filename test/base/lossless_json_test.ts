@@ -33,3 +33,10 @@ Deno.test("parseExactJson() matches JSON.parse() on all other input", () => {
   );
   assertThrows(() => parseExactJson('{"a":12345678901234567890'), SyntaxError);
 });
+
+Deno.test("an escaped field name survives an earlier object with a backslash in its place", () => {
+  for (const number of ["1", "12345678901234567890"]) {
+    const text = String.raw`[{"n":${number},"\\":2},{"n":${number},"\n":2}]`;
+    assertEquals([again(text), again(text)], [text, text]);
+  }
+});

@@ -3,8 +3,8 @@
 // `survival` puts a full cluster through the loads that need most memory, and then a grid of crowds
 // of clients. It fails if a node is killed. `--scenes` selects only loads, and `--cells` only crowds.
 // `capacity` measures how many values fit, without a cache rule and as a busy cache, and fails if
-// they are too few. `connections` measures an idle connection and a broadcast. All need Linux and
-// the right to create memory cgroups.
+// they are too few. `connections` measures an idle Redis connection and a broadcast, and `http` the
+// costs of HTTP connections. All need Linux and the right to create memory cgroups.
 
 import { type Capacity, measurePontoon, measureRedis } from "./containers/capacity.ts";
 import { Containers, MiB } from "./containers/containers.ts";
@@ -14,27 +14,29 @@ import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { measureConnections } from "./containers/connections.ts";
 import { runGrid } from "./containers/grid.ts";
+import { measureHttpSizes, measureNewConnections } from "./containers/http_connections.ts";
 
-const USAGE = "usage: deno task bench containers [survival] [capacity] [connections] " +
+const USAGE = "usage: deno task bench containers [survival] [capacity] [connections] [http] " +
   "[--sizes 256,512] [--values 1024] [--nodes 3] [--scenes REGEXP] [--cells REGEXP] " +
-  "[--grid-sizes 256,1024] [--clients 5000,10] [--kilobytes 2000,1] [--seconds 2] " +
-  "[--checkout DIR]";
+  "[--grid-sizes 256,512,1024] [--clients 5000,10] [--kilobytes 2000,1] [--seconds 2] " +
+  "[--checkout DIR] [--against DIR]";
 /** MiB of 1 KiB values that must fit, by the MiB of the container. */
 const CAPACITY_MIB_MIN: Readonly<Record<number, number>> = { 256: 70, 512: 250 };
 /** Fraction of what fits without a rule that a busy cache must keep. */
 const CACHE_SHARE_MIN = 0.8;
 
-const flags = partsAndFlags(USAGE, ["survival", "capacity", "connections"], {
+const flags = partsAndFlags(USAGE, ["survival", "capacity", "connections", "http"], {
   sizes: [256, 512],
   values: [1024],
   nodes: 3,
   scenes: "",
   cells: "",
-  "grid-sizes": [256, 1024],
+  "grid-sizes": [256, 512, 1024],
   clients: [5000, 10],
   kilobytes: [2000, 1],
   seconds: 2,
   checkout: "",
+  against: "",
 });
 const failures: string[] = [];
 
@@ -109,9 +111,15 @@ async function reportSurvival(): Promise<void> {
   writeJson("containers-survival", rows);
 }
 
-if (flags.parts.some((part) => part !== "survival")) needPrograms("redis-server", "redis-server");
+if (flags.parts.some((part) => part === "capacity" || part === "connections")) {
+  needPrograms("redis-server", "redis-server");
+}
 if (flags.parts.includes("survival")) await reportSurvival();
 if (flags.parts.includes("capacity")) await reportCapacity();
 if (flags.parts.includes("connections")) printTable(await measureConnections(flags.checkout));
+if (flags.parts.includes("http")) {
+  printTable(await measureHttpSizes(flags.checkout));
+  printTable(await measureNewConnections(flags.against));
+}
 for (const failure of failures) console.error(`FAILED: ${failure}`);
 Deno.exit(failures.length > 0 ? 1 : 0);

@@ -33,7 +33,7 @@ export interface Script {
 
 type Kind = (value: string, admin: Redis, host: string) => Script;
 
-function encodeHttp(
+export function encodeHttp(
   line: string,
   host: string,
   body: Uint8Array = Buffer.alloc(0),
@@ -69,12 +69,17 @@ function readOverHttp(path: string, document?: object): Kind {
   });
 }
 
+const KV_KEY = encodeField(1, Buffer.from("\x02k\0"));
+
+export function encodeKvWatch(host: string): Buffer {
+  return encodeHttp(`POST /kv/${NAME}/watch`, host, encodeField(1, KV_KEY));
+}
+
 const useDenoKv = (action: "watch" | "snapshot_read"): Kind => (value, _, host) => {
-  const key = encodeField(1, Buffer.from("\x02k\0"));
   const write = async (text: string) => {
     // The two varint fields say that the value is bytes, and that the mutation is a set.
     const bytes = encodeField(2, encodeField(1, Buffer.from(text)), Buffer.of(16, 3));
-    const body = encodeField(2, key, bytes, Buffer.of(24, 1));
+    const body = encodeField(2, KV_KEY, bytes, Buffer.of(24, 1));
     const response = await fetch(`http://${host}/kv/${NAME}/atomic_write`, {
       method: "POST",
       body,
@@ -84,19 +89,19 @@ const useDenoKv = (action: "watch" | "snapshot_read"): Kind => (value, _, host) 
   };
   if (action === "snapshot_read") {
     // The range ends after all strings, and has a limit of one.
-    const range = encodeField(1, key, encodeField(2, Buffer.of(3)), Buffer.of(24, 1));
+    const range = encodeField(1, KV_KEY, encodeField(2, Buffer.of(3)), Buffer.of(24, 1));
     const request = encodeHttp(`POST /kv/${NAME}/${action}`, host, range);
     return { protocol: "http", prepare: () => write(value), request };
   }
   return {
     protocol: "http",
     prepare: () => write(""),
-    greeting: encodeHttp(`POST /kv/${NAME}/watch`, host, encodeField(1, key)),
+    greeting: encodeKvWatch(host),
     broadcast: () => write(value),
   };
 };
 
-export const CLIENT_KINDS: Readonly<Record<string, Kind>> = {
+export const REDIS_KINDS: Readonly<Record<string, Kind>> = {
   "subscribe": (value, admin) => ({
     protocol: "redis",
     greeting: encodeCommand("SUBSCRIBE", NAME),
@@ -130,6 +135,10 @@ export const CLIENT_KINDS: Readonly<Record<string, Kind>> = {
       receiptBytes: "+OK\r\n".length + sets.length * "+QUEUED\r\n+OK\r\n".length,
     };
   },
+};
+
+export const CLIENT_KINDS: Readonly<Record<string, Kind>> = {
+  ...REDIS_KINDS,
   "watch": (value, admin, host) => ({
     protocol: "http",
     greeting: encodeHttp(`GET /watch?key=${NAME}`, host),

@@ -10,8 +10,8 @@ import { cpSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { Redis } from "ioredis";
 import type { TestCluster, TestNode } from "../../support/cluster.ts";
 import { sleep } from "../../support/wait.ts";
-import { CLIENT_KINDS, KILOBYTES_MAX, NAME, type Script } from "./client_kinds.ts";
-import { type Containers, KiB } from "./containers.ts";
+import { CLIENT_KINDS, KILOBYTES_MAX, NAME, REDIS_KINDS, type Script } from "./client_kinds.ts";
+import { type Containers, KiB, MiB } from "./containers.ts";
 import { Crowd, encodeCommand, type Verdict } from "./crowd.ts";
 import { play, type SceneResult } from "./survival.ts";
 import { send } from "./transfers.ts";
@@ -23,6 +23,8 @@ const DATA_SHARE = 1 / 10;
 const UNREAD_VALUES = 4;
 /** Number of clients below which a stalled crowd has done its worst in a tenth of the time. */
 const FEW_COUNT = 100;
+/** A node cannot refuse HTTP connections, so a container below 512 MiB gets a smaller crowd. */
+const SMALL_CONTAINER = { belowBytes: 512 * MiB, httpClientsMax: 1000 };
 const BYSTANDER_TIMEOUT_MS = 30_000;
 const BYSTANDER_PAUSE_MS = 50;
 const DEPARTURE_MS = 1500;
@@ -47,11 +49,17 @@ interface Cell {
   readonly isStalled: boolean;
 }
 
-function listCells({ cells = "", clients, kilobytes }: GridOptions): Cell[] {
-  const all = clients.flatMap((count) =>
+function listCells(
+  { cells = "", clients, kilobytes }: GridOptions,
+  containerBytes: number,
+): Cell[] {
+  const isSmall = containerBytes < SMALL_CONTAINER.belowBytes;
+  const all = clients.flatMap((crowd) =>
     kilobytes.flatMap((wanted) =>
       Object.keys(CLIENT_KINDS).flatMap((kind) =>
         [false, true].map((isStalled): [string, Cell] => {
+          const isLimited = isSmall && !(kind in REDIS_KINDS);
+          const count = isLimited ? Math.min(crowd, SMALL_CONTAINER.httpClientsMax) : crowd;
           const size = Math.min(wanted, KILOBYTES_MAX[kind] ?? Infinity);
           const name = `${kind} ${count}x${size} ${isStalled ? "stalled" : "fast"}`;
           return [name, { name, kind, count, sizeBytes: 1000 * size, isStalled }];
@@ -167,7 +175,7 @@ export async function* runGrid(
   await using cluster = containers.startCluster(options.nodes, options.checkout);
   await cluster.ready();
   await fill(cluster, DATA_SHARE * containers.sizeBytes);
-  for (const cells = listCells(options); cells.length > 0;) {
+  for (const cells = listCells(options, containers.sizeBytes); cells.length > 0;) {
     await reset(cluster);
     const [node] = cluster.nodes;
     const admin = new Redis(node.redis.plain, "127.0.0.1", {

@@ -37,3 +37,10 @@ Deno.test("all uses together stay near the limit, and a client that leaves makes
   USES.forEach((use, i) => budget.count(use, -counts[i] * MiB));
   assertEquals(USES.map((use) => fill(budget, use)), counts);
 });
+
+Deno.test("watches that fit in the headroom take nothing from requests", () => {
+  const budget = createBudget(0);
+  budget.setLimit(100 * MiB, 120 * MiB);
+  budget.count("watches", 10 * MiB);
+  assertEquals(fill(budget, "requests"), 100);
+});

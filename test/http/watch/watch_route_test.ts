@@ -174,3 +174,13 @@ Deno.test("a watch is rejected while the node has no memory for its connection",
     200,
   ]);
 });
+
+Deno.test("among many watches, a new one reads a further partition only if it is behind", async () => {
+  const { get, reads } = setUp();
+  for (let i = 0; i < 100; i++) await get("prefix=other");
+  await get("prefix=current");
+  await get(`prefix=behind&after=${cursorAt(at(2), at(2))}`);
+  const listRead = (prefix) =>
+    reads.filter(({ filter }) => filter.prefix === prefix).map(({ partition }) => partition);
+  assertEquals([listRead("current"), listRead("behind")], [[7], [7, 8]]);
+});

@@ -80,6 +80,28 @@ Deno.test(
   },
 );
 
+Deno.test(
+  "clients that take every free descriptor leave the reserve to storage",
+  ON_LINUX,
+  async () => {
+    const names = await runInProcess(({ disk }) => {
+      const sockets = [];
+      for (let i = 0; i < 10; i++) {
+        disk.open(`file${i}`, { create: true });
+        try {
+          for (;;) sockets.push(Deno.openSync("/dev/null"));
+        } catch {
+          // No descriptor is left.
+        }
+      }
+      const names = disk.list("");
+      for (const socket of sockets) socket.close();
+      return names;
+    });
+    assertEquals(names.length, 10);
+  },
+);
+
 Deno.test("an HTTP/2 connection has as many streams as Deno KV counts on, and no Host", async () => {
   const listener = await new DenoHttpServer()
     .listen("127.0.0.1:0", ({ headers }) => new Response(String(headers.has("host"))));

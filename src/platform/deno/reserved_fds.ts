@@ -2,9 +2,9 @@
 // limit that all listeners share, and lends what is left to the cache of open value files.
 //
 // The limit is the process's descriptor limit minus the reserve. It is probed instead of counted,
-// because the runtime has descriptors of its own. The reserved descriptors are held open, and
-// are released when storage needs them or the HTTP server runs out. No listener accepts a client
-// until the entire reserve has been reacquired.
+// because the runtime has descriptors of its own. The reserved descriptors are held open. The HTTP
+// server takes every free descriptor, so they are lent one by one, and released together only when
+// that server has run out and paused. Clients are accepted again once the reserve is complete.
 
 import type { DescriptorBudget } from "../ports.ts";
 import { toDiskErrorCode } from "./disk_errors.ts";
@@ -14,11 +14,13 @@ import { toDiskErrorCode } from "./disk_errors.ts";
  */
 const COUNT = 32;
 const RETRY_MS = 250;
+/** Descriptors that refilling the reserve leaves to dials and imports, which cannot borrow any. */
+const RUNTIME_HEADROOM = 8;
 /**
  * Descriptors outside the reserve that Redis clients must leave for storage, peers and HTTP probes.
  */
 const CLIENT_HEADROOM = 16;
-/** Descriptors of the released reserve that peers must leave for storage. */
+/** Descriptors of the reserve that peers must leave for storage. */
 const PEER_HEADROOM = 16;
 /** Number of clients that one successful probe admits, which amortizes the cost of probing. */
 const CLIENTS_PER_PROBE = 16;
@@ -41,7 +43,7 @@ export interface ConnectionLimit {
 export class ReservedFds implements DescriptorBudget {
   /** Directory that is opened repeatedly to occupy descriptors. */
   readonly #path: string;
-  #files: Deno.FsFile[] = [];
+  readonly #files: Deno.FsFile[] = [];
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
   /** Number of clients that may be admitted before the next probe. */
@@ -57,9 +59,9 @@ export class ReservedFds implements DescriptorBudget {
     this.#take();
   }
 
-  /** Whether the reserve is currently held, which implies that connections may be accepted. */
+  /** Whether the reserve is complete, which implies that connections may be accepted. */
   get isHeld(): boolean {
-    return this.#files.length > 0;
+    return this.#files.length === COUNT;
   }
 
   /** Returns whether enough descriptors remain to keep a newly accepted client. */
@@ -82,7 +84,7 @@ export class ReservedFds implements DescriptorBudget {
    */
   admitsPeer(): boolean {
     if (this.#countFree(PEER_HEADROOM) === PEER_HEADROOM) return true;
-    return this.release();
+    return this.#files.length > PEER_HEADROOM && this.lend();
   }
 
   admitsCached(): boolean {
@@ -98,18 +100,14 @@ export class ReservedFds implements DescriptorBudget {
     return true;
   }
 
-  /**
-   * Calls `run` with `count` descriptors free, or not at all. If that needs the reserve, the reserve
-   * is taken back before a listener can accept more connections, and topped up a little later.
-   */
+  /** Calls `run` with `count` descriptors free, if necessary those of the reserve, or not at all. */
   runWithFree(count: number, run: () => void): void {
-    if (this.#countFree(count) === count) return run();
-    if (!this.isHeld) return;
-    for (const file of this.#files.splice(0)) file.close();
+    const lackedCount = count - this.#countFree(count);
+    if (lackedCount === 0) return run();
+    if (lackedCount > this.#files.length) return;
+    this.lend(lackedCount);
     if (this.#countFree(count) === count) run();
-    if (this.#fill()) return;
-    if (!this.isHeld) this.release();
-    else Deno.unrefTimer(setTimeout(() => this.isHeld && this.#fill(), RETRY_MS));
+    this.#fill();
   }
 
   onShortage(reclaim: () => void): void {
@@ -137,35 +135,42 @@ export class ReservedFds implements DescriptorBudget {
     return files.length;
   }
 
+  /** Completes the reserve if that leaves some headroom, and otherwise tries again later. */
   #take(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    if (!this.#fill()) this.release();
+    const neededCount = COUNT - this.#files.length + RUNTIME_HEADROOM;
+    if (this.#countFree(neededCount) === neededCount) this.#fill();
+    if (!this.isHeld) this.#reportShortage();
   }
 
-  /** Opens the descriptors that the reserve lacks, and returns whether it is complete. */
-  #fill(): boolean {
+  #fill(): void {
     try {
-      while (this.#files.length < COUNT) this.#files.push(Deno.openSync(this.#path));
-      return true;
+      while (!this.isHeld) this.#files.push(Deno.openSync(this.#path));
     } catch {
-      return false;
+      // The reserve stays incomplete.
     }
   }
 
-  /** Releases the reserve until it can be reacquired. Returns false if it was already released. */
-  release(): boolean {
+  #reportShortage(): void {
     this.#reclaim();
-    const files = this.#files;
-    this.#files = [];
     this.#credit = 0;
+    if (this.#timer !== undefined || this.#closed) return;
+    this.#timer = setTimeout(() => this.#take(), RETRY_MS);
+    Deno.unrefTimer(this.#timer);
+  }
+
+  /** Frees descriptors of the reserve until they can be reacquired. Returns false if it is empty. */
+  lend(count = 1): boolean {
+    const files = this.#files.splice(0, count);
     for (const file of files) file.close();
-    if (this.#timer === undefined && !this.#closed) {
-      const timer = setTimeout(() => this.#take(), RETRY_MS);
-      Deno.unrefTimer(timer);
-      this.#timer = timer;
-    }
+    this.#reportShortage();
     return files.length > 0;
+  }
+
+  /** Lends the whole reserve. The HTTP server must not be accepting connections. */
+  release(): void {
+    this.lend(COUNT);
   }
 
   close(): void {

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { checkDenoVersion } from "../base/deno_version.ts";
 import { denoEnvironment, findDeno } from "./find_deno.mjs";
+import { keepKnownV8Flags } from "./v8_flags.ts";
 
 /** Time allowed for a graceful stop, after which the node is killed. */
 const STOP_TIMEOUT_MS = 15_000;
@@ -23,11 +24,14 @@ export interface LocalNodeOptions {
   readonly partitions: number;
 }
 
+function isOnUsableDeno(): boolean {
+  return "Deno" in globalThis && !Deno.build.standalone &&
+    checkDenoVersion(Deno.version.deno) === undefined;
+}
+
 /** Returns the command that runs Deno. A program on a supported Deno uses its own executable. */
 function denoCommand(): string[] {
-  const isUsable = "Deno" in globalThis && !Deno.build.standalone &&
-    checkDenoVersion(Deno.version.deno) === undefined;
-  return isUsable ? [Deno.execPath()] : findDeno();
+  return isOnUsableDeno() ? [Deno.execPath()] : findDeno();
 }
 
 /**
@@ -37,6 +41,7 @@ function denoArguments({ dir, isTemporary, partitions }: LocalNodeOptions): stri
   const resolve = (path: string) => fileURLToPath(new URL(path, import.meta.url));
   const config = resolve("../../deno.json");
   const task: string = JSON.parse(readFileSync(config, "utf8")).tasks.node;
+  const findFlag = (name: string) => task.split(" ").find((word) => word.startsWith(`--${name}=`))!;
   // The package contains the node as a bundle, which needs no configuration and no downloads.
   const program = import.meta.url.endsWith(".ts")
     ? [`--config=${config}`, `--lock=${resolve("../../deno.lock")}`, resolve("./main.ts")]
@@ -47,7 +52,9 @@ function denoArguments({ dir, isTemporary, partitions }: LocalNodeOptions): stri
     "run",
     "--quiet",
     "--no-prompt",
-    ...task.split(" ").filter((word) => /^--(?:v8-flags|allow-sys)=/.test(word)),
+    // Any other Deno has the version that the flags were chosen for.
+    isOnUsableDeno() ? keepKnownV8Flags(findFlag("v8-flags")) : findFlag("v8-flags"),
+    findFlag("allow-sys"),
     `--allow-read=${allowed}`,
     `--allow-write=${allowed}`,
     "--allow-net=127.0.0.1",

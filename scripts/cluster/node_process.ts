@@ -3,6 +3,7 @@
 
 import { totalmem } from "node:os";
 import { MEMORY_MAX_BYTES_MIN, MEMORY_SHARE_DEFAULT } from "../../src/base/limits.ts";
+import { keepKnownV8Flags } from "../../src/local/v8_flags.ts";
 import { checkoutFlags } from "../support/lock_file.ts";
 import { fileSizeBytes, LoggedProcess } from "../support/logged_process.ts";
 import { NODE_V8_FLAGS } from "../support/node_flags.ts";
@@ -12,6 +13,8 @@ import { type ClusterOptions, initialList, type NodeSpec } from "./options.ts";
 
 /** Size above which a log is rotated to `node.log.1` at startup. */
 const LOG_SIZE_BYTES_MAX = 16 * 1024 * 1024;
+
+let v8Flags: string | undefined;
 
 /** Settings shared by all nodes of a cluster. */
 export type ClusterShape =
@@ -35,7 +38,7 @@ export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
     `--allow-write=${directory}`,
     `--allow-net=${host}`,
     "--allow-sys=osUptime,statfs",
-    NODE_V8_FLAGS,
+    v8Flags ??= keepKnownV8Flags(NODE_V8_FLAGS),
     nodeScript("src/main.ts"),
     ...nodeFlags(spec, cluster),
     "--lifeline",

@@ -95,3 +95,19 @@ Deno.test("an operator's move is rejected if it gives a host a majority", () => 
     else assertMatch(blocker, /would get a majority/);
   }
 });
+
+Deno.test("only a lack of memory lets an optional step take a zone's last voter", () => {
+  const members = [..."aabbc"].map((zone, i) => genesisMember(i + 1, { zone }));
+  const settings = { level: Level.Progress, clusterId: CLUSTER_ID, partitionCount: 6, members };
+  for (const first of [3, 5]) {
+    const map = { ...initialMap({ ...settings, replication: first }), replication: 3 };
+    const countKept = (verdict, n) =>
+      planVoters(map, { ...ALL_HEALTHY, [verdict]: new Set([nodeId(n)]) }).slice(1)
+        .filter((voters) => voters.includes(nodeId(n))).length;
+    for (const verdict of ["full", "unreliable"]) {
+      assertEquals(countKept(verdict, 5), 6, `${verdict}, from ${first} replicas`);
+      assert(countKept(verdict, 1) < 3, "a replica may still move within its zone");
+    }
+    assert(countKept("memoryFull", 5) < 6);
+  }
+});

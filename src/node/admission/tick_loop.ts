@@ -9,7 +9,7 @@ import type { CpuPressure } from "./cpu_pressure.ts";
 import type { AdmissionGate } from "./gate.ts";
 
 /** Interval of the Raft tick, which also drives all periodic work. */
-const TICK_MS = 50;
+export const TICK_MS = 50;
 
 interface TickLoopDeps {
   readonly clock: Clock;

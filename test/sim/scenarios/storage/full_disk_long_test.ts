@@ -2,6 +2,7 @@
 // node has space, and leadership must not bounce between nodes.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { SpaceLedger } from "../../../../src/wal/space_ledger.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
@@ -143,5 +144,24 @@ Deno.test("FLUSHALL works while another program has taken every free byte", asyn
     assertMatch(await redis.call("DEL", "k0"), /disk is full/);
     assertEquals(await redis.call("FLUSHALL"), "OK");
     assertEquals(await redis.call("DBSIZE"), 0);
+  });
+});
+
+Deno.test("a write that is held for space in a quiesced group times out, or goes on", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const { holdsEntries } = SpaceLedger.prototype;
+    const leader = cluster.nodes.find(({ name }) => cluster.leaderCounts()[name] === 1);
+    const isAsleep = () => cluster.replicas([leader]).every(({ replica }) => replica.asleep);
+    try {
+      for (const [heldMs, status] of [[Infinity, 503], [500, 201]]) {
+        await cluster.until("the groups quiesce", LONG_MS, isAsleep);
+        const untilMs = cluster.scheduler.nowMs + heldMs;
+        SpaceLedger.prototype.holdsEntries = () => cluster.scheduler.nowMs < untilMs;
+        const response = await cluster.fetch(leader, "/key/held", { method: "PUT", body: "v" });
+        assertEquals(response.status, status);
+      }
+    } finally {
+      SpaceLedger.prototype.holdsEntries = holdsEntries;
+    }
   });
 });

@@ -50,6 +50,15 @@ export class SimDisk implements Disk {
   #incarnation = 0;
   #locked = false;
   quotaBytes: number;
+  /** The disks that are folders of one file system, including this disk. They have one quota. */
+  sharing: readonly SimDisk[] = [this];
+  /**
+   * Interval of the file system's commits, or 0. As on btrfs, deleted space is reported as free only
+   * after the next commit, and a write that needs the space forces a commit.
+   */
+  commitMs = 0;
+  /** Space that has been deleted, and the time of the commit that frees it. */
+  #pinned = { sizeBytes: 0, untilMs: 0 };
   bytesPerSecond: number;
   readonly #nowMs: () => number;
   /** Time at which the disk has transferred the data of all syncs so far. */
@@ -147,7 +156,7 @@ export class SimDisk implements Disk {
       throw new DiskError("exists", `Cannot create ${path}: it is there`);
     } else if (options.truncate) {
       this.#hook("truncate", path);
-      file.truncate(0);
+      this.truncate(file, 0);
     }
     return new SimHandle(this, path, file, this.#incarnation);
   }
@@ -180,6 +189,7 @@ export class SimDisk implements Disk {
     const node = source.parent.get(source.name);
     if (node === undefined) throw new DiskError("not-found", `Cannot rename ${from}: no such file`);
     this.#hook("rename", from);
+    this.#pin(target.parent.get(target.name)?.allocatedBytes ?? 0);
     SimDirectory.rename(source.parent, source.name, target.parent, target.name, node);
   }
 
@@ -187,6 +197,7 @@ export class SimDisk implements Disk {
     const { parent, name } = this.#parentOf(path);
     if (parent.get(name) === undefined) return;
     this.#hook("remove", path);
+    this.#pin(parent.get(name)!.allocatedBytes);
     parent.set(name, undefined);
   }
 
@@ -211,13 +222,35 @@ export class SimDisk implements Disk {
   }
 
   freeBytes(): number {
-    return Math.max(0, this.quotaBytes - this.usedBytes());
+    const writableBytes = this.writableBytes();
+    const freeBytes = this.sharing.reduce((left, disk) => left - disk.#pinnedBytes, writableBytes);
+    if (freeBytes >= 0) return freeBytes;
+    // A lower quota stands for another program's write.
+    this.#commit();
+    return Math.max(0, writableBytes);
+  }
+
+  /** Returns the space that writes can take, which includes the space that a commit would free. */
+  writableBytes(): number {
+    return this.sharing.reduce((left, disk) => left - disk.usedBytes(), this.quotaBytes);
+  }
+
+  get #pinnedBytes(): number {
+    return this.#nowMs() < this.#pinned.untilMs ? this.#pinned.sizeBytes : 0;
+  }
+
+  #commit(): void {
+    for (const disk of this.sharing) disk.#pinned.sizeBytes = 0;
+  }
+
+  #pin(sizeBytes: number): void {
+    if (this.commitMs === 0) return;
+    const untilMs = (Math.floor(this.#nowMs() / this.commitMs) + 1) * this.commitMs;
+    this.#pinned = { sizeBytes: this.#pinnedBytes + sizeBytes, untilMs };
   }
 
   usedBytes(): number {
-    let sum = 0;
-    this.#root.walk("", (_path, file) => sum += file.allocatedBytes);
-    return sum;
+    return this.#root.allocatedBytes;
   }
 
   // ----------------------------------------------------------------------------- for the file handles
@@ -268,11 +301,20 @@ export class SimDisk implements Disk {
     if (misdirected !== undefined) this.misdirectNextWrite = undefined;
     const landing = misdirected ?? offset;
     const growth = file.growthBytes(landing + bytes.length);
-    if (growth > 0 && growth > this.freeBytes()) {
-      throw new DiskError("no-space", `Cannot write ${path}: no space left`);
+    if (growth > 0 && this.quotaBytes < NO_QUOTA_BYTES && growth > this.freeBytes()) {
+      this.#commit();
+      if (growth > this.freeBytes()) {
+        throw new DiskError("no-space", `Cannot write ${path}: no space left`);
+      }
     }
     file.write(bytes, landing);
     this.writtenBytes += bytes.length;
+  }
+
+  truncate(file: SimFile, sizeBytes: number): void {
+    const { allocatedBytes } = file;
+    file.truncate(sizeBytes);
+    this.#pin(Math.max(0, allocatedBytes - file.allocatedBytes));
   }
 
   #pathOf(file: SimFile): string | undefined {

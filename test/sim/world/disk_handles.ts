@@ -130,7 +130,7 @@ export class SimHandle implements DiskFile {
 
   truncateSync(sizeBytes: number): void {
     this.#disk.check(this.#incarnation);
-    this.#file.truncate(sizeBytes);
+    this.#disk.truncate(this.#file, sizeBytes);
   }
 
   close(): void {

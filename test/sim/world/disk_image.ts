@@ -256,6 +256,12 @@ export class SimDirectory {
     for (const node of this.#entries.values()) node.powerCut(random);
   }
 
+  get allocatedBytes(): number {
+    let sum = 0;
+    for (const node of this.#entries.values()) sum += node.allocatedBytes;
+    return sum;
+  }
+
   walk(path: string, visit: (path: string, file: SimFile) => void): void {
     for (const [name, node] of this.#entries) {
       const child = path === "" ? name : `${path}/${name}`;

@@ -129,3 +129,18 @@ Deno.test("SimDisk.rot() and misdirected writes corrupt the stored data", () => 
   copy.rot("d", 0, 1);
   assert(disk.dump().get("d")![0] === 1 && copy.dump().get("d")![0] === 0);
 });
+
+Deno.test("shared SimDisks report deleted space after a commit, which a write can force", () => {
+  let nowMs = 0;
+  const sharing = [0, 1].map(() => new SimDisk({ quotaBytes: 3 * 4096, nowMs: () => nowMs }));
+  const [a, b] = sharing.map((disk) => Object.assign(disk, { sharing, commitMs: 1000 }));
+  const write = (disk) => disk.open("f", { create: true }).writeSync(ones(2 * 4096), 0);
+  write(a);
+  assertThrows(() => write(b), DiskError);
+  a.remove("f");
+  assertEquals(b.freeBytes(), 4096);
+  write(b);
+  b.remove("f");
+  nowMs = 1000;
+  assertEquals(a.freeBytes(), 3 * 4096);
+});

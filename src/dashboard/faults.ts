@@ -1,6 +1,7 @@
 // Health checks that derive findings from a dashboard view: lost quorum, missing leaders, stuck
 // locks, unreachable members, exhausted resources and damaged replicas. All are pure functions.
 
+import { reportsDamage } from "../base/replica_trouble.ts";
 import {
   capitalize,
   dataPartitions,
@@ -28,8 +29,8 @@ function countQuorum(
   partition: PartitionRow,
 ): { alive: number; needed: number } {
   const all = voters(partition);
-  const alive = all.filter(({ member, trouble }) =>
-    !isUnreachable(view.members[member]) && !trouble?.startsWith("corrupt")
+  const alive = all.filter((replica) =>
+    !isUnreachable(view.members[replica.member]) && !reportsDamage(replica)
   );
   return { alive: alive.length, needed: (all.length >> 1) + 1 };
 }
@@ -300,13 +301,11 @@ export function fullMemories(view: DashboardView): Finding[] {
 
 export function damagedReplicas(view: DashboardView): Finding[] {
   const found: Finding[] = [];
-  const damaged = view.partitions.filter(({ replicas }) =>
-    replicas.some(({ trouble }) => trouble?.startsWith("corrupt"))
-  );
+  const damaged = view.partitions.filter(({ replicas }) => replicas.some(reportsDamage));
   if (damaged.length > 0) {
     const members = new Set(
       damaged.flatMap(({ replicas }) =>
-        replicas.filter(({ trouble }) => trouble?.startsWith("corrupt"))
+        replicas.filter(reportsDamage)
           .map(({ member }) => view.members[member].name)
       ),
     );

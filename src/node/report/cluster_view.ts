@@ -2,6 +2,7 @@
 
 import type { NodeId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
+import { formatDamage } from "../../base/replica_trouble.ts";
 import {
   type ClusterMap,
   findLeaderPlacement,
@@ -164,7 +165,7 @@ function partitionView(hosted: HostedReplica, { topology, memberHealth }: ViewDe
       asleep: false,
       logBytes: 0,
       snapshotBytes: 0,
-      health: `corrupt: ${hosted.reason}`,
+      health: formatDamage(hosted.reason),
     };
   }
   const { replica } = hosted;

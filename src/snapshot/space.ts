@@ -3,10 +3,6 @@
 // count as used, or else a large partition would make the disk seem full during each snapshot.
 
 import type { PartitionId } from "../base/ids.ts";
-import type { Clock, Disk } from "../platform/ports.ts";
-
-/** Time that a file system may take to free the blocks of a deleted snapshot. */
-const FREEING_MS = 2000;
 
 /** A snapshot that is being written, or whose predecessor has yet to be deleted. */
 export interface SnapshotWrite {
@@ -15,17 +11,10 @@ export interface SnapshotWrite {
   writtenBytes: number;
   /** Size of the snapshot that it will replace. */
   readonly replacedBytes: number;
-}
-
-/** Space that a write had borrowed, and the time by which the file system has freed it. */
-interface Freeing {
-  readonly sizeBytes: number;
-  readonly untilMs: number;
-}
-
-interface LogLoad {
-  /** Bytes that the WAL has written since the process started. */
-  readonly logBytes: number;
+  /** Free space beyond the write's need, at the first measurement. */
+  firstMarginBytes?: number;
+  /** Whether other writers have taken the space that the write still needs. */
+  isCrowdedOut?: boolean;
 }
 
 function measureGrowth({ writtenBytes, replacedBytes }: SnapshotWrite): number {
@@ -37,27 +26,13 @@ export class SnapshotSpace {
   beginCount = 0;
   /** Number of writes that have ended with a complete file. */
   finishCount = 0;
-  readonly #disk: Pick<Disk, "freeBytes">;
-  readonly #clock: Clock;
-  readonly #load: LogLoad;
   readonly #measureFileBytes: () => number;
   readonly #writes = new Map<PartitionId, SnapshotWrite>();
   /** Sum by which the writes that have ended exceeded the snapshots that they replaced. */
   #grownBytes = 0;
-  /** The spare space before the last deletion, which stands in while the blocks are freed. */
-  #beforeDeletion = { spareBytes: 0, takenBytes: 0, untilMs: -Infinity };
-  #freeing: readonly Freeing[] = [];
 
-  constructor(
-    disk: Pick<Disk, "freeBytes">,
-    clock: Clock,
-    load: LogLoad = { logBytes: 0 },
-    measureFileBytes: () => number = () => 0,
-  ) {
+  constructor(measureFileBytes: () => number) {
     this.#measureFileBytes = measureFileBytes;
-    this.#disk = disk;
-    this.#clock = clock;
-    this.#load = load;
   }
 
   /** Size of all snapshot files, including unfinished ones. */
@@ -86,12 +61,26 @@ export class SnapshotSpace {
     return sum;
   }
 
-  /** Returns the free space, with the space that snapshots have only borrowed. */
-  measureSpareBytes(): number {
-    const nowBytes = this.#measureNow();
-    const freeingBytes = this.#listFreeing().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-    // Any further difference is space that has been taken since, such as a preallocated segment.
-    return Math.max(nowBytes, Math.min(this.#recall(), nowBytes + freeingBytes));
+  /** Space that the writes will give back by deleting their predecessors. */
+  get borrowedBytes(): number {
+    let sum = 0;
+    for (const { writtenBytes, replacedBytes } of this.#writes.values()) {
+      sum += Math.min(writtenBytes, replacedBytes);
+    }
+    return sum;
+  }
+
+  /**
+   * Marks the writes whose rest no longer fits. On a shared disk, the nodes' snapshots would otherwise
+   * fill it and fail together, again and again. This way, the most advanced snapshot finishes. The
+   * expected size may be too high, so a write must also have lost `toleranceBytes` since its start.
+   */
+  noteFree(freeBytes: number, toleranceBytes: number): void {
+    for (const write of this.#writes.values()) {
+      const marginBytes = freeBytes - (write.expectedBytes - write.writtenBytes);
+      write.firstMarginBytes ??= marginBytes;
+      write.isCrowdedOut = marginBytes < Math.min(0, write.firstMarginBytes - toleranceBytes);
+    }
   }
 
   /** Records the start of a write. The caller keeps the result up to date. */
@@ -106,39 +95,8 @@ export class SnapshotSpace {
   end(group: PartitionId): void {
     const write = this.#writes.get(group);
     if (write === undefined) return;
-    const spareBytes = this.#measureNow();
-    const untilMs = this.#clock.monotonicMs() + FREEING_MS;
-    const sizeBytes = Math.min(write.writtenBytes, write.replacedBytes);
-    this.#freeing = [...this.#listFreeing(), { sizeBytes, untilMs }];
-    // An earlier measurement must not be passed on, or a series of snapshots would keep it valid.
-    if (spareBytes > this.#recall()) {
-      this.#beforeDeletion = { spareBytes, takenBytes: this.#takenBytes, untilMs };
-    }
     this.#grownBytes += measureGrowth(write);
     if (write.writtenBytes === write.expectedBytes) this.finishCount++;
     this.#writes.delete(group);
-  }
-
-  /** Space that the log and the snapshots have taken since the process started. */
-  get #takenBytes(): number {
-    return this.#load.logBytes + this.grownBytes;
-  }
-
-  #listFreeing(): readonly Freeing[] {
-    return this.#freeing.filter(({ untilMs }) => this.#clock.monotonicMs() < untilMs);
-  }
-
-  #measureNow(): number {
-    let sum = this.#disk.freeBytes();
-    for (const { writtenBytes, replacedBytes } of this.#writes.values()) {
-      sum += Math.min(writtenBytes, replacedBytes);
-    }
-    return sum;
-  }
-
-  /** Returns the spare space before a recent deletion, less what the node has taken since. */
-  #recall(): number {
-    const { spareBytes, takenBytes, untilMs } = this.#beforeDeletion;
-    return this.#clock.monotonicMs() < untilMs ? spareBytes - (this.#takenBytes - takenBytes) : 0;
   }
 }

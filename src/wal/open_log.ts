@@ -41,8 +41,8 @@ const TEMPORARY_NAME = "new.tmp";
 export const LOST_GROUPS_RECORD = 100;
 /** Node record kind that counts, in one byte, how many times the log was found damaged. */
 const LOSSES_RECORD = 101;
-/** Node record kind that, if non-empty, says that the data's growth has reached the disk's debt. */
-export const FILLED_RECORD = 102;
+/** Node record kind whose content is ignored. Version 0.7.0 stored a state of the disk in it. */
+export const NO_OP_RECORD = 102;
 const LOSSES_MAX = 255;
 
 interface OpenLogOptions {

@@ -235,8 +235,8 @@ export class SegmentPreallocator {
         throw error;
       }
       filled += slice.length;
-      await file.sync();
       this.#filledBytes = filled;
+      await file.sync();
       if (filled < capacityBytes) await this.#rest(filled / capacityBytes);
     }
     return filled;

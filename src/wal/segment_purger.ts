@@ -10,6 +10,8 @@ import type { RetainedSegments } from "./retained_segments.ts";
 import type { LogPosition, SegmentEntry } from "./types.ts";
 
 export class SegmentPurger {
+  /** Size of the unneeded segments that wait for their turn to be retained or deleted. */
+  releasingBytes = 0;
   readonly #disk: Disk;
   readonly #folder: string;
   readonly #state: LogState;
@@ -97,7 +99,9 @@ export class SegmentPurger {
   }
 
   async #remove(segments: readonly SegmentEntry[]): Promise<void> {
+    this.releasingBytes = segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     for (const segment of segments) {
+      this.releasingBytes -= segment.sizeBytes;
       this.#retained.release(segment);
       await this.#disk.syncDirectory(this.#folder);
     }

@@ -62,18 +62,28 @@ export class SlackGate {
     return this.#waitsAtFloor(leewayBytes) || this.#exceedsGrant(leewayBytes);
   }
 
+  /** Whether the slack is at its floor, and cleaning makes no progress. */
+  get isStuck(): boolean {
+    return this.#progress !== undefined && !this.#snapshots.isWriting &&
+      this.#clock.monotonicMs() - this.#progress.atMs >= STUCK_MS;
+  }
+
+  /** Records when the floor was reached, or a snapshot was last completed there. */
+  noteProgress(): void {
+    const ledger = this.#ledger;
+    const { finishCount } = this.#snapshots;
+    if (ledger.slackBytes >= ledger.floorBytes || !ledger.isCleaningDue) this.#progress = undefined;
+    else if (this.#progress?.finishCount !== finishCount) {
+      this.#progress = { finishCount, atMs: this.#clock.monotonicMs() };
+    }
+  }
+
   #waitsAtFloor(leewayBytes: number): boolean {
     const ledger = this.#ledger;
-    const missingBytes = ledger.floorBytes - ledger.slackBytes;
+    this.noteProgress();
     // An exhausted disk admits only flushes, for which cleaning may be waiting.
-    if (missingBytes <= 0 || !ledger.isCleaningDue || ledger.state === "exhausted") {
-      this.#progress = undefined;
-      return false;
-    }
-    const { finishCount, isWriting } = this.#snapshots;
-    const nowMs = this.#clock.monotonicMs();
-    if (this.#progress?.finishCount !== finishCount) this.#progress = { finishCount, atMs: nowMs };
-    return missingBytes > leewayBytes && (isWriting || nowMs - this.#progress.atMs < STUCK_MS);
+    if (this.#progress === undefined || ledger.state === "exhausted") return false;
+    return ledger.floorBytes - ledger.slackBytes > leewayBytes && !this.isStuck;
   }
 
   #exceedsGrant(leewayBytes: number): boolean {

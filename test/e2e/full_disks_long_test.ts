@@ -10,8 +10,8 @@ import { buildRelease, commitNamed } from "../support/earlier_version.ts";
 
 const MiB = 1024 * 1024;
 const REMEDY_MS_MAX = 120_000;
-/** A disk on which one partition grows beyond the minimum room, if nothing stops it earlier. */
-const SMALL_MIB = 600;
+/** A disk on which the room for the snapshot stops growth, just before the minimum room would. */
+const SMALL_MIB = 440;
 const LARGE_MIB = 2048;
 const VALUE_BYTES = MiB;
 const PARTS = 5;
@@ -121,7 +121,8 @@ class FilledCluster {
 }
 
 Deno.test("a full node is rescued by deleting a fifth, and by a flush", { ignore }, async (t) => {
-  await using filled = new FilledCluster(1, 800);
+  // With only the minimum room, four fifths of the data would not fit the free space.
+  await using filled = new FilledCluster(1, 640);
   const [node] = filled.cluster.nodes;
   await filled.grow();
   await t.step("a fifth is deleted", async () => {
@@ -166,11 +167,11 @@ Deno.test("a node that 0.6.0 has filled is rescued by an upgrade, deletions and 
   ignore: ignore || earlier === undefined,
 }, async () => {
   const dir = buildRelease(earlier);
-  await using filled = new FilledCluster(1, 660, dir);
+  await using filled = new FilledCluster(1, 580, dir);
   const { cluster } = filled;
   await filled.grow();
   await filled.restart(cluster.nodes[0]);
-  // How far 0.6.0 gets depends on timing, and the rest must fit the 256 MiB that it leaves.
+  // How far 0.6.0 gets depends on timing, and the rest must fit the disk twice.
   for (const prefix of ["data-0-", "data-1-"]) await filled.delete(prefix);
   await filled.assertRescued();
   // New data must not take the space that the next deletion needs.

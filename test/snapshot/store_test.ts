@@ -139,6 +139,21 @@ Deno.test("SnapshotStore.write() cleans up on a full disk and treats a failed sy
   assertEquals(store.latest(1), undefined);
 });
 
+Deno.test("a snapshot gives way as soon as other writers have taken the space for its rest", async () => {
+  const rig = new SnapshotRig("crowded");
+  const store = rig.open();
+  const write = (...freeMB) => {
+    const written = store.write({ ...source(10, chunksOf(10, [2e6])), expectedBytes: 9e6 });
+    for (const size of freeMB) store.space.noteFree(size * 1e6, 1e6);
+    return rig.scheduler.settle(written);
+  };
+  assertEquals((await assertRejects(() => write(10, 8), DiskError)).code, "no-space");
+  assertEquals(rig.disk.list("snapshots"), []);
+  await write(20, 10);
+  // An estimate that was too high from the start is no reason to give up.
+  await write(8, 7.5);
+});
+
 Deno.test("a checkpoint replaces the image of its index, and has format version 2", async () => {
   const rig = new SnapshotRig("checkpoint");
   const store = rig.open();

@@ -10,9 +10,7 @@ const MIB = 1024 * 1024;
 /** Returns the least free space, and the most steps of a snapshot for which writes waited. */
 function overwrite(dataMiB, diskMiB, role: "leader" | "follower") {
   const dataBytes = dataMiB * MIB;
-  const load = { logBytes: 0 };
   const wal = {
-    load,
     sizeBytes: 64 * MIB,
     retainedBytes: 0,
     queuedBytes: 0,
@@ -21,7 +19,7 @@ function overwrite(dataMiB, diskMiB, role: "leader" | "follower") {
   let write = { writtenBytes: 0 };
   const disk = { freeBytes: () => diskMiB * MIB - dataBytes - write.writtenBytes - wal.sizeBytes };
   const clock = { monotonicMs: () => 0 };
-  const space = new SnapshotSpace(disk, clock, load, () => dataBytes + write.writtenBytes);
+  const space = new SnapshotSpace(() => dataBytes + write.writtenBytes);
   const ledger = wal.space = new SpaceLedger({ disk, clock, log: wal, onMeasured() {} });
   ledger.trackSnapshots(space);
   ledger.trackReplicas(() => [{ lastBytes: dataBytes, nextBytes: dataBytes }]);
@@ -37,7 +35,7 @@ function overwrite(dataMiB, diskMiB, role: "leader" | "follower") {
     for (let wait = 0; write.writtenBytes < dataBytes; write.writtenBytes += MIB) {
       ledger.measure();
       wait = ledger.holdsEntries(role) ? wait + 1 : 0;
-      if (wait === 0) [load.logBytes, wal.sizeBytes] = [load.logBytes + MIB, wal.sizeBytes + MIB];
+      if (wait === 0) wal.sizeBytes += MIB;
       if (wait === 0) ledger.noteWritten(MIB);
       seen.longestWait = Math.max(seen.longestWait, wait);
       seen.leastMiB = Math.min(seen.leastMiB, disk.freeBytes() / MIB);

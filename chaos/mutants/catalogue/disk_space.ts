@@ -11,7 +11,6 @@ const DURABLE = "acknowledged writes survive power loss";
 const byShortDisk = killedBy("test/sim/scenarios/storage/short_disk_long_test.ts");
 const byTiering = killedBy("test/sim/scenarios/storage/tiering_limits_long_test.ts");
 const byGate = killedBy("test/wal/slack_gate_test.ts");
-const bySpace = killedBy("test/snapshot/space_test.ts");
 const bySnapshotting = killedBy("test/replica/snapshotting_test.ts");
 const byLedger = killedBy("test/wal/space_ledger_test.ts");
 const byRelease = killedBy("test/wal/release_test.ts");
@@ -231,8 +230,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     seenIn: "Pontoon: deleting half of the data on a full disk freed nothing",
     recipe: byLedger("whatever"),
     file: "src/wal/space_ledger.ts",
-    target: "convertToRoom(cleanBytes - debtBytes, isTight)",
-    replacement: "convertToRoom(cleanBytes - 0 * debtBytes, isTight)",
+    target: "this.#count.cleanBytes - this.#count.debtBytes",
+    replacement: "this.#count.cleanBytes - 0 * this.#count.debtBytes",
   },
   {
     name: "burst-outruns-the-pause",
@@ -247,10 +246,10 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "deleted-snapshot-hides-growth",
     breaks: RECOVERS,
     seenIn: "Pontoon: for 2 s after each snapshot, a disk that was filling seemed to have room",
-    recipe: bySpace("hides"),
-    file: "src/snapshot/space.ts",
-    target: "spareBytes - (this.#takenBytes - takenBytes)",
-    replacement: "spareBytes - Math.min(0, this.#takenBytes - takenBytes)",
+    recipe: byLedger("hides"),
+    file: "src/wal/free_space.ts",
+    target: "Math.max(0, freeBytes - this.#lastFreeBytes)",
+    replacement: "0 * this.#lastFreeBytes",
   },
   {
     name: "shortage-waits-for-gossip",

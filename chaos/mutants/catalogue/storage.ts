@@ -88,9 +88,9 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     seenIn: "PostgreSQL's fsync errors, 2018; Rebello et al., ATC '20",
     theme: "out-of-room",
     file: "src/wal/segment_preallocator.ts",
-    target: `      filled += slice.length;
+    target: `      this.#filledBytes = filled;
       await file.sync();`,
-    replacement: `      filled += slice.length;
+    replacement: `      this.#filledBytes = filled;
       await file.sync().catch(() => {});`,
   },
   {

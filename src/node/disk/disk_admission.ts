@@ -31,14 +31,21 @@ interface DiskAdmissionDeps {
   readonly shortage: {
     readonly shortMembers: ReadonlySet<NodeId>;
     findNeededState(partition: PartitionId): DiskState;
+    hasOutgrown(partition: PartitionId, dataBytes: number): boolean;
   };
 }
 
-function classify(command: Command, sizeBytes: number, store: Store | undefined): WriteKind {
+function classify(
+  command: Command,
+  sizeBytes: number,
+  store: Store | undefined,
+  hasOutgrown: boolean,
+): WriteKind {
   if (isFlush(command)) return "flushes";
   if (store?.copiesColdValue(command)) return "grows";
   if (!mayGrow(command)) return "deletes";
-  if (store === undefined || classifyWrite(command, store) === "grows") return "grows";
+  const effect = store === undefined ? "grows" : classifyWrite(command, store);
+  if (effect === "grows" || effect === "drains" && hasOutgrown) return "grows";
   return sizeBytes > DRAINING_SIZE_BYTES_MAX ? "replaces" : "drains";
 }
 
@@ -56,7 +63,9 @@ export function checkDiskAdmission(
   }
   if (own === "ok" && needed === "ok") return undefined;
   const { command } = decodeEnvelope(envelope);
-  const kind = classify(command, envelope.length, hosting.data(partition)?.data.store);
+  const store = hosting.data(partition)?.data.store;
+  const hasOutgrown = store !== undefined && shortage.hasOutgrown(partition, store.dataBytes);
+  const kind = classify(command, envelope.length, store, hasOutgrown);
   if (own === "exhausted") return admitsWrite(own, kind) && wal.fitsFlush ? undefined : DISK_FULL;
   if (!admitsWrite(own, kind)) return LEADER_LOW;
   return admitsWrite(needed, kind) ? undefined : FOLLOWER_LOW;

@@ -40,6 +40,8 @@ export class MemberDisks {
   #short: ReadonlySet<NodeId> = new Set();
   /** Number of notifications that `#short` reflects. */
   #heardCount = 0;
+  /** The least size that each partition has had since a short disk began to limit its writes. */
+  readonly #leastBytes = new Map<PartitionId, number>();
 
   constructor(deps: MemberDisksDeps) {
     this.#deps = deps;
@@ -67,6 +69,26 @@ export class MemberDisks {
     this.#heardCount = memoryUpdates.heardCount;
     const members = topology.map.members.map((member) => member.nodeId);
     this.#short = new Set(members.filter((id) => hasReached(this.#findState(id), "short")));
+    for (const partition of this.#leastBytes.keys()) {
+      if (!this.#isLimited(partition)) this.#leastBytes.delete(partition);
+    }
+  }
+
+  /**
+   * Returns whether consumers have added more than a margin to a partition that a short disk limits.
+   * Workers that store large results would otherwise take the room for its snapshot.
+   */
+  hasOutgrown(partition: PartitionId, dataBytes: number): boolean {
+    if (!this.#isLimited(partition)) return false;
+    const leastBytes = Math.min(dataBytes, this.#leastBytes.get(partition) ?? Infinity);
+    this.#leastBytes.set(partition, leastBytes);
+    return dataBytes - leastBytes > this.#deps.wal.space.thresholds.findMarginBytes(0);
+  }
+
+  #isLimited(partition: PartitionId): boolean {
+    const { roomBytes, thresholds } = this.#deps.wal.space;
+    return hasReached(thresholds.classify(roomBytes, "short"), "short") ||
+      this.findNeededState(partition) !== "ok";
   }
 
   /**
@@ -80,10 +102,15 @@ export class MemberDisks {
     const short = this.#listVoterSets(entry).flat()
       .filter(({ nodeId }) => this.#short.has(nodeId) && !this.isUnfitTarget(partition, nodeId));
     if (short.length === 0 || this.hasMajority(entry)) return "ok";
-    const isCritical = (nodeId: NodeId) => this.#findState(nodeId) === "critical";
+    const { thresholds } = this.#deps.wal.space;
+    const classify = (nodeId: NodeId) => thresholds.classifyShortage(this.#findRoomBytes(nodeId));
     const isSpared = (ref: ReplicaRef) =>
-      this.#isLeftBehind(partition, ref) && this.hasMajority(entry, (other) => !isCritical(other));
-    return short.some((ref) => isCritical(ref.nodeId) && !isSpared(ref)) ? "critical" : "short";
+      this.#isLeftBehind(partition, ref) &&
+      this.hasMajority(entry, (other) => classify(other) !== "critical");
+    if (short.some((ref) => classify(ref.nodeId) === "critical" && !isSpared(ref))) {
+      return "critical";
+    }
+    return short.every(({ nodeId }) => classify(nodeId) === "low") ? "low" : "short";
   }
 
   /** Returns whether a follower lacks committed entries. On a critical disk, it accepts no more. */

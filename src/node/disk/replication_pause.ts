@@ -3,8 +3,8 @@
 //
 // 1. A node that lacks room stops following the partitions that can do without it. To their groups,
 //    it is like a dead node.
-// 2. It keeps following the others, whose leaders reject growth. On a critical disk, it no longer
-//    catches up on them. It stops earlier if it can, because that disk would stop the consumers.
+// 2. It keeps following the others, whose leaders reject growth. It catches up on them only until its
+//    spare space is critical. It stops earlier if it can, to keep the room for its snapshots.
 // 3. A paused replica would never see the deletions that make room. One partition at a time
 //    therefore follows if its leader has shrunk enough. It asks for the leader's snapshot before the
 //    entries take the space that this snapshot needs.
@@ -13,6 +13,7 @@
 // disk has stopped, because no leader rejects writes for it (invariant: read-replicas-never-count).
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
+import { reportsDamage } from "../../base/replica_trouble.ts";
 import { hasReached, type Wal } from "../../wal/mod.ts";
 import { estimateSnapshotBytes } from "../hosting/hosted_replica.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";
@@ -120,12 +121,15 @@ export class ReplicationPause {
 
   #mayCatchUp(partition: PartitionId): boolean {
     const { hosting, memberDisks, nodeId, topology, wal: { space } } = this.#deps;
-    if (space.roomState === "critical") return false;
     const entry = topology.map.partitions[partition];
     const ownBytes = hosting.data(partition)?.data.store.dataBytes ?? 0;
     const missingBytes = (this.#leaderSizes.get(partition) ?? Infinity) - ownBytes;
-    return space.thresholds.fitsCatchUp(space.roomBytes, missingBytes) ||
-      replacesInPlace(entry.move, nodeId) || !memberDisks.hasRoomierMajority(entry);
+    if (space.roomState === "critical") {
+      // The debt's space is given up only to a catch-up that can finish.
+      const leftBytes = space.spareBytes - Math.max(0, missingBytes);
+      if (space.thresholds.classify(leftBytes) === "critical") return false;
+    } else if (space.fitsCatchUp(missingBytes)) return true;
+    return replacesInPlace(entry.move, nodeId) || !memberDisks.hasRoomierMajority(entry);
   }
 
   /** Notifies the leaders, unless they must ignore this node. */
@@ -239,8 +243,7 @@ export class ReplicationPause {
   #listDamaged(): Map<PartitionId, Set<ReplicaId>> {
     const damaged = new Map<PartitionId, Set<ReplicaId>>();
     for (const { report } of this.#deps.reportCollector.reports().values()) {
-      for (const { partition, replicaId, trouble } of report.replicas) {
-        if (!trouble?.startsWith("corrupt")) continue;
+      for (const { partition, replicaId } of report.replicas.filter(reportsDamage)) {
         damaged.set(partition, new Set(damaged.get(partition)).add(replicaId));
       }
     }

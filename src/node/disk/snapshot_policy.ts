@@ -101,9 +101,8 @@ export class SnapshotPolicy {
   /** Requests the snapshots that are due. Call once per tick. */
   tick(): void {
     const { wal } = this.#deps;
+    wal.space.tick();
     if (++this.#ticks % INTERVAL_TICKS !== 0 && !wal.space.isCleaningDue) return;
-    // Writes may be waiting, so nothing else would notice the space that the last step has freed.
-    if (wal.space.isCleaningDue) wal.space.measure();
     const isScattered = wal.extraSegments > EXTRA_SEGMENTS_MAX;
     const needsSpace = wal.diskLow || wal.space.isSlackShort;
     if (wal.sizeBytes < WAL_SEGMENT_SIZE_BYTES && !needsSpace && !isScattered) return;

@@ -1,8 +1,8 @@
 // Measures a node's room for further data, in memory and on disk.
 
 import { measureDebtBytes } from "../../base/disk_debt.ts";
-import { CACHE_DATA_SHARE, LEADER_DISK_FREE_BYTES_MIN } from "../../base/limits.ts";
-import type { Wal } from "../../wal/mod.ts";
+import { CACHE_DATA_SHARE } from "../../base/limits.ts";
+import { findUsableBytes, type Wal } from "../../wal/mod.ts";
 import type { CacheEviction } from "../cluster/caches/cache_eviction.ts";
 import { estimateSnapshotBytes, type HostedData } from "../hosting/hosted_replica.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
@@ -38,7 +38,7 @@ export function measureMemoryRoom(
 export function measureDiskRoomBytes(wal: Wal): number {
   // The planner adds the replicas' current sizes, so an older count would offer their space again.
   wal.space.measure();
-  return wal.space.roomBytes - LEADER_DISK_FREE_BYTES_MIN;
+  return findUsableBytes(wal.space.roomBytes);
 }
 
 /** Measures the size of a replica's data in a snapshot and in value files. */

@@ -26,7 +26,7 @@ function check({ own = "ok", needed = "ok", fitsFlush = true, isCold, isAtReserv
     wal: { space: { state: own }, fitsFlush },
     hosting: { data: () => ({ data: { store } }) },
     pressure: { hasFollowerAtReserve: () => isAtReserve },
-    shortage: { findNeededState: () => needed },
+    shortage: { findNeededState: () => needed, hasOutgrown: () => false },
   };
   return Object.entries(COMMANDS).map(([name, command]) => (
     { name, rejection: checkDiskAdmission(deps, 1, encodeEnvelope({ timeMs: 0, command })) }

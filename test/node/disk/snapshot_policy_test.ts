@@ -32,14 +32,16 @@ class NodeModel {
       log: this,
       onMeasured() {},
     });
+    const { groups } = this;
     const measureFileBytes = () => this.fileBytes;
     this.space.trackSnapshots({
       get fileBytes() {
         return measureFileBytes();
       },
       grownBytes: 0,
-      measureSpareBytes: () =>
-        this.groups.reduce((sum, { writing }) => sum + (writing?.doneBytes ?? 0), this.freeBytes),
+      get borrowedBytes() {
+        return groups.reduce((sum, { writing }) => sum + (writing?.doneBytes ?? 0), 0);
+      },
     });
     this.space.trackReplicas(() => this.groups.map(measureSpace));
     this.policy = new SnapshotPolicy({ wal: this, hosting: { all: () => this.groups } });

@@ -52,7 +52,7 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
     offer() {},
   };
   const scheduler = new CallLog().spies("add", "wake", "remove", "schedule");
-  const disk = new SimDisk().mount();
+  const disk = wal.disk = new SimDisk().mount();
   const manager = new ReplicaManager({
     ledger: new MemoryLedger(),
     platform: { clock: new VirtualClock(), random: new SeededRandom(1), log, disk },

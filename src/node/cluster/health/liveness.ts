@@ -3,7 +3,6 @@
 // advisory: nothing here changes the cluster map.
 
 import type { LogIndex, NodeId } from "../../../base/ids.ts";
-import { LEADER_DISK_FREE_BYTES_MIN } from "../../../base/limits.ts";
 import {
   decodeEnvelope,
   encodeEnvelope,
@@ -15,7 +14,7 @@ import {
 import type { Platform } from "../../../platform/ports.ts";
 import { type ClusterMap, listCoreMembers } from "../../../partition/mod.ts";
 import type { Transport } from "../../../transport/mod.ts";
-import type { Wal } from "../../../wal/mod.ts";
+import { isAlmostLow, type Wal } from "../../../wal/mod.ts";
 import type { ReplicaManager } from "../../hosting/replica_manager.ts";
 import type { NodeMetrics } from "../../metrics.ts";
 import { onPeerSuspected } from "../../hosting/peer_events.ts";
@@ -186,8 +185,7 @@ export class Liveness {
   isFull(nodeId: NodeId): boolean {
     const isOwn = nodeId === this.#deps.record.nodeId;
     const freeBytes = isOwn ? this.#ownFreeBytes : this.findDiskFreeBytes(nodeId) ?? Infinity;
-    // Reach: LEADER_DISK_FREE_BYTES_MIN
-    return freeBytes < LEADER_DISK_FREE_BYTES_MIN || isOwn && this.#deps.wal.diskLow;
+    return isAlmostLow(freeBytes) || isOwn && this.#deps.wal.diskLow;
   }
 
   /** Returns the free disk space that another member last gossiped, if it has. */

@@ -26,7 +26,7 @@ function listActions(count, hosted, wal = {}, unusable = []) {
     clock: { monotonicMs: () => 50 * tick },
     topology: createTopology(createMap(["ab", "abc", "abc", "abc"])),
     hosting: { ...createHosting(hosted), unusable: () => unusable },
-    wal: { sizeBytes: 0, oldestPins: () => [], space: {}, ...wal },
+    wal: { sizeBytes: 0, oldestPins: () => [], space: { tick() {} }, ...wal },
     liveness: { isFull: (nodeId) => nodeId === B },
     health: { reportDamaged: (...args) => note("damaged", ...args) },
     transport: {

@@ -11,9 +11,9 @@ import { VirtualClock } from "../../../support/virtual_clock.ts";
 function createTiering(config = { budgetBytes: 1e9 }) {
   const [clock, calls] = [new VirtualClock(), new CallLog()];
   const disk = Object.assign(new SimDisk().mount(), { freeBytes: () => 1e12 });
-  const platform = { clock, disk, log: createLog().log };
+  const platform = { clock, log: createLog().log };
   const space = { trackValues() {}, fitsEviction: true };
-  const tiering = new Tiering(platform, config ?? undefined, { space }, {});
+  const tiering = new Tiering(platform, config ?? undefined, { space, disk }, {});
   const tier = tiering.open(1, 1, NEWEST_LEVEL, NEWEST_LEVEL);
   Object.defineProperty(tier.machine.store, "evictableBytes", { value: 7 });
   Object.assign(tier, { evict: calls.spy("evict", false) });

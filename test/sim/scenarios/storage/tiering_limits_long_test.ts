@@ -54,8 +54,9 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
       // Otherwise replacing an older image would free the space.
       for (const node of limited) await partition.checkpoint(node);
       for (const node of limited) node.limitSpace(DISK_FREE_BYTES_MIN + 512 * KiB);
-      const first = full.length < nodes ? limited[0] : partition.leader!;
-      while (!tieringOn(first).reserve.isReached) {
+      const isFree = (node) => !tieringOn(node).reserve.isReached;
+      // Leadership may move once, before gossip has told that every disk is almost low.
+      while (isFree(full.length < nodes ? limited[0] : partition.leader)) {
         assert(count < 6000, "the reserve was not reached");
         await partition.fill(range(count, count += 50));
         await cluster.run(500);
@@ -69,7 +70,6 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
 
       // The files stay below the compaction ratio, and none becomes empty by itself.
       await partition.delete(range(0, count, 4));
-      const isFree = (node) => !tieringOn(node).reserve.isReached;
       await cluster.until("free space", 8000, () => limited.every(isFree));
       await cluster.run(1000);
       assertEquals(await request(partition, all[0], "PUT"), 201);

@@ -2,80 +2,88 @@
 
 import { assertEquals } from "@std/assert";
 import { RunProcess } from "../../cli/run_process.ts";
-import { runSeeds } from "../../fixed_seeds/seeds.ts";
 import { drawSchedule } from "../../schedule.ts";
 import { REMEDIES, withFilling } from "./theme.ts";
 
 const MiB = 1024 * 1024;
 const SEED = 1;
 
-/** Runs each scene as a step. A child process can shrink limits. */
-async function play(t, scenes) {
-  const process = new RunProcess();
+const withEachRemedy = (scene) => REMEDIES.map((remedy) => ({ ...scene, remedy }));
+const withPowerCuts = (length, scene) =>
+  Array.from({ length }, (_, i) => ({ ...scene, powerCut: { node: 0, call: i + 1 } }));
+
+/** The scenes of each behaviour. By default, a fifth of one partition is deleted. */
+const SCENES = {
+  "each remedy rescues disks whose partition is larger than the minimum room": withEachRemedy({
+    disksMiB: [4, 4, 4],
+  }),
+  "each remedy rescues unequal disks, which consumers can drain": [
+    ...withEachRemedy({ disksMiB: [3, 4, 6], partitions: 2, drains: true }),
+    { disksMiB: [3, 4, 6], partitions: 2, drains: true, isTiered: true },
+  ],
+  "deleting helps, whoever has taken the space and however late it is freed": [
+    { disksMiB: [9], foreignPerByte: 4 },
+    { disksMiB: [5], commitMs: 30_000 },
+    { disksMiB: [2, 2, 3], isShared: true, drains: true },
+  ],
+  "workers' results do not take the space that cleaning needs": [
+    { disksMiB: [4], storesResults: true, drains: true },
+    { disksMiB: [4, 4, 9], storesResults: true, drains: true },
+  ],
+  "a flood does not take the space that cleaning needs": [
+    { disksMiB: [7] },
+    { disksMiB: [6], partitions: 4 },
+    { disksMiB: [4, 5, 7], partitions: 2 },
+    { disksMiB: [4, 4, 5], partitions: 2, isTiered: true },
+  ].map((scene) => ({ ...scene, isFlooded: true })),
+  "a restart does not let the data take the space that cleaning needs": [
+    { disksMiB: [7], restarts: true },
+  ],
+  "nodes without a free byte start, and can be flushed": [[5], [3, 3, 3]].flatMap((disksMiB) =>
+    [false, true].map((restarts) => (
+      { disksMiB, partitions: 2, remedy: "flush", isHogged: true, restarts }
+    ))
+  ),
+  "a node recovers if it loses power at any disk call of its cleaning": withPowerCuts(30, {
+    disksMiB: [3],
+  }),
+  "a node without a free byte recovers if it loses power during a flush": withPowerCuts(24, {
+    disksMiB: [3],
+    remedy: "flush",
+    isHogged: true,
+  }),
+};
+
+/** Seeds that have found a fault, all on plain file systems. */
+const SEEDS = {
+  "a restarted node is ready although its leaders' snapshots do not fit": 940541,
+  "a node that has twice lost every free byte recovers once it gets space": 951308,
+};
+
+function createSchedule({ disksMiB, partitions = 1, ...rest }) {
   const schedule = drawSchedule(SEED, { theme: "filled-disks" });
+  const disksBytes = disksMiB.map((sizeMiB) => sizeMiB * MiB);
+  const filling = { disksBytes, valueBytes: 8192, remedy: "delete", ...rest };
+  return { ...schedule, options: withFilling(schedule.options, partitions, filling) };
+}
+
+Deno.test("full disks can be rescued", async (t) => {
+  // Only a child process can shrink limits. All scenes share it, because its warm-up is costly.
+  const process = new RunProcess();
+  const play = (name, schedule) =>
+    t.step(name, async () => assertEquals((await process.run(schedule)).failure, undefined));
   try {
-    for (const { disksMiB, partitions, ...rest } of scenes) {
-      await t.step(JSON.stringify({ disksMiB, partitions, ...rest }), async () => {
-        const disksBytes = disksMiB.map((sizeMiB) => sizeMiB * MiB);
-        const filling = { disksBytes, valueBytes: 8192, isHogged: false, restarts: false, ...rest };
-        const options = withFilling(schedule.options, partitions, filling);
-        assertEquals((await process.run({ ...schedule, options })).failure, undefined);
-      });
+    for (const [name, scenes] of Object.entries(SCENES)) {
+      for (const scene of scenes) {
+        await play(`${name}: ${JSON.stringify(scene)}`, createSchedule(scene));
+      }
+    }
+    for (const [name, seed] of Object.entries(SEEDS)) {
+      const schedule = drawSchedule(seed);
+      Object.assign(schedule.options.filling, { commitMs: 0, isShared: false, foreignPerByte: 0 });
+      await play(`${name}: seed ${seed}`, schedule);
     }
   } finally {
     await process.end();
   }
-}
-
-Deno.test("each remedy rescues disks whose partition is larger than the minimum room", (t) =>
-  play(t, REMEDIES.map((remedy) => ({ disksMiB: [5, 5, 5], partitions: 1, remedy }))));
-
-Deno.test("each remedy rescues unequal disks", (t) =>
-  play(t, REMEDIES.map((remedy) => ({ disksMiB: [4, 5, 7], partitions: 2, remedy }))));
-
-Deno.test("consumers can drain unequal disks", (t) =>
-  play(
-    t,
-    [false, true].map((isTiered) => (
-      { disksMiB: [4, 5, 7], partitions: 2, remedy: "delete", drains: true, isTiered }
-    )),
-  ));
-
-Deno.test("a flood does not take the space that cleaning needs", (t) =>
-  play(
-    t,
-    [
-      { disksMiB: [7], partitions: 1 },
-      { disksMiB: [6], partitions: 4 },
-      { disksMiB: [4, 5, 7], partitions: 2 },
-      { disksMiB: [4, 4, 5], partitions: 2, isTiered: true },
-    ].map((scene) => ({ ...scene, remedy: "delete", isFlooded: true })),
-  ));
-
-Deno.test("a restart does not let the data take the space that cleaning needs", (t) =>
-  play(t, [{ disksMiB: [7], partitions: 1, remedy: "delete", restarts: true }]));
-
-Deno.test("a restarted node is ready although its leaders' snapshots do not fit", (t) =>
-  runSeeds(t, [940541]));
-
-Deno.test("nodes without a free byte start, and can be flushed", (t) =>
-  play(
-    t,
-    [[5], [5, 5, 5]].flatMap((disksMiB) =>
-      [false, true].map((restarts) => (
-        { disksMiB, partitions: 2, remedy: "flush", isHogged: true, restarts }
-      ))
-    ),
-  ));
-
-Deno.test("a node recovers if it loses power at any disk call of its cleaning", async (t) => {
-  const scene = { disksMiB: [3], partitions: 1, remedy: "delete" };
-  const cutAt = (call) => ({ ...scene, powerCut: { node: 0, call } });
-  await play(t, Array.from({ length: 30 }, (_, i) => cutAt(i + 1)));
-});
-
-Deno.test("a node without a free byte recovers if it loses power during a flush", async (t) => {
-  const scene = { disksMiB: [3], partitions: 1, remedy: "flush", isHogged: true };
-  const cutAt = (call) => ({ ...scene, powerCut: { node: 0, call } });
-  await play(t, Array.from({ length: 24 }, (_, i) => cutAt(i + 1)));
 });

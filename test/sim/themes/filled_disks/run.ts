@@ -30,6 +30,8 @@ const TIERING = { budgetBytes: 256 * 1024 };
 const SMALL_DISK_BYTES = 2.5 * 1024 * 1024;
 /** Time in which a new node gets its replicas. */
 const BALANCE_MS = 8000;
+/** Space that an operator frees. It is too little for writes, so the node must clean up. */
+const FREED_BYTES = 512 * 1024;
 const LARGE_DISK_BYTES = 64 * 1024 * 1024;
 
 export function runFilledDisks(schedule: SimSchedule, record: boolean): Promise<RunResult> {
@@ -60,8 +62,10 @@ class Play {
     const { disksBytes, isHogged, restarts } = this.#filling;
     fleet.boot();
     fleet.running.forEach((node, i) => this.#equip(node, disksBytes[i]));
+    if (this.#filling.isShared) this.#shareDisks();
     await this.#await("all nodes are ready", () => this.#areReady());
     await this.#grow();
+    if (this.#filling.storesResults) await this.#storeResults();
     if (this.#filling.drains) await this.#drain();
     if (this.#filling.addsSmallDisk) await this.#addSmallDisk();
     if (isHogged) await this.#takeEveryByte();
@@ -69,6 +73,7 @@ class Play {
     // A restart must not let the data take the space that cleaning needs.
     if (restarts && !isHogged) await this.#grow();
     this.#armPowerCut();
+    if (isHogged && this.#filling.isTiered) this.#freeSpaceLater();
     await this.#applyRemedy();
     await this.#await("every partition accepts writes", () => this.#areWritable());
     for (const node of fleet.running) node.onDiskCall = undefined;
@@ -81,6 +86,13 @@ class Play {
     node.reconfigure({ logSizes: { segmentSizeBytes, batchSizeBytesMax: segmentSizeBytes / 2 } });
     if (this.#filling.isTiered) node.reconfigure({ tiering: TIERING });
     node.disk.quotaBytes = diskBytes;
+    node.disk.commitMs = this.#filling.commitMs ?? 0;
+  }
+
+  #shareDisks(): void {
+    const sharing = this.#fleet.running.map(({ disk }) => disk);
+    const quotaBytes = sharing.reduce((sum, disk) => sum + disk.quotaBytes, 0);
+    for (const disk of sharing) Object.assign(disk, { sharing, quotaBytes });
   }
 
   async #await(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
@@ -118,7 +130,7 @@ class Play {
 
   async #grow(): Promise<void> {
     const { running, scheduler } = this.#fleet;
-    const { isFlooded, remedy, valueBytes } = this.#filling;
+    const { foreignPerByte = 0, isFlooded, isShared, remedy, valueBytes } = this.#filling;
     const init = { method: "PUT", body: new Uint8Array(valueBytes) };
     for (let acceptedMs = scheduler.nowMs; scheduler.nowMs - acceptedMs < FULL_MS;) {
       const numbers = Array.from({ length: WRITERS }, () => this.#keyCount++);
@@ -132,7 +144,13 @@ class Play {
       if (accepted.length > 0) acceptedMs = scheduler.nowMs;
       if (accepted.length === 0) await scheduler.runFor(POLL_MS);
       else if (!isFlooded) await scheduler.runFor(WRITE_PAUSE_MS);
-      const full = running.find(({ disk }) => disk.freeBytes() < valueBytes);
+      for (const { disk, process } of running) {
+        // The other program stops before it would fill a disk by itself.
+        if (!isShared && process?.running?.node.api.stats().diskLow) continue;
+        disk.quotaBytes -= foreignPerByte * accepted.length * valueBytes;
+      }
+      // Nodes that share a disk may start their snapshots together, some of which then fail.
+      const full = !isShared && running.find(({ disk }) => disk.writableBytes() < valueBytes);
       if (full) throw new Violation("cleaning always fits", `growth has filled ${full.name}`);
     }
   }
@@ -145,6 +163,21 @@ class Play {
         const [status] = await this.#send([[path, { method: "PUT", body: "shorter" }]]);
         return status === 200;
       });
+    }
+  }
+
+  /** Moves values to other keys of their partitions, and triples them. */
+  async #storeResults(): Promise<void> {
+    const value = "r".repeat(3 * this.#filling.valueBytes);
+    const headers = { "content-type": "application/json" };
+    for (let status = 200; status === 200 && this.#kept.length > 0;) {
+      const key = this.#kept.shift()!;
+      const result = `data/${this.#keyCount++ % PARTS}/{${key}}`;
+      const then = [{ op: "delete", key }, { op: "put", key: result, value }];
+      const body = JSON.stringify({ then });
+      [status] = await this.#send([["/txn", { method: "POST", headers, body }]]);
+      if (status !== 200 && status !== 503) throw new Violation("workers go on", `got ${status}`);
+      await this.#fleet.scheduler.runFor(WRITE_PAUSE_MS);
     }
   }
 
@@ -175,6 +208,14 @@ class Play {
     }
   }
 
+  /** Lets an operator free space. The other program may have taken a tiered node's ballast too. */
+  #freeSpaceLater(): void {
+    const { running, scheduler } = this.#fleet;
+    scheduler.schedule(REMEDY_MS_MAX / 4, () => {
+      for (const { disk } of running) disk.quotaBytes += FREED_BYTES;
+    });
+  }
+
   /** A file system hands out a deleted file's blocks only once the deletion is durable. */
   #settleDeletions(): void {
     for (const { disk } of this.#fleet.running) {
@@ -184,6 +225,7 @@ class Play {
 
   async #restartAll(): Promise<void> {
     const { running, scheduler } = this.#fleet;
+    if (this.#filling.isShared || this.#filling.foreignPerByte) this.#settleDeletions();
     for (const node of running) node.powerCut(false);
     for (const node of running) scheduler.schedule(RESTART_MS, () => node.start());
     await this.#await("all nodes have restarted", () => this.#areReady());
@@ -198,6 +240,7 @@ class Play {
     let calls = 0;
     node.onDiskCall = () => {
       if (++calls !== powerCut.call) return;
+      if (this.#filling.isShared) this.#settleDeletions();
       node.powerCut(false);
       scheduler.schedule(RESTART_MS, () => running.includes(node) && node.start());
     };

@@ -13,6 +13,12 @@ export type Remedy = typeof REMEDIES[number];
 export interface FillingOptions {
   /** The size of each initial node's disk. */
   readonly disksBytes: readonly number[];
+  /** Whether these disks are folders of one file system, which has the sum of their sizes. */
+  readonly isShared?: boolean;
+  /** Interval at which the file systems report deleted space as free. By default, that is at once. */
+  readonly commitMs?: number;
+  /** Space that another program takes for each byte of data. */
+  readonly foreignPerByte?: number;
   readonly valueBytes: number;
   readonly remedy: Remedy;
   /** Whether the writers never pause. */
@@ -20,6 +26,8 @@ export interface FillingOptions {
   readonly isTiered?: boolean;
   /** Whether clients shorten some values while the cluster is full, as consumers do. */
   readonly drains?: boolean;
+  /** Whether workers then replace values with larger results, for as long as that is admitted. */
+  readonly storesResults?: boolean;
   /** Whether a node joins the full cluster with a disk that is too small for its share. */
   readonly addsSmallDisk?: boolean;
   /** Whether another program takes every free byte of the full disks. */
@@ -83,6 +91,12 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
   };
   const addsSmallDisk = remedy !== "replace-disks" && nodes > 1 && !isHogged && random.chance(0.4);
   const partitions = random.pick([1, 2, 4]);
-  const options = withFilling(drawn, partitions, { ...filling, addsSmallDisk });
+  const extra = random.stream("file systems");
+  const fileSystems = {
+    commitMs: extra.pick([0, 0, 5000, 30_000]),
+    isShared: extra.chance(0.3) && nodes > 1 && !movesData && !isHogged,
+    foreignPerByte: extra.pick([0, 0, 0, 3]),
+  };
+  const options = withFilling(drawn, partitions, { ...filling, ...fileSystems, addsSmallDisk });
   return { options, faults: [] };
 }

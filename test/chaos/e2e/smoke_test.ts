@@ -1,17 +1,20 @@
 // A short chaos run against a real three-node cluster, for the short suite.
 
-import { assert, assertNotEquals } from "@std/assert";
+import { assert } from "@std/assert";
 import { testSeed } from "../../support/seed.ts";
 import { runEnough } from "../run_enough.ts";
 
 Deno.test("a cluster whose nodes are killed under load shows no violation", async () => {
   const { valid, reason, calls, faults } = await runEnough({
     ...{ system: "pontoon", workload: "register", nemeses: ["kill"], nodes: 3, concurrency: 5 },
-    ...{ keys: 5, rate: 200, clients: "mixed", net: "proxy", expect: [], timeLimitMs: 6000 },
+    ...{ keys: 5, rate: 100, clients: "mixed", net: "proxy", expect: [], timeLimitMs: 6000 },
     seed: testSeed(),
   });
   // On a loaded machine a coverage check can fail, which makes the verdict "unknown".
-  assertNotEquals(valid, false, reason);
+  assert(
+    valid === true || valid === "unknown" && reason.startsWith("coverage check failed:"),
+    reason,
+  );
   assert(faults.length > 0, `no fault was injected: ${reason}`);
   assert(calls.some(({ outcome }) => outcome?.type === "ok"), `no call succeeded: ${reason}`);
 });

@@ -5,6 +5,7 @@ import { mkdirSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
 import { fileSizeBytes } from "../../scripts/support/logged_process.ts";
 import { run } from "../../scripts/support/run.ts";
+import { tryClaim } from "../base/claims.ts";
 import { readRange } from "../disks/files.ts";
 import type { Command } from "../systems/node_process.ts";
 import { ProgramProcess } from "../systems/program/process.ts";
@@ -29,6 +30,8 @@ export class HostOperations implements Operations {
   readonly #report: (event: NodeEvent) => void;
   readonly #table: HostTable;
   readonly #logFile: string;
+  /** The claim on the host's address, which lasts until the agent exits. */
+  #claim: unknown;
   #sentLogBytes = 0;
   #listeners: Deno.Listener[] = [];
   #node: ProgramProcess | undefined;
@@ -74,6 +77,9 @@ export class HostOperations implements Operations {
 
   listen(address: string, ports: readonly number[], token: string): void {
     for (const listener of this.#listeners.splice(0)) listener.close();
+    if (ports.length > 0 && (this.#claim ??= tryClaim(`host-${address}`)) === undefined) {
+      throw new Error("another chaos run is using it: wait until that has ended");
+    }
     for (const port of ports) {
       try {
         this.#listeners.push(answerProbes(address, port, token));

@@ -6,6 +6,7 @@
 
 import { existsSync } from "node:fs";
 import { run } from "../../scripts/support/run.ts";
+import { tryClaim } from "../base/claims.ts";
 
 /**
  * Prefix of all namespace, interface and table names. Interface names are limited to 15 characters.
@@ -91,13 +92,20 @@ export async function removeLeftovers(): Promise<void> {
 /** Removes the network that this process created. */
 export async function removeNetwork(): Promise<void> {
   await removeResources((pid) => pid === Deno.pid);
+  subnetClaim?.close();
+  subnetClaim = undefined;
 }
 
-/** Returns the first /24 in 10.213.0.0/16 that is absent from the routing table. */
+/** The claim on the subnet of this process's network. */
+let subnetClaim: ReturnType<typeof tryClaim>;
+
+/** Claims the first /24 in 10.213.0.0/16 that is absent from the routing table. */
 async function freeNet(): Promise<string> {
   const routes = await run("ip", ["route", "show"]);
   for (let i = 0; i < 256; i++) {
-    if (!routes.includes(`10.213.${i}.`)) return `10.213.${i}`;
+    if (routes.includes(`10.213.${i}.`)) continue;
+    subnetClaim = tryClaim(`subnet-${i}`);
+    if (subnetClaim !== undefined) return `10.213.${i}`;
   }
   throw new Error("Cannot find a free network in 10.213.0.0/16");
 }

@@ -1,5 +1,6 @@
 // Clock and disk nemeses: clock jumps, drift and strobing, and full or slow disks.
 
+import { markOnset } from "../base/fault_onset.ts";
 import { between, pick } from "../base/random.ts";
 import type {
   ActiveFault,
@@ -38,6 +39,7 @@ async function injectMachineFault(
 ): Promise<ActiveFault> {
   const machines = system.machines!;
   const before = await Promise.all(targets.map((node) => machines.counters(node)));
+  markOnset();
   for (const node of targets) await machines.steer(node, settings(node));
   return {
     targets: nodeNames(targets),

@@ -1,6 +1,7 @@
 // User-defined nemeses, given as `--fault 'NAME: BEGIN / END'`. The first command injects the fault
 // and the second heals it.
 
+import { markOnset } from "../base/fault_onset.ts";
 import { split } from "../systems/network_layout.ts";
 import { userFolder } from "../systems/program/command.ts";
 import { programFile } from "../systems/program/program_file.ts";
@@ -82,6 +83,7 @@ export function commandNemesis(text: string): Nemesis {
     pace: { quietMs: [800, 2000], faultMs: [1200, 4000] },
     async inject(arena): Promise<ActiveFault> {
       const [node] = await choose(arena, arena.random() < 0.5 ? "leader" : "one");
+      markOnset();
       const started = await run(begin, arena.system, node!);
       return {
         targets: isOfNode ? [node!.name] : arena.system.nodes.map((one) => one.name),

@@ -2,6 +2,7 @@
 // logs, and passes the messages of an election on one round at a time. It can thus cut off a winner
 // before any node has heard from it, whatever the system's timeouts and the machine's load.
 
+import { markOnset } from "../base/fault_onset.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import type {
   ActiveFault,
@@ -197,6 +198,7 @@ export function script(
       const { system, stopped } = arena;
       const started = await startScript(arena);
       if (started === undefined) return NO_LEADER;
+      markOnset();
       controlClients(arena).hold(true);
       try {
         await sleepUnlessAborted(DRAIN_MS, stopped);

@@ -1,6 +1,7 @@
 // Nemeses aimed at the moment of an election. They delay all links, so that a new leader's first
 // messages are still in flight when the runner sees that it has won.
 
+import { markOnset } from "../base/fault_onset.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
 import type {
   ActiveFault,
@@ -110,6 +111,7 @@ function stage(
       if (first === undefined) return NO_LEADER;
       const election = new Election(arena, first);
       try {
+        markOnset();
         await election.isolate(undefined);
         await election.wait(BUILD_UP_MS);
         await play(election);

@@ -1,5 +1,6 @@
 // Reconfiguration nemeses: membership changes, leadership transfers and replica moves under load.
 
+import { markOnset } from "../base/fault_onset.ts";
 import { pick } from "../base/random.ts";
 import type { FaultEffect, Nemesis } from "../types.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
@@ -24,6 +25,7 @@ const MEMBERSHIP: Nemesis = {
     await membership.settled(CHANGE_TIMEOUT_MS);
     const goes = random() < 0.5 ? await system.leader() : undefined;
     const leaver = goes ?? pick(random, system.nodes);
+    markOnset();
     await membership.join(spare, CHANGE_TIMEOUT_MS);
     await membership.leave(leaver, CHANGE_TIMEOUT_MS);
     return {
@@ -73,6 +75,7 @@ const MOVE: Nemesis = {
     await membership.settled(CHANGE_TIMEOUT_MS);
     // If every node holds every partition, a move needs an additional node.
     const guest = system.nodes.length <= REPLICATION ? membership.spares[0] : undefined;
+    markOnset();
     if (guest !== undefined) await membership.join(guest, CHANGE_TIMEOUT_MS);
     const done: FaultEffect[] = [];
     for (let i = 0; i < MOVES && !stopped(); i++) {

@@ -1,6 +1,7 @@
 // Network partition nemesis, with Jepsen's usual shapes. Each shape is a function from node names
 // to the directed links to cut.
 
+import { markOnset } from "../base/fault_onset.ts";
 import { pick, seededRandom, shuffled } from "../base/random.ts";
 import { findSides, formatSides } from "../base/sides.ts";
 import { sleep } from "../base/sleep.ts";
@@ -117,6 +118,7 @@ export async function injectLinkFault(
   const controls = system.links;
   if (controls === undefined || links.length === 0) return undefined;
   const before = await controls.counters(links);
+  markOnset();
   await controls.set(links, effect);
   return {
     targets: [...new Set(links.map(({ from, to }) => `${from}>${to}`))],

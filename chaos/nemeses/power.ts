@@ -1,6 +1,7 @@
 // Nemeses that lose unsynced writes: power loss and fsync failure. A node must exit when an fsync
 // fails, because the data that it covered may be lost (invariant: failed-sync-is-fatal).
 
+import { markOnset } from "../base/fault_onset.ts";
 import { pick } from "../base/random.ts";
 import type {
   ActiveFault,
@@ -80,6 +81,7 @@ async function slowSyncs(
   { system }: NemesisContext,
   targets: readonly SystemNode[],
 ): Promise<void> {
+  markOnset();
   for (const node of targets) await system.machines!.steer(node, { syncDelayMs: SLOW_SYNC_MS });
 }
 
@@ -152,6 +154,7 @@ const FAILING_SYNC: Nemesis = {
     const targets = await choose(arena, choice);
     const { ends } = arena.system;
     const before = ends.length;
+    markOnset();
     for (const node of targets) await machines.steer(node, { syncFails: true });
     const ended = () =>
       targets.filter(({ name }) => ends.slice(before).some(({ node }) => node === name));

@@ -4,6 +4,7 @@
 // schedule repeats it on each node until writes stall. Every fault is healed before the scheduler
 // returns, even after an error.
 
+import { timeOnset } from "../base/fault_onset.ts";
 import { between, seededRandom, shuffled } from "../base/random.ts";
 import type {
   ActiveFault,
@@ -130,8 +131,7 @@ class Schedule {
   async #inject(nemesis: Nemesis, arena: NemesisContext, turn: number): Promise<boolean> {
     const { system, pace, awaitFailover, beforeHeal, onTurnEnd, listAnswering } = this.#options;
     await this.#options.beforeStrike?.(nemesis.name);
-    const atMs = performance.now();
-    const fault = await nemesis.inject(arena);
+    const [fault, atMs] = await timeOnset(() => nemesis.inject(arena));
     if (fault === undefined) return false;
     const { targets, sides, deposed, clocks, goodput, holdsClients } = fault;
     const place = this.faults.length;

@@ -10,6 +10,7 @@
 // No peer or client has heard from the node since the image. The history is therefore the same as if
 // the node had crashed during the append, and no correct system can have promised those bytes.
 
+import { markOnset } from "../base/fault_onset.ts";
 import { pick } from "../base/random.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { applyTear, findTear, type FolderImage, readImage } from "../disks/appends.ts";
@@ -136,6 +137,7 @@ async function inject(arena: NemesisContext): Promise<ActiveFault> {
     const leader = await awaitServingLeader(arena);
     const followers = system.nodes.filter((node) => node !== leader);
     witness = role === "leader" || followers.length === 0 ? leader : pick(random, followers);
+    markOnset();
     controlClients(arena).hold(true);
     try {
       await sleepUnlessAborted(DRAIN_MS, stopped);

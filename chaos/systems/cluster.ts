@@ -1,6 +1,7 @@
 // Generic `System` whose nodes are processes. It starts, signals and supervises them and
 // tracks membership. A `SystemKind` supplies the system-specific commands and status queries.
 
+import { markOnset } from "../base/fault_onset.ts";
 import { findDirectConnection } from "../check/bypass.ts";
 import { ProxyLinks } from "../../scripts/support/link_proxy/proxy_links.ts";
 import type {
@@ -235,18 +236,21 @@ export class Cluster implements System {
     const node = this.own(given);
     node.down = true;
     node.owedRestart = false;
+    markOnset();
     await node.process.kill();
   }
 
   async terminate(given: SystemNode, timeoutMs: number): Promise<number> {
     const node = this.own(given);
     node.down = true;
+    markOnset();
     return await node.process.terminate(timeoutMs);
   }
 
   async pause(given: SystemNode): Promise<void> {
     const node = this.own(given);
     node.down = true;
+    markOnset();
     await node.process.pause();
   }
 
@@ -321,6 +325,7 @@ export class Cluster implements System {
   ): Promise<unknown> {
     const node = this.own(given);
     const folder = this.machines?.locateFiles?.(node) ?? node.dataDir;
+    markOnset();
     return this.#options.kind.faults!.perform(fault, step, node.place, folder);
   }
 

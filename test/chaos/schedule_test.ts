@@ -158,3 +158,22 @@ Deno.test("a fault that stops a node has no effect if the node answers a call me
     ]);
   }
 });
+
+Deno.test("a fault begins when the links are cut, however long the search for the leader took", async () => {
+  const nodes = ["n1", "n2", "n3"].map((name) => ({ name }));
+  let foundMs, cutMs;
+  const leader = async () => {
+    await new Promise((resolve) => setTimeout(resolve, 2));
+    foundMs = performance.now();
+    return nodes[0];
+  };
+  const links = { counters: () => ({}), set: () => cutMs ??= performance.now() };
+  const [{ atMs }] = await runNemeses({
+    nemeses: findNemeses(["partition-leader"]),
+    system: { nodes, leader, links },
+    pace: { quietMs: [0, 0] },
+    random: seededRandom(1),
+    stopped: () => cutMs !== undefined,
+  });
+  assert(foundMs <= atMs && atMs <= cutMs);
+});

@@ -101,6 +101,7 @@ export { drawCycle, PICTURE_STYLE as CYCLE_STYLE } from "./transactions/cycle_sv
 export { describeSteps } from "./transactions/format.ts";
 export {
   checkWorkload,
+  type CounterexampleCalls,
   type HistoryEntry,
   parseViolations,
   resolveWorkloadModel,

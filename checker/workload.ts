@@ -1,19 +1,32 @@
 // Checks a history with the model or the check function of a workload module, which a user writes
 // for the chaos runner. The runner and `check --workload` share this code, so their verdicts agree.
 
-import { check } from "./check.ts";
-import type { Json, Operation } from "./history/types.ts";
-import { renderPage } from "./html/page.ts";
+import { check, prepareHistory } from "./check.ts";
+import type { Operation } from "./history/types.ts";
+import { type PageOptions, renderPage } from "./html/page.ts";
 import { type AnyModel, deterministic, type Model, preprocessHistory } from "./models/model.ts";
 import { modelNamed, parseModelReference } from "./models/registry.ts";
-import { canonical } from "./models/values.ts";
+import {
+  checkTransactions,
+  CONSISTENCY_MODELS,
+  consistencyNamed,
+  TRANSACTION_MODELS,
+  type TransactionEvent,
+  type TransactionOptions,
+} from "./transactions/mod.ts";
+import { listViolations } from "./transactions/violations.ts";
+import type { Problem } from "./user_model/as_register.ts";
+import { checkUserModel } from "./user_model/check.ts";
+import { completeModel } from "./user_model/guard.ts";
 import { summarizeAnomalies } from "./verdict/anomalies.ts";
-import type { VerdictKind } from "./verdict/types.ts";
+import type { Verdict, VerdictKind } from "./verdict/types.ts";
 
 /** One operation of a workload's history. Only an `ok` operation has `return` and `output`. */
 export interface HistoryEntry<Input = unknown, Output = unknown> extends Operation<Input, Output> {
   /** The outcome, as in Jepsen. `ok`: it took effect. `fail`: it did not. `info`: unknown. */
   readonly type: "ok" | "fail" | "info";
+  /** The same as `input.f`, where Jepsen has it. */
+  readonly f?: string;
   /** True for a final read. */
   readonly isFinal: boolean;
 }
@@ -27,14 +40,21 @@ export interface WorkloadViolation {
   readonly operations?: readonly Pick<Operation, "call">[];
 }
 
-/** A model needs only `init` and `step`. By default, states are compared and shown as JSON. */
+/**
+ * A model needs only `init` and `step`. `step` is synchronous, and returns a new state, or undefined
+ * if the response is impossible. By default, states are compared and shown as JSON.
+ */
 export type WorkloadModel<State = unknown, Op extends Operation = Operation> =
   & Pick<Model<State, Op>, "init" | "step">
   & Partial<Model<State, Op>>;
 
 /** The part of a workload module that judges a history. It needs `model`, `check` or both. */
 export interface WorkloadChecks<Input = unknown, Output = unknown> {
-  /** The history must be linearizable in this model. A string names a built-in model. */
+  /** The kinds that change nothing, so that their outcome is never unknown. */
+  readonly reads?: readonly string[];
+  /** What the models `list-append` and `rw-register` require. Default: "strict-serializable". */
+  readonly consistency?: string;
+  /** The history must be linearizable in this model. A string is a `--model` of the checker. */
   readonly model?:
     | string
     | WorkloadModel<ReturnType<AnyModel["init"]>, Operation<Input, Output>>
@@ -43,6 +63,13 @@ export interface WorkloadChecks<Input = unknown, Output = unknown> {
   check?(
     history: readonly HistoryEntry<Input, Output>[],
   ): readonly (WorkloadViolation | string)[] | Promise<readonly (WorkloadViolation | string)[]>;
+}
+
+/** A counterexample whose operations are named by the positions of their calls. */
+export interface CounterexampleCalls {
+  readonly calls: readonly number[];
+  /** The call that cannot be linearized. */
+  readonly blocked: number;
 }
 
 export interface WorkloadVerdict {
@@ -54,39 +81,37 @@ export interface WorkloadVerdict {
   /** For a workload with a model, the checker's own verdict and its HTML page. */
   readonly modelVerdict?: VerdictKind | undefined;
   readonly page?: string | undefined;
+  readonly counterexample?: CounterexampleCalls | undefined;
 }
 
-/** Formats a state. JSON alone would give all maps and sets the same text. */
-function formatState(state: unknown): string {
-  const text = JSON.stringify(state, (_, value) => {
-    if (value instanceof Map || value instanceof Set) return [...value];
-    return typeof value === "bigint" ? `${value}n` : value;
-  });
-  return canonical(JSON.parse(text));
-}
+const INCOMPLETE = "the final reads did not complete";
 
-function describe({ input, output }: Operation): string {
-  const { f, ...fields } = input as Record<string, Json>;
-  const words = Object.entries(fields).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
-  return `${[f, ...words].join(" ")} -> ${output === undefined ? "?" : JSON.stringify(output)}`;
+/** Returns the options of the transaction checker, if the module names one of its models. */
+function resolveTransactions(workload: WorkloadChecks): TransactionOptions | undefined {
+  const model = TRANSACTION_MODELS.find((name) => name === workload.model);
+  if (model === undefined) return undefined;
+  const consistency = consistencyNamed(workload.consistency ?? "strict-serializable");
+  if (consistency !== undefined) return { model, consistency };
+  throw new TypeError(
+    `consistency must be one of ${CONSISTENCY_MODELS.join(", ")}: got ${workload.consistency}`,
+  );
 }
 
 /**
- * Returns the module's model with its defaults, if it has one.
+ * Returns the module's model of linearizability with its defaults, if it has one.
  *
  * @throws TypeError if the module has no valid way to judge a history
  */
-export function resolveWorkloadModel({ model, check }: WorkloadChecks): AnyModel | undefined {
+export function resolveWorkloadModel(workload: WorkloadChecks): AnyModel | undefined {
+  const { model, check } = workload;
   if (model === undefined && typeof check === "function") return undefined;
+  if (resolveTransactions(workload) !== undefined) return undefined;
   if (typeof model === "string") return deterministic(modelNamed(parseModelReference(model)));
   const { init, step, steps } = Object(model);
   if (typeof init !== "function" || typeof (step ?? steps) !== "function") {
     throw new TypeError("it needs the function check, or a model with the functions init and step");
   }
-  const defaults = { name: "workload", hash: formatState, describe, describeState: formatState };
-  // A copy would lose the methods of a class.
-  for (const [name, value] of Object.entries(defaults)) Object(model)[name] ??= value;
-  return deterministic(model as AnyModel);
+  return completeModel(model!);
 }
 
 /** Converts the result of a check function. Throws if it is not a list of violations. */
@@ -104,55 +129,139 @@ export function parseViolations(result: unknown): WorkloadVerdict["violations"] 
   });
 }
 
-function checkModel(
-  model: AnyModel,
+function checkTransactionModel(
   history: readonly HistoryEntry[],
-  timeoutMs: number,
+  options: TransactionOptions,
 ): WorkloadVerdict {
+  // Only a committed transaction has a position of completion, and only there does it matter.
+  const events = history.flatMap(({ process, type, input, output, call, return: end }) => [
+    { process, type: "invoke", value: Object(input).value, index: call, at: call },
+    { process, type, value: output, index: call, at: end ?? call },
+  ]).sort((a, b) => a.at - b.at);
+  const isRead = (step: unknown) => /^r/.test(Object(step)[0]);
+  const malformed = history.find(({ type, input, output }) =>
+    !Array.isArray(Object(input).value) ||
+    type === "ok" && Object(input).value.some(isRead) && !Array.isArray(output)
+  );
+  if (malformed !== undefined) {
+    throw new TypeError(
+      `for ${options.model}, value must be a list of steps, which perform returns with the ` +
+        `results of the reads: got ${JSON.stringify([malformed.input, malformed.output])}`,
+    );
+  }
+  const verdict = checkTransactions(events as TransactionEvent[], options);
+  const remarks = verdict.remarks.map(({ text }) => text).join(" ");
+  return {
+    violations: listViolations(verdict, (call) => call),
+    holds: `consistent with ${verdict.consistency}`,
+    undecided: verdict.verdict === "unknown" ? remarks : undefined,
+  };
+}
+
+/**
+ * Drops the setup operations that a named model does not know, such as the creation of a table.
+ *
+ * @param kinds the generated kinds, the first of which ends the setup
+ * @param model undefined for a model of transactions
+ */
+function dropForeignSetup(
+  history: readonly HistoryEntry[],
+  kinds: readonly string[],
+  model: AnyModel | undefined,
+): HistoryEntry[] {
+  const setupCount = history.findIndex(({ input }) => kinds.includes(Object(input).f));
+  return history.filter((operation, i) => {
+    if (i >= setupCount) return true;
+    if (model === undefined) return Array.isArray(Object(operation.input).value);
+    try {
+      return prepareHistory([operation], model).length > 0;
+    } catch {
+      return false;
+    }
+  });
+}
+
+/** Returns the verdict of the module's model, if it has one. */
+function checkModel(
+  workload: WorkloadChecks,
+  recorded: readonly HistoryEntry[],
+  timeoutMs: number,
+  faults: PageOptions["faults"],
+): WorkloadVerdict | undefined {
+  const model = resolveWorkloadModel(workload);
+  const history = typeof workload.model === "string"
+    ? dropForeignSetup(recorded, Object(workload).kinds ?? [], model)
+    : recorded;
+  const transactions = resolveTransactions(workload);
+  if (transactions) return checkTransactionModel(history, { ...transactions, timeoutMs });
+  if (model === undefined) return undefined;
   const operations = history.filter(({ type }) => type !== "fail");
-  const failed = history.filter(({ type }) => type === "fail");
-  const verdict = check(operations, model, { timeoutMs });
+  const problem = { model, operations, failed: history.filter(({ type }) => type === "fail") };
+  const checked = typeof workload.model === "string"
+    ? { ...problem, verdict: check(operations, model, { timeoutMs }) }
+    : checkUserModel(problem, workload.reads ?? [], timeoutMs);
+  return explainVerdict(checked, checked.verdict, faults);
+}
+
+function explainVerdict(
+  { model, operations, failed }: Problem,
+  verdict: Verdict,
+  faults: PageOptions["faults"],
+): WorkloadVerdict {
   const common = {
     holds: "linearizable",
     modelVerdict: verdict.verdict,
-    page: renderPage(operations, model, verdict, { failed }),
+    page: renderPage(operations, model, verdict, { failed, faults, partitionNoun: "key" }),
   };
   if (verdict.counterexample === undefined) {
-    const undecided = verdict.verdict === "unknown" ? verdict.reason ?? "no verdict" : undefined;
+    const hint = model.partition ? "" : ". Give the model a partition, if it has independent keys";
+    const undecided = verdict.verdict === "unknown" ? verdict.reason + hint : undefined;
     return { ...common, violations: [], undecided };
   }
   const placed = preprocessHistory(operations, model);
-  const { headline, operations: cited } = summarizeAnomalies(
+  const { headline, operations: cited, counts } = summarizeAnomalies(
     model,
     placed,
     verdict.counterexample,
     failed,
   );
-  const [, anomaly, message] = /^(?:([\w ]+): )?(.*)$/s.exec(headline)!;
-  const calls = cited.map((id) => placed[id]!.call);
-  const violation = { anomaly: anomaly?.toLowerCase(), message: message!, calls };
-  return { ...common, violations: [violation] };
+  const [, name, message] = /^(?:([\w ]+): )?(.*)$/s.exec(headline)!;
+  const anomaly = name?.toLowerCase();
+  const toCall = (id: number) => placed[id]?.call ?? -1;
+  const violation = {
+    anomaly,
+    message: message!,
+    calls: cited.map(toCall),
+    count: counts[anomaly!],
+  };
+  const { operations: involved, blocked } = verdict.counterexample;
+  const counterexample = { calls: involved.map(toCall), blocked: toCall(blocked) };
+  return { ...common, violations: [violation], counterexample };
 }
 
 /**
  * Checks a history. Throws whatever the module's code throws.
  *
  * @param isComplete true if the final reads completed. Otherwise only the model applies.
+ * @param faults the faults that the page shows
  */
 export async function checkWorkload(
   workload: WorkloadChecks,
   history: readonly HistoryEntry[],
   isComplete: boolean,
   timeoutMs: number,
+  faults?: PageOptions["faults"],
 ): Promise<WorkloadVerdict> {
-  const model = resolveWorkloadModel(workload);
+  resolveWorkloadModel(workload);
   const none = { violations: [], holds: "the workload's check found no violation" };
   if (!history.some(({ type }) => type === "ok")) {
     return { ...none, undecided: "no operation completed, so there is nothing to check" };
   }
-  const verdict = model === undefined ? none : checkModel(model, history, timeoutMs);
+  // Without the final drain, this model would take every waiting element for lost.
+  if (!isComplete && workload.model === "total-queue") return { ...none, undecided: INCOMPLETE };
+  const verdict = checkModel(workload, history, timeoutMs, faults) ?? none;
   if (workload.check === undefined) return verdict;
-  if (!isComplete) return { ...verdict, undecided: "the final reads did not complete" };
+  if (!isComplete) return { ...verdict, undecided: INCOMPLETE };
   const found = parseViolations(await workload.check(history));
   return { ...verdict, violations: [...found, ...verdict.violations] };
 }

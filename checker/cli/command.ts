@@ -15,7 +15,7 @@ import { ProgressBar } from "./progress.ts";
 import { reportJson, reportText } from "./report.ts";
 import { type ModuleHistory, readRunFolder, type RecordedRun } from "./run_folder.ts";
 import { checkTransactionsFile } from "./transactions.ts";
-import { checkWorkloadFile } from "./workload.ts";
+import { checkInProcess, checkWorkloadFile, type ModuleChecker } from "./workload.ts";
 
 const EXIT_LINEARIZABLE = 0;
 const EXIT_ILLEGAL = 1;
@@ -38,12 +38,16 @@ const FILE_ERRORS: ReadonlySet<unknown> = new Set([
 ]);
 
 /** Runs the command, which the help calls `name`, and returns its exit code. */
-export async function main(args: readonly string[], name = "check"): Promise<number> {
+export async function main(
+  args: readonly string[],
+  name = "check",
+  checkModule: ModuleChecker = checkInProcess,
+): Promise<number> {
   const usage = USAGE.replace("check", name);
   let options: CliOptions | "help";
   try {
     const runs = findRuns(args);
-    if (runs !== undefined) return await checkRuns(runs, args);
+    if (runs !== undefined) return await checkRuns(runs, args, checkModule);
     if (args.some((argument) => /^--workload\b/.test(argument))) {
       throw new UsageError("--workload needs the folder of a chaos run, and no --model");
     }
@@ -71,10 +75,11 @@ function findRuns(args: readonly string[]): ReadonlyMap<string, RecordedRun> | u
   return runs.every(([, run]) => run !== undefined) ? new Map(runs) : undefined;
 }
 
-/** Checks each history of each run. A run that did not hold never passes here either. */
+/** Checks each history of each run. A run that failed one of the runner's own checks never passes. */
 async function checkRuns(
   runs: ReadonlyMap<string, RecordedRun>,
   args: readonly string[],
+  checkModule: ModuleChecker,
 ): Promise<number> {
   let worst = EXIT_LINEARIZABLE;
   for (const [folder, { histories, moduleHistories, valid, reason }] of runs) {
@@ -89,7 +94,10 @@ async function checkRuns(
       const options = parseArguments(["--model=kv", ...args]) as CliOptions;
       const html = code === EXIT_ILLEGAL ? undefined : options.html;
       const isAlone = moduleHistories.length === 1;
-      code = worse(code, await checkModuleHistory(history, isAlone, { ...options, html }));
+      code = worse(
+        code,
+        await checkModuleHistory(history, isAlone, { ...options, html }, checkModule),
+      );
     }
     const isUnchecked = histories.length + moduleHistories.length === 0;
     if (code === EXIT_LINEARIZABLE && (valid !== true || isUnchecked)) {
@@ -110,6 +118,7 @@ async function checkModuleHistory(
   history: ModuleHistory,
   isAlone: boolean,
   options: CliOptions,
+  checkModule: ModuleChecker,
 ): Promise<number> {
   const { path, workload } = history;
   const file = options.workloads?.find((one) => isAlone || basename(one) === basename(workload));
@@ -120,7 +129,7 @@ async function checkModuleHistory(
     return EXIT_UNKNOWN;
   }
   try {
-    return exitCode({ verdict: await checkWorkloadFile(history, file, options) });
+    return exitCode({ verdict: await checkWorkloadFile(history, file, options, checkModule) });
   } catch (error) {
     return reportError(path, error);
   }

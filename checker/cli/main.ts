@@ -1,6 +1,8 @@
-// Entry point of `deno task check`. The npm package's `knossos` command starts in `bin.ts`.
+// Entry point of the checker's command under Deno.
+// The npm package's `knossos` command starts in `bin.ts`.
 
 import { main } from "./command.ts";
+import type { ModuleChecker } from "./workload.ts";
 
 export { main };
 
@@ -15,7 +17,10 @@ function chdirToInitialCwd(): void {
   Deno.chdir(folder);
 }
 
-if (import.meta.main) {
+/** Runs the command with this process's arguments, and exits. */
+export async function runCommand(checkModule?: ModuleChecker): Promise<never> {
   chdirToInitialCwd();
-  Deno.exit(await main(Deno.args));
+  return Deno.exit(await main(Deno.args, "check", checkModule));
 }
+
+if (import.meta.main) await runCommand();

@@ -17,14 +17,14 @@ export interface RecordedRun {
   /** The path of each history, and the options with which to check it. */
   readonly histories: readonly { readonly path: string; readonly args: readonly string[] }[];
   readonly moduleHistories: readonly ModuleHistory[];
-  /** The run's own verdict, which also rests on what no history shows. */
+  /** The runner's own verdict, apart from any module's. It rests on what no history shows. */
   readonly valid: unknown;
   readonly reason: string;
 }
 
 /** Returns the run in `folder`, or undefined if that is not the folder of a chaos run. */
 export function readRunFolder(folder: string): RecordedRun | undefined {
-  let results: { readonly recheck?: unknown; readonly valid?: unknown; readonly reason?: unknown };
+  let results: { readonly recheck?: unknown; readonly runnerVerdict?: unknown };
   try {
     results = Object(JSON.parse(readFileSync(`${folder}/results.json`, "utf8")));
   } catch {
@@ -46,5 +46,6 @@ export function readRunFolder(folder: string): RecordedRun | undefined {
       finalFrom: finalFrom ?? undefined,
       isComplete: isComplete === true,
     }));
-  return { histories, moduleHistories, valid: results.valid, reason: String(results.reason) };
+  const { valid, reason } = Object(results.runnerVerdict ?? results);
+  return { histories, moduleHistories, valid, reason: String(reason) };
 }

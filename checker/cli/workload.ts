@@ -11,6 +11,8 @@ import type { CliOptions } from "./options.ts";
 import type { ModuleHistory } from "./run_folder.ts";
 
 const TIMEOUT_MS_DEFAULT = 30_000;
+/** Number of violations that are printed, so that the verdict stays in view. */
+const SHOWN_MAX = 20;
 
 /** Reads a history as the chaos runner writes it, with the failed operations. */
 function readEntries({ path, finalFrom }: ModuleHistory): HistoryEntry[] {
@@ -19,15 +21,16 @@ function readEntries({ path, finalFrom }: ModuleHistory): HistoryEntry[] {
   readFileSync(path, "utf8").split("\n").forEach((line, i) => {
     if (line === "") return;
     try {
-      const { process, type, input, output, node, timeMs, sequence, attempts = 1 } = JSON.parse(
-        line,
-      );
+      const { process, client, type, input, output, node, timeMs, sequence, attempts = 1 } = JSON
+        .parse(line);
       if (process === "nemesis") return;
       if (type === "invoke") {
         const isFinal = sequence >= (finalFrom ?? Infinity);
         entries.push({
           process,
+          client,
           type: "info",
+          f: input?.f,
           input,
           node,
           call: sequence,
@@ -61,31 +64,53 @@ async function runBounded<T>(work: () => Promise<T>, timeoutMs: number): Promise
   }
 }
 
+/** Checks a history with the module `file`. Rejects with a message that names the module. */
+export type ModuleChecker = (
+  file: string,
+  history: readonly HistoryEntry[],
+  isComplete: boolean,
+  timeoutMs: number,
+) => Promise<WorkloadVerdict>;
+
+export const checkInProcess: ModuleChecker = async (file, history, isComplete, timeoutMs) => {
+  try {
+    const loaded = await runBounded(() => import(pathToFileURL(file).href), TIMEOUT_MS_DEFAULT);
+    // The model's search gets `timeoutMs`, and the check function the same again.
+    return await runBounded(
+      () => checkWorkload(loaded.default ?? loaded, history, isComplete, timeoutMs),
+      2 * timeoutMs,
+    );
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw new Error(`Cannot use the workload ${file}: ${reason}`);
+  }
+};
+
 /** Checks a history with the module `file`, prints the result and returns the verdict. */
 export async function checkWorkloadFile(
   history: ModuleHistory,
   file: string,
   { json, html, timeoutMs = TIMEOUT_MS_DEFAULT }: CliOptions,
+  checkModule: ModuleChecker,
 ): Promise<"legal" | "illegal" | "unknown"> {
   const entries = readEntries(history);
   let result: WorkloadVerdict;
   try {
-    const loaded = await runBounded(() => import(pathToFileURL(file).href), TIMEOUT_MS_DEFAULT);
-    // The model's search gets `timeoutMs`, and the check function the same again.
-    result = await runBounded(
-      () => checkWorkload(loaded.default ?? loaded, entries, history.isComplete, timeoutMs),
-      2 * timeoutMs,
-    );
+    result = await checkModule(file, entries, history.isComplete, timeoutMs);
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    console.error(escapeControls(`Cannot use the workload ${file}: ${reason}`));
+    console.error(escapeControls((cause as Error).message));
     return "unknown";
   }
   const { violations, holds, undecided, page } = result;
   const verdict = violations.length > 0 ? "illegal" : undecided === undefined ? "legal" : "unknown";
   const details = violations.length === 0
     ? [undecided ?? holds]
-    : violations.map(({ anomaly = "violation", message }) => `${anomaly}: ${message}`);
+    : violations.slice(0, SHOWN_MAX).map(({ anomaly = "violation", message }) =>
+      `${anomaly}: ${message}`
+    );
+  if (violations.length > SHOWN_MAX) {
+    details.push(`and ${violations.length - SHOWN_MAX} more, which --json lists`);
+  }
   const lines = json
     ? [JSON.stringify({ file: history.path, verdict, violations, reason: undecided })]
     : [

@@ -47,6 +47,8 @@ export interface Operation<Input = unknown, Output = unknown> {
   readonly line?: number;
   /** Node that received the call. Like the times below, it is used only for display. */
   readonly node?: string;
+  /** Index of the client, which continues as a new process after a call of unknown outcome. */
+  readonly client?: number;
   /** Time of the call, since the start of the run or since the Unix epoch. */
   readonly calledMs?: number;
   readonly returnedMs?: number;

@@ -22,6 +22,12 @@ export function startPage(): void {
   const POINTS_MAX = 1500;
   const SPREAD_OPERATIONS_MAX = 40;
   const CAPTION_HEIGHT = 16;
+  /** Pixels per event with which a long history opens, so that its labels can be read. */
+  const OPENING_SCALE = 22;
+  const TABLE_ROWS_MAX = 40;
+  const hasTimes = data.timesMs.length > 0;
+  const formatEvent = (event: number) =>
+    hasTimes ? `${(data.timesMs[event]! / 1000).toFixed(3)} s` : String(event);
 
   const counterexample = new Set(data.counterexample);
   /**
@@ -80,14 +86,14 @@ export function startPage(): void {
     isSpread = only && chosen.length <= SPREAD_OPERATIONS_MAX;
     laneHeight = LANE_HEIGHT + (isSpread ? CAPTION_HEIGHT : 0);
     if (isSpread) chosen.sort((a, b) => a.call - b.call);
-    const processes = chosen.map((operation) => operation.process);
+    const callers = chosen.map((operation) => operation.caller);
     const names = isSpread
-      ? processes
-      : [...new Set(processes)].sort((a, b) => Number(a) - Number(b) || (a < b ? -1 : 1));
+      ? callers
+      : [...new Set(callers)].sort(new Intl.Collator("en", { numeric: true }).compare);
     const laneOf = new Map(names.map((name, i) => [name, i]));
     operations = chosen.map((operation, i) => ({
       ...operation,
-      lane: isSpread ? i : laneOf.get(operation.process)!,
+      lane: isSpread ? i : laneOf.get(operation.caller)!,
       from: rank.get(operation.call)!,
       to: operation.end === undefined ? undefined : rank.get(operation.end)!,
     }));
@@ -108,10 +114,9 @@ export function startPage(): void {
       !isSpread && operation.place !== undefined && (part >= 0 || data.parts.length === 1)
     )
       .sort((a, b) => a.place! - b.place!);
-    const room = lanes.length * laneHeight + AXIS_HEIGHT + 8;
-    canvas.style.height = isSpread
-      ? `${room}px`
-      : `min(60vh, ${Math.min(Math.max(room, 120), 620)}px)`;
+    const room = lanes.length * laneHeight + AXIS_HEIGHT + 8 +
+      (data.faults.length > 0 ? CAPTION_HEIGHT : 0);
+    canvas.style.height = isSpread ? `${room}px` : `${Math.min(Math.max(room, 120), 620)}px`;
   }
 
   const xOf = (rank: number) => LABEL_WIDTH + (rank - left) * scale;
@@ -132,6 +137,28 @@ export function startPage(): void {
     scale = 0;
     left = -1;
     top = 0;
+    clamp();
+  }
+
+  /** Returns the chart coordinate of a time, which lies between the events before and after it. */
+  function locateTime(timeMs: number): number {
+    let [low, high] = [0, events.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (data.timesMs[events[middle]!]! >= timeMs) high = middle;
+      else low = middle + 1;
+    }
+    return low - 0.5;
+  }
+
+  /** Shows the selection at a readable scale, around its impossible operation or near a fault. */
+  function openView(): void {
+    fit();
+    if (isSpread || !hasTimes) return;
+    scale = Math.max(scale, OPENING_SCALE);
+    const centre = operations.find(({ id }) => id === data.blocked)?.from ??
+      (data.focusMs === undefined ? 0 : locateTime(data.focusMs));
+    left = centre - (width - LABEL_WIDTH) / scale / 2;
     clamp();
   }
 
@@ -195,11 +222,30 @@ export function startPage(): void {
     context.beginPath();
     context.rect(LABEL_WIDTH, AXIS_HEIGHT, width - LABEL_WIDTH, height - AXIS_HEIGHT);
     context.clip();
+    paintFaults();
     for (let lane = firstLane; lane < lastLane; lane++) paintLane(lane, right);
     paintChain(right);
     context.restore();
     paintLabels(firstLane, lastLane);
     paintAxis(right);
+  }
+
+  function paintFaults(): void {
+    let labelEnd = 0;
+    context.fillStyle = colours.mark;
+    for (const { kind, atMs, untilMs } of hasTimes ? data.faults : []) {
+      const [from, to] = [locateTime(atMs), locateTime(untilMs)];
+      const [x, end] = [Math.max(xOf(from - 0.2), LABEL_WIDTH), xOf(to + 0.2)];
+      if (to < 0 || from > span - 1 || end < x) continue;
+      context.globalAlpha = 0.12;
+      context.fillRect(x, AXIS_HEIGHT, end - x, height);
+      context.globalAlpha = 1;
+      const label = `${kind}, ${(atMs / 1000).toFixed(1)}–${(untilMs / 1000).toFixed(1)} s`;
+      const labelX = Math.max(x + 4, labelEnd);
+      if (labelX > end) continue;
+      context.fillText(label, labelX, height - CAPTION_HEIGHT / 2 - 2);
+      labelEnd = labelX + context.measureText(label).width + 12;
+    }
   }
 
   function paintLane(lane: number, right: number): void {
@@ -210,13 +256,19 @@ export function startPage(): void {
       const operation = list[i]!;
       if (operation.from > right) break;
       const x = xOf(operation.from);
-      const end = xOf(endOf(operation));
+      const nextX = xOf(list[i + 1]?.from ?? Infinity) - 2;
+      const end = Math.min(xOf(endOf(operation)), nextX);
+      // A client may leave a slow call open and go on. The rest of that call is a thin line.
+      if (operation.to !== undefined && xOf(operation.to) > nextX + 2) {
+        context.fillStyle = barColour(operation);
+        context.fillRect(x, y + BAR_HEIGHT + 1, xOf(operation.to) - x, 2);
+      }
       const special = operation.id === data.blocked || hitIds.has(operation.id) ||
         operation === selected;
       // When zoomed out, many bars fall on the same pixel. Draw only the first.
       if (!special && end - x < 1.5 && Math.floor(end) === lastPixel) continue;
       lastPixel = Math.floor(end);
-      paintBar(operation, x, y, Math.max(end - x, 2));
+      paintBar(operation, x, y, Math.max(end - x, 2), nextX);
     }
   }
 
@@ -226,7 +278,7 @@ export function startPage(): void {
     return operation.place === undefined ? colours.left! : colours.done!;
   }
 
-  function paintBar(operation: Drawn, x: number, y: number, long: number): void {
+  function paintBar(operation: Drawn, x: number, y: number, long: number, nextX: number): void {
     const base = barColour(operation);
     let fill: string | CanvasGradient = base;
     if (operation.end === undefined) {
@@ -251,11 +303,18 @@ export function startPage(): void {
     // Start the label at the visible part of the bar.
     const textFrom = Math.max(x, LABEL_WIDTH) + 5;
     const room = Math.min(x + long, width) - textFrom - 4;
+    const gap = Math.min(nextX, width) - x - long - 8;
+    const beside = gap >= TEXT_WIDTH_MIN && x + long > LABEL_WIDTH ? gap : -Infinity;
     if (isSpread) {
       const latest = width - context.measureText(operation.text).width - 8;
       const from = Math.max(Math.min(x, latest), LABEL_WIDTH);
       context.fillStyle = colours.text;
       context.fillText(operation.text, from, y - CAPTION_HEIGHT / 2 - 1, width - from - 8);
+    } else if (beside > room && room < context.measureText(operation.text).width) {
+      context.fillStyle = colours.text;
+      const length = operation.text.length * beside / context.measureText(operation.text).width;
+      const text = shorten(operation.text, Math.floor(length));
+      context.fillText(text, x + long + 4, y + BAR_HEIGHT / 2 + 0.5, beside);
     } else if (room >= TEXT_WIDTH_MIN) {
       context.fillStyle = operation.end === undefined ? colours.text : "#fff";
       context.save();
@@ -306,7 +365,7 @@ export function startPage(): void {
       const y = yOf(lane) + laneHeight / 2;
       if (y < AXIS_HEIGHT) continue;
       context.fillStyle = colours.dim;
-      context.fillText(shorten(`process ${lanes[lane]!.name}`, 13), LABEL_WIDTH - 12, y);
+      context.fillText(shorten(lanes[lane]!.name, 13), LABEL_WIDTH - 12, y);
     }
     context.textAlign = "left";
   }
@@ -330,10 +389,10 @@ export function startPage(): void {
     for (let rank = Math.ceil(Math.max(left, 0) / step) * step; rank <= right; rank += step) {
       const x = xOf(rank);
       if (x >= LABEL_WIDTH && rank < events.length) {
-        context.fillText(String(events[rank]), x, AXIS_HEIGHT / 2);
+        context.fillText(formatEvent(events[rank]!), x, AXIS_HEIGHT / 2);
       }
     }
-    context.fillText("event", 10, AXIS_HEIGHT / 2);
+    context.fillText(hasTimes ? "time" : "event", 10, AXIS_HEIGHT / 2);
   }
 
   function at(x: number, y: number): Drawn | undefined {
@@ -360,9 +419,15 @@ export function startPage(): void {
     };
     add("b", operation.text);
     const line = operation.line === undefined ? "" : `, line ${operation.line}`;
-    const until = operation.end === undefined ? "outcome unknown" : `returned at ${operation.end}`;
-    add("div", `process ${operation.process}${line}, called at ${operation.call}, ${until}`);
-    if (data.parts.length > 1) add("div", `partition ${data.parts[operation.part]!.key}`);
+    const until = operation.end === undefined
+      ? "outcome unknown"
+      : `returned at ${formatEvent(operation.end)}`;
+    const node = operation.node === undefined ? "" : ` on ${operation.node}`;
+    add(
+      "div",
+      `${operation.caller}${node}${line}, called at ${formatEvent(operation.call)}, ${until}`,
+    );
+    if (data.parts.length > 1) add("div", `${data.noun} ${data.parts[operation.part]!.key}`);
     if (operation.place !== undefined) {
       add(
         "div",
@@ -395,7 +460,7 @@ export function startPage(): void {
     const wanted = text.trim().toLowerCase();
     if (wanted !== "") {
       for (const operation of operations) {
-        const words = `${operation.text} process ${operation.process} line ${operation.line ?? ""}`;
+        const words = `${operation.text} ${operation.caller} line ${operation.line ?? ""}`;
         if (!words.toLowerCase().includes(wanted)) continue;
         hits.push(operation);
         hitIds.add(operation.id);
@@ -414,24 +479,28 @@ export function startPage(): void {
 
   function table(caption: string, list: readonly PageOperation[]): void {
     const element = document.createElement("table");
-    element.createCaption().textContent = caption;
+    const end = Math.max(TABLE_ROWS_MAX, list.findIndex(({ id }) => id === data.blocked) + 1);
+    element.createCaption().textContent = list.length <= TABLE_ROWS_MAX
+      ? caption
+      : `${caption}: ${TABLE_ROWS_MAX} of ${list.length} operations`;
     const head = element.createTHead().insertRow();
-    for (const title of ["", "process", "operation", "called", "returned", "resulting state"]) {
+    for (const title of ["", "caller", "operation", "called", "returned", "resulting state"]) {
       const cell = document.createElement("th");
       cell.textContent = title;
       head.append(cell);
     }
     const body = element.createTBody();
-    for (const operation of list) {
+    for (const operation of list.slice(end - TABLE_ROWS_MAX, end)) {
       const row = body.insertRow();
       const blocked = operation.id === data.blocked;
       if (blocked) row.className = "bad";
       const cells = [
         blocked ? "✗" : operation.place === undefined ? "" : `#${operation.place + 1}`,
-        operation.process,
+        operation.caller,
         operation.text,
-        String(operation.call) + (operation.line === undefined ? "" : ` (line ${operation.line})`),
-        operation.end === undefined ? "unknown" : String(operation.end),
+        formatEvent(operation.call) +
+        (operation.line === undefined ? "" : ` (line ${operation.line})`),
+        operation.end === undefined ? "unknown" : formatEvent(operation.end),
         blocked ? "impossible" : operation.state ?? "",
       ];
       cells.forEach((text, i) => {
@@ -466,7 +535,7 @@ export function startPage(): void {
       choose(Number(part.value), only.checked);
       search(byId<HTMLInputElement>("search").value);
       resize();
-      fit();
+      openView();
       draw();
     };
     part.addEventListener("change", () => {
@@ -593,7 +662,7 @@ export function startPage(): void {
   choose(data.shown, counterexample.size > 0);
   connect();
   resize();
-  fit();
+  openView();
   if (counterexample.size > 0) {
     table(
       data.minimal === true
@@ -615,6 +684,8 @@ export function startPage(): void {
         y: yOf(operation.lane) + laneHeight / 2,
       };
     },
+    rows: () => lanes.map(({ name }) => name),
+    linearized: () => chain.length,
     visible: () => operations.length,
   };
 }

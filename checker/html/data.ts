@@ -9,7 +9,20 @@ import {
 } from "../models/model.ts";
 import { findIndependent } from "../search/independence.ts";
 import { formatCounts, summarizeAnomalies } from "../verdict/anomalies.ts";
+import { RUN_MS_MAX } from "../verdict/explain.ts";
 import type { PartitionVerdict, Verdict } from "../verdict/types.ts";
+import { chooseFocus, type PageFault } from "./focus.ts";
+
+export interface PageOptions {
+  /** Page title. Default: "History". */
+  readonly title?: string;
+  /** Operations that the system rejected. They let the page name a dirty read. */
+  readonly failed?: readonly Operation[] | undefined;
+  /** Faults, on the clock of `Operation.calledMs`. The page shades them, and opens near one. */
+  readonly faults?: readonly PageFault[] | undefined;
+  /** The page's word for a partition of the history, such as "key". Default: "partition". */
+  readonly partitionNoun?: string;
+}
 
 /**
  * Maximum number of operations in a report. A larger history is reduced to the illegal partition,
@@ -19,7 +32,9 @@ export const PAGE_OPERATIONS_MAX = 50_000;
 
 export interface PageOperation {
   readonly id: number;
-  readonly process: string;
+  /** Label of the row: the client if it is known, or else the process. */
+  readonly caller: string;
+  readonly node?: string | undefined;
   /** Rank of the call among all events. Ranks remove the gaps between recorded positions. */
   readonly call: number;
   /** Rank of the return, or undefined if the outcome is unknown. */
@@ -59,6 +74,12 @@ export interface PageData {
   readonly parts: readonly PagePart[];
   /** Index of the partition displayed initially, or -1 for all partitions. */
   readonly shown: number;
+  readonly noun: string;
+  /** Time of each event, by its rank. Empty unless the history has times. */
+  readonly timesMs: readonly number[];
+  readonly faults: readonly PageFault[];
+  /** The moment on which the page opens. Default: the start. */
+  readonly focusMs?: number | undefined;
   readonly blocked?: number;
   readonly counterexample: readonly number[];
   /** Notice to display if some operations were omitted. */
@@ -70,17 +91,17 @@ export function pageData(
   given: AnyModel | AnyNondeterministicModel,
   verdict: Verdict,
   title: string,
-  failed: readonly Operation[] = [],
+  { failed = [], faults = [], partitionNoun: noun = "partition" }: PageOptions = {},
 ): PageData {
   const model = deterministic(given);
   const history = preprocessHistory(recorded, model);
   const { counterexample } = verdict;
-  const shown = counterexample === undefined
-    ? (verdict.partitions.length === 1 ? 0 : -1)
-    : verdict.partitions.findIndex((part) => part.key === counterexample.partition);
   const partIndex = new Map(verdict.partitions.map((part, i) => [part.key, i]));
   const partition = model.partition ?? findIndependent(model, history);
   const partOf = history.map((one) => partIndex.get(partition?.call(model, one) ?? 0) ?? 0);
+  const { part: shown, atMs: focusMs } = counterexample === undefined
+    ? chooseFocus(history, partOf, faults)
+    : { part: partIndex.get(counterexample.partition) ?? -1, atMs: undefined };
   const anomalies = counterexample && summarizeAnomalies(model, history, counterexample, failed);
   const involved = [
     ...new Set([...counterexample?.operations ?? [], ...anomalies?.operations ?? []]),
@@ -92,7 +113,7 @@ export function pageData(
     title,
     model: verdict.model,
     verdict: verdict.verdict,
-    summary: formatSummary(verdict),
+    summary: formatSummary(verdict, noun),
     ...(verdict.reason === undefined ? {} : { reason: verdict.reason }),
     ...(counterexample === undefined ? {} : {
       headline: anomalies!.headline,
@@ -107,7 +128,10 @@ export function pageData(
       const place = places.get(id);
       return {
         id,
-        process: String(operation.process),
+        caller: operation.client === undefined
+          ? `process ${operation.process}`
+          : `client ${operation.client + 1}`,
+        node: operation.node,
         call: rank.get(operation.call)!,
         ...(isKnown(operation) ? { end: rank.get(operation.return!)! } : {}),
         text: model.describe(operation),
@@ -124,6 +148,10 @@ export function pageData(
       initial: model.describeState(model.init()),
     })),
     shown,
+    noun,
+    timesMs: listTimes(ids.map((id) => history[id]!), rank),
+    faults: faults.map(({ kind, atMs, untilMs }) => ({ kind, atMs, untilMs })),
+    focusMs,
     counterexample: involved,
     ...(ids.length === history.length
       ? {}
@@ -131,10 +159,10 @@ export function pageData(
   };
 }
 
-function formatSummary(verdict: Verdict): string {
+function formatSummary(verdict: Verdict, noun: string): string {
   const parts = verdict.partitions.length;
   return `${verdict.operationCount} operations, ${verdict.unknownOutcomeCount} of unknown outcome, ` +
-    `${parts} partition${parts === 1 ? "" : "s"}, model ${verdict.model}, ` +
+    `${parts} ${noun}${parts === 1 ? "" : "s"}, model ${verdict.model}, ` +
     `${verdict.elapsedMs.toFixed(0)} ms`;
 }
 
@@ -165,6 +193,19 @@ function computeRanks(history: readonly Operation[], ids: readonly number[]): Ma
     if (isKnown(history[id]!)) positions.add(history[id]!.return!);
   }
   return new Map([...positions].sort((a, b) => a - b).map((position, rank) => [position, rank]));
+}
+
+/** Returns the time of each event since the start of the run, or none if any is missing. */
+function listTimes(operations: readonly Operation[], rank: ReadonlyMap<number, number>): number[] {
+  const times = new Array<number>(rank.size).fill(NaN);
+  for (const { call, return: end, calledMs, returnedMs } of operations) {
+    if (typeof calledMs === "number") times[rank.get(call)!] = calledMs;
+    if (typeof returnedMs === "number" && typeof end === "number") {
+      times[rank.get(end)!] = returnedMs;
+    }
+  }
+  const originMs = times[0]! < RUN_MS_MAX ? 0 : times[0]!;
+  return times.every(Number.isFinite) ? times.map((timeMs) => Math.round(timeMs - originMs)) : [];
 }
 
 /** Returns the index and resulting state of each operation in its partition's linearization. */

@@ -4,15 +4,10 @@ import type { Operation } from "../history/types.ts";
 import type { AnyModel, AnyNondeterministicModel } from "../models/model.ts";
 import type { Verdict } from "../verdict/types.ts";
 import { startPage } from "./client.ts";
-import { pageData } from "./data.ts";
+import { pageData, type PageOptions } from "./data.ts";
 import { STYLE } from "./style.ts";
 
-export interface PageOptions {
-  /** Page title. Default: "History". */
-  readonly title?: string;
-  /** Operations that the system rejected. They let the page name a dirty read. */
-  readonly failed?: readonly Operation[] | undefined;
-}
+export type { PageOptions };
 
 /** Returns the HTML report for a history and its verdict. */
 export function renderPage(
@@ -22,7 +17,7 @@ export function renderPage(
   options: PageOptions = {},
 ): string {
   const title = options.title ?? "History";
-  const data = pageData(history, model, verdict, title, options.failed);
+  const data = pageData(history, model, verdict, title, options);
   // An unescaped "<" could close the script element.
   const json = JSON.stringify(data).replaceAll("<", "\\u003c");
   const verdictText: Readonly<Record<string, string>> = {
@@ -62,9 +57,11 @@ ${
 ${data.reason === undefined ? "" : `<p class="why">${escapeHtml(data.reason)}</p>`}
 </header>
 <nav>
-<label>Partition <select id="part"></select></label>
+<label>${
+    escapeHtml(data.noun[0]!.toUpperCase() + data.noun.slice(1))
+  } <select id="part"></select></label>
 <label class="choice"><input type="checkbox" id="only"> only the counterexample</label>
-<label>Search <input type="search" id="search" placeholder="key, value, process…"></label>
+<label>Search <input type="search" id="search" placeholder="key, value, client…"></label>
 <button id="previous" title="previous match">‹</button><button id="next" title="next match">›</button>
 <span id="hits"></span>
 <span class="grow"></span>
@@ -73,7 +70,7 @@ ${data.reason === undefined ? "" : `<p class="why">${escapeHtml(data.reason)}</p
 <button id="all">All</button>
 </nav>
 <main>
-<canvas id="chart" tabindex="0" role="img" aria-label="Timeline with one lane per process and one bar per operation"></canvas>
+<canvas id="chart" tabindex="0" role="img" aria-label="Timeline with one row per client and one bar per operation"></canvas>
 <div id="tip" hidden></div>
 </main>
 <p class="legend">

@@ -277,7 +277,7 @@ export function determinize(model: AnyNondeterministicModel): AnyModel {
  * Copies the model's members, including inherited ones, with methods bound so that they can be
  * spread.
  */
-function bound<T extends object>(model: T): T {
+export function bound<T extends object>(model: T): T {
   const result: Record<string, unknown> = {};
   for (
     let level: object | null = model;

@@ -6,6 +6,7 @@ import type { AnyModel } from "../models/model.ts";
 import { canonical, fieldsOf, show } from "../models/values.ts";
 import { describeOperation } from "./explain.ts";
 import { findRegisterAnomalies } from "./register_anomalies.ts";
+import { abbreviateStates } from "./rows.ts";
 import type { Counterexample } from "./types.ts";
 
 export interface AnomalySummary {
@@ -162,5 +163,7 @@ function nameBlocked(
       : ["reordered element", `${show(output)} was not at the head of the queue`];
     return { type: type!, text: `${described}, but ${reason}` };
   }
-  return { type: "impossible response", text: `no order of the operations allows ${described}` };
+  const state = states.length === 0 ? "" : `, because the state was ${abbreviateStates(states)}`;
+  const text = `no order of the operations allows ${described}${state}`;
+  return { type: "impossible response", text };
 }

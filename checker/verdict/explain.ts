@@ -205,17 +205,18 @@ function byCall({ operations, ids }: SubHistory): SubHistory {
   return { operations: order.map((i) => operations[i]!), ids: order.map((i) => ids[i]!) };
 }
 
-/** Formats the operation's node or process, its time if recorded, and its line or position. */
+/** Formats the operation's node or process, its time or else its position, and its line. */
 function where({ process, node, calledMs, line, call }: Operation): string {
   const who = typeof node === "string" ? node : `process ${process}`;
   const when = typeof calledMs === "number" ? ` at ${formatTime(calledMs)}` : "";
-  return `${who}${when}, ${line === undefined ? `called at ${call}` : `line ${line}`}`;
+  if (line !== undefined) return `${who}${when}, line ${line}`;
+  return who + (when || `, called at ${call}`);
 }
 
 /**
  * Times at or above this value are Unix timestamps instead of offsets from the start of the run.
  */
-const RUN_MS_MAX = 1e11;
+export const RUN_MS_MAX = 1e11;
 
 function formatTime(timeMs: number): string {
   if (timeMs < RUN_MS_MAX) return `${(timeMs / 1000).toFixed(3)} s`;

@@ -47,11 +47,15 @@ export function buildRows(
   });
 }
 
-function impossible(states: readonly string[]): string {
+/** Joins alternative states into a phrase of bounded length. */
+export function abbreviateStates(states: readonly string[]): string {
   const all = states.join(", or ");
-  if (all === "") return "impossible after the others";
-  const shown = all.length > STATES_LENGTH_MAX ? `${all.slice(0, STATES_LENGTH_MAX)}…` : all;
-  return `impossible: the state was ${shown}`;
+  return all.length > STATES_LENGTH_MAX ? `${all.slice(0, STATES_LENGTH_MAX)}…` : all;
+}
+
+function impossible(states: readonly string[]): string {
+  const shown = abbreviateStates(states);
+  return shown === "" ? "impossible after the others" : `impossible: the state was ${shown}`;
 }
 
 function precedence(operation: Operation, wrong: Operation): string {

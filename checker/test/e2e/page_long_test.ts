@@ -122,3 +122,13 @@ Deno.test("the page assigns operations to inferred partitions", () => {
   const { operations } = pageData(history, appendKvWhole(), check(history, appendKvWhole()), "");
   assertEquals(operations.map(({ part }) => part).sort(), [0, 1]);
 });
+
+Deno.test("the page of a legal history opens on the key that is busy around a fault", () => {
+  const history = Array.from({ length: 100 }, (_, i) => ({
+    ...{ process: i, call: 2 * i, return: 2 * i + 1, calledMs: 100 * i, returnedMs: 100 * i + 1 },
+    input: { f: "write", key: i < 70 ? 1 : 2, value: i },
+  }));
+  const faults = [{ kind: "kill", atMs: 8500, untilMs: 20_000 }];
+  const page = pageData(history, casRegister(), check(history, casRegister()), "", { faults });
+  assertEquals([page.parts[page.shown].key, page.focusMs], ["2", 8500]);
+});

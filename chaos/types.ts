@@ -97,6 +97,16 @@ export interface TtlBehaviour {
   readonly isRenewedByElections?: boolean;
 }
 
+/** The addresses at which a node serves the system's own clients, without any gateway. */
+export interface Endpoint {
+  /** HOST:PORT of the main client port. It goes through the proxy, if there is one. */
+  readonly address: string;
+  /** Further ports on the same host, by name. */
+  readonly ports: Readonly<Record<string, number>>;
+  /** False if the main port is known not to speak HTTP. */
+  readonly isHttp: boolean;
+}
+
 /** One node of a system under test. */
 export interface SystemNode {
   readonly name: string;
@@ -104,6 +114,7 @@ export interface SystemNode {
   readonly http: string;
   /** HOST:PORT of the HTTP API without the proxy, for the runner's own status queries. */
   readonly directHttp: string;
+  readonly endpoint: Endpoint;
   /** True while the node's process exists, even if paused. */
   readonly running: boolean;
   /** True while the runner has stopped, paused or removed the node. */

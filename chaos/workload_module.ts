@@ -34,15 +34,36 @@ export interface HttpResponse {
   json(): any;
 }
 
-/** The node to which the runner sends an operation. */
-export interface Connection<Client = unknown> {
+/** A node, at the addresses that the system's own clients use. */
+export interface Member {
   /** `n1`, `n2`, … */
   readonly name: string;
-  /** HOST:PORT to which `request` sends. */
+  readonly host: string;
+  /** The main client port. */
+  readonly port: number;
+  /** Further ports, such as `redis` and `sentinel`. Reading one that the system lacks throws. */
+  readonly ports: Readonly<Record<string, number>>;
+}
+
+/** A client's node, and its cluster. */
+export interface WorkloadNode extends Member {
+  /**
+   * `host:port`. In a workload without `openClient`, it is the runner's gateway to the node if the
+   * system has one, because the gateway serves `/key/`.
+   */
   readonly address: string;
-  /** What the `connect` of a system module returns for this node. Other systems have no client. */
+  /** All nodes, including this one. */
+  readonly members: readonly Member[];
+}
+
+/** The node to which the runner sends an operation. */
+export interface Connection<Client = unknown> extends WorkloadNode {
+  /** The result of the workload's `openClient`, or else of a system module's `connect`. */
   readonly client: Client;
-  /** Sends one HTTP request. Throws on a network error, a timeout, 421, 429 and any 5xx status. */
+  /**
+   * Sends one request to the node's HTTP API. The runner translates `/key/` and `/txn` for a system
+   * that lacks them. Throws on a network error, a timeout, 421, 429 and any 5xx status.
+   */
   request(method: string, path: string, options?: HttpOptions): Promise<HttpResponse>;
 }
 
@@ -50,8 +71,13 @@ export interface Workload<Input extends Op = Op, Output = unknown, Client = unkn
   extends WorkloadChecks<Input, Output> {
   /** The kinds that `generate` yields. A run holds only if enough of each kind succeed. */
   readonly kinds: readonly string[];
-  /** The kinds that change nothing, so that their outcome is never unknown. */
-  readonly reads?: readonly string[];
+  /**
+   * Connects one client, with any library. The client stays on `node`, and performs one operation at
+   * a time. As in Jepsen, the runner replaces it after an operation that throws or times out.
+   */
+  openClient?(node: WorkloadNode): Client | Promise<Client>;
+  /** Closes a client that is replaced, and all clients at the end. */
+  closeClient?(client: Client): unknown;
   /** Returns operations that run in order before the faults. Each is retried until it succeeds. */
   setup?(context: WorkloadContext): readonly Input[];
   /** Yields operations without end. All clients draw from it. */
@@ -59,9 +85,10 @@ export interface Workload<Input extends Op = Op, Output = unknown, Client = unkn
   /**
    * Performs an operation and returns its output, which must be JSON. It is called concurrently.
    *
-   * Let the errors of `node.request` and `node.client` pass: the runner records them as a failure or
-   * an unknown outcome. Any other error ends the run, unless it has the property `outcome` with the
-   * value "none" (the operation had no effect) or "unknown".
+   * Await every call, and let the errors of `node.request`, `node.client` and libraries pass: the
+   * runner records them as a failure or an unknown outcome. An error of the workload's own code ends
+   * the run. To decide yourself, give any error the property `outcome` with the value "none" (the
+   * operation had no effect) or "unknown".
    */
   perform(input: Input, node: Connection<Client>): Output | Promise<Output>;
   /** Returns the reads that follow the last heal. Each goes to every node, until it succeeds. */

@@ -19,7 +19,7 @@ import { OVERVIEW_STYLE } from "./overview_style.ts";
 /** Number of matrix columns that fit the page width. */
 const COLUMNS_MAX = 14;
 
-const TONES: Readonly<Record<string, string>> = { caught: "passed", missed: "violated" };
+const TONES: Readonly<Record<string, string>> = { caught: "held", missed: "violation" };
 
 function formatState({ planned, results }: FinishedRun): string {
   if (planned.isCanary) return results.valid === false ? "caught" : "missed";
@@ -80,7 +80,7 @@ function formatVerdict(plan: CampaignPlan, finished: readonly FinishedRun[], val
     ? ""
     : " The canary, a deliberately buggy system, was caught.";
   return valid === true || left > 0
-    ? `${who} passed ${scale}.${caught}${rest}`
+    ? `${who} held in ${scale}.${caught}${rest}`
     : `Nothing was checked.${rest}`;
 }
 
@@ -129,7 +129,7 @@ function renderGrid(
 
 function renderCell({ href, state, ok, reason, name }: OverviewRun): string {
   if (state === "planned") return `<i class="cell planned" title="not run yet"></i>`;
-  const title = `${name}: ${state}${state === "passed" ? "" : `; ${reason}`}`;
+  const title = `${name}: ${state}${state === "held" ? "" : `; ${reason}`}`;
   return `<a class="cell ${state}" href="${escapeHtml(href)}" title="${escapeHtml(title)}">${
     sign(state)
   }<span>${number(ok)}</span></a>`;
@@ -144,7 +144,7 @@ function renderRow(run: OverviewRun): string {
   return `<tr data-name="${escapeHtml(run.name)}"><td><span class="mark ${tone}">${
     planned ? "" : sign(tone)
   }${run.state}</span></td><td>${name}${
-    run.state === "passed" || run.state === "caught" || planned
+    run.state === "held" || run.state === "caught" || planned
       ? ""
       : `<div class="reason">${escapeHtml(run.reason.slice(0, 300))}</div>`
   }</td><td>${escapeHtml(run.workload)}</td><td>${escapeHtml(run.nemesis)}</td>${

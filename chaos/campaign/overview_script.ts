@@ -11,7 +11,7 @@ export interface OverviewRun {
   readonly nemesis: string;
   readonly seed: number;
   /**
-   * `passed`, `violated` or `unknown`; `caught` or `missed` for a canary; `planned` if not run yet.
+   * `held`, `violation` or `unknown`; `caught` or `missed` for a canary; `planned` if not run yet.
    */
   readonly state: string;
   readonly reason: string;

@@ -5,13 +5,13 @@ import {
   check,
   type Counterexample,
   findRegisterAnomalies,
-  type Operation,
   type Verdict,
 } from "../../checker/mod.ts";
 import { formatSides } from "../base/sides.ts";
 import { type CheckResult, isViolation } from "./check.ts";
 import { shortInput, shortOutput } from "../report/format_call.ts";
 import type { Fault } from "../types.ts";
+import { locateOperations } from "../workloads/operations.ts";
 import type { RecordedCall, Violation } from "../workloads/types.ts";
 
 /** The anomalies of a run. */
@@ -73,15 +73,13 @@ export function classify(
   calls: readonly RecordedCall[],
 ): Violation[] {
   const own = calls.filter((call) => call.workload === workload);
-  const byPlace = new Map(own.map((call) => [call.call, call]));
-  const locate = (operation: Operation): Operation => {
-    const { node, atMs, doneMs, attempts } = byPlace.get(operation.call) ?? {};
-    return { ...operation, node, calledMs: atMs, returnedMs: doneMs, attempts };
-  };
-  const failed = own
+  const rejected = own
     .filter(({ outcome }) => outcome?.type === "fail" && !NEVER_SENT.test(outcome.error))
-    .map(({ process, call, input }) => locate({ process, call, input }));
-  return findRegisterAnomalies(operations.map(locate), failed, finalFrom).map((found) => ({
+    .map(({ process, call, input }) => ({ process, call, input }));
+  const failed = locateOperations(rejected, own);
+  return findRegisterAnomalies(locateOperations(operations, own), failed, finalFrom).map((
+    found,
+  ) => ({
     anomaly: found.type === "dirty read" && failed.includes(found.operations[0]!)
       ? "failed write took effect"
       : found.type,

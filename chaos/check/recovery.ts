@@ -30,7 +30,7 @@ export async function probeService(
   let served = 0;
   const stopped = () => served >= enough || performance.now() > deadlineMs || interrupted();
   const probe = async (node: SystemNode): Promise<Refusal[]> => {
-    const key = `recovery-${node.name}`;
+    let key = `recovery-${node.name}`;
     const session = new Session({
       pick: () => node,
       serverTimeoutMs: SERVER_TIMEOUT_MS,
@@ -39,11 +39,12 @@ export async function probeService(
       stopped,
     });
     for (const operation of ["write", "read"] as const) {
-      const request = kvRequest(
-        operation === "write" ? { f: "put", key, value: 1 } : { f: "get", key },
-      );
-      for (;; await sleep(PAUSE_MS)) {
-        const response = await session.attempt(request);
+      for (let attempt = 0;; attempt++, await sleep(PAUSE_MS)) {
+        // A node may serve only its shard. All nodes retry with the same keys, so one is the owner.
+        if (operation === "write" && attempt > 0) key = `recovery-${attempt}`;
+        const response = await session.attempt(
+          kvRequest(operation === "write" ? { f: "put", key, value: 1 } : { f: "get", key }),
+        );
         if (response.kind === "decided") break;
         if (stopped()) return [{ node: node.name, operation, error: response.error }];
       }

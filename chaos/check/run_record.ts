@@ -7,6 +7,7 @@ import type { Election, LeaderSpan } from "../base/leader_observer.ts";
 import type { RunOptions } from "../options.ts";
 import type { Valid } from "./verdict.ts";
 import type { Fault, Statistic } from "../types.ts";
+import type { WorkloadError } from "../workloads/module/host_process.ts";
 import type { Recorder } from "../workloads/recorder.ts";
 import type { RecordedCall, Waivers } from "../workloads/types.ts";
 
@@ -48,6 +49,10 @@ export interface RunRecord {
   readonly passed?: readonly string[];
   /** Short explanation of the verdict. */
   readonly reason: string;
+  /** In a run with a user's workload, the verdict if that workload's checks find nothing. */
+  readonly runnerVerdict?: { readonly valid: Valid; readonly reason: string };
+  /** The failure of a user's workload, which leaves the run without a verdict. */
+  readonly workloadError?: WorkloadError | undefined;
 }
 
 /** A history in the report's directory, and the checker's options for it. */
@@ -90,5 +95,6 @@ export interface RunResults {
   readonly figures?: RunRecord["figures"];
   /** What `deno task check DIR` checks. Reports of earlier releases lack it. */
   readonly recheck?: readonly Recheck[];
+  readonly runnerVerdict?: RunRecord["runnerVerdict"];
   readonly checker?: Readonly<Record<string, unknown>>;
 }

@@ -6,7 +6,7 @@ import type { Fault, SystemNode } from "../types.ts";
 import type { RecordedCall, Violation, WorkloadPart } from "../workloads/types.ts";
 import { withoutConflicts } from "./availability.ts";
 import type { CoverageCheck } from "./coverage_checks.ts";
-import { isSuccess, isTimeout } from "./success_rate.ts";
+import { isRefusal, isSuccess } from "./success_rate.ts";
 
 type Period = Pick<Fault, "atMs" | "untilMs">;
 
@@ -47,6 +47,29 @@ function areSideBySide(calls: readonly RecordedCall[]): boolean {
   return streaks.some(({ from }, i) => i > 0 && from < streaks[i - 1]!.to);
 }
 
+/** Returns the key of a call. In a user's workload, that may be its first argument. */
+function findKey({ input }: RecordedCall): string | undefined {
+  const { f: _, value: __, key, ...rest } = Object(input);
+  return JSON.stringify(key ?? Object.values(rest)[0]);
+}
+
+/**
+ * Returns the nodes that serve only a shard. Such a node refuses a key before the first fault, and
+ * goes on to serve other keys, but never that one. Its refusals prove nothing, so its recovery is left
+ * to the final reads and writes of every key.
+ */
+function listShardOwners(calls: readonly RecordedCall[], faults: readonly Period[]): string[] {
+  return [...Map.groupBy(withoutConflicts(calls), ({ node }) => node)].flatMap(([name, own]) => {
+    const served = own.filter(isServedByItsNode);
+    const keys = new Set(served.map(findKey));
+    const lastServed = new Map(served.map((call) => [nameKind(call), call.call]));
+    const isForeign = (call: RecordedCall) =>
+      !keys.has(findKey(call)) && call.return! < (lastServed.get(nameKind(call)) ?? -1) &&
+      listErrors([call]).every(isRefusal);
+    return listBefore(own, faults).some(isForeign) ? name : [];
+  });
+}
+
 /**
  * Returns the served calls of each kind that nodes served side by side before the first fault. Any
  * other kind may be a primary's, and another node may have become the primary since.
@@ -54,7 +77,10 @@ function areSideBySide(calls: readonly RecordedCall[]): boolean {
 function listShared(calls: readonly RecordedCall[], faults: readonly Period[]): RecordedCall[] {
   const shared = [...Map.groupBy(listBefore(calls, faults), nameKind)]
     .flatMap(([kind, own]) => areSideBySide(own) ? kind : []);
-  return calls.filter((call) => isServedByItsNode(call) && shared.includes(nameKind(call)));
+  const owners = listShardOwners(calls, faults);
+  return calls.filter((call) =>
+    isServedByItsNode(call) && !owners.includes(call.node) && shared.includes(nameKind(call))
+  );
 }
 
 /**
@@ -70,7 +96,9 @@ export function listWriters(
 ): string[] {
   const writes = calls.filter(({ kind }) => kind === "write" || kind === "put");
   const served = probed.length > 0 ? writes.filter(isServedByItsNode) : listShared(writes, faults);
-  return [...new Set([...probed, ...served.map(({ node }) => node)])];
+  const owners = listShardOwners(calls, faults);
+  return [...new Set([...probed, ...served.map(({ node }) => node)])]
+    .filter((name) => !owners.includes(name));
 }
 
 /** Returns the names of the members that are certain to get calls: either all, or none. */
@@ -171,7 +199,7 @@ export function findDeadNodes(history: ServiceHistory, patienceMs: number): Viol
     const own = withoutConflicts(calls).filter(({ node, atMs }) =>
       node === name && atMs >= healedMs
     );
-    const refusals = listErrors(own).filter((error) => !isTimeout(error));
+    const refusals = listErrors(own).filter(isRefusal);
     if (own.some(isSuccess) || 2 * refusals.length <= own.length) return [];
     const watchedMs = own.at(-1)!.atMs - own[0]!.atMs;
     const message = `${name} served no call (${refusals.at(-1)}), although there had been no ` +

@@ -2,6 +2,7 @@
 // first fault. A share does not depend on the speed of the machine, as a rate of calls would.
 
 import type { Fault } from "../types.ts";
+import { LIBRARY_ERROR } from "../workloads/module/errors.ts";
 import type { RecordedCall, Violation } from "../workloads/types.ts";
 import { withoutConflicts } from "./availability.ts";
 import type { CoverageCheck } from "./coverage_checks.ts";
@@ -31,9 +32,12 @@ export function countWindowCalls(rate: number): number {
   return Math.min(WINDOW_CALLS.max, Math.max(WINDOW_CALLS.min, Math.round(rate / 4)));
 }
 
-/** Returns whether a busy machine alone can cause the error of a call. */
-export function isTimeout(error: string): boolean {
-  return /timed out|timeout|^504/i.test(error);
+/**
+ * Returns whether the error of a call shows that the system refused it. A busy machine alone can
+ * cause a timeout, and a workload that misuses its library can cause any error of that library.
+ */
+export function isRefusal(error: string): boolean {
+  return !/timed out|timeout|^504/i.test(error) && !error.startsWith(LIBRARY_ERROR);
 }
 
 export function isSuccess({ outcome }: RecordedCall): boolean {
@@ -96,7 +100,7 @@ export function checkSuccessRate(measured: SuccessRate): CoverageCheck {
 export function findCollapse(measured: SuccessRate, patienceMs: number): Violation[] {
   const { before, after, hasRecovered, watchedMs, errors } = measured;
   if (hasRecovered || watchedMs < patienceMs || after >= COLLAPSED * before) return [];
-  const refusals = errors.filter((error) => !isTimeout(error));
+  const refusals = errors.filter(isRefusal);
   if (2 * refusals.length <= errors.length) return [];
   const message = `${describe(measured)} (${refusals.at(-1)})`;
   return [{ anomaly: "no recovery", message, calls: [] }];

@@ -32,7 +32,7 @@ export function parseHosts(
   }
   if (!runsOnHosts(system)) {
     throw new UsageError(
-      `--hosts requires pontoon, etcd, a cmd: system or a module: got ${system}`,
+      `--hosts requires Pontoon, etcd, Redis, a cmd: system or a module: got ${system}`,
     );
   }
   if (nodes !== undefined && nodes !== hosts.length) {

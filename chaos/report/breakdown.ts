@@ -219,7 +219,7 @@ function bankTotals(record: RunRecord): string {
   const { yOf, labels } = scale([[0, BANK_TOTAL], ...points], number);
   const dots = points.map(([atMs, total]) =>
     `<circle cx="${xOf(record, atMs)}" cy="${yOf(total)}" r="2.5" fill="var(--${
-      total === BANK_TOTAL ? "ok" : "violated"
+      total === BANK_TOTAL ? "ok" : "violation"
     })"/>`
   );
   const lead = `The sum of the balances in each read. It must be ${BANK_TOTAL}.`;

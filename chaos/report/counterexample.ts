@@ -1,6 +1,7 @@
 // Presents a counterexample as a table: which node returned what and when, and why one response is
 // impossible.
 
+import type { CounterexampleCalls } from "../../checker/mod.ts";
 import type { CheckResult } from "../check/check.ts";
 import type { Fault } from "../types.ts";
 import type { RecordedCall } from "../workloads/types.ts";
@@ -20,6 +21,21 @@ export interface CounterexampleRow {
 
 export interface CounterexampleTable {
   readonly rows: readonly CounterexampleRow[];
+  /** Number of earlier calls that the table leaves out. */
+  readonly omitted: number;
+}
+
+/** Number of calls that the table has besides the cited ones. A counter's proof has all its writes. */
+const CALLS_MAX = 12;
+
+/** Returns the counterexample of the checker, or of a user's model. */
+function findCounterexample(
+  { verdict, operations, conclusion }: CheckResult,
+): CounterexampleCalls | undefined {
+  if (verdict?.counterexample === undefined) return conclusion?.counterexample;
+  const { operations: ids, blocked } = verdict.counterexample;
+  const toCall = (id: number) => operations[id]?.call ?? NaN;
+  return { calls: ids.map(toCall), blocked: toCall(blocked) };
 }
 
 function duration(ms: number): string {
@@ -41,17 +57,20 @@ export function buildCounterexampleTable(
   faults: readonly Fault[],
   cited: readonly number[] = [],
 ): CounterexampleTable | undefined {
-  const { verdict, operations } = judgement;
-  const counterexample = verdict?.counterexample;
+  const counterexample = findCounterexample(judgement);
   if (counterexample === undefined) return undefined;
   const byPlace = new Map(calls.map((recorded) => [recorded.call, recorded]));
-  const callOf = (id: number) => byPlace.get(operations[id]?.call ?? NaN);
-  const reported = counterexample.operations.map(callOf).filter((call) => call !== undefined);
-  const wrong = callOf(counterexample.blocked);
-  if (reported.length < counterexample.operations.length || wrong === undefined) return undefined;
+  const reported = counterexample.calls.flatMap((place) => byPlace.get(place) ?? []);
+  const wrong = byPlace.get(counterexample.blocked);
+  if (reported.length < counterexample.calls.length || wrong === undefined) return undefined;
   // The table also has the calls that the headline cites.
-  const shown = new Set([...reported, ...cited.flatMap((place) => byPlace.get(place) ?? [])]);
+  const shown = new Set([
+    ...reported.slice(-CALLS_MAX),
+    wrong,
+    ...cited.flatMap((place) => byPlace.get(place) ?? []),
+  ]);
   return {
+    omitted: reported.filter((call) => !shown.has(call)).length,
     rows: [...shown].sort((a, b) => a.atMs - b.atMs).map((call) => ({
       atMs: call.atMs,
       node: call.node,
@@ -73,6 +92,6 @@ export function buildCounterexampleTable(
 }
 
 /** Returns the heading of the table. */
-export function counterexampleTitle({ rows }: CounterexampleTable): string {
-  return `${counted(rows.length, "call")} that cannot be linearized`;
+export function counterexampleTitle({ rows, omitted }: CounterexampleTable): string {
+  return `${counted(rows.length + omitted, "call")} that cannot be linearized`;
 }

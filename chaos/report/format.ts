@@ -12,8 +12,9 @@ export function listed(items: readonly string[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
 
-export function verdictWord(valid: Valid): "Passed" | "Violated" | "Unknown" {
-  return valid === true ? "Passed" : valid === false ? "Violated" : "Unknown";
+/** Returns the word that the terminal has for a verdict. In lower case, it is also a CSS class. */
+export function verdictWord(valid: Valid): "Held" | "Violation" | "Unknown" {
+  return valid === true ? "Held" : valid === false ? "Violation" : "Unknown";
 }
 
 const SYSTEM_NAMES: Readonly<Record<string, string>> = {
@@ -92,7 +93,7 @@ export function formatVerdict(record: RunRecord): string {
     : verdict?.verdict === "unknown" && holds !== undefined
     ? ` are ${holds}`
     : ` are ${property === "correct" ? "linearizable" : property}`;
-  return `${system} passed: ${what}${shown}, ${faultsText(record)}${led}.`;
+  return `${system} held: ${what}${shown}, ${faultsText(record)}${led}.`;
 }
 
 export function formatTitle({ options }: Pick<RunRecord, "options">): string {

@@ -29,7 +29,7 @@ export function shortOutput(call: RecordedCall): string {
   if (outcome === undefined) return "no response";
   if (outcome.type !== "ok") return outcome.error;
   const { output } = outcome;
-  if (output === null) return "done";
+  if (output === null) return call.isRead ? "null" : "done";
   const text = typeof output === "object" && !Array.isArray(output)
     ? Object.entries(output as Record<string, unknown>).filter(([name]) => name !== "results")
       .map(([name, value]) => `${name} ${JSON.stringify(value)}`).join(", ")

@@ -19,8 +19,8 @@ export const LOGO =
   `4 1.2" opacity=".45"/></svg>`;
 
 const SIGNS: Readonly<Record<string, string>> = {
-  passed: "M3.2 8.4l3 3 6.2-6.6",
-  violated: "M4 4l8 8M12 4l-8 8",
+  held: "M3.2 8.4l3 3 6.2-6.6",
+  violation: "M4 4l8 8M12 4l-8 8",
   unknown: "M8 3.6v5.2M8 12v.2",
 };
 

@@ -45,7 +45,7 @@ function why(data: ReportData): string {
   const items = (anomalies.examples ?? []).map((text) => `<li>${escapeHtml(text)}</li>`);
   const illegal = checker?.verdict === "illegal" ? " The history cannot be linearized." : "";
   return box(
-    "violated",
+    "violation",
     "Anomalies",
     escapeHtml(formatAnomalyCounts(anomalies) + illegal) +
       (items.length === 0 ? "" : `<ul>${items.join("")}</ul>`),
@@ -95,7 +95,13 @@ function account({ account }: ReportData): string {
     }</td><td>${escapeHtml(answered)}</td><td>${escapeHtml(note)}</td></tr>`
   ).join("\n");
   return `<h2>${escapeHtml(counterexampleTitle(account))}</h2>
-<p class="lead">Minimal counterexample: these calls alone contradict each other.</p>
+<p class="lead">${
+    account.omitted
+      ? `The last calls of the counterexample. The checker’s chart has all ${
+        account.rows.length + account.omitted
+      }.`
+      : "Minimal counterexample: these calls alone contradict each other."
+  }</p>
 <div class="card scroll"><table id="account"><thead><tr><th class="num">At</th><th>Node</th><th class="num">Client</th>
 <th>Request</th><th>Response</th><th>Explanation</th></tr></thead><tbody>${rows}</tbody></table></div>`;
 }
@@ -118,10 +124,10 @@ function proof(data: ReportData, checkerPage: string | undefined): string {
   }</h2>
 <p class="lead">${
     violated
-      ? "A minimal part of the history that cannot be linearized, found and verified by knossos-ts."
+      ? "The part of the history that cannot be linearized, as found by knossos-ts."
       : valid === false
       ? "The line through the dots is an order that the model accepts. The violation was found by another check and is described at the top of this page."
-      : "Each row shows one client’s operations. The line through the dots is an order that explains every response. " +
+      : "Each row shows one client’s operations on the selected key. The line through the dots is an order that explains every response. " +
         "Hover to see the state after each operation."
   }</p>
 <div class="card"><iframe class="proof" id="proof" title="The checker’s page"></iframe></div>
@@ -135,7 +141,7 @@ function faults(data: ReportData): string {
       escapeHtml(kind)
     }</b></td><td>${escapeHtml(targets.join(", "))}</td><td class="num">${
       seconds(to - from)
-    }</td><td><span class="mark ${bit ? "passed" : "unknown"}">${sign(bit ? "passed" : "unknown")}${
+    }</td><td><span class="mark ${bit ? "held" : "unknown"}">${sign(bit ? "held" : "unknown")}${
       bit ? "took effect" : "had no effect"
     }</span></td><td>${escapeHtml(detail)}</td></tr>`
   ).join("\n");
@@ -147,14 +153,14 @@ function faults(data: ReportData): string {
 
 function gates(data: ReportData): string {
   const rows = data.results.gates.map(({ name, passed, detail }) =>
-    `<tr><td><span class="mark ${passed ? "passed" : "unknown"}">${
-      sign(passed ? "passed" : "unknown")
+    `<tr><td><span class="mark ${passed ? "held" : "unknown"}">${
+      sign(passed ? "held" : "unknown")
     }${passed ? "passed" : "failed"}</span></td><td>${escapeHtml(name)}</td><td>${
       escapeHtml(detail)
     }</td></tr>`
   ).join("\n");
   return `<h2>Coverage checks</h2>
-<p class="lead">A run passes only if all of these checks pass. Otherwise its verdict is “unknown”, unless it found a violation.</p>
+<p class="lead">A run holds only if all of these checks pass. Otherwise its verdict is “unknown”, unless it found a violation.</p>
 <div class="card scroll"><table><tbody>${rows}</tbody></table></div>`;
 }
 

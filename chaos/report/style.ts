@@ -7,13 +7,13 @@ export const STYLE = `
 :root { color-scheme: light dark;
   --text: #14171f; --dim: #5d6675; --faint: #8b93a1; --page: #f6f6f3; --panel: #ffffff; --line: #e3e4e0;
   --track: #f0f1ee; --ok: #1f7a5c; --ok-soft: #3fa583; --fail: #7d8594; --info: #d99a1c;
-  --passed: #1f7a5c; --violated: #c81e4a; --unknown: #b26b00; --accent: #3454d1; --shade: #7a3fb0;
+  --held: #1f7a5c; --violation: #c81e4a; --unknown: #b26b00; --accent: #3454d1; --shade: #7a3fb0;
   --node0: #3454d1; --node1: #0f8a8a; --node2: #7a5a44; --node3: #1673a6; --node4: #2b3a80; --node5: #4f6d7a;
   --node6: #54473d; --p50: #14171f; --p95: #24508f; --p99: #4f9fe0; --shadow: 0 1px 2px #1417, 0 12px 32px #1411; }
 @media (prefers-color-scheme: dark) { :root {
   --text: #e8eaef; --dim: #9aa3b2; --faint: #717a89; --page: #0e1116; --panel: #161a21; --line: #272d37;
   --track: #1d222b; --ok: #45c79b; --ok-soft: #2f9b78; --fail: #8b94a5; --info: #e0ac3f;
-  --passed: #45c79b; --violated: #ff5c82; --unknown: #f0b34a; --accent: #8ea4ff; --shade: #c39af0;
+  --held: #45c79b; --violation: #ff5c82; --unknown: #f0b34a; --accent: #8ea4ff; --shade: #c39af0;
   --node0: #8ea4ff; --node1: #48c9c9; --node2: #c9a88f; --node3: #5cb8ec; --node4: #c0caff; --node5: #9cc0cf;
   --node6: #d6c8bc; --p50: #f2f4f8; --p95: #a9c8f5; --p99: #4f9fe0; --shadow: 0 1px 2px #0007, 0 12px 32px #0005; } }
 * { box-sizing: border-box; }
@@ -32,7 +32,7 @@ h2 + .lead { color: var(--dim); margin: 0 0 14px; max-width: 88ch; }
 .verdict { display: inline-flex; align-items: center; gap: 8px; font-weight: 640; font-size: 14px; color: #fff;
   background: var(--tone); border-radius: 99px; padding: 4px 14px 4px 9px; margin-top: 26px; }
 @media (prefers-color-scheme: dark) { .verdict { color: #0e1116; } }
-.passed { --tone: var(--passed); } .violated { --tone: var(--violated); } .unknown { --tone: var(--unknown); }
+.held { --tone: var(--held); } .violation { --tone: var(--violation); } .unknown { --tone: var(--unknown); }
 .sub { color: var(--dim); margin: 0; }
 .why { margin: 22px 0 0; padding: 14px 18px; border: 1px solid color-mix(in srgb, var(--tone) 45%, var(--line));
   border-left: 4px solid var(--tone); border-radius: 6px 12px 12px 6px; background: var(--panel); max-width: 100ch;
@@ -50,7 +50,7 @@ h2 + .lead { color: var(--dim); margin: 0 0 14px; max-width: 88ch; }
 .key i { width: 10px; height: 10px; border-radius: 3px; background: var(--c); flex: none; }
 .key i.line { height: 3px; width: 16px; border-radius: 2px; } .key i.shade { background: color-mix(in srgb, var(--shade) 22%,
   transparent); border-radius: 2px; } .key i.vote { width: 0; height: 12px; border-left: 2px dashed var(--accent);
-  border-radius: 0; background: none; } .key i.wrong { background: none; border: 2px solid var(--violated); }
+  border-radius: 0; background: none; } .key i.wrong { background: none; border: 2px solid var(--violation); }
 button, .chip, select, input { font: inherit; color: inherit; }
 .chip { font-size: 13px; border: 1px solid var(--line); border-radius: 99px; padding: 2px 11px; background: var(--panel);
   cursor: pointer; color: var(--dim); } .chip[aria-pressed=true] { color: var(--text); border-color: var(--faint);
@@ -72,7 +72,7 @@ tbody tr:last-child td { border-bottom: 0; } td.num { text-align: right; white-s
 td.nowrap { white-space: nowrap; }
 .mark { display: inline-flex; align-items: center; gap: 6px; font-weight: 560; color: var(--tone); white-space: nowrap; }
 .scroll { overflow-x: auto; }
-tr.impossible td { background: color-mix(in srgb, var(--violated) 10%, transparent); font-weight: 560; }
+tr.impossible td { background: color-mix(in srgb, var(--violation) 10%, transparent); font-weight: 560; }
 .proof { border: 0; width: 100%; height: 640px; display: block; background: var(--panel); }
 .again { display: flex; gap: 12px; align-items: flex-start; padding: 14px 16px; } .again code { flex: 1; overflow-wrap: anywhere; }
 .files { display: flex; flex-wrap: wrap; gap: 4px 18px; padding: 12px 16px; border-top: 1px solid var(--line); font-size: 14px; }

@@ -15,7 +15,7 @@ import { escapeHtml } from "./html.ts";
 
 /** Maps the colours of the checker's page to those of the report. */
 const STYLE = `${CYCLE_STYLE}
-#cycle { padding: 16px 16px 0; --stripe: var(--track); --mark: var(--accent); --bad: var(--violated);
+#cycle { padding: 16px 16px 0; --stripe: var(--track); --mark: var(--accent); --bad: var(--violation);
   --done: var(--ok); --open: var(--info); }
 #transactions td:has(pre) { width: 58%; }
 #transactions pre { margin: 0; white-space: pre-wrap; overflow-wrap: anywhere; font-size: 12.5px; }`;

@@ -8,12 +8,15 @@ import type { RecordedCall } from "../workloads/types.ts";
 export class BypassWatch {
   readonly #system: System;
   readonly #source: Traits["source"];
+  /** True if a client may do its own routing, so that its calls prove nothing about the links. */
+  readonly #mayRoute: boolean;
   readonly #cuts: CutPeriod[] = [];
   /** Description of a connection between nodes that avoids its link. */
   #connection: string | undefined;
   #search: Promise<void> | undefined;
 
-  constructor(system: System, { source }: Traits) {
+  constructor(system: System, { source }: Traits, opensClients = false) {
+    this.#mayRoute = source === "module" || opensClients;
     this.#system = system;
     this.#source = source;
   }
@@ -22,8 +25,7 @@ export class BypassWatch {
   inspect({ kind, targets }: Fault, fromMs: number, toMs: number): void {
     const isProxied = this.#system.links?.net === "proxy";
     if (this.#source === "built-in" || !isProxied || kind === "clients") return;
-    // A module's client may do its own routing, so its calls prove nothing about the links.
-    if (this.#source === "program" && kind.startsWith("partition")) {
+    if (!this.#mayRoute && kind.startsWith("partition")) {
       this.#cuts.push({ links: targets, fromMs, toMs });
     }
     // Reading the socket table can take seconds, so it must not delay the heal.

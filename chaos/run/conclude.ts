@@ -4,7 +4,7 @@
 import { seededRandom } from "../base/random.ts";
 import { type CheckResult, checkRunInWorker } from "../check/check.ts";
 import { listGoodputFigures } from "../check/goodput.ts";
-import { judgeRun } from "../check/judge.ts";
+import { judgeRun, judgeWithoutModules, type Observations } from "../check/judge.ts";
 import { readNodeLogs, snapshotsSent } from "../check/node_logs.ts";
 import type { RunRecord } from "../check/run_record.ts";
 import { listCalled } from "../check/service_history.ts";
@@ -12,6 +12,7 @@ import { formatCommand } from "../options.ts";
 import type { NodeExit, Statistic, System } from "../types.ts";
 import { selectPart } from "../workloads/combined.ts";
 import { findWorkload } from "../workloads/mod.ts";
+import type { WorkloadError } from "../workloads/module/host_process.ts";
 import type { RecordedCall, WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
 import type { Driven } from "./drive.ts";
 import type { Prepared } from "./prepare.ts";
@@ -94,12 +95,13 @@ export async function conclude(
     options.workload,
     log.cancelled,
   );
+  const workloadError = await run.end?.().then(() => undefined, (cause: WorkloadError) => cause);
   const logs = readNodeLogs(logFolder);
   const elections = log.observer?.elections ?? [];
   const damaged = prepared === undefined ? [] : listDamagedNodes(prepared);
   const loads = [prepared?.coldData, prepared?.readReplicas].filter((load) => load !== undefined);
   const interrupted = log.interrupted();
-  const verdict = judgeRun({
+  const observed: Observations = {
     ...{ options, nodes, calls, faults, elections, logs, checked, bypass, interrupted, problem },
     called: listCalled(options, system?.nodes ?? []),
     hostLoss,
@@ -119,11 +121,14 @@ export async function conclude(
         [run.waived?.(evidence)],
       recovered?.waived,
     ].filter((waivers) => waivers !== undefined),
-  });
+  };
+  const verdict = judgeRun(observed);
   const wrongMs = findViolationTimeMs(verdict.judgement, calls);
   return {
     ...{ options, elapsedMs, nodes, calls, faults, elections, interrupted },
     ...verdict,
+    ...workloadError && { workloadError, valid: "unknown", reason: workloadError.message },
+    ...workloadError?.isOfCheck !== false && { runnerVerdict: judgeWithoutModules(observed) },
     name: log.name,
     command: formatCommand(options),
     startedAt: log.startedAt,

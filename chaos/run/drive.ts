@@ -90,7 +90,7 @@ async function injectFaults(
   stopped: () => boolean,
 ): Promise<void> {
   const { log, options, system, nemeses, run, clients, readOnly, bypass, patience } = prepared;
-  const { traits } = prepared;
+  const { traits, workload } = prepared;
   const isSequential = options.schedule === "sequential";
   const meanMs = options.maelstrom?.faultIntervalMs;
   const aimed = clients.createAimedCalls(stopped);
@@ -121,9 +121,12 @@ async function injectFaults(
     beforeStrike: (nemesis) => fillWithTransfers(run, nemesis),
     onTurnEnd: (nemesis) => clock.faultEnded(nemesis),
     // A user's command may be only a client of the real server, as `docker start` is. A built-in
-    // system is started directly, and its gateway may send a stopped node's calls to another node.
+    // system is started directly, and its gateway may send a stopped node's calls to another node,
+    // as a client library may.
     listAnswering: (targets, sinceMs) =>
-      traits.source === "built-in" ? [] : listAnswering(log.calls, targets, sinceMs - log.originMs),
+      traits.source === "built-in" || workload.opensClients
+        ? []
+        : listAnswering(log.calls, targets, sinceMs - log.originMs),
     beforeHeal: (fault, sinceMs) => {
       const { layer } = nemeses.find(({ name }) => name === fault.kind)!;
       if (layer === "links") bypass.inspect(fault, sinceMs - log.originMs, log.now());
@@ -181,7 +184,7 @@ async function awaitReplicas(system: System, stopped: () => boolean): Promise<vo
 
 /** Holds a fault on the leader until another node acknowledges a write. */
 async function holdUntilFailover(
-  { log, options, system, traits, patience }: Prepared,
+  { log, options, system, traits, patience, workload }: Prepared,
   { node, afterMs = 0 }: Deposed,
   stopped: () => boolean,
 ): Promise<Failover | undefined> {
@@ -195,8 +198,9 @@ async function holdUntilFailover(
     now: log.now,
     // Another fault may take away the majority.
     stopped: () => stopped() || faults.length > count,
-    // A write to another partition shows nothing.
-    stillLeads: () => traits.isPartitioned && log.leader === node.name,
+    // A write shows nothing if it went to another partition, or a library sent it to the old leader.
+    stillLeads: () =>
+      (traits.isPartitioned || workload.opensClients === true) && log.leader === node.name,
     hasSuccessor: () => (log.leader ?? node.name) !== node.name,
   });
 }

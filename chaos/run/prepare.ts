@@ -77,7 +77,7 @@ const SNAPSHOT_FLAGS = ["--snapshot-log-bytes", "1048576"];
  *
  * @param root the checkout to run Pontoon from, if it is not this one
  */
-export function createRunSystem(
+export async function createRunSystem(
   options: RunOptions,
   dir: string,
   root: string | undefined,
@@ -86,10 +86,12 @@ export function createRunSystem(
   const { consistency, readReplicas = 0 } = options;
   // The faults of the user and of the system need no setup.
   const nemeses = options.nemeses.filter((name) => NEMESIS_NAMES.includes(name));
+  await findWorkload(options.workload, { consistency }).load?.();
+  // A module's definition is complete only once it has been loaded.
   const workload = findWorkload(options.workload, { consistency });
   const { proxy, faulty, spares, mayCutPower } = requiredSetup(findNemeses(nemeses));
   const named = findNemeses(nemeses.filter((name) => name !== "all"));
-  return createSystem({
+  return await createSystem({
     name: options.system,
     nodes: options.nodes,
     seed: options.seed,
@@ -99,7 +101,7 @@ export function createRunSystem(
     faulty,
     spares,
     readReplicas,
-    redis: workload.needs.includes("frontends"),
+    redis: workload.needs.includes("frontends") || workload.opensClients,
     program: options,
     consistency,
     settings: options.settings,
@@ -141,7 +143,6 @@ async function startSystem(log: RunLog, system: System, variant: WorkloadVariant
     await describeEnvironment(),
     mutant && { mutant },
   );
-  await workload.load?.();
   const beganMs = performance.now();
   await system.start();
   return performance.now() - beganMs;
@@ -229,7 +230,8 @@ export async function prepare(
       nodes,
       concurrency: options.concurrency,
       rate: options.rate,
-      habit: options.clients,
+      habit: workload.opensClients && options.clients === "mixed" ? "stick" : options.clients,
+      awaitsCalls: workload.opensClients,
       random: seededRandom(seed + 1),
       runId: `chaos-${seed}-${Date.now()}`,
       interrupted: log.interrupted,
@@ -240,7 +242,7 @@ export async function prepare(
     run,
     log.recorder,
   );
-  const bypass = new BypassWatch(system, traits);
+  const bypass = new BypassWatch(system, traits, workload.opensClients);
   let isClosed = false;
   const watched = observer.watch(() => isClosed);
   return {

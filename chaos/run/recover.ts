@@ -10,7 +10,7 @@ import { classify } from "../check/anomalies.ts";
 import { checkPartCounts, describeOutages, measureOutages } from "../check/coverage_checks.ts";
 import { describeRefusals, findPortClash, probeService, type Refusal } from "../check/recovery.ts";
 import { findMissingService, listCalled } from "../check/service_history.ts";
-import { countWindowCalls, isTimeout, measureSuccessRate } from "../check/success_rate.ts";
+import { countWindowCalls, isRefusal, measureSuccessRate } from "../check/success_rate.ts";
 import { shortInput } from "../report/format_call.ts";
 import { UnservedCallError } from "../workloads/clients.ts";
 import { toOperations } from "../workloads/operations.ts";
@@ -246,7 +246,7 @@ async function proveUnserved(
   if (!(again instanceof UnservedCallError)) throw cause;
   // A standby's refusal proves nothing if the primary's attempt in the same round timed out.
   const lastRound = [...errors, ...again.errors].slice(-system.nodes.length);
-  if (lastRound.some(isTimeout) || errors.slice(-system.nodes.length).some(isTimeout)) throw cause;
+  if (![...lastRound, ...errors.slice(-system.nodes.length)].every(isRefusal)) throw cause;
   const lastError = lastRound.at(-1);
   const seconds = Math.round((failingMs + restMs) / 1000);
   return {

@@ -116,8 +116,8 @@ export async function run(options: RunOptions, hooks: RunHooks): Promise<RunReco
     ? await startWatchdog(lastWords, log.cancelled)
     : undefined;
   const record = await conclude(log, execution, `${hooks.out}/nodes`);
-  await execution.prepared?.run.end?.();
   log.phase = "writing the report";
   writeReport(record, hooks.out);
+  if (record.workloadError !== undefined) throw record.workloadError;
   return record;
 }

@@ -1,10 +1,11 @@
 // Address layout and command line of the gateway process, for systems that do not speak the key
 // API.
 
+import type { Endpoint } from "../types.ts";
 import { takePorts } from "./ports.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
 import type { Command } from "./node_process.ts";
-import type { Layout } from "./network_layout.ts";
+import { findEndpoint, type Layout, type NodeLocation } from "./network_layout.ts";
 
 /** One node's gateway: its listen address, and the target that is passed to its store. */
 export interface Front {
@@ -23,8 +24,13 @@ export function gatewayCommand(store: string, fronts: readonly Front[]): Command
 
 /**
  * Returns a layout in which clients reach each node through a gateway, and the gateways' settings.
+ *
+ * @param locate returns the addresses at which a user's workload reaches a node itself
  */
-export function withGateways(layout: Layout): {
+export function withGateways(
+  layout: Layout,
+  locate: (place: NodeLocation) => Endpoint = findEndpoint,
+): {
   readonly layout: Layout;
   readonly fronts: readonly Front[];
 } {
@@ -33,7 +39,11 @@ export function withGateways(layout: Layout): {
   return {
     layout: {
       ...layout,
-      locations: layout.locations.map((place, i) => ({ ...place, clientHttp: listen(i) })),
+      locations: layout.locations.map((place, i) => ({
+        ...place,
+        clientHttp: listen(i),
+        endpoint: locate(place),
+      })),
     },
     fronts: layout.locations.map(({ clientHttp }, i) => ({
       listen: listen(i),

@@ -1,8 +1,8 @@
 // Implements `SystemNode` from a node's addresses and paths (`NodeLocation`) and its process controller.
 
-import type { SystemNode } from "../types.ts";
+import type { Endpoint, SystemNode } from "../types.ts";
 import type { NodeControl } from "./node_process.ts";
-import type { NodeLocation } from "./network_layout.ts";
+import { findEndpoint, type NodeLocation } from "./network_layout.ts";
 
 export class ManagedNode<Control extends NodeControl = NodeControl> implements SystemNode {
   readonly place: NodeLocation;
@@ -24,6 +24,10 @@ export class ManagedNode<Control extends NodeControl = NodeControl> implements S
 
   get directHttp(): string {
     return this.place.http;
+  }
+
+  get endpoint(): Endpoint {
+    return findEndpoint(this.place);
   }
 
   get dataDir(): string {

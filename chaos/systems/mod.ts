@@ -34,7 +34,7 @@ import { outlineFaults } from "./module/declarations.ts";
 import { describeModule, type ModuleDescription, moduleKind } from "./module/system.ts";
 import { withMachines } from "./external_faults.ts";
 import { faketimeObstacle } from "./faketime.ts";
-import { pontoon } from "./pontoon.ts";
+import { pontoon, REDIS_PORTS, withSentinelPorts } from "./pontoon.ts";
 import { viaFrontend } from "./pontoon_frontends.ts";
 import {
   CAPABILITIES,
@@ -162,18 +162,19 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
   if (name === "pontoon" || name === "pontoon-deno-kv" || name === "pontoon-redis") {
     const readReplicas = Array.from({ length: options.readReplicas ?? 0 }, (_, i) => `e${i + 1}`);
     const nodeKind = pontoon(
-      { faulty: faulty || mayCutPower, root, flags, redis, readReplicas },
+      { faulty: faulty || mayCutPower, root, flags, readReplicas },
       names,
     );
     const all = [...namesOf(nodes + spares), ...readReplicas];
-    return name === "pontoon"
-      ? { kind: plainly(nodeKind), names: all, nodes, shape: { framed: true } }
-      : {
-        kind: (plain) => viaFrontend(name, nodeKind, plain),
-        names,
-        nodes,
-        shape: { framed: true },
-      };
+    const place = name === "pontoon"
+      ? plainly(nodeKind)
+      : (plain: Layout) => viaFrontend(name, nodeKind, plain);
+    return {
+      kind: (plain) => place(withSentinelPorts(plain)),
+      names: name === "pontoon" ? all : names,
+      nodes,
+      shape: { framed: true, directPorts: redis || name === "pontoon-redis" ? REDIS_PORTS : [] },
+    };
   }
   if (name === "deno-kv") {
     return {
@@ -192,7 +193,8 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
       (plain) => externalKind(foreign, plain, { settings, mayCutPower }),
       externalCapabilities(foreign),
     );
-    return { kind, names, nodes, shape: foreign.links ?? {}, advertisesAddresses: !foreign.links };
+    const shape = { ...foreign.links, directPorts: foreign.ports };
+    return { kind, names, nodes, shape, advertisesAddresses: !foreign.links };
   }
   if (builtIn !== undefined || isModulePath(name)) {
     const path = builtIn?.path ?? name;
@@ -204,6 +206,7 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
         settings,
         signal,
         isRemote,
+        isHttp: builtIn === undefined,
       });
       const versions = () => Promise.resolve(builtIn?.versions() ?? {});
       return { ...made, kind: { ...made.kind, name, versions } };
@@ -235,7 +238,7 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
 /** Returns whether the nodes of the system `name` can run on hosts. */
 export function runsOnHosts(name: string): boolean {
   return name.startsWith(COMMAND_PREFIX) || isModulePath(name) ||
-    ["pontoon", "etcd", ...BUGGY_SYSTEMS].includes(name);
+    /^(pontoon|etcd|redis-|wrong-)/.test(name);
 }
 
 /** Returns why the clocks of the system `name` cannot be skewed, if that is known in advance. */

@@ -3,7 +3,7 @@
 
 import type { ProxiedLink } from "../../scripts/support/link_proxy/messages.ts";
 import { split } from "../../scripts/support/ports.ts";
-import type { Link } from "../types.ts";
+import type { Endpoint, Link } from "../types.ts";
 import { takePorts } from "./ports.ts";
 
 /** Addresses and paths of one node. */
@@ -20,8 +20,10 @@ export interface NodeLocation {
   readonly peerListen: string;
   /** Address at which clients reach the HTTP API. */
   readonly clientHttp: string;
-  /** Additional listen ports, by the names in `LinkShape.ports`. */
+  /** Additional listen ports, by their names in `LinkShape`. */
   readonly ports?: Readonly<Record<string, number>>;
+  /** The node's own addresses, if they are not `clientHttp` and `ports`. */
+  readonly endpoint?: Endpoint;
   readonly dataDir: string;
   readonly logFile: string;
 }
@@ -36,6 +38,10 @@ export interface Layout {
 }
 
 export { split };
+
+export function findEndpoint({ endpoint, clientHttp, ports = {} }: NodeLocation): Endpoint {
+  return endpoint ?? { address: clientHttp, ports, isHttp: true };
+}
 
 /** Link endpoint that represents all clients. */
 export const CLIENT = "client";
@@ -55,6 +61,8 @@ export interface LinkShape {
   readonly peersByHttp?: boolean;
   /** Names of additional ports of each node. Peers reach them over the same links. */
   readonly ports?: readonly string[];
+  /** Names of additional ports that no proxy intercepts, so that a node can announce them. */
+  readonly directPorts?: readonly string[];
   /** Set if all peers dial one address per node. The HTTP header identifies the dialler. */
   readonly dialler?: { readonly header: string; readonly valueOf: (peer: string) => string };
 }
@@ -120,7 +128,10 @@ export function loopbackLayout(
     peer: peerOf(name),
     peerListen: peerListenOf(name),
     clientHttp: dialAddress(CLIENT, name),
-    ports: Object.fromEntries(extras.map((port) => [port, split(extraAddress(name, port)).port])),
+    ports: Object.fromEntries([
+      ...extras.map((port) => [port, split(extraAddress(name, port)).port]),
+      ...(shape.directPorts ?? []).map((port) => [port, takePorts(1)[0]!]),
+    ]),
     dataDir: `${dir}/${name}`,
     logFile: `${dir}/${name}.log`,
   }));
@@ -154,7 +165,8 @@ export function networkLayout(
       peerListen: peer,
       clientHttp: http,
       ports: Object.fromEntries(
-        (network.ports ?? []).map((port, i) => [port, FIRST_EXTRA_PORT + i]),
+        [...network.ports ?? [], ...network.directPorts ?? []]
+          .map((port, i) => [port, FIRST_EXTRA_PORT + i]),
       ),
       dataDir: network.locateData?.(name) ?? `${dir}/${name}`,
       logFile: `${dir}/${name}.log`,

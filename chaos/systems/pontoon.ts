@@ -3,12 +3,11 @@
 
 import { NODE_V8_FLAGS } from "../../scripts/support/node_flags.ts";
 import { nodeScript } from "../../scripts/support/node_script.ts";
-import { takePorts } from "./ports.ts";
 import type { PartitionStatus } from "../types.ts";
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, ROOT } from "./deno_command.ts";
 import { FaultyMachines } from "./faulty_machines.ts";
-import type { Layout, NodeLocation } from "./network_layout.ts";
+import { type Layout, type NodeLocation, split } from "./network_layout.ts";
 import { clusterView } from "./pontoon_api.ts";
 import { PontoonMembership } from "./pontoon_members.ts";
 import { CAPABILITIES } from "./capabilities.ts";
@@ -21,8 +20,6 @@ export interface PontoonOptions {
   readonly root?: string;
   /** Additional flags for every node. */
   readonly flags?: readonly string[];
-  /** If true, every node also listens for Redis clients. */
-  readonly redis?: boolean;
   /** Names of the nodes that join as read replicas. */
   readonly readReplicas?: readonly string[];
 }
@@ -63,17 +60,29 @@ function nodeArgs(
   ];
 }
 
+/** The additional ports of a node whose Redis frontend is open. */
+export const REDIS_PORTS: readonly string[] = ["redis", "cluster"];
+
+function listRedisFlags({ http, ports: { redis, cluster } = {} }: NodeLocation): string[] {
+  if (redis === undefined) return [];
+  const { host } = split(http);
+  return ["--redis", `${host}:${redis}`, "--redis-cluster", `${host}:${cluster}`];
+}
+
+/** Names each Redis port `sentinel` too, because it also serves Sentinel's clients. */
+export function withSentinelPorts(layout: Layout): Layout {
+  const locations = layout.locations.map((place) => {
+    const sentinel = place.ports?.redis;
+    return sentinel === undefined ? place : { ...place, ports: { ...place.ports, sentinel } };
+  });
+  return { ...layout, locations };
+}
+
 /** Returns the `SystemKind` for Pontoon. `first` names the initial members. */
 export function pontoon(options: PontoonOptions, first: readonly string[]): SystemKind {
   const { root = ROOT, faulty, flags = [] } = options;
   const path = faulty ? "chaos/faulty/node.ts" : "src/main.ts";
   const script = root === ROOT ? nodeScript(path) : `${root}${path}`;
-  const redisPorts = new Map<string, number>();
-  const redisFlags = ({ name, http }: NodeLocation) => {
-    if (!options.redis) return [];
-    if (!redisPorts.has(name)) redisPorts.set(name, takePorts(1)[0]!);
-    return ["--redis", http.replace(/\d+$/, String(redisPorts.get(name)))];
-  };
   return {
     name: "pontoon",
     features: CAPABILITIES.pontoon.features,
@@ -88,7 +97,7 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
         script,
         [
           ...nodeArgs(place, layout, first, joining),
-          ...redisFlags(place),
+          ...listRedisFlags(place),
           ...options.readReplicas?.includes(place.name) ? ["--role", "read-replica"] : [],
           ...flags,
         ],

@@ -101,9 +101,9 @@ class CombinedRun implements WorkloadRun {
     return this.#tagLater(part, part.run.next(client));
   }
 
-  read(): Awaitable<Call> | undefined {
+  read(client?: number): Awaitable<Call> | undefined {
     const part = this.parts.find(({ run }) => run.read !== undefined);
-    const call = part?.run.read?.();
+    const call = part?.run.read?.(client);
     return call && this.#tagLater(part!, call);
   }
 
@@ -162,6 +162,7 @@ export function combineWorkloads(definitions: readonly WorkloadDefinition[]): Wo
     summary: "several workloads on disjoint keys",
     needs: [...new Set(definitions.flatMap(({ needs }) => needs))],
     kinds: [],
+    opensClients: definitions.some(({ opensClients }) => opensClients),
     partitions: Math.max(...definitions.map(({ partitions = 1 }) => partitions)),
     load: async () => void await Promise.all(definitions.map((one) => one.load?.())),
     start: (settings) => new CombinedRun(definitions, settings),

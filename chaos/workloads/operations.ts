@@ -22,3 +22,15 @@ export function toOperations(calls: readonly RecordedCall[]): Operation[] {
     }];
   });
 }
+
+/** Adds to each operation where and when it was called, which only reports need. */
+export function locateOperations(
+  operations: readonly Operation[],
+  calls: readonly RecordedCall[],
+): Operation[] {
+  const byPlace = new Map(calls.map((call) => [call.call, call]));
+  return operations.map((operation) => {
+    const { client, node, atMs, doneMs, attempts } = byPlace.get(operation.call) ?? {};
+    return { ...operation, client, node, calledMs: atMs, returnedMs: doneMs, attempts };
+  });
+}

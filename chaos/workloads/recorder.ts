@@ -58,6 +58,7 @@ export class Recorder {
       input: call.input,
       workload: call.workload,
       kind: call.kind,
+      client,
       node,
       timeMs: round(recorded.atMs),
       sequence: recorded.call,

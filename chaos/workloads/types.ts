@@ -5,6 +5,7 @@ import type {
   Anomaly,
   AnyModel,
   AnyNondeterministicModel,
+  CounterexampleCalls,
   Json,
   Operation,
 } from "../../checker/mod.ts";
@@ -138,6 +139,7 @@ export interface Conclusion {
   /** The checker's verdict and its HTML page, if the workload has run the checker itself. */
   readonly modelVerdict?: string;
   readonly page?: string;
+  readonly counterexample?: CounterexampleCalls;
 }
 
 /** One of the workloads of a run. */
@@ -184,7 +186,7 @@ export interface WorkloadRun {
   /** Returns the next call for a client. */
   next(client: number): Awaitable<Call>;
   /** Returns a read, for a client that only reads. Default: such a client calls `next`. */
-  read?(): Awaitable<Call> | undefined;
+  read?(client?: number): Awaitable<Call> | undefined;
   /** Returns the calls on a key that nothing else writes, for a nemesis. `after` must read it. */
   newKey?(isLarge: boolean): KeyCalls;
   /** Called with the outcome of every call. */
@@ -233,6 +235,8 @@ export interface WorkloadDefinition extends Workload {
   readonly kinds: readonly string[];
   /** Number of partitions to create, if the system is partitioned. Default: 1. */
   readonly partitions?: number;
+  /** True if the workload opens a library's clients, which may send a call to any node. */
+  readonly opensClients?: boolean;
   /** Returns why this installation cannot run the workload, if it cannot. */
   obstacle?(): string | undefined;
   /** Loads code that `start` needs and that would slow down the start of other workloads. */

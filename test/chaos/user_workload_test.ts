@@ -1,8 +1,7 @@
-// Tests of a user's workload without a cluster: outcomes, checks, and modules that throw or hang.
+// Tests of a user's workload without a cluster: outcomes, routes and checks.
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { checkWorkload } from "../../checker/mod.ts";
-import { HostProcess, WorkloadError } from "../../chaos/workloads/module/host_process.ts";
 import { performOperation } from "../../chaos/workloads/module/perform.ts";
 
 Deno.test("an operation has failed only if none of its calls can have changed anything", async () => {
@@ -41,8 +40,27 @@ Deno.test("an operation has failed only if none of its calls can have changed an
   await assertRejects(() => decide(({ client }) => client.missing()), TypeError);
   await assertRejects(
     () => decide(({ request }) => request("GET", "/200", { json: 1 })),
-    TypeError,
+    Error,
+    "body",
   );
+});
+
+Deno.test("the key API goes to a system's gateway, and every other path to the system", async () => {
+  const serve = (respond) => Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, respond);
+  await using own = serve(() => new Response("own"));
+  await using front = serve(({ url }) =>
+    new Response("gateway", { status: /txn/.test(url) ? 501 : 200 })
+  );
+  const [address, gateway] = [own, front].map(({ addr }) => `127.0.0.1:${addr.port}`);
+  const perform = async ({ f }, node) => [(await node.request("POST", f)).text, node.port];
+  for (const [f, server] of [["/key/a", "gateway"], ["/v3/kv/put", "own"], ["/txn", "own"]]) {
+    const { outcome } = await performOperation({ perform }, { f }, {
+      name: "n1",
+      address,
+      gateway,
+    });
+    assertEquals(outcome.output, [server, own.addr.port]);
+  }
 });
 
 Deno.test("a history is judged by the model and the check, and is undecided without results", async () => {
@@ -70,43 +88,4 @@ Deno.test("a history is judged by the model and the check, and is undecided with
   assertStringIncludes(await judge({ check: () => [] }, [book(0, null, "info")]), "no operation");
   assertStringIncludes(await judge({ check: () => ["early"] }, [book(0, true)], false), "final");
   await assertRejects(() => judge({ check() {} }, [book(0, true)]), TypeError, "must return");
-});
-
-const BROKEN = [
-  ["perform: undefined", "import failed: its default export must have the function perform"],
-  ["check: undefined", "import failed: it needs the function check, or a model"],
-  ["*generate() {}", "generate failed: it must yield operations without end"],
-  ["perform() { null.x; }", 'perform of {"f":"a"} failed: Cannot read properties of null'],
-  ["perform: () => new Set()", "must be JSON: got a Set"],
-  ["perform: () => Deno.exit(0)", "its process exited with 0"],
-  ["perform: () => new Promise(() => {})", 'perform of {"f":"a"} did not finish within'],
-  ["perform() { for (;;); }", "did not finish within"],
-  ["check() { throw new Error('oops'); }", "check failed: oops (line 2)"],
-];
-
-Deno.test("a module that throws, exits or hangs gets an error that names the cause", async () => {
-  const dir = Deno.makeTempDirSync();
-  const use = async ([member, message], i) => {
-    const file = `${dir}/${i}.js`;
-    Deno.writeTextFileSync(
-      file,
-      `export default { kinds: ["a"], *generate() { for (;;) yield { f: "a" }; }, perform() {},
-        check: () => [], ${member} };`,
-    );
-    const host = new HostProcess(file);
-    const error = await assertRejects(async () => {
-      await host.ask("import", { keys: 1, seed: 1 });
-      const input = await host.ask("generate", {});
-      const timeoutMs = message.includes("finish") ? 200 : undefined;
-      await host.ask("perform", { input, name: "n1", address: "" }, timeoutMs);
-      await host.ask("check", { history: [{ type: "ok", input }], isComplete: true });
-    }, WorkloadError).finally(() => host.stop());
-    assertStringIncludes(error.message, `Cannot use the workload ${file}: `);
-    assertStringIncludes(error.message, message);
-  };
-  try {
-    await Promise.all(BROKEN.map(use));
-  } finally {
-    Deno.removeSync(dir, { recursive: true });
-  }
 });

@@ -1,7 +1,7 @@
 // Maelstrom's `txn-list-append` and `txn-rw-register` workloads. Multi-key transactions are checked
 // for dependency cycles, as in Elle.
 
-import { listViolations } from "../../workloads/cycle_anomalies.ts";
+import { listViolations } from "../../../checker/transactions/violations.ts";
 import {
   checkTransactions,
   type ConsistencyModel,

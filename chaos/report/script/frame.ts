@@ -109,7 +109,7 @@ export function makeFrame(
       drawLine(context, [px, 0], [px, bottom]);
     }
     context.setLineDash([]);
-    context.strokeStyle = colours.violated;
+    context.strokeStyle = colours.violation;
     context.globalAlpha = 0.75;
     for (const call of data.marks) {
       const px = Math.round(x(data.calls.at[call]!)) + 0.5;

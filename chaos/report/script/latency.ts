@@ -110,7 +110,7 @@ export function drawLatency(
     });
     context.stroke();
   });
-  context.strokeStyle = colours.violated;
+  context.strokeStyle = colours.violation;
   context.lineWidth = 2;
   for (const call of data.marks) {
     if (took[call] === null || took[call] === undefined) continue;

@@ -33,7 +33,7 @@ export function startReport(): void {
     const style = page.getComputedStyle(document.documentElement);
     const names = [
       ...["text", "dim", "faint", "panel", "line", "track", "ok", "fail", "info", "accent"],
-      ...["shade", "violated", "p50", "p95", "p99"],
+      ...["shade", "violation", "p50", "p95", "p99"],
       ...[0, 1, 2, 3, 4, 5, 6].map((i) => `node${i}`),
     ];
     shown.colours = Object.fromEntries(
@@ -202,9 +202,12 @@ export function startReport(): void {
     // Load the frame right after the page so that it can be printed. Until then, print styles hide
     // it.
     frame.addEventListener("load", () => {
-      const height = frame.contentDocument!.documentElement.scrollHeight;
-      if (frame.srcdoc === "" || height === 0) return;
-      frame.style.height = `${height}px`;
+      if (frame.srcdoc === "") return;
+      const root = frame.contentDocument!.documentElement;
+      // The chart's height follows the selection.
+      new page.ResizeObserver(() =>
+        page.requestAnimationFrame(() => frame.style.height = `${root.offsetHeight + 1}px`)
+      ).observe(root);
       frame.classList.add("loaded");
     });
     page.setTimeout(() => frame.srcdoc = JSON.parse(byId("proof-page").textContent), 0);

@@ -197,7 +197,7 @@ export function drawCalls(
     while (context.measureText(label).width > to - from - 8) label = `${label.slice(0, -2)}…`;
     context.fillText(label, from + 4, top + client[call]! * row + row / 2 + 0.5);
   }
-  context.strokeStyle = colours.violated;
+  context.strokeStyle = colours.violation;
   context.lineWidth = 2;
   for (const call of data.marks) {
     const from = x(at[call]!);

@@ -2,7 +2,7 @@
 // installed binaries, and a gateway translates the key API for each node.
 
 import type { DeclaredFault } from "../../system_module.ts";
-import type { Ability, Feature, TtlBehaviour } from "../../types.ts";
+import type { Ability, Endpoint, Feature, TtlBehaviour } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
 import { gatewayCommand, withGateways } from "../gateways.ts";
 import { describeNode, outlineFaults } from "../module/declarations.ts";
@@ -26,6 +26,10 @@ export interface ExternalSystem {
    * cannot be proxied, so that partitions require network namespaces.
    */
   readonly links?: LinkShape;
+  /** Names of each node's additional ports, which no proxy intercepts. */
+  readonly ports?: readonly string[];
+  /** Returns the addresses for a user's workload. Default: the node's client address, with HTTP. */
+  readonly endpoint?: (place: NodeLocation) => Endpoint;
   /**
    * Faults of the system's own, as a module declares them. The words that `whileStopped` returns
    * are added to the node's command, because that is built anew for each start.
@@ -70,11 +74,11 @@ function isFile(path: string): boolean {
 
 /** Builds the `SystemKind` and layout that run an external system behind gateways. */
 export function externalKind(
-  { name, features, leases, faults, nodes }: ExternalSystem,
+  { name, features, leases, faults, nodes, endpoint }: ExternalSystem,
   plain: Layout,
   options: ExternalOptions = {},
 ): { readonly kind: SystemKind; readonly layout: Layout } {
-  const { layout, fronts } = withGateways(plain);
+  const { layout, fronts } = withGateways(plain, endpoint);
   const own = nodes(plain, options);
   const plainly = (place: NodeLocation) => plain.locations.find((one) => one.name === place.name)!;
   const { target } = own;

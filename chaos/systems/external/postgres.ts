@@ -51,6 +51,7 @@ export function postgres(isSync: boolean): ExternalSystem {
     obstacle,
     suffers: ["clocks"],
     links: { peersByHttp: true },
+    endpoint: ({ clientHttp }) => ({ address: clientHttp, ports: {}, isHttp: false }),
     nodes: ({ locations, dialAddress }, { settings = {}, mayCutPower = false }) => {
       const othersOf = ({ name }: NodeLocation) => locations.filter((other) => other.name !== name);
       return {

@@ -1,9 +1,11 @@
 // Helpers shared by the Redis systems: locating the Redis or Valkey binary, and querying a server.
 
 import { split } from "../network_layout.ts";
-import { findProgram } from "./external_system.ts";
+import { type ExternalNodes, findProgram } from "./external_system.ts";
 
 const SERVERS = ["valkey-server", "redis-server"];
+/** A shell word for the server's path, which is resolved on the node's own machine. */
+const SERVER = `"$(${SERVERS.map((name) => `command -v ${name}`).join(" || ")})"`;
 const ASK_TIMEOUT_MS = 1000;
 
 /** Returns the path of the server binary, if one is installed. */
@@ -22,8 +24,8 @@ export function redisUnavailableReason(): string | undefined {
  * holds extra arguments for the second server.
  */
 export function twoServers(first: string, second: string, ...more: string[]) {
-  const script = '"$0" "$1" & shift; exec "$0" "$@"';
-  return { program: "/bin/sh", args: ["-c", script, server()!, first, second, ...more] };
+  const script = `${SERVER} "$0" & exec ${SERVER} "$@"`;
+  return { program: "/bin/sh", args: ["-c", script, first, second, ...more] };
 }
 
 /** Sends one command to the server at `address`. Rejects after `ASK_TIMEOUT_MS`. */
@@ -62,10 +64,15 @@ export async function readClock(address: string): Promise<number> {
   return Number(seconds) * 1000 + Number(micros) / 1000;
 }
 
-export function redisVersions(): Promise<Record<string, string>> {
-  const { stdout } = new Deno.Command(server()!, { args: ["--version"] }).outputSync();
-  const text = new TextDecoder().decode(stdout);
-  return Promise.resolve({ server: /v=(\S+)/.exec(text)?.[1] ?? text.trim() });
+export const redisVersions: ExternalNodes["versions"] = async (run) => {
+  const text = await run({ program: "/bin/sh", args: ["-c", `${SERVER} --version`] })
+    .catch((cause) => Promise.reject(new Error(`Cannot run ${SERVERS.join(" or ")}`, { cause })));
+  return { server: /v=(\S+)/.exec(text)?.[1] ?? text.trim() };
+};
+
+/** Returns the line of a configuration that sets the data directory, whose path may have spaces. */
+export function formatDirSetting(dir: string): string {
+  return `dir ${JSON.stringify(dir)}`;
 }
 
 /** Returns the number of replicas that form a majority together with the master. */

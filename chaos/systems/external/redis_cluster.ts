@@ -4,12 +4,12 @@
 
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
-import { takePorts } from "../ports.ts";
 import type { PartitionStatus } from "../../types.ts";
 import { until } from "../../base/sleep.ts";
 import { type Layout, split } from "../network_layout.ts";
 import type { ExternalSystem } from "./external_system.ts";
 import {
+  formatDirSetting,
   isLinked,
   readClock,
   redisUnavailableReason,
@@ -41,13 +41,12 @@ function idOf({ shard, isMaster }: Server): string {
 
 /** Returns two servers per node: all masters, followed by all replicas. */
 function serversOf({ locations }: Layout): Server[] {
-  const ports = takePorts(4 * locations.length);
   return [true, false].flatMap((isMaster) =>
-    locations.map(({ name, http }, i) => ({
+    locations.map(({ name, http, peer, ports }, i) => ({
       node: name,
       host: split(http).host,
-      port: ports.shift()!,
-      busPort: ports.shift()!,
+      port: isMaster ? split(http).port : ports!.replica!,
+      busPort: isMaster ? split(peer).port : ports!.replicaBus!,
       shard: isMaster ? i : (i + 1) % locations.length,
       isMaster,
     }))
@@ -78,7 +77,12 @@ function writeConfiguration(own: Server, servers: readonly Server[], dir: string
   mkdirSync(dir, { recursive: true });
   writeFileSync(`${dir}/nodes.conf`, nodesFile(own, servers));
   const lines = [
-    ...[`port ${own.port}`, `cluster-port ${own.busPort}`, `bind ${own.host}`, `dir ${dir}`],
+    ...[
+      `port ${own.port}`,
+      `cluster-port ${own.busPort}`,
+      `bind ${own.host}`,
+      formatDirSetting(dir),
+    ],
     ...["protected-mode no", "appendonly yes", "repl-diskless-sync-delay 0"],
     ...["cluster-enabled yes", `cluster-node-timeout ${NODE_TIMEOUT_MS}`],
     ...["cluster-config-file nodes.conf", `cluster-announce-ip ${own.host}`],
@@ -112,6 +116,12 @@ export function redisCluster(isSync: boolean): ExternalSystem {
     features: ["kv", "sums", "ttl", "queues"],
     suffers: ["clocks", "space"],
     obstacle: redisUnavailableReason,
+    ports: ["replica", "replicaBus"],
+    endpoint: ({ http, ports }) => ({
+      address: http,
+      ports: { redis: split(http).port, cluster: split(http).port, replica: ports!.replica! },
+      isHttp: false,
+    }),
     nodes(layout) {
       const servers = serversOf(layout);
       const addressOf = ({ host, port }: Server) => `${host}:${port}`;

@@ -8,6 +8,7 @@ import { until } from "../../base/sleep.ts";
 import { type Layout, type NodeLocation, split } from "../network_layout.ts";
 import type { ExternalSystem } from "./external_system.ts";
 import {
+  formatDirSetting,
   isLinked,
   majorityReplicas,
   readClock,
@@ -35,7 +36,7 @@ function writeConfigurations(place: NodeLocation, { locations }: Layout): void {
   writeFileSync(
     `${dataDir}/server.conf`,
     lines(
-      ...[`port ${port}`, `bind ${host}`, "protected-mode no", `dir ${dataDir}`],
+      ...[`port ${port}`, `bind ${host}`, "protected-mode no", formatDirSetting(dataDir)],
       ...["appendonly yes", "repl-diskless-sync-delay 0", `replica-announce-ip ${host}`],
       ...place === locations[0] ? [] : [`replicaof ${master.host} ${master.port}`],
     ),
@@ -45,7 +46,7 @@ function writeConfigurations(place: NodeLocation, { locations }: Layout): void {
     `${dataDir}/sentinel.conf`,
     lines(
       ...[`port ${split(place.peerListen).port}`, `bind ${host}`, "protected-mode no"],
-      ...[`dir ${dataDir}`, `sentinel announce-ip ${host}`],
+      ...[formatDirSetting(dataDir), `sentinel announce-ip ${host}`],
       `sentinel monitor ${MASTER} ${master.host} ${master.port} ${majority}`,
       `sentinel down-after-milliseconds ${MASTER} 700`,
       `sentinel failover-timeout ${MASTER} 3000`,
@@ -68,7 +69,14 @@ async function status(
   { locations }: Layout,
 ): Promise<readonly PartitionStatus[]> {
   const master = await masterAt(place);
-  const address = `${master.get("ip")}:${master.get("port")}`;
+  // During a failover, those fields pair the new epoch with the old master's address.
+  const announced = await sendCommand(
+    place.peerListen,
+    "SENTINEL",
+    "GET-MASTER-ADDR-BY-NAME",
+    MASTER,
+  );
+  const address = (announced as string[]).join(":");
   const leader = locations.find(({ http }) => http === address)?.name;
   return [{ partition: "1", term: Number(master.get("config-epoch") ?? 0), leader }];
 }
@@ -79,6 +87,11 @@ export function redisSentinel(isSync: boolean): ExternalSystem {
     features: ["kv", "sums", "ttl", "queues"],
     suffers: ["clocks", "space"],
     obstacle: redisUnavailableReason,
+    endpoint: ({ http, peerListen }) => ({
+      address: http,
+      ports: { redis: split(http).port, sentinel: split(peerListen).port },
+      isHttp: false,
+    }),
     nodes: ({ locations }) => ({
       store: "redis-sentinel",
       target: ({ peerListen }) =>

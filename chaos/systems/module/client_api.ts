@@ -82,6 +82,7 @@ async function handle(
     await client.increment(name, (await request.json()).by);
     return respond(200);
   }
+  if (client.get === undefined && client.put === undefined) return respond(501);
   if (method === "GET") {
     const found = await client.get(name);
     if (found === undefined || found === null) return respond(404);

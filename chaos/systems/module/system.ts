@@ -10,7 +10,7 @@ import { UNPOOLED_CLIENT } from "../../workloads/session.ts";
 import { CAPABILITIES } from "../capabilities.ts";
 import type { SystemKind } from "../cluster.ts";
 import { withGateways } from "../gateways.ts";
-import { type Layout, split } from "../network_layout.ts";
+import { findEndpoint, type Layout, split } from "../network_layout.ts";
 import { LeaderTracker, userFolder } from "../program/command.ts";
 import { programFile } from "../program/program_file.ts";
 import { ReaperClient } from "../program/reaper_client.ts";
@@ -84,6 +84,8 @@ export interface ModuleOptions extends Pick<NodeInfo, "consistency" | "settings"
   readonly description: ModuleDescription;
   /** True if the nodes run on hosts, which have the program. Default: false. */
   readonly isRemote?: boolean;
+  /** False if the nodes are known not to speak HTTP. Default: true. */
+  readonly isHttp?: boolean;
   /** Ends the loading of the module. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -104,7 +106,7 @@ async function requestFaultStep(gateway: string, fault: string, step: string): P
 export async function moduleKind(
   system: string,
   plain: Layout,
-  { description: { interfaces, faults }, signal, isRemote, ...given }: ModuleOptions,
+  { description: { interfaces, faults }, signal, isRemote, isHttp = true, ...given }: ModuleOptions,
 ): Promise<{ readonly kind: SystemKind; readonly layout: Layout }> {
   const nodes = plain.locations.map((place) => ({ ...describeNode(place, plain), ...given }));
   for (const { dataDir } of nodes) Deno.mkdirSync(dataDir, { recursive: true });
@@ -115,7 +117,7 @@ export async function moduleKind(
   }
   const file = resolve(userFolder(), system);
   const folder = dirname(file);
-  const { layout, fronts } = withGateways(plain);
+  const { layout, fronts } = withGateways(plain, (place) => ({ ...findEndpoint(place), isHttp }));
   const gateways = fronts.map(({ listen, target }, i) => (
     { listen, node: nodes[i]!, route: split(target) }
   ));

@@ -4,6 +4,7 @@ import type { HistoryEntry, Json } from "../../../checker/mod.ts";
 import type { SystemNode } from "../../types.ts";
 import type { Op } from "../../workload_module.ts";
 import type { Call, RecordedCall } from "../types.ts";
+import type { Target } from "./node.ts";
 import type { Performed } from "./perform.ts";
 
 /** @param finalFrom the position at which the final reads start */
@@ -11,13 +12,24 @@ export function toHistory<Input, Output>(
   calls: readonly RecordedCall[],
   finalFrom = Infinity,
 ): HistoryEntry<Input, Output>[] {
-  return calls.map(({ process, input, node, call, atMs, attempts, outcome, ...rest }) => ({
-    ...{ process, input: input as Input, node, call, calledMs: atMs, attempts },
+  return calls.map(({ process, client, input, node, call, atMs, attempts, outcome, ...rest }) => ({
+    ...{ process, client, input: input as Input, node, call, calledMs: atMs, attempts },
+    f: Object(input).f,
     type: outcome?.type ?? "info",
     isFinal: call >= finalFrom,
     ...outcome?.type === "ok" &&
       { return: rest.return, returnedMs: rest.doneMs, output: outcome.output as Output },
   }));
+}
+
+/** Returns the addresses of `node`, and of all `members`. */
+export function toTarget(node: SystemNode, members: readonly SystemNode[]): Target {
+  const { name, http, endpoint } = node;
+  return {
+    ...{ name, ...endpoint },
+    ...http !== endpoint.address && { gateway: http },
+    members: members.map(({ name, endpoint }) => ({ name, ...endpoint })),
+  };
 }
 
 /** @param reads the kinds that change nothing */

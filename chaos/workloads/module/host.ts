@@ -10,18 +10,30 @@ import { createInterface } from "node:readline";
 import { checkWorkload, resolveWorkloadModel } from "../../../checker/workload.ts";
 import { seededRandom } from "../../base/random.ts";
 import type { Op, Workload, WorkloadContext } from "../../workload_module.ts";
-import { describeError, performOperation } from "./perform.ts";
+import { UNPOOLED_CLIENT } from "../session.ts";
+import {
+  describeError,
+  isLibraryError,
+  isRaisedIn,
+  LIBRARY_ERROR,
+  MistakeError,
+} from "./errors.ts";
+import { InputStream } from "./input_stream.ts";
+import { findOperation, noteIgnoredError } from "./operation_calls.ts";
+import { avoidGateway } from "./node.ts";
+import { OwnClients } from "./own_clients.ts";
+import { type Performed, performOperation } from "./perform.ts";
 import { type HostApi, type HostResponse, RESPONSE_MARK } from "./protocol.ts";
 import { SystemClients } from "./system_clients.ts";
-
-/** Number of operations that are drawn in search of a read, or of a write. */
-const DRAWS_MAX = 1000;
 
 const url = Deno.args[0]!;
 const clients = new SystemClients();
 let workload: Workload;
 let context: WorkloadContext;
-let inputs: Iterator<Op> | undefined;
+let inputs: InputStream | undefined;
+let ownClients: OwnClients | undefined;
+let hasShownError = false;
+const readCounts = { blank: 0, found: 0 };
 
 function isNames(names: unknown): boolean {
   return Array.isArray(names) && names.every((name) => typeof name === "string");
@@ -40,13 +52,61 @@ function checkInputs(inputs: unknown): Op[] {
 /** Rejects the values that JSON would silently turn into something else. */
 function checkJson(_key: string, value: unknown): unknown {
   if (!(value instanceof Map || value instanceof Set || value instanceof Promise)) return value;
-  throw new Error(`operations and their outputs must be JSON: got a ${value.constructor.name}`);
+  const hint = value instanceof Promise ? ". Is an await missing?" : "";
+  throw new Error(
+    `operations and their outputs must be JSON: got a ${value.constructor.name}${hint}`,
+  );
+}
+
+function startInputs(): InputStream {
+  const generated = workload.generate(context);
+  return new InputStream(workload, async () => {
+    const { done, value } = await generated.next();
+    if (done) throw new Error("it must yield operations without end");
+    // A generator may change the object that it has yielded.
+    return JSON.parse(JSON.stringify(checkInput(value), checkJson));
+  });
+}
+
+const perform: HostApi["perform"] = async ({ input, owner, hasClient, ...target }) => {
+  if (ownClients !== undefined) return await ownClients.perform(input, target, owner);
+  if (!hasClient) return await performOperation(workload, input, target);
+  const client = await clients.connect(target.gateway!).catch(describeError);
+  if (typeof client === "string") {
+    return { outcome: { type: "fail", error: `not-connected: ${client}` }, statements: [] };
+  }
+  const onClientError = () => clients.replace(target.gateway!, client);
+  return await performOperation(workload, input, { ...target, client, onClientError });
+};
+
+function noteResult({ f }: Op, { outcome, isBlank }: Performed): void {
+  if (outcome.type !== "ok") {
+    // A wrong query would otherwise show only at the end of the run.
+    if (hasShownError || !outcome.error.startsWith(LIBRARY_ERROR)) return;
+    hasShownError = true;
+    console.error(`  ${f} got the first ${outcome.error}`);
+  } else if (workload.reads?.includes(f)) {
+    if (isBlank) readCounts.blank++;
+    else if (outcome.output !== null) readCounts.found++;
+  }
+}
+
+/** Throws if the reads return nothing. To a model, the system would have lost every write. */
+function requireReadOutputs(): void {
+  if (workload.model === undefined || readCounts.blank === 0 || readCounts.found > 0) return;
+  throw new Error(
+    `no read has returned a value, and ${readCounts.blank} returned undefined or NaN: ` +
+      "perform must return what it has read, or null if there was nothing",
+  );
 }
 
 const api: HostApi = {
-  async import({ keys, seed }) {
+  async importChecks() {
     const loaded = await import(url);
     workload = loaded.default ?? loaded;
+  },
+  async import({ keys, seed }) {
+    await api.importChecks(null);
     context = { keys, random: seededRandom(seed) };
     for (const name of ["generate", "perform"] as const) {
       if (typeof workload[name] !== "function") {
@@ -58,34 +118,25 @@ const api: HostApi = {
       throw new Error('kinds and reads must list values of f, as in kinds: ["book", "look"]');
     }
     resolveWorkloadModel(workload);
-    return { kinds, reads };
+    if (workload.openClient !== undefined) ownClients = new OwnClients(workload);
+    return { kinds, reads, opensClients: ownClients !== undefined };
   },
   setup: async () => checkInputs(workload.setup ? await workload.setup(context) : []),
-  async generate({ isRead }) {
-    inputs ??= workload.generate(context);
-    for (let draws = 1;; draws++) {
-      const { done, value } = await inputs.next();
-      if (done) throw new Error("it must yield operations without end");
-      const input = checkInput(value);
-      const matches = isRead === undefined || isRead === (workload.reads ?? []).includes(input.f);
-      if (matches || draws === DRAWS_MAX) return input;
-    }
+  generate: ({ isRead }) => (inputs ??= startInputs()).take(isRead),
+  async perform(request) {
+    const performed = await perform(request);
+    noteResult(request.input, performed);
+    return performed;
   },
-  async perform({ input, name, address, hasClient }) {
-    if (!hasClient) return await performOperation(workload, input, { name, address });
-    const client = await clients.connect(address).catch(describeError);
-    if (typeof client === "string") {
-      return { outcome: { type: "fail", error: `not-connected: ${client}` }, statements: [] };
-    }
-    const onClientError = () => clients.replace(address, client);
-    return await performOperation(workload, input, { name, address, client, onClientError });
+  closeClient: async () => await ownClients?.closeAll(),
+  async finalReads({ history }) {
+    requireReadOutputs();
+    return checkInputs(workload.finalReads ? await workload.finalReads(history) : []);
   },
-  finalReads: async ({ history }) =>
-    checkInputs(workload.finalReads ? await workload.finalReads(history) : []),
   finalWrites: async ({ history }) =>
     checkInputs(workload.finalWrites ? await workload.finalWrites(history) : []),
-  check: ({ history, isComplete, timeoutMs }) =>
-    checkWorkload(workload, history, isComplete, timeoutMs),
+  check: ({ history, isComplete, timeoutMs, faults }) =>
+    checkWorkload(workload, history, isComplete, timeoutMs, faults),
 };
 
 /** Returns the message of an error, with its place in the module if the stack has one. */
@@ -114,10 +165,25 @@ async function handle(line: string): Promise<void> {
 
 function onStrayError(event: Event, cause: unknown): void {
   event.preventDefault();
+  if (noteIgnoredError(cause)) return;
   // Client libraries often raise connection errors outside any call.
   const isModules = String(Object(cause).stack).includes(url);
-  if (isModules || !clients.isUsed) respond({ error: locateError(cause) });
+  const isClients = clients.isUsed || isLibraryError(cause);
+  if (isModules || !isClients || cause instanceof MistakeError) {
+    respond({ error: locateError(cause) });
+  }
 }
+
+const plainFetch = fetch;
+/** Keeps `fetch` from sending a request twice, and counts the module's own as an operation's calls. */
+globalThis.fetch = (resource: RequestInfo | URL, init?: RequestInit) => {
+  const send = (to = resource) => plainFetch(to, { client: UNPOOLED_CLIENT, ...init });
+  const caller = {};
+  Error.captureStackTrace(caller, fetch);
+  const operation = isRaisedIn(caller, url) ? findOperation() : undefined;
+  if (operation === undefined || !operation.isActive) return send();
+  return operation.track("fetch", () => send(avoidGateway(resource, operation.target)), "library");
+};
 
 addEventListener("unhandledrejection", (event) => onStrayError(event, event.reason));
 addEventListener("error", (event) => onStrayError(event, event.error));

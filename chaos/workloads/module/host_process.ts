@@ -12,12 +12,14 @@ import { type HostApi, type HostResponse, RESPONSE_MARK } from "./protocol.ts";
 /** A fault of a workload module. It says nothing about the system under test. */
 export class WorkloadError extends Error {
   override name = "WorkloadError";
+  /** True if only the module's checks failed, so that the history is sound. */
+  isOfCheck = false;
 }
 
-/** Time after which a request hangs. A call to the system takes at most a tenth of that. */
+/** Time after which a request hangs. A call to the system times out long before. */
 export const HANG_TIMEOUT_MS = 30_000;
 /** An import may download packages, and a check first searches with the model. */
-const SLOW_METHODS: readonly string[] = ["import", "check"];
+const SLOW_METHODS: readonly string[] = ["import", "importChecks", "check"];
 
 interface Pending {
   /** The request, as an error names it. */
@@ -36,9 +38,9 @@ export class HostProcess {
   #isStopped = false;
 
   /** @throws WorkloadError if the module does not exist */
-  constructor(path: string) {
+  constructor(path: string, from: string = userFolder()) {
     this.#path = path;
-    const file = resolve(userFolder(), path);
+    const file = resolve(from, path);
     if (!existsSync(file)) throw new WorkloadError(`Cannot find the workload ${file}`);
     const { program, args, folder } = hostCommand(new URL("./host.ts", import.meta.url), file);
     // Its own process group keeps Ctrl-C from it, so that the runner can still check the history.
@@ -100,6 +102,7 @@ export class HostProcess {
   #fail(reason: string): void {
     if (this.#isStopped) return;
     this.#failure = new WorkloadError(`Cannot use the workload ${this.#path}: ${reason}`);
+    this.#failure.isOfCheck = [...this.#pending.values()].some(({ what }) => what === "check");
     this.#end(this.#failure);
   }
 

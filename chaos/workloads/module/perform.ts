@@ -4,20 +4,21 @@
 // The module's host imports this file, so it has no packages.
 
 import type { Json } from "../../../checker/mod.ts";
-import { decodeStatements } from "../../base/statements.ts";
-import type { Connection, HttpOptions, HttpResponse, Op, Workload } from "../../workload_module.ts";
-import {
-  CLIENT_TIMEOUT_MS,
-  networkError,
-  REFUSED,
-  SERVER_TIMEOUT_MS,
-  UNPOOLED_CLIENT,
-} from "../session.ts";
+import type { Connection, Op, Workload } from "../../workload_module.ts";
 import type { Outcome } from "../types.ts";
+import {
+  describeError,
+  isLibraryError,
+  LIBRARY_ERROR,
+  MistakeError,
+  SystemError,
+  withClientTimeout,
+} from "./errors.ts";
+import { describeTarget, type Target } from "./node.ts";
+import { findOperation, OperationCalls, type Source } from "./operation_calls.ts";
+import { createRequest } from "./request.ts";
 
-export interface Target {
-  readonly name: string;
-  readonly address: string;
+export interface ClientTarget extends Target {
   /** The client of a system module. */
   readonly client?: object | undefined;
   /** Called when a method of `client` has failed. */
@@ -28,128 +29,41 @@ export interface Performed {
   readonly outcome: Outcome;
   /** The statements that a system module's gateway logged. */
   readonly statements: readonly string[];
+  /** True if `perform` returned undefined or NaN, which the history has as null. */
+  readonly isBlank?: boolean;
 }
 
-/** A call that the system failed or left unanswered. */
-class SystemError extends Error {
-  override name = "SystemError";
-}
-
-export function describeError(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause);
-}
-
-/** Rejects if `pending` takes longer than a client waits. */
-export function withClientTimeout<T>(pending: PromiseLike<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new SystemError("request timed out")), CLIENT_TIMEOUT_MS);
-    Promise.resolve(pending).then(resolve, reject).finally(() => clearTimeout(timer));
-  });
-}
-
-function findErrorCode(text: string): string {
-  try {
-    const { code } = JSON.parse(text);
-    return typeof code === "string" ? ` ${code}` : "";
-  } catch {
-    return "";
+/** Returns the system module's client, with a timeout on each call. */
+function wrapSystemClient(owner: OperationCalls, { client, onClientError }: ClientTarget): object {
+  if (client === undefined) {
+    throw new MistakeError("node.client needs openClient, or a module as the --system");
   }
-}
-
-/** The connection of one operation. */
-class TrackedConnection implements Connection {
-  readonly name: string;
-  readonly address: string;
-  readonly statements: string[] = [];
-  /** The errors of the system module's client, which reach the module unchanged. */
-  readonly clientErrors = new Set<unknown>();
-  /** Number of calls that may have changed something. */
-  possibleWrites = 0;
-  /** Headers of each HTTP response. */
-  readonly responses: Headers[] = [];
-  readonly #target: Target;
-
-  constructor(target: Target) {
-    this.#target = target;
-    this.name = target.name;
-    this.address = target.address;
-  }
-
-  get client(): object {
-    const { client } = this.#target;
-    if (client === undefined) throw new Error("node.client needs a module as the --system");
-    return new Proxy({}, {
-      get: (_, name) => {
-        const member = Reflect.get(client, name);
-        if (typeof member !== "function") return member;
-        return (...args: unknown[]) => this.#callClient(() => member.apply(client, args));
-      },
-    });
-  }
-
-  #callClient(call: () => unknown): unknown {
+  const call = (calls: OperationCalls, start: () => unknown) => {
     const fail = (cause: unknown) => {
-      if (Object(cause).notApplied === true) this.possibleWrites--;
-      this.clientErrors.add(cause);
-      this.#target.onClientError?.();
+      if (Object(cause).notApplied === true) calls.possibleWrites--;
+      onClientError?.();
       throw cause;
     };
-    this.possibleWrites++;
+    calls.possibleWrites++;
     try {
-      const result = call();
+      const result = start();
       const isPending = typeof Object(result).then === "function";
       return isPending ? withClientTimeout(result as PromiseLike<unknown>).catch(fail) : result;
     } catch (cause) {
       return fail(cause);
     }
-  }
-
-  /** It is a field, so that a module can destructure it. */
-  readonly request = async (
-    method: string,
-    path: string,
-    { json, body, headers }: HttpOptions = {},
-  ): Promise<HttpResponse> => {
-    if (!path.startsWith("/")) throw new Error(`a path must start with a slash: got ${path}`);
-    // An invalid request is the module's fault, so it is built before the system can be blamed.
-    const request = new Request(`http://${this.address}${path}`, {
-      method,
-      headers: {
-        "Pontoon-Timeout-Ms": String(SERVER_TIMEOUT_MS),
-        ...json !== undefined && { "Content-Type": "application/json" },
-        ...headers,
-      },
-      body: json === undefined ? body ?? null : JSON.stringify(json),
-    });
-    const writes = Number(!["GET", "HEAD"].includes(request.method));
-    this.possibleWrites += writes;
-    let response: Response;
-    let text: string;
-    try {
-      const signal = AbortSignal.timeout(CLIENT_TIMEOUT_MS);
-      response = await fetch(request, { signal, client: UNPOOLED_CLIENT });
-      text = await response.text();
-    } catch (cause) {
-      const { wasSent, error } = networkError(cause);
-      if (!wasSent) this.possibleWrites -= writes;
-      throw new SystemError(error);
-    }
-    const { status } = response;
-    this.responses.push(response.headers);
-    this.statements.push(...decodeStatements(response.headers));
-    if (REFUSED.includes(status)) this.possibleWrites -= writes;
-    if (REFUSED.includes(status) || status >= 500) {
-      throw new SystemError(`${status}${findErrorCode(text)}`);
-    }
-    const parse = () => {
-      try {
-        return JSON.parse(text);
-      } catch {
-        throw new SystemError(`${status} with a body that is not JSON`);
-      }
-    };
-    return { status, headers: response.headers, text, json: parse };
   };
+  return new Proxy({}, {
+    get: (_, name) => {
+      const member = Reflect.get(client, name);
+      if (typeof member !== "function") return member;
+      return (...args: unknown[]) => {
+        const calls = findOperation(owner);
+        const start = () => call(calls, () => member.apply(client, args));
+        return calls.track(`${String(name)}()`, start, "system");
+      };
+    },
+  });
 }
 
 /** Returns the applied index and the partition of an operation that was one request. */
@@ -159,24 +73,57 @@ function findPosition([only, other]: readonly Headers[]): { applied?: number; pa
   return { ...applied !== null && { applied: Number(applied) }, ...partition && { partition } };
 }
 
-/** Performs `input` on `target`. Rejects if the module's own code fails. */
-export async function performOperation<Input extends Op>(
-  workload: Pick<Workload<Input>, "perform" | "reads">,
-  input: Input,
-  target: Target,
+/** Returns the party that raised `error`, or undefined if the workload did. */
+function findSource(calls: OperationCalls, error: unknown): Source | undefined {
+  if (error instanceof SystemError) return "system";
+  return calls.errors.get(error) ?? (isLibraryError(error) ? "library" : undefined);
+}
+
+/** Runs `perform` as the operation of `calls`. Rejects if the module's own code fails. */
+export async function decideOutcome(
+  calls: OperationCalls,
+  perform: () => unknown,
+  isRead = false,
 ): Promise<Performed> {
-  const node = new TrackedConnection(target);
-  const { statements } = node;
+  const { statements, ignoredErrors } = calls;
   try {
-    const output = (await workload.perform(input, node) ?? null) as Json;
-    return { outcome: { type: "ok", output, ...findPosition(node.responses) }, statements };
+    const result = await calls.run(perform);
+    const isBlank = result === undefined || Number.isNaN(result);
+    const output = isBlank ? null : result as Json;
+    if (ignoredErrors.length > 0 && !isRead) throw ignoredErrors[0];
+    return {
+      outcome: { type: "ok", output, ...findPosition(calls.responses) },
+      statements,
+      isBlank,
+    };
   } catch (cause) {
     const { outcome } = Object(cause);
-    const isSystems = cause instanceof SystemError || node.clientErrors.has(cause);
-    if (!isSystems && outcome !== "none" && outcome !== "unknown") throw cause;
-    const hadNoEffect = workload.reads?.includes(input.f) ||
-      (isSystems ? node.possibleWrites === 0 : outcome === "none");
-    const error = describeError(cause);
+    const source = findSource(calls, cause);
+    const isDeclared = outcome === "none" || outcome === "unknown";
+    if (cause instanceof MistakeError || source === undefined && !isDeclared) throw cause;
+    const hadNoEffect = isRead ||
+      (isDeclared
+        ? outcome === "none" && !calls.contradictsNoEffect(cause)
+        : source === "system" && calls.possibleWrites === 0);
+    const error = (source === "library" ? LIBRARY_ERROR : "") + describeError(cause);
     return { outcome: { type: hadNoEffect ? "fail" : "info", error }, statements };
   }
+}
+
+/** Performs `input` on `target`, for a workload without `openClient`. */
+export function performOperation<Input extends Op>(
+  workload: Pick<Workload<Input>, "perform" | "reads">,
+  input: Input,
+  target: ClientTarget,
+): Promise<Performed> {
+  const calls = new OperationCalls(target);
+  const node = {
+    ...describeTarget(target),
+    address: target.gateway ?? target.address,
+    request: createRequest(calls),
+  };
+  // The getter may throw, so a copy of `node` must not call it.
+  Object.defineProperty(node, "client", { get: () => wrapSystemClient(calls, target) });
+  const perform = () => workload.perform(input, node as Connection);
+  return decideOutcome(calls, perform, workload.reads?.includes(input.f));
 }

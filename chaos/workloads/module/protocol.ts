@@ -2,7 +2,9 @@
 // JSON.
 
 import type { HistoryEntry, WorkloadVerdict } from "../../../checker/workload.ts";
+import type { Fault } from "../../types.ts";
 import type { Op } from "../../workload_module.ts";
+import type { Target } from "./node.ts";
 import type { Performed } from "./perform.ts";
 
 /** Starts a line of stdout that is a response. The other lines are the module's own output. */
@@ -11,6 +13,7 @@ export const RESPONSE_MARK = "\u001e";
 export interface WorkloadDescription {
   readonly kinds: readonly string[];
   readonly reads: readonly string[];
+  readonly opensClients: boolean;
 }
 
 type History = readonly HistoryEntry<Op>[];
@@ -18,16 +21,25 @@ type History = readonly HistoryEntry<Op>[];
 /** The requests, which are named after the parts of the module that they run. */
 export interface HostApi {
   import(argument: { keys: number; seed: number }): Promise<WorkloadDescription>;
+  /** Imports a module that only has to check a history. */
+  importChecks(argument: null): Promise<void>;
   setup(argument: null): Promise<Op[]>;
   /** Draws an operation, if possible a read or a write as `isRead` says. */
   generate(argument: { isRead?: boolean | undefined }): Promise<Op>;
+  /** Performs an operation for the client `owner`. The runner's own calls have no owner. */
   perform(
-    argument: { input: Op; name: string; address: string; hasClient: boolean },
+    argument: Target & { input: Op; owner?: number | undefined; hasClient: boolean },
   ): Promise<Performed>;
+  closeClient(argument: null): Promise<void>;
   finalReads(argument: { history: History }): Promise<Op[]>;
   finalWrites(argument: { history: History }): Promise<Op[]>;
   check(
-    argument: { history: History; isComplete: boolean; timeoutMs: number },
+    argument: {
+      history: readonly HistoryEntry[];
+      isComplete: boolean;
+      timeoutMs: number;
+      faults?: readonly Fault[];
+    },
   ): Promise<WorkloadVerdict>;
 }
 

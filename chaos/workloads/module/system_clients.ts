@@ -3,7 +3,7 @@
 
 import type { NodeInfo, SystemModule } from "../../system_module.ts";
 import { CLIENT_TIMEOUT_MS, UNPOOLED_CLIENT } from "../session.ts";
-import { withClientTimeout } from "./perform.ts";
+import { withClientTimeout } from "./errors.ts";
 
 /** Least time between two attempts to connect to one node. */
 const CONNECT_INTERVAL_MS = 250;

@@ -12,7 +12,7 @@ import type {
   WorkloadRun,
   WorkloadSettings,
 } from "../types.ts";
-import { onEveryNode, toCall, toHistory } from "./calls.ts";
+import { onEveryNode, toCall, toHistory, toTarget } from "./calls.ts";
 import { HANG_TIMEOUT_MS, HostProcess } from "./host_process.ts";
 import type { WorkloadDescription } from "./protocol.ts";
 
@@ -45,26 +45,33 @@ class UserRun implements WorkloadRun {
     return this.#host;
   }
 
-  readonly #toCall = (input: Op): Call =>
-    toCall(input, descriptions.get(this.#path)?.reads, ({ name, http: address }) => {
-      const { hasClient = false } = this.#settings;
-      return this.#host!.ask("perform", { input, name, address, hasClient });
-    });
+  #toCall(input: Op, owner?: number): Call {
+    const { hasClient = false, nodes } = this.#settings;
+    return toCall(
+      input,
+      descriptions.get(this.#path)?.reads,
+      (node) => this.#host!.ask("perform", { ...toTarget(node, nodes()), input, owner, hasClient }),
+    );
+  }
 
-  async #draw(isRead?: boolean): Promise<Call> {
-    return this.#toCall(await (await this.#load()).ask("generate", { isRead }));
+  #toCalls(inputs: readonly Op[]): Call[] {
+    return inputs.map((input) => this.#toCall(input));
+  }
+
+  async #draw(isRead?: boolean, owner?: number): Promise<Call> {
+    return this.#toCall(await (await this.#load()).ask("generate", { isRead }), owner);
   }
 
   get before(): Promise<Call[]> {
-    return this.#load().then(async (host) => (await host.ask("setup", null)).map(this.#toCall));
+    return this.#load().then(async (host) => this.#toCalls(await host.ask("setup", null)));
   }
 
-  next(): Promise<Call> {
-    return this.#draw();
+  next(client: number): Promise<Call> {
+    return this.#draw(undefined, client);
   }
 
-  read(): Promise<Call> {
-    return this.#draw(true);
+  read(client?: number): Promise<Call> {
+    return this.#draw(true, client);
   }
 
   /** The runner knows none of the module's keys, so a nemesis aims its ordinary operations. */
@@ -73,16 +80,25 @@ class UserRun implements WorkloadRun {
   }
 
   async after({ calls }: RecordedRun): Promise<Call[]> {
-    const inputs = await (await this.#load()).ask("finalReads", { history: toHistory(calls) });
-    return onEveryNode(inputs.map(this.#toCall), this.#settings.nodes());
+    const inputs = await (await this.#load()).ask("finalReads", {
+      history: toHistory<Op, unknown>(calls),
+    });
+    return onEveryNode(this.#toCalls(inputs), this.#settings.nodes());
   }
 
   async finalWrites({ calls, finalFrom }: RecordedRun): Promise<Call[]> {
     const history = toHistory<Op, unknown>(calls, finalFrom);
-    return (await (await this.#load()).ask("finalWrites", { history })).map(this.#toCall);
+    return this.#toCalls(await (await this.#load()).ask("finalWrites", { history }));
   }
 
-  async conclude({ calls, finalFrom, isComplete = false }: RecordedRun): Promise<Conclusion> {
+  async close(): Promise<void> {
+    // `end` reports a failure of the module.
+    await this.#host?.ask("closeClient", null).catch(() => {});
+  }
+
+  async conclude(
+    { calls, faults, finalFrom, isComplete = false }: RecordedRun,
+  ): Promise<Conclusion> {
     const host = await this.#load();
     const history = toHistory<Op, unknown>(calls, finalFrom);
     let isOver = false;
@@ -91,7 +107,7 @@ class UserRun implements WorkloadRun {
       await sleepUnlessAborted(INTERRUPT_GRACE_MS, () => isOver);
       if (!isOver) await host.stop();
     };
-    const verdict = host.ask("check", { history, isComplete, timeoutMs: HANG_TIMEOUT_MS })
+    const verdict = host.ask("check", { history, isComplete, faults, timeoutMs: HANG_TIMEOUT_MS })
       .finally(() => isOver = true);
     return { ...(await Promise.all([verdict, cutShort()]))[0], figures: [] };
   }
@@ -109,6 +125,7 @@ export function findUserWorkload(path: string): WorkloadDefinition {
     summary: "the operations and checks of a module",
     needs: [],
     kinds: descriptions.get(path)?.kinds ?? [],
+    opensClients: descriptions.get(path)?.opensClients,
     async load() {
       if (descriptions.has(path)) return;
       const host = new HostProcess(path);

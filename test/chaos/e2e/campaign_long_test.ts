@@ -39,13 +39,23 @@ function assertCaught(dir: string): void {
 const [canary, ...others] = BUGGY_SYSTEMS;
 
 Deno.test("in a campaign, pontoon passes under kills and the canary is caught", async () => {
-  const args = ["--nemesis", "kill,none", "--time-limit", "5s", "--canary", canary];
+  const args = [
+    "--nemesis",
+    "kill,none",
+    "--time-limit",
+    "5s",
+    "--rate",
+    "100",
+    "--canary",
+    canary,
+  ];
   await bench(args, (dir, { code, output }) => {
     assertEquals(code, 0, output);
     const campaign = `${dir}/campaign-${SEED}`;
     assertStringIncludes(output, `caught: ${canary}`);
+    assert(/deliberately buggy store\. [A-Z][\w -]+: /.test(output), output);
     assertStringIncludes(output, "3 of 3 runs had the expected result");
-    assertStringIncludes(Deno.readTextFileSync(`${campaign}/index.html`), "passed 2 runs");
+    assertStringIncludes(Deno.readTextFileSync(`${campaign}/index.html`), "held in 2 runs");
     assertCaught(`${campaign}/${canary}-register-none-${SEED}`);
     const run = `${campaign}/pontoon-register-kill-${SEED}`;
     const results = resultsIn(run);
@@ -73,11 +83,14 @@ Deno.test("workloads with their own checkers pass on a cluster without faults", 
 
 Deno.test("pontoon passes with misbehaving clients on all its frontends", async () => {
   const what = ["--system", "pontoon-redis", "--workload", "register", "--nemesis", "clients"];
-  await bench([...what, "--canary", "none", "--time-limit", "6s"], (dir, { code, output }) => {
-    assertEquals(code, 0, output);
-    const { faults } = resultsIn(`${dir}/pontoon-redis-register-clients-${SEED}`);
-    assert(faults.some(({ detail }) => /[1-9]\d* responses abandoned/.test(detail)), output);
-  });
+  await bench(
+    [...what, "--canary", "none", "--time-limit", "6s", "--rate", "100"],
+    (dir, { code, output }) => {
+      assertEquals(code, 0, output);
+      const { faults } = resultsIn(`${dir}/pontoon-redis-register-clients-${SEED}`);
+      assert(faults.some(({ detail }) => /[1-9]\d* responses abandoned/.test(detail)), output);
+    },
+  );
 });
 
 for (const system of others) {

@@ -12,7 +12,8 @@ import { SshHosts } from "../ssh_hosts.ts";
 
 const NO_ROOT = netnsUnavailableReason();
 if (NO_ROOT !== undefined) console.log(`skipped: ${NO_ROOT}`);
-const LACKS = NO_ROOT !== undefined || ["ssh", "sshd", "nft", "pgrep", "etcd"].some(lacks);
+const LACKS = NO_ROOT !== undefined ||
+  ["ssh", "sshd", "nft", "pgrep", "etcd", "redis-server"].some(lacks);
 const CLEAN_UP_TIMEOUT_MS = 30_000;
 const FAULT_TIMEOUT_MS = 120_000;
 
@@ -142,6 +143,36 @@ test("a module runs with its files as a user who may not run nft, without partit
   assertEquals(await net.listLeftovers(), []);
 });
 
+/** Increments a counter on the master that the node's sentinel announces. */
+const SENTINEL_WORKLOAD = `
+async function ask(socket, command) {
+  await socket.write(new TextEncoder().encode(command + "\\r\\n"));
+  const bytes = new Uint8Array(100);
+  return new TextDecoder().decode(bytes.subarray(0, await socket.read(bytes))).split("\\r\\n");
+}
+export default {
+  kinds: ["add"],
+  async openClient({ host, ports }) {
+    const sentinel = await Deno.connect({ hostname: host, port: ports.sentinel });
+    const [, , hostname, , port] = await ask(sentinel, "SENTINEL GET-MASTER-ADDR-BY-NAME chaos");
+    return await Deno.connect({ hostname, port: Number(port) });
+  },
+  *generate() { for (;;) yield { f: "add" }; },
+  perform: async (_, { client }) => Number((await ask(client, "INCR n"))[0].slice(1)),
+  model: { init: () => 0, step: (n, { output = n + 1 }) => output === n + 1 ? output : undefined },
+};`;
+
+test("a workload reaches the address that Sentinel announces", async (net) => {
+  // The runner's machine reaches no registry, so its client must be in the cache.
+  await import("ioredis");
+  Deno.writeTextFileSync(`${net.work}/mine.js`, SENTINEL_WORKLOAD);
+  const chaos = net.chaos(...flags(
+    "--system redis-sentinel --hosts a,b --workload ./mine.js --nemesis none --time-limit 2s",
+  ));
+  assertEquals(await chaos.code, 0, chaos.output);
+  assertEquals(await net.listLeftovers(), []);
+});
+
 test("each host's obstacle is named before any node starts", async (net) => {
   const refuse = async (args, ...patterns) => {
     const chaos = net.chaos(...args);
@@ -167,8 +198,11 @@ test("each host's obstacle is named before any node starts", async (net) => {
   assertEquals(await net.listLeftovers(), ["b: table inet wall"]);
 });
 
-test("no rule, process or folder is left after SIGKILL of the runner", async (net) => {
+test("a run has its hosts to itself, and leaves nothing after SIGKILL of the runner", async (net) => {
   const chaos = await startFaults(net);
+  const second = net.chaos(...store(), ...flags("--hosts a --nemesis none"));
+  assertEquals(await second.code, 2, second.output);
+  assertStringIncludes(second.output, "another chaos run is using it");
   await chaos.signal("SIGKILL");
   await awaitCleanUp(net);
   await chaos.code;

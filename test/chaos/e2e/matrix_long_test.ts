@@ -6,7 +6,13 @@ import { runCell } from "../matrix/matrix.ts";
 
 const SAMPLE = [
   ...["single/stuck-key", "single/unreadable-key", "standby/handovers", "sharded/dead-node"],
-  ...["raft/correct", "gossip/lost-write", "gossip/slow-repair"],
+  ...[
+    "raft/correct",
+    "gossip/lost-write",
+    "gossip/slow-repair",
+    "sharded/own-range",
+    "workload/late-request",
+  ],
 ];
 
 Deno.test("no correct store of the sample is accused, and no broken one holds", async () => {

@@ -54,7 +54,7 @@ async function recordOf(stale: boolean): Promise<RunRecord> {
     const lost = writes && atMs > 3000 && atMs < 3500;
     const seen = stale && atMs === 7025 ? 1 : value;
     calls.push({
-      process: client,
+      process: sequence,
       client,
       node: `n${1 + client % 3}`,
       kind: writes ? "write" : "read",
@@ -149,8 +149,8 @@ Deno.test({
     const record = await recordOf(false);
     assertEquals([record.valid, record.reason], [true, "linearizable"]);
     await withPage(reportFiles(record)["index.html"]!, async (page) => {
-      assertStringIncludes(await page.textContent(".verdict") ?? "", "Passed");
-      assertStringIncludes(await page.textContent("h1") ?? "", "Pontoon passed: 400 operations");
+      assertStringIncludes(await page.textContent(".verdict") ?? "", "Held");
+      assertStringIncludes(await page.textContent("h1") ?? "", "Pontoon held: 400 operations");
       for (const id of ["faults", "leaders", "throughput", "latency", "calls"]) {
         assert(await painted(page, id) > 500, `${id} is empty`);
       }
@@ -164,7 +164,11 @@ Deno.test({
       await page.locator("#proof").scrollIntoViewIfNeeded();
       const proof = page.frameLocator("#proof");
       await proof.locator("#chart").waitFor();
-      assertStringIncludes(await proof.locator(".summary").textContent() ?? "", "model kv");
+      assertStringIncludes(await proof.locator(".summary").textContent() ?? "", "1 key, model kv");
+      const [rows, linearized] = await proof.locator("#chart")
+        .evaluate(() => [pontoonPage.rows(), pontoonPage.linearized()]);
+      assertEquals(rows, ["client 1", "client 2", "client 3", "client 4"]);
+      assertEquals(linearized, record.judgement.operations.length);
     });
   },
 });
@@ -228,7 +232,7 @@ Deno.test({
     const record = await recordOf(true);
     assertEquals(record.valid, false);
     await withPage(reportFiles(record)["index.html"]!, async (page) => {
-      assertStringIncludes(await page.textContent(".verdict") ?? "", "Violated");
+      assertStringIncludes(await page.textContent(".verdict") ?? "", "Violation");
       assertStringIncludes(await page.textContent(".why") ?? "", "cannot be linearized");
       const data = JSON.parse(await page.textContent("#data") ?? "{}");
       assert(data.marks.length > 0);
@@ -283,7 +287,7 @@ Deno.test({
     }));
     await withPage(overviewPage(plan, finished), async (page) => {
       assertEquals(await page.textContent("#shown"), "3 of 3");
-      await page.selectOption("#state", "passed");
+      await page.selectOption("#state", "held");
       assertEquals(await page.textContent("#shown"), "1 of 3");
       await page.selectOption("#state", "");
       await page.fill("#search", "wrong-");

@@ -5,7 +5,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { ChaosProcess, processesWith, until } from "../chaos_process.ts";
 
 const GONE_TIMEOUT_MS = 20_000;
-const ARGS = ["--nemesis", "pause-all", "--time-limit", "60s", "--seed", "5"];
+const ARGS = ["--nemesis", "pause-all", "--time-limit", "60s", "--rate", "20", "--seed", "5"];
 
 for (
   const [target, signal] of [
@@ -30,7 +30,7 @@ for (
           GONE_TIMEOUT_MS,
           () => processesWith(tool.dir).length === 0,
         );
-        if (signal === "SIGKILL") return;
+        if (signal === "SIGKILL") return assertEquals((await tool.ended()).code, 137);
         const { output } = await tool.ended();
         assertStringIncludes(output, "the run was interrupted");
         const run = `${tool.dir}/pontoon-register-pause-all-5`;

@@ -1,8 +1,9 @@
-// Runs a user's workload against a system module that offers nothing of the key API.
+// Runs a user's workload against a system module that offers nothing of the key API, and modules
+// that throw or hang.
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { existsSync } from "node:fs";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { main as check } from "../../../checker/cli/command.ts";
+import { HostProcess, WorkloadError } from "../../../chaos/workloads/module/host_process.ts";
 import { ChaosProcess } from "../chaos_process.ts";
 
 /** Hands out tickets. With "forgets", a restart hands out the same tickets again. */
@@ -36,7 +37,7 @@ export default {
 };`;
 
 async function runChaos(workload, bug, use) {
-  const dir = Deno.makeTempDirSync();
+  const dir = Deno.makeTempDirSync({ prefix: "my workload " });
   const files = { "server.js": SERVER, "system.js": SYSTEM, "tickets.js": workload };
   for (const [name, text] of Object.entries(files)) Deno.writeTextFileSync(`${dir}/${name}`, text);
   const chaos = new ChaosProcess([
@@ -57,18 +58,74 @@ Deno.test("a workload calls a module's client, and its model finds the bug again
   runChaos(WORKLOAD, "forgets", async ({ code, output, report, module }) => {
     assertEquals(code, 1, output);
     assertStringIncludes(output, "no order of the operations allows take -> ");
-    assertStringIncludes(output, `--workload ${module}`);
+    assertStringIncludes(output, `--workload '${module}'`);
     assertStringIncludes(Deno.readTextFileSync(`${report}/index.html`), 'id="proof"');
+    assertStringIncludes(Deno.readTextFileSync(`${report}/index.html`), 'id="account"');
     assertEquals(await check([report, "--workload", module]), 1);
     // A report may come from anywhere, so it cannot make the checker load code.
     assertEquals(await check([report]), 2);
+    // The old verdict of the module does not count against a corrected one.
+    const { runnerVerdict } = JSON.parse(Deno.readTextFileSync(`${report}/results.json`));
+    assert(
+      runnerVerdict.valid === true || runnerVerdict.reason.startsWith("coverage check failed"),
+    );
+    Deno.writeTextFileSync(`${module}.js`, "export const check = () => [];");
+    const expected = runnerVerdict.valid === true ? 0 : 2;
+    assertEquals(await check([report, "--workload", `${module}.js`]), expected);
   }));
 
-Deno.test("a workload that throws gets no verdict, although the system has a bug", () => {
-  const throwing = WORKLOAD.replace("model:", "finalReads() { throw new Error('oops'); }, model:");
-  return runChaos(throwing, "forgets", ({ code, output, report }) => {
+Deno.test("a check that throws gets no verdict, until it is corrected with a library", () => {
+  const throwing = WORKLOAD.replace("model:", "check() { throw new Error('oops'); }, model:");
+  return runChaos(throwing, "forgets", async ({ code, output, report, module }) => {
     assertEquals(code, 2, output);
-    assertStringIncludes(output, "tickets.js: finalReads failed: oops (line 6)");
-    assert(!/^(held|VIOLATION|unknown):/m.test(output) && !existsSync(`${report}/results.json`));
+    assertStringIncludes(output, "tickets.js: check failed: oops (line 6)");
+    assert(!/^(held|VIOLATION|unknown):/m.test(output));
+    const write = (name, text) => Deno.writeTextFileSync(module.replace("tickets.js", name), text);
+    write("deno.json", JSON.stringify({ imports: { library: "./library.js" } }));
+    write("library.js", 'Deno.env.get("DEBUG"); Deno.hostname();');
+    write("tickets.js", `import "library"; ${WORKLOAD}`);
+    const args = ["task", "--quiet", "check", report, "--workload", module];
+    const again = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
+    assertStringIncludes(new TextDecoder().decode(again.stdout), "Impossible response");
+    assertEquals(again.code, 1);
   });
+});
+
+const BROKEN = [
+  ["perform: undefined", "import failed: its default export must have the function perform"],
+  ["check: undefined", "import failed: it needs the function check, or a model"],
+  ["*generate() {}", "generate failed: it must yield operations without end"],
+  ["perform() { null.x; }", 'perform of {"f":"a"} failed: Cannot read properties of null'],
+  ["perform: () => new Set()", "must be JSON: got a Set"],
+  ["perform: () => Deno.exit(0)", "its process exited with 0"],
+  ["perform: () => new Promise(() => {})", 'perform of {"f":"a"} did not finish within'],
+  ["perform() { for (;;); }", "did not finish within"],
+  ["check() { throw new Error('oops'); }", "check failed: oops (line 2)"],
+];
+
+Deno.test("a module that throws, exits or hangs gets an error that names the cause", async () => {
+  const dir = Deno.makeTempDirSync();
+  const use = async ([member, message], i) => {
+    const file = `${dir}/${i}.js`;
+    Deno.writeTextFileSync(
+      file,
+      `export default { kinds: ["a"], *generate() { for (;;) yield { f: "a" }; }, perform() {},
+        check: () => [], ${member} };`,
+    );
+    const host = new HostProcess(file);
+    const error = await assertRejects(async () => {
+      await host.ask("import", { keys: 1, seed: 1 });
+      const input = await host.ask("generate", {});
+      const timeoutMs = message.includes("finish") ? 200 : undefined;
+      await host.ask("perform", { input, name: "n1", address: "" }, timeoutMs);
+      await host.ask("check", { history: [{ type: "ok", input }], isComplete: true });
+    }, WorkloadError).finally(() => host.stop());
+    assertStringIncludes(error.message, `Cannot use the workload ${file}: `);
+    assertStringIncludes(error.message, message);
+  };
+  try {
+    await Promise.all(BROKEN.map(use));
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
 });

@@ -1,10 +1,12 @@
 // The matrix that tests the runner's verdicts: stores of each shape, correct and with each kind of
-// bug that applies. No correct store may be accused, and no broken store may hold.
+// bug that applies. No correct store may be accused, and no broken store may hold. The cells
+// `workload/…` test a user's workload, whose mistakes must end the run without a verdict.
 
 import { fileURLToPath } from "node:url";
 import { parseCommand } from "../../../chaos/cli/cli_options.ts";
 import { shellQuote } from "../../../chaos/options.ts";
 import { run } from "../../../chaos/run/run.ts";
+import { WORKLOADS, writeWorkload } from "./workloads.ts";
 
 /** For each kind of bug, what the reason for the verdict must say. */
 const BUGS = {
@@ -30,7 +32,14 @@ const SHAPES = {
   single: ["--nodes 1 --nemesis kill-all", "slow-start", "stale-read", "dead-node"],
   // A standby that never served need not serve later, so `dead-node` does not apply.
   standby: ["--nemesis kill-all", "slow-start", "handovers", "stale-read"],
-  sharded: ["--nemesis partition-one+kill-all", "slow-start", "stale-read", "dead-node"],
+  sharded: [
+    "--nemesis partition-one+kill-all",
+    "slow-start",
+    "stale-read",
+    "dead-node",
+    "own-hashes",
+    "own-range",
+  ],
   raft: [
     "--nemesis partition-leader+kill-all --failover-time 10s --concurrency 18",
     ...["deposed-read", "dead-node"],
@@ -48,9 +57,14 @@ const ATTEMPTS_MAX = 3;
 /** The names of all cells, such as `gossip/lost-write`. */
 export const CELLS = Object.entries(SHAPES).flatMap(([shape, [, ...own]]) =>
   [...OF_ANY_SHAPE, ...own].map((variant) => `${shape}/${variant}`)
-);
+).concat(Object.keys(WORKLOADS).map((name) => `workload/${name}`));
 
-function listFlags(shape, variant) {
+function listFlags(shape, variant, dir) {
+  if (shape === "workload") {
+    const store = listFlags("single", WORKLOADS[variant][0]);
+    const brief = ["--nemesis", "none", "--time-limit", "2s"];
+    return [...store, "--workload", writeWorkload(variant, dir), ...brief];
+  }
   const [file, words] = shape === "raft"
     ? ["../planted/raft.ts", `{named-peers} {data} ${variant === "correct" ? "none" : variant}`]
     : ["store.ts", `{data} ${shape} ${variant} ${shape === "single" ? "" : "{named-peers}"}`];
@@ -67,14 +81,15 @@ function listFlags(shape, variant) {
 /** Runs a cell. Returns whether its verdict is right, and a line that describes the verdict. */
 export async function runCell(cell, firstSeed) {
   const [shape, variant] = cell.split("/");
-  const expected = BUGS[variant];
+  const expected = shape === "workload" ? WORKLOADS[variant][2] : BUGS[variant];
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   const lines = [];
   try {
     for (let attempt = 1;; attempt++) {
       const seed = firstSeed + attempt - 1;
-      const [options] = parseCommand(listFlags(shape, variant), () => seed).runs;
-      const { valid, reason } = await run(options, { out: `${dir}/${seed}` });
+      const [options] = parseCommand(listFlags(shape, variant, dir), () => seed).runs;
+      const { valid, reason } = await run(options, { out: `${dir}/${seed}` })
+        .catch(({ message }) => ({ valid: "unknown", reason: message }));
       const isRight = expected === undefined ? valid === true : expected.test(reason);
       const word = { true: "held", false: "VIOLATION", unknown: "unknown" }[valid];
       lines.unshift(`${cell}, seed ${seed}: ${word}: ${reason}`);

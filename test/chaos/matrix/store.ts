@@ -4,7 +4,8 @@
 //
 // - `single`: one node with a log.
 // - `standby`: the nodes share a log, and only the holder of a file lock serves.
-// - `sharded`: each node owns a share of the keys, and forwards requests for the others.
+// - `sharded`: each node owns a share of the keys, and forwards requests for the others. With
+//   `own-hashes` or `own-range`, it refuses them.
 // - `gossip`: every node accepts writes and sends them to its peers. The last write wins.
 //
 // The stores survive a crash of their processes, but do not sync.
@@ -92,8 +93,11 @@ function startStandby(): Handler {
 function startSharded(): Handler {
   return async (request) => {
     const [key, body] = [parseKey(request), await request.text()];
-    const owner = names[hashKey(key, names.length)];
+    // The first range also has all keys of the runner's probes.
+    const range = Number(/^r(\d+)/.exec(key)?.[1] ?? 0) % names.length;
+    const owner = names[variant === "own-range" ? range : hashKey(key, names.length)];
     if (owner === self) return serveLocally(key, body);
+    if (variant.startsWith("own-")) return respond(503, { code: "wrong-shard" });
     const response = await send(owner, `/key/${key}?forwarded`, request.method, body);
     return respond(response.status, await response.json());
   };

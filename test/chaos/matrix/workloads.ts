@@ -1,0 +1,70 @@
+// A user's workload of registers, correct or with one mistake. A mistake that hides bugs meets a
+// broken store, and one that invents bugs meets a correct store.
+
+const CORRECT = `
+const step = (state, { input, output }) =>
+  input.f === "put" ? input.value : output === state ? state : undefined;
+const model = { init: () => null, partition: ({ input }) => input.key, step };
+const put = ({ key, value }, node) => node.request("PUT", "/key/" + key, { json: value });
+const get = async ({ key }, node) => (await node.request("GET", "/key/" + key)).json().value ?? null;
+const correct = {
+  kinds: ["put", "get"],
+  reads: ["get"],
+  model,
+  *generate({ random }) {
+    for (let value = 1;; value++) {
+      const key = "w" + value % 2;
+      yield random() < 0.5 ? { f: "put", key, value } : { f: "get", key };
+    }
+  },
+  perform: async (op, node) => op.f === "put" ? void await put(op, node) : await get(op, node),
+};`;
+
+const withStep = (step) => `model: { ...model, step: ${step} }`;
+
+/** For each cell, the store's variant, the members that differ, and the reason unless it holds. */
+export const WORKLOADS = {
+  "correct": ["correct", ""],
+  "stale-read": ["stale-read", "", /^(Stale read|Lost write)/],
+  "rejects-with-false": [
+    "stale-read",
+    withStep("(s, op) => step(s, op) === undefined ? false : step(s, op)"),
+    /rejects a get with false/,
+  ],
+  "rejects-with-null": ["stale-read", withStep("(s, op) => step(s, op) ?? null"), /get with null/],
+  "rejects-with-a-pair": [
+    "stale-read",
+    withStep("(s, op) => [step(s, op) !== undefined, step(s, op) ?? s]"),
+    /undefined for an impossible response/,
+  ],
+  "async-model": ["stale-read", withStep("async (s, op) => step(s, op)"), /must not be async/],
+  "mutating-model": [
+    "correct",
+    `model: { ...model, init: () => [null], step(box, op) {
+      if (step(box[0], op) !== undefined) return box.fill(step(box[0], op));
+    } }`,
+    /changed its state/,
+  ],
+  "forgotten-await": [
+    "correct",
+    `perform: (op, node) => op.f === "put" ? void put(op, node) : get(op, node)`,
+    /PUT \/key\/w\d was in flight: await/,
+  ],
+  "forgotten-return": [
+    "correct",
+    "perform: async (op, node) => void await correct.perform(op, node)",
+    /no read has returned a value/,
+  ],
+  "late-request": [
+    "correct",
+    `perform: (op, node) => op.f === "put" ? void setTimeout(put, 20, op, node) : get(op, node)`,
+    /began after its operation had returned/,
+  ],
+};
+
+/** Writes the module of a cell into `dir`, and returns its path. */
+export function writeWorkload(name, dir) {
+  const path = `${dir}/mine.js`;
+  Deno.writeTextFileSync(path, `${CORRECT}\nexport default { ...correct, ${WORKLOADS[name][1]} };`);
+  return path;
+}

@@ -14,6 +14,7 @@ const NEEDS: Record<string, Need> = {
   pgrep: "pgrep",
   python3: "python3",
   "redis-cli": "redis-server",
+  "redis-sentinel": "redis-server",
 };
 
 /** The pages that a newcomer reads in turn, with one cluster. The last of them kills a node. */

@@ -74,6 +74,8 @@ function listFlags(shape, variant, dir) {
     ...["--system", `cmd:${program} {port} {name} ${words}`],
     ...`${SHAPES[shape][0]} ${PACE}`.split(" "),
     ...variant === "slow-start" ? ["--fault-interval", "3s", "--time-limit", "8s"] : [],
+    // These nodes never talk to each other.
+    ...variant.startsWith("own-") ? ["--nemesis", "kill-all"] : [],
     ...variant === "slow-repair" ? ["--recovery-time", "40s"] : [],
   ];
 }

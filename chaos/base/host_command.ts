@@ -31,11 +31,22 @@ export function hostCommand(
   file: string,
   ...args: string[]
 ): { readonly program: string; readonly args: readonly string[]; readonly folder: string } {
+  const url = pathToFileURL(file).href;
+  // Deno does not look for a configuration in an installed package, which has modules of its own.
+  const config = url.startsWith(`${ROOT}chaos/`)
+    ? [`--config=${fileURLToPath(ROOT)}deno.json`]
+    : [];
   return {
     program: Deno.execPath(),
     args: [
-      ...["eval", "--quiet", "--no-lock", `import ${JSON.stringify(locateScript(script))}`],
-      ...[pathToFileURL(file).href, ...args],
+      ...[
+        "eval",
+        "--quiet",
+        "--no-lock",
+        ...config,
+        `import ${JSON.stringify(locateScript(script))}`,
+      ],
+      ...[url, ...args],
     ],
     folder: dirname(file),
   };

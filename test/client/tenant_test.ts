@@ -62,3 +62,10 @@ Deno.test("a prefix-restricted token can use only the locks, queues and rate lim
     clearInterval(tick);
   }
 });
+
+Deno.test("transact explains that a token must cover its idempotencyKey", async () => {
+  await using kv = await clusterWithToken("app/").connect({ token: "secret" });
+  const call = () => kv.transact((tx) => tx.set("app/a", 1), { idempotencyKey: "request-1" });
+  const { status, outcome } = await assertRejects(call, PontoonError, "stores its result at");
+  assertEquals([status, outcome], [403, "none"]);
+});

@@ -34,8 +34,9 @@ export async function readReceipt<T>(
 ): Promise<Receipt<T> | undefined> {
   const { revision, contentType, value } = await reader.getReceipt(latin1OfKey(key)).catch(
     (cause) => {
-      if (!(cause instanceof PontoonError) || cause.status !== 403) throw cause;
-      throw new PontoonError(`${cause.message}; ${ADVICE}`, { ...cause, cause });
+      // The reader throws the same error again when the run ends, so a new error would be lost.
+      if (cause instanceof PontoonError && cause.status === 403) cause.message += `; ${ADVICE}`;
+      throw cause;
     },
   );
   if (revision === 0) return undefined;

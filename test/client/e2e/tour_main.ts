@@ -1,19 +1,20 @@
-// Runs the tour against a new cluster. The nodes and the client use the Deno that runs this file.
+// Runs the tour against a running local cluster. The arguments are an address and its `--data`.
 
-import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { connect } from "../../../src/client/mod.ts";
+import { processesWith } from "../../scripts/cluster_tool.ts";
 import { TOUR } from "./tour.mjs";
 
-await using cluster = TestCluster.start({ nodes: 3, partitions: 4 });
-await cluster.ready();
+const [address, dataDir] = Deno.args;
 let lost = 0;
-await using kv = await connect(cluster.nodes.map(({ http }) => http), {
+await using kv = await connect(address, {
   attemptTimeoutMs: 8000,
   hooks: { onAttempt: ({ status }) => void (status === 0 && lost++) },
 });
 const killNode = async () => {
   // A stalled stream would have lost attempts while all nodes were running.
   console.log(`lost attempts: ${lost}`);
-  await cluster.kill(await cluster.leader());
+  const { members, routing } = await kv.admin.view();
+  const { name } = members.find(({ nodeId }) => routing.some(({ leader }) => leader === nodeId));
+  Deno.kill(processesWith(`--data ${dataDir}/${name} `)[0].pid, "SIGKILL");
 };
 for (const [name, step] of Object.entries(TOUR)) await step(kv, `${name}/`, killNode);

@@ -51,7 +51,7 @@ for (const version of SUPPORTED) {
       // Otherwise each of the three nodes would compile the source.
       await deno.run("task", "node", "--version");
       const port = freePortRange(3);
-      const options = ["--port", `${port}`, "--data", deno.data, "--no-redis"];
+      const options = ["--port", `${port}`, "--data", deno.data, "--no-redis", "--no-restart"];
       const cluster = deno.command("task", "cluster", ...options).spawn();
       let output = "";
       const streams = [cluster.stdout, cluster.stderr].map(async (stream) => {
@@ -72,6 +72,8 @@ for (const version of SUPPORTED) {
         assertEquals(put.status, 201, await put.text());
         const read = await deno.run("task", "kv", "get", "greeting", "-e", `127.0.0.1:${port + 2}`);
         assertEquals(read.trim(), body.trim());
+        const tour = ["test/client/e2e/tour_main.ts", `127.0.0.1:${port}`, deno.data];
+        assertEquals(await deno.run("run", "--quiet", "-A", ...tour), "lost attempts: 0\n");
       } finally {
         if (!hasEnded) {
           cluster.kill("SIGTERM");
@@ -86,9 +88,6 @@ for (const version of SUPPORTED) {
       await kv.set("version", Deno.version.deno);
       console.log((await kv.get("version")).value);`;
       assertEquals(await deno.run("eval", program), `${version}\n`);
-
-      const tour = await deno.run("run", "--quiet", "-A", "test/client/e2e/tour_main.ts");
-      assertEquals(tour, "lost attempts: 0\n");
 
       if (version !== TLS_DENO_VERSION_MIN) return;
       await t.step({

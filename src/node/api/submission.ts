@@ -19,6 +19,8 @@ export interface WriteSubmission extends Pick<RequestOptions, "failFastOnLock" |
   readonly operations: readonly TxnOperation[];
   /** Commit conditions. Only a submission that has any can present a reservation. */
   readonly compares?: readonly TxnCompare[];
+  /** Whether the operations are those of several requests. */
+  readonly isMerged?: boolean;
 }
 
 export type SubmitOptions = Pick<RequestOptions, "forward" | "timeoutMs">;

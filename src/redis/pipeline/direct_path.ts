@@ -88,6 +88,7 @@ export class DirectPath {
       const readBytesMax = isBounded ? REDIS_READ_RESULTS_SIZE_BYTES_MAX : undefined;
       let outcome: KeyspaceResult | undefined = await context.dispatcher.submit(client, partition, {
         operations,
+        isMerged: owners[0] !== owners[owners.length - 1],
         readBytesMax,
         memory: client.line.memory,
       });

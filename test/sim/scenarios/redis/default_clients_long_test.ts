@@ -88,7 +88,7 @@ Deno.test("a full node gives each pipelined write its own reply, and a delete le
       const { leader, followers: [follower] } = locate("k");
       const clients = [await dial(leader), await dial(follower)];
       const value = range(2000).map(() => Math.random().toString(36).slice(2)).join("");
-      await clients[0].call("MSET", "a0", 1, "b0", 1, "a1", 1, "b1", 1);
+      await clients[0].call("MSET", "job0", 1, "job1", 1, "a0", 1, "b0", 1, "a1", 1, "b1", 1);
       for (let i = 0, rejections = 0; rejections < 30; i++, await sleep(20)) {
         rejections = await clients[0].call("SET", `fill${i}`, value).then(
           () => 0,
@@ -99,6 +99,9 @@ Deno.test("a full node gives each pipelined write its own reply, and a delete le
         const grow = ["SET", "new", value.slice(0, 500)];
         const replies = await client.pipeline([["DEL", `a${i}`], grow, grow, ["DEL", `b${i}`]]);
         assertEquals(codes(replies), [1, "OOM", "OOM", 1]);
+        // Within one request, the two are a consumer's move.
+        const move = [["MULTI"], ["DEL", `job${i}`], ["SET", `result${i}`, 1], ["EXEC"]];
+        assertEquals((await client.pipeline([grow, ...move])).at(-1), [1, "OK"]);
       }
     },
   ));

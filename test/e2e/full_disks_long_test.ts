@@ -121,8 +121,8 @@ class FilledCluster {
 }
 
 Deno.test("a full node is rescued by deleting a fifth, and by a flush", { ignore }, async (t) => {
-  // With only the minimum room, four fifths of the data would not fit the free space.
-  await using filled = new FilledCluster(1, 640);
+  // The data must exceed the minimum room, because the last step frees no other space.
+  await using filled = new FilledCluster(1, 800);
   const [node] = filled.cluster.nodes;
   await filled.grow();
   await t.step("a fifth is deleted", async () => {

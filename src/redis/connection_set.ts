@@ -78,7 +78,7 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   /** Whether there is memory for a further blocked command. */
   get mayBlock(): boolean {
-    return this.#connectionBudget.fits("waiters", COMMAND_BYTES);
+    return this.#connectionBudget.fits("blocked", COMMAND_BYTES);
   }
 
   get isFrugal(): boolean {
@@ -146,7 +146,7 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   /** Records that a command has blocked, or that such a command has ended. */
   countBlocked(change: 1 | -1): void {
-    this.#countOpen("waiters", change * COMMAND_BYTES);
+    this.#countOpen("blocked", change * COMMAND_BYTES);
   }
 
   #countOpen(use: ConnectionUse, changeBytes: number): void {

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { MiB } from "../../src/base/limits/units.ts";
 import { ConnectionBudget } from "../../src/node/connection_budget.ts";
 
-const USES = ["callStreams", "watches", "waiters", "requests", "redis"];
+const USES = ["callStreams", "watches", "blocked", "waiters", "requests", "redis"];
 
 function createBudget(limitMiB) {
   const budget = new ConnectionBudget();
@@ -33,7 +33,7 @@ Deno.test("no crowd locks other kinds of clients out, even if the limit then fal
 Deno.test("all uses together stay near the limit, and a client that leaves makes room", () => {
   const budget = createBudget(100);
   const counts = USES.map((use) => fill(budget, use));
-  assert(budget.totalBytes <= 150 * MiB);
+  assert(budget.totalBytes <= 160 * MiB);
   USES.forEach((use, i) => budget.count(use, -counts[i] * MiB));
   assertEquals(USES.map((use) => fill(budget, use)), counts);
 });

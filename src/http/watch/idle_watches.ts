@@ -4,22 +4,28 @@
 // One reader per partition follows all keys, and wakes the watches that a change matches. It
 // delivers nothing: a woken watch reads that partition by itself, with its own rights, until it is
 // idle again. At a local replica, the reader sees each change while it is applied, and so needs no
-// history. A reader that fails or cannot keep up with another node wakes all watches.
+// history. A reader that loses its history or cannot keep up with another node wakes all watches.
+// A reader without a replica wakes none, because their reads would fail too, and all at once.
 //
 // Invariant: no change up to a reader's position matches an idle watch after its own position.
 
 import { registerGauges } from "../../base/gauges.ts";
 import type { PartitionId, Revision } from "../../base/ids.ts";
 import { isFullBatch } from "../../node/routing/watch_source.ts";
-import type { NodeService, PendingEvents } from "../../node/service.ts";
+import type { Failure, NodeService, PendingEvents } from "../../node/service.ts";
 import { FilterIndex } from "../../node/serving/filter_index.ts";
 import { findPositionBefore } from "../../node/serving/watch_hub.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { isAfter, type WatchPosition } from "../../store/mod.ts";
 import type { WatchEvent, WatchFilter } from "../../store/types.ts";
 
-/** Time for which a reader may find no replica. It outlasts a failover. */
-const FAILING_MS_MAX = 2000;
+/**
+ * Time without a readable replica of a partition after which a watch ends, so that the client can
+ * try another node.
+ */
+export const SOURCELESS_MS_MAX = 10_000;
+/** Time after which a read that has not failed has a source. Without changes, it never responds. */
+export const SOURCE_FOUND_MS = SOURCELESS_MS_MAX / 2;
 /** Time within which a second full batch shows that a reader is behind, and was not waiting. */
 const LAGGING_MS_MAX = 250;
 /** Time for which watches read a partition by themselves after its reader has failed. */
@@ -35,6 +41,8 @@ export interface Sleeper {
    * matches the watch. An entry may be halfway applied during the call.
    */
   wake(partition: PartitionId, position: WatchPosition): void;
+  /** Ends the watch if it sleeps in a partition that has had no replica for too long. */
+  failIfAsleep(partition: PartitionId, failure: Failure): void;
   /** Reports that the watch's cursor is due for a refresh (invariant: fresh-cursors). */
   noteRefreshDue(): void;
 }
@@ -131,7 +139,7 @@ export class IdleWatches {
       // A wait at a local replica can outlast the history of the position at which it began.
       if (isAfter(position, reader.position)) reader.position = position;
     };
-    let [failingSinceMs, fullMs] = [Infinity, -Infinity];
+    let [failingSinceMs, failedMs, fullMs] = [0, -Infinity, -Infinity];
     for (;;) {
       reader.pending = this.#service.events(partition, reader.position, ALL_KEYS, true, observe);
       const response = await reader.pending.result;
@@ -139,14 +147,17 @@ export class IdleWatches {
       if (this.#readers.get(partition) !== reader) return;
       const nowMs = this.#clock.monotonicMs();
       if (!response.ok) {
-        failingSinceMs = Math.min(failingSinceMs, nowMs);
-        if (response.code === "history-gone" || nowMs - failingSinceMs > FAILING_MS_MAX) return;
-        continue;
+        if (response.code === "history-gone") return;
+        if (nowMs - failedMs > SOURCE_FOUND_MS) failingSinceMs = nowMs;
+        failedMs = nowMs;
+        if (nowMs - failingSinceMs <= SOURCELESS_MS_MAX) continue;
+        for (const sleeper of this.#sleepers.listAll()) sleeper.failIfAsleep(partition, response);
+        return;
       }
       response.events.forEach(observe);
       reader.position = response.position;
       reader.refreshRevision = response.refreshRevision;
-      failingSinceMs = Infinity;
+      failedMs = -Infinity;
       if (isFullBatch(response) && nowMs - fullMs < LAGGING_MS_MAX) return;
       fullMs = isFullBatch(response) ? nowMs : -Infinity;
     }

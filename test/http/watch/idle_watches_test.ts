@@ -19,7 +19,12 @@ function setUp() {
   const woken = [];
   const adopt = (prefix, revision) => {
     const wake = (_, position) => woken.push(`${prefix} from ${position.revision}`);
-    return idle.tryAdopt({ filter: { kind: "prefix", prefix }, wake }, 1, at(revision));
+    const failIfAsleep = (_, { code }) => woken.push(`${prefix} ends with ${code}`);
+    return idle.tryAdopt(
+      { filter: { kind: "prefix", prefix }, wake, failIfAsleep },
+      1,
+      at(revision),
+    );
   };
   const respond = async (response, afterMs = 0) => {
     clock.nowMs += afterMs;
@@ -41,9 +46,9 @@ Deno.test("a change wakes only the watches that it matches, from before that cha
   assertEquals(await respond(changes(9, ["b1"])), ["b from 8"]);
 });
 
-Deno.test("a reader that loses its history, finds no replica or lags wakes every watch", async () => {
+Deno.test("a reader that loses its history or lags wakes every watch", async () => {
   const burst = changes(5, new Array(WATCH_BATCH_EVENTS_MAX).fill("other"));
-  const troubles = [[failureOf("history-gone"), 0], [failureOf("no-leader"), 5000], [burst, 10]];
+  const troubles = [[failureOf("history-gone"), 0], [burst, 10]];
   for (const [trouble, afterMs] of troubles) {
     const { adopt, respond } = setUp();
     adopt("a", 5);
@@ -64,4 +69,16 @@ Deno.test("a reader that gives up after a long local wait wakes the watches from
   adopt("a", 5);
   apply({ key: "other", revision: 900, subIndex: 1 });
   assertEquals(await respond(failureOf("history-gone")), ["a from 900"]);
+});
+
+Deno.test("watches sleep through short outages of a partition, and end in a long one", async () => {
+  const { adopt, respond } = setUp();
+  adopt("a", 5);
+  const failFor = async (seconds) => {
+    const seen = await respond(failureOf("no-leader"), 60_000);
+    for (let i = 0; i < seconds; i++) seen.push(...await respond(failureOf("no-leader"), 1000));
+    return seen;
+  };
+  assertEquals([await failFor(6), await failFor(6)], [[], []]);
+  assertEquals((await failFor(30))[0], "a ends with no-leader");
 });

@@ -75,7 +75,9 @@ Deno.test("the simulator sends every option of every SDK method", () => {
   const missing = [...names].filter((name) => name !== "" && !(name in SDK_POOLS));
   assertEquals(missing, [], "add pools to rounds/sdk_arguments.ts");
   const round = readTexts("rounds/sdk_options.ts").join();
-  const undrawn = Object.keys(OPTIONS).filter((method) => !round.includes(`"${method}"`));
+  const undrawn = Object.keys(OPTIONS).filter((method) => method !== "none").filter((method) =>
+    !round.includes(`"${method}"`)
+  );
   assertEquals(undrawn, [], "add steps to rounds/sdk_options.ts");
 });
 

@@ -32,7 +32,7 @@ function cutPower(seen: Uint8Array, durable: Uint8Array, seed: number) {
   return { tornWrites, bytes: Deno.readFileSync(disk.path) };
 }
 
-Deno.test("a torn append keeps all synced data and some whole sectors of the rest", () => {
+largeTest("a torn append keeps all synced data and some whole sectors of the rest", () => {
   for (const size of [0, 8192]) {
     const log = (length: number) => logOf(length, Math.max(0, size - length));
     const ends = SEEDS.map((seed) => {

@@ -110,7 +110,7 @@ largeTest("a document needs a heap of a few times its size", async () => {
   assertMatch(new TextDecoder().decode(stderr), /Line 300002: expected 2 columns/);
 });
 
-Deno.test("a value that the cluster rejects stops an import before its first write", async () => {
+largeTest("a value that the cluster rejects stops an import before its first write", async () => {
   await using target = new LoopbackCluster("target");
   const stdin = `key,value\na,1\nlarge,${"x".repeat(target.node.valueSizeBytesMax + 1)}\n`;
   const { code, err } = await run(["import", "-e", target.url], { stdin });

@@ -144,7 +144,7 @@ largeTest("a node limits the number of copies and releases unread ones", async (
   assertEquals(api.node.stopListeners.size, 0);
 });
 
-Deno.test("a stalled copy is evicted to make room for a new one", async () => {
+largeTest("a stalled copy is evicted to make room for a new one", async () => {
   const api = new Api();
   await fill(api, 1000);
   const open = async () => await api.app.fetch(rawRequest("GET", `${BASE}/copy`));

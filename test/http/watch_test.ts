@@ -7,6 +7,7 @@ import { readWatchCursor, watchCursor } from "../../src/http/cursor_codec.ts";
 import { WatchRoute } from "../../src/http/watch/watch_route.ts";
 import { PROGRESS_INTERVAL_MS } from "../../src/http/watch/watch_session.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
+import { largeTest } from "../support/scale.ts";
 import { EventStream } from "./event_stream.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
 import { Api, assertProblem, rawRequest } from "./harness.ts";
@@ -158,39 +159,42 @@ Deno.test("a watch whose backlog alone exceeds the limit of all queues can resum
   await stream.cancel();
 });
 
-Deno.test("a cursor older than the history returns 410 with a remedy, and a lagging watch gets an error event", async () => {
-  const api = new Api();
-  const stale = watchCursor([PARTITION, FAR].map((partition) => ({
-    partition,
-    position: { revision: 0, subIndex: WHOLE_REVISION },
-  })));
-  const stalled = await watch(api, "prefix=k");
-  await stalled.next();
-  const { store } = api.node;
-  const overflow = () => {
-    for (let i = 1; i <= HISTORY_EVENTS_MAX + 1; i++) {
-      store.applyEnvelope(1_000_000 + i, {
-        timeMs: 0,
-        command: {
-          kind: "put",
-          key: "k",
-          value: new Uint8Array(8),
-          contentType: "application/octet-stream",
-        },
-      });
-    }
-  };
-  overflow();
-  // The fake node advances its index only for writes through its API.
-  await api.put("/key/other", "v");
-  const response = await api.get(`/watch?prefix=k&after=${stale}`);
-  assertEquals(response.status, 410);
-  assertProblem(response, "history-gone");
-  assert(response.json.remedy.includes("watchCursor"), response.text);
-  const gone = await stalled.next();
-  assertEquals([gone?.event, gone?.data.code], ["error", "history-gone"]);
-  assertEquals(await stalled.next(), undefined);
-});
+largeTest(
+  "a cursor older than the history returns 410 with a remedy, and a lagging watch gets an error event",
+  async () => {
+    const api = new Api();
+    const stale = watchCursor([PARTITION, FAR].map((partition) => ({
+      partition,
+      position: { revision: 0, subIndex: WHOLE_REVISION },
+    })));
+    const stalled = await watch(api, "prefix=k");
+    await stalled.next();
+    const { store } = api.node;
+    const overflow = () => {
+      for (let i = 1; i <= HISTORY_EVENTS_MAX + 1; i++) {
+        store.applyEnvelope(1_000_000 + i, {
+          timeMs: 0,
+          command: {
+            kind: "put",
+            key: "k",
+            value: new Uint8Array(8),
+            contentType: "application/octet-stream",
+          },
+        });
+      }
+    };
+    overflow();
+    // The fake node advances its index only for writes through its API.
+    await api.put("/key/other", "v");
+    const response = await api.get(`/watch?prefix=k&after=${stale}`);
+    assertEquals(response.status, 410);
+    assertProblem(response, "history-gone");
+    assert(response.json.remedy.includes("watchCursor"), response.text);
+    const gone = await stalled.next();
+    assertEquals([gone?.event, gone?.data.code], ["error", "history-gone"]);
+    assertEquals(await stalled.next(), undefined);
+  },
+);
 
 Deno.test("a stopping node sends bye with a cursor from which the watch can resume", async () => {
   const api = new Api();

@@ -10,6 +10,7 @@ import {
   moveBlocker,
   planMoves,
 } from "../../src/partition/mod.ts";
+import { scale } from "../support/scale.ts";
 import { CLUSTER_ID, genesisMember, nodeId, testSeed } from "./support.ts";
 
 function createMap(hosts, replication = 3, level = Level.OneCluster) {
@@ -53,7 +54,7 @@ Deno.test("no host gets a majority at the start, in a repair or with another rep
       for (const nodeIds of voters) assert(!hasHostMajority(map, nodeIds));
     }
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 300 });
+  fc.assert(property, { seed: testSeed(), numRuns: scale(30, 300) });
 });
 
 Deno.test("a lower replication factor gives no host a majority while the third host is dead", () => {

@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { REDIS_TRY_MS_MAX } from "../../src/base/limits.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { failureOf } from "../http/fake_node.ts";
+import { largeTest } from "../support/scale.ts";
 import { waitFor } from "./contention_harness.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
 
@@ -80,7 +81,7 @@ Deno.test("pipelined MULTI blocks of simple commands share a store transaction",
   assert(test.node.writes.length < 5, `${test.node.writes.length} transactions`);
 });
 
-Deno.test("a transaction or script may read and write thousands of keys", async () => {
+largeTest("a transaction or script may read and write thousands of keys", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   const users = Array.from({ length: 3000 }, (_, i) => ["HSET", `user:${i}`, "name", "ann"]);
@@ -124,7 +125,7 @@ Deno.test("a deposed leader does not report a non-empty queue as empty", async (
   );
 });
 
-Deno.test("a slightly lagging replica returns the leader's results without retrying", async () => {
+largeTest("a slightly lagging replica returns the leader's results without retrying", async () => {
   await using test = await TestRedisServer.open();
   const { node } = test;
   const client = await test.client();

@@ -6,6 +6,7 @@ import type { RedisServerOptions } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import { until } from "../../scripts/support/wait.ts";
+import { largeTest, scale } from "../support/scale.ts";
 import { testSeed } from "../support/seed.ts";
 import type { TestClient } from "./client.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
@@ -151,7 +152,7 @@ Deno.test("random commands return the same replies for inline and large collecti
   );
   try {
     const clients = await Promise.all(frontends.map((test) => test.client()));
-    for (let round = 0; round < 250; round++) {
+    for (let round = 0; round < scale(25, 250); round++) {
       const isTransaction = random.int(4) === 0;
       const requests = Array.from({ length: 1 + random.int(12) }, () => {
         const from = random.int(isTransaction ? 3 : 12) === 0 ? ON_KEYS : all;
@@ -271,34 +272,41 @@ Deno.test("large collections can be combined with keys of other partitions", asy
   assertEquals(shown, ["member0", 49, ["member0"], 2, ["member7"], 1, 49, 51, 51]);
 });
 
-Deno.test("a range removal from a large sorted set takes effect immediately and is cleaned up later", async () => {
-  await using test = await opened(0);
-  const client = await test.client();
-  const count = 6000;
-  const member = (i: number) => `m${String(i * 7919 % count).padStart(4, "0")}`;
-  await client.call("ZADD", "z", ...Array.from({ length: count }, (_, i) => [i, member(i)]).flat());
-  const replies = await client.pipeline([
-    ["ZREMRANGEBYSCORE", "z", 1000, "(5000"],
-    ["ZCARD", "z"],
-    ["ZSCORE", "z", member(2500)],
-    ["ZRANK", "z", member(5000)],
-    // Re-adds one member with its old score and another with a new score.
-    ["ZADD", "z", "CH", 2500, member(2500), 1, member(2501)],
-    ["ZINCRBY", "z", 5, member(2502)],
-    ["ZREM", "z", member(2503), member(2500)],
-    ["ZRANGE", "z", 999, 1004, "WITHSCORES"],
-  ]);
-  const left = [997, 998, 999, 5000, 5001, 5002].flatMap((i) => [member(i), String(i)]);
-  assertEquals(replies, [4000, 2000, null, 1000, 2, "5", 1, left]);
-  const listed = (await scanned(client, "ZSCAN", "z")).filter((_, i) => i % 2 === 0);
-  assertEquals(listed.toSorted(), (await client.call("ZRANGE", "z", 0, -1) as string[]).sort());
-  assertEquals((await client.call("ZPOPMAX", "z", 1500) as string[]).length, 3000);
-  const sizes = () => test.node.store.lists("z")!.map((list) => list!.size);
-  await until("the removed members are cleaned up", 5000, () => sizes()[1] === 502);
-  assertEquals(sizes(), [502, 502]);
-});
+largeTest(
+  "a range removal from a large sorted set takes effect immediately and is cleaned up later",
+  async () => {
+    await using test = await opened(0);
+    const client = await test.client();
+    const count = 6000;
+    const member = (i: number) => `m${String(i * 7919 % count).padStart(4, "0")}`;
+    await client.call(
+      "ZADD",
+      "z",
+      ...Array.from({ length: count }, (_, i) => [i, member(i)]).flat(),
+    );
+    const replies = await client.pipeline([
+      ["ZREMRANGEBYSCORE", "z", 1000, "(5000"],
+      ["ZCARD", "z"],
+      ["ZSCORE", "z", member(2500)],
+      ["ZRANK", "z", member(5000)],
+      // Re-adds one member with its old score and another with a new score.
+      ["ZADD", "z", "CH", 2500, member(2500), 1, member(2501)],
+      ["ZINCRBY", "z", 5, member(2502)],
+      ["ZREM", "z", member(2503), member(2500)],
+      ["ZRANGE", "z", 999, 1004, "WITHSCORES"],
+    ]);
+    const left = [997, 998, 999, 5000, 5001, 5002].flatMap((i) => [member(i), String(i)]);
+    assertEquals(replies, [4000, 2000, null, 1000, 2, "5", 1, left]);
+    const listed = (await scanned(client, "ZSCAN", "z")).filter((_, i) => i % 2 === 0);
+    assertEquals(listed.toSorted(), (await client.call("ZRANGE", "z", 0, -1) as string[]).sort());
+    assertEquals((await client.call("ZPOPMAX", "z", 1500) as string[]).length, 3000);
+    const sizes = () => test.node.store.lists("z")!.map((list) => list!.size);
+    await until("the removed members are cleaned up", 5000, () => sizes()[1] === 502);
+    assertEquals(sizes(), [502, 502]);
+  },
+);
 
-Deno.test("LPOS, LREM and LINSERT search lists longer than the reply limit", async () => {
+largeTest("LPOS, LREM and LINSERT search lists longer than the reply limit", async () => {
   await using test = await opened(0);
   const client = await test.client();
   const values = Array.from({ length: 30_000 }, (_, i) => `v${i}`);

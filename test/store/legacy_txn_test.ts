@@ -4,6 +4,7 @@ import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { COLLECTION_MARKER } from "../../src/store/value.ts";
 import { assertRows } from "../http/unit_fixtures.ts";
+import { largeTest } from "../support/scale.ts";
 import { editOf, existsIs, getOf, putOf, run, SET, valueIs } from "./builders.ts";
 import { Driver } from "./support.ts";
 
@@ -44,16 +45,19 @@ Deno.test("a get renders a collection up to the node's value limit", () => {
   assertEquals(values, ['["x"]', COLLECTION_MARKER]);
 });
 
-Deno.test("ordering comparisons count the actual sizes of their values", () =>
-  assertRows((level, count) => {
-    const driver = new Driver(level);
-    run(driver, [{ ...putOf("large"), value: new Uint8Array(8 * 2 ** 20) }, putOf("small")]);
-    const above = (key) => ({ ...valueIs(key, ""), operator: ">" });
-    const compares = count === 16 ? Array(16).fill("small") : Array(count).fill("large");
-    return applyLegacy(driver, [], compares.map(above)).kind;
-  }, [
-    [Level.OneCluster, 16, "txn"],
-    [Level.OneCluster, 2, "txn"],
-    [Level.OneCluster, 3, "txn-too-large"],
-    [Level.Reservations, 3, "txn"],
-  ]));
+largeTest(
+  "ordering comparisons count the actual sizes of their values",
+  () =>
+    assertRows((level, count) => {
+      const driver = new Driver(level);
+      run(driver, [{ ...putOf("large"), value: new Uint8Array(8 * 2 ** 20) }, putOf("small")]);
+      const above = (key) => ({ ...valueIs(key, ""), operator: ">" });
+      const compares = count === 16 ? Array(16).fill("small") : Array(count).fill("large");
+      return applyLegacy(driver, [], compares.map(above)).kind;
+    }, [
+      [Level.OneCluster, 16, "txn"],
+      [Level.OneCluster, 2, "txn"],
+      [Level.OneCluster, 3, "txn-too-large"],
+      [Level.Reservations, 3, "txn"],
+    ]),
+);

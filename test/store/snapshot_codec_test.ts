@@ -105,7 +105,7 @@ Deno.test("stateHash() changes when any single part of the state changes", () =>
   for (const hash of hashes) assert(/^[0-9a-f]{16}$/.test(hash));
 });
 
-Deno.test("ImageLoader rejects a truncated snapshot and leaves the store unchanged", () => {
+largeTest("ImageLoader rejects a truncated snapshot and leaves the store unchanged", () => {
   const driver = variedDriver(60);
   const [chunk, ...more] = imageOf(driver.store);
   assertEquals(more, []);

@@ -4,6 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { SnapshotSpace } from "../../src/snapshot/space.ts";
 import { SpaceLedger } from "../../src/wal/space_ledger.ts";
+import { largeTest } from "../support/scale.ts";
 
 const MIB = 1024 * 1024;
 
@@ -47,7 +48,7 @@ function overwrite(dataMiB, diskMiB, role: "leader" | "follower") {
   return seen;
 }
 
-Deno.test("a large partition on the minimum disk always has room for its snapshots", () => {
+largeTest("a large partition on the minimum disk always has room for its snapshots", () => {
   for (const dataMiB of [600, 1200, 8000]) {
     for (const role of ["leader", "follower"] as const) {
       const { leastMiB, longestWait } = overwrite(dataMiB, 2 * dataMiB + 500, role);

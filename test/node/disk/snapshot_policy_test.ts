@@ -6,6 +6,7 @@ import { WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
 import { SnapshotPolicy } from "../../../src/node/disk/snapshot_policy.ts";
 import { measureSpace } from "../../../src/node/hosting/hosted_replica.ts";
 import { SpaceLedger } from "../../../src/wal/space_ledger.ts";
+import { largeTest } from "../../support/scale.ts";
 
 const MIB = 1024 * 1024;
 const SEGMENT = WAL_SEGMENT_SIZE_BYTES;
@@ -182,21 +183,24 @@ function overwrite(partitions, dataMiB, diskBytes?) {
   return { ...seen, amplification: node.snapshotBytes / node.position };
 }
 
-Deno.test("snapshots write at most 1.5 bytes for each byte logged, whatever the data's size", () => {
-  for (const [partitions, dataMiB] of [[8, 200], [8, 320], [8, 2048], [1, 480], [32, 512]]) {
-    const { amplification, walMiB } = overwrite(partitions, dataMiB);
-    const shape = `${dataMiB} MiB in ${partitions} partitions`;
-    assert(amplification <= 1.5, `${amplification} bytes per byte with ${shape}`);
-    assert(walMiB <= 1.3 * Math.max(256, dataMiB) + 64, `${walMiB} MiB of WAL with ${shape}`);
-  }
-});
+largeTest(
+  "snapshots write at most 1.5 bytes for each byte logged, whatever the data's size",
+  () => {
+    for (const [partitions, dataMiB] of [[8, 200], [8, 320], [8, 2048], [1, 480], [32, 512]]) {
+      const { amplification, walMiB } = overwrite(partitions, dataMiB);
+      const shape = `${dataMiB} MiB in ${partitions} partitions`;
+      assert(amplification <= 1.5, `${amplification} bytes per byte with ${shape}`);
+      assert(walMiB <= 1.3 * Math.max(256, dataMiB) + 64, `${walMiB} MiB of WAL with ${shape}`);
+    }
+  },
+);
 
-Deno.test("staggered snapshots keep the replay near half of the data", () => {
+largeTest("staggered snapshots keep the replay near half of the data", () => {
   const { replayMiB } = overwrite(8, 2048);
   assert(replayMiB <= 1024, `${replayMiB} MiB to replay`);
 });
 
-Deno.test("the WAL stays shorter on a disk that has no room for its usual size", () => {
+largeTest("the WAL stays shorter on a disk that has no room for its usual size", () => {
   for (const [dataMiB, diskMiB] of [[128, 700], [1024, 2200], [2048, 3900]]) {
     assertEquals(overwrite(8, dataMiB, diskMiB * MIB).isLow, false, `${dataMiB} of ${diskMiB} MiB`);
   }
@@ -255,7 +259,7 @@ Deno.test("a deletion's space is freed before new data takes the space for clean
   assertEquals([node.diskLow, node.requested[0]], [false, 0]);
 });
 
-Deno.test("low disk space ends if many small partitions have been emptied", () => {
+largeTest("low disk space ends if many small partitions have been emptied", () => {
   const node = new NodeModel(Array(200).fill(1), 500 * MIB);
   node.write(MIB);
   assert(node.diskLow);
@@ -286,24 +290,30 @@ Deno.test("the segments that many restarts have left are released, however small
   assertEquals(node.requested, [0, 1]);
 });
 
-Deno.test("groups that cannot take snapshots keep the WAL bounded, and are not relogged forever", () => {
-  for (const stuckMiB of [[0.001], [1, 1, 60], Array(8).fill(33)]) {
-    const node = new NodeModel([...stuckMiB.map(() => 1), 4]);
-    stuckMiB.forEach((sizeMiB, i) => {
-      node.groups[i].replica.isLeaderless = true;
-      node.write(sizeMiB * MIB, [node.groups[i]]);
-    });
-    const stuckBytes = node.position;
-    const writtenMiB = 4096;
-    for (let i = 0; i < writtenMiB; i++) {
-      node.write(MIB, node.groups.slice(-1));
-      node.tick();
-      assert(node.sizeBytes <= 4 * stuckBytes + 5 * SEGMENT, `${node.sizeBytes} with ${stuckMiB}`);
+largeTest(
+  "groups that cannot take snapshots keep the WAL bounded, and are not relogged forever",
+  () => {
+    for (const stuckMiB of [[0.001], [1, 1, 60], Array(8).fill(33)]) {
+      const node = new NodeModel([...stuckMiB.map(() => 1), 4]);
+      stuckMiB.forEach((sizeMiB, i) => {
+        node.groups[i].replica.isLeaderless = true;
+        node.write(sizeMiB * MIB, [node.groups[i]]);
+      });
+      const stuckBytes = node.position;
+      const writtenMiB = 4096;
+      for (let i = 0; i < writtenMiB; i++) {
+        node.write(MIB, node.groups.slice(-1));
+        node.tick();
+        assert(
+          node.sizeBytes <= 4 * stuckBytes + 5 * SEGMENT,
+          `${node.sizeBytes} with ${stuckMiB}`,
+        );
+      }
+      node.tick(400);
+      const { reloggedBytes } = node;
+      assert(reloggedBytes <= writtenMiB * MIB, `${reloggedBytes} bytes relogged with ${stuckMiB}`);
+      node.tick(400);
+      assertEquals(node.reloggedBytes, reloggedBytes);
     }
-    node.tick(400);
-    const { reloggedBytes } = node;
-    assert(reloggedBytes <= writtenMiB * MIB, `${reloggedBytes} bytes relogged with ${stuckMiB}`);
-    node.tick(400);
-    assertEquals(node.reloggedBytes, reloggedBytes);
-  }
-});
+  },
+);

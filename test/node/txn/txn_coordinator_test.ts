@@ -433,7 +433,7 @@ Deno.test("recovery aborts a vetoed transaction whose coordinator has failed", a
   }
 });
 
-Deno.test("the size limits apply to the sum of the parts, however it is distributed", async () => {
+largeTest("the size limits apply to the sum of the parts, however it is distributed", async () => {
   const rig = new Rig(3, Level.BindingVotes);
   for (const i of [0, 1]) rig.drivers[i].put(`${i}big`, "x".repeat(1_000_000));
   const small = Array.from({ length: 25 }, (_, i) => put(`2-${i}`));

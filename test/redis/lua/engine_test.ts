@@ -5,6 +5,7 @@ import { REDIS_LUA_FUNCTIONS_MAX } from "../../../src/base/limits.ts";
 import { Engine } from "../../../src/redis/lua/engine.ts";
 import { LimitExceeded } from "../../../src/redis/lua/limits.ts";
 import { ErrorReply } from "../../../src/redis_data/resp/reply.ts";
+import { largeTest } from "../../support/scale.ts";
 import {
   countPortions,
   createEngine,
@@ -190,7 +191,7 @@ Deno.test("an interpreter is kept after errors, until it has compiled too many s
   assertEquals(countInterpreters(), 2);
 });
 
-Deno.test("an interpreter is replaced once it has grown large, or run out of memory", () => {
+largeTest("an interpreter is replaced once it has grown large, or run out of memory", () => {
   const { run, countInterpreters } = createCountingEngine();
   assertEquals(run("return #ARGV[1]", "x".repeat(15 * MIB)), 15 * MIB);
   const concatenation = `local s = ARGV[1] return ${new Array(70).fill("s").join("..")}`;

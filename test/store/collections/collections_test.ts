@@ -155,7 +155,7 @@ largeTest(
   },
 );
 
-Deno.test("a collection's items are freed however its record is removed or replaced", () => {
+largeTest("a collection's items are freed however its record is removed or replaced", () => {
   const ends: Record<string, (driver: Driver) => void> = {
     "put": (driver) => driver.put("k"),
     "delete": (driver) => driver.apply({ kind: "delete", key: "k" }),

@@ -233,3 +233,19 @@ Deno.test("DELETE /keys deletes a range across partitions and requires a range p
   api.node.partitions = [PARTITION];
   assertProblem(await api.call("DELETE", "/keys?prefix=x"), "overloaded");
 });
+
+Deno.test("a node without memory for more waiters still grants a free lock, to one client", async () => {
+  const api = new Api();
+  api.ledger.connections.setLimit(2 ** 30);
+  api.ledger.connections.count("waiters", 2 ** 30);
+  for (let round = 0; round < 2; round++) {
+    const acquire = () => post(api, "/lock", { name: "n", wait: 5 });
+    const [first, ...others] = await Promise.all([acquire(), acquire(), acquire()]);
+    for (const other of [...others, await acquire()]) assertProblem(other, "overloaded");
+    assertEquals([first.status, api.node.store.size], [200, 1]);
+    const held = { name: "n", token: first.json.token };
+    assertEquals((await post(api, "/lock/wait", { ...held, wait: 5 })).json, { front: true });
+    await post(api, "/lock/release", held);
+  }
+  assertEquals(api.ledger.connections.totalBytes, 2 ** 30);
+});

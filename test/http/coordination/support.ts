@@ -4,6 +4,7 @@ import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import { waiterPrefix } from "../../../src/base/lock_keys.ts";
 import { RequestHeaders } from "../../../src/http/request_headers.ts";
+import { ConnectionBudget } from "../../../src/node/connection_budget.ts";
 import { NodeDigest } from "../../../src/platform/deno/mod.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
@@ -51,7 +52,13 @@ export class QueueNode {
 
   /** The dependencies of a route on this node. */
   get host() {
-    return { service: this, clock: this.clock, digest: new NodeDigest(), requestTimeoutMs: 70 };
+    return {
+      service: this,
+      clock: this.clock,
+      digest: new NodeDigest(),
+      requestTimeoutMs: 70,
+      responseBudget: { connections: new ConnectionBudget() },
+    };
   }
 
   levelOf() {

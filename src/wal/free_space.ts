@@ -70,8 +70,9 @@ export class FreeSpace {
     let freeBytes = reportedBytes - this.#uncharged.sizeBytes;
     const missingBytes = Math.max(0, last.capacityBytes - fileBytes - freeBytes);
     const pendingBytes = this.#deletions.reduce((sum, one) => sum + one.pendingBytes, 0);
-    // If far less is missing than expected, the node's own writes have masked a rise.
-    if (2 * missingBytes < pendingBytes) this.#settle(pendingBytes - missingBytes);
+    // Writes can mask all or part of a rise. The surplus would later hide other programs' writes.
+    const hasRisen = reportedBytes > last.reportedBytes || 2 * missingBytes < pendingBytes;
+    if (hasRisen) this.#settle(Math.max(0, pendingBytes - missingBytes));
     freeBytes = Math.max(0, freeBytes + Math.min(missingBytes, pendingBytes));
     this.#last = { fileBytes, reportedBytes, capacityBytes: freeBytes + fileBytes };
     return freeBytes;

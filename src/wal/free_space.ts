@@ -24,7 +24,7 @@ export class FreeSpace {
   readonly #clock: Pick<Clock, "monotonicMs">;
   /** The deletions with pending space, oldest first. */
   #deletions: Deletion[] = [];
-  #uncharged = { sizeBytes: 0, untilMs: 0 };
+  readonly #uncharged = { sizeBytes: 0, untilMs: 0 };
   /** The last reading by any user of `disk`. */
   #lastFreeBytes = 0;
   /** The last measurement. The capacity is the corrected free space plus the files. */
@@ -83,10 +83,8 @@ export class FreeSpace {
     const [uncharged, nowMs] = [this.#uncharged, this.#clock.monotonicMs()];
     if (fallBytes < 0 || nowMs > uncharged.untilMs) uncharged.sizeBytes = 0;
     if (fallBytes === 0 && grownBytes > 0) {
-      this.#uncharged = {
-        sizeBytes: uncharged.sizeBytes + grownBytes,
-        untilMs: nowMs + DELAY_MS_MAX,
-      };
+      if (uncharged.sizeBytes === 0) uncharged.untilMs = nowMs + DELAY_MS_MAX;
+      uncharged.sizeBytes += grownBytes;
     } else if (fallBytes > grownBytes) {
       uncharged.sizeBytes = Math.max(0, uncharged.sizeBytes + grownBytes - fallBytes);
     }

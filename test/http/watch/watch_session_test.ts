@@ -10,6 +10,7 @@ import { flush } from "../../support/virtual_clock.ts";
 import { failureOf } from "../fake_node.ts";
 import { ALL, at, batchUpTo, pendingHistory } from "./support.ts";
 import { EventEncoder, eventJson } from "../../../src/http/watch/event_encoding.ts";
+import { SharedPositions } from "../../../src/http/watch/shared_positions.ts";
 import { BufferBudget } from "../../../src/node/buffer_budget.ts";
 
 /** Starts a session whose history reads the test completes. */
@@ -27,6 +28,7 @@ function startSession(fields = {}, partitions = [7]) {
   const host = {
     service: { events },
     log: { log: (level, message) => logged.push(`${level}: ${message}`) },
+    positions: new SharedPositions(),
     progressTexts: new ProgressTexts(),
     mark: "",
     label: "",
@@ -67,7 +69,8 @@ function startSession(fields = {}, partitions = [7]) {
 }
 
 /** Returns the host fields of a session whose first event has this length. */
-const startingWith = (length) => ({ progressTexts: { of: () => "x".repeat(length) } });
+const startingWith = (length) => ({ positions: new SharedPositions(),
+ progressTexts: { of: () => "x".repeat(length) } });
 
 Deno.test("only an outage that lasts over 10 s without a break ends a watch", async () => {
   const { respondAt, readEvents } = startSession();

@@ -52,7 +52,7 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "disk-full": "Disk space is low. Free or add space.",
   "memory-full": "The memory limit is reached. Delete keys, add capacity or use `--tiering`.",
   "value-damaged": "The named key is unreadable. If `retryable` is false, overwrite or delete it.",
-  "stopping": "The node is shutting down. Use another node.",
+  "stopping": "The node is shutting down, or renewing its certificate. Use another node.",
   "busy":
     "The request waited until its deadline for a cross-partition transaction, a reservation, a consistent cut, or memory that was being freed.",
   "unavailable": "The request could not be executed; see `detail`.",

@@ -69,8 +69,10 @@ function startSession(fields = {}, partitions = [7]) {
 }
 
 /** Returns the host fields of a session whose first event has this length. */
-const startingWith = (length) => ({ positions: new SharedPositions(),
- progressTexts: { of: () => "x".repeat(length) } });
+const startingWith = (length) => ({
+  positions: new SharedPositions(),
+  progressTexts: { of: () => "x".repeat(length) },
+});
 
 Deno.test("only an outage that lasts over 10 s without a break ends a watch", async () => {
   const { respondAt, readEvents } = startSession();

@@ -98,7 +98,7 @@ export function loadOperations(): Promise<Operation[]> {
         "../../../../../src/http/openapi/spec.ts"
       );
       const description = "document" in route
-        ? (await route.document())({} as Json).description
+        ? (await route.document())({ responseBudget: {} } as Json).description
         : undefined;
       const { paths, components }: Json = describeApi(toRouteConfigs(route, description));
       const { method, path } = route;

@@ -2,7 +2,7 @@
 // cluster, and its example addresses and paths are replaced with local ones.
 
 import { assert, assertMatch } from "@std/assert";
-import { isReady } from "../../../scripts/support/cluster.ts";
+import { clusterView, isReady } from "../../../scripts/support/cluster.ts";
 import { freePorts } from "../../../scripts/support/ports.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
@@ -56,6 +56,17 @@ class Machines {
 }
 
 const awaitReady = (http: string) => until(`${http} is ready`, READY_MS_MAX, () => isReady(http));
+
+/** Waits until a new cluster has balanced its leaders. No node is safe to stop during a transfer. */
+const awaitBalance = (http: string) =>
+  until("the leaders are balanced", READY_MS_MAX, async () => {
+    const view = await clusterView(http);
+    if (!view?.routing.every(({ leader }) => leader)) return false;
+    const counts = view.members.map(({ name }) =>
+      view.routing.filter(({ leader }) => leader === name).length
+    );
+    return Math.max(...counts) - Math.min(...counts) <= 1;
+  });
 
 /** The pages whose first command needs more than a running cluster. */
 const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
@@ -133,6 +144,7 @@ Deno.test("the first command of every other how-to page works on a local cluster
   const staged = Object.keys(SCENES).flatMap((pages) => pages.split(" "));
   await using terminal = new Terminal();
   await run(terminal, "deno task cluster");
+  await awaitBalance(terminal.address);
   for (const { name: file } of Deno.readDirSync(new URL(`../../../${FOLDER}`, import.meta.url))) {
     const name = file.replace(/\.md$/, "");
     const command = first(name);

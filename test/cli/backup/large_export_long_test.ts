@@ -165,8 +165,11 @@ for (const [name, change] of Object.entries(CHANGES)) {
         node.takeConsistentCut = () => Promise.resolve(failureOf("feature-level"));
         const readItems = node.readItems.bind(node);
         let pages = 0;
+        let changed;
         node.readItems = async (query, options) => {
-          if (++pages === page) await change(client);
+          if (++pages === page) changed = change(client);
+          // On a slow machine, the export repeats its request before the change has finished.
+          await changed;
           return await readItems(query, options);
         };
         const { out } = await kv(source, "export");

@@ -69,7 +69,7 @@ const workload: Workload<{ f: "read" }> = {};
 function listExamples(): [string, string][] {
   const whole = [...TESTED_PAGES, "docs/how-to/embed.md"].flatMap((page) =>
     codeBlocks(page)
-      .filter(({ language, source }) => language === "ts" && /connect\(|openLocal\(/.test(source))
+      .filter(({ language, source }) => language === "ts" && /\b(connect|openLocal)\(/.test(source))
       .map(({ source }, index) => [`${page}-${index}`, source])
   );
   return [...whole, ...SDK_PAGES.map((page) => [page, buildSdkProgram(page).source])];

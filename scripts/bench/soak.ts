@@ -43,7 +43,7 @@ import { printTable, writeJson } from "./support/report.ts";
 import { enterPrivateMounts, findVolumeObstacle } from "./support/slow_volumes.ts";
 
 const SOAK_DEFAULTS = { minutes: 45, rate: 200, memory: [1024], fill: 0.7, backlog: 5000 };
-const COMPARISON_DEFAULTS = { minutes: 3, rate: 80, memory: [1024, 256], fill: 0.1, backlog: 200 };
+const COMPARISON_DEFAULTS = { minutes: 3, rate: 40, memory: [1024, 256], fill: 0.1, backlog: 200 };
 
 const flags = readFlags({
   ...Deno.args.some((arg) => arg.startsWith("--against")) ? COMPARISON_DEFAULTS : SOAK_DEFAULTS,

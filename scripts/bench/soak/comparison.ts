@@ -57,7 +57,9 @@ async function alternate(
   rate: number,
   durationMs: number,
 ): Promise<void> {
-  for (let turn = 0; turn < TURNS; turn++) {
+  // A version that stalls prolongs its turns, so fewer of them fit.
+  const endMs = performance.now() + durationMs;
+  for (let turn = 0; turn < TURNS && performance.now() < endMs; turn++) {
     for (const application of applications.reverse()) {
       if (turn <= WARM_UP_TURNS) application.begin();
       const load = application.offer(rate);

@@ -210,9 +210,11 @@ if (!hasPrograms("haproxy")) {
 const dir = Deno.makeTempDirSync({ prefix: "pontoon-soak-" });
 try {
   await using resources = new AsyncDisposableStack();
+  // A signal can arrive twice, and a second disposal would not wait for the first.
+  let disposal: Promise<void> | undefined;
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     Deno.addSignalListener(signal, async () => {
-      await resources.disposeAsync();
+      await (disposal ??= resources.disposeAsync());
       console.log(`The run was interrupted. Its files are in ${dir}.`);
       Deno.exit(1);
     });

@@ -17,6 +17,11 @@ interface Comparison {
 const COMPARISONS: readonly Comparison[] = [{
   heading: "Throughput against etcd",
   rival: "Three etcd nodes",
+  columns: ["Plain HTTP", "Plain HTTP, one partition"],
+  labels: { Get: "Plain HTTP gets", Put: "Plain HTTP puts" },
+}, {
+  heading: "Throughput against etcd",
+  rival: "Three etcd nodes",
   columns: ["SDK", "SDK, one partition"],
   labels: { Get: "SDK gets", Put: "SDK puts", Transaction: "SDK transactions of three keys" },
 }, {

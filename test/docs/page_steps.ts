@@ -7,7 +7,8 @@
 //   which replaces `<name>` in later commands. A quoted argument may span lines.
 //
 // A command must exit with 0, unless it ends in the comment `# exit code N`. A command that
-// ends in `&` keeps running once it has printed its output.
+// ends in `&` keeps running once it has printed its output. A command that ends in the comment
+// `# repeat until you see this` may fail or print something else at first.
 
 import type { CodeBlock } from "../support/pages.ts";
 

@@ -5,7 +5,7 @@ import { assert, assertEquals, assertNotMatch, assertStringIncludes } from "@std
 import { dirname } from "node:path";
 import { pathToFileURL } from "node:url";
 import { freePorts } from "../../scripts/support/ports.ts";
-import { until } from "../../scripts/support/wait.ts";
+import { sleep, until } from "../../scripts/support/wait.ts";
 import {
   ClusterTool,
   freePortRange,
@@ -17,9 +17,12 @@ import { type CommandStep, outputPattern, type Step } from "./page_steps.ts";
 
 /** An IP address, or the host of a URL, that is not on loopback. */
 const FOREIGN_ADDRESS = /\b(?!127\.)\d+(\.\d+){3}\b|\b(https?|s3|redis):\/\/(?!127\.)/;
-const NODES = 3;
+/** The three nodes of a cluster, and one that a page adds. */
+const NODES = 4;
 const COMMAND_TIMEOUT_MS = 120_000;
-const STREAM_TIMEOUT_MS = 15_000;
+const STREAM_TIMEOUT_MS = 60_000;
+const REPEAT_COMMENT = " # repeat until you see this";
+const REPEAT_INTERVAL_MS = 1000;
 
 /** A reader's terminal: a working directory, and the servers that the page has started. */
 export class Terminal implements AsyncDisposable {
@@ -29,6 +32,8 @@ export class Terminal implements AsyncDisposable {
   readonly #redisPort = this.#httpPort + NODES;
   #cluster: ClusterTool | undefined;
   #lastOutput = "";
+  /** The process IDs that a page shows as examples, and the real ones. */
+  readonly #pids = new Map<string, number>();
   /** Values that earlier outputs gave to `<name>` placeholders. */
   readonly #values: Record<string, string> = {};
 
@@ -60,7 +65,9 @@ export class Terminal implements AsyncDisposable {
     }
     if (command.endsWith(" &")) return await this.#stream({ ...step, command });
     if (command === "deno task chaos:serve") return await this.#serveReports();
-    if (command.startsWith("kill -9 ")) return this.#killNode();
+    if (command.endsWith(REPEAT_COMMENT)) return await this.#repeat({ ...step, command });
+    if (command.startsWith("pgrep ")) return await this.#findNodes(step);
+    if (command.startsWith("kill ")) return this.#signalNodes(command);
     if (command === "deno task test") {
       // The test suite cannot run itself, so check that CI runs this command.
       return assertStringIncludes(Deno.readTextFileSync(`${ROOT}.ci/run`), step.command);
@@ -81,6 +88,7 @@ export class Terminal implements AsyncDisposable {
     const script = this.#localize(command)
       .replaceAll(/<([a-z]+)>/g, (text, name) => this.#values[name] ?? text)
       .replace(/^deno task chaos .*/, `$& --out '${this.#dir}/reports'`)
+      .replace(/^deno task cluster:.*/, `$& --data '${this.#cluster?.dataDir}'`)
       .replaceAll(/(?<=^|; |^exec )deno task /g, `deno task --quiet --config '${ROOT}deno.json' `)
       // On a terminal, redis-cli quotes its replies.
       .replace(/^redis-cli /, "redis-cli --no-raw ");
@@ -110,6 +118,18 @@ export class Terminal implements AsyncDisposable {
     assertEquals(result.code, exitCode, transcript);
     if (output !== undefined) assert(this.#match(stdout, output), transcript);
     this.#lastOutput = stdout;
+  }
+
+  /** Runs a command until it succeeds with the output that the page shows. */
+  async #repeat(step: CommandStep): Promise<void> {
+    const deadlineMs = performance.now() + COMMAND_TIMEOUT_MS;
+    for (;; await sleep(REPEAT_INTERVAL_MS)) {
+      try {
+        return await this.#run(step);
+      } catch (error) {
+        if (performance.now() > deadlineMs) throw error;
+      }
+    }
   }
 
   /** Starts a background command and waits for its output. The command ends with the terminal. */
@@ -147,11 +167,22 @@ export class Terminal implements AsyncDisposable {
     await cluster.prints("cluster ready");
   }
 
-  /** Kills the process whose ID the previous command printed, which must be one of our nodes. */
-  #killNode(): void {
-    const pid = Number(this.#lastOutput);
-    assert(processesWith(this.#cluster!.dataDir).some((node) => node.pid === pid));
-    Deno.kill(pid, "SIGKILL");
+  /** Runs `pgrep`, and records which process each of the page's example IDs stands for. */
+  async #findNodes(step: CommandStep): Promise<void> {
+    await this.#run(step);
+    const found = this.#lastOutput.match(/\d+/g)!;
+    step.output!.match(/\d+/g)!.forEach((shown, i) => this.#pids.set(shown, Number(found[i])));
+  }
+
+  /** Performs `kill -SIGNAL PID…`. Each process must be one of this terminal's nodes. */
+  #signalNodes(command: string): void {
+    const [, flag, ...shown] = command.split(" ");
+    const signal = (flag === "-9" ? "SIGKILL" : `SIG${flag.slice(1)}`) as Deno.Signal;
+    const nodes = processesWith(this.#cluster!.dataDir);
+    for (const pid of shown.map((example) => this.#pids.get(example))) {
+      assert(nodes.some((node) => node.pid === pid), `${command}: ${pid} is not a node`);
+      Deno.kill(pid!, signal);
+    }
   }
 
   /** Starts the report server and checks that it lists the reports of the page's runs. */

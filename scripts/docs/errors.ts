@@ -37,7 +37,8 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "txn-too-large": "The transaction processes or returns too many bytes. Split it.",
   "range-too-large": "The ranges contain over 10,000 keys. Use `DELETE /keys`.",
   "idempotency-stale": "The session has already acknowledged this sequence number.",
-  "idempotency-key-reused": "The idempotency key was used for a different request.",
+  "idempotency-key-reused":
+    "The idempotency key was used for a different request in the same partition.",
   "idempotency-table-full": "Too many results are cached. Wait, or use a session.",
   "unknown-partition": "The partition does not exist.",
   "history-gone": "The cursor or snapshot is no longer retained. Scan again.",

@@ -1,20 +1,21 @@
 // Every case in which the simulator skips or loosens a check. A run counts each use (`tally.ts`).
 //
-// A waiver quotes the sentence of `docs/reference/guarantees.md` that allows it, and a test finds
-// the sentence there. When the product loses an exception, its waiver must therefore go too.
+// A waiver quotes the sentence of `guarantees.md` or `rare-cases.md` in `docs/reference` that allows
+// it, and a test finds the sentence there. When the product loses an exception, its waiver must
+// therefore go too.
 
 /** The exceptions that the product documents, each with its sentence. */
 export const WAIVERS = {
   "a deadline of a request that a disturbance has delayed":
-    "A delay of one failover, or of up to 5 s for a stalled disk.",
+    "waits for one failover, or for up to 5 s if a disk has stalled.",
   "progress of a partition whose majority is lost":
     "A partition without a majority returns 503 or 504 until the majority is back.",
   "repair without a third host":
     "A partition has fewer voters than the replication factor while too few nodes or hosts are alive.",
   "a deadline after all clocks have jumped":
-    "The step, also for a message that is being sent when a leader follows it.",
-  "a late deadline beside faulty disks": "Voters that the leader needs have hung or full disks",
-  "a late deadline beside a wrong clock": "The error of the one wrong clock",
+    "deadlines and delayed messages are early by up to the size of the jump.",
+  "a late deadline beside faulty disks": "it expires late while the leader cannot commit",
+  "a late deadline beside a wrong clock": "late by at most the error of the wrong clock",
   "expiry beside two wrong clocks": "One wrong clock does not make a key [expire](#clocks) early",
   "a feature of a later level":
     "**A cluster that has not finished an upgrade** lacks the corrections",

@@ -117,7 +117,8 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
   "test-your-own-system": async (terminal) => {
     const source = pageFile(`${FOLDER}test-your-own-system.md`, "store.py");
     await terminal.perform({ file: "store.py", source });
-    await run(terminal, `${first("test-your-own-system")} --time-limit 8s`);
+    // The runner extends the run until each nemesis has had a turn.
+    await run(terminal, `${first("test-your-own-system")} --time-limit 2s`);
   },
 };
 

@@ -9,11 +9,8 @@ import { lockFlag } from "../support/lock_file.ts";
 import { type ProcessResult, runBounded } from "./bounded_process.ts";
 import { parseJunit, type TestCase } from "./junit.ts";
 
-/** With native syntax, seconds of simulated time would pass while a node loads a module lazily. */
 const SIMULATOR_FLAGS = CONFIG.tasks.sim.command.split(" ")
-  .filter((word) => word.startsWith("--v8-flags=")).map((word) =>
-    word.replace("--allow-natives-syntax,", "")
-  );
+  .filter((word) => word.startsWith("--v8-flags="));
 
 /** The result of one test file. */
 export interface FileResult {

@@ -1,10 +1,10 @@
 // Executes a simulation with the nondeterministic globals replaced, and turns whatever it throws
 // into a failure.
 
-import { preloadSchemaRoutes } from "../../src/http/app.ts";
 import { banAmbient } from "./world/ambient.ts";
 import { drainMicrotasks } from "./world/clock.ts";
 import { Violation } from "./checks/invariants.ts";
+import { preloadNode } from "./world/preload.ts";
 import { ProcessEnded } from "./world/sim_node.ts";
 
 export interface Failure {
@@ -30,9 +30,7 @@ export async function executeGuarded(
   simulation: Simulation,
   globals?: Readonly<Record<string, unknown>>,
 ): Promise<Failure | undefined> {
-  // Trigger lazy initialization that uses real clocks before those clocks are banned.
-  await new Response("warm").text();
-  await preloadSchemaRoutes();
+  await preloadNode();
   const restore = banAmbient(globals);
   const onRejection = (event: PromiseRejectionEvent) => {
     event.preventDefault();

@@ -1,7 +1,6 @@
 // Contended Redis requests in a simulated cluster. `redis_contention_test.ts` checks the results, and
 // `scripts/bench/contention.ts` reports the rates.
 
-import { preloadInterpreter } from "../../../src/redis/lua/scripts.ts";
 import { TestClient } from "../../redis/client.ts";
 import { Incarnation } from "../world/clock.ts";
 import { type IdleCluster, withIdleCluster } from "../idle_cluster.ts";
@@ -76,7 +75,6 @@ export async function runRedisContention(
     readonly mode: string;
   },
 ): Promise<ContentionResult> {
-  await preloadInterpreter();
   let result!: ContentionResult;
   const shape = { nodes, partitions: 8, redis: true, seed, checksInvariants: true };
   await withIdleCluster(shape, async (cluster) => {

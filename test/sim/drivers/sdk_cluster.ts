@@ -2,9 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { connect, type ConnectOptions, type Kv } from "../../../src/client/mod.ts";
-import { preloadSchemaRoutes } from "../../../src/http/app.ts";
-import { preloadInterpreter } from "../../../src/redis/lua/scripts.ts";
 import { banAmbient } from "../world/ambient.ts";
+import { preloadNode } from "../world/preload.ts";
 import { simulatedFetch, simulatedGlobals } from "../world/runtime.ts";
 import { Incarnation } from "../world/clock.ts";
 import { IdleCluster, type IdleOptions } from "../idle_cluster.ts";
@@ -37,10 +36,7 @@ export async function withSdkCluster(
   options: IdleOptions,
   program: (context: SdkCluster) => Promise<void>,
 ): Promise<void> {
-  await new Response("warm").text();
-  await preloadSchemaRoutes();
-  // Compiling the interpreter takes real time, in which any amount of simulated time could pass.
-  if (options.redis) await preloadInterpreter();
+  await preloadNode();
   const cluster = new IdleCluster(options);
   const { scheduler, nodes } = cluster;
   const clients = new Incarnation(scheduler, "clients");

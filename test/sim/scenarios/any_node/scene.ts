@@ -4,10 +4,9 @@
 import { assertEquals } from "@std/assert";
 import { load } from "../../../../src/cli/lazy_modules.ts";
 import { connect, type Kv } from "../../../../src/client/mod.ts";
-import { preloadSchemaRoutes } from "../../../../src/http/app.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { banAmbient } from "../../world/ambient.ts";
 import { IdleCluster, ignoringProcessExit } from "../../idle_cluster.ts";
+import { preloadNode } from "../../world/preload.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
@@ -74,8 +73,7 @@ export async function withScene(
   setting: Setting,
   program: (scene: Scene, strike: () => void) => Promise<void>,
 ): Promise<void> {
-  // Loading a module takes real time.
-  await Promise.all([preloadSchemaRoutes(), preloadInterpreter(), new Response("warm").text()]);
+  await preloadNode();
   await Promise.all(Object.values(load).map((one) => one()));
   const cluster = new IdleCluster({ nodes: 3, partitions: 3, redis: true, checksInvariants: true });
   const { scheduler, network } = cluster;

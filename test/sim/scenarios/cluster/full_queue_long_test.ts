@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
@@ -21,7 +20,6 @@ function range<T>(count: number, make: (i: number) => T): T[] {
 }
 
 async function connect(cluster: IdleCluster): Promise<RedisUser> {
-  await preloadInterpreter();
   const { api } = cluster.nodes[0].process!.running!.node;
   const isRaised = () =>
     api.dataPartitions().every((one) => api.levelOf(one) >= Level.Reservations);

@@ -4,7 +4,6 @@
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { sumLoads } from "../../../../src/base/load_view.ts";
 import { KeySummary } from "../../../../src/node/report/hot_keys.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
 import { SeededRandom } from "../../world/random.ts";
@@ -24,7 +23,6 @@ function readLoad(nodes) {
 }
 
 Deno.test("every operation counts once, whichever node and frontend receives it", async () => {
-  await preloadInterpreter();
   await withSdkCluster(OPTIONS, async ({ cluster, fetch, connect }) => {
     const kv = await connect();
     const other = ["b", "c", "d", "e"].find((key) => kv.partitionOf(key) !== kv.partitionOf("a"));

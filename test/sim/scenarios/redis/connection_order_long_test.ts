@@ -2,11 +2,8 @@
 // (invariants: connection-order, ordered-reads, multi-key-is-atomic).
 
 import { assert, assertEquals } from "@std/assert";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { range, withRedisCluster } from "./placement.ts";
-
-await preloadInterpreter();
 
 const CLUSTER = { nodes: 3, partitions: 8 };
 

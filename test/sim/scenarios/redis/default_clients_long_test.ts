@@ -2,14 +2,11 @@
 
 import { assert, assertEquals, assertLess, assertRejects } from "@std/assert";
 import { LIBRARIES_KEY } from "../../../../src/base/library_keys.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { encodeRequest } from "../../../redis/client.ts";
 import { codes } from "../../../redis/contention_harness.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { Incarnation } from "../../world/clock.ts";
 import { range, withRedisCluster } from "./placement.ts";
-
-await preloadInterpreter();
 
 const ANNOUNCE = "redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', ARGV[1])";
 

@@ -1,11 +1,8 @@
 // Tests the lane in which conflicting pipelines commit together (invariant: lane-isolation).
 
 import { assert, assertEquals, assertLess } from "@std/assert";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { range, settle, withRedisCluster } from "./placement.ts";
-
-await preloadInterpreter();
 
 const findMedian = (values) => values.toSorted((a, b) => a - b)[values.length >> 1];
 const nameKeys = (stem) => range(6).map((i) => stem + i);

@@ -3,7 +3,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { REDIS_LONG_GRACE_MS } from "../../../../src/base/limits.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
@@ -23,7 +22,6 @@ function members(count: number, from = 0): string[] {
 }
 
 Deno.test("every node can move, combine and rename collections whose partitions share no node", async () => {
-  await preloadInterpreter();
   await withIdleCluster({ nodes: 7, partitions: 7, redis: true, seed: 1 }, async (cluster) => {
     const homes = keysByPartition(cluster);
     const [[a, b]] = homes.flatMap((one) =>
@@ -122,7 +120,6 @@ Deno.test("every node runs all parts of an EXEC that changes a large collection 
 
 for (const end of ["CLIENT KILL", "a disconnect"]) {
   Deno.test(`${end} ends a long script that was forwarded to another node`, async () => {
-    await preloadInterpreter();
     await withIdleCluster({ nodes: 4, partitions: 1, redis: true, seed: 1 }, async (cluster) => {
       const { api } = cluster.nodes[0].process!.running!.node;
       await cluster.until("the newest level", 30_000, () => api.levelOf(0) >= Level.OneCluster);

@@ -3,10 +3,7 @@
 import { assertEquals, assertLess } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { LIBRARIES_KEY } from "../../../../src/base/library_keys.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { range, settle, withRedisCluster } from "./placement.ts";
-
-await preloadInterpreter();
 
 const toCode = (library, name = library) =>
   `#!lua name=${library}\nredis.register_function('${name}', function() return '${library}' end)`;

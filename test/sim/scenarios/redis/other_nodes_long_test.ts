@@ -2,12 +2,9 @@
 // forwarded-exactly-once, messages-in-commit-order, no-commit-without-a-command).
 
 import { assert, assertEquals } from "@std/assert";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { ignoringProcessExit } from "../../idle_cluster.ts";
 import { fill, range, withRedisCluster } from "./placement.ts";
-
-await preloadInterpreter();
 
 const ENDINGS = {
   "a power cut": (node) => node.powerCut(true),

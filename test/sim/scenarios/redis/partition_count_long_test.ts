@@ -3,7 +3,6 @@
 // docs/reference/cross-partition.md.
 
 import { assertEquals } from "@std/assert";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { generateRequest, REQUESTS_BY_FAMILY } from "../../../redis/random_requests.ts";
 import { testSeed } from "../../../support/seed.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
@@ -143,7 +142,6 @@ async function run(
 
 for (const [kind, sizes] of Object.entries(SIZES)) {
   Deno.test(`1 partition and 8 give the same Redis replies: ${kind}`, async () => {
-    await preloadInterpreter();
     const seed = testSeed();
     const pipelines = generate(new SeededRandom(seed));
     pipelines.push({ node: 0, requests: KEYS.map(dump) });

@@ -8,7 +8,6 @@ import {
   REDIS_LISTED_KEYS_MAX,
   TXN_RANGE_COMPARES_MAX,
 } from "../../../../src/base/limits.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
 import { meterCpu } from "../../world/cpu_meter.ts";
@@ -28,7 +27,6 @@ interface Scene {
 
 /** Runs `body` as a client process of a cluster of three nodes. */
 async function simulate(partitions: number, body: (scene: Scene) => Promise<void>): Promise<void> {
-  await preloadInterpreter();
   await withIdleCluster({ nodes: 3, partitions, redis: true }, async (cluster) => {
     const { scheduler, network, nodes } = cluster;
     const { api } = nodes[0].process!.running!.node;

@@ -1,11 +1,8 @@
 // Tests that concurrent requests share log entries, syncs and messages, in a data centre's network.
 
 import { assert } from "@std/assert";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { range, withRedisCluster } from "./placement.ts";
-
-await preloadInterpreter();
 
 const INCREMENT_ALL = "for _, key in ipairs(KEYS) do redis.call('INCR', key) end";
 

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { meterCpu } from "../../world/cpu_meter.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
@@ -18,7 +17,6 @@ const INTERVAL_MS = 60;
 
 for (const [partitions, nodeIndex] of [[1, 0], [1, 1], [3, 2]]) {
   Deno.test(`a script over expiring keys of ${partitions} partitions commits at node ${nodeIndex}`, async () => {
-    await preloadInterpreter();
     await withIdleCluster({ nodes: 3, partitions, redis: true }, async (cluster) => {
       const { api } = cluster.nodes[0].process!.running!.node;
       const isRaised = () => api.dataPartitions().every((i) => api.levelOf(i) >= Level.OneCluster);

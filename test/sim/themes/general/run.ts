@@ -10,7 +10,6 @@
 import { META_PARTITION } from "../../../../src/base/ids.ts";
 import { load } from "../../../../src/cli/lazy_modules.ts";
 import type { ReplicaRef } from "../../../../src/partition/mod.ts";
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { isHealthy } from "../../checks/ground_truth.ts";
 import { LeaseCheck } from "../../checks/leases.ts";
 import { MemberCheck } from "../../checks/members.ts";
@@ -49,7 +48,6 @@ const DISASTER_CHANCE = 0.3;
 const BURST_CHANCES = [0.2, 0.5, 1];
 
 export async function runGeneral(schedule: SimSchedule, record: boolean): Promise<RunResult> {
-  await preloadInterpreter();
   const stage = new Stage(schedule, record);
   const play = new Play(stage, schedule);
   const failure = await executeGuarded(play, stage.globals) ?? await endInDisaster(stage);

@@ -4,7 +4,6 @@
 // 3. Require that no leader was lost without a fault, and that the idle cluster holds nothing.
 // 4. Read the hot keys and check the history.
 
-import { preloadInterpreter } from "../../../../src/redis/lua/scripts.ts";
 import { waitFor } from "../../workloads/api/rounds/round.ts";
 import { meterCpu } from "../../world/cpu_meter.ts";
 import { gatherLeaders } from "../contention/gather.ts";
@@ -25,7 +24,6 @@ const RUN_MS_MAX = 120_000;
 const RELEASE_MS_MAX = 500;
 
 export async function runProgress(schedule: SimSchedule, record: boolean): Promise<RunResult> {
-  await preloadInterpreter();
   const stage = new Stage(schedule, record);
   const { scheduler, trace, cluster: { invariants }, shared: { history } } = stage;
   scheduler.afterEvent = () => {

@@ -2,7 +2,6 @@
 // otherwise show up as a rare failure.
 
 import { assertEquals } from "@std/assert";
-import { preloadInterpreter } from "../../../../../src/redis/lua/scripts.ts";
 import type { ParsedReply } from "../../../../../src/redis_data/resp/reply_parser.ts";
 import { lacks } from "../../../../support/needs.ts";
 import { withIdleCluster } from "../../../idle_cluster.ts";
@@ -37,7 +36,6 @@ Deno.test({
 });
 
 Deno.test("every node of an idle cluster gives the recorded replies", async () => {
-  await preloadInterpreter();
   await withIdleCluster({ nodes: 4, partitions: 3, redis: true, seed: 1 }, async (cluster) => {
     const differences = await replayAll(async (i) => {
       const user = await RedisUser.connect(cluster, cluster.nodes[i % cluster.nodes.length]);

@@ -4,7 +4,7 @@
 // - An applied proposal is in the entry at the reported index.
 // - A read never returns an expired key.
 
-import { hash } from "node:crypto";
+import { crc32 } from "node:zlib";
 import { bytesFromLatin1, latin1FromBytes } from "../../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { ReadProof } from "../../../../src/node/serving/linearizable_reader.ts";
@@ -104,9 +104,8 @@ export class ResultChecker {
 
 /** Returns the key of a tally. V8 hashes only the length of a long string, so those would collide. */
 function nameProposal({ replica }: Watched, content: string): string {
-  return `${replica.group}/${
-    content.length < 16_000 ? content : hash("sha1", bytesFromLatin1(content))
-  }`;
+  if (content.length < 16_000) return `${replica.group}/${content}`;
+  return `${replica.group}/${content.length}/${crc32(bytesFromLatin1(content))}`;
 }
 
 function recordRejection(watched: Watched, tally: Tally, reason: string): void {

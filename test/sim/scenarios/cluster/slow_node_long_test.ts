@@ -6,8 +6,11 @@ import { runOverload } from "../../themes/overload/run.ts";
 import { withRareScene } from "../../themes/overload/theme.ts";
 import { drawSchedule } from "../../schedule.ts";
 
-const createCpus = (quota) => [1.2, 1.3, 1.4].map((slowdown) => ({ slowdown, quota }));
+const createCpus = (quota, factor = 1) =>
+  [1.2, 1.3, 1.4].map((slowdown) => ({ slowdown: factor * slowdown, quota }));
 const USUAL = { cpus: createCpus(undefined), timeoutMs: 3000, victim: 1 };
+/** The loads follow the capacity, so slower CPUs need fewer simulated requests. */
+const WEAK = { ...USUAL, cpus: createCpus(undefined, 2) };
 const SLOW_NODE = { ...USUAL, scene: "slow-node", requiresHandover: true };
 
 const SCENES = {
@@ -17,9 +20,9 @@ const SCENES = {
     kind: "put",
     cpus: createCpus(0.2),
   },
-  "a partition that gets the whole load keeps serving": withRareScene(USUAL, "hot-partition"),
+  "a partition that gets the whole load keeps serving": withRareScene(WEAK, "hot-partition"),
   "a node leads again after each import": withRareScene(USUAL, "import"),
-  "goodput holds through a spike of two minutes": withRareScene(USUAL, "long-spike"),
+  "goodput holds through a spike of two minutes": withRareScene(WEAK, "long-spike"),
 };
 
 for (const [name, overload] of Object.entries(SCENES)) {

@@ -12,8 +12,8 @@ import { sleep } from "../../drivers/sdk_cluster.ts";
 import { OPTIONS, put, txn, withServices } from "../../drivers/service_calls.ts";
 
 const MiB = 1024 * 1024;
-const LIMIT_BYTES = 8 * MiB;
-const VALUE_BYTES = 32 * 1024;
+const LIMIT_BYTES = 4 * MiB;
+const VALUE_BYTES = 16 * 1024;
 /** Number of values that fill the limit. */
 const FULL = LIMIT_BYTES / VALUE_BYTES;
 const value = crypto.getRandomValues(new Uint8Array(VALUE_BYTES));

@@ -8,6 +8,7 @@ import { arch, platform } from "node:process";
 import { pathToFileURL } from "node:url";
 import { PACKAGE as CHECKER } from "../../../scripts/build_checker.ts";
 import { PACKAGE as CLIENT } from "../../../scripts/build_client.ts";
+import { bundle } from "../../../scripts/support/bundle.ts";
 import { BUILT_VARIABLE } from "../../../scripts/support/node_script.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
@@ -27,6 +28,7 @@ const TOOLS = {
   "@types/node": "22.20.8",
   "publint": "0.3.25",
   "@arethetypeswrong/cli": "0.18.5",
+  "undici": "6",
   "jest": "30",
   "jest-environment-jsdom": "30",
 };
@@ -268,6 +270,21 @@ testInstalled("import and require() give the values that the SDK's types declare
     const output = await run(folder, "node", ...flags, "--input-type=commonjs", "-p", script);
     assertEquals(output.trim(), declared.join());
   }
+});
+
+testInstalled("the SDK's sockets do not bypass a proxy or mock of Node's fetch", async () => {
+  await bundle("src/client/calls/fetch_route.ts", "--output", `${folder}/fetch_route.js`);
+  const program = `
+    import * as undici from "undici";
+    import { isFetchDirect } from "./fetch_route.js";
+    process.env.no_proxy = "*";
+    const url = "http://127.0.0.1:1";
+    for (const agent of [new undici.Agent(), new undici.ProxyAgent(url), new undici.MockAgent()]) {
+      undici.setGlobalDispatcher(agent);
+      console.log(isFetchDirect(url));
+    }`;
+  const output = await run(folder, "node", "--input-type=module", "--eval", program);
+  assertEquals(output, "true\nfalse\nfalse\n");
 });
 
 function saveWorkloads() {

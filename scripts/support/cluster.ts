@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { checkoutFlags } from "./lock_file.ts";
 import { LoggedProcess } from "./logged_process.ts";
 import { NODE_V8_FLAGS, readNodeV8Flags } from "./node_flags.ts";
-import { builtFile, nodeScript } from "./node_script.ts";
+import { builtFile, isolateCodeCache, nodeScript } from "./node_script.ts";
 import { freePorts } from "./ports.ts";
 import { until } from "./wait.ts";
 import type { ClusterView } from "../../src/node/service.ts";
@@ -117,7 +117,8 @@ export class TestCluster implements AsyncDisposable {
     args.push("--lifeline", "stdin", ...(this.#options.flags ?? []));
     args.push(...(this.#options.nodeFlags?.(node.name) ?? []), ...extra);
     const [program, ...first] = [...wrapper, Deno.execPath()];
-    const command = { program, args: [...first, ...args], env: this.#options.env };
+    const env = { ...isolateCodeCache(main[0]), ...this.#options.env };
+    const command = { program, args: [...first, ...args], env };
     node.process = new LoggedProcess(command, node.logFile);
   }
 

@@ -28,3 +28,12 @@ export function nodeScript(script: typeof NODE_SCRIPTS[number]): string {
   const folder = Deno.env.get(BUILT_VARIABLE);
   return folder ? builtFile(folder, script) : `${ROOT}${script}`;
 }
+
+/**
+ * Returns the variables that give a bundle its own cache of compiled code, or none for a source file.
+ * In a shared cache, every process with other V8 flags replaces the code of Deno's own modules.
+ */
+export function isolateCodeCache(file: string): Record<string, string> {
+  const isBundle = NODE_SCRIPTS.some((script) => file.endsWith(builtFile("", script)));
+  return isBundle ? { DENO_DIR: `${file}.cache` } : {};
+}

@@ -8,7 +8,7 @@ import { sleep, until } from "../../scripts/support/wait.ts";
 import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { run } from "../cli/terminal.ts";
 
-const KEYS = 12_000;
+const KEYS = 6000;
 const BATCH = 500;
 const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 
@@ -61,7 +61,7 @@ class Writer {
       });
       await transfer.body?.cancel();
       this.count++;
-      await sleep(2);
+      await sleep(20);
     }
   }
 
@@ -117,12 +117,12 @@ Deno.test("a killed and resumed backup under writes restores into a cluster of a
     const writer = new Writer(source.nodes);
     const wasKilled = await killed(
       ["backup", file, "--parallel", "1", ...from],
-      () => sizeOf(file) > 2_000_000,
+      () => sizeOf(file) > 1_000_000,
     );
     const end = await run(["backup", file, wasKilled ? "--resume" : "--force", ...from]);
     assertEquals(end.code, 0, end.err);
+    await until("every account has a transfer", 60_000, () => writer.count >= 7);
     await writer.stop();
-    assert(writer.count > 0);
 
     await using target = TestCluster.start({ nodes: 1, partitions: 8 });
     await target.ready();

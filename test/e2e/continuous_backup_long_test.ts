@@ -98,7 +98,7 @@ function startBank(kv) {
       await kv.atomic().increment(`account/${from}`, -amount)
         .increment(`account/${(from + randomInt(1, ACCOUNTS)) % ACCOUNTS}`, amount)
         .set(transfer.receipt, amount).commit().then(() => transfer.ackMs = Date.now(), () => {});
-      await sleep(100);
+      await sleep(300);
     }
   })();
   const stop = () => (isStopped = true, running);

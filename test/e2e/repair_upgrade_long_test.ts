@@ -12,7 +12,7 @@ const WAIT_MS_MAX = 90_000;
 /** Enough partitions for a repair to outlast three restarts: a node receives two at a time. */
 const PARTITIONS = 16;
 const WRITERS = 3;
-const PAUSE_MS = 60;
+const PAUSE_MS = 200;
 
 const commit = earlierCommit();
 if (commit === undefined) console.log("skipped: this clone's history has no earlier version");

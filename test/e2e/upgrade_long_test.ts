@@ -2,6 +2,7 @@
 // wiped nodes. No write may be lost or applied twice, and replicas must not diverge.
 
 import { assert, assertEquals } from "@std/assert";
+import { deepStrictEqual } from "node:assert";
 import { Redis } from "ioredis";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { connect, type Kv } from "../../src/client/mod.ts";
@@ -13,7 +14,7 @@ import { compareStates } from "./state_hashes.ts";
 const WAIT_MS_MAX = 60_000;
 const PARTITIONS = 3;
 const COUNTERS = 6;
-const PAUSE_MS = 20;
+const PAUSE_MS = 150;
 /** A low snapshot threshold, so that a wiped node must recover from a snapshot. */
 const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
@@ -88,7 +89,8 @@ Deno.test({
         assertEquals(await putOnce(node), { revision, replayed: true });
         await using own = await connect(node.http);
         for (const [key, value] of values) {
-          assertEquals((await own.get(key)).value, value, `${key} through ${node.name}`);
+          // `assertEquals` compares bytes one by one, which takes seconds.
+          deepStrictEqual((await own.get(key)).value, value, `${key} through ${node.name}`);
         }
       }
     };

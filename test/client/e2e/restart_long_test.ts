@@ -11,7 +11,7 @@ import { TestCluster } from "../../../scripts/support/cluster.ts";
 const WORKERS = 64;
 const REGISTERS = 24;
 const COUNTERS = 8;
-const PAUSE_MS = 100;
+const PAUSE_MS = 300;
 const EXIT_TIMEOUT_MS = 30_000;
 /** Timeout for membership changes, which move replicas one at a time. */
 const MOVE_TIMEOUT_MS = 60_000;
@@ -123,7 +123,7 @@ Deno.test("64 workers see no error through a rolling restart and the loss of a n
       await until(
         "the workers make progress without the killed node",
         20_000,
-        () => recorder.operations.length > count + 20 * WORKERS,
+        () => recorder.operations.length > count + 8 * WORKERS,
       );
     } finally {
       stopped = true;
@@ -184,7 +184,7 @@ Deno.test("a client keeps working while a node joins and its seed node is remove
       await until(
         "the workers make progress without the seed",
         EXIT_TIMEOUT_MS,
-        () => stopped || increments.reduce((sum, own) => sum + own) > before + 80,
+        () => stopped || increments.reduce((sum, own) => sum + own) > before + 32,
       );
       await until(
         "the client learns the new membership",

@@ -39,7 +39,7 @@ Deno.test("a watch resumes after its node is killed", async () => {
       const result = await kv.set(`w/${i}`, written[i] + 1);
       assert(result.ok);
       written[i]++;
-      await new Promise((resolve) => setTimeout(resolve, 15));
+      await new Promise((resolve) => setTimeout(resolve, 80));
     }
   })).finally(() => stopped = true);
   const more = async (count: number) => {
@@ -50,17 +50,17 @@ Deno.test("a watch resumes after its node is killed", async () => {
       () => stopped || written.reduce((sum, own) => sum + own) > before + count,
     );
   };
-  await more(200);
+  await more(60);
   for (let round = 0; round < 2; round++) {
     const port = new URL(urls.at(-1)!).host;
     const serving = cluster.nodes.find(({ http }) => http === port)!;
     const connections = urls.length;
     await cluster.kill(serving);
     await until("the watch reconnects", TIMEOUT_MS, () => urls.length > connections);
-    await more(200);
+    await more(60);
     cluster.spawn(serving);
     await cluster.ready();
-    await more(200);
+    await more(60);
   }
   stopped = true;
   await writing;

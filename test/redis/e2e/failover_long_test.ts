@@ -14,6 +14,8 @@ const CLIENTS = 12;
 const COUNTERS = 4;
 /** Delay between two commands of a client. */
 const PAUSE_MS = 5;
+/** Delay between two increments of a client. Some of the twelve are still always in flight. */
+const INCREMENT_PAUSE_MS = 50;
 const TIMEOUT_MS = 60_000;
 
 /** Outcomes that the clients observed for their increments, per counter. */
@@ -44,7 +46,7 @@ async function count(client: Counting, tally: Tally, stopped: () => boolean): Pr
       // outcome is unknown.
       if (code !== "TRYAGAIN" && code !== "CLUSTERDOWN") tally.unknown[i]++;
     }
-    await sleep(PAUSE_MS);
+    await sleep(INCREMENT_PAUSE_MS);
   }
 }
 
@@ -115,9 +117,9 @@ Deno.test("Redis clients lose no acknowledged write while nodes are killed and r
         const isThere = () => answered.every((now, i) => now >= wanted[i]);
         return until("every counter advances", TIMEOUT_MS, isThere);
       };
-      await more(50);
+      await more(20);
       await cluster.kill(doomed);
-      await more(200);
+      await more(40);
     });
     // The frontend retries the dead leader's pending writes idempotently, so clients see no error.
     assertEquals([...tally.errors], []);

@@ -46,7 +46,7 @@ if [ -n "$deno" ]; then ln -s "$deno" "$d/bin/deno"; else
   fits "$d/bin/deno" || fail "it lacks Deno ${version}, and cannot run a copy in $d: install that version"
 fi
 receive agent.js ${agentBytes}
-agent() { "$d/bin/deno" run --quiet --no-config --allow-all "$d/agent.js" "$1" "$d" ${id}; }
+agent() { "$d/bin/deno" run --quiet --no-config --no-code-cache --allow-all "$d/agent.js" "$1" "$d" ${id}; }
 say ready
 agent serve || agent clean </dev/null >/dev/null 2>&1
 exit

@@ -75,21 +75,23 @@ export function findLinkObstacle(hosts: readonly Host[]): string | undefined {
  * Checks that the nodes' ports are free, that the runner reaches the first of them, and that the
  * hosts reach them all.
  *
- * @returns for each host, the addresses from which its packets arrive at the others
+ * @returns the addresses from which the runner's packets arrive, and those of each host
  */
 export async function checkPorts(
   hosts: readonly Host[],
   ports: readonly number[],
-): Promise<string[][]> {
+): Promise<{ readonly ofRunner: string[]; readonly ofHosts: string[][] }> {
   const token = randomUUID();
   const explain = (what: string) => (cause: Error): never => {
     throw new Error(`${what} (${cause.message}): check its firewall and routes`);
   };
   await checkEach(hosts, (host) => host.call("listen", host.facts.address, ports, token));
-  const sources = await checkEach(hosts, async (host) => {
+  const ofRunner: string[] = [];
+  const ofHosts = await checkEach(hosts, async (host) => {
     const { address } = host.facts;
-    await probePort(address, ports[0]!, token)
+    const source = await probePort(address, ports[0]!, token)
       .catch(explain(`the runner cannot reach it at ${address}:${ports[0]}`));
+    ofRunner.push(source);
     const seen = hosts.filter((other) => other !== host).flatMap(({ destination, facts }) =>
       ports.map((port) =>
         host.call("probe", facts.address, port, token)
@@ -99,5 +101,5 @@ export async function checkPorts(
     return [...new Set([address, ...await Promise.all(seen)])];
   });
   await checkEach(hosts, (host) => host.call("listen", "", [], ""));
-  return sources;
+  return { ofRunner, ofHosts };
 }

@@ -1,7 +1,8 @@
 // Parses `--hosts`, and rejects the flags that cannot go with it.
 
 import { UsageError } from "../base/flag_values.ts";
-import { runsOnHosts } from "../systems/mod.ts";
+import { MAELSTROM_PREFIX } from "../maelstrom/system.ts";
+import { isSingleNode } from "../systems/mod.ts";
 
 /** A name for `ssh`: `HOST`, `USER@HOST` or `ssh://USER@HOST:PORT`. It cannot pass for an option. */
 const DESTINATION = /^\w[\w.@:/+-]*$/;
@@ -30,9 +31,14 @@ export function parseHosts(
       `--hosts must list different machines as ssh names them, such as a,root@b: got ${flags.hosts}`,
     );
   }
-  if (!runsOnHosts(system)) {
+  if (system.startsWith(MAELSTROM_PREFIX)) {
     throw new UsageError(
-      `--hosts requires Pontoon, etcd, Redis, a cmd: system or a module: got ${system}`,
+      "--hosts cannot be used with a Maelstrom node, whose network is simulated",
+    );
+  }
+  if (isSingleNode(system) && hosts.length > 1) {
+    throw new UsageError(
+      `--hosts must name one machine, because ${system} has one node: got ${flags.hosts}`,
     );
   }
   if (nodes !== undefined && nodes !== hosts.length) {

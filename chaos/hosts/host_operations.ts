@@ -63,6 +63,10 @@ export class HostOperations implements Operations {
     Deno.writeFileSync(`${this.#folder}/${path}`, Buffer.from(data, "base64"), options);
   }
 
+  readText(path: string): string {
+    return Deno.readTextFileSync(`${this.#folder}/${path}`);
+  }
+
   makeFolder(path: string): void {
     mkdirSync(`${this.#folder}/${path}`, { recursive: true });
   }

@@ -59,18 +59,23 @@ class Placement {
     });
     const { http, peer, ports = {} } = plain.locations[0]!;
     const used = new Set([split(http).port, split(peer).port, ...Object.values(ports)]);
-    const sources = await checkPorts(this.#hosts, [...used]);
+    const { ofRunner, ofHosts } = await checkPorts(this.#hosts, [...used]);
     // A module may write files into a data directory. It does so on the runner, at the same path.
     for (const { folder } of this.#listUnshared()) {
       mkdirSync(folder, { recursive: true, mode: 0o700 });
     }
-    const { kind, layout } = await create(plain);
+    const readText = (node: string, path: string) => {
+      const host = this.#findHost(node);
+      return host.call("readText", relative(host.folder, path));
+    };
+    const sources = [...new Set([...ofRunner, ...ofHosts.flat()])];
+    const { kind, layout } = await create({ ...plain, hosts: { sources, readText } });
     await checkEach(this.#hosts, async (host, i) => {
       const place = layout.locations[i]!;
       await installCommand(kind.command(place, layout, false), host);
       await prepareData(host, place.dataDir);
     });
-    const links = this.#linkObstacle === undefined ? await this.#startLinks(sources) : undefined;
+    const links = this.#linkObstacle === undefined ? await this.#startLinks(ofHosts) : undefined;
     return { kind: this.#adapt(kind), layout, links };
   }
 
@@ -104,7 +109,12 @@ class Placement {
 
   #adapt({ faults, ...kind }: SystemKind): SystemKind {
     const explainLack = (ability: Ability) => findHostObstacle(ability, this.#linkObstacle);
-    const [first] = this.#hosts;
+    // Every host is asked, so that a host which lacks the server is named.
+    const listVersions = () =>
+      checkEach(
+        this.#hosts,
+        (host) => kind.versions((command) => host.call("run", translateCommand(command, host))),
+      );
     /** The loss at the end of the run. A host that is lost later has not affected the run. */
     let final: { readonly loss: HostLoss | undefined } | undefined;
     return {
@@ -117,7 +127,7 @@ class Placement {
       process: ({ name, logFile }, onOwnEnd) =>
         new RemoteProcess(this.#findHost(name), logFile, onOwnEnd),
       versions: async () => ({
-        ...await kind.versions((command) => first!.call("run", command)),
+        ...(await listVersions())[0],
         hosts: [...new Set(this.#hosts.map(({ facts }) => facts.os))].join(", "),
       }),
       close: async () => {

@@ -38,6 +38,7 @@ export interface Operations {
   describe(): Promise<HostFacts>;
   /** Appends base64 data to a file, which `isFirst` creates or empties. */
   write(path: string, data: string, mode: number, isFirst: boolean): void;
+  readText(path: string): string;
   makeFolder(path: string): void;
   /** Throws if the command's program is not installed. */
   findProgram(command: Command): void;

@@ -208,7 +208,7 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
         isRemote,
         isHttp: builtIn === undefined,
       });
-      const versions = () => Promise.resolve(builtIn?.versions() ?? {});
+      const { versions } = builtIn ?? made.kind;
       return { ...made, kind: { ...made.kind, name, versions } };
     }, CAPABILITIES.module);
     const { ports, advertisesAddresses } = description;
@@ -235,10 +235,9 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
   };
 }
 
-/** Returns whether the nodes of the system `name` can run on hosts. */
-export function runsOnHosts(name: string): boolean {
-  return name.startsWith(COMMAND_PREFIX) || isModulePath(name) ||
-    /^(pontoon|etcd|redis-|wrong-)/.test(name);
+/** Returns whether the system `name` has only one node. */
+export function isSingleNode(name: string): boolean {
+  return name === "deno-kv" || BUILT_IN_MODULES.some((one) => one.name === name);
 }
 
 /** Returns why the clocks of the system `name` cannot be skewed, if that is known in advance. */

@@ -35,6 +35,13 @@ export interface Layout {
   readonly links: readonly ProxiedLink[];
   /** Returns the address that `from` must dial to reach `to`, or its additional port `port`. */
   dialAddress(from: string, to: string, port?: string): string;
+  /** Present if the nodes run on other machines. */
+  readonly hosts?: {
+    /** The addresses from which the runner and the nodes connect to a node. */
+    readonly sources: readonly string[];
+    /** Reads a small file that a node has written in or beside its data directory. */
+    readText(node: string, path: string): Promise<string>;
+  };
 }
 
 export { split };

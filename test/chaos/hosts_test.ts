@@ -29,7 +29,9 @@ Deno.test("--hosts rejects what ssh could take for an option, and flags that con
     ["--hosts a,b --nodes 3", "--nodes must be 2"],
     ["--hosts a --net proxy", "--net cannot be used"],
     ["--hosts a --read-replicas 1", "--read-replicas cannot be used"],
-    ["--hosts a --system postgres", "--hosts requires"],
+    ["--hosts a --system maelstrom:./node", "Maelstrom node"],
+    ["--hosts a,b --system mariadb", "must name one machine"],
+    ["--hosts a,b --system deno-kv", "must name one machine"],
   ];
   for (const [text, message] of rows) assertThrows(() => plan(text), UsageError, message);
 });

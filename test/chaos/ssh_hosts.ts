@@ -1,15 +1,24 @@
 // Test machines for `--hosts`: three hosts that run Debian's `sshd`, and one for the runner.
 //
-// Each has network, mount and PID namespaces of its own, and a bridge in the runner's joins them.
+// Each has network, IPC, mount and PID namespaces of its own, and a bridge in the runner's joins them.
 // The namespaces have no names, and vanish with all their processes when the test's process ends.
 // The keys, the users and both SSH configurations are generated. A host does not see the checkout,
 // the runner's working directory, or another machine's `/var/tmp`.
 
+import { netnsUnavailableReason } from "../../chaos/links/netns.ts";
 import { ROOT } from "../../scripts/support/bundle.ts";
 import { findProgram } from "../../scripts/support/find_program.ts";
 import { checkoutFlags } from "../../scripts/support/lock_file.ts";
 import { run } from "../../scripts/support/run.ts";
 import { until } from "../../scripts/support/wait.ts";
+import { lacks } from "../support/needs.ts";
+
+/** Returns whether this machine cannot run the hosts with `programs`, and prints why. */
+export function lacksHosts(...programs): boolean {
+  const reason = netnsUnavailableReason();
+  if (reason !== undefined) console.log(`skipped: ${reason}`);
+  return reason !== undefined || ["ssh", "sshd", "nft", "pgrep", ...programs].some(lacks);
+}
 
 export const HOSTS = ["a", "b", "c"];
 const NET = "10.214.0";
@@ -17,6 +26,7 @@ const START_TIMEOUT_MS = 60_000;
 const USERS = [
   "root:*:0:0::/run/home:/bin/sh",
   "guest:*:4711:4711::/run/home:/bin/sh",
+  "nobody:*:65534:65534::/:/bin/false",
   "sshd:*:4712:4712::/run/sshd:/bin/false",
 ];
 
@@ -51,7 +61,7 @@ class Machine {
   constructor(setup: string, args: string[] = []) {
     const script = `set -e; ip link set lo up; mount -t tmpfs none /var/tmp; ${setup}
       echo started; cat; exit`;
-    const namespaces = ["--net", "--mount-proc", "--pid", "--kill-child"];
+    const namespaces = ["--net", "--ipc", "--mount-proc", "--pid", "--kill-child"];
     this.#init = new Started(["unshare", ...namespaces, "sh", "-c", script, "sh", ...args]);
   }
 

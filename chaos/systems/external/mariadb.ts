@@ -4,7 +4,6 @@
 
 import mysql from "mysql2/promise";
 import type { LogStatement, NativeStep, NodeInfo, SystemModule } from "../../system_module.ts";
-import { findProgram } from "../../../scripts/support/find_program.ts";
 
 /** The weakest level that is meant to provide a model. Any other model gets SERIALIZABLE. */
 const LEVELS: readonly (readonly [models: RegExp, level: string])[] = [
@@ -36,15 +35,17 @@ function command({ host, port, dataDir, consistency = "", settings }: NodeInfo):
     innodb_lock_wait_timeout: 1,
     transaction_isolation: LEVELS.find(([models]) => models.test(consistency))?.[1] ??
       "SERIALIZABLE",
-    ...Deno.uid() === 0 && { user: "root" },
+    // The server needs this to run as root, and ignores it otherwise.
+    user: "root",
     ...settings,
   };
   // InnoDB survives a crash only after its first clean shutdown, which `--bootstrap` provides.
-  const script = '[ -e "$0/ibdata1" ] || "$@" --bootstrap </dev/null; exec "$@"';
+  const script = 'PATH="$PATH:/usr/sbin"; ' +
+    '[ -e "$0/ibdata1" ] || "$@" --bootstrap </dev/null; exec "$@"';
   // Without accounts, the server needs no system tables.
   return [
     ...["sh", "-c", script, dataDir],
-    ...[findProgram("mariadbd")!, "--no-defaults", "--skip-grant-tables", "--skip-name-resolve"],
+    ...["mariadbd", "--no-defaults", "--skip-grant-tables", "--skip-name-resolve"],
     ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`),
   ];
 }

@@ -2,7 +2,7 @@
 
 import { localPath } from "../deno_command.ts";
 import { etcd } from "./etcd.ts";
-import type { ExternalSystem } from "./external_system.ts";
+import type { ExternalNodes, ExternalSystem } from "./external_system.ts";
 import { findProgram } from "../../../scripts/support/find_program.ts";
 import { postgres } from "./postgres.ts";
 import { redisCluster } from "./redis_cluster.ts";
@@ -22,7 +22,7 @@ export const EXTERNAL_SYSTEMS: readonly ExternalSystem[] = [
 export interface BuiltInModule
   extends Pick<ExternalSystem, "name" | "features" | "suffers" | "obstacle"> {
   readonly path: string;
-  versions(): Record<string, string>;
+  readonly versions: ExternalNodes["versions"];
 }
 
 export const BUILT_IN_MODULES: readonly BuiltInModule[] = [{
@@ -34,9 +34,8 @@ export const BUILT_IN_MODULES: readonly BuiltInModule[] = [{
     findProgram("mariadbd") === undefined
       ? "needs MariaDB (apt-get install mariadb-server)"
       : undefined,
-  versions() {
-    const { stdout } = new Deno.Command(findProgram("mariadbd")!, { args: ["--version"] })
-      .outputSync();
-    return { mariadb: /Ver (\S+)/.exec(new TextDecoder().decode(stdout))?.[1] ?? "unknown" };
+  async versions(run) {
+    const text = await run({ program: "sh", args: ["-c", 'PATH="$PATH:/usr/sbin" mariadbd -V'] });
+    return { mariadb: /Ver (\S+)/.exec(text)?.[1] ?? "unknown" };
   },
 }];

@@ -1,59 +1,39 @@
 // PostgreSQL as a system under test, with streaming replication and failover (`postgres_agent.ts`).
 // `postgres` replicates asynchronously; with `postgres-sync`, writes and reads wait for a majority.
 
-import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { until } from "../../base/sleep.ts";
 import { denoCommand, localPath } from "../deno_command.ts";
 import type { NodeLocation } from "../network_layout.ts";
-import { type ExternalSystem, findProgram } from "./external_system.ts";
+import type { ExternalSystem } from "./external_system.ts";
 import type { AgentOptions, AgentStatus } from "./postgres_agent.ts";
+import { findObstacle } from "./postgres_programs.ts";
 
 const AGENT = localPath("./postgres_agent.ts", import.meta.url);
 const PERMISSIONS = ["--allow-all"];
 const FORMED_TIMEOUT_MS = 40_000;
-/** Directory in which Debian installs each server version, outside `PATH`. */
-const DEBIAN = "/usr/lib/postgresql";
-
-/** Returns the directory of the server binaries: from `PATH`, or else the newest Debian version. */
-function programs(): string | undefined {
-  let versions: string[] = [];
-  try {
-    versions = [...Deno.readDirSync(DEBIAN)].map((entry) => entry.name);
-  } catch {
-    // Not Debian, or not installed.
-  }
-  const newest = versions.sort((a, b) => Number(b) - Number(a));
-  const found = findProgram(["postgres"]) ??
-    findProgram(["postgres"], newest.map((version) => `${DEBIAN}/${version}/bin`));
-  return found === undefined ? undefined : realpathSync(found).replace(/\/postgres$/, "");
-}
+/** Keeps shared memory in the data directory, because a killed server leaves it behind. */
+const HOST_SETTINGS = { dynamic_shared_memory_type: "mmap" };
 
 function statusFile({ dataDir }: NodeLocation): string {
   return `${dataDir}.status`;
-}
-
-/** Reads the latest status that a node's agent wrote. */
-function readAgentStatus(place: NodeLocation): AgentStatus {
-  return JSON.parse(readFileSync(statusFile(place), "utf8"));
-}
-
-function obstacle(): string | undefined {
-  if (programs() === undefined) return "needs the PostgreSQL server (apt-get install postgresql)";
-  return Deno.uid() === 0 && findProgram(["setpriv"]) === undefined
-    ? "PostgreSQL does not run as root: use another user, or install setpriv (apt-get install util-linux)"
-    : undefined;
 }
 
 export function postgres(isSync: boolean): ExternalSystem {
   return {
     name: `postgres${isSync ? "-sync" : ""}`,
     features: ["kv", "conditions", "txn", "sums"],
-    obstacle,
+    obstacle: findObstacle,
     suffers: ["clocks"],
     links: { peersByHttp: true },
     endpoint: ({ clientHttp }) => ({ address: clientHttp, ports: {}, isHttp: false }),
-    nodes: ({ locations, dialAddress }, { settings = {}, mayCutPower = false }) => {
+    nodes: ({ locations, dialAddress, hosts }, { settings = {}, mayCutPower = false }) => {
       const othersOf = ({ name }: NodeLocation) => locations.filter((other) => other.name !== name);
+      /** Reads the latest status that a node's agent wrote. Rejects if there is none yet. */
+      const readStatus = async (place: NodeLocation): Promise<AgentStatus> => {
+        const path = statusFile(place);
+        return JSON.parse(await hosts?.readText(place.name, path) ?? readFileSync(path, "utf8"));
+      };
       return {
         store: isSync ? "postgres-sync" : "postgres",
         // A client tries its local server first.
@@ -69,20 +49,20 @@ export function postgres(isSync: boolean): ExternalSystem {
             ),
             isFirst: place === locations[0],
             dataDir,
-            programs: programs()!,
+            trusted: hosts?.sources.map((address) => `${address}/32`) ?? ["0.0.0.0/0"],
             syncs: mayCutPower,
-            settings,
+            settings: { ...hosts && HOST_SETTINGS, ...settings },
             copies: isSync ? Math.floor(locations.length / 2) : 0,
           };
           return denoCommand(PERMISSIONS, AGENT, [JSON.stringify(options)]);
         },
-        status: (place) => {
-          const { term, leader, isLinked } = readAgentStatus(place);
-          const isDeposed = othersOf(place).some((other) =>
-            existsSync(statusFile(other)) && readAgentStatus(other).term > term
-          );
-          const isRejoining = !isLinked || isDeposed;
-          return Promise.resolve([{ partition: "1", term, leader, isRejoining }]);
+        async status(place) {
+          const [{ term, leader, isLinked }, ...others] = await Promise.all([
+            readStatus(place),
+            ...othersOf(place).map((other) => readStatus(other).catch(() => ({ term: 0 }))),
+          ]);
+          const isRejoining = !isLinked || others.some((other) => other.term > term);
+          return [{ partition: "1", term, leader, isRejoining }];
         },
         /**
          * Waits until the node is replicating, because a replica without the log cannot be
@@ -90,17 +70,13 @@ export function postgres(isSync: boolean): ExternalSystem {
          */
         examine: (place) =>
           until(`${place.name} is replicating`, FORMED_TIMEOUT_MS, () => {
-            return existsSync(statusFile(place)) && readAgentStatus(place).isLinked;
+            return readStatus(place).then(({ isLinked }) => isLinked, () => false);
           }).then(() => {}),
-        clock: (place) =>
-          Promise.resolve(
-            Date.now() + readAgentStatus(place).wallMs - statSync(statusFile(place)).mtimeMs,
-          ),
-        versions: () => {
-          const { stdout } = new Deno.Command(`${programs()}/postgres`, { args: ["--version"] })
-            .outputSync();
-          return Promise.resolve({ postgres: new TextDecoder().decode(stdout).trim() });
-        },
+        clock: async (place) =>
+          Date.now() - statSync(statusFile(place)).mtimeMs + (await readStatus(place)).wallMs,
+        versions: async (run) => ({
+          postgres: (await run(denoCommand(PERMISSIONS, AGENT, ["--version"]))).trim(),
+        }),
       };
     },
   };

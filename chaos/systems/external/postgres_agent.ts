@@ -1,6 +1,6 @@
 // Failover agent for one PostgreSQL node, modelled on the scripts that are used without a consensus
 // store. It takes `AgentOptions` as a JSON argument, supervises the local server and polls all
-// servers in rounds.
+// servers in rounds. With `--version`, it prints the server's version, or what the machine lacks.
 //
 // - If a replica reaches a majority and sees no primary for `FAILOVER_MS`, the most advanced
 //   replica is promoted, unless another replica still streams from the primary.
@@ -15,6 +15,7 @@ import process from "node:process";
 import { sleep } from "../../base/sleep.ts";
 import { split } from "../network_layout.ts";
 import { type Client, connect, DATABASE, drop, USER } from "./postgres_client.ts";
+import { findObstacle, locatePrograms } from "./postgres_programs.ts";
 import { SCHEMA } from "./postgres_store.ts";
 
 export interface AgentOptions {
@@ -25,8 +26,8 @@ export interface AgentOptions {
   /** True for the node that creates the database and starts as the primary. */
   readonly isFirst: boolean;
   readonly dataDir: string;
-  /** Directory of the PostgreSQL binaries. */
-  readonly programs: string;
+  /** The networks from which a client or a replica may connect, without a password. */
+  readonly trusted: readonly string[];
   /** Number of synchronous replicas that must confirm a commit. */
   readonly copies: number;
   /** Whether the server syncs its files. Only a power cut discards the page cache. */
@@ -96,6 +97,13 @@ const UNPRIVILEGED = Deno.uid() !== 0 ? [] : [
   ...["--inh-caps", "+dac_override", "--ambient-caps", "+dac_override"],
 ];
 
+const programs = locatePrograms();
+if (Deno.args[0] === "--version") {
+  const obstacle = findObstacle();
+  if (obstacle !== undefined) console.error(obstacle);
+  Deno.exit(obstacle === undefined && await run("postgres", "--version") ? 0 : 1);
+}
+
 const options: AgentOptions = JSON.parse(Deno.args[0]!);
 const { name, address, peers, copies, syncs } = options;
 /** The server's directory. It lies inside the node's, because a rebuild replaces it. */
@@ -116,7 +124,7 @@ function start(
   args: readonly string[],
   stderr: "inherit" | "pipe" = "inherit",
 ): ChildProcess {
-  const [first, ...rest] = [...UNPRIVILEGED, `${options.programs}/${program}`, ...args];
+  const [first, ...rest] = [...UNPRIVILEGED, `${programs}/${program}`, ...args];
   return spawn(first!, rest, { stdio: ["ignore", "inherit", stderr] });
 }
 
@@ -230,8 +238,8 @@ function writeStatus(status: AgentStatus): void {
 
 async function create(): Promise<void> {
   await run("initdb", "-D", dataDir, "-U", USER, "-A", "trust", "-N", "-E", "UTF8", "--locale=C");
-  const anyone = ["all", "replication"].map((what) => `host ${what} all 0.0.0.0/0 trust\n`);
-  writeFileSync(`${dataDir}/pg_hba.conf`, anyone.join(""));
+  const rules = options.trusted.map((network) => `host all,replication all ${network} trust\n`);
+  writeFileSync(`${dataDir}/pg_hba.conf`, rules.join(""));
   startServer(false);
   const tables = `set synchronous_commit = local; ${SCHEMA}
     create table if not exists terms (term int primary key, leader text);

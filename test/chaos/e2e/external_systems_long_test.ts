@@ -1,12 +1,15 @@
 // Tests of the external systems: each fails over when its leader is killed, and leaves no processes
-// when the runner is killed.
+// when the runner is killed. The SQL servers and Deno KV also serve a workload on `--hosts`.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { shardsIn } from "../../../chaos/systems/external/redis_cluster.ts";
 import { checkoutFlags } from "../../../scripts/support/lock_file.ts";
 import { until } from "../../../scripts/support/wait.ts";
+import IMPORT_MAP from "../../../src/import_map.json" with { type: "json" };
 import { lacks, type Need } from "../../support/needs.ts";
 import { processesWith } from "../chaos_process.ts";
+import { writeWorkload } from "../matrix/workloads.ts";
+import { lacksHosts, SshHosts } from "../ssh_hosts.ts";
 
 const ROOT = new URL("../../../", import.meta.url);
 const SYSTEMS: Readonly<Record<string, Need>> = {
@@ -74,6 +77,83 @@ for (const [name, need] of Object.entries(SYSTEMS)) {
     },
   });
 }
+
+/** Returns a workload that adds rows through `library`, and requires every acknowledged row. */
+const buildSqlWorkload = (library, openClient) => `
+import library from "${IMPORT_MAP.imports[library]}";
+export default {
+  kinds: ["add"],
+  reads: ["list"],
+  ${openClient},
+  closeClient: (client) => client.end(),
+  setup: () => [{ f: "create", sql: "CREATE TABLE IF NOT EXISTS t (id int)" }],
+  *generate() { for (let id = 1;; id++) yield { f: "add", id, sql: "INSERT INTO t SELECT " + id }; },
+  finalReads: () => [{ f: "list", sql: "SELECT id FROM t" }],
+  async perform({ f, sql }, { client }) {
+    const result = await client.query(sql);
+    if (f === "list") return (result.rows ?? result[0]).map(({ id }) => id);
+  },
+  check(history) {
+    const done = history.filter(({ type }) => type === "ok");
+    const isLost = ({ f, input }) => f === "add" && !done.at(-1).output.includes(input.id);
+    return done.filter(isLost).map(({ input }) => "lost " + input.id);
+  },
+};`;
+
+const OPEN_PRIMARY = `async openClient({ members }) {
+  for (const { host, port } of members) {
+    const login = { user: "chaos", database: "postgres", connectionTimeoutMillis: 1000 };
+    const client = new library.Client({ host, port, ...login });
+    const role = await client.connect()
+      .then(() => client.query("SELECT pg_is_in_recovery() AS standby")).catch(() => null);
+    if (role?.rows[0].standby === false) return client;
+    client.end();
+  }
+  throw new Error("no primary");
+}`;
+const OPEN_MARIADB =
+  `openClient: ({ host, port }) => library.createConnection({ host, port, database: "chaos" })`;
+
+const ON_HOSTS = [
+  {
+    flags: "postgres-sync --hosts a,b,c --nemesis partition-leader+kill-leader",
+    programs: ["postgres"],
+    workload: buildSqlWorkload("pg", OPEN_PRIMARY),
+    leadersMin: 2,
+  },
+  {
+    flags: "mariadb --hosts guest@a --nemesis kill-all",
+    programs: ["mariadbd"],
+    workload: buildSqlWorkload("mysql2/promise", OPEN_MARIADB),
+  },
+  { flags: "deno-kv --hosts a --nemesis kill-all", programs: [] },
+];
+
+for (const { flags, programs, workload, leadersMin = 0 } of ON_HOSTS) {
+  Deno.test(`a workload holds on ${flags}`, { ignore: lacksHosts(...programs) }, async () => {
+    // The runner's machine reaches no registry, so the clients must be in the cache.
+    await Promise.all([import("pg"), import("mysql2/promise"), import("ioredis")]);
+    await using net = await SshHosts.start();
+    if (workload === undefined) writeWorkload("correct", net.work);
+    else Deno.writeTextFileSync(`${net.work}/mine.js`, workload);
+    const chaos = net.chaos(
+      ...`--system ${flags} --workload ./mine.js --concurrency 3 --rate 30 --seed 1`.split(" "),
+      ..."--schedule sequential --time-limit 3s --recovery-time 30s".split(" "),
+    );
+    assertEquals(await chaos.code, 0, chaos.output);
+    const { elections } = JSON.parse(chaos.read("results.json"));
+    assert(new Set(elections.map(({ leader }) => leader)).size >= leadersMin, chaos.output);
+    assertEquals(await net.listLeftovers(), []);
+  });
+}
+
+Deno.test("a host without PostgreSQL is named", { ignore: lacksHosts("postgres") }, async () => {
+  await using net = await SshHosts.start();
+  await net.hosts.b.shell("mount -t tmpfs none /usr/lib/postgresql");
+  const chaos = net.chaos(..."--system postgres --hosts a,b --nemesis none".split(" "));
+  assertEquals(await chaos.code, 2, chaos.output);
+  assertMatch(chaos.output, /Cannot use the host b: .*needs the PostgreSQL server/);
+});
 
 Deno.test("shardsIn() names each shard by its first slot and reports no leader for a failed master", () => {
   const text = [

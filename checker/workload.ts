@@ -18,6 +18,7 @@ import { listViolations } from "./transactions/violations.ts";
 import type { Problem } from "./user_model/as_register.ts";
 import { checkUserModel } from "./user_model/check.ts";
 import { completeModel } from "./user_model/guard.ts";
+import { discountOpenCalls, type OpenCall, rejectGuesses } from "./user_model/open_calls.ts";
 import { summarizeAnomalies } from "./verdict/anomalies.ts";
 import type { Verdict, VerdictKind } from "./verdict/types.ts";
 
@@ -29,6 +30,8 @@ export interface HistoryEntry<Input = unknown, Output = unknown> extends Operati
   readonly f?: string;
   /** True for a final read. */
   readonly isFinal: boolean;
+  /** A call that the workload did not wait for, which puts `output` and `return` in doubt. */
+  readonly openCall?: OpenCall;
 }
 
 /** A violation that a check function has found. */
@@ -253,6 +256,23 @@ export async function checkWorkload(
   faults?: PageOptions["faults"],
 ): Promise<WorkloadVerdict> {
   resolveWorkloadModel(workload);
+  rejectGuesses(history);
+  return await discountOpenCalls(
+    await judgeHistory(workload, history, isComplete, timeoutMs, faults),
+    history,
+    workload.reads ?? [],
+    (weakened, hasFinalReads) =>
+      judgeHistory(workload, weakened, isComplete && hasFinalReads, timeoutMs / 2, faults),
+  );
+}
+
+async function judgeHistory(
+  workload: WorkloadChecks,
+  history: readonly HistoryEntry[],
+  isComplete: boolean,
+  timeoutMs: number,
+  faults: PageOptions["faults"],
+): Promise<WorkloadVerdict> {
   const none = { violations: [], holds: "the workload's check found no violation" };
   if (!history.some(({ type }) => type === "ok")) {
     return { ...none, undecided: "no operation completed, so there is nothing to check" };

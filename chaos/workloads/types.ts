@@ -9,6 +9,7 @@ import type {
   Json,
   Operation,
 } from "../../checker/mod.ts";
+import type { OpenCall } from "../../checker/user_model/open_calls.ts";
 import type { Fault, Random, Statistic, SystemNode, TtlBehaviour, Workload } from "../types.ts";
 import type { MaelstromOptions } from "../maelstrom/options.ts";
 import type { Awaitable } from "../base/awaitable.ts";
@@ -28,6 +29,8 @@ export type Outcome =
     readonly partition?: string;
     /** The reads on which an emulated append is based, as steps. */
     readonly basis?: Json;
+    /** A call that a user's workload did not wait for. */
+    readonly openCall?: OpenCall;
   }
   | { readonly type: "fail" | "info"; readonly error: string };
 

@@ -21,7 +21,18 @@ function readEntries({ path, finalFrom }: ModuleHistory): HistoryEntry[] {
   readFileSync(path, "utf8").split("\n").forEach((line, i) => {
     if (line === "") return;
     try {
-      const { process, client, type, input, output, node, timeMs, sequence, attempts = 1 } = JSON
+      const {
+        process,
+        client,
+        type,
+        input,
+        output,
+        node,
+        timeMs,
+        sequence,
+        attempts = 1,
+        openCall,
+      } = JSON
         .parse(line);
       if (process === "nemesis") return;
       if (type === "invoke") {
@@ -39,7 +50,8 @@ function readEntries({ path, finalFrom }: ModuleHistory): HistoryEntry[] {
         });
         open.set(process, entries.at(-1)!);
       } else {
-        const result = type === "ok" && { return: sequence, returnedMs: timeMs, output };
+        const result = type === "ok" &&
+          { return: sequence, returnedMs: timeMs, output, ...openCall && { openCall } };
         Object.assign(open.get(process)!, { type, attempts, ...result });
       }
     } catch {

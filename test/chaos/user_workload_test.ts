@@ -2,7 +2,10 @@
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { checkWorkload } from "../../checker/mod.ts";
+import { checkWorkloadFile } from "../../checker/cli/workload.ts";
+import { toHistory } from "../../chaos/workloads/module/calls.ts";
 import { performOperation } from "../../chaos/workloads/module/perform.ts";
+import { Recorder } from "../../chaos/workloads/recorder.ts";
 
 Deno.test("an operation has failed only if none of its calls can have changed anything", async () => {
   await using server = Deno.serve(
@@ -61,6 +64,29 @@ Deno.test("the key API goes to a system's gateway, and every other path to the s
     });
     assertEquals(outcome.output, [server, own.addr.port]);
   }
+});
+
+Deno.test("a check gets the same entries, with f, from a run and from its history file", async () => {
+  const lines = [];
+  const recorder = new Recorder(() => 0, (line) => lines.push(line));
+  const outcomes = {
+    order: { type: "ok", output: 1 },
+    ship: { type: "ok", output: null, openCall: { message: "a call was in flight" } },
+    list: { type: "info", error: "timeout" },
+  };
+  for (const [f, outcome] of Object.entries(outcomes)) {
+    recorder.complete(recorder.invoke(0, 0, { input: { f } }, "n1"), outcome, 1);
+  }
+  const live = toHistory(recorder.calls);
+  assertEquals(live.map(({ f }) => f), ["order", "ship", "list"]);
+  const path = Deno.makeTempFileSync();
+  Deno.writeTextFileSync(path, lines.join("\n"));
+  let reread;
+  await checkWorkloadFile({ path }, "mine.ts", {}, (_, history) => {
+    reread = history;
+    return { violations: [], holds: "nothing was found" };
+  }).finally(() => Deno.removeSync(path));
+  assertEquals(reread, live);
 });
 
 Deno.test("a history is judged by the model and the check, and is undecided without results", async () => {

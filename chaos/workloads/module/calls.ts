@@ -18,7 +18,12 @@ export function toHistory<Input, Output>(
     type: outcome?.type ?? "info",
     isFinal: call >= finalFrom,
     ...outcome?.type === "ok" &&
-      { return: rest.return, returnedMs: rest.doneMs, output: outcome.output as Output },
+      {
+        return: rest.return,
+        returnedMs: rest.doneMs,
+        output: outcome.output as Output,
+        ...outcome.openCall && { openCall: outcome.openCall },
+      },
   }));
 }
 

@@ -33,6 +33,7 @@ let context: WorkloadContext;
 let inputs: InputStream | undefined;
 let ownClients: OwnClients | undefined;
 let hasShownError = false;
+let hasShownOpenCall = false;
 const readCounts = { blank: 0, found: 0 };
 
 function isNames(names: unknown): boolean {
@@ -52,10 +53,8 @@ function checkInputs(inputs: unknown): Op[] {
 /** Rejects the values that JSON would silently turn into something else. */
 function checkJson(_key: string, value: unknown): unknown {
   if (!(value instanceof Map || value instanceof Set || value instanceof Promise)) return value;
-  const hint = value instanceof Promise ? ". Is an await missing?" : "";
-  throw new Error(
-    `operations and their outputs must be JSON: got a ${value.constructor.name}${hint}`,
-  );
+  const what = value instanceof Promise ? "Promise. Is an await missing?" : value.constructor.name;
+  throw new Error(`operations and their outputs must be JSON: got a ${what}`);
 }
 
 function startInputs(): InputStream {
@@ -85,7 +84,13 @@ function noteResult({ f }: Op, { outcome, isBlank }: Performed): void {
     if (hasShownError || !outcome.error.startsWith(LIBRARY_ERROR)) return;
     hasShownError = true;
     console.error(`  ${f} got the first ${outcome.error}`);
-  } else if (workload.reads?.includes(f)) {
+    return;
+  }
+  if (outcome.openCall !== undefined && !hasShownOpenCall) {
+    hasShownOpenCall = true;
+    console.error(`  ${outcome.openCall.message}. Is an await missing?`);
+  }
+  if (workload.reads?.includes(f)) {
     if (isBlank) readCounts.blank++;
     else if (outcome.output !== null) readCounts.found++;
   }

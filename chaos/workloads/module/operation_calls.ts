@@ -1,19 +1,39 @@
 // Tracks the calls that one operation makes. The history is true only if an operation's calls lie
-// between its invocation and its completion, so a call that outlives its operation is a mistake.
+// between its invocation and its completion. A call may still be open when `perform` returns:
+//
+// - If it runs in the background, or has lost a race against the same call, the output does not
+//   depend on it. The operation only waits briefly for it, in case it writes.
+// - Any other call may lack an `await`. The history notes it, and the checker then lets no verdict
+//   rest on the operation (`checker/user_model/open_calls.ts`).
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { MistakeError } from "./errors.ts";
+import type { OpenCall } from "../../../checker/user_model/open_calls.ts";
+import { CallPromise } from "./call_promise.ts";
+import { MistakeError, withClientTimeout } from "./errors.ts";
 import type { Target } from "./node.ts";
 
 /** The party whose errors a call passes on. */
 export type Source = "system" | "library";
 
-interface OpenCall {
+interface TrackedCall {
   readonly name: string;
-  /** True if another call has ended meanwhile, as the winner of a `Promise.any` does. */
-  isOvertaken: boolean;
+  /** The call's place in the order in which the operation started its calls. */
+  readonly index: number;
+  readonly mayWrite: boolean;
+  readonly pending: Promise<unknown>;
+  /** The workload's copy of `pending`. */
+  readonly promise: CallPromise<unknown>;
+  /** True if a call of the same name has succeeded meanwhile, as in a hedged request. */
+  hasLostRace?: boolean;
+  /** True if a later call has succeeded meanwhile. */
+  isOvertaken?: boolean;
 }
 
+/** Time for which an operation waits for its open writes. It is short, because it idles a client. */
+const OPEN_WRITE_WAIT_MS = 250;
+
+/** A call that began after its operation had returned. The next operation to return reports it. */
+let lateCall: OpenCall | undefined;
 const context = new AsyncLocalStorage<OperationCalls>();
 /** The operation whose call failed with each error. */
 const failedOperations = new WeakMap<object, OperationCalls>();
@@ -50,10 +70,14 @@ export class OperationCalls {
   readonly ignoredErrors: unknown[] = [];
   /** Number of calls that may have changed something. */
   possibleWrites = 0;
-  readonly #open = new Map<Promise<unknown>, OpenCall>();
+  /** The call that puts the operation's output in doubt, once the operation has returned. */
+  openCall: OpenCall | undefined;
+  readonly #open = new Set<TrackedCall>();
   /** The errors whose `outcome` a library has set, as Pontoon's SDK does. It covers only one call. */
   readonly #callOutcomes = new Set<unknown>();
   #started = 0;
+  /** True if a call ended before the operation returned. */
+  #hadResponse = false;
   #state: "active" | "returned" | "failed" = "active";
 
   constructor(target: Target) {
@@ -64,25 +88,31 @@ export class OperationCalls {
     return this.#state === "active";
   }
 
-  /** Returns whether the operation may have an effect, although `error` has the outcome "none". */
-  contradictsNoEffect(error: unknown): boolean {
-    return this.#open.size > 0 || this.#started > 1 && this.#callOutcomes.has(error);
+  get hasOpenCalls(): boolean {
+    return this.#open.size > 0;
   }
 
-  /** Runs the operation, and waits for the calls that have lost a race. */
-  async run<Output>(perform: () => Output | Promise<Output>): Promise<Output> {
+  /** Returns the name of an open call whose result and error the workload both ignores. */
+  findFloatingCall(): string | undefined {
+    return [...this.#open].find(({ promise }) => promise.isFloating)?.name;
+  }
+
+  /** Returns whether the operation may have an effect, although `error` has the outcome "none". */
+  contradictsNoEffect(error: unknown): boolean {
+    return this.hasOpenCalls || this.#started > 1 && this.#callOutcomes.has(error);
+  }
+
+  /** Runs the operation, and deals with the calls that it leaves open. */
+  async run<Output>(perform: () => Output | Promise<Output>, isRead: boolean): Promise<Output> {
     try {
       const output = await context.run(this, perform);
-      const forgotten = [...this.#open.values()].find(({ isOvertaken }) => !isOvertaken);
-      if (forgotten !== undefined) {
-        throw new MistakeError(`it returned while ${forgotten.name} was in flight: await the call`);
-      }
       const mistake = [...this.errors.keys()].find((error) => error instanceof MistakeError);
       if (mistake !== undefined) throw mistake;
       this.#state = "returned";
-      for (const end of await Promise.allSettled(this.#open.keys())) {
-        if (end.status === "rejected") this.ignoredErrors.push(end.reason);
-      }
+      this.openCall = this.#findSuspect(isRead || (output ?? null) !== null);
+      if (!isRead) await this.#awaitOpenWrites();
+      if (lateCall !== undefined) this.openCall = { ...this.openCall, ...lateCall };
+      lateCall = undefined;
       return output;
     } catch (cause) {
       this.#state = "failed";
@@ -102,6 +132,7 @@ export class OperationCalls {
     if (this.#state === "failed" && this.possibleWrites === 0) {
       fail(new Error(`Cannot start ${name}: its operation has failed`));
     }
+    const writesBefore = this.possibleWrites;
     if (source === "library") this.possibleWrites++;
     let result: Result;
     try {
@@ -111,15 +142,48 @@ export class OperationCalls {
     }
     // Any other thenable may be a lazy query, which `then` would start.
     if (Object(result).constructor !== Promise) return result;
-    if (this.#state === "returned") {
-      reportError(new MistakeError(`${name} began after its operation had returned: await it`));
-    }
-    this.#started++;
-    const pending = (result as Promise<unknown>).catch(fail).finally(() => {
-      this.#open.delete(pending);
-      for (const other of this.#open.values()) other.isOvertaken = true;
+    const pending = (result as Promise<unknown>).then((response) => {
+      for (const other of this.#open) {
+        other.hasLostRace ||= other.name === name && !other.promise.isFloating;
+        other.isOvertaken ||= other.index < call.index;
+      }
+      return response;
+    }, fail).finally(() => {
+      this.#open.delete(call);
+      this.#hadResponse ||= this.isActive;
     });
-    this.#open.set(pending, { name, isOvertaken: false });
-    return pending as Result;
+    const promise = CallPromise.follow(pending);
+    const mayWrite = this.possibleWrites > writesBefore;
+    const call: TrackedCall = { name, index: this.#started++, mayWrite, pending, promise };
+    this.#open.add(call);
+    // The workload has yet to show what it does with the promise.
+    if (this.#state === "returned") setTimeout(() => this.#noteLateCall(call));
+    return promise as Result;
   }
+
+  /** Describes an open call that may lack an `await`, if there is one. */
+  #findSuspect(hasOutput: boolean): OpenCall | undefined {
+    const isGuess = hasOutput && !this.#hadResponse;
+    const open = [...this.#open];
+    const suspect = open.find(({ promise, hasLostRace }) => !promise.isBackground && !hasLostRace);
+    if (suspect === undefined) return isGuess ? open.map(describeOpenCall)[0] : undefined;
+    return { ...describeOpenCall(suspect), isGuess, isUnordered: suspect.isOvertaken };
+  }
+
+  async #awaitOpenWrites(): Promise<void> {
+    const writes = [...this.#open].filter(({ mayWrite }) => mayWrite);
+    await Promise.all(writes.map((call) =>
+      withClientTimeout(call.pending, OPEN_WRITE_WAIT_MS)
+        .catch(() => this.openCall ??= describeOpenCall(call))
+    ));
+  }
+
+  #noteLateCall({ name, promise }: TrackedCall): void {
+    if (this.openCall !== undefined || promise.isBackground && this.#hadResponse) return;
+    lateCall = { message: `${name} began after its operation had returned`, isUnordered: true };
+  }
+}
+
+function describeOpenCall({ name }: TrackedCall): OpenCall {
+  return { message: `perform returned while ${name} was in flight` };
 }

@@ -2,9 +2,16 @@
 // node, performs one operation at a time, and is replaced after an operation that does not succeed.
 // A shared connection would mix the transactions of concurrent operations.
 
+import { OPEN_CALL_ADVICE } from "../../../checker/user_model/open_calls.ts";
 import type { Op, Workload } from "../../workload_module.ts";
 import { observeClient } from "./client_proxy.ts";
-import { describeError, isProgrammingError, LIBRARY_ERROR, withClientTimeout } from "./errors.ts";
+import {
+  describeError,
+  isProgrammingError,
+  LIBRARY_ERROR,
+  MistakeError,
+  withClientTimeout,
+} from "./errors.ts";
 import { describeTarget, type Target } from "./node.ts";
 import { findOperation, OperationCalls } from "./operation_calls.ts";
 import { decideOutcome, type Performed } from "./perform.ts";
@@ -54,10 +61,18 @@ export class OwnClients {
     calls.possibleWrites++;
     const request = createRequest(calls);
     const node = { ...describeTarget(target), client: client.observed, request };
-    const perform = () =>
-      withClientTimeout(Promise.try(() => this.#workload.perform(input, node)), TIMEOUT_MS);
+    const perform = async () => {
+      const pending = Promise.try(() => this.#workload.perform(input, node));
+      const output = await withClientTimeout(pending, TIMEOUT_MS);
+      // A library's results have no known fields, so `CallPromise` cannot notice their misuse.
+      const floating = calls.findFloatingCall();
+      if (floating === undefined) return output;
+      throw new MistakeError(`it returned while ${floating} was in flight: ${OPEN_CALL_ADVICE}`);
+    };
     const performed = await decideOutcome(calls, perform, this.#workload.reads?.includes(input.f));
-    if (performed.outcome.type === "ok") idle.push(client);
+    // An abandoned call may be a part of a transaction, which the next operation must not join.
+    const isBusy = calls.openCall !== undefined && calls.hasOpenCalls;
+    if (performed.outcome.type === "ok" && !isBusy) idle.push(client);
     else this.#close(client);
     return performed;
   }

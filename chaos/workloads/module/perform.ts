@@ -87,12 +87,18 @@ export async function decideOutcome(
 ): Promise<Performed> {
   const { statements, ignoredErrors } = calls;
   try {
-    const result = await calls.run(perform);
+    const result = await calls.run(perform, isRead);
+    const { openCall } = calls;
     const isBlank = result === undefined || Number.isNaN(result);
     const output = isBlank ? null : result as Json;
     if (ignoredErrors.length > 0 && !isRead) throw ignoredErrors[0];
     return {
-      outcome: { type: "ok", output, ...findPosition(calls.responses) },
+      outcome: {
+        type: "ok",
+        output,
+        ...findPosition(calls.responses),
+        ...openCall && { openCall },
+      },
       statements,
       isBlank,
     };

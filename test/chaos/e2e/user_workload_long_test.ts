@@ -97,6 +97,7 @@ const BROKEN = [
   ["*generate() {}", "generate failed: it must yield operations without end"],
   ["perform() { null.x; }", 'perform of {"f":"a"} failed: Cannot read properties of null'],
   ["perform: () => new Set()", "must be JSON: got a Set"],
+  [`reads: ["a"], model: "register", perform: () => Number("MQ==")`, "1 returned undefined or NaN"],
   ["perform: () => Deno.exit(0)", "its process exited with 0"],
   ["perform: () => new Promise(() => {})", 'perform of {"f":"a"} did not finish within'],
   ["perform() { for (;;); }", "did not finish within"],
@@ -118,6 +119,7 @@ Deno.test("a module that throws, exits or hangs gets an error that names the cau
       const input = await host.ask("generate", {});
       const timeoutMs = message.includes("finish") ? 200 : undefined;
       await host.ask("perform", { input, name: "n1", address: "" }, timeoutMs);
+      await host.ask("finalReads", { history: [] });
       await host.ask("check", { history: [{ type: "ok", input }], isComplete: true });
     }, WorkloadError).finally(() => host.stop());
     assertStringIncludes(error.message, `Cannot use the workload ${file}: `);

@@ -22,6 +22,12 @@ const correct = {
 
 const withStep = (step) => `model: { ...model, step: ${step} }`;
 
+const IN_BACKGROUND = `perform: (op, node) => correct.perform(op, node)
+  .finally(() => void put({ key: "audit", value: 1 }, node).catch(() => {}))`;
+/** Gives up on every tenth write at once. */
+const WITH_TIMEOUT = `perform: (op, node) =>
+  Promise.race([correct.perform(op, node), ...op.value % 10 === 0 ? ["timeout"] : []])`;
+
 /** For each cell, the store's variant, the members that differ, and the reason unless it holds. */
 export const WORKLOADS = {
   "correct": ["correct", ""],
@@ -45,10 +51,20 @@ export const WORKLOADS = {
     } }`,
     /changed its state/,
   ],
+  "background-request": ["correct", IN_BACKGROUND],
+  "background-request-stale-read": ["stale-read", IN_BACKGROUND, /^(Stale read|Lost write)/],
+  "timeout": ["correct", WITH_TIMEOUT],
+  "timeout-stale-read": ["stale-read", WITH_TIMEOUT, /^(Stale read|Lost write)/],
   "forgotten-await": [
     "correct",
-    `perform: (op, node) => op.f === "put" ? void put(op, node) : get(op, node)`,
-    /PUT \/key\/w\d was in flight: await/,
+    `perform: (op, node) => op.f === "put" ? void get(op, node).then(() => setTimeout(put, 50, op, node)) : get(op, node)`,
+    /GET \/key\/w\d was in flight: await/,
+  ],
+  "forgotten-await-of-read": [
+    "stale-read",
+    `model: undefined, check: () => [],
+    perform: (op, node) => op.f === "put" ? correct.perform(op, node) : get(op, node).list ?? []`,
+    /in every get, .* was in flight: await/,
   ],
   "forgotten-return": [
     "correct",

@@ -148,20 +148,19 @@ export function checkRun(
   );
 }
 
-/** Checks a run, with the linearizability checker in a worker. */
+/** Checks a run, with the linearizability checker in `thread`, and then closes the thread. */
 export async function checkRunInWorker(
   run: WorkloadRun,
   evidence: RecordedRun,
   promisesApplied: boolean,
   workload: string,
   stopped: () => boolean,
+  thread: CheckThread = new CheckThread(),
 ): Promise<CheckResult> {
-  let thread: CheckThread | undefined;
   let gaveUp: Finding | undefined;
   const results: CheckResult[] = [];
   const checker = (name: string) => async (history: HistoryToCheck) => {
     const limit = results.some(isViolation) && { timeoutMs: AFTER_VIOLATION_TIMEOUT_MS };
-    thread ??= new CheckThread();
     const finding = gaveUp ?? await checkInThread(thread, { ...history, ...limit }, name, stopped);
     // The thread may still be busy.
     if (stopped() && finding.verdict === undefined) gaveUp = finding;
@@ -178,7 +177,7 @@ export async function checkRunInWorker(
       });
     }
   } finally {
-    thread?.close();
+    thread.close();
   }
   return results.length === 1 ? results[0]! : { ...results[0]!, others: results.slice(1) };
 }

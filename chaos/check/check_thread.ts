@@ -36,23 +36,39 @@ export type CheckRequest =
 /** A `Finding` for a `history` request, or the two flags for a `partial` request. */
 export type CheckResponse = Finding & { readonly isViolated?: boolean; readonly isNamed?: boolean };
 
+/** A worker starts at the first request. That is slow, so a run's checks share one thread. */
 export class CheckThread {
-  readonly #worker = new Worker(new URL("./check_worker.ts", import.meta.url), { type: "module" });
+  #worker: Worker | undefined;
+  #isBusy = false;
 
   /** Sends a request to the worker. At most one request may be in flight. */
   ask(request: CheckRequest): Promise<CheckResponse> {
+    const script = new URL("./check_worker.ts", import.meta.url);
+    const worker = this.#worker ??= new Worker(script, { type: "module" });
+    this.#isBusy = true;
     return new Promise((resolve) => {
-      this.#worker.onmessage = ({ data }) => resolve(data);
-      this.#worker.onerror = (event) => {
+      worker.onmessage = ({ data }) => {
+        this.#isBusy = false;
+        resolve(data);
+      };
+      worker.onerror = (event) => {
         event.preventDefault();
+        this.close();
         resolve({ problem: `the checker's worker failed: ${event.message}` });
       };
-      this.#worker.postMessage(request);
+      worker.postMessage(request);
     });
+  }
+
+  /** Abandons the request in flight, if there is one, so that another can follow. */
+  cancel(): void {
+    if (this.#isBusy) this.close();
   }
 
   /** Terminates the worker. The promise of a request in flight never settles. */
   close(): void {
-    this.#worker.terminate();
+    this.#worker?.terminate();
+    this.#worker = undefined;
+    this.#isBusy = false;
   }
 }

@@ -1,7 +1,7 @@
 // Online checking: periodically checks the partial history so that a run can stop at the first
 // violation. The verdict always comes from the final check of the complete history.
 
-import { CheckThread, type PartialCheck } from "./check_thread.ts";
+import type { CheckThread, PartialCheck } from "./check_thread.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
 import { selectPart } from "../workloads/combined.ts";
 import type { Conclusion, RecordedRun, WorkloadRun } from "../workloads/types.ts";
@@ -47,10 +47,11 @@ export async function untilViolation(
   partial: () => PartialCheck,
   onViolation: () => void,
   stopped: () => boolean,
+  thread: CheckThread,
 ): Promise<boolean> {
-  const thread = new CheckThread();
   let foundAtMs = Infinity;
-  const isOver = () => stopped() || performance.now() > foundAtMs + LINGER_MS.unnamed;
+  let hasEnded = false;
+  const isOver = () => hasEnded || stopped() || performance.now() > foundAtMs + LINGER_MS.unnamed;
   const check = async () => {
     await sleepUnlessAborted(FIRST_CHECK_MS, isOver);
     while (!isOver()) {
@@ -76,6 +77,7 @@ export async function untilViolation(
     await Promise.race([check(), sleepUnlessAborted(Infinity, isOver)]);
     return foundAtMs < Infinity;
   } finally {
-    thread.close();
+    hasEnded = true;
+    thread.cancel();
   }
 }

@@ -35,12 +35,8 @@ export function writeJson(path: string, value: unknown): void {
 
 /** Reads a JSON file. Returns undefined if the file does not exist. */
 export function readJson<T>(path: string): T | undefined {
-  try {
-    return JSON.parse(fs.readFileSync(path, "utf8"));
-  } catch (cause) {
-    if ((cause as { code?: string }).code === "ENOENT") return undefined;
-    throw cause;
-  }
+  // Nodes poll for a file that is usually absent, and an exception costs far more than this test.
+  return fs.existsSync(path) ? JSON.parse(fs.readFileSync(path, "utf8")) : undefined;
 }
 
 export class Machine {

@@ -12,10 +12,11 @@ import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import type { Random, SystemNode } from "../types.ts";
 import type { Violation } from "../workloads/types.ts";
 
-/** Node flags. They give a budget of about 83 MiB, of which a watch history can pin 16 MiB. */
+/** Node flags. They give a budget of about 45 MiB, of which a watch history can pin 16 MiB. */
 export const TIERING_FLAGS: readonly string[] = ["--tiering", "--memory-max", "256M"];
 
-const KEYS = 1024;
+/** Number of values. They take 64 MiB, so that about a third must be on disk. */
+const KEYS = 512;
 const VALUE_BYTES = 128 * 1024;
 const FILL_WRITERS = 4;
 const FILL_TIMEOUT_MS = 120_000;

@@ -94,6 +94,7 @@ export async function conclude(
     prepared?.settings.promisesApplied ?? false,
     options.workload,
     log.cancelled,
+    log.checkThread,
   );
   const workloadError = await run.end?.().then(() => undefined, (cause: WorkloadError) => cause);
   const logs = readNodeLogs(logFolder);

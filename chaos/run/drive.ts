@@ -54,7 +54,14 @@ export async function drive(
     const { settings, variant } = prepared;
     const partial = () => ({ evidence: log.snapshot(), settings, variant });
     const onViolation = () => areFaultsOver = true;
-    isViolated = await untilViolation(options.workload, run, partial, onViolation, stopped);
+    isViolated = await untilViolation(
+      options.workload,
+      run,
+      partial,
+      onViolation,
+      stopped,
+      log.checkThread,
+    );
   };
 
   log.phase = "preparing";

@@ -2,6 +2,7 @@
 // phase which fails or is abandoned still leaves its evidence for the verdict.
 
 import type { LeaderObserver } from "../base/leader_observer.ts";
+import { CheckThread } from "../check/check_thread.ts";
 import { runName, type RunOptions } from "../options.ts";
 import type { Fault, HostLoss, Hosts } from "../types.ts";
 import { Recorder } from "../workloads/recorder.ts";
@@ -34,6 +35,7 @@ export class RunLog implements RunView {
   readonly name: string;
   readonly startedAt: string = new Date().toISOString();
   readonly history: HistoryFile;
+  readonly checkThread: CheckThread = new CheckThread();
   readonly recorder: Recorder;
   /** The faults so far, with times on the clock `performance.now()`. */
   readonly faults: Fault[] = [];

@@ -5,6 +5,9 @@
 import { existsSync } from "node:fs";
 import type { WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
+/** With a literal specifier, Deno would read all of `src/` at each start of the runner or a worker. */
+const RUN_URL = new URL("../../test/chaos/api/run.ts", import.meta.url);
+
 let startLoaded: ((settings: WorkloadSettings) => WorkloadRun) | undefined;
 
 /** Stands in for a run that failed before its code was loaded. */
@@ -22,11 +25,11 @@ export const apiWorkload: WorkloadDefinition = {
   kinds: ["redis", "sdk", "http"],
   partitions: 3,
   obstacle: () =>
-    existsSync(new URL("../../test/chaos/api/run.ts", import.meta.url))
+    existsSync(RUN_URL)
       ? undefined
       : "needs a clone of the repository, because the npm package omits the simulator",
   async load() {
-    const { ApiRun } = await import("../../test/chaos/api/run.ts");
+    const { ApiRun }: typeof import("../../test/chaos/api/run.ts") = await import(RUN_URL.href);
     startLoaded = (settings) => new ApiRun(settings);
   },
   start: (settings) => startLoaded?.(settings) ?? NOT_STARTED,

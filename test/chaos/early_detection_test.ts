@@ -9,6 +9,7 @@ import {
 import { type CheckResult, checkRun } from "../../chaos/check/check.ts";
 import { checkFailover } from "../../chaos/check/coverage_checks.ts";
 import { findNemeses } from "../../chaos/nemeses/mod.ts";
+import { CheckThread } from "../../chaos/check/check_thread.ts";
 import { untilViolation } from "../../chaos/check/online_check.ts";
 import { seededRandom } from "../../chaos/base/random.ts";
 import type { Fault, System, SystemNode } from "../../chaos/types.ts";
@@ -113,7 +114,16 @@ Deno.test("a second grant of the lock that nobody releases ends a run at once", 
   })) as unknown as RecordedCall[];
   const glimpse = () => ({ evidence: { calls, faults: [], elections: [] }, settings: SETTINGS });
   let isFound = false;
-  assert(await untilViolation("register+mutex", run, glimpse, () => isFound = true, () => isFound));
+  const thread = new CheckThread();
+  const found = untilViolation(
+    "register+mutex",
+    run,
+    glimpse,
+    () => isFound = true,
+    () => isFound,
+    thread,
+  );
+  assert(await found.finally(() => thread.close()));
 });
 
 /** Returns the headline for successful transactions, given as their inputs and response results. */

@@ -38,6 +38,11 @@ export const PACKAGE = {
   engines: { node: ">=20.6" },
 };
 
+/** The compiler ends before V8's top tier and parallel collector repay their CPU time. */
+export const COMPILER_ENV = {
+  DENO_V8_FLAGS: "--max-opt=2,--single-threaded-gc,--min-semi-space-size=32",
+};
+
 /** The bundles: output file, entry point and first line. Deno finds the types by the directive. */
 const MODULES = [
   ["mod.js", "checker/mod.ts", '// @ts-self-types="./types/mod.d.ts"\n'],
@@ -102,7 +107,10 @@ async function declare(dir: string): Promise<void> {
     cpSync(`${ROOT}checker`, temporary, { recursive: true });
     Deno.writeTextFileSync(`${temporary}/html/client.ts`, "export function startPage(): void {}");
     const options = ["--quiet", "--no-config", "--declaration", "--outdir", "out"];
-    await run(Deno.execPath(), ["transpile", ...options, "mod.ts"], { cwd: temporary });
+    await run(Deno.execPath(), ["transpile", ...options, "mod.ts"], {
+      cwd: temporary,
+      env: COMPILER_ENV,
+    });
     const paths = new Set(["/mod"]);
     for (const path of paths) {
       const text = Deno.readTextFileSync(`${temporary}/out${path}.d.ts`)

@@ -8,6 +8,18 @@ import type { RunRecord } from "../../chaos/check/run_record.ts";
 const TIME_LIMIT_MS_MAX = 60_000;
 
 /**
+ * Options that give each nemesis one short turn, and then end the run as soon as the system serves
+ * again. Unlike a time limit, they cannot end it before its faults on a busy machine.
+ */
+export const ONE_TURN = {
+  schedule: "sequential",
+  timeLimitMs: 1500,
+  recoveryMs: 20_000,
+  quietMs: [100, 300],
+  faultMs: [400, 700],
+} as const;
+
+/**
  * Executes a run. If too few operations succeeded, as on a busy machine, triples the time and
  * retries. With `expectsViolation` it also does so after a pass, because a bug that strikes at random
  * can spare a short history.

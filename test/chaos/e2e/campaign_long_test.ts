@@ -38,17 +38,13 @@ function assertCaught(dir: string): void {
 
 const [canary, ...others] = BUGGY_SYSTEMS;
 
-Deno.test("in a campaign, pontoon passes under kills and the canary is caught", async () => {
-  const args = [
-    "--nemesis",
-    "kill,none",
-    "--time-limit",
-    "5s",
-    "--rate",
-    "100",
-    "--canary",
-    canary,
-  ];
+/** The flags of `ONE_TURN` in `run_enough.ts`. */
+const ONE_TURN = ("--schedule sequential --time-limit 1.5s --recovery-time 20s " +
+  "--fault-interval 100ms..300ms --fault-duration 400ms..700ms").split(" ");
+
+Deno.test("in a campaign, pontoon passes under kills and misbehaving clients, and the canary is caught", async () => {
+  const what = `--system pontoon-redis --nemesis kill-one,clients --rate 40 --canary ${canary}`;
+  const args = [...what.split(" "), ...ONE_TURN];
   await bench(args, (dir, { code, output }) => {
     assertEquals(code, 0, output);
     const campaign = `${dir}/campaign-${SEED}`;
@@ -57,10 +53,10 @@ Deno.test("in a campaign, pontoon passes under kills and the canary is caught", 
     assertStringIncludes(output, "3 of 3 runs had the expected result");
     assertStringIncludes(Deno.readTextFileSync(`${campaign}/index.html`), "held in 2 runs");
     assertCaught(`${campaign}/${canary}-register-none-${SEED}`);
-    const run = `${campaign}/pontoon-register-kill-${SEED}`;
+    const run = `${campaign}/pontoon-redis-register-kill-one-${SEED}`;
     const results = resultsIn(run);
     assertEquals([results.valid, results.interrupted], [true, false]);
-    assert(results.faults.some(({ kind, bit }) => kind === "kill" && bit));
+    assert(results.faults.some(({ kind, bit }) => kind === "kill-one" && bit));
     for (
       const file of ["index.html", "history.edn", "nodes/n1.log", "nodes/n2.log", "nodes/n3.log"]
     ) {
@@ -69,34 +65,24 @@ Deno.test("in a campaign, pontoon passes under kills and the canary is caught", 
     // The standalone checker reaches the same verdict from the history file.
     const history = parseHistory(Deno.readTextFileSync(`${run}/history.ndjson`));
     assertEquals(check(history.operations, kv()).verdict, "linearizable");
+    const { faults } = resultsIn(`${campaign}/pontoon-redis-register-clients-${SEED + 1}`);
+    assert(faults.some(({ detail }) => /[1-9]\d* responses abandoned/.test(detail)), output);
   });
 });
 
 Deno.test("workloads with their own checkers pass on a cluster without faults", async () => {
   const workloads = ["ttl", "lock", "scan", "watch"];
   const what = ["--workload", workloads.join("+"), "--nemesis", "none"];
-  await bench([...what, "--time-limit", "5s", "--rate", "400"], (dir, { code, output }) => {
+  await bench([...what, "--time-limit", "4s", "--rate", "100"], (dir, { code, output }) => {
     assertEquals(code, 0, output);
     assertEquals(resultsIn(`${dir}/pontoon-combined-none-${SEED}`).passed, workloads);
   });
 });
 
-Deno.test("pontoon passes with misbehaving clients on all its frontends", async () => {
-  const what = ["--system", "pontoon-redis", "--workload", "register", "--nemesis", "clients"];
-  await bench(
-    [...what, "--canary", "none", "--time-limit", "6s", "--rate", "100"],
-    (dir, { code, output }) => {
-      assertEquals(code, 0, output);
-      const { faults } = resultsIn(`${dir}/pontoon-redis-register-clients-${SEED}`);
-      assert(faults.some(({ detail }) => /[1-9]\d* responses abandoned/.test(detail)), output);
-    },
-  );
-});
-
 for (const system of others) {
   Deno.test(`the buggy system ${system} is caught`, async () => {
     const nemesis = system === "wrong-unsynced" ? "kill-all" : "none";
-    const args = ["--system", system, "--nemesis", nemesis, "--time-limit", "4s"];
+    const args = ["--system", system, "--nemesis", nemesis, "--time-limit", "4s", "--rate", "100"];
     await bench(args, (dir, { code, output }) => {
       assertEquals(code, 1, output);
       assertCaught(`${dir}/${system}-register-${nemesis}-${SEED}`);

@@ -3,17 +3,13 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { cpSync } from "node:fs";
 import { bundleProgram } from "../../../chaos/hosts/bundles.ts";
-import { netnsUnavailableReason } from "../../../chaos/links/netns.ts";
 import { shellQuote } from "../../../chaos/options.ts";
 import { ROOT } from "../../../scripts/support/bundle.ts";
-import { until } from "../../../scripts/support/wait.ts";
-import { lacks } from "../../support/needs.ts";
-import { SshHosts } from "../ssh_hosts.ts";
+import { sleep, until } from "../../../scripts/support/wait.ts";
+import { lacksHosts, SshHosts } from "../ssh_hosts.ts";
 
-const NO_ROOT = netnsUnavailableReason();
-if (NO_ROOT !== undefined) console.log(`skipped: ${NO_ROOT}`);
-const LACKS = NO_ROOT !== undefined ||
-  ["ssh", "sshd", "nft", "pgrep", "etcd", "redis-server"].some(lacks);
+/** Number of cases that run at once. They mostly wait, and each has machines of its own. */
+const LANES = 3;
 const CLEAN_UP_TIMEOUT_MS = 30_000;
 const FAULT_TIMEOUT_MS = 120_000;
 
@@ -21,15 +17,26 @@ const AWKWARD = ["a b", "$(touch /var/tmp/x)", "`id`; exit", 'it\'s "so"\\', "*"
 /** Logs its arguments and a variable, and then runs the planted Raft store. */
 const START = `#!/bin/sh
 printf '<%s>' "$NOTE" "$@"; echo
-LISTEN_HOST=$1; shift; export LISTEN_HOST; exec deno run -A "$@"`;
+LISTEN_HOST=$1; shift; export LISTEN_HOST; exec deno run -A --no-code-cache "$@"`;
+
+const cases = [];
+
+Deno.test("runs on hosts", { ignore: lacksHosts("etcd", "redis-server") }, async (t) => {
+  const concurrently = { sanitizeExit: false, sanitizeOps: false, sanitizeResources: false };
+  // The last case waits longest, so it starts first.
+  await Promise.all(Array.from({ length: LANES }, async () => {
+    while (cases.length > 0) await t.step({ ...cases.pop(), ...concurrently });
+  }));
+});
 
 function test(name, body, withoutDeno = []) {
-  Deno.test(name, { ignore: LACKS }, async () => {
+  const fn = async () => {
     await using net = await SshHosts.start(withoutDeno);
     Deno.copyFileSync(new URL("../planted/raft.ts", import.meta.url), `${net.work}/raft.ts`);
     Deno.writeTextFileSync(`${net.work}/start`, START, { mode: 0o755 });
     await body(net);
-  });
+  };
+  cases.push({ name, fn });
 }
 
 function store(...words) {
@@ -37,13 +44,18 @@ function store(...words) {
   return ["--system", `cmd:NOTE='$HOME;' ${command} ${words.map(shellQuote).join(" ")}`];
 }
 
-const flags = (text) => `${text} --rate 60 --seed 1`.split(" ");
+const flags = (text) => `--rate 30 --seed 1 ${text}`.split(" ");
 
 /** Starts a run, and returns once `b` has a rule that drops packets and a paused node. */
 async function startFaults(net) {
   const faults = "partition-shattered+pause-all --fault-duration 5m --time-limit 5m";
-  const chaos = net.chaos(...store("none"), ...flags(`--hosts a,b,c --nemesis ${faults}`));
+  const chaos = net.chaos(
+    ...store("none"),
+    ...flags(`--hosts a,b --nemesis ${faults} --fault-interval 100ms --concurrency 2`),
+  );
   await until("b suffers both faults", FAULT_TIMEOUT_MS, async () => {
+    // Each look starts four processes.
+    await sleep(300);
     const said = await net.hosts.b.shell("nft list ruleset; ps -eo stat=");
     return said.includes(" drop") && /^T/m.test(said);
   }).catch((cause) => Promise.reject(new Error(`${cause.message}: ${chaos.output}`)));
@@ -53,6 +65,7 @@ async function startFaults(net) {
 async function awaitCleanUp(net) {
   let left;
   await until("nothing is left", CLEAN_UP_TIMEOUT_MS, async () => {
+    await sleep(1000);
     return (left = await net.listLeftovers()).length === 0;
   }).catch(() => assertEquals(left, []));
 }
@@ -78,7 +91,8 @@ for (const [system, logged] of [["pontoon", "node.started"], ["etcd", '"level"']
     const before = await net.listLeftovers();
     const chaos = net.chaos(...flags(
       `--system ${system} --hosts a,b,c --nemesis partition-leader+kill-leader+pause-leader ` +
-        "--schedule sequential --time-limit 5s --recovery-time 15s",
+        "--schedule sequential --time-limit 2s --recovery-time 15s --fault-interval 200ms " +
+        "--fault-duration 500ms --failover-time 20s",
     ));
     assertEquals(await chaos.code, 0, chaos.output);
     assertMatch(chaos.output, /Left out, because the runner never sets a host's clock: clock-jump/);
@@ -97,7 +111,9 @@ for (const [system, logged] of [["pontoon", "node.started"], ["etcd", '"level"']
 test("a planted stale read is found, and arguments stay text", async (net) => {
   const chaos = net.chaos(
     ...store("deposed-read", ...AWKWARD),
-    ...flags("--hosts a,b,c --nemesis partition-leader --time-limit 60s --concurrency 18"),
+    ...flags(
+      "--hosts a,b,c --nemesis partition-leader --time-limit 60s --concurrency 18 --rate 60",
+    ),
   );
   assertEquals(await chaos.code, 1, chaos.output);
   assertMatch(chaos.output, /Stale read: .* a leader partition \(n\d \| n\d n\d\)/);
@@ -134,7 +150,7 @@ export default {
 test("a module runs with its files as a user who may not run nft, without partitions", async (net) => {
   Deno.writeTextFileSync(`${net.work}/system.js`, MODULE);
   const chaos = net.chaos(...flags(
-    "--system ./system.js --hosts guest@a,guest@b,c --nemesis all --time-limit 5s",
+    "--system ./system.js --hosts guest@a,guest@b,c --nemesis all --time-limit 3s",
   ));
   assertEquals(await chaos.code, 0, chaos.output);
   assertMatch(chaos.output, /because guest@a does not let this user run nft .*: partition, loss/);
@@ -220,8 +236,8 @@ test("a host cleans up after SIGKILL of its agent, and the run is unknown", asyn
 test("a host that falls silent heals and stops its node, and is no violation", async (net) => {
   const chaos = await startFaults(net);
   await net.runner.shell("ip link set to-b nomaster");
-  const [code] = await Promise.all([chaos.code, awaitCleanUp(net)]);
-  assertEquals(code, 2, chaos.output);
+  assertEquals(await chaos.code, 2, chaos.output);
+  await awaitCleanUp(net);
   assertMatch(chaos.output, /^unknown: .*the runner lost the host b: it did not answer/m);
   assertStringIncludes(chaos.read("nodes/n2.log"), "<raft.ts>");
 });

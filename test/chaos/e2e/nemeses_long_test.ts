@@ -7,18 +7,17 @@ import { seededRandom } from "../../../chaos/base/random.ts";
 import { createSystem } from "../../../chaos/systems/mod.ts";
 import type { System } from "../../../chaos/types.ts";
 import { sleep, until } from "../../../scripts/support/wait.ts";
-import { sleepUnlessAborted } from "../../../chaos/base/sleep.ts";
 import { testSeed } from "../../support/seed.ts";
 
 const SEED = testSeed();
 const READY_TIMEOUT_MS = 30_000;
-const FAULT_MS = 500;
+/** Least duration of a fault. A fault on the leader lasts longer, so that an election can begin. */
+const FAULT_MS = { onLeader: 500, other: 150 };
 /** Time allowed for a fault to take effect on a busy machine. */
 const BITE_TIMEOUT_MS = 10_000;
-/**
- * Pause between writes: short enough to hit every fault, long enough to leave the nodes CPU time.
- */
-const PAUSE_MS = 40;
+/** Pause between writes. A power cut has an effect only if a write is unsynced at that moment. */
+const PAUSE_MS = { beforePowerCut: 10, other: 150 };
+const WRITES_MIN = 200;
 
 /** Nemeses, ordered so that each finds something to act on. */
 const NAMES = [
@@ -31,6 +30,7 @@ const NAMES = [
 /** Client that writes unique keys, round-robin through all nodes. */
 class Writer {
   readonly acknowledged: string[] = [];
+  pauseMs = PAUSE_MS.other;
   #stopped = false;
 
   async run(system: System, name: string): Promise<void> {
@@ -48,8 +48,15 @@ class Writer {
       } catch {
         // The outcome is unknown, so the key is not checked.
       }
-      await sleep(PAUSE_MS);
+      await sleep(this.pauseMs);
     }
+  }
+
+  /** Writes densely from now on. Resolves once the cluster has served such writes. */
+  async hurry(): Promise<void> {
+    this.pauseMs = PAUSE_MS.beforePowerCut;
+    const count = this.acknowledged.length + 3;
+    await until("writes succeed", READY_TIMEOUT_MS, () => this.acknowledged.length >= count);
   }
 
   stop(): void {
@@ -57,15 +64,17 @@ class Writer {
   }
 }
 
-async function injectEach(system: System): Promise<void> {
+async function injectEach(system: System, writers: Writer[]): Promise<void> {
   const random = seededRandom(SEED);
   for (const name of NAMES) {
     const nemesis = NEMESES.find((one) => one.name === name);
     assert(nemesis !== undefined, name);
+    if (name === "power-cut") await Promise.all(writers.map((writer) => writer.hurry()));
     const fault = await nemesis.inject({ system, random, stopped: () => false });
+    for (const writer of writers) writer.pauseMs = PAUSE_MS.other;
     assert(fault !== undefined, `${name} could not inject a fault, seed ${SEED}`);
     try {
-      await sleepUnlessAborted(FAULT_MS, () => false);
+      await sleep(name.endsWith("-leader") ? FAULT_MS.onLeader : FAULT_MS.other);
       const what = `${name} takes effect (${fault.detail}), seed ${SEED}`;
       await until(what, BITE_TIMEOUT_MS, async () => (await fault.verify()).bit);
     } finally {
@@ -94,21 +103,26 @@ Deno.test("each nemesis takes effect and heals, and no acknowledged write is los
     dir,
     net: "proxy",
     faulty: true,
+    flags: ["--partitions", "2"],
     seed: SEED,
   });
   const writers = Array.from({ length: 4 }, () => new Writer());
+  const listAcknowledged = () => writers.flatMap((writer) => writer.acknowledged);
   try {
     await system.start();
     const writing = Promise.all(writers.map((writer, i) => writer.run(system, `w${i}`)));
     try {
-      await injectEach(system);
+      await injectEach(system, writers);
+      await until(
+        "enough writes are acknowledged",
+        READY_TIMEOUT_MS,
+        () => listAcknowledged().length > WRITES_MIN,
+      );
     } finally {
       for (const writer of writers) writer.stop();
       await writing;
     }
-    const acknowledged = writers.flatMap((writer) => writer.acknowledged);
-    assert(acknowledged.length > 200, `only ${acknowledged.length} writes were acknowledged`);
-    await readAll(system, acknowledged);
+    await readAll(system, listAcknowledged());
   } finally {
     await system.stop();
     Deno.removeSync(dir, { recursive: true });

@@ -2,12 +2,18 @@
 
 import { assert } from "@std/assert";
 import { testSeed } from "../../support/seed.ts";
-import { runEnough } from "../run_enough.ts";
+import { ONE_TURN, runEnough } from "../run_enough.ts";
 
-Deno.test("a cluster whose nodes are killed under load shows no violation", async () => {
+Deno.test("a cluster whose leader is killed under load shows no violation", async () => {
   const { valid, reason, calls, faults } = await runEnough({
-    ...{ system: "pontoon", workload: "register", nemeses: ["kill"], nodes: 3, concurrency: 5 },
-    ...{ keys: 5, rate: 100, clients: "mixed", net: "proxy", expect: [], timeLimitMs: 6000 },
+    ...{
+      system: "pontoon",
+      workload: "register",
+      nemeses: ["kill-leader"],
+      nodes: 3,
+      concurrency: 5,
+    },
+    ...{ keys: 5, rate: 40, clients: "mixed", net: "proxy", expect: [], ...ONE_TURN },
     seed: testSeed(),
   });
   // On a loaded machine a coverage check can fail, which makes the verdict "unknown".

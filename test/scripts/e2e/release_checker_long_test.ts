@@ -4,6 +4,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
+import { COMPILER_ENV } from "../../../scripts/build_checker.ts";
 import { CHECKER_RELEASE } from "../../../scripts/release_checker.ts";
 import { releasePackage } from "../../../scripts/support/release.ts";
 import { run } from "../../../scripts/support/run.ts";
@@ -37,22 +38,24 @@ Deno.test("knossos-ts installs from a tarball and a git URL, and runs on Node an
       git: `git+${pathToFileURL(repository)}/out/knossos-ts.git#checker`,
       tarball: `${repository}/out/knossos-ts.tgz`,
     };
-    for (const [name, source] of Object.entries(sources)) {
-      const cwd = `${dir}/${name}`;
-      Deno.mkdirSync(cwd);
-      Deno.writeTextFileSync(`${cwd}/package.json`, '{"name":"user","type":"module"}');
-      await run("npm", ["install", "--offline", "--no-audit", "--no-fund", source], { cwd });
-      const readme = Deno.readTextFileSync(`${cwd}/node_modules/knossos-ts/README.md`);
-      const [, file, code] = /```js title="(.*)"\n([^]*?)```/.exec(readme)!;
-      Deno.writeTextFileSync(`${cwd}/${file}`, code!);
-      const output = await run("node", ["--test", "--test-reporter=tap", file!], { cwd });
-      assertStringIncludes(output, "# pass 1");
-    }
+    await Promise.all(
+      Object.entries(sources).map(async ([name, source]) => {
+        const cwd = `${dir}/${name}`;
+        Deno.mkdirSync(cwd);
+        Deno.writeTextFileSync(`${cwd}/package.json`, '{"name":"user","type":"module"}');
+        await run("npm", ["install", "--offline", "--no-audit", "--no-fund", source], { cwd });
+        const readme = Deno.readTextFileSync(`${cwd}/node_modules/knossos-ts/README.md`);
+        const [, file, code] = /```js title="(.*)"\n([^]*?)```/.exec(readme)!;
+        Deno.writeTextFileSync(`${cwd}/${file}`, code!);
+        const output = await run("node", ["--test", "--test-reporter=tap", file!], { cwd });
+        assertStringIncludes(output, "# pass 1");
+      }),
+    );
 
     const cwd = `${dir}/tarball`;
     Deno.writeTextFileSync(`${cwd}/worker.js`, WORKER);
     Deno.writeTextFileSync(`${cwd}/typed.ts`, TYPED);
-    await run(Deno.execPath(), ["check", "--quiet", "typed.ts"], { cwd });
+    await run(Deno.execPath(), ["check", "--quiet", "typed.ts"], { cwd, env: COMPILER_ENV });
     const required = 'console.log(typeof require("knossos-ts").verifyLinearization)';
     Deno.writeTextFileSync(`${cwd}/required.cjs`, required);
     assertEquals((await run("node", ["required.cjs"], { cwd })).trim(), "function");

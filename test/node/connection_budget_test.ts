@@ -2,6 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { MiB } from "../../src/base/limits/units.ts";
+import { STREAMING_CONNECTION_BYTES } from "../../src/node/api/response_budget.ts";
+import { SMALL_PIECE_BYTES } from "../../src/node/api/socket_buffers.ts";
 import { ConnectionBudget } from "../../src/node/connection_budget.ts";
 
 const USES = ["callStreams", "watches", "blocked", "waiters", "requests", "redis"];
@@ -43,4 +45,9 @@ Deno.test("watches that fit in the headroom take nothing from requests", () => {
   budget.setLimit(100 * MiB, 120 * MiB);
   budget.count("watches", 10 * MiB);
   assertEquals(fill(budget, "requests"), 100);
+});
+
+Deno.test("the admitted watches still fit when each of them is sending", () => {
+  const count = fill(createBudget(400), "watches") * MiB / STREAMING_CONNECTION_BYTES;
+  assert(count * (STREAMING_CONNECTION_BYTES + 2 * SMALL_PIECE_BYTES) <= 400 * MiB);
 });

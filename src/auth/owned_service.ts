@@ -5,6 +5,7 @@ import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 import { Level } from "../base/levels.ts";
 import type { NodeService } from "../node/service.ts";
 import type { Digest } from "../platform/ports.ts";
+import { findJoinedLease } from "../store/commands/operations.ts";
 import { OWNER_SIZE_BYTES } from "../store/mod.ts";
 import type { Idempotency, TxnCommand, TxnOperation } from "../store/types.ts";
 import type { Scope } from "./scope.ts";
@@ -27,9 +28,9 @@ export function ownedService(node: NodeService, scope: Scope, digest: Digest): N
   const ownIdempotency = (idempotency: Idempotency | undefined) =>
     idempotency !== undefined && mayNameOwner() ? { ...idempotency, owner } : idempotency;
   const ownLeases = (command: TxnCommand): TxnCommand => {
-    const uses = (test: (operation: TxnOperation) => boolean) =>
+    const uses = (test: (operation: TxnOperation) => unknown) =>
       command.then.some(test) || command.else.some(test);
-    const prefixes = uses(attachesToExistingLease) ? principal.prefixes : undefined;
+    const prefixes = uses(findJoinedLease) ? principal.prefixes : undefined;
     const isNeeded = prefixes !== undefined || uses(({ kind }) => kind === "grant");
     return isNeeded && mayNameOwner() ? { ...command, caller: { owner, prefixes } } : command;
   };
@@ -54,9 +55,4 @@ export function ownedService(node: NodeService, scope: Scope, digest: Digest): N
         service.clear(partition, start, end, ownIdempotency(idempotency), options),
     } satisfies Partial<NodeService>,
   );
-}
-
-function attachesToExistingLease(operation: TxnOperation): boolean {
-  const expiry = "expiry" in operation ? operation.expiry : undefined;
-  return expiry?.kind === "lease" && expiry.lease !== 0;
 }

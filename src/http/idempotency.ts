@@ -109,6 +109,13 @@ export function checkScope(headers: IdempotencyHeaders): void {
   );
 }
 
+/** Identifies a session's write by a key instead, which no acknowledgement affects. */
+export function withoutSession(idempotency: Idempotency): Idempotency {
+  if (idempotency.kind === "key") return idempotency;
+  const { sessionId, sequence, fingerprint } = idempotency;
+  return { kind: "key", key: `${sessionId} ${sequence}`, fingerprint };
+}
+
 /** Returns whether the request has a session whose `ack` is valid for all partitions. */
 export function isScopeAll({ session }: IdempotencyHeaders): boolean {
   return session !== null && matchSession(session, null)[4] !== undefined;

@@ -116,7 +116,7 @@ export function isAhead({ next, end }: RangeDeletion, key: Key): boolean {
  * starts before the libraries (invariant: libraries-by-owner). Such a deletion never stops among
  * them, so `next` tells where it has started.
  */
-export function isSpared({ next }: RangeDeletion, key: Key, level: number): boolean {
+export function isSpared({ next }: Pick<RangeDeletion, "next">, key: Key, level: number): boolean {
   return level >= Feature.libraryRecords && isLibraryKey(key) && !isLibraryKey(next);
 }
 

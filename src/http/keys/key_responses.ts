@@ -181,7 +181,8 @@ const OPERATION_FAILURES: Readonly<Record<OperationError, string>> = {
   "value-too-large": "The new value would be too large",
   "long-value": "The value is a large collection, which can be read and changed only by item",
   "no-such-items": "The items do not exist, or the value has the wrong type",
-  "no-lease": "The lease has expired, or does not exist in the partition of the key's hash tag",
+  "no-lease":
+    "The lease has expired, has another leaseKey, or does not exist in the partition of the key's hash tag",
   "too-many-leases": "The partition has reached its limit of leases or leased keys",
   "key-exists": "The stamped key already exists",
 };
@@ -189,7 +190,8 @@ const OPERATION_FAILURES: Readonly<Record<OperationError, string>> = {
 const REJECTIONS = {
   "not-found": "There is no such key",
   "long-value": `${OPERATION_FAILURES["long-value"]}; nothing was applied`,
-  "range-too-large": `The ranges contain more than ${TXN_RANGE_KEYS_MAX} keys; nothing was applied`,
+  "range-too-large":
+    `The ranges contain more than ${TXN_RANGE_KEYS_MAX} keys of one partition, which only DELETE /keys can delete; nothing was applied`,
   "txn-too-large":
     "The transaction would read, write or return too many bytes; nothing was applied",
   "idempotency-stale": "The session has already acknowledged this sequence number",

@@ -7,13 +7,12 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex } from "../../base/ids.ts";
-import type { KeyRange } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { type Applied, type Command, type Key, type Store, touchedBy } from "../../store/mod.ts";
 import type { Claims } from "../../store/txn/claims.ts";
 import { listLockedAccesses } from "../../store/txn/conflicts.ts";
-import { writesInto } from "../../store/txn/lock_table.ts";
+import { conflictsWith, type RangeLock } from "../../store/txn/lock_table.ts";
 import { listLockedRanges } from "../../store/txn/participant_state.ts";
 import type { PrepareCommand } from "../../store/types.ts";
 import { busy, failure } from "../api/errors.ts";
@@ -29,7 +28,7 @@ export class TxnLockGate {
   /** The keys of the large ones among those prepares, which `#pendingLocks` omits. */
   #largePending = new Set<Claims>();
   /** Ranges that those prepares lock. The start of each is also in `#pendingLocks`. */
-  #pendingRanges = new Set<KeyRange>();
+  #pendingRanges = new Set<RangeLock>();
   /**
    * Prepares whose outcome is unknown. If they are ever applied, that happens at or before `index`.
    */
@@ -87,13 +86,13 @@ export class TxnLockGate {
     const ranges = [...this.#pendingRanges];
     if ("key" in command) {
       const write = { start: command.key, isRange: false, writes: true };
-      if (coming.has(command.key) || ranges.some((range) => writesInto(write, range))) {
+      if (coming.has(command.key) || ranges.some((range) => conflictsWith(write, range))) {
         yield command.key;
       }
     } else {
       for (const access of listLockedAccesses(command, this.#store.level)) {
         const { start, end, isRange } = access;
-        if (ranges.some((range) => writesInto(access, range))) yield start;
+        if (ranges.some((range) => conflictsWith(access, range))) yield start;
         if (!isRange && coming.has(start)) yield start;
         if (!isRange) continue;
         for (const key of coming.keys()) {

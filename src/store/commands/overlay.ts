@@ -9,6 +9,7 @@ import { type Lease, Leases } from "../leases.ts";
 import type { ListsChange } from "../collections/change.ts";
 import type { CollectionVersion } from "../collections/documents.ts";
 import { CountedLists, type Lists } from "../collections/edits.ts";
+import { isSpared } from "../range_deletions.ts";
 import { plainRecord } from "../records/record_page.ts";
 import type { EventDetails } from "../records/records.ts";
 import { compareKeys } from "../tree.ts";
@@ -40,6 +41,9 @@ interface ExpiryOrigin {
 export type Change =
   | RecordView & EventDetails & ExpiryOrigin
   | { readonly removed: "delete" | "expire"; readonly key: Key };
+
+/** Exceeded limit, which fails the entire transaction regardless of `onFailure`. */
+export type LimitError = "range-too-large" | "txn-too-large";
 
 /** Read access to the records under an overlay, including expired records. */
 export interface Table {
@@ -331,19 +335,22 @@ export class Overlay {
   }
 
   /**
-   * Returns the live records of [start, end) in byte order, or undefined if they exceed `limit`.
+   * Returns the live records of [start, end) that a deletion does not spare, in byte order. It fails
+   * if they exceed `limit`, or if `maySkip`, which it calls for each other record, returns false.
    */
-  range(start: Key, end: Key, limit: number): RecordView[] | undefined {
+  range(start: Key, end: Key, limit: number, maySkip: () => boolean): RecordView[] | LimitError {
+    const spares = (key: Key) => isSpared({ next: start }, key, this.level);
     const found: RecordView[] = [];
     for (const [key, record] of this.#written) {
-      if (record !== undefined && key >= start && key < end) found.push(record);
+      if (record !== undefined && key >= start && key < end && !spares(key)) found.push(record);
     }
     const fromHere = found.length;
-    if (fromHere > limit) return undefined;
+    if (fromHere > limit) return "range-too-large";
     for (const record of this.#table.range(start, end)) {
-      if (!this.#isLive(record) || this.#written.has(record.key)) continue;
-      if (found.length === limit) return undefined;
-      found.push(record);
+      const { key } = record;
+      if (!this.#isLive(record) || this.#written.has(key) || spares(key)) {
+        if (!maySkip()) return "txn-too-large";
+      } else if (found.push(record) > limit) return "range-too-large";
     }
     return fromHere === 0 ? found : found.sort((a, b) => compareKeys(a.key, b.key));
   }

@@ -2,7 +2,7 @@
 // keys and response size against its limits.
 
 import { isRedisType, toPublicType } from "../../base/content_type.ts";
-import { Level } from "../../base/levels.ts";
+import { Feature, Level } from "../../base/levels.ts";
 import type { CollectionRenderer, CollectionVersion } from "../collections/documents.ts";
 import { plainRecord } from "../records/record_page.ts";
 import type {
@@ -17,10 +17,7 @@ import type {
   TxnUsage,
 } from "../types.ts";
 import { isCollectionMarker, storedLength, type StoredValue } from "../value.ts";
-import type { Overlay } from "./overlay.ts";
-
-/** Exceeded limit, which fails the entire transaction regardless of `onFailure`. */
-export type LimitError = "range-too-large" | "txn-too-large";
+import type { LimitError, Overlay } from "./overlay.ts";
 
 /** Return value of an operation. */
 export type OperationReturn = TxnOperationResult | LimitError;
@@ -30,6 +27,11 @@ export type OperationReturn = TxnOperationResult | LimitError;
  */
 const RECORD_OVERHEAD_BYTES = 256;
 const ESCAPED_CHARACTER_BYTES = 6;
+/**
+ * Work counted for each record that a range deletion passes over, such as an expired one. Logs
+ * replay with this value, so it must not change.
+ */
+const SKIPPED_RECORD_WORK_BYTES = 128;
 
 export function failed(error: OperationError): TxnOperationResult {
   return { kind: "failed", error };
@@ -102,11 +104,14 @@ export class TxnContext {
     }
   }
 
-  /** Returns the live records of [start, end), or undefined if the range key limit is exceeded. */
-  range(start: Key, end: Key): readonly RecordView[] | undefined {
-    const found = this.overlay.range(start, end, this.limits.rangeKeysMax - this.#rangeKeys);
+  /** Returns the records that a deletion of [start, end) removes, or the exceeded limit. */
+  range(start: Key, end: Key): readonly RecordView[] | LimitError {
+    const { overlay, limits } = this;
+    const maySkip = () => overlay.level < Feature.anyKeys || this.count(SKIPPED_RECORD_WORK_BYTES);
+    const found = overlay.range(start, end, limits.rangeKeysMax - this.#rangeKeys, maySkip);
+    if (typeof found === "string") return found;
     // Reach: TXN_RANGE_KEYS_MAX
-    this.#rangeKeys += found?.length ?? 0;
+    this.#rangeKeys += found.length;
     return found;
   }
 

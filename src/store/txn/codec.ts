@@ -5,7 +5,7 @@ import { CodecError } from "../../base/codec.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { TXN_FORGET_BATCH_MAX } from "../../base/limits.ts";
 import { txnLimits } from "../commands/limits.ts";
-import { maySpanPartitions } from "../commands/operations.ts";
+import { findLocalFeature } from "../commands/operations.ts";
 import { readExtendedTxn, writeExtendedTxn } from "../commands/txn_codec.ts";
 import { checkLength } from "../entries/fields.ts";
 import {
@@ -64,10 +64,9 @@ const PART: Codec<TxnCommand> = {
 
 function checkSpan(txn: TxnCommand): void {
   // The keys of a move are both locked. Its sender checks that they share a partition.
-  if (maySpanPartitions({ ...txn, then: txn.then.filter(({ kind }) => kind !== "move") })) return;
-  throw new CodecError(
-    "Cannot prepare transaction: it uses a range, a stamped key or a lease, which work only within one partition",
-  );
+  const local = findLocalFeature({ ...txn, then: txn.then.filter(({ kind }) => kind !== "move") });
+  if (local === undefined) return;
+  throw new CodecError(`Cannot prepare transaction: "${local}" works only within one partition`);
 }
 
 const USAGE: Codec<TxnUsage> = fields({ workSizeBytes: U32, answerSizeBytes: U32 });

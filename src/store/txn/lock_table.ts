@@ -1,9 +1,9 @@
 // Lock table for two-phase commit, with shared and exclusive locks on keys (invariant:
-// lock-all-keys), and shared locks on ranges (invariant: range-locks). It is derived from the
-// prepared transactions, so snapshots do not store it.
+// lock-all-keys) and on ranges (invariant: range-locks). It is derived from the prepared
+// transactions, so snapshots do not store it.
 
 import { assert } from "../../base/assert.ts";
-import type { KeyRange } from "../../base/key_ranges.ts";
+import { type KeyRange, mergeRanges, overlapsAny } from "../../base/key_ranges.ts";
 import type { Touched } from "../commands/operation.ts";
 import { newTree, type Tree } from "../tree.ts";
 import type { Key } from "../types.ts";
@@ -19,16 +19,24 @@ interface Lock {
 const EXCLUSIVE: Lock = { holders: 1, writes: true };
 const SHARED: Lock = { holders: 1, writes: false };
 
-/** Returns whether an access may write a key of the range. */
-export function writesInto({ start, end, isRange, writes }: Touched, range: KeyRange): boolean {
-  if (!writes || start >= range.end) return false;
+/** Lock on a range. A shared lock only keeps writers out. */
+export interface RangeLock extends KeyRange {
+  /** Whether the lock is exclusive. It then counts as an exclusive lock on each of its keys. */
+  readonly writes?: boolean;
+}
+
+/** Returns whether an access overlaps the range, and at least one of the two may write. */
+export function conflictsWith({ start, end, isRange, writes }: Touched, range: RangeLock): boolean {
+  if (!(writes || range.writes) || start >= range.end) return false;
   return isRange ? end === undefined || end > range.start : start >= range.start;
 }
 
 export class LockTable {
   #keys: Tree<Lock> = newTree();
   /** Locked ranges, once per holder. Clones share the array, so it is never modified. */
-  #ranges: readonly KeyRange[] = [];
+  #ranges: readonly RangeLock[] = [];
+  /** Cache of `exclusiveRanges`. */
+  #exclusiveRanges: readonly KeyRange[] | undefined;
 
   clone(): LockTable {
     const copy = new LockTable();
@@ -46,37 +54,54 @@ export class LockTable {
     return this.#ranges.length;
   }
 
-  /** Returns whether the access may write into a locked range. */
+  /** Exclusively locked ranges, in ascending order. */
+  get exclusiveRanges(): readonly KeyRange[] {
+    return this.#exclusiveRanges ??= mergeRanges(this.#ranges.filter(({ writes }) => writes));
+  }
+
+  #setRanges(ranges: readonly RangeLock[]): void {
+    this.#ranges = ranges;
+    this.#exclusiveRanges = undefined;
+  }
+
+  #isInExclusiveRange(key: Key): boolean {
+    return this.#ranges.length > 0 &&
+      overlapsAny([{ start: key, end: `${key}\0` }], this.exclusiveRanges);
+  }
+
+  /** Returns whether the access conflicts with a locked range. */
   isBlockedByRange(touched: Touched): boolean {
-    return this.#ranges.some((range) => writesInto(touched, range));
+    return this.#ranges.some((range) => conflictsWith(touched, range));
   }
 
-  lockRange(range: KeyRange): void {
-    this.#ranges = [...this.#ranges, range];
+  lockRange(range: RangeLock): void {
+    this.#setRanges([...this.#ranges, range]);
   }
 
-  unlockRange({ start, end }: KeyRange): void {
-    const at = this.#ranges.findIndex((range) => range.start === start && range.end === end);
+  unlockRange({ start, end, writes }: RangeLock): void {
+    const at = this.#ranges.findIndex((range) =>
+      range.start === start && range.end === end && range.writes === writes
+    );
     assert(at >= 0, "a range must be locked to be unlocked");
-    this.#ranges = this.#ranges.toSpliced(at, 1);
+    this.#setRanges(this.#ranges.toSpliced(at, 1));
   }
 
   /** Releases all locks at once. */
   clear(): void {
     this.#keys = newTree();
-    this.#ranges = [];
+    this.#setRanges([]);
   }
 
   has(key: Key): boolean {
-    return this.#keys.has(key);
+    return this.#keys.has(key) || this.#isInExclusiveRange(key);
   }
 
   /** Returns whether the key is locked exclusively. */
   isWriting(key: Key): boolean {
-    return this.#keys.get(key)?.writes === true;
+    return this.#keys.get(key)?.writes === true || this.#isInExclusiveRange(key);
   }
 
-  /** Yields the locked keys of [start, end) in either order. An undefined `end` means no bound. */
+  /** Yields the singly locked keys of [start, end) in either order. `end` may be unbounded. */
   *within(start: Key, end: Key | undefined, reverse = false): Generator<Key, void> {
     const pairs = reverse
       ? this.#keys.entriesReversed(end, undefined, true)

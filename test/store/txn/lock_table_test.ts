@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { InvariantError } from "../../../src/base/assert.ts";
-import { LockTable, writesInto } from "../../../src/store/txn/lock_table.ts";
+import { conflictsWith, LockTable } from "../../../src/store/txn/lock_table.ts";
 import { readOf, spanOf, times, writeOf } from "../builders.ts";
 
 const RANGE = { start: "c", end: "f" };
@@ -21,8 +21,8 @@ Deno.test("an access writes into a range only if it writes one of its keys", () 
     spanOf("a", "c", true),
     spanOf("a", "z"),
   ];
-  for (const access of inside) assert(writesInto(access, RANGE), JSON.stringify(access));
-  for (const access of outside) assert(!writesInto(access, RANGE), JSON.stringify(access));
+  for (const access of inside) assert(conflictsWith(access, RANGE), JSON.stringify(access));
+  for (const access of outside) assert(!conflictsWith(access, RANGE), JSON.stringify(access));
 });
 
 Deno.test("a shared lock is held until its last holder unlocks it", () => {

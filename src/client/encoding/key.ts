@@ -132,3 +132,11 @@ export function boundParameter(name: string, latin1: string): [name: string, val
   const text = textOfLatin1(latin1);
   return text === undefined ? [`${name}64`, base64UrlOfLatin1(latin1)] : [name, text];
 }
+
+/** Returns the latin1 key that determines the partition of a comparison or an operation. */
+export function findRoutingKey(part: object): string {
+  const fields = part as Readonly<Record<string, string | undefined>>;
+  if ("key" in fields || "key64" in fields) return latin1OfMembers(fields);
+  const key64 = fields.prefix64 ?? fields.start64;
+  return latin1OfMembers(key64 === undefined ? { key: fields.prefix ?? fields.start } : { key64 });
+}

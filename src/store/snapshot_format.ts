@@ -44,6 +44,8 @@
 // `Progress` the relation to the wall clock (`WALL_STATE` in `entries/bodies.ts`). Level
 // `OneServer` appends the keys that the watch history has dropped (`dropped_keys.ts`).
 //
+// From `Feature.writeMarks`, item 5 has its write marks (`write_marks.ts`) after its expiry.
+//
 // The bytes do not depend on which records are cold. A checkpoint is local to a replica: it starts
 // with the cold index (`cold/index_codec.ts`), and its record items are only the hot records.
 

@@ -9,12 +9,15 @@ import { checkLength, readRequestId, writeRequestId } from "./fields.ts";
 
 /** Amount added to the idempotency kind if an owner follows. */
 const WITH_OWNER = 2;
+/** Amount added to the kind of a key that `isNamed`. */
+const NAMED = 4;
 /** Size of a request fingerprint. */
 export const FINGERPRINT_SIZE_BYTES = 16;
 
 export function idempotencyKindOf(idempotency: Idempotency | undefined): number {
   if (idempotency === undefined) return 0;
-  return (idempotency.kind === "key" ? 1 : 2) + (idempotency.owner ? WITH_OWNER : 0);
+  const kind = idempotency.kind === "session" ? 2 : idempotency.isNamed ? 1 + NAMED : 1;
+  return kind + (idempotency.owner ? WITH_OWNER : 0);
 }
 
 export function writeIdempotency(writer: BytesWriter, idempotency: Idempotency): void {
@@ -32,6 +35,9 @@ export function writeIdempotency(writer: BytesWriter, idempotency: Idempotency):
 
 export function readIdempotency(reader: BytesReader, kind: number): Idempotency | undefined {
   if (kind === 0) return undefined;
+  if (kind === 1 + NAMED || kind === 1 + NAMED + WITH_OWNER) {
+    return { ...readIdempotency(reader, kind - NAMED), isNamed: true } as Idempotency;
+  }
   if (kind === 1 + WITH_OWNER || kind === 2 + WITH_OWNER) {
     const idempotency = readIdempotency(reader, kind - WITH_OWNER)!;
     const owner = readOwner(reader);

@@ -6,7 +6,7 @@ import { latin1FromBytes } from "../../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import { type Applied, StoreMachine } from "../../../../src/store/mod.ts";
 import { inspect } from "../../themes/tiering/inspection.ts";
-import { checkCommit, leasesBefore } from "./commits.ts";
+import { checkCommit } from "./commits.ts";
 import { checkEntry } from "./entries.ts";
 import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
@@ -50,10 +50,9 @@ export function tapMachine(
     const store = known === undefined && machine instanceof StoreMachine
       ? machine.store
       : undefined;
-    const leases = store && leasesBefore(store, data);
     const result = apply(index, term, data, wanted);
     if (store !== undefined) {
-      inspect(() => checkCommit(watched, store, index, data, result as Applied, leases));
+      inspect(() => checkCommit(watched, store, index, data, result as Applied));
     }
     if (isHashDue(machine, index)) {
       checkState(watched, index);

@@ -132,7 +132,15 @@ async function run(
       );
       users.push(user);
     }
-    for (const { node, requests } of pipelines) {
+    for (const [i, { node, requests }] of pipelines.entries()) {
+      // Redis clients cannot see that a key has a lease.
+      const key = KEYS[i % KEYS.length];
+      const then = [{ op: "grant", key, ttl: 5000 }, { op: "touch", key, lease: "new" }];
+      const headers = { "content-type": "application/json" };
+      const attach = { method: "POST", headers, body: JSON.stringify({ then }) };
+      if (i % 3 === 0) {
+        assertEquals((await cluster.fetch(cluster.nodes[0], "/txn", attach)).status, 200);
+      }
       const received = await users[node].pipeline(requests.map(({ words }) => words));
       replies.push(normalizeEach(requests)(received) as unknown[]);
     }

@@ -32,26 +32,25 @@ function withTwins(options, body) {
 }
 
 for (const [when, options] of [["", {}], [" on older nodes", OLD]]) {
-  Deno.test(`every SDK write rejects a key outside its lease's partition${when}`, () =>
-    withTwins(options, async ({ kv, key, mine: lease }) => {
-      const [stray, tag] = [key("stray", 2), `{${key("lease", 1)}}`];
-      await kv.set(stray, "1");
+  Deno.test(`every SDK write attaches a key of another partition to its own lease${when}`, () =>
+    withTwins(options, async ({ kv, key, mine: lease, other }) => {
       const writes = [
-        () => kv.set(stray, "2", { lease }),
-        () => kv.touch(stray, null, { lease }),
-        () => kv.increment(stray, 1, { lease }),
-        () => kv.atomic().set(stray, "2", { lease }).commit(),
-        () => kv.batch([{ op: "put", key: stray, value: "2", lease }]),
-        () => kv.transact((tx) => tx.set(stray, "2", { lease })),
+        (stray) => kv.batch([{ op: "put", key: stray, value: "2", lease }]),
+        (stray) => kv.set(stray, "2", { lease }),
+        (stray) => kv.set(stray, "1").then(() => kv.touch(stray, null, { lease })),
+        (stray) => kv.increment(stray, 1, { lease }),
+        (stray) => kv.atomic().set(stray, "2", { lease }).commit(),
+        (stray) => kv.transact((tx) => tx.set(stray, "2", { lease })),
       ];
-      for (const write of writes) {
-        const { code, outcome } = await assertRejects(write, PontoonError, tag);
-        assertEquals([code, outcome], ["cross-partition", "none"]);
-      }
-      // A key without the tag stays welcome in the lease's own partition.
-      for (const own of [`${tag}a`, key("lucky", 1)]) await kv.set(own, "1", { lease });
+      await Promise.all(writes.map((write, i) => write(key(`stray${i}-`, 2))));
+      // A copy, as another process would have it, cannot extend the lease.
+      const copied = () => kv.set(key("copied", 2), "2", { lease: structuredClone(lease) });
+      const { code, outcome } = await assertRejects(copied, PontoonError, `{${key("lease", 1)}}`);
+      assertEquals([code, outcome], ["cross-partition", "none"]);
+      await other.release();
+      assertEquals(await kv.count({}), writes.length);
       await lease.release();
-      assertEquals((await Array.fromAsync(kv.list({}))).map(({ key }) => key), [stray]);
+      assertEquals(await kv.count({}), 0);
     }));
 }
 

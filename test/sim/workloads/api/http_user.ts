@@ -105,7 +105,10 @@ export class HttpUser {
 
   async run(style: typeof STYLES.http[number], group: KeyGroup): Promise<void> {
     if (style === "http-txn") {
-      const request: TxnRequest = { kind: "txn", document: group.txns.txn() };
+      const request: TxnRequest = {
+        kind: "txn",
+        document: group.txns.txn(this.env.featureLevel()),
+      };
       const http = {
         method: "POST",
         path: "/txn",

@@ -179,7 +179,7 @@ const conditionalWrite: Variant = (user, group) => {
 };
 
 const largeTxn: Variant = (user, group) => {
-  const request: TxnRequest = { kind: "txn", document: group.txns.txn() };
+  const request: TxnRequest = { kind: "txn", document: group.txns.txn(user.env.featureLevel()) };
   const body = JSON.stringify(request.document, null, "\t") + PADDING;
   const http = { method: "POST", path: "/txn", headers: JSON_BODY, body };
   return user.call(
@@ -258,7 +258,7 @@ export function listMalformedRequests(key: string, cutAt: number): HttpRequest[]
     { op: "increment", key, min: 2, max: 1 },
     { op: "increment", key, by: 0.5 },
     { op: "splice", key, offset: -1, value: "" },
-    { op: "deleteRange", start: "a", end: "z" },
+    { op: "deleteRange", start: "a" },
   ];
   const range = `prefix=${encodeURIComponent(key)}`;
   return [

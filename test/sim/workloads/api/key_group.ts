@@ -19,6 +19,8 @@ export class KeyGroup {
   readonly database: string | undefined;
   /** Keys that all frontends use. */
   readonly keys: readonly string[];
+  /** Key that names the leases, and prefix of their keys. It has a hash tag in every group. */
+  readonly leaseKey: string;
   /** Keys that may be attached to leases. Redis clients do not use them. */
   readonly leasedKeys: readonly string[];
   /** Key of an unsigned 64-bit counter. Redis clients do not use it. */
@@ -57,7 +59,8 @@ export class KeyGroup {
     this.database = isDatabase ? name : undefined;
     this.prefix = isDatabase ? `{deno/${name}}:` : random.chance(0.35) ? `{${name}}` : `${name}/`;
     this.keys = [..."abcd"].slice(random.int(3)).map((letter) => this.prefix + letter);
-    this.leasedKeys = this.isTagged ? [`${this.prefix}l1`, `${this.prefix}l2`] : [];
+    this.leaseKey = `${this.prefix}l${this.isTagged ? "" : `{${name}}`}`;
+    this.leasedKeys = [`${this.leaseKey}1`, `${this.leaseKey}2`];
     this.counterKey = `${this.prefix}n`;
     this.allKeys = [...this.keys, ...this.leasedKeys, this.counterKey];
     this.#paddingMax = random.pick([0, 0, 30, 200, 1200]);

@@ -1,7 +1,7 @@
 // Programs that use the SDK's coordination features, each with the checks of its guarantees.
 // Several clients run the steps of one scenario concurrently. A step may throw a `PontoonError`.
 
-import { Level } from "../../../../src/base/levels.ts";
+import { Feature, Level } from "../../../../src/base/levels.ts";
 import type { Kv, Lease } from "../../../../src/client/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import { type Environment, TIMEOUT_MS } from "./environment.ts";
@@ -82,12 +82,13 @@ export async function checkLeaseDeadline(env: Environment, kv: Kv, key: string):
   assert(isOnTime(env, earlyMs), `the lease of ${key} ended ${earlyMs} ms early`);
 }
 
-/** The keys of a lease exist while the SDK keeps it alive, and end together with it. */
+/** The keys of a lease exist while the SDK keeps it alive, and its guard ends with the first. */
 function lease(env: Environment): Scenario {
   let count = 0;
   return {
     async step(kv) {
-      const prefix = `{lease}${++count}/`;
+      const isTagged = env.featureLevel() < Feature.anyKeys || env.random.chance(0.3);
+      const prefix = `lease/${isTagged ? "{lease}" : ""}${++count}/`;
       if (env.random.chance(0.4)) return await checkLeaseDeadline(env, kv, prefix);
       await using lease = await kv.lease("{lease}", { ttlMs: LEASE_TTL_MS });
       const keys = [`${prefix}a`, `${prefix}b`];
@@ -97,9 +98,11 @@ function lease(env: Environment): Scenario {
       const { length } = results.filter((result) => result.op === "get" && result.entry);
       await env.sleep(1);
       const mayBeLost = lease.signal.aborted || env.hasClockFaults;
-      assert(length === 2 || length === 0 && mayBeLost, `${length} keys of ${prefix} exist`);
+      assert(length === 2 || mayBeLost, `${length} keys of ${prefix} exist`);
+      if (isTagged) assert(length !== 1, `the keys of ${prefix} ended apart`);
+      else if (length < 2) assertEquals((await kv.txn({ if: [lease.guard] })).succeeded, false);
     },
-    conclude: async (kv) => assertEquals(await listValues(kv, "{lease}"), []),
+    conclude: async (kv) => assertEquals(await listValues(kv, "lease/"), []),
   };
 }
 

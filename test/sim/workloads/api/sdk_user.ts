@@ -193,7 +193,7 @@ export class SdkUser {
   }
 
   async #txn(group: KeyGroup): Promise<void> {
-    const request: TxnRequest = { kind: "txn", document: group.txns.txn() };
+    const request: TxnRequest = { kind: "txn", document: group.txns.txn(this.env.featureLevel()) };
     const entries = await this.#call(group, "txn", [request], async (kv, options) => {
       return [toTxnOutcome(group, request, await kv.txn(request.document, options))];
     });

@@ -92,7 +92,7 @@ export class Tenant {
     assert(reply instanceof Error, `the tenant's ${requests.join(" ")} returned ${reply}`);
   }
 
-  /** Sends range comparisons and transactions that name foreign keys, and so must be rejected. */
+  /** Sends ranges and transactions that name foreign keys, and so must be rejected. */
   async #transact(key: string): Promise<void> {
     const { random } = this.#env;
     // Every range here contains a foreign key, or is inverted and starts at one.
@@ -100,14 +100,17 @@ export class Tenant {
       "in",
       "in.",
     ]]);
-    const body = JSON.stringify({ if: [{ start, end, others: false }], then: [] });
+    const body = JSON.stringify(random.pick([
+      { if: [{ start, end, others: false }], then: [] },
+      { then: [{ op: "deleteRange", start, end }] },
+    ]));
     const response = await this.#http.send({
       method: "POST",
       path: "/txn",
       headers: JSON_BODY,
       body,
     });
-    assert(response?.status !== 200, `the tenant compared [${start}, ${end})`);
+    assert(response?.status !== 200, `the tenant sent ${body}`);
     if ((this.#kv ??= await connectSdk(this.#env, TENANT)) === undefined) return;
     const step = random.pick<(tx: Transaction) => unknown>([
       (tx) => tx.get(key),

@@ -1,5 +1,6 @@
 // Generates transactions with every operation and comparison of `POST /txn`.
 
+import { Feature, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import type { Compare, TxnDocument, TxnOperation } from "../../../../src/client/txn.ts";
 import type { SeededRandom } from "../../world/random.ts";
 import type { KeyGroup } from "./key_group.ts";
@@ -14,18 +15,23 @@ export class TxnGenerator {
   constructor(group: KeyGroup, random: SeededRandom) {
     this.#group = group;
     this.#random = random;
-    this.#usesLeases = group.isTagged && random.chance(0.3);
+    this.#usesLeases = random.chance(0.3);
   }
 
-  txn(): TxnDocument {
+  /** Returns a transaction that a cluster at this feature level accepts. */
+  txn(level = NEWEST_LEVEL): TxnDocument {
     const random = this.#random;
-    if (this.#usesLeases && random.chance(0.6)) return { then: this.#leaseOperations() };
+    const allowsAnyKeys = this.#group.isTagged || level >= Feature.anyKeys;
+    const operation = () => this.#operation(allowsAnyKeys);
+    if (allowsAnyKeys && this.#usesLeases && random.chance(0.6)) {
+      return { then: this.#leaseOperations() };
+    }
     const some = <T>(max: number, make: () => T) =>
       Array.from({ length: random.int(max + 1) }, make);
-    const otherwise = () => this.#group.isTagged ? this.#operation() : undefined;
+    const otherwise = () => this.#group.isTagged ? operation() : undefined;
     return {
       if: random.chance(0.15) ? this.#compareRange() : some(2, () => this.#compare()),
-      then: [this.#operation(), ...some(3, () => this.#operation()), ...this.#bound()],
+      then: [operation(), ...some(3, operation), ...this.#bound()],
       // Across partitions, `else` cannot write and reads later than the comparisons.
       else: some(2, otherwise).filter((operation) => operation !== undefined),
       onFailure: random.pick(["undo", "continue"] as const),
@@ -67,7 +73,7 @@ export class TxnGenerator {
     return [{ start, end, others: false }, ...named];
   }
 
-  #operation(): TxnOperation {
+  #operation(allowsRanges: boolean): TxnOperation {
     const [group, random] = [this.#group, this.#random];
     const [key, value, ttl] = [group.key(), group.value(), group.ttlMs() / 1000];
     const oneOf = <const T extends object>(...choices: T[]) =>
@@ -98,11 +104,11 @@ export class TxnGenerator {
         { op: "get", key: group.counterKey },
       ]),
     ];
-    if (group.isTagged) {
-      const from = random.pick(group.keys.filter((other) => other !== key));
-      const [start, end] = [key, from].sort();
-      choices.push({ op: "move", key, from }, { op: "deleteRange", start, end });
-    }
+    const from = random.pick(group.keys.filter((other) => other !== key));
+    if (group.isTagged) choices.push({ op: "move", key, from });
+    // The longer range includes the leased keys.
+    const [start, end] = [key, random.pick([from, group.counterKey])].sort();
+    if (allowsRanges) choices.push({ op: "deleteRange", start, end });
     if (group.hasOnlyStrings) {
       const bounds = oneOf(
         { min: 0, initial: 1 },
@@ -120,7 +126,7 @@ export class TxnGenerator {
 
   #leaseOperations(): TxnOperation[] {
     const [group, random] = [this.#group, this.#random];
-    const key = group.prefix;
+    const key = group.leaseKey;
     const put = { op: "put", key: random.pick(group.leasedKeys), value: group.value() } as const;
     if (group.leases.length === 0 || random.chance(0.2)) {
       const ttl = random.pick([0.05, 0.2, 0.6]);
@@ -129,6 +135,8 @@ export class TxnGenerator {
     const lease = random.pick(group.leases.slice(-2));
     return random.pick<TxnOperation[]>([
       [{ ...put, lease }],
+      [{ ...put, lease, ...!group.isTagged && { leaseKey: key } }, this.#operation(true)],
+      [this.#operation(true), random.pick([put, { ...put, lease }])],
       [put],
       [{ op: "renew", key, lease }],
       [{ op: "drop", key, lease }],

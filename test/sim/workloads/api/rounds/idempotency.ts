@@ -3,7 +3,7 @@
 // request and rejects every other one. A key of another token has no effect.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../../../../src/base/levels.ts";
+import { Feature, Level } from "../../../../../src/base/levels.ts";
 import { countWaiver } from "../../../checks/tally.ts";
 import { type HttpRequest, JSON_BODY } from "../http_user.ts";
 import { NodeClient, type Round } from "./round.ts";
@@ -147,6 +147,22 @@ async function send(client: NodeClient, request: HttpRequest, idempotencyKey: st
   return { status, isReplay: replayed };
 }
 
+/** Attempts of one order, each with its own ID, charge once under the order's name. */
+async function checkRepeatedOrder({ kv, name }: Round): Promise<void> {
+  const place = (id: number) =>
+    kv.atomic().set(`${name}/order/${id}`, id).increment(`${name}/charged`)
+      .commit({ idempotencyKey: name });
+  const attempts = await Promise.allSettled([1, 2, 3].map(place));
+  const charged = Number((await kv.get(`${name}/charged`)).value);
+  assert(charged <= 1, `${name} was charged ${charged} times`);
+  for (const attempt of attempts) {
+    if ("reason" in attempt && attempt.reason.code !== "idempotency-key-reused") {
+      throw attempt.reason;
+    }
+  }
+  assertEquals([charged, await kv.count(`${name}/order/`)], [1, 1]);
+}
+
 export async function checkIdempotency(round: Round): Promise<void> {
   const { env, env: { random }, name, isLast } = round;
   if (env.hasClockFaults || env.featureLevel() < Level.Tiering) {
@@ -154,6 +170,7 @@ export async function checkIdempotency(round: Round): Promise<void> {
       env.hasClockFaults ? "expiry beside two wrong clocks" : "a feature of a later level",
     );
   }
+  if (env.featureLevel() >= Feature.writeMarks) await checkRepeatedOrder(round);
   const owners = await (await NodeClient.find(round)).requiresTokens()
     ? ["root", "peer"]
     : ["root"];

@@ -117,7 +117,7 @@ const CALLS: readonly Call[] = [
     ],
   }),
   post("/txn", { then: [{ op: "get", key: "a" }, { op: "get", key: "far" }] }),
-  post("/txn", { then: [{ op: "deleteRange", start: "a", end: "b" }] }, 409),
+  post("/txn", { then: [{ op: "move", key: "a", from: "far" }] }, 409),
   post("/txn", { then: [{ op: "grow", key: "a" }] }, 400),
   post("/batch", {
     operations: [

@@ -190,21 +190,6 @@ Deno.test("a retried cross-partition transaction is applied once", async () => {
   assertProblem(narrow, "cross-partition", "scope=all");
 });
 
-Deno.test("a range must lie within one hash tag", async () => {
-  const api = new Api();
-  const range = (start: string, end: string) => ({ then: [{ op: "deleteRange", start, end }] });
-  for (const [start, end] of [["{t}a", "{t}b"], ["x{t}", "x{t}~"], ["{t}", "{t}~"]]) {
-    assertEquals([start, (await post(api, "/txn", range(start, end))).status], [start, 200]);
-  }
-  const rejected = [["a", "b"], ["{t}a", "{u}b"], ["{}a", "{}b"], ["{t", "{u"], ["{t}a", "b"], [
-    "x{t}",
-    "y{t}",
-  ]];
-  for (const [start, end] of rejected) {
-    assertProblem(await post(api, "/txn", range(start, end)), "cross-partition", "{tag}");
-  }
-});
-
 Deno.test("a malformed transaction is rejected", async () => {
   const api = new Api();
   const get = { op: "get", key: "a" };

@@ -91,6 +91,12 @@ Deno.test("a transaction cannot pass over the same records again and again", () 
   assertEquals([vote(2).kind, vote(500).veto.kind], ["prepared", "txn-too-large"]);
 });
 
+Deno.test("deleted keys count towards the part's share of the work limit", () => {
+  const { apply } = setUp();
+  apply(txn(Array.from({ length: 2000 }, (_, i) => put(`k${i}`))));
+  assertEquals(apply(prepare([deleteRange("k", "l")])).veto.kind, "txn-too-large");
+});
+
 Deno.test("no entry after a yes vote changes the results of leases and range deletions", () => {
   const key = fc.constantFrom(..."abcd");
   const operation = fc.oneof(

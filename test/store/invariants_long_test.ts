@@ -508,7 +508,7 @@ Deno.test("replicated-watch-history: a watch resumes on a replica that loaded a 
 
 // ------------------------------------------------------------------------------------------ ranges
 
-Deno.test("tagged-ranges: a transaction over the range limit fails and changes nothing", () => {
+Deno.test("a transaction over the range limit fails and changes nothing", () => {
   const driver = new Driver();
   for (let i = 0; i <= TXN_RANGE_KEYS_MAX; i++) driver.put(`{t}${i}`);
   driver.put("{t}x", "expiring", { ttlMs: 1 });

@@ -117,7 +117,7 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     ...VOTES,
     name: "request-twice-in-a-batch",
     breaks: "a transaction takes effect once",
-    target: "      this.#requests.add(request);\n",
+    target: "      for (const name of names) this.#requests.add(name);\n",
     replacement: "",
   },
   {

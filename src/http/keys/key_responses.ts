@@ -193,7 +193,7 @@ const REJECTIONS = {
   "range-too-large":
     `The ranges contain more than ${TXN_RANGE_KEYS_MAX} keys of one partition, which only DELETE /keys can delete; nothing was applied`,
   "txn-too-large":
-    "The transaction would read, write or return too many bytes; nothing was applied",
+    "The transaction would read, write or return too many bytes or keys; nothing was applied",
   "idempotency-stale": "The session has already acknowledged this sequence number",
   "idempotency-key-reused":
     "The idempotency key or sequence number was already used for a different request",

@@ -28,9 +28,11 @@ export type OperationReturn = TxnOperationResult | LimitError;
 const RECORD_OVERHEAD_BYTES = 256;
 const ESCAPED_CHARACTER_BYTES = 6;
 /**
- * Work counted for each record that a range deletion passes over, such as an expired one. Logs
- * replay with this value, so it must not change.
+ * Work counted for each record that a range deletion removes, and for each that it passes over, such
+ * as an expired one. A node may commit all parts of a transaction in one turn, so the work limit
+ * allows about 32,000 keys in all. Logs replay with these values, so they must not change.
  */
+const DELETED_RECORD_WORK_BYTES = 1024;
 const SKIPPED_RECORD_WORK_BYTES = 128;
 
 export function failed(error: OperationError): TxnOperationResult {
@@ -107,12 +109,13 @@ export class TxnContext {
   /** Returns the records that a deletion of [start, end) removes, or the exceeded limit. */
   range(start: Key, end: Key): readonly RecordView[] | LimitError {
     const { overlay, limits } = this;
-    const maySkip = () => overlay.level < Feature.anyKeys || this.count(SKIPPED_RECORD_WORK_BYTES);
+    const count = (bytes: number) => overlay.level < Feature.anyKeys || this.count(bytes);
+    const maySkip = () => count(SKIPPED_RECORD_WORK_BYTES);
     const found = overlay.range(start, end, limits.rangeKeysMax - this.#rangeKeys, maySkip);
     if (typeof found === "string") return found;
     // Reach: TXN_RANGE_KEYS_MAX
     this.#rangeKeys += found.length;
-    return found;
+    return count(found.length * DELETED_RECORD_WORK_BYTES) ? found : "txn-too-large";
   }
 
   /**

@@ -87,16 +87,31 @@ Deno.test("16 ordering comparisons are accepted, however large a value may be", 
   );
 });
 
-Deno.test("the bounds of a deleted range are identical up to the end of their tag", () => {
-  const untagged = rejected("cross-partition", "may span partitions");
-  return assertRows(async (start, end) => {
-    const command = await build({ else: [{ op: "deleteRange", start, end }] });
-    return isCrossPartition(command, createService());
-  }, [
+async function spansTwo(document) {
+  const partitionOf = (key) => key === "far" ? 2 : 1;
+  return isCrossPartition(await build(document), { partitionOf, dataPartitions: () => [1, 2] });
+}
+
+Deno.test("a deleted range spans all partitions unless its keys share a tag", () =>
+  assertRows((start, end) => spansTwo({ then: [{ op: "deleteRange", start, end }] }), [
     ["}x{t}a", "}x{t}b", false],
-    ["a", "b", untagged],
-    ["{t}a", "{u}a", untagged],
-    ["a{t}", "b{t}", untagged],
-    ["}a{t}", "}b{t}", untagged],
+    ["{t}", "{t~", false],
+    ["a", "b", true],
+    ["{}a", "{}b", true],
+    ["{t}a", "{u}a", true],
+    ["a{t}", "b{t}", true],
+  ]));
+
+Deno.test("a feature that needs one partition is rejected with the way that works", () => {
+  const advises = (text) => rejected("cross-partition", text);
+  const put = { op: "put", key: "a", value: "" };
+  return assertRows((document) => spansTwo({ if: [{ key: "far", exists: true }], ...document }), [
+    [{ then: [{ ...put, lease: 7 }] }, true],
+    [{ then: [{ ...put, lease: 7 }], onFailure: "continue" }, advises("leave out onFailure")],
+    [{ then: [{ ...put, lease: "new" }] }, advises("grant the lease first")],
+    [{ then: [{ op: "drop", key: "a", lease: 7 }] }, advises("drop as a transaction of its own")],
+    [{ then: [{ op: "move", key: "a", from: "b" }] }, advises("RENAME")],
+    [{ then: [{ op: "putStamped", prefix: "{t}", value: "" }] }, advises("tx.enqueue")],
+    [{ else: [put] }, advises("a second transaction")],
   ]);
 });

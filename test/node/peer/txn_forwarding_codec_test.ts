@@ -30,9 +30,12 @@ Deno.test("a forwarded transaction must have exactly its length", () => {
   assertExactLength(read, encode(GET));
 });
 
-Deno.test("a transaction with an operation that has no key is rejected", () => {
+Deno.test("a transaction can have a range, but no stamped key", () => {
   const range = { kind: "deleteRange", start: "a", end: "b" };
-  assertThrows(() => read(encode(GET, range)), CodecError, "without a key");
+  assertEquals(read(encode(GET, range)).command.then, [GET, range]);
+  const value = new Uint8Array();
+  const stamped = { kind: "putStamped", prefix: "{t}", suffix: "", value, contentType: "t" };
+  assertThrows(() => read(encode(GET, stamped)), CodecError, "stamped key");
 });
 
 Deno.test("a transaction that cannot be encoded leaves nothing in the next message", () => {

@@ -96,7 +96,7 @@ Deno.test("a transaction's keys and accesses are listed in request order", () =>
     [existsIs("e"), rangeIs("r", "s"), prefixIs],
     { else: [moveOf("from", "to")] },
   );
-  assertEquals(listTxnKeys(command), ["e", "r", "p", "g", "a", "c", "{t}", "l", "to", "from"]);
+  assertEquals(listTxnKeys(command), ["e", "r", "p", "g", "a", "{t}", "l", "to", "from"]);
   assertEquals(touchedBy(command), [
     readOf("e"),
     spanOf("r", "s"),
@@ -122,10 +122,11 @@ Deno.test("a command is routed by the first key that it names", () => {
   assertEquals(commands.map(findRoutingKey), ["a", "c", "{t}", "d", undefined, undefined]);
 });
 
-Deno.test("prefixes, ranges, stamps, moves and leases keep a transaction in one partition", () => {
+Deno.test("prefixes, stamps, moves and new leases keep a transaction in one partition", () => {
   assert(maySpanPartitions(txn([putOf("a", "v", { expiry: after(1) })], [rangeIs("a", "b")])));
+  assert(maySpanPartitions(txn([range, leasedPut("a", 7)])));
   assert(!maySpanPartitions(txn([], [prefixIs])));
-  for (const operation of [range, stamped, moveOf("a", "b"), grantOf("l", 1), leasedPut("a")]) {
+  for (const operation of [stamped, moveOf("a", "b"), grantOf("l", 1), leasedPut("a")]) {
     assert(!maySpanPartitions(txn([], [], { else: [operation] })), operation.kind);
   }
 });

@@ -50,10 +50,11 @@ Deno.test("a range merges buffered writes in key order, up to exactly its limit"
   const overlay = overlayOver([recordOf("b"), expiring("c", 1), recordOf("d"), recordOf("e")]);
   for (const key of ["g", "f", "a", "0"]) write(overlay, key, NONE);
   overlay.remove({ key: "d" }, "delete");
-  assertEquals(keysOf(overlay.range("a", "g", 4)), ["a", "b", "e", "f"]);
-  assertEquals(overlay.range("a", "g", 3), undefined);
-  assertEquals(keysOf(overlay.range("f", "h", 2)), ["f", "g"]);
-  assertEquals(overlay.range("f", "h", 1), undefined);
+  const range = (...bounds) => overlay.range(...bounds, () => true);
+  assertEquals(keysOf(range("a", "g", 4)), ["a", "b", "e", "f"]);
+  assertEquals(range("a", "g", 3), "range-too-large");
+  assertEquals(keysOf(range("f", "h", 2)), ["f", "g"]);
+  assertEquals(range("f", "h", 1), "range-too-large");
 });
 
 Deno.test("a delay extends only the relative TTLs that this transaction sets", () => {

@@ -24,7 +24,8 @@ Deno.test("the response takes records up to exactly its limit, and absent keys f
 
 Deno.test("all ranges of a transaction share one limit on keys", () => {
   const context = contextWith({ rangeKeysMax: 5 });
-  assertEquals(times(3, () => context.range("a", "z")?.length), [2, 2, undefined]);
+  assertEquals(times(2, () => context.range("a", "z").length), [2, 2]);
+  assertEquals(context.range("a", "z"), "range-too-large");
 });
 
 Deno.test("collections are rendered into the room that the response has left", () => {

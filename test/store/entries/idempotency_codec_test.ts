@@ -37,7 +37,7 @@ Deno.test("an identity with a malformed field cannot be encoded", () => {
 Deno.test("an unknown kind, and an owner that is empty or too short, cannot be read", () => {
   const read = (kind, ...owner) => () =>
     readIdempotency(readerOf([...write(bareKey("k")), ...owner]), kind);
-  assertThrows(read(5), CodecError, "kind 5");
+  assertThrows(read(6), CodecError, "kind 6");
   assertThrows(read(3, 0), CodecError, "owner is empty");
   assertThrows(read(3, 1, 65), CodecError, "owner of 1 bytes");
 });

@@ -24,7 +24,8 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "no-such-route": "The path is unknown.",
   "method-not-allowed": "Use a method listed in `Allow`.",
   "condition-failed": "The condition is false. `revision` is the key's current revision.",
-  "cross-partition": "The request must stay within one partition. Use a common `{tag}`.",
+  "cross-partition":
+    "The request must stay within one partition. Use a common `{tag}`, or the way that `detail` names.",
   "not-a-number": "The stored value is not a number of the required kind.",
   "wrong-type": "The operation does not apply to the value's type.",
   "out-of-range": "The result would exceed its bounds.",
@@ -35,10 +36,10 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "too-many-leases": "The token has used its share of leases or leased keys.",
   "key-exists": "The key of a `putStamped` exists. Use distinct suffixes in one transaction.",
   "txn-too-large": "The transaction processes or returns too many bytes. Split it.",
-  "range-too-large": "The ranges contain over 10,000 keys. Use `DELETE /keys`.",
+  "range-too-large": "The ranges contain over 10,000 keys of a partition. Use `DELETE /keys`.",
   "idempotency-stale": "The session has already acknowledged this sequence number.",
   "idempotency-key-reused":
-    "The idempotency key was used for a different request in the same partition.",
+    "The idempotency key was used for a different request in the same partition, or in the SDK on the same key.",
   "idempotency-table-full": "Too many results are cached. Wait, or use a session.",
   "unknown-partition": "The partition does not exist.",
   "history-gone": "The cursor or snapshot is no longer retained. Scan again.",

@@ -7,7 +7,9 @@
 
 import { concatBytes, utf8Bytes } from "../base/bytes.ts";
 import { Slab } from "../base/codec.ts";
+import { Feature } from "../base/levels.ts";
 import { IDEMPOTENCY_KEY_SIZE_BYTES_MAX } from "../base/limits.ts";
+import type { NodeService } from "../node/service.ts";
 import type { Digest } from "../platform/ports.ts";
 import { FINGERPRINT_SIZE_BYTES, type Idempotency } from "../store/mod.ts";
 import { invalidHeader, RequestError } from "./problem.ts";
@@ -107,6 +109,24 @@ export function checkScope(headers: IdempotencyHeaders): void {
     "The keys span multiple partitions, but the session acknowledges writes per partition: " +
       "use a separate session with ;scope=all, or an Idempotency-Key",
   );
+}
+
+/**
+ * Interprets a transaction's `Idempotency-Key: NAME.HASH;keys` (`store/write_marks.ts`). The stored
+ * key lacks `;keys`, so that a repeat by an older SDK finds the same result.
+ */
+export function parseWriteName(
+  idempotency: Idempotency,
+  service: Pick<NodeService, "dataPartitions" | "levelOf">,
+): Idempotency {
+  if (idempotency.kind !== "key") return idempotency;
+  const key = /^(.*\.[0-9a-f]{1,8});keys$/.exec(idempotency.key)?.[1];
+  if (key === undefined) return idempotency;
+  // A partition reaches a level only after every node of the cluster knows it.
+  const isNamed = service.dataPartitions().some((one) =>
+    service.levelOf(one) >= Feature.writeMarks
+  );
+  return { ...idempotency, key, isNamed };
 }
 
 /** Identifies a session's write by a key instead, which no acknowledgement affects. */

@@ -1,12 +1,11 @@
 // Write marks, which keep the SDK's transactions from writing a key twice under one name (invariant:
 // once-per-key).
 //
-// The idempotency key of such a transaction depends on its first key (`base/write_name.ts`), so a
+// The idempotency key of such a transaction is its name, a dot and a hash of its first key, so a
 // repeat that starts with a newly generated key has no cached result. A result is therefore cached
 // with a mark for each written key, and a transaction that would set one of them again is rejected.
 
 import { Feature } from "../base/levels.ts";
-import { removeNameSuffix } from "../base/write_name.ts";
 import { touchedBy } from "./commands/operations.ts";
 import { type Codec, list, U16 } from "./entries/codecs.ts";
 import { ANONYMOUS } from "./owners.ts";
@@ -21,6 +20,10 @@ export const MARKS: Codec<readonly WriteMark[]> = list<WriteMark>("write marks",
   write: (writer, mark) => void writer.u8(mark.length).latin1(mark),
   read: (reader) => reader.latin1(reader.u8()),
 });
+
+export function isNamed(idempotency: Idempotency | undefined): boolean {
+  return idempotency?.kind === "key" && idempotency.isNamed === true;
+}
 
 /** Returns the marks that a command has set with its `result`, or else all that it may set. */
 export function listWriteMarks(
@@ -38,7 +41,7 @@ export function listWriteMarks(
     : command[result.succeeded ? "then" : "else"];
   // A stamped key is new every time.
   const then = operations.filter(({ kind }) => kind !== "get" && kind !== "putStamped");
-  const name = removeNameSuffix(idempotency.key);
+  const name = idempotency.key.slice(0, idempotency.key.lastIndexOf("."));
   return touchedBy({ kind: "txn", compares: [], then, else: [] }).map(({ start, end = "" }) =>
     // Unlike concatenation, `join` returns a flat string, which takes half the memory.
     [hashText(`${name}\u0100${start}\u0100${end}`), idempotency.owner ?? ANONYMOUS].join("")

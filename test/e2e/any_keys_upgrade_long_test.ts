@@ -48,9 +48,9 @@ Deno.test({
     }
     const list = async () => (await Array.fromAsync(kv.list())).map(({ value }) => value);
     assertEquals(await list(), ["old", "old"]);
-    const order = (id, idempotencyKey) =>
-      kv.atomic().delete(`order/${id}`).increment("charged").commit({ idempotencyKey });
-    const { results } = await order(1, "before");
+    const order = (client, id, idempotencyKey) =>
+      client.atomic().delete(`order/${id}`).increment("charged").commit({ idempotencyKey });
+    const { results } = await order(kv, 1, "before");
     await compareStates(nodes, PARTITIONS, WAIT_MS_MAX);
 
     await upgrade(nodes[1]);
@@ -67,9 +67,10 @@ Deno.test({
       );
     }
     await compareStates(nodes, PARTITIONS, WAIT_MS_MAX);
-    assertEquals((await order(1, "before")).results, results);
-    await order(2, "after");
-    await assertRejects(() => order(3, "after"), PontoonError, "idempotency-key-reused");
+    await using later = await connect(nodes[1].http, { timeoutMs: WAIT_MS_MAX });
+    assertEquals((await order(later, 1, "before")).results, results);
+    await order(later, 2, "after");
+    await assertRejects(() => order(later, 3, "after"), PontoonError, "idempotency-key-reused");
     await lease.release();
     assertEquals(await list(), ["2", "new"]);
   },

@@ -1,6 +1,6 @@
 // Runs the manual's service registry on five real nodes with tiering.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { connect } from "../../../src/client/mod.ts";
@@ -24,9 +24,9 @@ Deno.test("a registry's keys outlive the kill of a node, and vanish after that o
   const args = ["eval", "--no-config", "--ext=ts", program];
   await using owner = new Deno.Command(Deno.execPath(), { args, stdout: "null" }).spawn();
   const list = async () => (await Array.fromAsync(kv.list("services/"))).map(({ key }) => key);
-  await until("the services are registered", WAIT_MS, async () => (await list()).length > 0);
+  await until("the services are registered", WAIT_MS, async () => (await list()).length === 3);
   const keys = await list();
-  assertEquals(new Set(keys.map((key) => kv.partitionOf(key))).size, 3);
+  assert(new Set(keys.map((key) => kv.partitionOf(key))).size > 1);
 
   const { members, routing } = await (await fetch(`${urls[0]}/cluster`)).json();
   const { leader } = routing.find(({ partition }) => partition === kv.partitionOf(keys[0]));

@@ -5,6 +5,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Feature, Level } from "../../../../../src/base/levels.ts";
 import { countWaiver } from "../../../checks/tally.ts";
+import { connectSdk } from "../environment.ts";
 import { type HttpRequest, JSON_BODY } from "../http_user.ts";
 import { NodeClient, type Round } from "./round.ts";
 
@@ -148,7 +149,10 @@ async function send(client: NodeClient, request: HttpRequest, idempotencyKey: st
 }
 
 /** Attempts of one order, each with its own ID, charge once under the order's name. */
-async function checkRepeatedOrder({ kv, name }: Round): Promise<void> {
+async function checkRepeatedOrder({ env, name }: Round): Promise<void> {
+  // An earlier client may not know the current feature level yet.
+  await using kv = await connectSdk(env);
+  if (kv === undefined) return;
   const place = (id: number) =>
     kv.atomic().set(`${name}/order/${id}`, id).increment(`${name}/charged`)
       .commit({ idempotencyKey: name });

@@ -55,6 +55,17 @@ Deno.test("an attachment commits although its quota was used up after the vote",
   assertEquals([apply(settle()).succeeded, listKeys()], [true, ["a", "b", "c"]]);
 });
 
+Deno.test("prepared parts cannot attach many times the quota together", () => {
+  const { driver, apply } = setUp();
+  const half = (n) => Array.from({ length: LEASED_KEYS_MAX / 2 }, (_, i) => attach(`${n}/${i}`, 1));
+  for (const n of [1, 2]) assertEquals(apply(prepare(half(n), [PIN], n)).kind, "prepared");
+  driver.reload();
+  assertEquals(apply(prepare([attach("c", 1)], [PIN], 3)).reason, "full");
+  assertEquals(apply(prepare([put("d")], [], 4)).kind, "prepared");
+  apply({ ...settle(), commits: false });
+  assertEquals(apply(prepare([attach("c", 1)], [PIN], 5)).kind, "prepared");
+});
+
 Deno.test("a range deletion blocks readers and writers of its range, also after a snapshot", () => {
   const { driver, apply } = setUp();
   driver.put("c");

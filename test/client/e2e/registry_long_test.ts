@@ -13,7 +13,7 @@ const { source } = codeBlocks("docs/how-to/locks-and-queues.md")
 
 Deno.test("a registry's keys outlive the kill of a node, and vanish after that of their owner", async () => {
   const flags = ["--tiering", "--memory-max", "256M"];
-  await using cluster = TestCluster.start({ nodes: 5, partitions: 8, flags });
+  await using cluster = TestCluster.start({ nodes: 5, partitions: 3, flags });
   await cluster.ready(WAIT_MS);
   const urls = cluster.nodes.map(({ http }) => `http://${http}`);
   await using kv = await connect(urls, { timeoutMs: WAIT_MS });

@@ -196,7 +196,7 @@ const REJECTIONS = {
     "The transaction would read, write or return too many bytes or keys; nothing was applied",
   "idempotency-stale": "The session has already acknowledged this sequence number",
   "idempotency-key-reused":
-    "The idempotency key or sequence number was already used for a different request; two writes of one key cannot share it",
+    "The idempotency key or sequence number was already used for a different request; give each step that writes a key its own name",
 };
 
 /**

@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { Buffer } from "node:buffer";
 import { bytesFromLatin1, utf8Bytes } from "../../../src/base/bytes.ts";
-import { Level } from "../../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
 import {
   BatchedEntryBuilder,
   ChangeResults,
@@ -157,7 +157,7 @@ class Workload {
           { kind: "forget", attempts: [attempt] },
           { kind: "abandon", partition: 9 },
           { kind: "raiseRevisions", floor: this.#random(2000) },
-          { kind: "level", level: Level.Tiering },
+          { kind: "level", level: NEWEST_LEVEL },
         ]),
     ])();
   }
@@ -237,8 +237,8 @@ function imageOf(machine: StoreMachine): Uint8Array[] {
 function runLog(seed: number, readers: Set<string>): void {
   const random = generator(seed + 1);
   const workload = new Workload(seed);
-  const plain = new StoreMachine(Level.Tiering, Level.Tiering);
-  const tiered = new TieredDriver();
+  const plain = new StoreMachine(NEWEST_LEVEL, NEWEST_LEVEL);
+  const tiered = new TieredDriver(NEWEST_LEVEL);
   const { log, store } = tiered;
   const events = [[], []];
   plain.store.listen((event) => events[0].push(event));

@@ -152,6 +152,12 @@ Deno.test("a stalled disk counts as a failure, and the last disk with space must
   assertEquals(toleranceOf("abc", [], { 1: full, 2: full, 3: full }).margins, [1, 1]);
 });
 
+Deno.test("a disk with too little space to take over from a low leader need not stay", () => {
+  const [low, almostLow] = [{ diskLow: true }, { diskRoomBytes: -1 }];
+  assertEquals(toleranceOf("abc", [], { 1: low, 2: low, 3: almostLow }).stoppable, ["1", "2", "3"]);
+  assertEquals(toleranceOf("abc", [], { 1: almostLow, 2: low, 3: low }).stoppable, ["2", "3"]);
+});
+
 /**
  * Returns the tolerance of a map in which a leads every group. `changes` alters the reports by
  * name: `data` changes the data replicas, and null silences the member.

@@ -42,26 +42,6 @@ export function isMember({ process }: SimNode): boolean {
   return member !== undefined && member.state !== "leaving";
 }
 
-/**
- * Returns whether each of the usable machines would share a host or a zone with more voters than
- * `node` does. Such a voter stays although it is unreliable (invariant: optional-steps-do-no-harm).
- */
-function keepsSpread(
-  node: SimNode,
-  voters: readonly SimNode[],
-  usable: readonly SimNode[],
-): boolean {
-  const countShared = ({ config }: SimNode, domain: "host" | "zone") =>
-    voters.filter((other) =>
-      other !== node && config[domain] && other.config[domain] === config[domain]
-    ).length;
-  const compare = (spare: SimNode, domain: "host" | "zone") =>
-    countShared(spare, domain) - countShared(node, domain);
-  const spares = usable.filter((other) => !voters.includes(other));
-  return spares.length > 0 &&
-    spares.every((spare) => (compare(spare, "host") || compare(spare, "zone")) > 0);
-}
-
 /** Describes a usable machine that has not joined, or a group that has not been repaired. */
 export function findUnrepaired(truth: GroundTruth): string | undefined {
   const usable = listUsable(truth);
@@ -82,12 +62,10 @@ export function findUnrepaired(truth: GroundTruth): string | undefined {
   if (outsider !== undefined) return `${outsider.name} is not a member`;
   // A node that is low on space must keep its replicas current, but need not take further ones.
   const living = new Set(usable.filter((node) => !node.isLowOnSpace).map(idOf));
+  const counts = ({ node, replica }: Voter) =>
+    replica !== undefined && !node.isInCrashLoop && truth.measureStuckMs(replica) < LAG_MS_MAX;
   for (const partition of available) {
     const sets = truth.listVoterSets(partition);
-    const voters = sets[0].map(({ node }) => node);
-    const counts = ({ node, replica }: Voter) =>
-      replica !== undefined && truth.measureStuckMs(replica) < LAG_MS_MAX &&
-      (!node.isInCrashLoop || keepsSpread(node, voters, usable));
     const [margin, allowed] = [
       measureMargin(sets, counts),
       countAllowedFailures(map, living, partition),

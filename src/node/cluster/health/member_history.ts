@@ -3,7 +3,8 @@
 // write until it can again. Each verdict compares one time with `--dead-after`:
 //
 // - A member is dead if nobody has heard from it for that long. Its data may be gone.
-// - A member has failed if it shows signs of life, but has not worked for that long.
+// - A member has failed if it shows signs of life, but has not worked for that long. It has also
+//   failed while a crash loop keeps it down for most of the time.
 // - A member is unreliable if it works at times, but its recent outages add up to that long.
 // - A member is proven if it has worked for that long without a break, which clears its outages.
 
@@ -56,6 +57,8 @@ export class MemberHistory {
   #outageCount = 0;
   /** Sum of what those outages add towards unreliability. */
   #badMs = 0;
+  /** Times in the member's own outages and at work, since it last ruled out a crash loop. */
+  readonly #loop = { downMs: 0, workedMs: 0 };
 
   constructor(deadAfterMs: number) {
     this.#deadAfterMs = deadAfterMs;
@@ -77,6 +80,8 @@ export class MemberHistory {
     this.#outage = undefined;
     this.#hasEverWorked = true;
     this.#workedMs += stepMs;
+    this.#loop.workedMs += stepMs;
+    if (!this.isRecovering) this.#loop.downMs = this.#loop.workedMs = 0;
     if (this.isProven) this.#badMs = this.#outageCount = 0;
   }
 
@@ -93,6 +98,7 @@ export class MemberHistory {
     outage.startMs = state === "starting" || state === "unknown" ? outage.startMs + stepMs : 0;
     outage.showsLife ||= state !== "unreachable" || isConnected && !this.#isConnected;
     outage.isAtFault ||= hasRestarted || state === "stalled" || state === "full";
+    if (outage.isAtFault) this.#loop.downMs += stepMs;
   }
 
   /** What the outage in progress adds towards unreliability. */
@@ -131,7 +137,10 @@ export class MemberHistory {
   }
 
   get hasFailed(): boolean {
-    if (this.#outage === undefined || this.deadMs !== undefined) return false;
+    if (this.deadMs !== undefined) return false;
+    const { downMs, workedMs } = this.#loop;
+    if (this.isUnreliable && downMs >= Math.max(workedMs, this.#deadAfterMs)) return true;
+    if (this.#outage === undefined) return false;
     const { durationMs, startMs, showsLife } = this.#outage;
     return showsLife && Math.max(durationMs - startMs, startMs) >= this.#deadAfterMs;
   }

@@ -49,6 +49,13 @@ Deno.test("a member that works between its crashes is unreliable, and never dead
   assertEquals([changes, history.isDown], [["sound", "unreliable"], false]);
 });
 
+Deno.test("a member in a crash loop has failed only if it is down for most of the time", () => {
+  const fails = (down, worked) =>
+    play(repeat(40, ["unreachable", down], ["working", worked])).changes.includes("failed");
+  assertEquals([fails(5, 1), fails(50, 5), fails(2, 8), fails(50, 20)], [true, true, false, false]);
+  assert(play(repeat(40, ["unreachable", 5], ["working", 1])).history.hasFailed, "while it works");
+});
+
 Deno.test("a slow start after a timely return is no failure", () => {
   assertEquals(play([["unreachable", 50], ["starting", 50], ["working", 1]]).changes, ["sound"]);
 });
@@ -76,8 +83,11 @@ Deno.test("outages that are --dead-after apart never add up", () => {
 Deno.test("a member that works is not down, and --dead-after of work clears any past", () => {
   check(anyPhases, (phases) => {
     const { history, verdicts } = play([...phases, ["working", DEAD_AFTER]]);
+    let worked = 0;
     for (const { state, verdict } of verdicts) {
-      assert(state !== "working" || ["sound", "unreliable"].includes(verdict), verdict);
+      worked = state === "working" ? worked + 1 : 0;
+      // A crash loop's verdict outlasts a moment of work.
+      assert(worked === 0 || verdict !== "dead" && (verdict !== "failed" || worked < 10), verdict);
     }
     const { isDown, isProven, isRecovering, keepsFailing } = history;
     assertEquals([isDown, isProven, isRecovering, keepsFailing], [false, true, false, false]);

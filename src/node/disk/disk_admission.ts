@@ -10,6 +10,7 @@ import type { Failure } from "../api/api_types.ts";
 import { DISK_FULL, failure } from "../api/errors.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import { classifyWrite } from "../pressure/draining.ts";
+import { addsData } from "./net_growth.ts";
 
 const LEADER_LOW = failure(
   "disk-full",
@@ -31,7 +32,6 @@ interface DiskAdmissionDeps {
   readonly shortage: {
     readonly shortMembers: ReadonlySet<NodeId>;
     findNeededState(partition: PartitionId): DiskState;
-    hasOutgrown(partition: PartitionId, dataBytes: number): boolean;
   };
 }
 
@@ -39,13 +39,15 @@ function classify(
   command: Command,
   sizeBytes: number,
   store: Store | undefined,
-  hasOutgrown: boolean,
+  isDebtAtRisk: boolean,
 ): WriteKind {
   if (isFlush(command)) return "flushes";
   if (store?.copiesColdValue(command)) return "grows";
   if (!mayGrow(command)) return "deletes";
   const effect = store === undefined ? "grows" : classifyWrite(command, store);
-  if (effect === "grows" || effect === "drains" && hasOutgrown) return "grows";
+  if (effect === "grows" || effect === "drains" && isDebtAtRisk && addsData(command, store!)) {
+    return "grows";
+  }
   return sizeBytes > DRAINING_SIZE_BYTES_MAX ? "replaces" : "drains";
 }
 
@@ -64,8 +66,7 @@ export function checkDiskAdmission(
   if (own === "ok" && needed === "ok") return undefined;
   const { command } = decodeEnvelope(envelope);
   const store = hosting.data(partition)?.data.store;
-  const hasOutgrown = store !== undefined && shortage.hasOutgrown(partition, store.dataBytes);
-  const kind = classify(command, envelope.length, store, hasOutgrown);
+  const kind = classify(command, envelope.length, store, wal.space.isDebtAtRisk(needed));
   if (own === "exhausted") return admitsWrite(own, kind) && wal.fitsFlush ? undefined : DISK_FULL;
   if (!admitsWrite(own, kind)) return LEADER_LOW;
   return admitsWrite(needed, kind) ? undefined : FOLLOWER_LOW;

@@ -40,8 +40,6 @@ export class MemberDisks {
   #short: ReadonlySet<NodeId> = new Set();
   /** Number of notifications that `#short` reflects. */
   #heardCount = 0;
-  /** The least size that each partition has had since a short disk began to limit its writes. */
-  readonly #leastBytes = new Map<PartitionId, number>();
 
   constructor(deps: MemberDisksDeps) {
     this.#deps = deps;
@@ -69,26 +67,6 @@ export class MemberDisks {
     this.#heardCount = memoryUpdates.heardCount;
     const members = topology.map.members.map((member) => member.nodeId);
     this.#short = new Set(members.filter((id) => hasReached(this.#findState(id), "short")));
-    for (const partition of this.#leastBytes.keys()) {
-      if (!this.#isLimited(partition)) this.#leastBytes.delete(partition);
-    }
-  }
-
-  /**
-   * Returns whether consumers have added more than a margin to a partition that a short disk limits.
-   * Workers that store large results would otherwise take the room for its snapshot.
-   */
-  hasOutgrown(partition: PartitionId, dataBytes: number): boolean {
-    if (!this.#isLimited(partition)) return false;
-    const leastBytes = Math.min(dataBytes, this.#leastBytes.get(partition) ?? Infinity);
-    this.#leastBytes.set(partition, leastBytes);
-    return dataBytes - leastBytes > this.#deps.wal.space.thresholds.findMarginBytes(0);
-  }
-
-  #isLimited(partition: PartitionId): boolean {
-    const { roomBytes, thresholds } = this.#deps.wal.space;
-    return hasReached(thresholds.classify(roomBytes, "short"), "short") ||
-      this.findNeededState(partition) !== "ok";
   }
 
   /**

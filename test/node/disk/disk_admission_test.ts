@@ -23,10 +23,10 @@ function check({ own = "ok", needed = "ok", fitsFlush = true, isCold, isAtReserv
     copiesColdValue: ({ kind }) => isCold && kind === "delete",
   };
   const deps = {
-    wal: { space: { state: own }, fitsFlush },
+    wal: { space: { state: own, isDebtAtRisk: () => false }, fitsFlush },
     hosting: { data: () => ({ data: { store } }) },
     pressure: { hasFollowerAtReserve: () => isAtReserve },
-    shortage: { findNeededState: () => needed, hasOutgrown: () => false },
+    shortage: { findNeededState: () => needed },
   };
   return Object.entries(COMMANDS).map(([name, command]) => (
     { name, rejection: checkDiskAdmission(deps, 1, encodeEnvelope({ timeMs: 0, command })) }

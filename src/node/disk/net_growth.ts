@@ -1,0 +1,79 @@
+// Estimates the net growth of a consumer's write, to tell a result from a queue's bookkeeping. One
+// write may serve many jobs, so each of its keys and items may grow by the size of a claim.
+
+import { CLAIM_SIZE_BYTES_MAX, CLAIMED_JOBS_BYTES_MAX } from "../../base/limits.ts";
+import { EditCursor } from "../../store/collections/edits.ts";
+import { type Command, isCollectionType, type Store, storedLength } from "../../store/mod.ts";
+import type { EditOperation, Key, TxnOperation } from "../../store/types.ts";
+
+/** Returns whether a transaction stores more than it deletes, apart from claims. */
+export function addsData(command: Command, store: Store): boolean {
+  const txn = command.kind === "prepare" ? command.txn : command;
+  const measureBytes = (operation: TxnOperation) => {
+    const bytes = measureGrowthBytes(operation, store);
+    if (bytes <= 0) return bytes;
+    return holdsJobs(operation, store, txn !== command) ? 0 : discountClaim(bytes);
+  };
+  return txn.kind === "txn" &&
+    [txn.then, txn.else].some((all) => all.reduce((sum, one) => sum + measureBytes(one), 0) > 0);
+}
+
+function discountClaim(sizeBytes: number): number {
+  return Math.max(0, sizeBytes - CLAIM_SIZE_BYTES_MAX);
+}
+
+/**
+ * Returns whether an operation writes to a collection that may hold the jobs in progress. A new
+ * collection counts only in a two-phase commit, whose other partitions may hide the job's removal.
+ */
+function holdsJobs(operation: TxnOperation, store: Store, isTwoPhase: boolean): boolean {
+  if (!("contentType" in operation)) return false;
+  const { contentType, key } = operation;
+  const sizeBytes = store.measureValue(key);
+  return isCollectionType(contentType) && contentType !== "application/x-redis-hash+json" &&
+    (isTwoPhase || sizeBytes > 0) && sizeBytes < CLAIMED_JOBS_BYTES_MAX;
+}
+
+function measureGrowthBytes(operation: TxnOperation, store: Store): number {
+  switch (operation.kind) {
+    case "delete":
+      return -measureKeyBytes(operation.key, store);
+    case "put":
+    case "putStamped":
+      return storedLength(operation.value) - measureKeyBytes(operation.key, store);
+    case "append":
+      return operation.bytes.length;
+    case "splice":
+      return Math.max(
+        0,
+        operation.offset + operation.bytes.length - store.measureValue(operation.key),
+      );
+    case "edit":
+      return measureEditBytes(operation, store);
+    default:
+      return 0;
+  }
+}
+
+/** Returns a value's stored size. A collection counts uncompressed, as it may be rewritten so. */
+function measureKeyBytes(key: Key, store: Store): number {
+  const record = store.coldSizeBytes(key) > 0 ? undefined : store.get(key);
+  const isString = record !== undefined && !isCollectionType(record.contentType);
+  return isString ? storedLength(record.value) : store.measureValue(key);
+}
+
+/** Estimates a large collection's growth. It ignores that an edit shifts the later positions. */
+function measureEditBytes({ edits, isNew, key }: EditOperation, store: Store): number {
+  let bytes = isNew ? -store.measureValue(key) : 0;
+  for (const edit = new EditCursor(edits); edit.next();) {
+    const list = store.lists(key)?.[edit.list];
+    if (edit.removed > 0 && edit.place >= 0 && list !== undefined && edit.place < list.size) {
+      const { at, end } = list.at(edit.place);
+      bytes -= edit.removed * (end - at);
+    }
+    for (let i = 0; i < edit.inserted && edit.nextItem(); i++) {
+      bytes += discountClaim(edit.end - edit.at);
+    }
+  }
+  return bytes;
+}

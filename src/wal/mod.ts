@@ -1,14 +1,7 @@
 // The node's write-ahead log (WAL). Start with `wal.ts`. The byte layouts are in `format.ts`.
 
 export * from "./types.ts";
-export {
-  admitsWrite,
-  type DiskState,
-  findUsableBytes,
-  hasReached,
-  isAlmostLow,
-  type WriteKind,
-} from "./disk_state.ts";
+export * from "./disk_state.ts";
 export type { ReplicaSpace, SpaceLedger } from "./space_ledger.ts";
 export { SLOW_SYNC_MS } from "./slow_disk_detector.ts";
 export { Wal, type WalOptions } from "./wal.ts";

@@ -18,12 +18,15 @@ interface SpaceLedger {
   readonly isCleaningDue: boolean;
 }
 
-/** The figures of the ledger's account of snapshots. */
-interface SnapshotAccount {
+/** The progress of the node's snapshots. */
+export interface SnapshotProgress {
+  /** Numbers of the snapshots that have started, and of those that have been completed. */
   readonly beginCount: number;
   readonly finishCount: number;
-  readonly neededBytes: number;
+  /** Whether a snapshot is being written, or its predecessor has yet to be deleted. */
   readonly isWriting: boolean;
+  /** Space that the snapshots in progress still need. */
+  readonly neededBytes: number;
 }
 
 /** Time without a snapshot after which cleaning counts as stuck, so that waiting gains nothing. */
@@ -44,13 +47,13 @@ interface Grant {
 
 export class SlackGate {
   readonly #ledger: SpaceLedger;
-  readonly #snapshots: SnapshotAccount;
+  readonly #snapshots: SnapshotProgress;
   readonly #clock: Pick<Clock, "monotonicMs">;
   #grant: Grant | undefined;
   /** The last sign of progress since the floor was reached. */
   #progress: { readonly finishCount: number; readonly atMs: number } | undefined;
 
-  constructor(ledger: SpaceLedger, snapshots: SnapshotAccount, clock: Pick<Clock, "monotonicMs">) {
+  constructor(ledger: SpaceLedger, snapshots: SnapshotProgress, clock: Pick<Clock, "monotonicMs">) {
     this.#ledger = ledger;
     this.#snapshots = snapshots;
     this.#clock = clock;

@@ -3,6 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { SnapshotSpace } from "../../src/snapshot/space.ts";
+import { FreeSpace } from "../../src/wal/free_space.ts";
 import { SpaceLedger } from "../../src/wal/space_ledger.ts";
 import { largeTest } from "../support/scale.ts";
 
@@ -21,7 +22,8 @@ function overwrite(dataMiB, diskMiB, role: "leader" | "follower") {
   const disk = { freeBytes: () => diskMiB * MIB - dataBytes - write.writtenBytes - wal.sizeBytes };
   const clock = { monotonicMs: () => 0 };
   const space = new SnapshotSpace(() => dataBytes + write.writtenBytes);
-  const ledger = wal.space = new SpaceLedger({ disk, clock, log: wal, onMeasured() {} });
+  const freeSpace = new FreeSpace(disk, clock);
+  const ledger = wal.space = new SpaceLedger({ freeSpace, clock, log: wal, onMeasured() {} });
   ledger.trackSnapshots(space);
   ledger.trackReplicas(() => [{ lastBytes: dataBytes, nextBytes: dataBytes }]);
   const seen = { leastMiB: Infinity, longestWait: 0 };

@@ -5,6 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
 import { SnapshotPolicy } from "../../../src/node/disk/snapshot_policy.ts";
 import { measureSpace } from "../../../src/node/hosting/hosted_replica.ts";
+import { FreeSpace } from "../../../src/wal/free_space.ts";
 import { SpaceLedger } from "../../../src/wal/space_ledger.ts";
 import { largeTest } from "../../support/scale.ts";
 
@@ -27,9 +28,10 @@ class NodeModel {
   constructor(sizesMiB, diskBytes = 2 ** 50) {
     this.diskBytes = diskBytes;
     this.groups = sizesMiB.map((sizeMiB, partition) => this.#createGroup(partition, sizeMiB * MIB));
+    const clock = { monotonicMs: () => this.nowMs };
     this.space = new SpaceLedger({
-      disk: { freeBytes: () => this.freeBytes },
-      clock: { monotonicMs: () => this.nowMs },
+      freeSpace: new FreeSpace({ freeBytes: () => this.freeBytes }, clock),
+      clock,
       log: this,
       onMeasured() {},
     });

@@ -88,11 +88,11 @@ export class ReplicationPause {
 
   /** Pauses or resumes the data partitions. Call on every tick. */
   tick(): void {
-    const { clock, hosting, log, memberDisks, reportCollector, topology, wal } = this.#deps;
+    const { clock, hosting, log, memberDisks, reportCollector, topology } = this.#deps;
     memberDisks.refresh();
     const { cause } = this;
+    this.#tell();
     if (cause === undefined) return this.#resume();
-    this.#tell(wal.space.roomBytes);
     if (this.#stopPolling === undefined) {
       this.#stopPolling = reportCollector.follow(() => {});
       log.log("warn", "following only the partitions that need this node", {
@@ -132,9 +132,11 @@ export class ReplicationPause {
     return replacesInPlace(entry.move, nodeId) || !memberDisks.hasRoomierMajority(entry);
   }
 
-  /** Notifies the leaders, unless they must ignore this node. */
-  #tell(roomBytes: number | undefined): void {
-    if (!this.#deps.isReadReplica) this.#deps.memoryUpdates.tellDiskRoom(roomBytes);
+  /** Notifies the leaders of a shortage, also if the node keeps following because its debt is lost. */
+  #tell(): void {
+    const { isReadReplica, memoryUpdates, wal: { diskLow, space } } = this.#deps;
+    const lacksRoom = this.#isShort || diskLow && space.roomBytes <= space.thresholds.shortBytes;
+    if (!isReadReplica) memoryUpdates.tellDiskRoom(lacksRoom ? space.roomBytes : undefined);
   }
 
   /**
@@ -180,7 +182,6 @@ export class ReplicationPause {
   #resume(): void {
     if (this.#stopPolling === undefined) return;
     const { hosting, log, memberDisks } = this.#deps;
-    this.#tell(undefined);
     this.#stopPolling();
     this.#stopPolling = this.#shrinking = undefined;
     memberDisks.damaged = new Map();

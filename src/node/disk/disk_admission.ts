@@ -32,6 +32,7 @@ interface DiskAdmissionDeps {
   readonly shortage: {
     readonly shortMembers: ReadonlySet<NodeId>;
     findNeededState(partition: PartitionId): DiskState;
+    isAboutToLoseDebt(partition: PartitionId): boolean;
   };
 }
 
@@ -39,15 +40,13 @@ function classify(
   command: Command,
   sizeBytes: number,
   store: Store | undefined,
-  isDebtAtRisk: boolean,
+  takesDebt: () => boolean,
 ): WriteKind {
   if (isFlush(command)) return "flushes";
   if (store?.copiesColdValue(command)) return "grows";
   if (!mayGrow(command)) return "deletes";
   const effect = store === undefined ? "grows" : classifyWrite(command, store);
-  if (effect === "grows" || effect === "drains" && isDebtAtRisk && addsData(command, store!)) {
-    return "grows";
-  }
+  if (effect === "grows" || effect === "drains" && takesDebt()) return "grows";
   return sizeBytes > DRAINING_SIZE_BYTES_MAX ? "replaces" : "drains";
 }
 
@@ -66,7 +65,10 @@ export function checkDiskAdmission(
   if (own === "ok" && needed === "ok") return undefined;
   const { command } = decodeEnvelope(envelope);
   const store = hosting.data(partition)?.data.store;
-  const kind = classify(command, envelope.length, store, wal.space.isDebtAtRisk(needed));
+  const takesDebt = () =>
+    wal.space.isDebtAtRisk(needed) &&
+    addsData(command, store!, shortage.isAboutToLoseDebt(partition));
+  const kind = classify(command, envelope.length, store, takesDebt);
   if (own === "exhausted") return admitsWrite(own, kind) && wal.fitsFlush ? undefined : DISK_FULL;
   if (!admitsWrite(own, kind)) return LEADER_LOW;
   return admitsWrite(needed, kind) ? undefined : FOLLOWER_LOW;

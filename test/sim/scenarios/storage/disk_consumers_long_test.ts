@@ -1,4 +1,4 @@
-// Tests which consumers go on while a disk has almost or entirely lost the room for its snapshot.
+// Tests which consumers go on while a disk has almost lost the room for its snapshot.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
@@ -9,7 +9,8 @@ import { findKey } from "../cluster/machines.ts";
 
 const random = new SeededRandom(1);
 const createText = (length) => Uint8Array.from({ length }, () => random.int(256)).toBase64();
-const [JOB, RESULT] = [createText(3 * KiB), createText(9 * KiB)];
+const JOB = JSON.stringify(Array.from({ length: 600 }, () => createText(3)));
+const RESULT = createText(12 * KiB);
 const FINISH = `return {redis.call("DEL", KEYS[1]), redis.call(ARGV[1], KEYS[2], unpack(ARGV, 2))}`;
 
 Deno.test("near the room for a snapshot, consumers go on unless they store large results", async () => {
@@ -48,17 +49,21 @@ Deno.test("near the room for a snapshot, consumers go on unless they store large
     assertEquals(await finish("SET", `${a}later`, RESULT), "1,OK", "the room is still ample");
 
     await leave(100);
+    assertMatch(await finish("SET", `${a}late`, RESULT), /disk is almost full/);
+    assertEquals(await user.call("LMOVE", `${a}wait`, `${b}active`, "LEFT", "RIGHT"), JOB);
+
+    await leave(70);
     for (const round of ["before a restart", "after it"]) {
       for (const key of [a + round, b + round]) {
         assertMatch(await finish("SET", key, RESULT), /disk is almost full/);
         assertMatch(await finish("HSET", key, "result", RESULT), /disk is almost full/);
         assertEquals(await finish("SET", key, "done"), "1,OK");
-        for (let i = 0; i < 6; i++) {
-          assertEquals(await user.call("LMOVE", `${a}wait`, `${key}active`, "LEFT", "RIGHT"), JOB);
-        }
+      }
+      for (let i = 0; i < 6; i++) {
+        assertEquals(await user.call("LMOVE", `${a}wait`, `${a}active`, "LEFT", "RIGHT"), JOB);
       }
       assertMatch(await finish("HSET", `${a}results`, round, RESULT), /disk is almost full/);
-      assertMatch(await finish("RPUSH", `${a}reply`, RESULT), /disk is almost full/);
+      assertMatch(await finish("RPUSH", `${a}active`, RESULT), /disk is almost full/);
       assertEquals(await finish("SET", `${a}moved ${round}`, JOB), "1,OK");
       const read = ["GROUP", "workers", "w", "COUNT", 30, "STREAMS", `${a}events`, ">"];
       assert(Array.isArray(await user.call("XREADGROUP", ...read)));

@@ -2,6 +2,8 @@
 // within two minutes, and no other key may be lost. Mounting a tmpfs requires root on Linux.
 
 import { Buffer } from "node:buffer";
+import { statfsSync } from "node:fs";
+import { setTimeout as delay } from "node:timers/promises";
 import { assert, assertEquals } from "@std/assert";
 import { canMount, TmpfsDisks } from "../../chaos/systems/tmpfs_disks.ts";
 import { TestCluster } from "../../scripts/support/cluster.ts";
@@ -12,11 +14,14 @@ const MiB = 1024 * 1024;
 const REMEDY_MS_MAX = 120_000;
 /** A disk on which the room for the snapshot stops growth, just before the minimum room would. */
 const SMALL_MIB = 440;
+/** A disk on which the minimum room stops growth. */
+const TINY_MIB = 290;
 const LARGE_MIB = 2048;
 const VALUE_BYTES = MiB;
 const PARTS = 5;
 /** Time for which a full cluster accepts no data. */
-const FULL_MS = 5000;
+const FULL_MS = 3000;
+const RETRY_MS = 500;
 
 const ignore = !canMount();
 if (ignore) console.log("skipped: requires root with permission to mount");
@@ -51,6 +56,15 @@ class FilledCluster {
     this.#disks.fill(node.dataDir);
   }
 
+  /** Returns the space that `takeEveryByte` took, once the node has freed that of its data. */
+  async returnSpace(node) {
+    await until("the data's space is free", REMEDY_MS_MAX, () => {
+      const { bavail, blocks } = statfsSync(node.dataDir);
+      return bavail > 0.75 * blocks;
+    });
+    this.#disks.empty(node.dataDir);
+  }
+
   /** Gives a stopped node a large, empty disk. */
   replaceDisk(node) {
     this.#disks.discard(node.dataDir);
@@ -76,6 +90,7 @@ class FilledCluster {
         const { status, bytes } = await this.send("PUT", `/key/${key}`, VALUE);
         if (status !== 201) {
           if (new TextDecoder().decode(bytes).includes("disk-full")) rejectedMs ??= Date.now();
+          await delay(RETRY_MS);
           return Date.now() - rejectedMs > FULL_MS;
         }
         this.keys.push(key);
@@ -121,8 +136,7 @@ class FilledCluster {
 }
 
 Deno.test("a full node is rescued by deleting a fifth, and by a flush", { ignore }, async (t) => {
-  // The data must exceed the minimum room, because the last step frees no other space.
-  await using filled = new FilledCluster(1, 800);
+  await using filled = new FilledCluster(1, SMALL_MIB);
   const [node] = filled.cluster.nodes;
   await filled.grow();
   await t.step("a fifth is deleted", async () => {
@@ -141,13 +155,13 @@ Deno.test("a full node is rescued by deleting a fifth, and by a flush", { ignore
     filled.takeEveryByte(node);
     await filled.restart(node);
     await filled.delete("data-");
-    // The other program keeps its space, so the node only gets back what its data took.
+    await filled.returnSpace(node);
     await filled.assertRescued();
   });
 });
 
 Deno.test("a full cluster is rescued by larger disks", { ignore }, async () => {
-  await using filled = new FilledCluster(3, SMALL_MIB);
+  await using filled = new FilledCluster(3, TINY_MIB);
   const { cluster } = filled;
   await filled.grow();
   // Two voters with room are a majority.
@@ -163,7 +177,7 @@ Deno.test("a full cluster is rescued by larger disks", { ignore }, async () => {
   await filled.assertRescued();
 });
 
-Deno.test("a node that 0.6.0 has filled is rescued by an upgrade, deletions and new nodes", {
+Deno.test("a node that 0.6.0 has filled is rescued by an upgrade and deletions", {
   ignore: ignore || earlier === undefined,
 }, async () => {
   const dir = buildRelease(earlier);
@@ -178,6 +192,11 @@ Deno.test("a node that 0.6.0 has filled is rescued by an upgrade, deletions and 
   await filled.grow();
   await filled.delete("data-2-");
   await filled.assertRescued();
+});
+
+Deno.test("a full node is rescued by new nodes", { ignore }, async () => {
+  await using filled = new FilledCluster(1, TINY_MIB);
+  const { cluster } = filled;
   await filled.grow();
   for (const name of ["n2", "n3"]) {
     filled.mount(name, LARGE_MIB);

@@ -8,7 +8,9 @@ const OVERWRITES = "overwrites succeed on the minimum disk";
 const ONE_DISK = "one full disk is no worse than one dead node";
 const DURABLE = "acknowledged writes survive power loss";
 
-const byShortDisk = killedBy("test/sim/scenarios/storage/short_disk_long_test.ts");
+const byShortDisk = (word: string) =>
+  killedBy("test/sim/scenarios/storage/short_disk.ts")(word)
+    .replace("--filter", "--import-map=test/sim/import_map.json --filter");
 const byTiering = killedBy("test/sim/scenarios/storage/tiering_limits_long_test.ts");
 const byGate = killedBy("test/wal/slack_gate_test.ts");
 const bySnapshotting = killedBy("test/replica/snapshotting_test.ts");
@@ -210,7 +212,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     name: "snapshot-in-progress-counts-as-used",
     breaks: OVERWRITES,
     seenIn: "Pontoon: each snapshot of a large partition made the disk seem full",
-    recipe: byShortDisk("borrows"),
+    recipe: killedBy("test/sim/scenarios/storage/short_disk_long_test.ts")("borrows"),
     file: "src/snapshot/space.ts",
     target: "sum += Math.min(writtenBytes, replacedBytes);",
     replacement: "sum += Math.min(writtenBytes, replacedBytes, 0);",
@@ -256,8 +258,8 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     breaks: RECOVERS,
     recipe: byShortDisk("flood"),
     file: "src/node/disk/replication_pause.ts",
-    target: "this.#tell(wal.space.roomBytes);",
-    replacement: "this.#tell(undefined);",
+    target: "lacksRoom ? space.roomBytes : undefined",
+    replacement: "lacksRoom ? undefined : undefined",
   },
   {
     name: "low-space-waits-for-a-timer",
@@ -286,6 +288,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
   {
     name: "removed-replica-keeps-a-full-disk-full",
     breaks: "snapshot-leaves-log-room",
+    recipe: byShortDisk("tombstone"),
     file: "src/node/hosting/replica_manager.ts",
     target: "if (wal.isExhausted) store.removeGroup(partition);",
     replacement: "",
@@ -293,6 +296,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
   {
     name: "full-leader-pauses-without-a-handover",
     breaks: "a leader without disk space hands over as soon as a follower can lead",
+    recipe: byShortDisk("hands"),
     file: "src/node/cluster/placement/maintenance.ts",
     target: "if (started.length > 0) this.#nextHandoverMs",
     replacement: "if (started.length >= 0) this.#nextHandoverMs",

@@ -11,7 +11,7 @@ import { fetchJson, findKey, launch, listUnwritable, listVoters } from "./machin
 
 const PARTITIONS = 8;
 const OPTIONS = { nodes: 3, partitions: PARTITIONS };
-const SMALL_MEMORY = { ...OPTIONS, redis: true, memoryMaxBytes: 16 * MiB };
+const SMALL_MEMORY = { ...OPTIONS, redis: true, memoryMaxBytes: 8 * MiB };
 const random = new SeededRandom(1);
 /** A value that does not compress. */
 const VALUE = Uint8Array.from({ length: 48 * KiB }, () => random.int(256));
@@ -69,26 +69,30 @@ const REMEDIES = {
   },
 };
 
-for (const [name, apply] of Object.entries(REMEDIES)) {
-  Deno.test(`with full memory, consumers drain their queue, and ${name} restores writes`, async () => {
-    await withIdleCluster(SMALL_MEMORY, async (cluster) => {
-      const user = await RedisUser.connect(cluster, cluster.nodes[0]);
-      await user.call("RPUSH", "{q}wait", "a", "b", "c");
-      const keys = await grow(cluster);
-      assertEquals((await listUnwritable(cluster, cluster.nodes[0])).length, PARTITIONS);
-      assertEquals(await user.call("LMOVE", "{q}wait", "{q}active", "LEFT", "RIGHT"), "a");
-      assertEquals(await user.call("LPOP", "{q}wait"), "b");
-      const kept = await apply(cluster, user, keys);
+Deno.test("with full memory, consumers drain their queue, and each remedy restores writes", async () => {
+  await withIdleCluster(SMALL_MEMORY, async (cluster) => {
+    const user = await RedisUser.connect(cluster, cluster.nodes[0]);
+    let keys = [];
+    for (const [round, [name, apply]] of Object.entries(REMEDIES).entries()) {
+      const [wait, active] = [`{q}wait${round}`, `{q}active${round}`];
+      await user.call("RPUSH", wait, "a", "b", "c");
+      keys.push(...await grow(cluster, Infinity, `${round}-`));
+      assertEquals((await listUnwritable(cluster, cluster.nodes[0])).length, PARTITIONS, name);
+      assertEquals(await user.call("LMOVE", wait, active, "LEFT", "RIGHT"), "a", name);
+      assertEquals(await user.call("LPOP", wait), "b", name);
+      keys = await apply(cluster, user, keys);
       await requireWrites(cluster);
-      await requireKeys(cluster, kept);
-      assertEquals((await grow(cluster, 16, "more")).length, 16);
-    });
+      await requireKeys(cluster, keys);
+      const added = await grow(cluster, PARTITIONS, `more${round}-`);
+      assertEquals(added.length, PARTITIONS, name);
+      keys.push(...added);
+    }
   });
-}
+});
 
 Deno.test("added nodes restore writes where another program has made every disk low", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
-    const keys = await grow(cluster, 40);
+    const keys = await grow(cluster, 16);
     for (const node of cluster.nodes) node.limitSpace(LEADER_DISK_FREE_BYTES_MIN / 4);
     await cluster.run(5000);
     assertEquals((await listUnwritable(cluster, cluster.nodes[0])).length, PARTITIONS);
@@ -101,7 +105,7 @@ Deno.test("added nodes restore writes where another program has made every disk 
 Deno.test("a repair that would fill the survivors waits, and every member says what it needs", async () => {
   const options = { ...SMALL_MEMORY, nodes: 4, deadAfterMs: 5000 };
   await withIdleCluster(options, async (cluster) => {
-    await grow(cluster, 330);
+    await grow(cluster, 165);
     const [lost, ...survivors] = cluster.nodes.toReversed();
     lost.crash();
     await cluster.run(20_000);
@@ -122,8 +126,8 @@ Deno.test("a small disk gets a small share, which shrinks as the data grows, and
   let moveCount = 0;
   const onLog = (_node, _message, { event }) => moveCount += Number(event === "move.started");
   await withIdleCluster({ ...OPTIONS, deadAfterMs: 5000, onLog }, async (cluster) => {
-    await grow(cluster, 320);
-    launch(cluster, "small").limitSpace(LEADER_DISK_FREE_BYTES_MIN + 12 * MiB);
+    await grow(cluster, 80);
+    launch(cluster, "small").limitSpace(LEADER_DISK_FREE_BYTES_MIN + 3 * MiB);
     const settle = async () => {
       await cluster.run(45_000);
       moveCount = 0;
@@ -133,7 +137,7 @@ Deno.test("a small disk gets a small share, which shrinks as the data grows, and
     };
     const before = await settle();
     assert(before > 0 && before < 6, `it has ${before} replicas`);
-    await grow(cluster, 480, "more");
+    await grow(cluster, 120, "more");
     const after = await settle();
     assert(after < before, `it has ${after} replicas, and had ${before}`);
   });

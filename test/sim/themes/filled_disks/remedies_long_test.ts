@@ -15,11 +15,11 @@ const withPowerCuts = (length, scene) =>
 /** The scenes of each behaviour. By default, a fifth of one partition is deleted. */
 const SCENES = {
   "each remedy rescues disks whose partition is larger than the minimum room": withEachRemedy({
-    disksMiB: [4, 4, 4],
+    disksMiB: [3, 3, 3],
   }),
   "each remedy rescues unequal disks, which consumers can drain": [
-    ...withEachRemedy({ disksMiB: [3, 4, 6], partitions: 2, drains: true }),
-    { disksMiB: [3, 4, 6], partitions: 2, drains: true, isTiered: true },
+    ...withEachRemedy({ disksMiB: [2, 2.5, 4], partitions: 2, drains: true }),
+    { disksMiB: [2, 2.5, 4], partitions: 2, drains: true, isTiered: true },
   ],
   "deleting helps, whoever has taken the space and however late it is freed": [
     { disksMiB: [9], foreignPerByte: 4 },
@@ -33,19 +33,19 @@ const SCENES = {
   "a flood does not take the space that cleaning needs": [
     { disksMiB: [7] },
     { disksMiB: [6], partitions: 4 },
-    { disksMiB: [4, 5, 7], partitions: 2 },
-    { disksMiB: [4, 4, 5], partitions: 2, isTiered: true },
+    { disksMiB: [4, 4.5, 6], partitions: 2 },
+    { disksMiB: [2.5, 2.5, 3], partitions: 2, isTiered: true },
   ].map((scene) => ({ ...scene, isFlooded: true })),
   "a restart does not let the data take the space that cleaning needs": [
     { disksMiB: [7], restarts: true },
   ],
-  "nodes without a free byte start, and can be flushed": [[5], [3, 3, 3]].flatMap((disksMiB) =>
+  "nodes without a free byte start, and can be flushed": [[4], [3, 3, 3]].flatMap((disksMiB) =>
     [false, true].map((restarts) => (
       { disksMiB, partitions: 2, remedy: "flush", isHogged: true, restarts }
     ))
   ),
   "a node recovers if it loses power at any disk call of its cleaning": withPowerCuts(30, {
-    disksMiB: [3],
+    disksMiB: [2],
   }),
   "a node without a free byte recovers if it loses power during a flush": withPowerCuts(24, {
     disksMiB: [3],
@@ -63,7 +63,7 @@ const SEEDS = {
 function createSchedule({ disksMiB, partitions = 1, ...rest }) {
   const schedule = drawSchedule(SEED, { theme: "filled-disks" });
   const disksBytes = disksMiB.map((sizeMiB) => sizeMiB * MiB);
-  const filling = { disksBytes, valueBytes: 8192, remedy: "delete", ...rest };
+  const filling = { disksBytes, valueBytes: 16_384, ttlSeconds: 10, remedy: "delete", ...rest };
   return { ...schedule, options: withFilling(schedule.options, partitions, filling) };
 }
 

@@ -21,7 +21,7 @@ const WRITERS = 4;
 const WRITE_PAUSE_MS = 20;
 /** Time for which a full cluster accepts no data. */
 const FULL_MS = 4000;
-/** Lifetime of the keys that expire. It outlasts the growth. */
+/** Default lifetime of the keys that expire. It outlasts any growth. */
 const TTL_SECONDS = 45;
 const REMEDY_MS_MAX = 120_000;
 const POLL_MS = 500;
@@ -43,6 +43,7 @@ class Play {
   readonly #fleet: Fleet;
   readonly #filling: FillingOptions;
   readonly #partitions: number;
+  readonly #ttlSeconds: number;
   /** The acknowledged keys that the remedy must keep. */
   #kept: string[] = [];
   #keyCount = 0;
@@ -51,6 +52,7 @@ class Play {
     this.#fleet = fleet;
     this.#filling = filling!;
     this.#partitions = partitions;
+    this.#ttlSeconds = filling!.ttlSeconds ?? TTL_SECONDS;
   }
 
   fail(invariant: string, message: string): void {
@@ -137,7 +139,7 @@ class Play {
       const keys = numbers.map((number) => `data/${number % PARTS}/${number}`);
       const isFirstPart = (key: string) => key.startsWith("data/0/");
       const query = (key: string) =>
-        remedy === "expire" && isFirstPart(key) ? `?ttl=${TTL_SECONDS}` : "";
+        remedy === "expire" && isFirstPart(key) ? `?ttl=${this.#ttlSeconds}` : "";
       const statuses = await this.#send(keys.map((key) => [`/key/${key}${query(key)}`, init]));
       const accepted = keys.filter((_, i) => statuses[i] === 201);
       this.#kept.push(...accepted.filter((key) => !isFirstPart(key)));
@@ -252,7 +254,7 @@ class Play {
       case "delete":
         return await this.#delete("data/0/");
       case "expire":
-        return await fleet.scheduler.runFor(1000 * TTL_SECONDS);
+        return await fleet.scheduler.runFor(1000 * this.#ttlSeconds);
       case "flush":
         this.#kept = [];
         return await this.#delete("data/");
@@ -311,7 +313,9 @@ class Play {
   async #checkKept(): Promise<void> {
     let unread = this.#kept;
     await this.#await("every key can be read", async () => {
-      const statuses = await this.#send(unread.map((key) => [`/key/${key}`, { method: "HEAD" }]));
+      const statuses = await this.#send(
+        unread.map((key) => [`/key/${key}?raw`, { method: "HEAD" }]),
+      );
       const lost = unread.find((_, i) => statuses[i] === 404);
       if (lost !== undefined) throw new Violation("no acknowledged write is lost", lost);
       unread = unread.filter((_, i) => statuses[i] !== 200);

@@ -21,6 +21,8 @@ export interface FillingOptions {
   readonly foreignPerByte?: number;
   readonly valueBytes: number;
   readonly remedy: Remedy;
+  /** Lifetime of the keys that expire, which must outlast the growth. */
+  readonly ttlSeconds?: number;
   /** Whether the writers never pause. */
   readonly isFlooded?: boolean;
   readonly isTiered?: boolean;

@@ -50,7 +50,9 @@ Deno.test("near the room for a snapshot, consumers go on unless they store large
 
     await leave(100);
     assertMatch(await finish("SET", `${a}late`, RESULT), /disk is almost full/);
-    assertEquals(await user.call("LMOVE", `${a}wait`, `${b}active`, "LEFT", "RIGHT"), JOB);
+    for (let i = 0; i < 6; i++) {
+      assertEquals(await user.call("LMOVE", `${a}wait`, `${b}active`, "LEFT", "RIGHT"), JOB);
+    }
 
     await leave(70);
     for (const round of ["before a restart", "after it"]) {
@@ -58,6 +60,7 @@ Deno.test("near the room for a snapshot, consumers go on unless they store large
         assertMatch(await finish("SET", key, RESULT), /disk is almost full/);
         assertMatch(await finish("HSET", key, "result", RESULT), /disk is almost full/);
         assertEquals(await finish("SET", key, "done"), "1,OK");
+        assertEquals(await user.call("LMOVE", `${a}wait`, `${key} active`, "LEFT", "RIGHT"), JOB);
       }
       for (let i = 0; i < 6; i++) {
         assertEquals(await user.call("LMOVE", `${a}wait`, `${a}active`, "LEFT", "RIGHT"), JOB);

@@ -64,6 +64,22 @@ Deno.test("a node that works briefly in a crash loop is replaced, and gets nothi
   });
 });
 
+Deno.test("a dead voter is replaced with the vote of a node in a crash loop", async () => {
+  await withIdleCluster({ ...OPTIONS, nodes: 5, partitions: 1 }, async (cluster) => {
+    const [looping, lost] = cluster.nodes.filter(({ name, process }) =>
+      listVoters(cluster)[1].includes(name) && !process.running.node.hosting.meta().replica.isLeader
+    );
+    for (let cycle = 0; listVoters(cluster)[1].includes(lost.name); cycle++) {
+      assert(cycle < 10, "the repair must not wait for the end of the loop");
+      looping.crash();
+      if (cycle === 3) lost.crash();
+      await cluster.run(5000);
+      looping.start();
+      await cluster.run(3000);
+    }
+  });
+});
+
 Deno.test("a node that always crashes before it has answered the leader is replaced", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     const [victim] = pickVictim(cluster);

@@ -93,12 +93,10 @@ export class MemberDisks {
 
   /** Returns whether this leader or a needed voter has only just the room for its snapshot. */
   isAboutToLoseDebt(partition: PartitionId): boolean {
-    const { nodeId: own, topology, wal: { space: { roomState, thresholds } } } = this.#deps;
+    const { topology, wal: { space: { roomState, thresholds } } } = this.#deps;
     if (roomState === "critical") return true;
     return this.findNeededState(partition) !== "ok" && topology.map.partitions[partition].replicas
-      .some(({ nodeId }) =>
-        nodeId !== own && thresholds.tellsCriticalDebt(this.#findRoomBytes(nodeId))
-      );
+      .some(({ nodeId }) => thresholds.tellsCriticalDebt(this.#findRoomBytes(nodeId)));
   }
 
   /** Returns whether a follower lacks committed entries. On a critical disk, it accepts no more. */

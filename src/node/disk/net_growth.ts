@@ -15,12 +15,11 @@ export function addsData(command: Command, store: Store, isStrict: boolean): boo
   const measureBytes = (operation: TxnOperation) => {
     const bytes = measureGrowthBytes(operation, store);
     if (bytes <= 0) return bytes;
-    const type = "contentType" in operation ? operation.contentType : "";
-    if (!isCollectionType(type)) return discountClaim(bytes);
+    const isCollection = "contentType" in operation && isCollectionType(operation.contentType);
+    if (!isCollection) return discountClaim(bytes);
     if (!isStrict) return 0;
-    if (operation.kind === "edit") return bytes;
-    // The jobs in progress need a place, and an inline collection is small. A hash holds a result.
-    return type === "application/x-redis-hash+json" ? discountClaim(bytes) : 0;
+    // An inline collection is JSON, whose escapes can double a member's size.
+    return operation.kind === "edit" ? bytes : discountClaim(bytes / 2);
   };
   return txn.kind === "txn" &&
     [txn.then, txn.else].some((all) => all.reduce((sum, one) => sum + measureBytes(one), 0) > 0);

@@ -60,7 +60,6 @@ Deno.test("near the room for a snapshot, consumers go on unless they store large
         assertMatch(await finish("SET", key, RESULT), /disk is almost full/);
         assertMatch(await finish("HSET", key, "result", RESULT), /disk is almost full/);
         assertEquals(await finish("SET", key, "done"), "1,OK");
-        assertEquals(await user.call("LMOVE", `${a}wait`, `${key} active`, "LEFT", "RIGHT"), JOB);
       }
       for (let i = 0; i < 6; i++) {
         assertEquals(await user.call("LMOVE", `${a}wait`, `${a}active`, "LEFT", "RIGHT"), JOB);

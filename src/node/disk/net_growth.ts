@@ -1,14 +1,18 @@
 // Estimates the net growth of a consumer's write, to tell a result from a queue's bookkeeping. One
-// write may serve many jobs, so each of its keys and items may grow by the size of a claim.
+// write may serve many jobs, so each of its keys may grow by the size of a claim.
 
 import { CLAIM_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { EditCursor } from "../../store/collections/edits.ts";
 import { type Command, isCollectionType, type Store, storedLength } from "../../store/mod.ts";
 import type { EditOperation, Key, TxnOperation } from "../../store/types.ts";
 
+/** Size of a job's ID or event. One write may add any number of such items. */
+const EVENT_BYTES = 128;
+
 /**
- * Returns whether a transaction stores more than it deletes, apart from claims. A job that enters a
- * collection often leaves another partition, so that growth counts only if `isStrict`.
+ * Returns whether a transaction stores more than it deletes, apart from claims. Uncertain growth
+ * of a collection counts only if `isStrict`: a job may come from another partition, and the JSON of
+ * an inline collection may double its size.
  */
 export function addsData(command: Command, store: Store, isStrict: boolean): boolean {
   const txn = command.kind === "prepare" ? command.txn : command;
@@ -16,17 +20,13 @@ export function addsData(command: Command, store: Store, isStrict: boolean): boo
     const bytes = measureGrowthBytes(operation, store);
     if (bytes <= 0) return bytes;
     const isCollection = "contentType" in operation && isCollectionType(operation.contentType);
-    if (!isCollection) return discountClaim(bytes);
-    if (!isStrict) return 0;
-    // An inline collection is JSON, whose escapes can double a member's size.
-    return operation.kind === "edit" ? bytes : discountClaim(bytes / 2);
+    const isInline = isCollection && operation.kind !== "edit";
+    const isUncertain = isInline || isCollection && command.kind === "prepare";
+    if (isUncertain && !isStrict) return 0;
+    return Math.max(0, (isInline ? bytes / 2 : bytes) - CLAIM_SIZE_BYTES_MAX);
   };
   return txn.kind === "txn" &&
     [txn.then, txn.else].some((all) => all.reduce((sum, one) => sum + measureBytes(one), 0) > 0);
-}
-
-function discountClaim(sizeBytes: number): number {
-  return Math.max(0, sizeBytes - CLAIM_SIZE_BYTES_MAX);
 }
 
 function measureGrowthBytes(operation: TxnOperation, store: Store): number {
@@ -65,12 +65,13 @@ function measureEditBytes({ edits, isNew, key }: EditOperation, store: Store): n
   let bytes = isNew ? -store.measureValue(key) : 0;
   for (const edit = new EditCursor(edits); edit.next();) {
     const list = edit.list === 0 ? store.lists(key)?.[0] : undefined;
-    if (edit.removed > 0 && edit.place >= 0 && list !== undefined && edit.place < list.size) {
-      const { at, end } = list.at(edit.place);
-      bytes -= edit.removed * (end - at);
+    const endPlace = Math.min(edit.place + edit.removed, list?.size ?? 0);
+    for (let place = Math.max(0, edit.place); place < endPlace; place++) {
+      const { at, end } = list!.at(place);
+      bytes -= end - at;
     }
     for (let i = 0; i < edit.inserted && edit.nextItem(); i++) {
-      if (edit.list === 0) bytes += discountClaim(edit.end - edit.at);
+      if (edit.list === 0) bytes += Math.max(0, edit.end - edit.at - EVENT_BYTES);
     }
   }
   return bytes;

@@ -50,6 +50,8 @@ Deno.test("near the room for a snapshot, consumers go on unless they store large
 
     await leave(100);
     assertMatch(await finish("SET", `${a}late`, RESULT), /disk is almost full/);
+    const rows = RESULT.match(/.{500}/g);
+    assertMatch(await finish("RPUSH", `${a}wait`, ...rows), /disk is almost full/);
     for (let i = 0; i < 6; i++) {
       assertEquals(await user.call("LMOVE", `${a}wait`, `${b}active`, "LEFT", "RIGHT"), JOB);
     }

@@ -33,8 +33,9 @@ function measureGrowthBytes(operation: TxnOperation, store: Store): number {
   switch (operation.kind) {
     case "delete":
       return -measureKeyBytes(operation.key, store);
-    case "put":
     case "putStamped":
+      return storedLength(operation.value);
+    case "put":
       return storedLength(operation.value) - measureKeyBytes(operation.key, store);
     case "append":
       return operation.bytes.length;

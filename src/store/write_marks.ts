@@ -21,10 +21,6 @@ export const MARKS: Codec<readonly WriteMark[]> = list<WriteMark>("write marks",
   read: (reader) => reader.latin1(reader.u8()),
 });
 
-export function isNamed(idempotency: Idempotency | undefined): boolean {
-  return idempotency?.kind === "key" && idempotency.isNamed === true;
-}
-
 /** Returns the marks that a command has set with its `result`, or else all that it may set. */
 export function listWriteMarks(
   idempotency: Idempotency,

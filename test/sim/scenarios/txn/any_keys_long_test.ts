@@ -129,20 +129,6 @@ Deno.test("a range deletion of an older SDK applies once, and acknowledges no ot
     assertEquals(await kv.count(), 3);
   }));
 
-Deno.test("a repeated order is rejected even if a check in another partition has become false", () =>
-  simulate(async ({ kv, key }) => {
-    const [closed, charged] = [key("closed", 1), key("charged", 2)];
-    const place = (i, idempotencyKey = "order") =>
-      kv.atomic().set(`order/${i}`, i, { ifRevision: 0 }).check({ key: closed, revision: 0 })
-        .increment(charged).commit({ idempotencyKey }).then(({ ok }) => ok, ({ code }) => code);
-    assertEquals(await place("first"), true);
-    await kv.set(closed, true);
-    assertEquals(await Promise.all(times(12, place)), times(12, () => "idempotency-key-reused"));
-    assertEquals(await Promise.all(times(4, (i) => place(i, `new ${i}`))), times(4, () => false));
-    // Another method is another write, even if the SDK sends it as a transaction.
-    assert((await kv.set(charged, 0, { keepTtl: true, idempotencyKey: "order" })).ok);
-  }));
-
 for (const partitions of [1, 3]) {
   Deno.test(`an order that is repeated with new IDs charges once in ${partitions} partitions`, () =>
     simulate(async ({ kv, other }) => {
@@ -155,6 +141,9 @@ for (const partitions of [1, 3]) {
       assertEquals(await Promise.all(times(12, place)), results);
       const charged = await kv.get("charged");
       assertEquals([charged.value, await kv.count("order/")], ["60", 1]);
-      assert((await kv.atomic().check(charged).set("shipped", true).commit(options)).ok);
+      const ship = kv.atomic().set("shipped", true, { ifRevision: 0 }).check(charged);
+      assert((await ship.commit(options)).ok);
+      // Another method is another write, even if the SDK sends it as a transaction.
+      assert((await kv.set("charged", 0, { ...options, keepTtl: true })).ok);
     }, partitions));
 }

@@ -78,6 +78,29 @@ Deno.test("a client may send a whole pipeline before it reads, and is disconnect
     assertLess(await measureMs(() => assertRejects(() => send(4000))), 4000);
   }));
 
+Deno.test("an upload survives a system that is slow to accept its few replies", () =>
+  withRedisCluster({ nodes: 1, partitions: 1, memoryMaxBytes: 64 << 20 }, async (scene) => {
+    const { network, scheduler } = scene.cluster;
+    network.options.splitChance = 0;
+    const socket = await network.forNode(new Incarnation(scheduler, "batch")).dial("n0:90", 1000);
+    const sockets = Object.getPrototypeOf(socket);
+    const { write } = sockets;
+    using restore = new DisposableStack();
+    restore.defer(() => sockets.write = write);
+    // A kernel without memory for sockets blocks even the first write.
+    sockets.write = async function (bytes) {
+      if (bytes[0] === "+".charCodeAt(0)) await sleep(4000);
+      return await write.call(this, bytes);
+    };
+    const encode = (...words) => new TextEncoder().encode(encodeRequest(words));
+    await socket.write(encode("PING"));
+    let count;
+    socket.read(new Uint8Array(1)).then((read) => count = read, () => count = null);
+    const upload = encode("SISMEMBER", "set", "v".repeat(50_000));
+    while (count === undefined) await socket.write(upload);
+    assertEquals(count, 1);
+  }));
+
 Deno.test("a full node gives each pipelined write its own reply, and a delete lets no other in", () =>
   withRedisCluster(
     { nodes: 3, partitions: 1, memoryMaxBytes: 4 << 20 },

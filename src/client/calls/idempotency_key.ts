@@ -28,9 +28,8 @@ export function applyIdempotencyKey(
     const sizeBytesMax = IDEMPOTENCY_KEY_LENGTH_MAX * 3 / 4;
     throw new RangeError(`idempotencyKey must have at most ${sizeBytesMax} bytes: use its hash`);
   }
-  const header = `${encoded}.${hashText(`${method} ${route} ${key}`)}${
-    request.marksKeys ? ";keys" : ""
-  }`;
+  const suffix = request.marksKeys ? ";keys" : "";
+  const header = `${encoded}.${hashText(`${method} ${route} ${key}`)}${suffix}`;
   return { ...request, kind: "keyed", headers: { ...request.headers, "idempotency-key": header } };
 }
 

@@ -75,7 +75,7 @@ class Play {
     // A restart must not let the data take the space that cleaning needs.
     if (restarts && !isHogged) await this.#grow();
     this.#armPowerCut();
-    if (isHogged && this.#filling.isTiered) this.#freeSpaceLater();
+    if (isHogged && (this.#filling.isTiered || this.#filling.commitMs)) this.#freeSpaceLater();
     await this.#applyRemedy();
     await this.#await("every partition accepts writes", () => this.#areWritable());
     for (const node of fleet.running) node.onDiskCall = undefined;
@@ -210,7 +210,7 @@ class Play {
     }
   }
 
-  /** Lets an operator free space. The other program may have taken a tiered node's ballast too. */
+  /** Lets an operator free space. With tiering or late frees, the ballast may be taken too. */
   #freeSpaceLater(): void {
     const { running, scheduler } = this.#fleet;
     scheduler.schedule(REMEDY_MS_MAX / 4, () => {
@@ -227,7 +227,7 @@ class Play {
 
   async #restartAll(): Promise<void> {
     const { running, scheduler } = this.#fleet;
-    if (this.#filling.isShared || this.#filling.foreignPerByte) this.#settleDeletions();
+    this.#settleDeletions();
     for (const node of running) node.powerCut(false);
     for (const node of running) scheduler.schedule(RESTART_MS, () => node.start());
     await this.#await("all nodes have restarted", () => this.#areReady());

@@ -7,6 +7,7 @@
 // a set are adjacent.
 
 import type { KeyRange } from "./key_ranges.ts";
+import { Feature } from "./levels.ts";
 import { hashTag } from "./slot.ts";
 
 /** Key of the shared set, and prefix of all other keys of libraries. */
@@ -15,6 +16,15 @@ export const LIBRARIES_RANGE = { start: LIBRARIES_KEY, end: `${LIBRARIES_KEY}0` 
 
 export function isLibraryKey(key: string): boolean {
   return key >= LIBRARIES_RANGE.start && key < LIBRARIES_RANGE.end;
+}
+
+/**
+ * Returns whether the key is a function library that a deletion passes over, because its range
+ * starts before the libraries (invariant: libraries-by-owner). Such a deletion never stops among
+ * them, so `start` may also be the key at which it resumes.
+ */
+export function isSparedLibrary(start: string, key: string, level: number): boolean {
+  return level >= Feature.libraryRecords && isLibraryKey(key) && !isLibraryKey(start);
 }
 
 /** Returns the key of the set to which a record belongs, if it belongs to one. */

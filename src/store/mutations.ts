@@ -3,11 +3,12 @@
 
 import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
+import { isSparedLibrary } from "../base/library_keys.ts";
 import type { Touched } from "./commands/operation.ts";
 import { isLiveAt } from "./comparisons.ts";
 import { isLagging, noteDueTime, protectExpiry } from "./clock_lag.ts";
 import { isPinned } from "./lease_pins.ts";
-import { isAhead, isLocked, isSpared } from "./range_deletions.ts";
+import { isAhead, isLocked } from "./range_deletions.ts";
 import type { RecordAddress } from "./records/record_heap.ts";
 import type { Removal } from "./records/record_page.ts";
 import type { StoredRecord } from "./records/records.ts";
@@ -38,7 +39,7 @@ export function removeDoomed(state: PartitionState, accesses: readonly Touched[]
     const record = isRange ? undefined : records.get(key);
     if (record === undefined || !isLiveAt(record, state.timeMs)) continue;
     const id = clearings.unfinished.find((one) =>
-      record.revision < one.id && isAhead(one, key) && !isSpared(one, key, level)
+      record.revision < one.id && isAhead(one, key) && !isSparedLibrary(one.next, key, level)
     )?.id;
     // A lock on a range or from a lower level can cover a doomed key, which a step then removes.
     if (id === undefined || isLocked(locks, key, level)) continue;

@@ -13,8 +13,8 @@
 //   deletion admits no transaction that could bring data in from another range or partition.
 
 import type { Revision } from "../base/ids.ts";
-import { Feature, Level } from "../base/levels.ts";
-import { isLibraryKey, LIBRARIES_RANGE } from "../base/library_keys.ts";
+import { Level } from "../base/levels.ts";
+import { isSparedLibrary, LIBRARIES_RANGE } from "../base/library_keys.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../base/limits.ts";
 import type { Touched } from "./commands/operation.ts";
 import { isLiveAt } from "./comparisons.ts";
@@ -112,15 +112,6 @@ export function isAhead({ next, end }: RangeDeletion, key: Key): boolean {
 }
 
 /**
- * Returns whether the key is a function library that the deletion passes over, because its range
- * starts before the libraries (invariant: libraries-by-owner). Such a deletion never stops among
- * them, so `next` tells where it has started.
- */
-export function isSpared({ next }: Pick<RangeDeletion, "next">, key: Key, level: number): boolean {
-  return level >= Feature.libraryRecords && isLibraryKey(key) && !isLibraryKey(next);
-}
-
-/**
  * Returns the keys that a transaction must not write yet, because they lie in the range of a held
  * deletion, and the transaction also uses another range or, if it `isPart`, another partition.
  */
@@ -190,7 +181,7 @@ export function planDeletionStep(
   let examined = 0;
   for (const record of records.range(next, end === "" ? undefined : end)) {
     if (examined === limit) break;
-    if (isSpared(deletion, record.key, level)) {
+    if (isSparedLibrary(deletion.next, record.key, level)) {
       const goesOn = isAhead(deletion, LIBRARIES_RANGE.end);
       return { doomed: victims, next: goesOn ? LIBRARIES_RANGE.end : undefined };
     }

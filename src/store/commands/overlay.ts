@@ -4,12 +4,12 @@
 
 import type { Revision } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
+import { isSparedLibrary } from "../../base/library_keys.ts";
 import { ColdRecord, holdsCollection } from "../cold/cold_record.ts";
 import { type Lease, Leases } from "../leases.ts";
 import type { ListsChange } from "../collections/change.ts";
 import type { CollectionVersion } from "../collections/documents.ts";
 import { CountedLists, type Lists } from "../collections/edits.ts";
-import { isSpared } from "../range_deletions.ts";
 import { plainRecord } from "../records/record_page.ts";
 import type { EventDetails } from "../records/records.ts";
 import { compareKeys } from "../tree.ts";
@@ -339,7 +339,7 @@ export class Overlay {
    * if they exceed `limit`, or if `maySkip`, which it calls for each other record, returns false.
    */
   range(start: Key, end: Key, limit: number, maySkip: () => boolean): RecordView[] | LimitError {
-    const spares = (key: Key) => isSpared({ next: start }, key, this.level);
+    const spares = (key: Key) => isSparedLibrary(start, key, this.level);
     const found: RecordView[] = [];
     for (const [key, record] of this.#written) {
       if (record !== undefined && key >= start && key < end && !spares(key)) found.push(record);

@@ -113,7 +113,7 @@ Deno.test("txn runs the then or the else branch", async () => {
   assertEquals(other.code, 4);
   assertMatch(other.out, /^else branch ran at revision \d+\nOPERATION +RESULT\nget +1 \(revision/);
   assertEquals((await kv(["txn"], { stdin: "{" })).code, 2);
-  const crossing = JSON.stringify({ then: [{ op: "deleteRange", start: "a", end: "d" }] });
+  const crossing = JSON.stringify({ if: [{ prefix: "a", exists: true }], then: [] });
   const cross = await kv(["txn"], { stdin: crossing });
   assertEquals(cross.code, 1);
   assertMatch(cross.err, /cross-partition/);

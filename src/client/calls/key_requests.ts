@@ -20,6 +20,7 @@ export function readRequest(routing: Routing, key: Key, options: ReadOptions): C
     partition: routing.partitionOf(latin1),
     key: latin1,
     kind: options.consistency === "stale" ? "stale" : "read",
+    maySpread: true,
   };
 }
 

@@ -11,7 +11,7 @@ import type { Member } from "../types.ts";
 /** Fields of `GET /cluster` that routing uses. */
 export type ClusterDocument = Pick<
   ClusterView,
-  "clusterId" | "epoch" | "featureLevel" | "cutOff" | "members" | "routing"
+  "clusterId" | "epoch" | "featureLevel" | "cutOff" | "leaderPlacement" | "members" | "routing"
 >;
 
 /** Placeholder partition that is used until the first map arrives. */
@@ -19,12 +19,14 @@ export const UNKNOWN_PARTITION = 0;
 
 interface PartitionRoute {
   readonly replicas: readonly PooledNode[];
+  /** The replicas in an order that all partitions share. Empty unless the leaders are gathered. */
+  readonly readOrder: readonly PooledNode[];
   leader: PooledNode | undefined;
   /** Node ID of the last leader that was taken from a map. */
   listedLeader?: string | undefined;
 }
 
-const NO_ROUTE: PartitionRoute = { replicas: [], leader: undefined };
+const NO_ROUTE: PartitionRoute = { replicas: [], readOrder: [], leader: undefined };
 
 export class Routing {
   readonly #pool: NodePool;
@@ -77,6 +79,13 @@ export class Routing {
 
   leaderOf(partition: number): PooledNode | undefined {
     return (this.#routes.get(partition) ?? NO_ROUTE).leader;
+  }
+
+  /** Returns the partition's replica in a round robin, which comes to the leader last. */
+  findReader(partition: number): PooledNode | undefined {
+    const { readOrder, leader } = this.#routes.get(partition) ?? NO_ROUTE;
+    if (readOrder.length === 0 || leader === undefined) return undefined;
+    return readOrder[(readOrder.indexOf(leader) + partition) % readOrder.length];
   }
 
   /** Records a partition's leader, or forgets it if `leader` is undefined. */
@@ -133,10 +142,13 @@ export class Routing {
     this.#pool.setMembers(core, document.clusterId, readers);
     const routes = new Map<number, PartitionRoute>();
     const partitionOfSlot = new Uint16Array(SLOT_COUNT);
+    const isGathered = document.leaderPlacement?.placement === "gathered" &&
+      document.routing.length > 1;
     for (const { partition, slots, replicas, leader } of document.routing) {
       for (const [start, end] of slots) partitionOfSlot.fill(partition, start, end);
       routes.set(partition, {
         replicas: replicas.map(nodeOf).filter((node) => node !== undefined),
+        readOrder: isGathered ? replicas.toSorted().flatMap((one) => nodeOf(one) ?? []) : [],
         leader: nodeOf(leader) ?? this.leaderOf(partition),
         listedLeader: leader,
       });

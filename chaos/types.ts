@@ -309,6 +309,8 @@ export interface Membership {
   settled(timeoutMs: number): Promise<void>;
   /** Drains a member, waits until it has no replicas, and reactivates it. */
   drain(member: SystemNode, timeoutMs: number): Promise<void>;
+  /** Gathers the leaders if they are spread, and otherwise spreads them. */
+  switchLeaderPlacement?(): Promise<void>;
   /** Transfers the leadership of a random partition, and reports whether the leader changed. */
   transfer(random: Random): Promise<FaultEffect>;
   /** Moves a random replica to another node, and reports whether that node got a replica. */

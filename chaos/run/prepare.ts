@@ -175,6 +175,8 @@ export async function prepare(
   const startMs = await startSystem(log, system, variant);
   if (log.interrupted()) return undefined;
   const nemeses = selectNemeses(log.options, system);
+  // The runs of a series have consecutive seeds, and so take turns with both placements.
+  if (seed % 2 === 1) await system.membership?.switchLeaderPlacement?.();
 
   log.phase = "probing the API";
   const hasChosen = onOffers !== undefined && await offerFeatures(log, system, onOffers);

@@ -22,6 +22,7 @@ export interface ClusterView {
     readonly replicas: readonly { readonly nodeId: string; readonly role: string }[];
   }[];
   readonly moves?: readonly unknown[];
+  readonly leaderPlacement?: { readonly placement: string };
 }
 
 /** Fetches `GET /cluster`. Rejects if the node does not respond. */

@@ -139,6 +139,12 @@ export class PontoonMembership implements Membership {
     await change("activate");
   }
 
+  async switchLeaderPlacement(): Promise<void> {
+    const before = (await this.#anyView([]))?.leaderPlacement?.placement;
+    const placement = before === "gathered" ? "spread" : "gathered";
+    await this.#postToAnyNode("/cluster/leaders", { placement });
+  }
+
   async transfer(random: Random): Promise<FaultEffect> {
     const view = await this.#anyView([]);
     const partition = view && pick(random, view.partitions);

@@ -6,7 +6,6 @@
 //
 //   deno task bench failover [ROUNDS [FAULT]]
 
-import { connect } from "../../src/client/mod.ts";
 import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { median } from "./support/measure.ts";
@@ -110,10 +109,6 @@ await using cluster = TestCluster.start({ nodes: 3, flags: LOG });
 await using relayed = await startProxiedCluster({ flags: LOG });
 await using gathered = TestCluster.start({ nodes: 3, partitions: 8, flags: LOG });
 await gathered.ready();
-const kv = await connect([`http://${gathered.nodes[0].http}`]);
-await kv.admin.setLeaderPlacement("gathered");
-await kv.close();
-await sleep(2000);
 const KILL_GATHERED: Omit<Fault, "barMs"> = {
   cluster: gathered,
   inject: (leader) => leader.process!.kill("SIGKILL"),

@@ -68,6 +68,14 @@ export function findIdleMembers({ members, routing, leaderPlacement }: Leadershi
   return candidates.filter(({ nodeId }) => !leaders.has(nodeId)).map(({ name }) => name).sort();
 }
 
+/** Returns the name of the member, among several, at which all leaders are gathered. */
+export function findSoleLeader(
+  { members, routing, leaderPlacement }: Leadership,
+): string | undefined {
+  if (leaderPlacement?.placement !== "gathered" || members.length === 1) return undefined;
+  return members.find(({ nodeId }) => routing.every(({ leader }) => leader === nodeId))?.name;
+}
+
 /** Advice for a cluster that has idle members. */
 export const MORE_PARTITIONS_ADVICE =
   "To spread the load further, migrate to a cluster with more partitions.";

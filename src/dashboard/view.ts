@@ -172,6 +172,8 @@ export interface DashboardView {
   readonly tolerance?: ToleranceView;
   /** Names of the members that lead nothing because there are too few partitions. */
   readonly idleMembers?: readonly string[];
+  /** The name of the member at which all leaders are gathered. */
+  readonly soleLeader?: string | undefined;
   /**
    * The cache rules. Omitted if there are none, or if the reader's token is limited to prefixes.
    */

@@ -7,7 +7,15 @@
 
 import type { NodeId } from "../base/ids.ts";
 import { MEMBERS_MAX, PARTITIONS_MAX } from "../base/limits.ts";
-import { array, checked, integer, object, PartitionFormatError } from "./strict_json.ts";
+import {
+  array,
+  checked,
+  integer,
+  object,
+  oneOf,
+  optional,
+  PartitionFormatError,
+} from "./strict_json.ts";
 import {
   type ClusterMap,
   GENESIS_INDEX,
@@ -33,6 +41,8 @@ export interface Genesis {
   readonly replication: number;
   /** Number of data partitions, from 1 to `PARTITIONS_MAX`. It never changes. */
   readonly partitionCount: number;
+  /** The map's field of this name, from `Feature.gatheredByDefault`. */
+  readonly gathersWhileSmall?: true | undefined;
   readonly members: readonly GenesisMember[];
 }
 
@@ -42,6 +52,7 @@ const GENESIS = object<Omit<Genesis, "level">>({
   clusterId: ID,
   replication: integer(1, REPLICATION_MAX),
   partitionCount: integer(1, PARTITIONS_MAX),
+  gathersWhileSmall: optional(oneOf(true)),
   members: checked(array(MEMBER, MEMBERS_MAX), (members) => {
     if (members.length === 0) return "at least one member is required";
     return members.some(({ role }) => role !== undefined)
@@ -91,6 +102,7 @@ export function initialMap(genesis: Genesis): ClusterMap {
     epoch: GENESIS_INDEX,
     level: genesis.level,
     replication: genesis.replication,
+    ...genesis.gathersWhileSmall && { gathersWhileSmall: true },
     members,
     partitions,
   };

@@ -63,6 +63,16 @@ Deno.test("the status names idle members only if there are any, and needs a map"
     [undefined, [], "unavailable"],
   ]));
 
+Deno.test("the status names the node of gathered leaders, and calls no other node idle", async () => {
+  const view = { members: MEMBERS, routing: [{ leader: "b" }, { leader: "b" }] };
+  const { body } = await summarize(get(routes.status, {
+    tolerance: () => Promise.resolve({}),
+    caches: () => [],
+    cluster: () => ({ ...view, leaderPlacement: { placement: "gathered" } }),
+  }));
+  assertEquals(body, { soleLeader: "n2" });
+});
+
 Deno.test("a token without the role read gets the routing, but no statistics", () => {
   const view = { routing: [1], members: [{ name: "n1", load: 1 }], partitions: [1], tiering: {} };
   return assertRows(

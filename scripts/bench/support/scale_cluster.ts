@@ -3,12 +3,14 @@
 import type { ClusterView } from "../../../src/node/service.ts";
 import { clusterView, TestCluster, type TestNode } from "../../support/cluster.ts";
 import { until } from "../../support/wait.ts";
+import { fixLeaders } from "../runner/systems.ts";
 
 /** Starts three nodes and waits until leadership is balanced. */
 export async function startEven(partitions: number): Promise<TestCluster> {
   // The growth benchmark reads info-level messages from the logs.
   const cluster = TestCluster.start({ nodes: 3, partitions, flags: ["--log-level", "info"] });
   await cluster.ready(60_000);
+  await fixLeaders(`http://${cluster.nodes[0].http}/cluster`, "spread");
   await until("leaders are balanced", 60_000, async () => {
     const counts = await leaderCounts(cluster.nodes[0]);
     return Math.max(...counts) - Math.min(...counts) <= (partitions < 3 ? 1 : 2);

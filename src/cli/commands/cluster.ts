@@ -76,7 +76,7 @@ export function addClusterCommands(program: Command, run: Run): void {
   program.command("leaders").argument("[placement]", "auto, gathered or spread", parsePlacement)
     .summary("show or set the leader placement")
     .description(
-      "Shows whether leaders are gathered or spread, and why. `gathered` and `spread` fix the placement, and `auto`, the default, means `spread`.",
+      "Shows whether leaders are gathered or spread, and why. `gathered` and `spread` fix the placement. With `auto`, the default, a cluster that was created at feature level 29 or later gathers them while every voting node stores every partition.",
     )
     .action(run(leaders));
   addCacheCommand(program, run);

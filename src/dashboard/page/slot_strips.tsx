@@ -165,6 +165,11 @@ export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) 
             </div>
           );
         })}
+        {view.soleLeader === undefined ? null : (
+          <p class="under">
+            {view.soleLeader} leads every partition, as intended: the leaders are gathered.
+          </p>
+        )}
         {orphans.length === 0 ? null : (
           <p class="under bad">
             {number(slotCount(orphans))} slots have no leader: requests for their keys wait.

@@ -4,7 +4,7 @@
 import { type CacheRule, toCacheRuleViews } from "../../base/cache_rules.ts";
 import { isReplaced } from "../../base/roles.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
-import { findIdleMembers } from "../../base/load_view.ts";
+import { findIdleMembers, findSoleLeader } from "../../base/load_view.ts";
 import type {
   DashboardView,
   EventRow,
@@ -86,6 +86,7 @@ export function composeView(parts: ViewInputs): DashboardView {
     })),
     ...(parts.tolerance === undefined ? {} : { tolerance: parts.tolerance }),
     idleMembers: findIdleMembers(cluster),
+    soleLeader: findSoleLeader(cluster),
     ...parts.caches?.length ? { caches: toCacheRuleViews(parts.caches) } : {},
     partitions,
     moves: cluster.moves

@@ -130,7 +130,7 @@ export const LevelSchema = z.strictObject({
 }).openapi("LevelChange");
 
 const PlacementSettingSchema = z.enum(["auto", "gathered", "spread"]).describe(
-  "`gathered` gives the partitions of a replica set one leader, which suits cross-partition transactions. `spread` gives every node its share. `auto` means `spread`.",
+  "`gathered` gives the partitions of a replica set one leader. `spread` gives every node its share. With `auto`, a cluster that was created at feature level 29 or later gathers its leaders while every voting node stores every partition.",
 );
 
 export const PlacementSchema = z.strictObject({ placement: PlacementSettingSchema })
@@ -236,6 +236,7 @@ export const StatusSchema = z.object({
     .optional().describe(
       "The number of data partitions with fewer voters on living members than the replication factor, and the fewest such voters.",
     ),
+  soleLeader: z.string().optional().describe("The member at which all leaders are gathered."),
   idleMembers: z.array(z.string()).optional().describe(
     "Members that lead nothing because there are too few partitions.",
   ),

@@ -100,6 +100,8 @@ function describePlacement(map: ClusterMap): LeaderPlacementView {
     ? `gathering needs feature level ${Level.Reservations}`
     : setting !== "auto"
     ? "fixed by the setting"
+    : map.gathersWhileSmall
+    ? `${placement === "gathered" ? "every" : "not every"} voting node stores every partition`
     : placement === "gathered"
     ? "cross-partition transactions dominate"
     : "the default";

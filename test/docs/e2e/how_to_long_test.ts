@@ -57,15 +57,11 @@ class Machines {
 
 const awaitReady = (http: string) => until(`${http} is ready`, READY_MS_MAX, () => isReady(http));
 
-/** Waits until a new cluster has balanced its leaders. No node is safe to stop during a transfer. */
-const awaitBalance = (http: string) =>
-  until("the leaders are balanced", READY_MS_MAX, async () => {
-    const view = await clusterView(http);
-    if (!view?.routing.every(({ leader }) => leader)) return false;
-    const counts = view.members.map(({ name }) =>
-      view.routing.filter(({ leader }) => leader === name).length
-    );
-    return Math.max(...counts) - Math.min(...counts) <= 1;
+/** Waits until a new cluster has gathered its leaders. No node is safe to stop during a transfer. */
+const awaitLeaders = (http: string) =>
+  until("the leaders are gathered", READY_MS_MAX, async () => {
+    const routing = (await clusterView(http))?.routing;
+    return routing?.every(({ leader }) => leader && leader === routing[0].leader);
   });
 
 /** The pages whose first command needs more than a running cluster. */
@@ -145,7 +141,7 @@ Deno.test("the first command of every other how-to page works on a local cluster
   const staged = Object.keys(SCENES).flatMap((pages) => pages.split(" "));
   await using terminal = new Terminal();
   await run(terminal, "deno task cluster");
-  await awaitBalance(terminal.address);
+  await awaitLeaders(terminal.address);
   for (const { name: file } of Deno.readDirSync(new URL(`../../../${FOLDER}`, import.meta.url))) {
     const name = file.replace(/\.md$/, "");
     const command = first(name);

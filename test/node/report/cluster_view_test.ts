@@ -82,6 +82,12 @@ Deno.test("the leader placement states its reason", () => {
       "auto",
       "cross-partition transactions dominate",
     ],
+    [
+      { gathersWhileSmall: true, leaderPlacement: "spread" },
+      "spread",
+      "spread",
+      "fixed by the setting",
+    ],
     [{ leaderPlacement: "gathered" }, "gathered", "gathered", "fixed by the setting"],
   ];
   for (const [changes, placement, setting, reason] of rows) {

@@ -25,7 +25,7 @@
 //   may belong to a machine that does not exist yet. An address that rejects the handshake does.
 
 import { hexFromBytes, utf8Bytes } from "../../../base/bytes.ts";
-import { Level } from "../../../base/levels.ts";
+import { Feature, Level } from "../../../base/levels.ts";
 import { sleep } from "../../../base/sleep.ts";
 import type { Address, Platform } from "../../../platform/ports.ts";
 import {
@@ -281,11 +281,13 @@ async function writeGenesis(
   const { config, platform: { random, log } } = deps;
   const own = { nodeId: deps.metadata.record.nodeId, ...deps.details };
   const members = [own, ...identities.map(({ nodeId, details }) => ({ nodeId, ...details }))];
+  const level = Math.min(levelKnownBy(config), ...identities.map(({ level }) => level));
   const genesis = encodeGenesis({
-    level: Math.min(levelKnownBy(config), ...identities.map(({ level }) => level)),
+    level,
     clusterId: hexFromBytes(random.bytes(16)),
     replication: config.replication,
     partitionCount: config.partitions,
+    ...level >= Feature.gatheredByDefault && !config.spreadsLeaders && { gathersWhileSmall: true },
     members,
   });
   const rejection = await adoptGenesis(deps.metadata, new TextDecoder().decode(genesis));

@@ -1,4 +1,4 @@
-// Tests that the leader placement follows its setting alone.
+// Tests that the leader placement follows the setting and the membership alone.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
@@ -60,6 +60,67 @@ Deno.test("the setting fixes the placement, and no transaction fails while it ch
     await apis[0].administration.placeLeaders("auto", 1000);
     await sleep(100);
     assertEquals(apis[2].cluster().leaderPlacement.setting, "auto");
+  }));
+
+Deno.test("a new cluster gathers its leaders while every voting node stores every partition", () =>
+  withServices({ partitions: 8, gathersLeaders: true }, async ({ cluster, apis: [api], sleep }) => {
+    const listTerms = () => new Set(api.cluster().partitions.map(({ term }) => term));
+    assertEquals(countLeaders(cluster), [0, 0, 8]);
+    cluster.join("reader", "read-replica");
+    await sleep(15_000);
+    assertEquals(countLeaders(cluster), [0, 0, 0, 8]);
+    assertEquals(listTerms(), new Set([2]), "a partition has had a second election");
+
+    cluster.join("n3");
+    await sleep(30_000);
+    assertEquals(countLeaders(cluster), [0, 2, 2, 2, 2]);
+    assertEquals(api.cluster().leaderPlacement.placement, "spread");
+
+    assert((await api.administration.changeMembers({ kind: "drain", node: "n3" }, 1000)).ok);
+    await sleep(30_000);
+    assertEquals(countLeaders(cluster), [0, 0, 0, 0, 8]);
+  }));
+
+Deno.test("a preferred zone and the setting come before the default placement", () => {
+  const options = { partitions: 6, gathersLeaders: true, zones: ["a", "b", "c"] };
+  return withServices(options, async ({ cluster, apis: [{ administration }], sleep }) => {
+    assert((await administration.preferZone(1, "c", 1000)).ok);
+    assert((await administration.preferZone(2, "b", 1000)).ok);
+    await sleep(12_000);
+    assertEquals(countLeaders(cluster), [0, 1, 5]);
+    assert((await administration.placeLeaders("spread", 1000)).ok);
+    await sleep(2000);
+    assertEquals(countLeaders(cluster), [2, 2, 2]);
+  });
+});
+
+Deno.test("an upgraded cluster keeps its leaders spread", () => {
+  const protocol = { oldest: 1, newest: Level.OneServer };
+  return withServices({ partitions: 3, gathersLeaders: true, protocol }, async (rig) => {
+    const { cluster, sleep } = rig;
+    for (const node of cluster.nodes) {
+      node.crash();
+      node.reconfigure({ protocol: undefined });
+      node.start();
+      await sleep(3000);
+    }
+    await sleep(15_000);
+    assert(cluster.view(cluster.nodes[0]).featureLevel.level >= Level.Defaults);
+    assertEquals(countLeaders(cluster), [1, 1, 1]);
+  });
+});
+
+Deno.test("with gathered leaders, a transaction on eight partitions takes two rounds", () =>
+  withServices({ partitions: 8, gathersLeaders: true }, async (rig) => {
+    const { cluster, apis, key, timed } = rig;
+    const roundMs = 40;
+    for (const follower of ["n1", "n2"]) cluster.network.slow("n0", follower, roundMs);
+    const command = txn(Array.from({ length: 8 }, (_, i) => add(key("a", 1 + i))));
+    // A follower also waits for the leader's response.
+    for (const [api, rounds] of [[apis[0], 2], [apis[1], 3]]) {
+      const { ok, ms } = await timed(api.transact(command, undefined, OPTIONS));
+      assertEquals([ok, Math.floor(ms / roundMs)], [true, rounds]);
+    }
   }));
 
 Deno.test("below feature level 24, leaders stay spread", () => {

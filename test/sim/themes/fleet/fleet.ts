@@ -141,6 +141,7 @@ export class Fleet {
       join: [],
       partitions,
       replication,
+      spreadsLeaders: !this.#options.gathersLeaders,
       weight: 1,
       secret: new Uint8Array(32).fill(7),
       valueSizeBytesMax: 1024 * 1024,

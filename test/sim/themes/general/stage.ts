@@ -183,6 +183,7 @@ function configure(options: SimOptions, index: number): NodeConfig {
     join: isFounder && !general!.sharesFlags ? [] : seeds,
     partitions: options.partitions,
     replication: options.replication ?? 3,
+    spreadsLeaders: !options.gathersLeaders,
     weight: 1,
     ...zone && { zone },
     ...index >= nodes && { role: "read-replica" },

@@ -53,6 +53,7 @@ export async function runOverload(schedule: SimSchedule, record: boolean): Promi
     prefix: "n",
     nodes: options.nodes,
     partitions: options.partitions,
+    gathersLeaders: options.gathersLeaders,
     config: { snapshotLogBytes: 64 << 20, valueSizeBytesMax: 1 << 20, requestTimeoutMs: 5000 },
   });
   const { nodes, invariants } = cluster;

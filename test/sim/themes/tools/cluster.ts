@@ -21,6 +21,7 @@ export interface ClusterShape {
   readonly nodes: number;
   readonly partitions: number;
   readonly config: Pick<NodeConfig, "valueSizeBytesMax" | "snapshotLogBytes"> & Partial<NodeConfig>;
+  readonly gathersLeaders?: boolean | undefined;
   readonly tiering?: TieringOptions | undefined;
   /** Function that decides whether an applied proposal is reported as unknown. */
   readonly losesOutcome?: () => boolean;
@@ -48,6 +49,7 @@ export class Cluster {
         join: [],
         partitions,
         replication: 3,
+        spreadsLeaders: !shape.gathersLeaders,
         weight: 1,
         secret: new Uint8Array(32).fill(7),
         dialOverrides: new Map(),

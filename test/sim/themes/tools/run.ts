@@ -124,7 +124,7 @@ class ToolsRun {
     const { scheduler, trace } = this;
     const { syncDelayMsMean, tokens, snapshotLogBytes, compressionThresholdBytes: thresholdBytes } =
       this.#schedule.options;
-    const { tiering } = this.#schedule.options;
+    const { gathersLeaders, tiering } = this.#schedule.options;
     const memoryMaxBytes = this.#tools.memoryMaxBytes?.[shape.prefix === "n" ? "source" : "target"];
     const host = {
       scheduler,
@@ -140,6 +140,7 @@ class ToolsRun {
     const cluster = new Cluster(host, {
       ...shape,
       tiering: this.#tools.route === "damage" ? { ...tiering!, budgetsBytes: [1] } : tiering,
+      gathersLeaders,
       config: {
         snapshotLogBytes,
         valueSizeBytesMax: this.#tools.valueSizeBytesMax,

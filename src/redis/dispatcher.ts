@@ -303,6 +303,9 @@ export class Dispatcher {
   partitionsFor(client: Client): readonly PartitionId[] {
     if (!client.isClusterMode) return this.#options.service.dataPartitions();
     const { routing, nodeId } = this.#options.service.cluster();
-    return routing.filter(({ leader }) => leader === nodeId).map(({ partition }) => partition);
+    const lent = client.isRedirected ? undefined : client.lentPartition;
+    return routing.filter(({ leader, partition }) => leader === nodeId || partition === lent).map((
+      { partition },
+    ) => partition);
   }
 }

@@ -1,10 +1,12 @@
 // CLUSTER subcommands, which present the partition leaders as Redis Cluster masters. Followers are
-// not listed as replicas, because clients would send commands to them.
+// not listed as replicas, because clients would send commands to them. See also
+// `cluster/lent_slots.ts`.
 
 import { allowedParts } from "../../auth/mod.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
+import { serveIfLent } from "../cluster/lent_slots.ts";
 import { type Master, toClusterNodeId } from "../cluster_topology.ts";
 import { rejectIfCutOff } from "../cut_off.ts";
 import { FailureError } from "../errors.ts";
@@ -64,9 +66,9 @@ async function nodes(call: Call): Promise<Reply> {
 async function info({ context: { service, topology } }: Call): Promise<Reply> {
   await topology.refresh();
   const all = topology.masters();
-  const { epoch } = service.cluster();
-  const assigned = all.flatMap(({ slots }) => slots)
-    .reduce((sum, [first, last]) => sum + last - first + 1, 0);
+  const { epoch, routing } = service.cluster();
+  const assigned = routing.filter(({ leader }) => all.some(({ nodeId }) => nodeId === leader))
+    .flatMap(({ slots }) => slots).reduce((sum, [start, end]) => sum + end - start, 0);
   const fields = {
     cluster_state: assigned === SLOT_COUNT && !service.isCutOff ? "ok" : "fail",
     cluster_slots_assigned: assigned,
@@ -100,6 +102,7 @@ async function keysIn(
     slots.some(([start, end]) => slot >= start && slot < end)
   );
   const found: Key[] = [];
+  serveIfLent(client, slot, context);
   if (own === undefined || !context.dispatcher.partitionsFor(client).includes(own.partition)) {
     return found;
   }

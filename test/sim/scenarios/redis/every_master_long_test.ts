@@ -1,6 +1,7 @@
 // Tests the commands that a cluster-aware client sends to every master (invariant: shares-add-up).
 
 import { assertEquals } from "@std/assert";
+import { hashSlot, SLOT_COUNT } from "../../../../src/base/slot.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { range, settle, withRedisCluster } from "./placement.ts";
 
@@ -116,4 +117,42 @@ Deno.test("after a scan, a former master deletes a key, but redirects other comm
     assertEquals(sum(await askAll(masters, "UNLINK", KEYS[0])), 1);
     const replies = await Promise.all(masters.map((master) => settle(master.call("GET", KEYS[1]))));
     assertEquals(replies.sort(), ["1", "MOVED", "MOVED"]);
+  }));
+
+const GATHERED = { nodes: 3, partitions: 8, gathersLeaders: true };
+
+Deno.test("with gathered leaders, every node is a master that serves its slots", () =>
+  withRedisCluster(GATHERED, async (context) => {
+    const ranges = await (await context.dial({ name: "n0" })).call("CLUSTER", "SLOTS");
+    assertEquals(new Set(ranges.map(([, , [name]]) => name)).size, 3);
+    assertEquals(sum(ranges.map(([first, last]) => last - first + 1)), SLOT_COUNT);
+    for (const [, slot, [name, port]] of ranges) {
+      const key = `{${range(200_000).find((i) => hashSlot(String(i)) === slot)}}`;
+      const call = async (...words) => (await context.dial({ name }, port)).call(...words);
+      const master = await context.dial({ name }, port);
+      await master.call("MULTI");
+      await master.call("RPUSH", key, "job");
+      assertEquals(await master.call("EXEC"), [1]);
+      assertEquals(await call("KEYS", `${key}*`), [key]);
+      assertEquals(await call("EVAL", "return redis.call('KEYS', KEYS[1])", 1, key), [key]);
+      assertEquals(await call("CLUSTER", "COUNTKEYSINSLOT", slot), 1);
+      assertEquals(await call("BLPOP", key, 1), [key, "job"]);
+    }
+    const connect = await readMasters(context, { name: "n1" });
+    await checkWhole(context, await connect());
+    context.cluster.join("n3");
+    await sleep(REBALANCE_MS);
+    await checkWhole(context, await connect());
+  }));
+
+Deno.test("every slot has a master while the only leading node is being replaced", () =>
+  withRedisCluster(GATHERED, async ({ cluster: { nodes }, dial }) => {
+    const client = await dial(nodes[1]);
+    await client.call("CLUSTER", "SLOTS");
+    nodes[0].crash();
+    for (let i = 0; i < 200; i++) {
+      const ranges = await client.call("CLUSTER", "SLOTS");
+      assertEquals(sum(ranges.map(([first, last]) => last - first + 1)), SLOT_COUNT);
+      await sleep(5);
+    }
   }));

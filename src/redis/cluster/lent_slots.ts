@@ -13,6 +13,11 @@ import type { Clock } from "../../platform/ports.ts";
 import type { Client } from "../client.ts";
 import { suspendRedirects } from "./listed_keys.ts";
 
+interface LendingContext {
+  readonly clock: Clock;
+  readonly service: Pick<NodeService, "cluster" | "dataPartitions" | "leads">;
+}
+
 /** An older follower would redirect the commands of its slot, and the client would come back. */
 function mayLend({ featureLevel, leaderPlacement, routing }: ClusterView): boolean {
   return leaderPlacement.placement === "gathered" && routing.length > 1 &&
@@ -30,7 +35,7 @@ export function listBorrowers(view: ClusterView): NodeId[] {
 export function serveIfLent(
   client: Client,
   slot: number,
-  { clock, service }: { readonly clock: Clock; readonly service: NodeService },
+  { clock, service }: LendingContext,
 ): boolean {
   if (slot < SLOT_COUNT - REPLICATION_MAX || !client.isClusterMode) return false;
   // These checks spare a busy slot the cost of a view.

@@ -21,7 +21,7 @@ Deno.test("a read is stale only on request, and only then has a staleness bound"
     [{ consistency: "stale", maxStalenessMs: 5.9 }, "stale", "?consistency=stale&maxStaleness=5"],
   ];
   for (const [options, kind, query] of cases) {
-    const expected = { ...BASE, method: "GET", kind, target: `/key/k${query}` };
+    const expected = { ...BASE, method: "GET", kind, maySpread: true, target: `/key/k${query}` };
     assertEquals(readRequest(ROUTING, "k", options), expected);
   }
 });

@@ -132,13 +132,15 @@ Deno.test("an idle receiver checks for messages only after its watch is establis
 
 Deno.test("an abort ends an idle receiver at once, and closes its watch", async () => {
   using _time = new VirtualTime();
-  const { signal, abort } = countedSignal();
-  const { watch, seen } = idleWatch();
-  const next = observe(createQueue(listing([], { watch }), "q", {}).receive(signal).next());
-  await flush();
-  abort();
-  await flush();
-  assertEquals([next.value, seen], [{ done: true, value: undefined }, { opened: 1, closed: 1 }]);
+  for (const wrap of [(signal) => signal, (signal) => ({ signal })]) {
+    const { signal, abort } = countedSignal();
+    const { watch, seen } = idleWatch();
+    const next = observe(createQueue(listing([], { watch }), "q", {}).receive(wrap(signal)).next());
+    await flush();
+    abort();
+    await flush();
+    assertEquals([next.value, seen], [{ done: true, value: undefined }, { opened: 1, closed: 1 }]);
+  }
 });
 
 Deno.test("an abort during a receive ends the receiver without an error", async () => {

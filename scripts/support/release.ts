@@ -58,7 +58,10 @@ export async function commitFolder(
       return before;
     }
     const parents = before === undefined ? [] : ["-p", before];
-    const commit = await git(["commit-tree", tree, ...parents, "-m", message], env);
+    // A user who only wants the tarball may not have configured Git.
+    const identity = await git(["var", "GIT_COMMITTER_IDENT"], env)
+      .then(() => [], () => ["-c", "user.name=Pontoon", "-c", "user.email="]);
+    const commit = await git([...identity, "commit-tree", tree, ...parents, "-m", message], env);
     await git(["update-ref", ref, commit], env);
     return commit;
   } finally {

@@ -31,8 +31,8 @@ Deno.test("knossos-ts installs from a tarball and a git URL, and runs on Node an
   try {
     const repository = `${dir}/repository`;
     await run("git", ["init", "--quiet", "--initial-branch", "main", repository]);
-    await run("git", ["-C", repository, "config", "user.name", "a"]);
-    await run("git", ["-C", repository, "config", "user.email", "a@b.example"]);
+    // An empty name hides the identity that this machine may have.
+    await run("git", ["-C", repository, "config", "user.name", ""]);
     await releasePackage(CHECKER_RELEASE, repository);
     const sources = {
       git: `git+${pathToFileURL(repository)}/out/knossos-ts.git#checker`,

@@ -135,17 +135,22 @@ Deno.test("a client's keys are confined to its token, and a revocation stops a l
 
 Deno.test("a request that removes data marks its values as draining from that feature level on", async () => {
   for (
-    const [level, isDraining] of [[Level.Reservations - 1, undefined], [Level.Reservations, true]]
+    const [level, isDraining, isOutgrowing] of [[Level.Reservations - 1], [
+      Level.Reservations,
+      true,
+    ], [Level.Defaults, true, true]]
   ) {
     const { context, node } = await openContext();
     node.level = level;
     node.applyAlone(put({ key: "old" }));
+    const result = { ...put(), value: new Uint8Array(10_000) };
     await context.dispatcher.speculate(
       createClientWith(),
       7,
-      toCommand("k", (txn) => txn.run({ operations: [put(), remove("old")], reply: () => 1 })),
+      toCommand("k", (txn) => txn.run({ operations: [result, remove("old")], reply: () => 1 })),
     );
     assertEquals(node.writes[0].command.then[0].isDraining, isDraining);
+    assertEquals(node.writes[0].command.then[0].isOutgrowing, isOutgrowing);
   }
 });
 

@@ -10,7 +10,6 @@ import type { Failure } from "../api/api_types.ts";
 import { DISK_FULL, failure } from "../api/errors.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import { classifyWrite } from "../pressure/draining.ts";
-import { addsData } from "./net_growth.ts";
 
 const LEADER_LOW = failure(
   "disk-full",
@@ -32,21 +31,15 @@ interface DiskAdmissionDeps {
   readonly shortage: {
     readonly shortMembers: ReadonlySet<NodeId>;
     findNeededState(partition: PartitionId): DiskState;
-    isAboutToLoseDebt(partition: PartitionId): boolean;
   };
 }
 
-function classify(
-  command: Command,
-  sizeBytes: number,
-  store: Store | undefined,
-  takesDebt: () => boolean,
-): WriteKind {
+function classify(command: Command, sizeBytes: number, store: Store | undefined): WriteKind {
   if (isFlush(command)) return "flushes";
   if (store?.copiesColdValue(command)) return "grows";
   if (!mayGrow(command)) return "deletes";
   const effect = store === undefined ? "grows" : classifyWrite(command, store);
-  if (effect === "grows" || effect === "drains" && takesDebt()) return "grows";
+  if (effect === "grows" || effect === "outgrows") return "grows";
   return sizeBytes > DRAINING_SIZE_BYTES_MAX ? "replaces" : "drains";
 }
 
@@ -64,11 +57,7 @@ export function checkDiskAdmission(
   }
   if (own === "ok" && needed === "ok") return undefined;
   const { command } = decodeEnvelope(envelope);
-  const store = hosting.data(partition)?.data.store;
-  const takesDebt = () =>
-    wal.space.isDebtAtRisk(needed) &&
-    addsData(command, store!, shortage.isAboutToLoseDebt(partition));
-  const kind = classify(command, envelope.length, store, takesDebt);
+  const kind = classify(command, envelope.length, hosting.data(partition)?.data.store);
   if (own === "exhausted") return admitsWrite(own, kind) && wal.fitsFlush ? undefined : DISK_FULL;
   if (!admitsWrite(own, kind)) return LEADER_LOW;
   return admitsWrite(needed, kind) ? undefined : FOLLOWER_LOW;

@@ -91,14 +91,6 @@ export class MemberDisks {
     return short.every(({ nodeId }) => classify(nodeId) === "low") ? "low" : "short";
   }
 
-  /** Returns whether this leader or a needed voter has only just the room for its snapshot. */
-  isAboutToLoseDebt(partition: PartitionId): boolean {
-    const { topology, wal: { space: { roomState, thresholds } } } = this.#deps;
-    if (roomState === "critical") return true;
-    return this.findNeededState(partition) !== "ok" && topology.map.partitions[partition].replicas
-      .some(({ nodeId }) => thresholds.tellsCriticalDebt(this.#findRoomBytes(nodeId)));
-  }
-
   /** Returns whether a follower lacks committed entries. On a critical disk, it accepts no more. */
   #isLeftBehind(partition: PartitionId, { replicaId }: ReplicaRef): boolean {
     const core = this.#deps.hosting.data(partition)?.replica.core;

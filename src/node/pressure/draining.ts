@@ -2,7 +2,11 @@
 // full-node-drains). Popping from an inline list rewrites the list, and taking a job from a queue
 // records a lock or a claim before the job can be deleted.
 
-import { CLAIM_SIZE_BYTES_MAX, REDIS_DOCUMENT_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import {
+  CLAIM_SIZE_BYTES_MAX,
+  REDIS_DOCUMENT_SIZE_BYTES_MAX,
+  RESULT_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
 import {
   type Command,
   commandValueLength,
@@ -14,12 +18,15 @@ import {
 } from "../../store/mod.ts";
 import { splitMembers } from "../../store/txn/batch.ts";
 import type { Key, RecordView, TxnCommand, TxnOperation } from "../../store/types.ts";
+import { payloadSizeBytes } from "../api/submission.ts";
 
 /**
- * Effect of a write on memory. One that `shrinks` lengthens no value. One that `drains` may need
- * memory now, and is a step towards freeing more.
+ * Effects of a write, from the best to the worst. A write that `shrinks` lengthens no value. A write
+ * that `drains` may need space now, and is a step towards freeing more. It `outgrows` if it also
+ * stores a large result, which the memory reserve admits and a low disk does not.
  */
-export type MemoryEffect = "shrinks" | "drains" | "grows";
+const EFFECTS = ["shrinks", "drains", "outgrows", "grows"] as const;
+type WriteEffect = typeof EFFECTS[number];
 
 /** The part of a store that the classification reads. It never reads a cold value. */
 export interface DrainedStore {
@@ -29,12 +36,12 @@ export interface DrainedStore {
 }
 
 /** Returns the effect of a command that stores a value. */
-export function classifyWrite(command: Command, store: DrainedStore): MemoryEffect {
+export function classifyWrite(command: Command, store: DrainedStore): WriteEffect {
   if (command.kind === "prepare") {
     // A member of a batch must not be admitted on another member's deletes.
     const members = command.members === undefined ? [command] : splitMembers(command);
     const effects = members.map(({ txn }) => classifyWrite(txn, store));
-    return effects.includes("grows") ? "grows" : effects.includes("drains") ? "drains" : "shrinks";
+    return EFFECTS.findLast((effect) => effects.includes(effect)) ?? "shrinks";
   }
   if (command.kind === "put") return classifyOperation(command, store);
   if (command.kind !== "txn") return "grows";
@@ -42,12 +49,13 @@ export function classifyWrite(command: Command, store: DrainedStore): MemoryEffe
   const effects = stores.map((operation) => classifyOperation(operation, store));
   if (effects.every((effect) => effect === "shrinks")) return "shrinks";
   const growing = stores.filter((_, i) => effects[i] === "grows");
-  const drains = growing.length === 0 || isMove(command, store) ||
-    takesLock(command, growing, store);
-  return drains ? "drains" : "grows";
+  if (growing.length === 0) return stores.some((one) => one.isOutgrowing) ? "outgrows" : "drains";
+  if (takesLock(command, growing, store)) return "drains";
+  if (!isMove(command, store)) return "grows";
+  return measureExcessBytes(command.then, store) > 0 ? "outgrows" : "drains";
 }
 
-function classifyOperation(operation: TxnOperation, store: DrainedStore): MemoryEffect {
+function classifyOperation(operation: TxnOperation, store: DrainedStore): WriteEffect {
   const otherwise = operation.isDraining ? "drains" : "grows";
   if (operation.kind !== "put" && operation.kind !== "splice") return otherwise;
   const coldBytes = store.coldSizeBytes(operation.key);
@@ -91,6 +99,22 @@ function isMove({ then, else: otherwise, onFailure }: TxnCommand, store: Drained
     );
 }
 
+/** Returns the net growth of a move, less a small result for each key that it deletes. */
+function measureExcessBytes(operations: readonly TxnOperation[], store: DrainedStore): number {
+  let bytes = 0;
+  for (const one of operations) {
+    bytes += "value" in one ? storedLength(one.value) : payloadSizeBytes(one);
+    if (one.kind !== "put" && one.kind !== "delete" || !store.metadata(one.key)) continue;
+    bytes -= measureStoredBytes(one.key, store);
+    if (one.kind === "delete") bytes -= RESULT_SIZE_BYTES_MAX;
+  }
+  return bytes;
+}
+
+function measureStoredBytes(key: Key, store: DrainedStore): number {
+  return store.coldSizeBytes(key) || storedLength(store.get(key)?.value ?? "");
+}
+
 /**
  * Returns whether a transaction takes a lock on stored data: it depends on an existing key, grows
  * the data only a little, and creates only keys that expire.
@@ -109,8 +133,7 @@ function takesLock(
     const isNew = store.metadata(key) === undefined;
     if (isNew && !expires(operation)) return false;
     hasLock ||= isNew;
-    const beforeBytes = isNew ? 0 : store.coldSizeBytes(key) || storedLength(store.get(key)!.value);
-    addedBytes += (isNew ? key.length : 0) + storedLength(value) - beforeBytes;
+    addedBytes += storedLength(value) + (isNew ? key.length : -measureStoredBytes(key, store));
   }
   return hasLock && addedBytes <= CLAIM_SIZE_BYTES_MAX;
 }

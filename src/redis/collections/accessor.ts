@@ -61,9 +61,9 @@ export interface CollectionAccessor {
   openString(key: Key): PatchedString;
   /**
    * Marks a collection or string as modified. The TTL is kept. An empty collection is deleted,
-   * unless it is a stream.
+   * unless it is a stream. `ackedCount` is the number of its entries that were acknowledged.
    */
-  changed(key: Key): void;
+  changed(key: Key, ackedCount?: number): void;
   /** Gives an existing key a new revision, although its value is unchanged. */
   touch(key: Key): void;
   /** Replaces the key's value. Its TTL is cleared, unless `expiry` keeps it. */

@@ -34,7 +34,7 @@ function compareKey(item: Item, bytes: Uint8Array, at: number, end: number): num
 
 export class SparseList extends CountedBTree {
   readonly #slots: Slot[];
-  readonly #sizeBytes: number;
+  #sizeBytes: number;
   readonly #listener: MissListener;
   #size: number;
 
@@ -67,6 +67,11 @@ export class SparseList extends CountedBTree {
   }
 
   override get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  /** An upper bound, which changes exactly with the known items. */
+  override get itemBytes(): number {
     return this.#sizeBytes;
   }
 
@@ -154,6 +159,7 @@ export class SparseList extends CountedBTree {
     ) index--;
     slots.splice(index, 0, { item, count: 1, from: position });
     this.#size++;
+    this.#sizeBytes += end - at;
   }
 
   override remove(position: number, count = 1): void {
@@ -162,6 +168,7 @@ export class SparseList extends CountedBTree {
     const removed = this.#slots.slice(start, end).filter(({ item }) => item !== undefined);
     this.#slots.splice(start, end - start, ...removed.map((slot) => ({ ...slot, count: 0 })));
     this.#size -= count;
+    for (const { item, count } of removed) this.#sizeBytes -= count * (item!.end - item!.at);
   }
 
   override replace(position: number, bytes: Uint8Array, at?: number, end?: number): void {

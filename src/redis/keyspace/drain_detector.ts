@@ -1,9 +1,11 @@
 // Decides whether a batch of Redis requests may use the memory reserve of a full node (invariant:
 // full-node-drains). A request drains if it removes a key or a member, whatever else it writes: a
-// worker's script pops a job, and in the same step locks it and logs an event.
+// worker's script pops a job, and in the same step locks it and logs an event. A low disk also
+// limits the net growth of such requests (invariant: cleaning-always-fits).
 //
-// The leader cannot tell that from the write set, because the removal may lie in another partition.
+// The leader cannot tell either from the write set, because a removal may lie in another partition.
 
+import { RESULT_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { type AnyCollection, countMembers } from "../../redis_data/codec.ts";
 import { Stream } from "../../redis_data/stream.ts";
 
@@ -20,6 +22,8 @@ export function measureExtent(collection: AnyCollection): Extent {
 }
 
 export class DrainDetector {
+  /** Net growth that the batch's removals allow on a low disk. */
+  allowedBytes = 0;
   #writes = false;
   #removes = false;
   #hasGrowingRequest = false;
@@ -29,15 +33,17 @@ export class DrainDetector {
     return !this.#hasGrowingRequest && (this.#removes || !this.#writes);
   }
 
-  noteWrite(removes: boolean): void {
+  noteWrite(removes: boolean, count = 1): void {
     this.#writes = true;
     this.#removes ||= removes;
+    if (removes) this.allowedBytes += count * RESULT_SIZE_BYTES_MAX;
   }
 
   /** Notes the change of a collection. A stream is drained by any command that adds no entry. */
-  noteChange(before: Extent, after: Extent): void {
+  noteChange(before: Extent, after: Extent, ackedCount = 1): void {
     this.noteWrite(
       after.added === undefined ? after.count < before.count : after.added === before.added,
+      Math.max(ackedCount, before.count - after.count),
     );
   }
 

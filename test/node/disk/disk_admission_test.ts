@@ -23,7 +23,7 @@ function check({ own = "ok", needed = "ok", fitsFlush = true, isCold, isAtReserv
     copiesColdValue: ({ kind }) => isCold && kind === "delete",
   };
   const deps = {
-    wal: { space: { state: own, isDebtAtRisk: () => false }, fitsFlush },
+    wal: { space: { state: own }, fitsFlush },
     hosting: { data: () => ({ data: { store } }) },
     pressure: { hasFollowerAtReserve: () => isAtReserve },
     shortage: { findNeededState: () => needed },

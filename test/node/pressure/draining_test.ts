@@ -1,7 +1,11 @@
 // Tests of which writes shrink, drain or grow the data of a full node.
 
 import { assertEquals } from "@std/assert";
-import { CLAIM_SIZE_BYTES_MAX, REDIS_DOCUMENT_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
+import {
+  CLAIM_SIZE_BYTES_MAX,
+  REDIS_DOCUMENT_SIZE_BYTES_MAX,
+  RESULT_SIZE_BYTES_MAX,
+} from "../../../src/base/limits.ts";
 import { classifyWrite } from "../../../src/node/pressure/draining.ts";
 import { joinMembers } from "../../../src/store/txn/batch.ts";
 import { exists, get, txn } from "../doubles.ts";
@@ -31,6 +35,8 @@ const write = (key, length, rest = {}) => ({
 const splice = (key, offset) => ({ kind: "splice", key, offset, bytes: new Uint8Array(1) });
 const remove = (key) => ({ kind: "delete", key });
 const claiming = (...then) => txn(then, [exists("text")]);
+const finishing = (bytes, ...jobs) => txn([...jobs.map(remove), write("new", bytes)]);
+const LARGE = RESULT_SIZE_BYTES_MAX + 11;
 
 const batch = (...txns) => ({ kind: "prepare", ...joinMembers(txns.map((txn) => ({ txn }))) });
 
@@ -70,6 +76,15 @@ const CASES = [
     batch(txn([remove("list")]), txn([remove("text"), write("new", 10)])),
     "drains",
   ],
+  ["a job's largest result", finishing(LARGE - 1, "cold"), "drains"],
+  ["a larger result", finishing(LARGE, "text", "none"), "outgrows"],
+  ["the same result of two jobs", finishing(LARGE, "text", "cold"), "drains"],
+  [
+    "a batch with a large result",
+    batch(finishing(1, "cold"), finishing(LARGE, "text")),
+    "outgrows",
+  ],
+  ["a marked result", txn([write("new", 1, { isDraining: true, isOutgrowing: true })]), "outgrows"],
   ["a move of an absent key", txn([remove("none"), write("new", 10)]), "grows"],
   ["a copy", txn([get("text"), write("new", 10)]), "grows"],
   ["a move whose else branch stores", txn([remove("text")], [], [write("new", 1)]), "grows"],

@@ -76,6 +76,7 @@ Deno.test("each option of an operation or comparison requires the level that int
     [txn([], [prefixIs]), Level.Leases],
     [txn([moveOf("a", "b")]), Level.LargeCollections],
     [txn([{ ...deleteOf("a"), isDraining: true }]), Level.Reservations],
+    [txn([{ ...deleteOf("a"), isDraining: true, isOutgrowing: true }]), Level.Defaults],
   ]);
   const commands = [putOf("a"), txn([putOf("a")]), txn([incrementOf("a")])];
   assertEquals(commands.map(isExtended), [false, false, true]);
@@ -84,7 +85,7 @@ Deno.test("each option of an operation or comparison requires the level that int
 Deno.test("the draining mark is the high bit of an operation's code", () => {
   const draining = { ...getOf("a"), isDraining: true };
   assertEquals(encoded((writer) => writeOperation(writer, draining)), [0x80, 0, 1, 97]);
-  for (const operation of [draining, getOf("a")]) {
+  for (const operation of [draining, { ...draining, isOutgrowing: true }, getOf("a")]) {
     assertEquals(roundTrip(writeOperation, readOperation, operation), operation);
   }
   assertThrows(() => readOperation(readerOf([0x7f])), CodecError, "unknown operation");

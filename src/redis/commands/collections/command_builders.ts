@@ -58,6 +58,7 @@ export interface Change {
   readonly reply: Reply;
   /** Whether the collection was modified. */
   readonly did: boolean;
+  readonly ackedCount?: number;
 }
 
 /**

@@ -102,8 +102,8 @@ export function streamWriteCommand(
       run: (collections, timeMs) => {
         const stream = collections.find(key, "stream");
         if (stream === undefined) return typeof none === "function" ? none(call) : none;
-        return afterSteps(change(stream, call, timeMs), ({ reply, did }) => {
-          if (did) collections.changed(key);
+        return afterSteps(change(stream, call, timeMs), ({ reply, did, ackedCount }) => {
+          if (did) collections.changed(key, ackedCount);
           return reply;
         });
       },

@@ -182,7 +182,7 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
         if (group === undefined) return { reply: 0, did: false };
         const ids = yield* mapInSteps(texts, (text) => parseId(text), Cost.streamId);
         const count = yield* countInSteps(ids, (id) => group.release(id));
-        return { reply: count, did: count > 0 };
+        return { reply: count, did: count > 0, ackedCount: count };
       }),
     },
   ],

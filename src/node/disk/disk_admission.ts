@@ -34,9 +34,19 @@ interface DiskAdmissionDeps {
   };
 }
 
-function classify(command: Command, sizeBytes: number, store: Store | undefined): WriteKind {
+function classify(
+  command: Command,
+  sizeBytes: number,
+  store: Store | undefined,
+  fitsEviction: boolean,
+): WriteKind {
   if (isFlush(command)) return "flushes";
-  if (store?.copiesColdValue(command)) return "grows";
+  if (store?.copiesColdValue(command)) {
+    // A queue moves its due messages. Their copies enlarge the checkpoint until they are evicted.
+    const onlyMoves = command.kind === "txn" &&
+      [...command.then, ...command.else].every(({ kind }) => kind === "move");
+    return onlyMoves && fitsEviction ? "replaces" : "grows";
+  }
   if (!mayGrow(command)) return "deletes";
   const effect = store === undefined ? "grows" : classifyWrite(command, store);
   if (effect === "grows" || effect === "outgrows") return "grows";
@@ -57,7 +67,9 @@ export function checkDiskAdmission(
   }
   if (own === "ok" && needed === "ok") return undefined;
   const { command } = decodeEnvelope(envelope);
-  const kind = classify(command, envelope.length, hosting.data(partition)?.data.store);
+  const store = hosting.data(partition)?.data.store;
+  const fitsEviction = wal.space.fitsEviction && shortage.findNeededState(partition) === "ok";
+  const kind = classify(command, envelope.length, store, fitsEviction);
   if (own === "exhausted") return admitsWrite(own, kind) && wal.fitsFlush ? undefined : DISK_FULL;
   if (!admitsWrite(own, kind)) return LEADER_LOW;
   return admitsWrite(needed, kind) ? undefined : FOLLOWER_LOW;

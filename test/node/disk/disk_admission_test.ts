@@ -16,19 +16,22 @@ const COMMANDS = {
 };
 
 /** Returns the rejection of each command, which is undefined if it is admitted. */
-function check({ own = "ok", needed = "ok", fitsFlush = true, isCold, isAtReserve }) {
+function check(
+  { own = "ok", needed = "ok", fitsFlush = true, fitsEviction, isCold, isAtReserve },
+  commands = COMMANDS,
+) {
   const store = {
     get: (key) => key === "old" ? { value: "v".repeat(60_000), contentType: "" } : undefined,
     coldSizeBytes: () => 0,
-    copiesColdValue: ({ kind }) => isCold && kind === "delete",
+    copiesColdValue: ({ kind }) => isCold && ["delete", "txn"].includes(kind),
   };
   const deps = {
-    wal: { space: { state: own }, fitsFlush },
+    wal: { space: { state: own, fitsEviction }, fitsFlush },
     hosting: { data: () => ({ data: { store } }) },
     pressure: { hasFollowerAtReserve: () => isAtReserve },
     shortage: { findNeededState: () => needed },
   };
-  return Object.entries(COMMANDS).map(([name, command]) => (
+  return Object.entries(commands).map(([name, command]) => (
     { name, rejection: checkDiskAdmission(deps, 1, encodeEnvelope({ timeMs: 0, command })) }
   ));
 }
@@ -49,6 +52,19 @@ Deno.test("the less room a disk has, the more a write must free", () => {
   );
   assertEquals(listAdmitted({ own: "exhausted", fitsFlush: false }), "");
   assertEquals(listAdmitted({ own: "low", isCold: true }), "shorten drain flush");
+});
+
+Deno.test("a low disk admits the move of a cold value while it can evict the copy", () => {
+  const move = { kind: "move", key: "new", from: "old" };
+  const admits = (fitsEviction, ...then) => {
+    const txn = { kind: "txn", compares: [], then, else: [] };
+    return !check({ own: "low", isCold: true, fitsEviction }, { txn })[0].rejection;
+  };
+  assertEquals([admits(true, move), admits(false, move), admits(true, move, COMMANDS.add)], [
+    true,
+    false,
+    false,
+  ]);
 });
 
 Deno.test("the disk of a needed follower limits the writes too", () => {

@@ -33,6 +33,7 @@ export interface DrainedStore {
   get(key: Key): RecordView | undefined;
   metadata(key: Key): RecordView | undefined;
   coldSizeBytes(key: Key): number;
+  measureValue(key: Key): number;
 }
 
 /** Returns the effect of a command that stores a value. */
@@ -105,7 +106,8 @@ function measureExcessBytes(operations: readonly TxnOperation[], store: DrainedS
   for (const one of operations) {
     bytes += "value" in one ? storedLength(one.value) : payloadSizeBytes(one);
     if (one.kind !== "put" && one.kind !== "delete" || !store.metadata(one.key)) continue;
-    bytes -= measureStoredBytes(one.key, store);
+    const isCollection = isCollectionType(store.metadata(one.key)!.contentType);
+    bytes -= isCollection ? store.measureValue(one.key) : measureStoredBytes(one.key, store);
     if (one.kind === "delete") bytes -= RESULT_SIZE_BYTES_MAX;
   }
   return bytes;

@@ -70,7 +70,7 @@ export class SparseList extends CountedBTree {
     return this.#sizeBytes;
   }
 
-  /** An upper bound, which changes exactly with the known items. */
+  /** An estimate, which changes exactly with the known items. */
   override get itemBytes(): number {
     return this.#sizeBytes;
   }
@@ -165,10 +165,13 @@ export class SparseList extends CountedBTree {
   override remove(position: number, count = 1): void {
     const start = this.#splitAt(position);
     const end = this.#splitAt(position + count);
+    const averageBytes = Math.floor(this.#sizeBytes / this.#size);
+    for (const { item, count } of this.#slots.slice(start, end)) {
+      this.#sizeBytes -= count * (item === undefined ? averageBytes : item.end - item.at);
+    }
     const removed = this.#slots.slice(start, end).filter(({ item }) => item !== undefined);
     this.#slots.splice(start, end - start, ...removed.map((slot) => ({ ...slot, count: 0 })));
     this.#size -= count;
-    for (const { item, count } of removed) this.#sizeBytes -= count * (item!.end - item!.at);
   }
 
   override replace(position: number, bytes: Uint8Array, at?: number, end?: number): void {

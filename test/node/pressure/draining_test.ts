@@ -22,8 +22,9 @@ const RECORDS = {
 };
 const STORE = {
   get: (key) => RECORDS[key],
-  metadata: (key) => key === "cold" ? {} : RECORDS[key],
+  metadata: (key) => key === "cold" ? { contentType: "" } : RECORDS[key],
   coldSizeBytes: (key) => key === "cold" ? 10 : 0,
+  measureValue: () => DOCUMENT_BYTES,
 };
 const TTL = { ttlMs: 1 };
 const write = (key, length, rest = {}) => ({
@@ -84,6 +85,7 @@ const CASES = [
     batch(finishing(1, "cold"), finishing(LARGE, "text")),
     "outgrows",
   ],
+  ["the summary of a collection", finishing(DOCUMENT_BYTES, "large"), "drains"],
   ["a marked result", txn([write("new", 1, { isDraining: true, isOutgrowing: true })]), "outgrows"],
   ["a move of an absent key", txn([remove("none"), write("new", 10)]), "grows"],
   ["a copy", txn([get("text"), write("new", 10)]), "grows"],

@@ -564,3 +564,16 @@ Deno.test("nothing is marked as draining in a partition whose level lacks the ma
   txn.run(toPlan([put(), remove("old")]));
   assertEquals(txn.operations(), [put(), remove("old")]);
 });
+
+Deno.test("at a level without its mark, a large result drains unless the disk is low", () => {
+  const drains = (sizeBytes, isLow) => {
+    const txn = createTxn([record("old")], {
+      marksDraining: true,
+      isDiskLow: () => isLow,
+      valueSizeBytesMax: sizeBytes,
+    });
+    txn.run(toPlan([{ ...put(), value: new Uint8Array(sizeBytes) }, remove("old")]));
+    return txn.operations()[0].isDraining === true;
+  };
+  assertEquals([drains(10, true), drains(9000, false), drains(9000, true)], [true, true, false]);
+});

@@ -160,8 +160,9 @@ function* moveOne(
   if (source === undefined) return null;
   const target = collections.open(to, "list");
   const taken = yield* take(source, out, 1);
-  yield* push(target, into, taken);
+  // A full node must see the removal, also if the list is only rotated.
   collections.changed(from);
+  yield* push(target, into, taken);
   collections.changed(to);
   return taken[0];
 }

@@ -42,6 +42,12 @@ async function prepareConsumers(user, a, b) {
         assertEquals(await user.call("LMOVE", `${a}wait`, tag + target, "LEFT", "RIGHT"), JOB);
       }
       await admit(["LPOP", `${a}wait`], ["ZADD", `${tag}reserved`, 1, JOB]);
+      await admit(["LTRIM", `${a}wait`, 15, -1], [
+        "RPUSH",
+        `${tag}batch`,
+        ...createList(15, () => JOB),
+      ]);
+      await admit(["RPOPLPUSH", `${tag}active`, `${tag}active`]);
       await admit(pop, ["HSET", `${tag}failed`, "stack", createText(2 * KiB)]);
       for (
         const store of [

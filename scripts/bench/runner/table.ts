@@ -174,7 +174,7 @@ const TABLE = {
       // Each further number adds a cluster.
       "partitions": [8],
       "leaders": "",
-      // Which of `cluster` and `everysec` also run, or `none`. Default: both.
+      // Which of `follower`, `cluster` and `everysec` also run, or `none`. Default: all.
       "clients": "",
       "only": "",
       "against": "",
@@ -193,8 +193,10 @@ const TABLE = {
       redis: true,
       keyCount: 0,
       clients: [],
-      connect: ([{ redis: ports }], stack) => ({
+      connect: ([{ redis: ports }, second], stack) => ({
+        // Gathered leaders are at the first node.
         "one node": connectTo(ports.plain, stack),
+        ...second && isSelected("follower") && { follower: connectTo(second.redis.plain, stack) },
         // `redis-benchmark --cluster` rejects a cluster in which only one node has slots.
         ...partitions > 1 && isSelected("cluster") &&
           { cluster: connectByRedisBenchmark({ port: ports.cluster, cluster: true }, pipelines) },

@@ -71,11 +71,11 @@ class Play {
     if (this.#filling.drains) await this.#drain();
     if (this.#filling.addsSmallDisk) await this.#addSmallDisk();
     if (isHogged) await this.#takeEveryByte();
+    if (isHogged && (this.#filling.isTiered || this.#filling.commitMs)) this.#freeSpaceLater();
     if (restarts) await this.#restartAll();
     // A restart must not let the data take the space that cleaning needs.
     if (restarts && !isHogged) await this.#grow();
     this.#armPowerCut();
-    if (isHogged && (this.#filling.isTiered || this.#filling.commitMs)) this.#freeSpaceLater();
     await this.#applyRemedy();
     await this.#await("every partition accepts writes", () => this.#areWritable());
     for (const node of fleet.running) node.onDiskCall = undefined;
@@ -242,7 +242,9 @@ class Play {
     let calls = 0;
     node.onDiskCall = () => {
       if (++calls !== powerCut.call) return;
-      if (this.#filling.isShared) this.#settleDeletions();
+      const { disk } = node;
+      const hasCommitted = disk.commitMs > 0 && disk.freeBytes() === disk.writableBytes();
+      if (this.#filling.isShared || hasCommitted) this.#settleDeletions();
       node.powerCut(false);
       scheduler.schedule(RESTART_MS, () => running.includes(node) && node.start());
     };

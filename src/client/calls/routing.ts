@@ -20,13 +20,13 @@ export const UNKNOWN_PARTITION = 0;
 interface PartitionRoute {
   readonly replicas: readonly PooledNode[];
   /** The replicas in an order that all partitions share. Empty unless the leaders are gathered. */
-  readonly spreadOrder: readonly PooledNode[];
+  readonly readOrder: readonly PooledNode[];
   leader: PooledNode | undefined;
   /** Node ID of the last leader that was taken from a map. */
   listedLeader?: string | undefined;
 }
 
-const NO_ROUTE: PartitionRoute = { replicas: [], spreadOrder: [], leader: undefined };
+const NO_ROUTE: PartitionRoute = { replicas: [], readOrder: [], leader: undefined };
 
 export class Routing {
   readonly #pool: NodePool;
@@ -82,10 +82,10 @@ export class Routing {
   }
 
   /** Returns the partition's replica in a round robin, which comes to the leader last. */
-  findSpreadTarget(partition: number): PooledNode | undefined {
-    const { spreadOrder, leader } = this.#routes.get(partition) ?? NO_ROUTE;
-    if (spreadOrder.length === 0 || leader === undefined) return undefined;
-    return spreadOrder[(spreadOrder.indexOf(leader) + partition) % spreadOrder.length];
+  findReader(partition: number): PooledNode | undefined {
+    const { readOrder, leader } = this.#routes.get(partition) ?? NO_ROUTE;
+    if (readOrder.length === 0 || leader === undefined) return undefined;
+    return readOrder[(readOrder.indexOf(leader) + partition) % readOrder.length];
   }
 
   /** Records a partition's leader, or forgets it if `leader` is undefined. */
@@ -148,7 +148,7 @@ export class Routing {
       for (const [start, end] of slots) partitionOfSlot.fill(partition, start, end);
       routes.set(partition, {
         replicas: replicas.map(nodeOf).filter((node) => node !== undefined),
-        spreadOrder: isGathered ? replicas.toSorted().flatMap((one) => nodeOf(one) ?? []) : [],
+        readOrder: isGathered ? replicas.toSorted().flatMap((one) => nodeOf(one) ?? []) : [],
         leader: nodeOf(leader) ?? this.leaderOf(partition),
         listedLeader: leader,
       });

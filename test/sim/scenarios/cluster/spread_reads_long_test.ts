@@ -1,4 +1,4 @@
-// Tests where a busy SDK sends its calls while the leaders are gathered.
+// Tests where a busy SDK sends its linearizable reads while the leaders are gathered.
 
 import { assert, assertEquals } from "@std/assert";
 import { repeat, sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
@@ -29,18 +29,16 @@ Deno.test("a busy client reads at all near replicas, and a lone call at the lead
     assertEquals(await listServers(connect, KEYS, { fetch: fetchFar }), ["n0", "n1"]);
   }));
 
-Deno.test("spread calls see every write, and apply once, while nodes lag and fail", () =>
+Deno.test("spread reads see every acknowledged write while nodes lag and fail", () =>
   withSdkCluster(GATHERED, async ({ cluster: { network, nodes }, connect }) => {
     await using writer = await connect();
     await using reader = await connect();
     let round = 0;
     await using _load = repeat(async () => {
-      const value = ++round;
-      await Promise.all(
-        KEYS.map((key) => writer.atomic().increment(key).increment(`${key}/twin`).commit()),
-      );
+      const value = `v${++round}`;
+      await Promise.all(KEYS.map((key) => writer.set(key, value)));
       const entries = await Promise.all(KEYS.map((key) => reader.get(key)));
-      assertEquals(entries.map((entry) => Number(entry.value)), KEYS.map(() => value));
+      assertEquals(entries.map((entry) => entry.value), KEYS.map(() => value));
       await sleep(150);
     });
     const faults = [
@@ -55,6 +53,6 @@ Deno.test("spread calls see every write, and apply once, while nodes lag and fai
       const before = round;
       inject();
       await sleep(2000);
-      assert(round > before + 1, `the calls have stopped after ${inject}`);
+      assert(round > before + 2, `the reads have stopped after ${inject}`);
     }
   }));

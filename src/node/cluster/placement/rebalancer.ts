@@ -78,6 +78,7 @@ interface MoveStarterDeps extends NodeDeps {
 
 export class Rebalancer {
   readonly #deps: MoveStarterDeps;
+  #tickedMs = Infinity;
   #nextPlanMs = 0;
   #nextLeadersMs = 0;
   /** The leaders at the last planning pass, and the time at which they last changed. */
@@ -116,6 +117,9 @@ export class Rebalancer {
   /** Runs a planning pass when one is due. Call on every tick. */
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
+    // After a pause, this node may not know yet that its partitions have other leaders.
+    if (nowMs - this.#tickedMs > PLAN_INTERVAL_MS) this.#nextLeadersMs = nowMs + LEADER_SETTLE_MS;
+    this.#tickedMs = nowMs;
     if (nowMs < this.#nextPlanMs) return;
     this.#nextPlanMs = nowMs + PLAN_INTERVAL_MS;
     const { map } = this.#deps.topology;

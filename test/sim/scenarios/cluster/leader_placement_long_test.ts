@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { ignoringProcessExit } from "../../idle_cluster.ts";
+import { ignoringProcessExit, withCluster } from "../../idle_cluster.ts";
 import { add, OPTIONS, txn, withServices } from "../../drivers/service_calls.ts";
 
 const countLeaders = (cluster) => Object.values(cluster.leaderCounts()).sort();
@@ -93,6 +93,31 @@ Deno.test("a preferred zone and the setting come before the default placement", 
     assertEquals(countLeaders(cluster), [2, 2, 2]);
   });
 });
+
+Deno.test("the leaders of a new cluster gather at its heaviest node", () =>
+  withCluster({ nodes: 3, partitions: 4, gathersLeaders: true }, async (cluster) => {
+    cluster.nodes[2].reconfigure({ weight: 4 });
+    cluster.start();
+    await cluster.settle();
+    assertEquals(cluster.leaderCounts(), { n0: 0, n1: 0, n2: 4 });
+  }));
+
+Deno.test("a leading node that has hung takes no partition back", () =>
+  withServices({ partitions: 8, gathersLeaders: true }, async (rig) => {
+    const { cluster, apis, key, leaderOf, sleep } = rig;
+    const command = txn(Array.from({ length: 8 }, (_, i) => add(key("a", 1 + i))));
+    for (let round = 0; round < 3; round++) {
+      const [{ name, process }, api] = [cluster.nodes[leaderOf(1)], apis[leaderOf(1)]];
+      await api.transfers.transfer(0, name, 1000);
+      await sleep(1000);
+      await api.transact(command, undefined, OPTIONS);
+      process.incarnation.pause();
+      await sleep(10_000);
+      process.incarnation.resume();
+      await sleep(2000);
+      assertEquals(cluster.leaderCounts()[name], 0, `round ${round}`);
+    }
+  }));
 
 Deno.test("an upgraded cluster keeps its leaders spread", () => {
   const protocol = { oldest: 1, newest: Level.OneServer };

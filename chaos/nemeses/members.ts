@@ -9,6 +9,8 @@ const CHANGE_TIMEOUT_MS = 60_000;
 const TRANSFERS = 5;
 const TRANSFER_GAP_MS = 300;
 const MOVES = 2;
+/** Number of requests for those moves, which the cluster's own moves can block. */
+const MOVE_REQUESTS_MAX = 6;
 /** Replication factor. */
 const REPLICATION = 3;
 
@@ -78,14 +80,15 @@ const MOVE: Nemesis = {
     markOnset();
     if (guest !== undefined) await membership.join(guest, CHANGE_TIMEOUT_MS);
     const done: FaultEffect[] = [];
-    for (let i = 0; i < MOVES && !stopped(); i++) {
+    const countBegun = () => done.filter(({ bit }) => bit).length;
+    while (countBegun() < MOVES && done.length < MOVE_REQUESTS_MAX && !stopped()) {
       await membership.settled(CHANGE_TIMEOUT_MS);
       done.push(await membership.move(random));
     }
     await membership.settled(CHANGE_TIMEOUT_MS);
     const drained = pick(random, system.nodes);
     await membership.drain(drained, CHANGE_TIMEOUT_MS);
-    const count = done.filter(({ bit }) => bit).length;
+    const count = countBegun();
     return {
       targets: [...(guest === undefined ? [] : [guest.name]), drained.name],
       detail: `${listRequests(done)}; ${drained.name} drained`,

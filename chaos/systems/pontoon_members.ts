@@ -20,8 +20,8 @@ async function viewOrNothing(http: string): Promise<ClusterView | undefined> {
   }
 }
 
-function isSettled({ partitions }: ClusterView, nodes: number): boolean {
-  return partitions.every(({ partition, health, replicas }) => {
+function isSettled({ moves = [], partitions }: ClusterView, nodes: number): boolean {
+  return moves.length === 0 && partitions.every(({ partition, health, replicas }) => {
     const voters = replicas.filter(({ role }) => role === "voter").length;
     if (health !== "ok") return false;
     // The meta group has learners on all nodes that are not its voters.

@@ -18,7 +18,11 @@ Deno.test({
   async fn() {
     await using cluster = TestCluster.start({ nodes: 3, partitions: 4 });
     await cluster.ready();
-    const [requested] = cluster.nodes;
+    const leader = await until("the leaders are gathered", TIMEOUT_MS, async () => {
+      const leaders = new Set(await Promise.all([1, 2, 3, 4].map((one) => cluster.leader(one))));
+      return leaders.size === 1 && [...leaders][0];
+    });
+    const requested = cluster.nodes.find((node) => node !== leader);
     await withPage(`http://${requested.http}/`, async (page) => {
       await waitUntilHealthy(page);
       assertEquals(await page.locator(".map tbody .cell").count(), 15, "meta and 4, on 3 nodes");
@@ -32,15 +36,8 @@ Deno.test({
       );
       assertEquals(overflowing, [], "the figures fit a phone");
       await page.setViewportSize(size);
-      // Leader balancing ensures that another node leads some partition.
-      const [partition, victim] = await until("another node leads", TIMEOUT_MS, async () => {
-        for (const one of [1, 2, 3, 4]) {
-          const name = await shownLeader(page, one);
-          const node = cluster.nodes.find((other) => other.name === name);
-          if (node !== undefined && node !== requested) return [one, node] as const;
-        }
-        return undefined;
-      });
+      await page.waitForSelector(`text=${leader.name} leads every partition`);
+      const [partition, victim] = [1, leader];
       // The event arrives with that node's next report.
       await page.waitForSelector(`.timeline >> text=${victim.name} started`);
       await cluster.kill(victim);

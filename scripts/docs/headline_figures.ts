@@ -27,7 +27,7 @@ const COMPARISONS: readonly Comparison[] = [{
 }, {
   heading: "Throughput against Redis",
   rival: "One Redis that syncs",
-  columns: ["One node", "One partition"],
+  columns: ["Leader", "One partition"],
   labels: { "`GET`": "Redis `GET`", "`SET`": "Redis `SET`" },
 }];
 

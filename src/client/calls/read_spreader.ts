@@ -32,7 +32,7 @@ export class ReadSpreader {
   /** Returns the follower that should serve the partition's reads, unless its leader should. */
   findFollower(partition: number, leader: PooledNode, nowMs: number): PooledNode | undefined {
     const { mapRefresher, pool, routing } = this.#deps;
-    const node = routing.findReader(partition);
+    const node = routing.findReadTarget(partition);
     if (node === undefined || node === leader || !pool.isUsable(node, nowMs)) return undefined;
     const keepsUp = node.latencyMs <= 2 * leader.latencyMs + NEAR_MS_MAX;
     if (node.closestMs <= NEAR_MS_MAX && keepsUp) return node;

@@ -82,7 +82,7 @@ export class Routing {
   }
 
   /** Returns the partition's replica in a round robin, which comes to the leader last. */
-  findReader(partition: number): PooledNode | undefined {
+  findReadTarget(partition: number): PooledNode | undefined {
     const { readOrder, leader } = this.#routes.get(partition) ?? NO_ROUTE;
     if (readOrder.length === 0 || leader === undefined) return undefined;
     return readOrder[(readOrder.indexOf(leader) + partition) % readOrder.length];

@@ -3,7 +3,8 @@
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { createHash } from "node:crypto";
-import { BlockType, type Content } from "../../../src/backup/mod.ts";
+import { until } from "../../../scripts/support/wait.ts";
+import { BlockType, type Content, decodeCut } from "../../../src/backup/mod.ts";
 import { CHANGES_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { readBlocks, scanBackup } from "../../../src/cli/backup/file.ts";
 import {
@@ -311,6 +312,13 @@ async function recorded(file: string, count: number): Promise<void> {
   }
 }
 
+/** Reports whether the file holds a cut at this index of the first partition. */
+function hasCut(file: string, index: number): boolean {
+  return [...readBlocks(file)].filter(({ block }) => block.type === BlockType.Cut)
+    .flatMap(({ block }) => decodeCut(block.payload).partitions)
+    .some(({ partition, applied }) => partition === PARTITION && applied === index);
+}
+
 Deno.test("--at restores to the end, the copy, an index or a time", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");
@@ -324,10 +332,10 @@ Deno.test("--at restores to the end, the copy, an index or a time", async () => 
   const code = await followed(source, file, async () => {
     await put(source, "a", "2"); // index 6
     await remove(source, "b"); // 7
-    await recorded(file, 2);
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    // A time restores the last cut before it, which can be recorded long after the changes.
+    await until("a cut includes index 7", 30_000, () => hasCut(file, 7));
     middleMs = Date.now();
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await until("the clock advances", 30_000, () => Date.now() > middleMs);
     source.node.timeMs = 10_000; // "soon" has expired by then
     await put(source, "a", "3"); // 8
     await put(source, "b", "3", { ttlMs: TTL_MS }); // 9

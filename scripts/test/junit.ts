@@ -7,6 +7,8 @@ export interface TestCase {
   readonly path: string;
   readonly outcome: "passed" | "failed" | "skipped";
   readonly durationMs: number;
+  /** The message of the error that failed the test. */
+  readonly error?: string;
 }
 
 const ENTITIES: Record<string, string> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
@@ -28,11 +30,13 @@ function readCases(xml: string): TestCase[] {
     const seconds = /\btime="([^"]*)"/.exec(attributes)?.[1] ?? "0";
     const failed = /<(failure|error)\b/.test(body);
     const skipped = /<skipped\b/.test(body);
+    const error = /<(?:failure|error) message="([^"]*)"/.exec(body)?.[1];
     cases.push({
       name: unescapeXml(name),
       path: unescapeXml(path),
       outcome: failed ? "failed" : skipped ? "skipped" : "passed",
       durationMs: Number(seconds) * 1000,
+      ...error !== undefined && { error: unescapeXml(error) },
     });
   }
   return cases;

@@ -6,6 +6,7 @@ import { SEED_VARIABLE } from "./seed.ts";
 
 const SLOWEST_SHOWN = 10;
 const FAILED_OUTPUT_LINES_MAX = 200;
+const ERROR_LINES_MAX = 20;
 
 function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`.padStart(8);
@@ -61,8 +62,10 @@ export function summarize(
   for (const result of slowest) lines.push(`  ${seconds(readCostMs(result))}  ${result.path}`);
   const failed = results.filter((result) => result.failed > 0);
   if (failed.length > 0) lines.push("", "Failed");
-  for (const { path, failures } of failed) {
+  for (const { path, failures, error = "" } of failed) {
     for (const name of failures) lines.push(`  ${path}: ${name}`);
+    const errorLines = error.split("\n").filter((text) => text.trim() !== "");
+    for (const text of errorLines.slice(0, ERROR_LINES_MAX)) lines.push(`    ${text}`);
   }
   if (results.some(({ firstRun }) => firstRun !== undefined)) lines.push("", "Retried");
   for (const { path, failed, log, firstRun } of results) {

@@ -23,6 +23,8 @@ export interface FileResult {
   readonly cpuMs?: number;
   /** Names of the failed tests. */
   readonly failures: readonly string[];
+  /** The message of the first failed test. */
+  readonly error?: string | undefined;
   /** The `needs …` reason of each skipped test that printed one. */
   readonly needs: readonly string[];
   readonly output: string;
@@ -84,6 +86,7 @@ export function countResults(
     skipped: cases.length === 0 && !required ? needs.length : skipped,
     durationMs: ended.durationMs,
     failures,
+    error: cases.find((test) => test.outcome === "failed")?.error,
     needs: required ? [] : [...new Set(needs)],
     output: ended.output,
   };

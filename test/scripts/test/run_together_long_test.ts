@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { summarize } from "../../../scripts/test/report.ts";
 import { runTogether } from "../../../scripts/test/run_file.ts";
 
 const root = new URL("../../../", import.meta.url);
@@ -40,6 +41,7 @@ Deno.test("runTogether() names the files that fail or declare no test", async ()
   });
   assertEquals(results.map(({ failures }) => failures), [[], ["bad"], ["(declares no test)"]]);
   assertStringIncludes(results[1].output, "why");
+  assertStringIncludes(summarize(results, { wallMs: 1, seed: 1 }).join("\n"), "Error: why");
 });
 
 Deno.test("a test that fails only beside other files stays failed", async () => {

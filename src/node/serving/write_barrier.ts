@@ -47,7 +47,8 @@ export class WriteBarrier {
   readonly #deps: WriteBarrierDeps;
   /** The cut attempts that hold the barrier, with the timers that end their holds. */
   readonly #holders = new Map<string, TimerHandle>();
-  #waiting: (() => void)[] = [];
+  /** The queued writes in their order of arrival, with the timers for their deadlines. */
+  #waiting = new Map<() => void, TimerHandle | undefined>();
   readonly #waitingCuts = new Set<WaitingCut>();
   #cooldown: TimerHandle | undefined;
   #startedMs = 0;
@@ -161,10 +162,17 @@ export class WriteBarrier {
       store.transactions.preparedCount === 0;
   }
 
-  /** Queues `write` to run when the barrier is lowered. */
-  enqueue(write: () => void): void {
+  /** Queues `write` to run when the barrier is lowered, or calls `expire` at its deadline. */
+  enqueue(write: () => void, deadlineMs: number, expire: () => void): void {
     assert(this.isActive, "only a raised barrier ever runs its queued writes");
-    this.#waiting.push(write);
+    const { clock } = this.#deps;
+    const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    // A deadline that no barrier can reach needs no timer.
+    const timer = leftMs > DISTANT_WRITE_BARRIER_MS_MAX ? undefined : clock.setTimer(leftMs, () => {
+      this.#waiting.delete(write);
+      expire();
+    });
+    this.#waiting.set(write, timer);
   }
 
   /**
@@ -180,8 +188,11 @@ export class WriteBarrier {
     const heldMs = Math.min(nowMs, this.#dueMs) - this.#startedMs;
     this.#nextMs = nowMs + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * heldMs);
     const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const write of waiting) write();
+    this.#waiting = new Map();
+    for (const [write, timer] of waiting) {
+      timer?.cancel();
+      write();
+    }
     this.#awaitCooldown();
   }
 

@@ -175,7 +175,8 @@ export class WritePipeline {
     // A `forget` releases no lock, and would fail the cut by moving the applied index.
     if (barrier.isActive && (kind !== "resolution" || isForget(bytes))) {
       const waiting = copy(write);
-      return barrier.enqueue(() => this.#admit(waiting));
+      const expire = () => waiting.done(proposalFailure({ kind: "none", reason: "timeout" }));
+      return barrier.enqueue(() => this.#admit(waiting), deadlineMs, expire);
     }
     const envelopes = listEnvelopes(write);
     for (const envelope of envelopes) {

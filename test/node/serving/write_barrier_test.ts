@@ -1,6 +1,6 @@
 // Tests of the write barrier: draining, the order of queued writes, its timeout and its cooldown.
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, fail } from "@std/assert";
 import { WriteBarrier } from "../../../src/node/serving/write_barrier.ts";
 import { CUTS_WAITING_MAX, WRITE_BARRIER_MS_MAX } from "../../../src/base/limits.ts";
 import { Scheduler } from "../../sim/world/clock.ts";
@@ -41,12 +41,26 @@ Deno.test("a partition is drained once all proposals are applied and no transact
   assertEquals(responses, [true]);
 });
 
+Deno.test("a queued write is either rejected at its deadline or run, never both", async () => {
+  const { scheduler, barrier, begin } = rig();
+  const outcomes: string[] = [];
+  begin("a");
+  for (const [name, deadlineMs] of [["first", 150], ["hasty", 30], ["last", 150]] as const) {
+    const record = (outcome: string) => () => outcomes.push(`${name} ${outcome}`);
+    barrier.enqueue(record("ran"), deadlineMs, record("expired"));
+  }
+  await scheduler.runFor(31);
+  assertEquals(outcomes, ["hasty expired"]);
+  await scheduler.runFor(1000);
+  assertEquals(outcomes, ["hasty expired", "first ran", "last ran"]);
+});
+
 Deno.test("queued writes run in order when the barrier is lowered or times out", async () => {
   const { scheduler, transactions, barrier, responses, begin } = rig();
   const written: number[] = [];
   begin("a");
-  barrier.enqueue(() => written.push(1));
-  barrier.enqueue(() => written.push(2));
+  barrier.enqueue(() => written.push(1), Infinity, fail);
+  barrier.enqueue(() => written.push(2), Infinity, fail);
   barrier.end("b");
   assertEquals([responses, written], [[true], []]);
   barrier.end("a");
@@ -54,7 +68,7 @@ Deno.test("queued writes run in order when the barrier is lowered or times out",
   await scheduler.runFor(60);
   transactions.preparedCount = 1;
   begin("c");
-  barrier.enqueue(() => written.push(3));
+  barrier.enqueue(() => written.push(3), Infinity, fail);
   await scheduler.runFor(99);
   assertEquals(written, [1, 2]);
   await scheduler.runFor(5);
@@ -122,7 +136,7 @@ Deno.test("writes wait for the last holder, and no holder extends a barrier beyo
   const { clock, barrier, begin } = createBarrier();
   const calls = new CallLog();
   begin("a", {}, WRITE_BARRIER_MS_MAX);
-  barrier.enqueue(calls.spy("write"));
+  barrier.enqueue(calls.spy("write"), Infinity, fail);
   clock.nowMs = WRITE_BARRIER_MS_MAX - 10;
   begin("b", { joins: true });
   barrier.end("a");

@@ -86,7 +86,8 @@ export async function runOverload(schedule: SimSchedule, record: boolean): Promi
           : clients.names;
         load = await Load.connect({ ...clients, names }, overload.kind, overload.timeoutMs);
         const note = (text: string) => trace.note(scheduler.nowMs, "overload", text);
-        await play({ ...overload, cluster, cpus, load, note }, clients, alarms);
+        const { gathersLeaders } = options;
+        await play({ ...overload, gathersLeaders, cluster, cpus, load, note }, clients, alarms);
       };
       await scheduler.settle(run(), RUN_MS_MAX);
       await cluster.checks.conclude();

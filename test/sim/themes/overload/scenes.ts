@@ -10,6 +10,7 @@ import type { OverloadOptions } from "./theme.ts";
 
 export interface Stage extends OverloadOptions {
   readonly cluster: Cluster;
+  readonly gathersLeaders: boolean | undefined;
   /** The CPUs by which the nodes are charged. A scene may change them. */
   readonly cpus: readonly Cpu[];
   readonly load: Load;
@@ -125,9 +126,14 @@ const importAtOneNode: Scene = async (stage, _, checkLight) => {
     await stage.load.runClosedLoop(2000, SPIKE_MS);
 
     await sleep(IMPORT_PAUSE_MS);
-    const detail = `after import ${i}, its node leads ${countLed(stage)} partitions`;
+    const { api } = stage.cluster.nodes[0].process!.running!.node;
+    const { slowCpus = [] } = (await api.tolerance(false))!;
+    const detail = `after import ${i}, its node leads ${countLed(stage)} partitions, ` +
+      `and ${slowCpus.length} nodes count as slow`;
     stage.note(detail);
-    requireThat("more work is not a slower CPU", countLed(stage) > 0, detail);
+    // Gathered leaders may be on any node.
+    const hasShare = stage.gathersLeaders || countLed(stage) > 0;
+    requireThat("more work is not a slower CPU", hasShare && slowCpus.length === 0, detail);
   }
   checkLight();
 };

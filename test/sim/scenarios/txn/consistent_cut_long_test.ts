@@ -5,6 +5,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { PINNED_VIEWS_MAX, WRITE_BARRIER_MS_MAX } from "../../../../src/base/limits.ts";
 import { WHOLE_REVISION } from "../../../../src/store/mod.ts";
+import { add, OPTIONS, txn, withServices } from "../../drivers/service_calls.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
@@ -285,3 +286,21 @@ Deno.test("cuts resume as soon as a leader that hung during one is back", async 
     assertEquals((await cluster.fetch(node, "/cluster/moment")).status, 200);
   });
 });
+
+Deno.test("a write whose deadline passes during a cut is rejected in time and never applied", () =>
+  withServices({ nodes: 1, partitions: 2 }, async ({ cluster, apis: [api], sleep, timed }) => {
+    // The cut waits for this slow write, and keeps its barrier up meanwhile.
+    cluster.nodes[0].slowSyncs(100, 100);
+    const slow = api.write(txn([add("a", 1)]), undefined, OPTIONS);
+    await sleep(2);
+    const cut = api.takeConsistentCut(OPTIONS);
+    await sleep(2);
+    const [hasty, patient] = await Promise.all([
+      timed(api.write(txn([add("a", 10)]), undefined, { ...OPTIONS, timeoutMs: 10 })),
+      api.write(txn([add("a", 100)]), undefined, OPTIONS),
+    ]);
+    assertEquals([hasty.code, hasty.outcome], ["unavailable", "none"]);
+    assert(hasty.ms < 20, `the rejection took ${hasty.ms} ms`);
+    assertEquals([(await slow).ok, (await cut).ok, patient.ok], [true, true, true]);
+    assertEquals((await api.read("a", OPTIONS)).record.value, "101");
+  }));

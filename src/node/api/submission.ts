@@ -126,7 +126,8 @@ export async function retryUntilDeadline<Result extends { readonly ok: true }>(
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   for (let leftMs = timeoutMs;; leftMs = deadlineMs - clock.monotonicMs()) {
     const result = await ask({ forward, timeoutMs: Math.max(1, leftMs) });
-    if (result.ok || result.code !== "unavailable" || leftMs <= RETRY_DELAY_MS) return result;
+    if (result.ok || result.code !== "unavailable") return result;
+    if (deadlineMs - clock.monotonicMs() <= RETRY_DELAY_MS) return result;
     await sleep(clock, RETRY_DELAY_MS);
   }
 }

@@ -63,3 +63,14 @@ Deno.test("only an unavailable partition is asked again, with the time that is l
     assertEquals(ask.calls.flat(), timeouts.map((timeoutMs) => ({ forward: "never", timeoutMs })));
   }
 });
+
+Deno.test("an attempt that ends at the deadline keeps its own error", async () => {
+  const clock = new VirtualClock({ runsDeferred: true, skipsUpToMs: 30 });
+  const held = { ...failureOf("unavailable"), message: "a cut held the write" };
+  const results = [held, failureOf("timeout", "unknown")];
+  const result = await retryUntilDeadline(
+    { clock, forward: "never", timeoutMs: 30 },
+    ({ timeoutMs }) => new Promise((end) => clock.setTimer(timeoutMs, () => end(results.shift()))),
+  );
+  assertEquals(result, held);
+});

@@ -2,6 +2,8 @@
 // and a partition that is lost and abandoned.
 
 import type { PartitionId } from "../../../../src/base/ids.ts";
+import type { RequestOptions } from "../../../../src/node/api/api_types.ts";
+import { failure } from "../../../../src/node/api/errors.ts";
 import type { Replica } from "../../../../src/replica/replica.ts";
 import { decodeEnvelope, isBatchedEntry } from "../../../../src/store/mod.ts";
 import type { Scheduler } from "../../world/clock.ts";
@@ -10,6 +12,7 @@ import type { SimNode } from "../../world/sim_node.ts";
 
 const STEPS: readonly string[] = ["prepare", "commit", "abort", "ask", "forget"];
 const ABANDON_OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
+const LATE = failure("timeout", "unknown", "the prepare got no response in time");
 
 type Send = (partition: PartitionId, envelope: Uint8Array, ...rest: never[]) => Promise<unknown>;
 
@@ -96,7 +99,13 @@ export class CommitFaults {
           this.#scheduler.schedule(durationMs, end);
         }
         if (delayed === undefined || !STEPS.includes(kind)) return send(...args);
-        return new Promise((resolve) => delayed!.push(() => resolve(send(...args))));
+        return new Promise((resolve) => {
+          delayed!.push(() => void send(...args).then(resolve));
+          if (method !== "prepare") return;
+          // The coordinator relies on the router's timeout, which the delay would suspend.
+          const { timeoutMs }: RequestOptions = args[2];
+          this.#scheduler.schedule(timeoutMs, () => process.incarnation.run(() => resolve(LATE)));
+        });
       };
     }
   }

@@ -94,7 +94,11 @@ export class MemoryPressureTracker {
   #needOf(nodeId: NodeId): number {
     const reported = this.#reported.get(nodeId);
     if (reported === undefined) return MemoryPressure.None;
-    if (this.#deps.clock.monotonicMs() - reported.atMs < NEWS_MS_MAX) return reported.need;
+    const { clock, transport } = this.#deps;
+    if (clock.monotonicMs() - reported.atMs < NEWS_MS_MAX) {
+      // No entries reach a member without a link, so writes need not wait for it.
+      return transport.isUp(nodeId) ? reported.need : reported.need & ~AWAITS_EVICTION;
+    }
     this.#reported.delete(nodeId);
     return MemoryPressure.None;
   }

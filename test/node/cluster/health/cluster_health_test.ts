@@ -116,6 +116,7 @@ function createTracker(level: number = NEWEST_LEVEL) {
   const memory = { isFull: false, memoryFill: 0 };
   const reserve = { isReached: false };
   const sent: string[] = [];
+  const down = new Set();
   const tracker = new MemoryPressureTracker({
     clock,
     memory,
@@ -123,14 +124,17 @@ function createTracker(level: number = NEWEST_LEVEL) {
     hosting: { tiering: { reserve }, stores: () => [[1], [2]] },
     leaders: { leaderOf: (partition: number) => partition === 1 ? "c" : undefined },
     topology: { map: { level, partitions: [{ replicas: replicas.slice(0, 2) }, { replicas }] } },
-    transport: { request: (to: string, body: Uint8Array) => sent.push(`${to}${body[1]}`) },
+    transport: {
+      request: (to: string, body: Uint8Array) => sent.push(`${to}${body[1]}`),
+      isUp: (nodeId) => !down.has(nodeId),
+    },
   } as never);
   const sentAt = (nowMs: number) => {
     clock.nowMs = nowMs;
     tracker.tick();
     return sent.splice(0).join();
   };
-  return { tracker, clock, memory, reserve, sentAt };
+  return { tracker, clock, memory, reserve, down, sentAt };
 }
 
 Deno.test("a node reports only the pressure that the feature level defines", () => {
@@ -166,4 +170,13 @@ Deno.test("a follower that delays writes has histories trimmed only if its store
     return [leader.hasWaitingFollower(1), leader.hasFollowerAwaitingTrim(1)];
   });
   assertEquals(verdicts, [[true, false], [true, true], [true, true]]);
+});
+
+Deno.test("writes do not wait for a follower that has died while it was freeing memory", () => {
+  const [follower, { tracker, down }] = [createTracker(), createTracker()];
+  Object.assign(follower.memory, { delaysWrites: true });
+  tracker.heard("b", parseInt(follower.sentAt(0).slice(1)));
+  assertEquals(tracker.hasWaitingFollower(1), true);
+  down.add("b");
+  assertEquals(tracker.hasWaitingFollower(1), false);
 });

@@ -180,9 +180,11 @@ export class ProcessMemory {
     // A trim takes memory for a moment, so it must not coincide with large copies.
     const isCopying = copiesBytes >= GAIN_SHARE * this.#maxBytes;
     if (isCopying || this.#pressingBytes < MEMORY_SHORT_SHARE * this.#maxBytes) return;
+    // Writes wait during an excess, so any gain that ends it is worth a trim.
+    const neededBytes = this.#residentExcessBytes >= 0 ? this.#residentExcessBytes : Infinity;
     this.#trim(
       this.excessBytes >= 0 ? TRIM_DURATION_MS : TRIM_INTERVAL_MS,
-      Math.min(MEMORY_UNUSED_BYTES_MIN, UNUSED_SHARE * this.#maxBytes),
+      Math.min(MEMORY_UNUSED_BYTES_MIN, UNUSED_SHARE * this.#maxBytes, neededBytes),
     );
   }
 
@@ -257,6 +259,10 @@ export class ProcessMemory {
     return Math.max(this.#usedBytes, this.#residentBytes / MEMORY_RESIDENT_RATIO_MAX);
   }
 
+  get #residentExcessBytes(): number {
+    return this.#residentBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes;
+  }
+
   #isCollectionDue(nowMs: number): boolean {
     const maxBytes = this.#maxBytes;
     if (this.#pressingBytes < MEMORY_SHORT_SHARE * maxBytes) return false;
@@ -318,7 +324,7 @@ export class ProcessMemory {
     this.#residentBytes = residentBytes - Math.min(COLD_CODE_SHARE * codeBytes, lackedBytes);
     this.excessBytes = Math.max(
       this.#usedBytes - EXCESS_SHARE * this.#maxBytes,
-      this.#residentBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes,
+      this.#residentExcessBytes,
     );
     // The stores will reuse the pages that they have freed. If those counted, each eviction would
     // raise the overhead and so cause the next.

@@ -327,3 +327,14 @@ Deno.test("open connections cost a cache entries only beyond the headroom, and n
   node.runCache(20_000);
   assertEquals(node.run(TICK_MS), ["ok"]);
 });
+
+Deno.test("writes do not wait for free memory that the allocator can return", () => {
+  const node = new NodeModel({ ledger: new MemoryLedger(400 * MIB), live: 280 });
+  // Fragmented pages survive a trim, and the writes then free more.
+  node.onTrim = () => node.unused.freed = 95;
+  node.unused.freed = 95;
+  let writes = 0;
+  const outcomes = node.run(200 * TICK_MS, () => (writes++, node.unused.freed += 2));
+  assert(!outcomes.includes("memory-full"));
+  assert(writes > 150, `${writes} of 200 writes were admitted`);
+});

@@ -4,7 +4,7 @@
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import type { TestNode } from "../../support/cluster.ts";
 import { quantile } from "../support/measure.ts";
-import { sumMetric } from "../support/metrics.ts";
+import { fetchMetrics } from "../support/metrics.ts";
 
 const INTERVAL_MS = 200;
 
@@ -54,11 +54,14 @@ export class Bystander implements Disposable {
     const nodes = this.#nodes;
     const log = nodes.map(({ logFile }) => Deno.readTextFileSync(logFile)).join("");
     const count = (event: string) => log.split(event).length - 1;
-    const transfers = await sumMetric(nodes, "transfers_won_total");
+    // A transfer counts as an election too, so both counters must come from one reading.
+    const metrics = await Promise.all(nodes.map((node) => fetchMetrics(node)));
+    const sum = (name: string) => metrics.reduce((total, one) => total + (one[name] ?? 0), 0);
+    const transfers = sum("transfers_won_total");
     const before = this.#totals;
     this.#totals = {
       transfers,
-      elections: await sumMetric(nodes, "elections_won_total") - transfers,
+      elections: sum("elections_won_total") - transfers,
       "lost links": count("peer.link_lost"),
       "cut-offs": count("node.cut_off"),
       "lost locks": this.#lostLocks,

@@ -37,18 +37,21 @@ Deno.test("V8 knows all flags of a node, and a launcher leaves out any others", 
 });
 
 Deno.test("each kind of collection frees garbage at once", ON_LINUX, async () => {
-  const shares = await runInProcess(({ process }) =>
+  const sizes = await runInProcess(({ process }) =>
     ["young", "quick", "thorough"].map((effort) => {
       process.releaseMemory("thorough");
       const leanBytes = process.heapBytes();
-      for (let i = 0; i < 40; i++) globalThis.latest = new Array(1000).fill(i);
+      // The heap's size varies by some 200 KB. Many small objects would start a collection.
+      (() => new Array(1_000_000).length)();
       const garbageBytes = process.heapBytes() - leanBytes;
       if (effort === "young") process.releaseYoungMemory();
       else process.releaseMemory(effort);
-      return (process.heapBytes() - leanBytes) / garbageBytes;
+      return { garbageBytes, keptBytes: process.heapBytes() - leanBytes };
     })
   );
-  assert(shares.every((share) => share < 0.5), String(shares));
+  for (const { garbageBytes, keptBytes } of sizes) {
+    assert(garbageBytes > 3e6 && keptBytes < garbageBytes / 2, JSON.stringify(sizes));
+  }
 });
 
 Deno.test(

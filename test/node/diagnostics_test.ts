@@ -14,7 +14,10 @@ function createSlowLog(slowMs?: number) {
   clock.nowMs = 100;
   const { log, lines } = createFieldLog();
   const batch = { appendedMs: 11.26, durableMs: 31.26, committedMs: 41.26, appliedMs: 91.26 };
-  const batches = new Map([[5, batch], [6, { ...batch, durableMs: NaN }]]);
+  const batches = new Map([[4, { ...batch, appendedMs: 2 }], [5, batch], [6, {
+    ...batch,
+    durableMs: NaN,
+  }]]);
   const times = {
     findBatch: (index: number) => batches.get(index),
     longestRoundMs: (fromMs) => fromMs === 10 ? 7.04 : undefined,
@@ -40,6 +43,7 @@ Deno.test("a slow request's line has the breakdown that this node knows", () => 
     [2, 1005, { partition: 2, term: 4, spent: { ledHere: false } }],
     [1, "read", { partition: 1, term: 3, spent: { ledHere: true, readIndexMs: 7 } }],
     [1, undefined, { partition: 1, term: 3, spent: { ledHere: true } }],
+    [1, 1004, { partition: 1, term: 3, spent: { ledHere: true } }],
     [1, 1005, { partition: 1, term: 3, spent: { ...known, fsyncMs: 20 } }],
     [1, 1006, { partition: 1, term: 3, spent: known }],
   ] as const;

@@ -96,7 +96,8 @@ export class SlowRequests {
     }
     const offset = this.#hosting.data(partition)?.data.store.revisionOffset ?? 0;
     const batch = index === undefined ? undefined : replica.times.findBatch(index - offset);
-    if (batch === undefined) return { ledHere: true };
+    // A rejected write, or the retry of an applied one, has no batch of its own.
+    if (batch === undefined || batch.appendedMs < startedMs) return { ledHere: true };
     const { appendedMs, durableMs, committedMs, appliedMs } = batch;
     const parts = {
       queueMs: appendedMs - startedMs,

@@ -113,6 +113,8 @@ export class ProcessMemory {
   #collectionMs = 0;
   /** Least memory in use beside the stores since the last collection. */
   #survivedBytes = 0;
+  /** Smallest size of the heap since then. */
+  #survivedHeapBytes = Infinity;
   /** Highest size of the accounts since then. What they give up becomes garbage. */
   #peakAccountedBytes = 0;
   #shrunkMs = -Infinity;
@@ -153,11 +155,12 @@ export class ProcessMemory {
 
   /**
    * Measures the process, whose stores take `dataBytes`, and frees memory if that is due. The
-   * ledger holds up to `accountedBytes`, and work in progress makes copies of `copiesBytes`.
+   * ledger holds up to `accountedBytes`, and work in progress makes copies of `copiesBytes`. The
+   * node `isStuck` if it is full, or if writes have waited in vain for an excess to pass.
    */
-  measure(dataBytes: number, accountedBytes: number, copiesBytes: number, isFull: boolean): void {
+  measure(dataBytes: number, accountedBytes: number, copiesBytes: number, isStuck: boolean): void {
     // A follower detects deletions only by the drop in data size.
-    if (!isFull && this.excessBytes < 0 || dataBytes < this.#dataBytes) this.expectGarbage();
+    if (!isStuck && this.excessBytes < 0 || dataBytes < this.#dataBytes) this.expectGarbage();
     this.#dataBytes = dataBytes;
     this.#peakDataBytes = Math.max(this.#peakDataBytes, dataBytes);
     this.#accountedBytes = accountedBytes + copiesBytes;
@@ -169,14 +172,15 @@ export class ProcessMemory {
     // discards its optimized code.
     const heapBytes = this.#process.heapBytes?.() ?? 0;
     this.#peakHeapBytes = Math.max(this.#peakHeapBytes, heapBytes + this.#emptyHeapBytes);
+    this.#survivedHeapBytes = Math.min(this.#survivedHeapBytes, heapBytes);
     const isBloated = this.excessBytes >= 0 &&
       this.#peakHeapBytes - heapBytes >= BLOATED_SHARE * this.#maxBytes;
-    if ((isFull || isBloated) && nowMs - this.#shrunkMs >= this.#shrinkIntervalMs) {
+    if ((isStuck || isBloated) && nowMs - this.#shrunkMs >= this.#shrinkIntervalMs) {
       this.#shrunkMs = nowMs;
       this.#peakHeapBytes = 0;
       this.#shrinkIntervalMs = Math.min(2 * this.#shrinkIntervalMs, SHRINK_INTERVAL_MS_MAX);
       this.#collect("thorough");
-    } else if (this.#isCollectionDue(nowMs)) this.#collect("quick");
+    } else if (this.#isCollectionDue(nowMs, heapBytes)) this.#collect("quick");
     // A trim takes memory for a moment, so it must not coincide with large copies.
     const isCopying = copiesBytes >= GAIN_SHARE * this.#maxBytes;
     if (isCopying || this.#pressingBytes < MEMORY_SHORT_SHARE * this.#maxBytes) return;
@@ -241,6 +245,7 @@ export class ProcessMemory {
     this.#collectionMs = measureWorkMs(startMs, this.#collectedMs);
     this.#sample();
     this.#survivedBytes = this.#usedBytes - this.#dataBytes;
+    this.#survivedHeapBytes = Infinity;
     this.#peakAccountedBytes = this.#accountedBytes;
     this.#overheadBytes = Math.max(this.#overheadBytes, this.#recentBytes);
   }
@@ -263,7 +268,7 @@ export class ProcessMemory {
     return this.#residentBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes;
   }
 
-  #isCollectionDue(nowMs: number): boolean {
+  #isCollectionDue(nowMs: number, heapBytes: number): boolean {
     const maxBytes = this.#maxBytes;
     if (this.#pressingBytes < MEMORY_SHORT_SHARE * maxBytes) return false;
     const sinceMs = nowMs - this.#collectedMs;
@@ -275,7 +280,10 @@ export class ProcessMemory {
     const isHigh = this.#usedBytes >= COLLECT_SHARE * maxBytes || this.excessBytes >= 0;
     const besideBytes = this.#usedBytes - this.#dataBytes - this.openBytes;
     const garbageBytes = besideBytes - this.#accountedBytes - knownBytes;
-    if (garbageBytes < (isHigh ? 0 : GARBAGE_SHARE * maxBytes)) return false;
+    // The heap keeps the pages that it has grown by, so it must not outgrow the room that is left.
+    const isHeapCrowded = heapBytes - this.#survivedHeapBytes >=
+      Math.max(GAIN_SHARE * maxBytes, -this.#residentExcessBytes);
+    if (!isHeapCrowded && garbageBytes < (isHigh ? 0 : GARBAGE_SHARE * maxBytes)) return false;
     const restMs = this.excessBytes < 0 ? this.#restMs : 0;
     return this.#mayCollectAgain(Math.max(COLLECT_INTERVAL_MS, restMs));
   }

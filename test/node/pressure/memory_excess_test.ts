@@ -29,6 +29,8 @@ class NodeModel {
   isWastePinned = false;
   hasCaches = false;
   garbage = 0;
+  /** Whether garbage lies in the heap, which keeps its pages until a thorough collection. */
+  hasHeap = false;
   inFlight = 0;
   peak = 0;
   collections = { quick: 0, thorough: 0 };
@@ -76,9 +78,13 @@ class NodeModel {
         allocatedBytes,
         emptyHeapBytes: () => unused.emptyHeap * MIB,
         executableBytes: unused.executable * MIB,
+        heapBytes: () => this.hasHeap ? this.garbage * MIB : 0,
         trimMemory: () => this.onTrim?.(),
         releaseMemory: (effort) => {
           this.collections[effort]++;
+          if (this.hasHeap) {
+            unused.emptyHeap = effort === "thorough" ? 0 : unused.emptyHeap + this.garbage;
+          }
           this.garbage = 0;
           this.clock.nowMs += this.collectionMs;
         },
@@ -337,4 +343,29 @@ Deno.test("writes do not wait for free memory that the allocator can return", ()
   const outcomes = node.run(200 * TICK_MS, () => (writes++, node.unused.freed += 2));
   assert(!outcomes.includes("memory-full"));
   assert(writes > 150, `${writes} of 200 writes were admitted`);
+});
+
+/** Returns a node whose resident memory is mostly buffers of the runtime. */
+function createCrowdedNode() {
+  const node = new NodeModel({ hasHeap: true, hasCaches: true, live: 100 });
+  node.unused.freed = 950;
+  node.run(5000);
+  return node;
+}
+
+Deno.test("garbage in the heap delays no write beside the buffers of many connections", () => {
+  const node = createCrowdedNode();
+  const write = () => {
+    node.garbage++;
+    node.unused.emptyHeap = Math.max(0, node.unused.emptyHeap - 1);
+  };
+  node.unused.freed += 50;
+  assertEquals(node.run(60_000, write), ["ok"]);
+});
+
+Deno.test("writes do not keep waiting for empty heap space", () => {
+  const node = createCrowdedNode();
+  node.unused.emptyHeap = 110;
+  node.run(2000);
+  assertEquals(node.run(10_000), ["ok"]);
 });

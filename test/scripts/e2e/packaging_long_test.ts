@@ -3,6 +3,7 @@
 // files in `scripts/deploy` must agree with each other and with the node.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { Redis } from "ioredis";
 import { cpSync } from "node:fs";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -573,6 +574,22 @@ Deno.test({
       Deno.removeSync(dir, { recursive: true });
     }
   },
+});
+
+Deno.test("the built file runs a Lua script with the heap of a small container", async () => {
+  await using resources = new AsyncDisposableStack();
+  const dir = resources.adopt(await shipped(), (dir) => Deno.removeSync(dir, { recursive: true }));
+  const [http, peer, redis, cluster] = freePorts(4).map((port) => `127.0.0.1:${port}`);
+  const node = resources.use(startNode(dir, [
+    ...["run", "--no-config", "-A", "--v8-flags=--max-old-space-size=64", "pontoon.js", "node"],
+    ...["--name", "n1", "--data", "data", "--http", http, "--peer", peer],
+    ...["--redis", redis, "--redis-cluster", cluster],
+  ]));
+  await node.ready(http);
+  const client = new Redis(`redis://${redis}`, { retryStrategy: null });
+  resources.defer(() => client.disconnect());
+  assertEquals(await client.eval("return 1 + 1", 0), 2);
+  await client.quit();
 });
 
 Deno.test("the built file includes the CLI and token tool and needs no other modules", async () => {

@@ -25,6 +25,21 @@ Deno.test("a candidate's Blob is stored as bytes", async () => {
   assertEquals([prefix, atob(stored), encoding], ["{election/job}/", "me", "base64"]);
 });
 
+Deno.test("a holder's signal names the lock or the election", async () => {
+  const subjects = { lock: 'The lock "job"', election: 'The leadership of "job"' };
+  for (const [kind, subject] of Object.entries(subjects)) {
+    const held = await acquire({ txn: scripted(FIRST, {}) }, undefined, kind, "job", null, {});
+    await held.release();
+    assertEquals(held.signal.reason.message, `${subject} was released`);
+  }
+});
+
+Deno.test("a lock with an empty name is rejected, and leaves no timer behind", async () => {
+  using time = new VirtualTime();
+  await assertRejects(() => acquire({}, undefined, "lock", "", null, { timeoutMs: 50 }), TypeError);
+  assertEquals(time.pendingMs, []);
+});
+
 Deno.test("a waiter whose entry is lost joins the queue again", async () => {
   using _time = new VirtualTime();
   const txn = scripted(QUEUED, {}, { ...QUEUED, revision: 9 });

@@ -44,21 +44,23 @@ Deno.test("without leases, a waiter is a key with its own TTL", async () => {
   using _time = new VirtualTime();
   for (const code of ["feature-level", "invalid-body"]) {
     const kv = withoutLeases(code);
-    const { key, token, guard, isFirst, heartbeat } = await enqueue(kv, "q/", "v", { ttlMs: 900 });
+    const { key, token, guard, isFirst, heartbeat } = await enqueue(kv, "lock", "q", "v", {
+      ttlMs: 900,
+    });
     assertEquals([token, guard, isFirst], [7, { key, exists: true }, false]);
     assertEquals(kv.steps, [[{ key, revision: 0 }], [key, "v", { ttlMs: 900 }]]);
     await heartbeat.leave();
     assertEquals(kv.delete.calls, [[key, { timeoutMs: 900 }]]);
   }
   const taken = withoutLeases("feature-level", { ok: false });
-  await assertRejects(() => enqueue(taken, "q/", "v", {}), Error, "already exists");
+  await assertRejects(() => enqueue(taken, "lock", "q", "v", {}), Error, "already exists");
 });
 
 Deno.test("a waiter with its own TTL is lost unless a touch finds its key", async () => {
   using time = new VirtualTime();
   for (const [ok, found] of [[true, true], [true, false], [false, true]]) {
     const kv = { ...withoutLeases("feature-level"), touch: scripted({ ok, found }) };
-    const { key, heartbeat } = await enqueue(kv, "q/", "v", { ttlMs: 900 });
+    const { key, heartbeat } = await enqueue(kv, "lock", "q", "v", { ttlMs: 900 });
     await time.advance(300);
     assertEquals(kv.touch.calls[0].slice(0, 2), [key, 900]);
     assertEquals(heartbeat.signal.aborted, !(ok && found));
@@ -68,7 +70,7 @@ Deno.test("a waiter with its own TTL is lost unless a touch finds its key", asyn
 Deno.test("a waiter with its own TTL keeps its place when the cluster gains leases", async () => {
   using _time = new VirtualTime();
   const kv = { ...withoutLeases("feature-level"), touch: scripted({ ok: true, found: true }) };
-  const waiter = await enqueue(kv, "q/", "v", {});
+  const waiter = await enqueue(kv, "lock", "q", "v", {});
   kv.list = () => [{ key: waiter.key, createRevision: waiter.token }];
   const ask = scripted(sdkError("no-lease"));
   assertEquals(await waitUntilHeld(waiter, ask, new Outage("It", {}), NEVER), true);
@@ -79,13 +81,13 @@ Deno.test("an entry that may have been created is removed after the error", asyn
     let mine;
     const kv = {
       txn({ then }) {
-        mine = `q/1${then[1].suffix}`;
+        mine = `{lock/q}/1${then[1].suffix}`;
         throw sdkError("deadline", { outcome });
       },
-      list: () => [{ key: "q/0/other" }, ...exists ? [{ key: mine }] : []],
+      list: () => [{ key: "{lock/q}/0/other" }, ...exists ? [{ key: mine }] : []],
       delete: scripted(new Error("a failed removal is ignored")),
     };
-    await assertRejects(() => enqueue(kv, "q/", null, {}), PontoonError, "deadline");
+    await assertRejects(() => enqueue(kv, "lock", "q", null, {}), PontoonError, "deadline");
     await flush();
     assertEquals(kv.delete.calls, outcome === "unknown" && exists ? [[mine]] : []);
   }

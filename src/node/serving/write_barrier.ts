@@ -81,9 +81,9 @@ export class WriteBarrier {
   /**
    * Raises the barrier for at most `durationMs`. `done` runs once: with true in the synchronous
    * step in which the partition is found drained, or with false if the barrier is lowered first or
-   * cannot be raised within `waitMs`. The hold ends by `deadlineMs`, because a longer hold would
-   * only pause writes and lengthen the cooldown for other cuts. With `isTurn`, `done` does not wait
-   * for the partition to drain.
+   * cannot be raised within `waitMs`. The wait and the hold end by `deadlineMs`. A longer hold
+   * would only pause writes and lengthen the cooldown for other cuts. With `isTurn`, `done` does
+   * not wait for the partition to drain.
    */
   begin(
     id: string,
@@ -110,7 +110,9 @@ export class WriteBarrier {
       start: () => (leave(), raise()),
       giveUp: () => (leave(), done(false)),
     };
-    const timer = clock.setTimer(waitMs, cut.giveUp);
+    // The search for a leader may have used up most of the time that `waitMs` was based on.
+    const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    const timer = clock.setTimer(Math.min(waitMs, leftMs), cut.giveUp);
     this.#waitingCuts.add(cut);
     this.#awaitCooldown();
   }

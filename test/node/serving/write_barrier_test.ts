@@ -164,14 +164,16 @@ Deno.test("waiting cuts are limited in number, and a reset fails them and lowers
   assertEquals([told().length, barrier.isActive, clock.pendingMs], [CUTS_WAITING_MAX, false, []]);
 });
 
-Deno.test("a cut holds the barrier only until its deadline, and never raises it later", async () => {
+Deno.test("a cut holds the barrier, or waits for it, only until its deadline", async () => {
   const { clock, barrier, begin, told } = createBarrier();
   begin("a", { deadlineMs: 30 });
   begin("late", { waitMs: 1000, deadlineMs: 100 });
   await clock.advance(30);
   assertEquals([told(), barrier.isActive], [["a true"], false]);
-  await clock.advance(90);
+  await clock.advance(70);
   assertEquals([told(), barrier.isActive], [["late false"], false]);
+  await clock.advance(20);
+  assertEquals(barrier.isActive, false);
 });
 
 Deno.test("a cut that joins an overdue barrier does not make a hang count for the cooldown", async () => {

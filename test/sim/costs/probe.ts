@@ -87,12 +87,13 @@ export class CostProbe {
 
   /**
    * Returns the budget of a request. A write sends each follower an entry and the commit index, and
-   * gets one response. A read takes one round of heartbeats. Forwarding adds a round trip.
+   * gets one response. A read takes one round of heartbeats. Forwarding adds a round trip. A
+   * damaged replica stays a voter until it is replaced, so it gets a message but does not respond.
    */
   #budgetRequest(isWrite: boolean, node: SimNode, partition: PartitionId): Sample {
     const replicaCount = this.#listHosts(partition).length;
     const hops = leads(node, partition) ? 0 : 2;
-    const messages = (isWrite ? 3 : 2) * (replicaCount - 1) + hops;
+    const messages = (isWrite ? 3 : 2) * (replicaCount - 1) + this.#countDamaged(partition) + hops;
     const syncs = isWrite ? replicaCount : 0;
     const ms = ((isWrite ? 3 : 2) + hops) * DELAY_MS + CLIENT_MS + TAIL_MS;
     return { ms, messages, syncs, turns: messages + syncs + OWN_TURNS };
@@ -132,6 +133,12 @@ export class CostProbe {
   #listHosts(partition: PartitionId): SimNode[] {
     return this.#checks.truth.cluster.nodes
       .filter((node) => replicasOf([node]).some((hosted) => hosted.partition === partition));
+  }
+
+  #countDamaged(partition: PartitionId): number {
+    return this.#checks.truth.cluster.nodes
+      .flatMap(({ process }) => [...process?.running?.node.hosting?.all() ?? []])
+      .filter((hosted) => hosted.partition === partition && hosted.kind === "damaged").length;
   }
 
   /** Returns whether the partition has a majority, and all its running replicas are sound. */

@@ -44,8 +44,9 @@ export function requireKnownOutcome(
 ): void {
   const isEarly = `${reply}`.includes("UNKNOWN") && host.outages.isSound(node, sentMs) &&
     repliedMs - sentMs < TIMEOUT_SHARE * node.config.requestTimeoutMs;
-  const isCutOff = node.process?.running?.node.api.isCutOff === true;
-  if (!isEarly || isCutOff) return;
+  if (!isEarly) return;
+  const partition = host.checks.prober.findPartition(key);
+  if (node.process?.running?.node.api.isCutOffFrom([partition])) return;
   requireThat(
     "a failover loses no reply",
     lacksSpace(host, key, sentMs),

@@ -8,6 +8,7 @@ import { parseJson } from "./parse_json.ts";
 /** `JSON.rawJSON` (ES2027), which the runtime supports but TypeScript does not declare yet. */
 interface JsonWithSource {
   rawJSON(text: string): unknown;
+  isRawJSON(value: unknown): value is { readonly rawJSON: string };
 }
 
 /** Pattern for long digit runs and large exponents. JSON without a match parses exactly. */
@@ -33,4 +34,10 @@ export function parseExactJson(text: string): unknown {
     if (typeof value !== "number" || source === undefined || isExact(value, source)) return value;
     return (JSON as unknown as JsonWithSource).rawJSON(source);
   });
+}
+
+/** Returns the nearest double if `value` is a number that `parseExactJson` has kept exact. */
+export function roundExactNumber(value: unknown): number | undefined {
+  const json = JSON as unknown as JsonWithSource;
+  return json.isRawJSON(value) ? Number(value.rawJSON) : undefined;
 }

@@ -3,6 +3,7 @@
 
 import { isReplaced } from "../base/roles.ts";
 import type { ClusterView } from "../client/mod.ts";
+import { completeAddress } from "../client/calls/addresses.ts";
 import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
 import type { Context } from "./context.ts";
 import { parseFields } from "./format.ts";
@@ -31,7 +32,7 @@ export interface NodeResponse<T> {
 }
 
 export function toBaseUrl(address: string, scheme = "http:"): string {
-  return (/^https?:\/\//.test(address) ? address : `${scheme}//${address}`).replace(/\/+$/, "");
+  return completeAddress(address, scheme).replace(/\/+$/, "");
 }
 
 /** Sends a GET request to one node. Reports failures in the result and never throws. */

@@ -1,11 +1,13 @@
 // Option definitions and argument parsers that several commands share.
 
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { parseWholeNumber } from "../base/number_text.ts";
 import { parseSizeBytes } from "../base/size.ts";
 
 /** Parses a non-negative integer. */
 export function parseCount(text: string): number {
-  if (/^\d{1,15}$/.test(text)) return Number(text);
+  const count = parseWholeNumber(text);
+  if (count !== undefined) return count;
   throw new InvalidArgumentError("Expected a non-negative integer.");
 }
 

@@ -47,7 +47,7 @@ export function createProgram(io: Io): Command {
     .description("Command-line client for Pontoon, a partitioned, linearizable key-value store.")
     .option(
       "-e, --endpoints <urls>",
-      "comma-separated seed nodes [PONTOON_ENDPOINTS, or local ports 7001 to 7003]",
+      "comma-separated seed nodes or local ports [PONTOON_ENDPOINTS, or 7001 to 7003]",
     )
     .addOption(
       new Option("-o, --output <form>", "output format")

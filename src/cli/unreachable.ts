@@ -1,5 +1,6 @@
 // Words the messages for a node or a cluster that cannot be reached.
 
+import { completeAddress } from "../client/calls/addresses.ts";
 import { rootCauseMessage } from "../client/calls/connect_errors.ts";
 
 const NO_RESPONSE = "no response: ";
@@ -31,7 +32,8 @@ export function describeFailure(error: unknown): string {
 
 /** Words the failure of a command that reached no node. `failure` is from `describeFailure`. */
 export function describeNoCluster(endpoints: readonly string[], failure: string): string {
-  const addresses = endpoints.map((address) => address.replace("http://", "")).join(", ");
+  const addresses = endpoints.map((address) => completeAddress(address).replace("http://", ""))
+    .join(", ");
   return `Cannot connect to ${addresses}: ${failure.replace(NO_RESPONSE, "")}\n` +
     "Check that the cluster is running, or name its nodes with -e or PONTOON_ENDPOINTS.";
 }

@@ -5,6 +5,7 @@
 // urgent. A small request for one key waits before all of that, because nothing else then needs to
 // be kept while it waits, or to be done if it is rejected.
 
+import { parseDurationMs } from "../base/duration.ts";
 import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
 import { Cost, estimateCost } from "../node/admission/cost.ts";
 import type { AdmissionGate, Urgency, Waiter } from "../node/admission/gate.ts";
@@ -105,7 +106,9 @@ export class SlowAdmission implements BodyAdmission {
     this.#ticket = ticket;
     this.#client = client;
     // The route rejects an invalid timeout.
-    const timeoutMs = Number(request.headers.get("pontoon-timeout-ms"));
+    const timeoutMs = Math.ceil(
+      parseDurationMs(request.headers.get("pontoon-timeout-ms") ?? "0", "ms") ?? 0,
+    );
     this.#timeoutMs = timeoutMs > 0 ? timeoutMs : undefined;
   }
 

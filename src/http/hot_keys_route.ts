@@ -15,7 +15,7 @@ const LIMIT_DEFAULT = 10;
 const SHOWN_KEY_BYTES = 256;
 
 const QuerySchema = z.strictObject({
-  durationMs: z.int().min(1).max(HOT_SAMPLING_MS_MAX).optional().openapi({
+  durationMs: z.number().min(1).max(HOT_SAMPLING_MS_MAX).optional().openapi({
     description: `Time to sample. Default ${DURATION_MS_DEFAULT}.`,
     example: 1000,
   }),
@@ -60,7 +60,7 @@ function toDocument({ key, ...rest }: HotKey): unknown {
 export function hotKeysRoute({ service }: RouteHost): SchemaRoute {
   return schemaRoute(DESCRIPTION, QuerySchema, z.object({}), async (query) => {
     const { durationMs = DURATION_MS_DEFAULT, limit = LIMIT_DEFAULT } = query;
-    const response = await service.findHotKeys(durationMs, limit);
+    const response = await service.findHotKeys(Math.ceil(durationMs), limit);
     if (!response.ok) return failureResponse(response, "", false);
     const { accessesPerSecond, keys, unknown } = response;
     return Response.json({ accessesPerSecond, keys: keys.map(toDocument), unknown });

@@ -5,7 +5,7 @@ import { isUtf8, latin1FromBytes, utf8TextOrUndefined } from "../base/bytes.ts";
 import type { PartitionId } from "../base/ids.ts";
 import { KEY_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { decodeBase64Url } from "./base64url.ts";
-import { invalidParameter, RequestError } from "./problem.ts";
+import { RequestError } from "./problem.ts";
 
 /** Characters that need no decoding in a path segment (RFC 3986 §3.3). */
 const PLAIN_SEGMENT = /^[A-Za-z0-9\-._~!$&'()*+,;=:@]+$/;
@@ -168,12 +168,4 @@ export function parseQuery(query: string, allowed: readonly string[]): Map<strin
     parameters.set(name, value);
   }
   return parameters;
-}
-
-/** Parses a boolean parameter. A parameter without a value is true. Throws `RequestError`. */
-export function parseFlag(parameters: ReadonlyMap<string, string>, name: string): boolean {
-  const text = parameters.get(name);
-  if (text === undefined || text === "false") return false;
-  if (text === "" || text === "true") return true;
-  throw invalidParameter(name, text, "must be true, false or empty");
 }

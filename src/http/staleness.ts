@@ -3,12 +3,24 @@
 import type { PartitionId } from "../base/ids.ts";
 import { STALENESS_MS_MAX } from "../base/limits.ts";
 import type { StaleBounds, Staleness } from "../node/service.ts";
-import { invalidHeader, invalidParameter, RequestError } from "./problem.ts";
+import { invalidParameter, RequestError } from "./problem.ts";
+import { type NumberField, parseDuration, parseInteger } from "./scalar_parameters.ts";
 
 /** Bounds of a stale read, or undefined for a linearizable read. */
 export type Consistency = StaleBounds | undefined;
 
 const NO_BOUNDS: StaleBounds = {};
+
+const MAX_STALENESS: NumberField = {
+  name: "maxStaleness",
+  max: STALENESS_MS_MAX,
+  rule: `must be 0 to ${STALENESS_MS_MAX} (milliseconds)`,
+};
+const MIN_APPLIED: NumberField = {
+  name: "Pontoon-Min-Applied",
+  isHeader: true,
+  rule: "must be a log index, as in Pontoon-Applied",
+};
 
 /**
  * Parses `consistency`, `maxStaleness` and the `Pontoon-Min-Applied` header. Throws `RequestError`.
@@ -40,16 +52,9 @@ export function appendStaleness(headers: Headers, stale: Staleness | undefined):
   if (ageMs !== undefined) headers.append("pontoon-staleness-ms", String(Math.ceil(ageMs)));
 }
 
+/** Rounds down, so that a read is never staler than asked. */
 function parseMaxStaleness(text: string): number {
-  const ms = /^\d{1,9}$/.test(text) ? Number(text) : Infinity;
-  if (ms > STALENESS_MS_MAX) {
-    throw invalidParameter(
-      "maxStaleness",
-      text,
-      `must be an integer from 0 to ${STALENESS_MS_MAX} (milliseconds)`,
-    );
-  }
-  return ms;
+  return Math.floor(parseDuration(text, "ms", MAX_STALENESS));
 }
 
 /**
@@ -70,9 +75,5 @@ export function parseMinAppliedList(
 }
 
 function parseMinApplied(text: string): number {
-  const index = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
-  if (!Number.isSafeInteger(index)) {
-    throw invalidHeader("Pontoon-Min-Applied", text, "must be a log index, as in Pontoon-Applied");
-  }
-  return index;
+  return parseInteger(text, MIN_APPLIED);
 }

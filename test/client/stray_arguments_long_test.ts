@@ -1,7 +1,7 @@
 // Tests that no method ignores an argument silently, and that harmless arguments cause no warning.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { splitAddresses } from "../../src/client/calls/node_pool.ts";
+import { splitAddresses } from "../../src/client/calls/addresses.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 
 /** Returns the warnings that `use` causes. */

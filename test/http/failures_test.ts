@@ -87,7 +87,7 @@ Deno.test("Pontoon-Timeout-Ms sets the timeout and rejects invalid values", asyn
     await api.put("/key/a", "v", { "pontoon-timeout-ms": value });
     assertEquals(api.node.lastOptions?.timeoutMs, Number(value));
   }
-  for (const value of ["", "0", "60001", "-1", "1.5", "1e3", "1s", "5, 5"]) {
+  for (const value of ["", "0", "60001", "-1", "61s", "5, 5"]) {
     const rejected = await api.get("/key/a", { "pontoon-timeout-ms": value });
     assertProblem(rejected, "invalid-header", "Pontoon-Timeout-Ms");
   }

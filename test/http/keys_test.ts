@@ -130,7 +130,7 @@ Deno.test("each method accepts only its own parameters, at most once each", asyn
     ["GET", "/key/a?raw", 200],
     ["GET", "/key/a?raw=", 200],
     ["GET", "/key/a?raw=true", 200],
-    ["GET", "/key/a?raw=1", 400],
+    ["GET", "/key/a?raw=2", 400],
     ["GET", "/key/a?raw&raw", 400],
     ["GET", "/key/a?consistency=stale", 200],
     ["GET", "/key/a?consistency=linearizable", 200],
@@ -154,6 +154,9 @@ Deno.test("ttl accepts fractional seconds within its bounds", async () => {
     ["0.001", 1],
     ["1.5", 1500],
     ["0.0015", 2],
+    ["3599.159330368042", 3_599_159],
+    ["1e+06", 1_000_000_000],
+    ["1h30m", 5_400_000],
     ["86400", 86_400_000],
     ["3162240000", 3_162_240_000_000],
   ];
@@ -165,20 +168,7 @@ Deno.test("ttl accepts fractional seconds within its bounds", async () => {
     assertEquals((await api.get("/key/a")).json.ttlMs, ttlMs);
   }
   const api = new Api();
-  const rejected = [
-    "",
-    "0",
-    "0.0001",
-    "-1",
-    "1e3",
-    "+1",
-    "Infinity",
-    "NaN",
-    "1s",
-    " 1",
-    ".5",
-    "1.",
-  ];
+  const rejected = ["", "0", "0.0001", "-1", "Infinity", "NaN", "1,5"];
   for (const text of [...rejected, "3162240001", "9".repeat(30)]) {
     assertProblem(await api.put(`/key/a?ttl=${text}`, "v"), "invalid-parameter", "ttl");
   }

@@ -53,13 +53,17 @@ Deno.test("a read evaluates If-Match first, and never finds an absent key unmodi
     [{ "if-match": '"6"', "if-none-match": "7" }, 7, rejected("invalid-condition", "None-Match")],
   ]));
 
-Deno.test("the timeout includes both of its bounds", () =>
+Deno.test("the timeout includes both of its bounds, and is rounded up", () =>
   assertRows(
     (text) => parseRequestOptions(toHeaders({ "pontoon-timeout-ms": text }), 50).timeoutMs,
     [
       ["1", 1],
       [`${REQUEST_TIMEOUT_MS_MAX}`, REQUEST_TIMEOUT_MS_MAX],
-      ...["0", "1.5", "1e3", `${REQUEST_TIMEOUT_MS_MAX + 1}`]
+      ["0.2", 1],
+      ["1499.0000000000002", 1500],
+      ["1e3", 1000],
+      ["1.5s", 1500],
+      ...["0", "-1", "1,500", `${REQUEST_TIMEOUT_MS_MAX + 1}`]
         .map((text) => [text, rejected("invalid-header", text)]),
     ],
   ));

@@ -4,11 +4,11 @@ import { KEY_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import {
   keyFromBase64Url,
   keyFromSegment,
-  parseFlag,
   parseQuery,
   partitionIn,
   splitUrl,
 } from "../../src/http/request_key.ts";
+import { parseFlag } from "../../src/http/scalar_parameters.ts";
 import { assertRows, rejected, toParameters } from "./unit_fixtures.ts";
 
 Deno.test("a URL is split at the first question mark after its host", () =>
@@ -87,5 +87,5 @@ Deno.test("a flag is true, false or without a value", () =>
     [{ a: "false" }, false],
     [{ a: "" }, true],
     [{ a: "true" }, true],
-    [{ a: "1" }, rejected("invalid-parameter", "a=1")],
+    [{ a: "2" }, rejected("invalid-parameter", "a=2")],
   ]));

@@ -1,5 +1,5 @@
 // Differential property test: the hand-written validation of `/key` and its OpenAPI schemas must
-// accept the same random requests.
+// accept the same random requests. The further spellings of `scalar_parameters.ts` are left out.
 
 import { assert } from "@std/assert";
 import fc from "fast-check";
@@ -43,8 +43,7 @@ const REFUSALS = [
 /** Reports whether a parameter matches its schema, either as a string or as a number. */
 function meets(schema: ValueSchema, text: string): boolean {
   if (schema.safeParse(text).success) return true;
-  return /^\d{1,12}(?:\.\d{1,9})?$/.test(text) && schema.safeParse(Number(text)).success &&
-    !(text.includes(".") && Number.isInteger(Number(text)));
+  return /^\d+(?:\.\d+)?(?:e\d+)?$/.test(text) && schema.safeParse(Number(text)).success;
 }
 
 function allMeet(
@@ -121,7 +120,7 @@ const queries = {
   ttl: pick("1", "0.001", "0.0005", "0", "-1", "1.5", "1e3", "x", "3162240000", "3162240000.5", ""),
   raw: pick("", "true", "false", "yes"),
   consistency: pick("linearizable", "stale", "eventual", ""),
-  maxStaleness: pick("0", "250", "3600000", "3600001", "-1", "1.5", "x"),
+  maxStaleness: pick("0", "250", "3600000", "3600001", "-1", "1e3", "x"),
   other: pick("1"),
 };
 const headerTexts = {

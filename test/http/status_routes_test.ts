@@ -99,7 +99,7 @@ Deno.test("metrics count the open watches, and `partitions` overrides their deta
     ["", [true, true]],
     ["partitions=true", [true, true]],
     ["partitions=false", [true, false]],
-    ["partitions=1", rejected("invalid-parameter", "partitions=1")],
+    ["partitions=2", rejected("invalid-parameter", "partitions=2")],
   ]));
 
 Deno.test("state hashes are local, and can wait for an index of one partition", () =>

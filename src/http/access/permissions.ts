@@ -136,7 +136,7 @@ const WITHOUT_KEYS: ReadonlySet<string> = new Set(
 const BLIND_WRITES: ReadonlySet<unknown> = new Set(["put", "delete", "deleteRange", "touch"]);
 
 function asksForPrevious(item: unknown): boolean {
-  return typeof item === "object" && item !== null && "previous" in item;
+  return typeof item === "object" && item !== null && "previous" in item && item.previous !== false;
 }
 
 function getOperationName(item: unknown): unknown {

@@ -15,17 +15,20 @@ import { parseTtlMs } from "../keys/ttl.ts";
 import { failureResponse, RequestError } from "../problem.ts";
 import { parseRequestOptions, RequestHeaders, requireUncoded } from "../request_headers.ts";
 import { keyFromBase64Url, parseQuery } from "../request_key.ts";
+import { parseInteger } from "../scalar_parameters.ts";
+
+const EXPIRES_AT = { name: "expiresAt", min: 1, rule: "must be a Unix time in ms" };
+const SINCE = { name: "since", rule: "must be a revision" };
 
 function parseExpiry(parameters: ReadonlyMap<string, string>): Expiry {
   const [ttlMs, expiresAt] = [parseTtlMs(parameters.get("ttl")), parameters.get("expiresAt")];
   if (expiresAt === undefined) {
     return ttlMs === undefined ? { kind: "none" } : { kind: "after", ttlMs };
   }
-  const timeMs = Number(expiresAt);
-  if (ttlMs !== undefined || !/^[1-9]\d*$/.test(expiresAt) || !Number.isSafeInteger(timeMs)) {
-    throw new RequestError("invalid-parameter", "expiresAt must be a Unix time in ms, without ttl");
+  if (ttlMs !== undefined) {
+    throw new RequestError("invalid-parameter", "ttl and expiresAt are mutually exclusive");
   }
-  return { kind: "wall", timeMs };
+  return { kind: "wall", timeMs: parseInteger(expiresAt, EXPIRES_AT) };
 }
 
 /** Applies the edits in the request's body. Rejects with `RequestError`. */
@@ -40,10 +43,7 @@ export async function replayEdits(
   if (!/^[!-~]+$/.test(contentType) || contentType.length > CONTENT_TYPE_SIZE_BYTES_MAX) {
     throw new RequestError("invalid-parameter", "type must be the collection's content type");
   }
-  const since = parameters.get("since") ?? "";
-  if (!/^\d+$/.test(since) || !Number.isSafeInteger(Number(since))) {
-    throw new RequestError("invalid-parameter", "since must be a revision");
-  }
+  const since = parseInteger(parameters.get("since") ?? "", SINCE);
   const expiry = parseExpiry(parameters);
   const headers = new RequestHeaders(request.headers);
   requireUncoded(headers);
@@ -57,7 +57,7 @@ export async function replayEdits(
   const found = await service.readItems({ key, itemsMax: 1 }, options);
   if (!found.ok) return fail(found);
   const revision = found.record?.revision;
-  if (revision === undefined || revision > Number(since)) return Response.json({ revision: null });
+  if (revision === undefined || revision > since) return Response.json({ revision: null });
   // The transaction compares the revision, so it edits exactly the lists that were validated.
   const local = service.applied(service.partitionOf(key));
   const lists = local?.metadata(key)?.revision === revision ? local.lists(key) : undefined;

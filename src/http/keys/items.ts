@@ -8,7 +8,8 @@ import type { ItemsResponse } from "../../node/service.ts";
 import { editsFromJson, hasKeyedItems, type ItemsPosition } from "../../store/mod.ts";
 import type { Condition, ItemsQuery, RecordView, TxnCommand } from "../../store/types.ts";
 import { decodeBase64Url, encodeBase64Url } from "../base64url.ts";
-import { invalidParameter, RequestError } from "../problem.ts";
+import { RequestError } from "../problem.ts";
+import { parseInteger } from "../scalar_parameters.ts";
 import { parseSnapshotParameter } from "../scan/scan_request.ts";
 import { isJson } from "../value_format.ts";
 
@@ -18,6 +19,12 @@ export interface ItemsPageQuery extends Omit<ItemsQuery, "key"> {
   readonly revision?: number;
 }
 
+const LIMIT = {
+  name: "limit",
+  min: 1,
+  max: ITEMS_PAGE_MAX,
+  rule: `must be 1 to ${ITEMS_PAGE_MAX}`,
+};
 const CURSOR = /^(\d):(\d{1,15}):(\d{1,15}):([^]*)$/;
 
 /** Parses the pagination parameters. Returns undefined if there are none. Throws `RequestError`. */
@@ -28,14 +35,7 @@ export function parsePageQuery(
   const after = parameters.get("after") ?? "";
   const snapshotId = parseSnapshotParameter(parameters);
   if (limit === undefined && after === "" && snapshotId === undefined) return undefined;
-  const itemsMax = limit === undefined
-    ? ITEMS_PAGE_MAX
-    : /^\d{1,5}$/.test(limit)
-    ? Number(limit)
-    : 0;
-  if (itemsMax < 1 || itemsMax > ITEMS_PAGE_MAX) {
-    throw invalidParameter("limit", limit!, `must be 1 to ${ITEMS_PAGE_MAX}`);
-  }
+  const itemsMax = limit === undefined ? ITEMS_PAGE_MAX : parseInteger(limit, LIMIT);
   if (after === "") return { itemsMax, snapshotId };
   const found = CURSOR.exec(decodeBase64Url(after) ?? "");
   if (found === null) {

@@ -3,7 +3,8 @@
 
 import { TTL_MS_MAX } from "../../base/limits.ts";
 import { parseSmallJson } from "../json/document.ts";
-import { invalidParameter, RequestError } from "../problem.ts";
+import { RequestError } from "../problem.ts";
+import { parseDuration } from "../scalar_parameters.ts";
 
 export const TTL_SECONDS_MIN = 0.001;
 export const TTL_SECONDS_MAX = TTL_MS_MAX / 1000;
@@ -16,15 +17,18 @@ function ttlMsOfSeconds(seconds: number): number | undefined {
 }
 
 const BOUNDS = `must be seconds from ${TTL_SECONDS_MIN} to ${TTL_SECONDS_MAX}, fractions allowed`;
+const TTL = {
+  name: "ttl",
+  min: 1,
+  max: TTL_MS_MAX,
+  rule: `${BOUNDS}, or a duration such as 1h30m`,
+};
 
 /**
  * Parses `?ttl=SECONDS` into milliseconds, or returns undefined if absent. Throws `RequestError`.
  */
 export function parseTtlMs(text: string | undefined): number | undefined {
-  if (text === undefined) return undefined;
-  const ttlMs = /^\d{1,12}(?:\.\d{1,9})?$/.test(text) ? ttlMsOfSeconds(Number(text)) : undefined;
-  if (ttlMs === undefined) throw invalidParameter("ttl", text, `${BOUNDS}`);
-  return ttlMs;
+  return text === undefined ? undefined : Math.round(parseDuration(text, "s", TTL));
 }
 
 /**

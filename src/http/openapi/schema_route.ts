@@ -6,6 +6,7 @@
 
 import type { RouteConfig, z } from "@hono/zod-openapi";
 import type { PartitionId } from "../../base/ids.ts";
+import { roundExactNumber } from "../../base/lossless_json.ts";
 import type { RequestClient } from "../../node/api/response_budget.ts";
 import { problem } from "../problem.ts";
 import type { RequestHeaders } from "../request_headers.ts";
@@ -36,6 +37,26 @@ export function describeIssues(issues: readonly z.core.$ZodIssue[]): string {
     .join("; ");
 }
 
+/**
+ * Validates a body. The parser keeps a number with many digits exact, because it may be part of a
+ * stored value. If the schema rejects such a number, it is a field such as `ttl`, and is rounded.
+ */
+export function validate<Schema extends z.ZodType>(
+  schema: Schema,
+  document: unknown,
+): z.ZodSafeParseResult<z.infer<Schema>> {
+  const checked = schema.safeParse(document);
+  let isRounded = false;
+  for (const { path } of checked.error?.issues ?? []) {
+    const parent = path.slice(0, -1).reduce((outer, name) => Object(outer)[name], document);
+    const rounded = roundExactNumber(Object(parent)[path.at(-1)!]);
+    if (rounded === undefined) continue;
+    Object(parent)[path.at(-1)!] = rounded;
+    isRounded = true;
+  }
+  return isRounded ? schema.safeParse(document) : checked;
+}
+
 /** Creates a route that calls `run` if the body matches `schema`, and returns 400 otherwise. */
 export function schemaRoute<Schema extends z.ZodType>(
   description: Omit<RouteDescription, "request">,
@@ -48,7 +69,7 @@ export function schemaRoute<Schema extends z.ZodType>(
   return {
     description: { ...description, request: { headers, body, params } } as RouteDescription,
     handle(document, request) {
-      const checked = schema.safeParse(document);
+      const checked = validate(schema, document);
       return checked.success
         ? run(checked.data, request)
         : Promise.resolve(problem("invalid-body", describeIssues(checked.error.issues)));

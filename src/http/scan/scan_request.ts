@@ -9,8 +9,8 @@ import { type PageQuery, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
 import { bytesParameter, intersectRange, type KeyRange, RANGE_PARAMETERS } from "../key_range.ts";
 import { CursorWriter, type PartitionPosition, readCursor } from "../cursor_codec.ts";
-import { invalidParameter, RequestError } from "../problem.ts";
-import { parseFlag } from "../request_key.ts";
+import { RequestError } from "../problem.ts";
+import { parseFlag, parseInteger } from "../scalar_parameters.ts";
 import { type Consistency, parseConsistency } from "../staleness.ts";
 
 /**
@@ -67,13 +67,15 @@ export function parseSnapshotParameter(
   throw new RequestError("invalid-parameter", `${name} must be "new" or the ${name} of a response`);
 }
 
+const LIMIT = {
+  name: "limit",
+  min: 1,
+  max: SCAN_LIMIT_MAX,
+  rule: `must be 1 to ${SCAN_LIMIT_MAX}`,
+};
+
 function parseLimit(text: string | undefined): number | undefined {
-  if (text === undefined) return undefined;
-  const limit = /^\d{1,6}$/.test(text) ? Number(text) : 0;
-  if (limit < 1 || limit > SCAN_LIMIT_MAX) {
-    throw invalidParameter("limit", text, `must be 1 to ${SCAN_LIMIT_MAX}`);
-  }
-  return limit;
+  return text === undefined ? undefined : parseInteger(text, LIMIT);
 }
 
 /** Parses a scan request. `lines` is true if the client accepts NDJSON. Throws `RequestError`. */

@@ -2,6 +2,7 @@
 // /keys/moment, which releases a snapshot. A snapshot name is untrusted input: only its creator may
 // release it.
 
+import { parseWholeNumber } from "../../base/number_text.ts";
 import { ownerTag, parseCutOwner } from "../../node/api/cut_name.ts";
 import { JSON_INIT } from "../keys/key_responses.ts";
 import type { RouteDeps } from "../context.ts";
@@ -18,8 +19,9 @@ export async function handlePin(
   { path, query, client }: Pick<RouteContext, "path" | "query" | "client">,
 ): Promise<Response> {
   const partitionText = parseQuery(query, ["partition"]).get("partition");
-  const partitions = service.dataPartitions()
-    .filter((partition) => partitionText === undefined || partitionText === String(partition));
+  const partitions = service.dataPartitions().filter((partition) =>
+    partitionText === undefined || parseWholeNumber(partitionText) === partition
+  );
   if (partitionText !== undefined && partitions.length === 0) {
     throw invalidParameter("partition", partitionText, "must be a data partition");
   }

@@ -1,7 +1,8 @@
 // Checks how the SDK chooses nodes: addresses, health, proxies and read replicas.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { baseUrl, NodePool, PooledNode } from "../../../src/client/calls/node_pool.ts";
+import { baseUrl } from "../../../src/client/calls/addresses.ts";
+import { NodePool, PooledNode } from "../../../src/client/calls/node_pool.ts";
 import { routed } from "../stubs.ts";
 
 const NONE = new Set<PooledNode>();

@@ -86,8 +86,8 @@ Deno.test("the type, the revision and the coding are validated", () => {
     [{ type: longest }, {}, null],
     [{ type: `${longest}x` }, {}, rejected("invalid-parameter", "type must")],
     [{ type: "a b" }, {}, rejected("invalid-parameter", "type must")],
-    [{ since: "-1" }, {}, rejected("invalid-parameter", "since must")],
-    [{ since: `${2 ** 53}` }, {}, rejected("invalid-parameter", "since must")],
+    [{ since: "-1" }, {}, rejected("invalid-parameter", "must be a revision")],
+    [{ since: `${2 ** 53}` }, {}, rejected("invalid-parameter", "must be a revision")],
     [{}, { "content-encoding": "gzip" }, rejected("unsupported-media-type")],
   ]);
 });

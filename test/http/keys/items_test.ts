@@ -23,7 +23,7 @@ Deno.test("a limit, a cursor or a snapshot makes a read paginated", () => {
     [{ after: "" }, undefined],
     [{ limit: "1" }, { itemsMax: 1 }],
     [{ limit: `${ITEMS_PAGE_MAX}` }, { itemsMax: ITEMS_PAGE_MAX }],
-    ...["0", "1e1", `${ITEMS_PAGE_MAX + 1}`].map((limit) => [{ limit }, outOfRange]),
+    ...["0", "1.5", `${ITEMS_PAGE_MAX + 1}`].map((limit) => [{ limit }, outOfRange]),
     [{ snapshot: "s" }, { itemsMax: ITEMS_PAGE_MAX, snapshotId: "s" }],
     [{ after }, { itemsMax: ITEMS_PAGE_MAX, revision: 7, after: next }],
     [{ after: "YQ" }, rejected("invalid-cursor")],

@@ -14,7 +14,13 @@ const rows = (code) => [
 Deno.test("a TTL in a query includes its bounds and is rounded to milliseconds", () =>
   assertRows(parseTtlMs, [
     ...rows("invalid-parameter"),
-    ["1e3", rejected("invalid-parameter")],
+    ["3599.159330368042", 3_599_159],
+    ["0.10000000000000001", 100],
+    ...["1e3", "1.0E3", "1e+03", "1e 03", " 1000", "1000.", "16m40s"].map((text) => [text, 1e6]),
+    [".5", 500],
+    ["1,5", rejected("invalid-parameter", "a comma is ambiguous")],
+    ...["", "0", "-1", "NaN", "Infinity", "1e999", "0x10", "1h30", "1 000"]
+      .map((text) => [text, rejected("invalid-parameter", "must be seconds")]),
     [undefined, undefined],
   ]));
 

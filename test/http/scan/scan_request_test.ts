@@ -25,7 +25,7 @@ Deno.test("only a JSON page has a default limit, and a count takes no paging", (
     [{ countOnly: "" }, false, ["count", Infinity]],
     [{ limit: "1" }, true, ["records", 1]],
     [{ limit: `${SCAN_LIMIT_MAX}` }, false, ["records", SCAN_LIMIT_MAX]],
-    ...["0", "1e1", `${SCAN_LIMIT_MAX + 1}`].map((limit) => [{ limit }, false, outOfRange]),
+    ...["0", "1.5", `${SCAN_LIMIT_MAX + 1}`].map((limit) => [{ limit }, false, outOfRange]),
     [{ countOnly: "" }, true, uncountable],
     ...[{ keysOnly: "" }, { limit: "1" }, { cursor: "" }]
       .map((more) => [{ countOnly: "", ...more }, false, uncountable]),

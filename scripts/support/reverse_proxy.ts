@@ -11,7 +11,10 @@ export interface ReverseProxy extends AsyncDisposable {
   readonly url: string;
 }
 
-/** Path prefix under which nginx also serves the cluster. It decodes and normalizes those paths. */
+/**
+ * Path prefix under which nginx also serves the cluster. There it decodes and normalizes paths, and
+ * compresses responses.
+ */
 export const NGINX_PREFIX = "/store/v1";
 
 function nginxConfig(port: number, nodes: readonly string[]): string {
@@ -26,7 +29,11 @@ http {
     listen 127.0.0.1:${port};
     proxy_set_header Host $http_host;
     location / { proxy_pass http://pontoon; }
-    location ${NGINX_PREFIX}/ { proxy_pass http://pontoon/; }
+    location ${NGINX_PREFIX}/ {
+      proxy_pass http://pontoon/;
+      gzip on;
+      gzip_types application/json text/plain;
+    }
   }
 }
 `;

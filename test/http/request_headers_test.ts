@@ -12,9 +12,10 @@ import {
 import { assertRows, rejected, toHeaders } from "./unit_fixtures.ts";
 
 const CLUSTER = "01234567";
+const OWN = `"7.json.${CLUSTER}"`;
 const at = (revision) => ({ kind: "revision", revision });
 
-Deno.test("If-Match takes one strong ETag of this cluster, and explains anything else", () =>
+Deno.test("If-Match takes one ETag of this cluster, also through a proxy, and explains anything else", () =>
   assertRows((tag, cluster) => writeCondition(toHeaders({ "if-match": tag }), true, cluster), [
     ["*", CLUSTER, { kind: "present" }],
     ['"0"', CLUSTER, at(0)],
@@ -24,7 +25,12 @@ Deno.test("If-Match takes one strong ETag of this cluster, and explains anything
     ['"7.json.89abcdef"', CLUSTER, rejected("condition-failed", "another cluster")],
     ['"9007199254740992"', CLUSTER, rejected("invalid-condition", "one revision in double")],
     ["7", CLUSTER, rejected("invalid-condition", "one revision in double")],
-    ['W/"7"', CLUSTER, rejected("invalid-condition", "a weak ETag")],
+    ['W/"7"', CLUSTER, at(7)],
+    ['"7-gzip"', CLUSTER, at(7)],
+    ['W/"7.json.01234567-br-gzip"', CLUSTER, at(7)],
+    ['W/"7.json.89abcdef-gzip"', CLUSTER, rejected("condition-failed", "another cluster")],
+    ['W/"7-abc"', CLUSTER, rejected("invalid-condition", "one revision in double")],
+    ['W/"7", W/"8"', CLUSTER, rejected("invalid-condition", "a list is not supported")],
     ['"7", "8"', CLUSTER, rejected("invalid-condition", "a list is not supported")],
   ]));
 
@@ -38,7 +44,7 @@ Deno.test("a write takes If-None-Match only as * on its own, where it may create
   ]));
 
 Deno.test("a read evaluates If-Match first, and never finds an absent key unmodified", () =>
-  assertRows((headers, revision) => readCondition(toHeaders(headers), revision, '"own"', ""), [
+  assertRows((headers, revision) => readCondition(toHeaders(headers), revision, OWN, ""), [
     [{}, 7, "send"],
     [{ "if-match": "*" }, 7, "send"],
     [{ "if-match": "*" }, 0, "failed"],
@@ -47,7 +53,12 @@ Deno.test("a read evaluates If-Match first, and never finds an absent key unmodi
     [{ "if-match": '"7"', "if-none-match": "*" }, 7, "unmodified"],
     [{ "if-none-match": "*" }, 0, "send"],
     [{ "if-none-match": ', "a,b" ,, W/"7",' }, 7, "unmodified"],
-    [{ "if-none-match": '"own"' }, 7, "unmodified"],
+    [{ "if-none-match": OWN }, 7, "unmodified"],
+    [{ "if-none-match": '"6-gzip", "7-gzip"' }, 7, "unmodified"],
+    [{ "if-none-match": 'W/"7.json.01234567-gzip"' }, 7, "unmodified"],
+    [{ "if-none-match": '"7.json.89abcdef-gzip"' }, 7, "send"],
+    [{ "if-none-match": '"6-gzip"' }, 7, "send"],
+    [{ "if-match": 'W/"6"' }, 7, "failed"],
     [{ "if-none-match": '"6"' }, 7, "send"],
     [{ "if-none-match": '"6" "7"' }, 7, rejected("invalid-condition", "If-None-Match")],
     [{ "if-match": '"6"', "if-none-match": "7" }, 7, rejected("invalid-condition", "None-Match")],

@@ -124,7 +124,18 @@ const queries = {
   other: pick("1"),
 };
 const headerTexts = {
-  "if-match": pick("*", '"0"', '"7"', '"007"', "7", 'W/"7"', '"7", "8"', '"12345678901234567"'),
+  "if-match": pick(
+    "*",
+    '"0"',
+    '"7"',
+    '"007"',
+    "7",
+    'W/"7"',
+    '"7.json-gzip"',
+    '"7-x"',
+    '"7", "8"',
+    '"12345678901234567"',
+  ),
   "if-none-match": pick("*", '"7"', '"7", W/"8"', '"a b"', "7", ""),
   "pontoon-forward": pick("never", "redirect", "always"),
   "pontoon-timeout-ms": pick("1", "60000", "60001", "0", "-5", "x"),

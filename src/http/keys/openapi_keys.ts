@@ -8,6 +8,7 @@ import {
   KEY_SIZE_BYTES_MAX,
   STALENESS_MS_MAX,
 } from "../../base/limits.ts";
+import { ENTITY_TAG } from "../entity_tags.ts";
 import type { RouteDescription } from "../openapi/schema_route.ts";
 import { PROBLEM_TYPE } from "../problem.ts";
 import { TTL_SECONDS_MAX, TTL_SECONDS_MIN } from "./ttl.ts";
@@ -79,8 +80,8 @@ const keyedHeaders = {
 export const KeyedHeaders = z.object(keyedHeaders);
 
 /** Schema of `If-Match`: one revision in ETag form, or `*`. */
-const IfMatch = z.string().regex(/^(?:\*|"(?:0|[1-9]\d{0,15})")$/).optional().describe(
-  'One revision ("7") or *.',
+const IfMatch = z.string().regex(new RegExp(`^\\*$|${ENTITY_TAG.source}`)).optional().describe(
+  'The ETag of an earlier response, one revision ("7") or *.',
 );
 const ENTITY_TAGS =
   /^(?:\*|[ ,]*(?:W\/)?"[\x21\x23-\x7e]*"(?: *,[ ,]*(?:W\/)?"[\x21\x23-\x7e]*")*[ ,]*)$/;

@@ -1,7 +1,7 @@
 // Runs the SDK's tour through nginx and HAProxy with their default settings, and through a
-// round-robin TCP balancer.
+// round-robin TCP balancer. Plain HTTP clients also compare and set through nginx with gzip.
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import {
   NGINX_PREFIX,
   startBalancer,
@@ -18,6 +18,23 @@ const PROXIES = [
   { name: "a TCP balancer", program: "haproxy", prefixes: [""] },
 ] as const;
 
+/** Reads a key through a proxy that compresses, and sends the ETag back in conditions. */
+async function compareAndSet(url) {
+  const send = async (method, target, headers, body) => {
+    const response = await fetch(target, { method, headers, body });
+    await response.bytes();
+    return response;
+  };
+  for (const target of [url, `${url}?raw`]) {
+    await send("PUT", url, {}, "a cart ".repeat(50));
+    const tag = (await send("GET", target, { "accept-encoding": "gzip" })).headers.get("etag");
+    assertMatch(tag, /^W\//);
+    assertEquals((await send("GET", target, { "if-none-match": tag })).status, 304);
+    assertEquals((await send("PUT", url, { "if-match": tag }, "first")).status, 200);
+    assertEquals((await send("PUT", url, { "if-match": tag }, "second")).status, 412);
+  }
+}
+
 for (const { name, program, prefixes } of PROXIES) {
   Deno.test({
     name: `the tour passes through ${name}`,
@@ -27,6 +44,10 @@ for (const { name, program, prefixes } of PROXIES) {
       await cluster.ready();
       const nodes = cluster.nodes.map(({ http }) => http);
       await using proxy = await (name === program ? startProxy(name, nodes) : startBalancer(nodes));
+      if (name === "nginx") {
+        const url = `${proxy.url}${NGINX_PREFIX}/key/cart`;
+        await t.step("a compare-and-set follows a compressed read", () => compareAndSet(url));
+      }
       const killNode = async () => await cluster.kill(await cluster.leader());
       for (const prefix of prefixes) {
         const urls = new Set();

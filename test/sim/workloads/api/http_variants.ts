@@ -228,7 +228,7 @@ export function listMalformedRequests(key: string, cutAt: number): HttpRequest[]
   const session = "0".repeat(32);
   const headers = [
     { "if-match": "7" },
-    { "if-match": 'W/"7"' },
+    { "if-match": '"7-a"' },
     { "if-match": '"7", "8"' },
     { "if-none-match": '"7"' },
     { "if-match": "*", "if-none-match": "*" },

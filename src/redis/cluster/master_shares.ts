@@ -6,7 +6,8 @@
 // because a client may visit the masters one after another while leaders move.
 //
 // The nodes exchange their histories before each such command. Two nodes that assign the partitions
-// at the same time thereby see both assignments, and choose the same one.
+// at the same time thereby see both assignments, and choose the same one. A third node that has
+// just received one of them exchanges it again, to see the other too.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { Feature } from "../../base/levels.ts";
@@ -88,6 +89,7 @@ export class MasterShares {
 
   /** Returns the partitions of this node's share, in ascending order. */
   async findPartitions(): Promise<PartitionId[]> {
+    const exchanged = JSON.stringify(this.#history.assignment);
     const common = await this.#findCommon();
     const { routing, nodeId } = this.#service.cluster();
     if (common === undefined) {
@@ -97,8 +99,9 @@ export class MasterShares {
     const findMaster = (partition: PartitionId) => this.#history.assignment[1][partition];
     const isKept = this.isInUse &&
       partitions.every((partition) => common.includes(findMaster(partition)));
-    if (isKept) await this.keep();
-    else {
+    if (isKept) {
+      await (JSON.stringify(this.#history.assignment) === exchanged ? this.keep() : this.#renew());
+    } else {
       const assignment = routing.map(({ partition, leader }) => [
         partition,
         common.find((node) => node === leader) ?? common[partition % common.length],

@@ -29,9 +29,10 @@ async function masters({ client, context }: Call): Promise<Master[]> {
 }
 
 async function slots(call: Call): Promise<Reply> {
-  return (await masters(call)).flatMap(({ id, host, port, slots }) =>
-    slots.map(([first, last]) => [first, last, [host, port, id, []]])
-  );
+  return (await masters(call))
+    .flatMap((master) => master.slots.map(([first, last]) => ({ ...master, first, last })))
+    .sort((a, b) => a.first - b.first)
+    .map(({ first, last, host, port, id }) => [first, last, [host, port, id, []]]);
 }
 
 async function shards(call: Call): Promise<Reply> {

@@ -12,6 +12,33 @@ import { createKeyspace, shortenPages } from "./fake_keyspace.ts";
 
 const toId = (nodeId: string) => nodeId.padEnd(40, "0");
 
+Deno.test("CLUSTER orders the masters by their slots, and joins adjacent ranges", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  joinCluster(test.node);
+  const view = test.node.cluster();
+  const routing = [["b", 8000, 16384], ["d", 100, 8000], ["d", 0, 100]].map((
+    [leader, start, end],
+    i,
+  ) => ({ partition: i + 1, slots: [[start, end]], replicas: [leader], leader }));
+  test.node.cluster = () => ({ ...view, routing });
+  const client = await test.client();
+  await client.call("HELLO", 3);
+  const ranges = await client.call("CLUSTER", "SLOTS");
+  assertEquals(ranges.map(([first, last, [host]]) => `${host} ${first}-${last}`), [
+    "d 0-7999",
+    "b 8000-16383",
+  ]);
+  const shards = await client.call("CLUSTER", "SHARDS");
+  assertEquals(shards.map((shard) => shard.get("slots")), [[0, 7999], [8000, 16383]]);
+  const lines = String(await client.call("CLUSTER", "NODES")).trim().split("\n");
+  assertEquals(lines.map((line) => `${line[0]}${line.split("connected")[1]}`), [
+    "d 0-7999",
+    "b 8000-16383",
+    "a",
+    "c",
+  ]);
+});
+
 Deno.test("CLUSTER lists the leaders' slots and omits other read replicas", async () => {
   await using test = await TestRedisServer.openUnhurried();
   joinCluster(test.node);
@@ -19,8 +46,8 @@ Deno.test("CLUSTER lists the leaders' slots and omits other read replicas", asyn
   await client.call("HELLO", 3);
   assertEquals(await client.call("CLUSTER", "SLOTS"), [
     [0, 99, ["a", 7, toId("a"), []]],
-    [101, 16383, ["a", 7, toId("a"), []]],
     [100, 100, ["b", 7, toId("b"), []]],
+    [101, 16383, ["a", 7, toId("a"), []]],
   ]);
   assertEquals(String(await client.call("CLUSTER", "NODES")).split("\n"), [
     `${toId("a")} a:7@10007 myself,master - 0 0 3 connected 0-99 101-16383`,

@@ -124,6 +124,7 @@ const GATHERED = { nodes: 3, partitions: 8, gathersLeaders: true };
 Deno.test("with gathered leaders, every node is a master that serves its slots", () =>
   withRedisCluster(GATHERED, async (context) => {
     const ranges = await (await context.dial({ name: "n0" })).call("CLUSTER", "SLOTS");
+    assertEquals(ranges.map(([first]) => first), [0, SLOT_COUNT - 2, SLOT_COUNT - 1]);
     assertEquals(new Set(ranges.map(([, , [name]]) => name)).size, 3);
     assertEquals(sum(ranges.map(([first, last]) => last - first + 1)), SLOT_COUNT);
     for (const [, slot, [name, port]] of ranges) {

@@ -163,8 +163,11 @@ type SlotRange = [first: number, last: number, [host: string, port: number, id: 
 export async function checkTopology(round: Round): Promise<void> {
   const { name, isHealed } = round;
   const session = await round.connect();
-  const ranges = (await session.call<SlotRange[]>("CLUSTER SLOTS")).sort((a, b) => a[0] - b[0]);
-  assert(ranges.every(([first], i) => i === 0 || first > ranges[i - 1][1]), "slots overlap");
+  const ranges = await session.call<SlotRange[]>("CLUSTER SLOTS");
+  for (const [i, [first, , [, , id]]] of ranges.slice(1).entries()) {
+    const [, last, [, , previousId]] = ranges[i];
+    assert(first > last + Number(id === previousId), "slots overlap, are unsorted or unmerged");
+  }
   const id = await session.call<string>("CLUSTER MYID");
   const port = round.env.locate(session.node).redis.split(":").at(-1);
   await session.expect(

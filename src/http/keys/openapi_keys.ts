@@ -161,13 +161,16 @@ const writeResponses: Responses = {
   504: problemResponse("The outcome is unknown."),
 };
 
+const Bytes = z.string().openapi({ format: "binary" });
+
 const readResponses: Responses = {
   ...common,
   200: {
     description: "The record, or its raw bytes. The ETag identifies its revision.",
+    headers: { ETag: { description: "The value for If-Match.", schema: { type: "string" } } },
     content: {
       "application/json": { schema: RecordSchema },
-      "application/octet-stream": { schema: z.string().openapi({ format: "binary" }) },
+      "application/octet-stream": { schema: Bytes },
     },
   },
   304: { description: "If-None-Match matches the current revision." },
@@ -210,7 +213,12 @@ export const keyDescriptions = {
       }),
       body: {
         description: "The value. It is stored verbatim, with its content type.",
-        content: { "*/*": { schema: z.string().openapi({ format: "binary" }) } },
+        // Generated clients send the first type literally, and the node would store `*/*`.
+        content: {
+          "text/plain": { schema: z.string() },
+          "application/octet-stream": { schema: Bytes },
+          "*/*": { schema: Bytes },
+        },
       },
     },
     responses: {

@@ -23,6 +23,9 @@ const DESCRIPTIONS: Readonly<Record<string, RouteDescription | undefined>> = {
   "POST /calls": callsDescription,
 };
 
+/** The empty requirement stands for a node without `--token-file`. */
+const OPTIONAL_TOKEN: RouteConfig["security"] = [{ bearerAuth: [] }, {}];
+
 /**
  * Returns the OpenAPI operations of a route. A key route has two: with the key in the path and in
  * `?key64=`.
@@ -37,7 +40,8 @@ export function toRouteConfigs(route: Route, ofSchema?: RouteDescription): Route
     ...ofSchema && { 415: problemResponse("The body is not application/json.") },
     ...description.responses,
   };
-  const config = { ...description, responses, method, path, summary };
+  const security = route.role === "open" ? {} : { security: OPTIONAL_TOKEN };
+  const config = { ...description, ...security, responses, method, path, summary };
   if (!path.startsWith(KEY_PATH)) return [config];
   const { request } = description;
   const query = request?.query as z.ZodObject | undefined ?? z.object({});
@@ -54,6 +58,11 @@ export function toRouteConfigs(route: Route, ofSchema?: RouteDescription): Route
 export function describeApi(configs: readonly RouteConfig[]): ApiDocument {
   const app = new OpenAPIHono();
   for (const config of configs) app.openAPIRegistry.registerPath(config);
+  app.openAPIRegistry.registerComponent("securitySchemes", "bearerAuth", {
+    type: "http",
+    scheme: "bearer",
+    description: "Required if the node has a --token-file.",
+  });
   return app.getOpenAPI31Document({
     openapi: "3.1.0",
     info: {

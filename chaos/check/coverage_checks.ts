@@ -231,6 +231,8 @@ export function describeOutages(
 
 export const SERVICE_CHECK = "operations succeeded during at least a third of the run";
 
+export const READY_CHECK = "every node was ready after the last heal";
+
 export const FAILOVER_CHECK = "another node acknowledged a write while the leader was cut off";
 
 /**

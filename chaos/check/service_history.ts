@@ -54,11 +54,31 @@ function findKey({ input }: RecordedCall): string | undefined {
 }
 
 /**
- * Returns the nodes that serve only a shard. Such a node refuses a key before the first fault, and
- * goes on to serve other keys, but never that one. Its refusals prove nothing, so its recovery is left
- * to the final reads and writes of every key.
+ * Returns whether the key, and not the time, explains a node's refusals: it refuses a foreign key,
+ * serves another, and refuses the first again. A slow start or an outage has no success in between.
+ *
+ * @param own the node's calls of one kind, in a period without faults
+ */
+function refusesByKey(
+  own: readonly RecordedCall[],
+  isForeign: (call: RecordedCall) => boolean,
+): boolean {
+  const served = own.filter(isServedByItsNode);
+  return [...Map.groupBy(own.filter(isForeign), findKey).values()].some((same) =>
+    served.some((call) => same[0]!.return! < call.call && call.return! < same.at(-1)!.call)
+  );
+}
+
+/**
+ * Returns the nodes that serve only a shard. A key is foreign to a node that never serves it, but
+ * goes on to serve others. An owner meets such a key before the first fault already. Its refusals
+ * prove nothing, so its recovery is left to the final reads and writes of every key.
  */
 function listShardOwners(calls: readonly RecordedCall[], faults: readonly Period[]): string[] {
+  const isCalm = ({ atMs, doneMs = Infinity }: RecordedCall) =>
+    faults.every((fault) => doneMs < fault.atMs || atMs >= fault.untilMs);
+  const nameGroup = (call: RecordedCall) =>
+    `${faults.filter(({ atMs }) => atMs < call.atMs).length} ${nameKind(call)}`;
   return [...Map.groupBy(withoutConflicts(calls), ({ node }) => node)].flatMap(([name, own]) => {
     const served = own.filter(isServedByItsNode);
     const keys = new Set(served.map(findKey));
@@ -66,7 +86,10 @@ function listShardOwners(calls: readonly RecordedCall[], faults: readonly Period
     const isForeign = (call: RecordedCall) =>
       !keys.has(findKey(call)) && call.return! < (lastServed.get(nameKind(call)) ?? -1) &&
       listErrors([call]).every(isRefusal);
-    return listBefore(own, faults).some(isForeign) ? name : [];
+    const isOwner = listBefore(own, faults).some(isForeign) &&
+      [...Map.groupBy(own.filter(isCalm), nameGroup).values()]
+        .some((group) => refusesByKey(group, isForeign));
+    return isOwner ? name : [];
   });
 }
 

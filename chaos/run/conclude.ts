@@ -116,7 +116,7 @@ export async function conclude(
     isComplete: evidence.isComplete,
     wasViolatedOnline: driven?.isViolated ?? false,
     violations: [...loads.flatMap((load) => load.violations), ...recovered?.violations ?? []],
-    gates: loads.map((load) => load.coverageCheck),
+    gates: [...loads.map((load) => load.coverageCheck), recovered?.unready ?? []].flat(),
     waived: [
       ...run.parts?.map((part) => part.run.waived?.(selectPart(evidence, part))) ??
         [run.waived?.(evidence)],

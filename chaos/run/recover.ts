@@ -4,10 +4,19 @@
 // 1. Every node that served must serve again, and so must every kind of operation.
 // 2. The final reads cover every key, including those that were set aside around the faults.
 // 3. Every key is written again, through any node that accepts the write.
+//
+// A node that does not report itself ready may still serve, and may have lost data. It therefore
+// skips none of these steps, and its readiness is judged last.
 
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { classify } from "../check/anomalies.ts";
-import { checkPartCounts, describeOutages, measureOutages } from "../check/coverage_checks.ts";
+import {
+  checkPartCounts,
+  type CoverageCheck,
+  describeOutages,
+  measureOutages,
+  READY_CHECK,
+} from "../check/coverage_checks.ts";
 import { describeRefusals, findPortClash, probeService, type Refusal } from "../check/recovery.ts";
 import { findMissingService, listCalled } from "../check/service_history.ts";
 import { countWindowCalls, isRefusal, measureSuccessRate } from "../check/success_rate.ts";
@@ -25,6 +34,8 @@ export interface Recovered {
   /** The ways in which the system failed to recover. */
   readonly violations: readonly Violation[];
   readonly waived: Waivers;
+  /** The failed check, if a node is still not ready. */
+  readonly unready?: CoverageCheck;
 }
 
 /** Least time for the recovery check, and for each step of collecting evidence of a violation. */
@@ -42,7 +53,7 @@ const WINDOWS_MIN = 4;
 const SETTLE_PAUSE_MS = 200;
 
 export async function recover(prepared: Prepared, { isViolated }: Driven): Promise<Recovered> {
-  const { log, options, system, patience, run, coldData, readReplicas } = prepared;
+  const { log, system, patience } = prepared;
   log.phase = "healing";
   const waived: Record<string, number> = {
     "recovery of a node with damaged files": await retireDamagedNodes(prepared),
@@ -50,17 +61,45 @@ export async function recover(prepared: Prepared, { isViolated }: Driven): Promi
       ? system.nodes.length - Math.max(1, prepared.listServing().length)
       : 0,
   };
+  if (isViolated) {
+    await collectEvidence(prepared);
+    return { isComplete: false, violations: [], waived };
+  }
+  const violations = await checkEveryNodeServes(prepared);
+  if (violations.length > 0 || log.interrupted()) return { isComplete: false, violations, waived };
+  const before = await explainUnready(prepared, Math.max(READY_TIMEOUT_MS, patience.recoveryMs));
+  if (before === undefined) return await checkData(prepared, waived);
+  rejectPortClash(prepared, system.nodes.map(({ name }) => name));
+  const recovered = await checkData(prepared, waived).catch((cause) => {
+    throw new Error(`${before}; ${cause.message}`, { cause });
+  });
+  if (await explainUnready(prepared, PROBE_TIMEOUT_MS) === undefined) return recovered;
+  const unready = { name: READY_CHECK, passed: false, detail: before, isSymptom: true };
+  return { ...recovered, unready };
+}
+
+/** Waits until every node is ready. Returns the reason if one is not within `timeoutMs`. */
+function explainUnready({ system }: Prepared, timeoutMs: number): Promise<string | undefined> {
+  return system.ready(timeoutMs).then(() => undefined, (cause: Error) => cause.message);
+}
+
+/** Throws if one of the nodes `names` has exited because another process took its port. */
+function rejectPortClash({ system: { nodes, ends } }: Prepared, names: readonly string[]): void {
+  const clash = findPortClash(
+    nodes.filter(({ name }) => names.includes(name) && ends.some(({ node }) => node === name)),
+  );
+  if (clash !== undefined) throw new Error(clash);
+}
+
+/** Waits for the earlier service, and then reads and writes every key. */
+async function checkData(prepared: Prepared, waived: Record<string, number>): Promise<Recovered> {
+  const { log, options, run, coldData, readReplicas } = prepared;
   const endEarly = (violations: readonly Violation[]) => ({
     isComplete: false,
     violations,
     waived,
   });
-  if (!isViolated) {
-    const violations = await checkEveryNodeServes(prepared);
-    if (violations.length > 0 || log.interrupted()) return endEarly(violations);
-    await system.ready(Math.max(READY_TIMEOUT_MS, patience.recoveryMs));
-  }
-  if (isViolated || !await awaitService(prepared)) {
+  if (!await awaitService(prepared)) {
     await collectEvidence(prepared);
     return endEarly([]);
   }
@@ -116,15 +155,11 @@ async function findRefusals(
 
 /** Returns a violation for each node that must serve, and does not soon after the last heal. */
 async function checkEveryNodeServes(prepared: Prepared): Promise<Violation[]> {
-  const { log, system, patience } = prepared;
-  const { nodes } = system;
+  const { log, patience } = prepared;
   const healedMs = Math.max(log.originMs, ...log.faults.map(({ untilMs }) => untilMs));
   const timeoutMs = Math.max(PROBE_TIMEOUT_MS, healedMs + patience.recoveryMs - performance.now());
   const refusals = await findRefusals(prepared, timeoutMs);
-  const hasExited = ({ node }: { node: string }) => system.ends.some((end) => end.node === node);
-  const exited = refusals.filter(hasExited).map(({ node }) => node);
-  const clash = findPortClash(nodes.filter(({ name }) => exited.includes(name)));
-  if (clash !== undefined) throw new Error(clash);
+  rejectPortClash(prepared, refusals.map(({ node }) => node));
   return describeRefusals(refusals, performance.now() - healedMs);
 }
 
@@ -271,10 +306,10 @@ function readUnderEachLeader({ log, system, patience, run, clients }: Prepared):
 
 /** Reads after a violation, to tell a lost write from a stale read. A failure changes nothing. */
 async function collectEvidence(prepared: Prepared): Promise<void> {
-  const { log, system, patience, run, clients } = prepared;
+  const { log, patience, run, clients } = prepared;
+  await explainUnready(prepared, Math.max(PROBE_TIMEOUT_MS, patience.electionMs));
   log.phase = "final reads";
   try {
-    await system.ready(Math.max(PROBE_TIMEOUT_MS, patience.electionMs));
     log.finalFrom = log.recorder.position;
     await clients.decideAll(await run.after(log.snapshot()), FINAL_READS, PROBE_TIMEOUT_MS);
     await confirmOutdatedReads(prepared);

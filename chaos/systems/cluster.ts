@@ -89,6 +89,7 @@ export interface ClusterOptions {
 
 const START_TIMEOUT_MS = 40_000;
 const PROBE_TIMEOUT_MS = 1000;
+const REASON_CHARACTERS_MAX = 300;
 /** Delay before a node that exited unexpectedly is restarted, as a supervisor would. */
 const RESTART_DELAY_MS = 500;
 /** Number of exits during one readiness wait after which the node is considered crash-looping. */
@@ -111,16 +112,22 @@ export class ClusterNode extends ManagedNode {
 
 /** Returns whether `url` responds with 2xx. */
 export async function respondsOk(url: string): Promise<boolean> {
-  const status = await statusAt(url);
-  return status !== undefined && status >= 200 && status < 300;
+  return (await probe(url))?.ok === true;
 }
 
-/** Returns the HTTP status of `url`, or undefined if there is no response. */
-async function statusAt(url: string): Promise<number | undefined> {
+interface ProbeResponse extends Pick<Response, "ok" | "status"> {
+  /** The start of an error's body, on one line. */
+  readonly reason: string;
+}
+
+/** Returns the response of `url`, or undefined if there is none. */
+async function probe(url: string): Promise<ProbeResponse | undefined> {
   try {
     const response = await fetch(url, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
-    await response.body?.cancel();
-    return response.status;
+    const { ok, status } = response;
+    const text = ok ? await response.body?.cancel() : await response.text().catch(() => "");
+    const reason = (text ?? "").replaceAll(/[\s\p{Cc}]+/gu, " ").trim();
+    return { ok, status, reason: reason.slice(0, REASON_CHARACTERS_MAX) };
   } catch {
     return undefined;
   }
@@ -266,7 +273,7 @@ export class Cluster implements System {
     const before = this.ends.length;
     const wait = async (node: ClusterNode) => {
       const url = `http://${node.directHttp}${readyPath}`;
-      let last: number | undefined;
+      let last: ProbeResponse | undefined;
       const serves = async () => {
         if (this.#isStopped) throw new Error("the system was stopped");
         const ends = this.ends.slice(before).filter((end) => end.node === node.name);
@@ -276,14 +283,14 @@ export class Cluster implements System {
             `${node.name} exits on every start: ${reason || "no output"} (exit code ${code})`,
           );
         }
-        last = await statusAt(url);
-        return last !== undefined && (anyResponse || (last >= 200 && last < 300));
+        last = await probe(url);
+        return last !== undefined && (anyResponse || last.ok);
       };
       try {
         await until(`${node.name} serves (${node.logFile})`, timeoutMs, serves);
       } catch (cause) {
         if (last === undefined || !(cause instanceof Error)) throw cause;
-        throw new Error(`${cause.message}: ${url} returned ${last}`);
+        throw new Error(`${cause.message}: ${url} returned ${last.status} ${last.reason}`.trim());
       }
     };
     await Promise.all([...this.#members, ...this.readReplicas].map(wait));

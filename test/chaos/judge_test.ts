@@ -56,6 +56,15 @@ HANDOVER.calls = HANDOVER.calls.map((call) =>
 );
 const RARELY_CALLED = spread(({ node }) => node === "n3");
 RARELY_CALLED.calls = RARELY_CALLED.calls.filter(({ node }, i) => node !== "n3" || i % 10 === 0);
+/** Gives the calls keys, and lets n3 refuse those that `refuses` selects, and all after the fault. */
+function dyingNode(findKey, refuses) {
+  const { calls, ...rest } = spread(({ node }) => node === "n3", REFUSED, 30);
+  const keyed = calls.map((call, i) => ({ ...call, input: { key: findKey(i) } }));
+  const refuse = (call) =>
+    call.node === "n3" && refuses(call) ? { ...call, outcome: REFUSED } : call;
+  return { ...rest, calls: keyed.map(refuse) };
+}
+const isDuring = ({ atMs }, ...periods) => periods.some(([from, to]) => from <= atMs && atMs < to);
 const SETUP = { ...history(1).calls[0], kind: "open" };
 
 const SOUND = {
@@ -154,6 +163,24 @@ const TABLE = [
     spread(({ node }) => node === "n3", REFUSED, 30),
     false,
     /^No recovery: n3 served no call/,
+  ],
+  [
+    "a node that starts slowly, and stays dead after the fault",
+    dyingNode((i) => i >> 4, (call) => isDuring(call, [0, 800])),
+    false,
+    /^No recovery: n3 served no call/,
+  ],
+  [
+    "a node that has short outages, and stays dead after the fault",
+    dyingNode((i) => i, (call) => isDuring(call, [300, 400], [900, 1000])),
+    false,
+    /^No recovery: n3 served no call/,
+  ],
+  [
+    "a shard's owner that gets only foreign keys after the fault",
+    dyingNode((i) => i < 200 ? i % 5 : 0, ({ input }) => input.key === 0),
+    "unknown",
+    /success rate/,
   ],
   [
     "a node whose calls all time out",

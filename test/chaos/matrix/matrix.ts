@@ -21,6 +21,8 @@ const BUGS = {
   "dead-node": /^No recovery: n\d served no/,
   "degraded": /^No recovery|success rate/,
   "panic": /exit code 101/,
+  "unready": /every node was ready.*returned 503 .*diverged/,
+  "unready-lost-write": /^(Lost write|Stale read)/,
 };
 const OF_ANY_SHAPE = [
   ...["correct", "lost-write", "stuck-key", "stuck-range", "unreadable-key", "read-only"],
@@ -29,7 +31,14 @@ const OF_ANY_SHAPE = [
 
 /** For each shape, the runner's flags and the further variants. Those not in `BUGS` are correct. */
 const SHAPES = {
-  single: ["--nodes 1 --nemesis kill-all", "slow-start", "stale-read", "dead-node"],
+  single: [
+    "--nodes 1 --nemesis kill-all",
+    "slow-start",
+    "stale-read",
+    "dead-node",
+    "unready",
+    "unready-lost-write",
+  ],
   // A standby that never served need not serve later, so `dead-node` does not apply.
   standby: ["--nemesis kill-all", "slow-start", "handovers", "stale-read"],
   sharded: [
@@ -74,6 +83,7 @@ function listFlags(shape, variant, dir) {
     ...["--system", `cmd:${program} {port} {name} ${words}`],
     ...`${SHAPES[shape][0]} ${PACE}`.split(" "),
     ...variant === "slow-start" ? ["--fault-interval", "3s", "--time-limit", "8s"] : [],
+    ...variant.startsWith("unready") ? ["--ready", "/ready"] : [],
     // These nodes never talk to each other.
     ...variant.startsWith("own-") ? ["--nemesis", "kill-all"] : [],
     ...variant === "slow-repair" ? ["--recovery-time", "40s"] : [],

@@ -51,7 +51,7 @@ function replayLog() {
 function save(entry: Entry) {
   entries.set(entry[0], entry);
   buffer.push(`${JSON.stringify(entry)}\n`);
-  const kept = variant === "lost-write" ? BUFFERED_ENTRIES : 0;
+  const kept = variant.endsWith("lost-write") ? BUFFERED_ENTRIES : 0;
   if (buffer.length > kept) appendFileSync(logFile, buffer.shift());
 }
 
@@ -155,6 +155,9 @@ Deno.serve(
   { hostname: "127.0.0.1", port: Number(port), onError: () => respond(504) },
   (request) => {
     const { pathname } = new URL(request.url);
+    if (pathname === "/ready") {
+      return isFirstStart ? respond(200) : respond(503, { code: "diverged" });
+    }
     if (!/^\/(key\/[^/]+|gossip)$/.test(pathname)) return respond(404);
     const isStarting = variant === "slow-start" && !isFirstStart &&
       performance.now() < SLOW_START_MS;

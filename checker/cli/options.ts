@@ -35,7 +35,7 @@ The folder of a chaos run needs no --model.
                       jepsen-txt), or absent (the value was null; default for other formats)
   --timeout 60s       time limit per history, excluding parsing (ms, s, m, h)
   --memory 2GB        memory limit of the search (MB, GB)
-  --jobs N            worker threads for hard partitions (default: 1)
+  --jobs N            worker threads for hard keys (default: 1)
   --minimize          minimize the counterexample without a step limit
   --html FILE         write an HTML report of the history and the verdict
   --json              print the verdict as JSON, one line per history

@@ -28,7 +28,7 @@ export class ProgressBar {
     const filled = Math.round((partitionsDone / Math.max(partitionCount, 1)) * WIDTH);
     const bar = "█".repeat(filled) + "░".repeat(WIDTH - filled);
     this.#write(
-      `\r\x1b[K${this.#label} ${bar} ${partitionsDone}/${partitionCount} partitions, ` +
+      `\r\x1b[K${this.#label} ${bar} ${partitionsDone}/${partitionCount} keys, ` +
         `${(steps / 1e6).toFixed(1)} M steps, ${((now - this.#startedAt) / 1000).toFixed(0)} s`,
     );
   }

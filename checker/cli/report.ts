@@ -16,6 +16,14 @@ import type { Verdict } from "../verdict/types.ts";
 
 /** Maximum number of counterexample operations printed as text. */
 const LISTED_MAX = 60;
+/** The unit that a model checks separately, unless that is a key. */
+const PARTITION_NOUNS: Readonly<Record<string, string>> = {
+  "kv-txn": "key group",
+  "append-kv-whole": "key group",
+  "bank": "part",
+  "counter": "part",
+  "total-queue": "part",
+};
 const INIT_HINT =
   "No write had completed by then. If the system started with data, pass it as --init.";
 const COUNTER_NOTE =
@@ -27,11 +35,10 @@ export function reportText(
   model: AnyModel | AnyNondeterministicModel,
   verdict: Verdict,
 ): string {
-  const partitions = verdict.partitions.length;
+  const { length } = verdict.partitions;
+  const noun = (PARTITION_NOUNS[model.name] ?? "key") + (length === 1 ? "" : "s");
   const head = `${file}: ${verdict.verdict} (${verdict.operationCount} operations, ` +
-    `${verdict.unknownOutcomeCount} of unknown outcome, ${partitions} partition${
-      partitions === 1 ? "" : "s"
-    }, ` +
+    `${verdict.unknownOutcomeCount} of unknown outcome, ${length} ${noun}, ` +
     `${verdict.elapsedMs.toFixed(verdict.elapsedMs < 10 ? 1 : 0)} ms)`;
   const lines = [head];
   if (verdict.reason !== undefined) lines.push(`  ${verdict.reason}`);

@@ -17,6 +17,16 @@ export interface WorkloadContext {
   random(): number;
 }
 
+export interface GeneratorContext extends WorkloadContext {
+  /** With `perClient`, the number of the generator's client, from 0. */
+  readonly client?: number;
+}
+
+/** The end of an operation. `ok`: it took effect. `fail`: it did not. `info`: unknown. */
+export type Completion<Output = unknown> =
+  | { readonly type: "ok"; readonly output: Output }
+  | { readonly type: "fail" | "info"; readonly output?: undefined };
+
 export interface HttpOptions {
   /** A value to send as JSON. */
   readonly json?: unknown;
@@ -80,15 +90,21 @@ export interface Workload<Input extends Op = Op, Output = unknown, Client = unkn
   closeClient?(client: Client): unknown;
   /** Returns operations that run in order before the faults. Each is retried until it succeeds. */
   setup?(context: WorkloadContext): readonly Input[];
-  /** Yields operations without end. All clients draw from it. */
-  generate(context: WorkloadContext): Iterator<Input>;
+  /**
+   * Gives each client a generator of its own. The client performs its operations in order, and each
+   * `yield` evaluates to the operation's `Completion`. Default: all clients draw from one generator.
+   */
+  readonly perClient?: boolean;
+  /** Yields operations without end. */
+  generate(context: GeneratorContext): Iterator<Input>;
   /**
    * Performs an operation and returns its output, which must be JSON. It is called concurrently.
    *
    * Await every call, and let the errors of `node.request`, `node.client` and libraries pass: the
    * runner records them as a failure or an unknown outcome. An error of the workload's own code ends
    * the run. To decide yourself, give any error the property `outcome` with the value "none" (the
-   * operation had no effect) or "unknown".
+   * operation had no effect) or "unknown". An error with the outcome "none" and `keepClient: true`
+   * is an ordinary rejection, as of a held lock, after which the client is not replaced.
    */
   perform(input: Input, node: Connection<Client>): Output | Promise<Output>;
   /** Returns the reads that follow the last heal. Each goes to every node, until it succeeds. */

@@ -19,6 +19,7 @@ import type { Problem } from "./user_model/as_register.ts";
 import { checkUserModel } from "./user_model/check.ts";
 import { completeModel } from "./user_model/guard.ts";
 import { discountOpenCalls, type OpenCall, rejectGuesses } from "./user_model/open_calls.ts";
+import { judgeWithConvertedTypes, rejectComparisonWithText } from "./user_model/output_types.ts";
 import { summarizeAnomalies } from "./verdict/anomalies.ts";
 import type { Verdict, VerdictKind } from "./verdict/types.ts";
 
@@ -279,9 +280,17 @@ async function judgeHistory(
   }
   // Without the final drain, this model would take every waiting element for lost.
   if (!isComplete && workload.model === "total-queue") return { ...none, undecided: INCOMPLETE };
-  const verdict = checkModel(workload, history, timeoutMs, faults) ?? none;
+  const verdict = judgeWithConvertedTypes(
+    history,
+    typeof workload.model === "string" ? undefined : workload.reads ?? [],
+    (own, isRepeat) => checkModel(workload, own, timeoutMs / (isRepeat ? 2 : 1), faults) ?? none,
+  );
   if (workload.check === undefined) return verdict;
   if (!isComplete) return { ...verdict, undecided: INCOMPLETE };
-  const found = parseViolations(await workload.check(history));
+  const runCheck = async (own: typeof history) => parseViolations(await workload.check!(own));
+  const found = await runCheck(history);
+  if (found.length > 0 && verdict.violations.length === 0) {
+    await rejectComparisonWithText(history, async (own) => (await runCheck(own)).length === 0);
+  }
   return { ...verdict, violations: [...found, ...verdict.violations] };
 }

@@ -5,6 +5,8 @@ import { dirname } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 const ROOT = new URL("../../", import.meta.url).href;
+/** Resolves imports as TypeScript does: `./db.js` or `./db` for `db.ts`, and folders. */
+export const SLOPPY_IMPORTS = "--unstable-sloppy-imports";
 let linkedRoot: string | undefined;
 
 /**
@@ -43,6 +45,7 @@ export function hostCommand(
         "eval",
         "--quiet",
         "--no-lock",
+        SLOPPY_IMPORTS,
         ...config,
         `import ${JSON.stringify(locateScript(script))}`,
       ],

@@ -48,6 +48,8 @@ export interface Call {
   readonly input: Json;
   /** Whether the call changes nothing, if its workload says so. Otherwise its kind tells. */
   readonly isRead?: boolean;
+  /** True if the call continues its client's earlier calls, as a release continues an acquire. */
+  readonly isInSequence?: boolean;
   perform(session: Session): Promise<Outcome>;
 }
 

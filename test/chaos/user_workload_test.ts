@@ -4,6 +4,8 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { checkWorkload } from "../../checker/mod.ts";
 import { checkWorkloadFile } from "../../checker/cli/workload.ts";
 import { toHistory } from "../../chaos/workloads/module/calls.ts";
+import { Clients } from "../../chaos/workloads/clients.ts";
+import { HostProcess } from "../../chaos/workloads/module/host_process.ts";
 import { performOperation } from "../../chaos/workloads/module/perform.ts";
 import { Recorder } from "../../chaos/workloads/recorder.ts";
 
@@ -114,4 +116,131 @@ Deno.test("a history is judged by the model and the check, and is undecided with
   assertStringIncludes(await judge({ check: () => [] }, [book(0, null, "info")]), "no operation");
   assertStringIncludes(await judge({ check: () => ["early"] }, [book(0, true)], false), "final");
   await assertRejects(() => judge({ check() {} }, [book(0, true)]), TypeError, "must return");
+});
+
+/** Judges operations of the form `[f, value, output]` that ran one after the other. */
+function judgeSerial(workload, ...operations) {
+  const history = operations.map(([f, value, output = null], i) => ({
+    ...{ process: 0, call: 2 * i, return: 2 * i + 1, type: "ok" },
+    ...{ input: { f, key: "a", value }, output },
+  }));
+  return checkWorkload(workload, history, true, 10_000)
+    .then(({ violations }) => violations.length > 0 ? "accused" : "held", ({ message }) => message);
+}
+
+Deno.test("an output of the wrong type is a mistake, and a wrong value is still a violation", async () => {
+  const step = (state, { input, output }) =>
+    input.f === "write" ? input.value : output === state ? state : undefined;
+  const own = { reads: ["read"], model: { init: () => null, step } };
+  const lists = { model: "list-append" };
+  const append = ["txn", [["append", "x", 1]], [["append", "x", 1]]];
+  const readList = (list) => ["txn", [["r", "x", null]], [["r", "x", list]]];
+  const register = { model: "cas-register" };
+  for (
+    const [workload, expected, ...operations] of [
+      [register, 'read returned "1" in place of 1', ["write", 1], ["read", null, "1"]],
+      [register, 'read returned 1 in place of "1"', ["write", "1"], ["read", null, 1]],
+      [register, 'in place of {"a":1}', ["write", { a: 1 }], ["read", null, '{"a":1}']],
+      [register, "held", ["write", "1"], ["read", null, "1"]],
+      [register, "accused", ["write", 1], ["write", 2], ["read", null, "1"]],
+      [register, "accused", ["write", "1"], ["write", "2"], ["read", null, "1"]],
+      [register, "true or false", ["write", 1], ["cas", [2, 3], 0], ["cas", [1, 2], 1]],
+      [register, "true or false", ["write", 1], ["cas", [2, 3], null], ["cas", [1, 2], "OK"]],
+      [register, "false, and read", ["write", 1], ["cas", [2, 3], 0], ["read", null, "1"]],
+      [register, "accused", ["write", 1], ["cas", [2, 3], 0], ["cas", [2, 3], 1]],
+      [register, "accused", ["write", 1], ["cas", [2, 3]]],
+      [{ model: "mutex" }, "true or false", ["acquire", null, "OK"], ["acquire"]],
+      [{ model: "set" }, "in place of 1", ["add", 1], ["read", null, ["1"]]],
+      [{ model: "fifo-queue" }, "in place of 1", ["enqueue", 1], ["dequeue", null, "1"]],
+      [lists, "in place of 1", append, readList(["1"])],
+      [lists, "accused", append, readList(["1", "7"])],
+      [own, "in place of 1", ["write", 1], ["read", null, "1"]],
+      [own, "accused", ["write", 1], ["write", 2], ["read", null, "1"]],
+    ]
+  ) {
+    const verdict = await judgeSerial(workload, ...operations);
+    assertStringIncludes(verdict, expected, JSON.stringify([operations, verdict]));
+  }
+});
+
+Deno.test("a check that compares a number with a text is a mistake, unless it converts them", async () => {
+  const checking = (isWrong) => ({
+    check: ([write, read]) => isWrong(write.input.value, read.output) ? ["wrong"] : [],
+  });
+  const judge = (isWrong, output) =>
+    judgeSerial(checking(isWrong), ["write", 1], ["read", null, output]);
+  assertStringIncludes(await judge((value, output) => value !== output, "1"), "in place of 1");
+  assertEquals(await judge((value, output) => value !== output, "2"), "accused");
+  assertEquals(await judge((value, output) => String(value) === output, "1"), "accused");
+  assertEquals(await judge((value, output) => value === Number(output), "1"), "accused");
+});
+
+Deno.test("a workload imports a TypeScript project, and gives each client its own generator", async () => {
+  const dir = Deno.makeTempDirSync();
+  Deno.mkdirSync(`${dir}/src`);
+  const files = {
+    "package.json": "{}",
+    "src/names.ts": 'export const ACQUIRE: string = "acquire";',
+    "src/lock.ts": 'export { ACQUIRE } from "./names.js";',
+    "src/index.ts": 'export * from "./lock";',
+    "mine.ts": `import { ACQUIRE } from "./src";
+      let opened = 0;
+      export default {
+        kinds: [ACQUIRE, "release"], model: "mutex", perClient: true,
+        openClient: () => ({ number: ++opened }),
+        *generate({ client }) {
+          for (;;) {
+            const { type, output } = yield { f: ACQUIRE, client };
+            if (type === "ok") yield { f: "release", token: output };
+          }
+        },
+        perform({ error }, { client }) {
+          if (error) throw Object.assign(new Error("held"), error);
+          return client.number;
+        },
+      };`,
+  };
+  for (const [name, text] of Object.entries(files)) Deno.writeTextFileSync(`${dir}/${name}`, text);
+  const host = new HostProcess("mine.ts", dir);
+  const step = async (owner, error) => {
+    const input = await host.ask("generate", { owner });
+    const target = { name: "n1", address: "127.0.0.1:1" };
+    const { outcome } = await host.ask("perform", { ...target, owner, input: { ...input, error } });
+    return [input, outcome.output ?? outcome.type];
+  };
+  const rejection = { outcome: "none", keepClient: true };
+  try {
+    await host.ask("import", { keys: 1, seed: 1 });
+    assertEquals(await step(0), [{ f: "acquire", client: 0 }, 1]);
+    assertEquals(await step(1, rejection), [{ f: "acquire", client: 1 }, "fail"]);
+    assertEquals(await step(1), [{ f: "acquire", client: 1 }, 2]);
+    assertEquals(await step(0, { outcome: "none" }), [{ f: "release", token: 1 }, "fail"]);
+    assertEquals(await step(0), [{ f: "acquire", client: 0 }, 3]);
+    const unknown = { ...rejection, outcome: "unknown" };
+    assertEquals(await step(1, unknown), [{ f: "release", token: 2 }, "info"]);
+    assertEquals(await step(1), [{ f: "acquire", client: 1 }, 4]);
+  } finally {
+    await host.stop();
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
+Deno.test("a sequence of calls keeps its process until an outcome is unknown", async () => {
+  const recorder = new Recorder(() => 0, () => {});
+  const types = ["ok", "ok", "info", "ok"];
+  const next = () => ({
+    ...{ kind: "acquire", input: {}, isInSequence: true },
+    perform: () => ({ type: types.shift(), output: null, error: "conflict" }),
+  });
+  const options = { concurrency: 1, rate: 1000, habit: "stick", random: () => 0 };
+  const clients = new Clients({ ...options, nodes: () => [{ name: "n1" }] }, { next }, recorder);
+  await clients.drive(() => types.length < 4);
+  await clients.drive(() => types.length === 0);
+  const [first] = recorder.calls;
+  assertEquals(recorder.calls.map(({ process }) => process === first.process), [
+    true,
+    true,
+    true,
+    false,
+  ]);
 });

@@ -9,8 +9,15 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { checkWorkload, resolveWorkloadModel } from "../../../checker/workload.ts";
 import { seededRandom } from "../../base/random.ts";
-import type { Op, Workload, WorkloadContext } from "../../workload_module.ts";
+import type {
+  Completion,
+  GeneratorContext,
+  Op,
+  Workload,
+  WorkloadContext,
+} from "../../workload_module.ts";
 import { UNPOOLED_CLIENT } from "../session.ts";
+import { ClientStreams } from "./client_streams.ts";
 import {
   describeError,
   isLibraryError,
@@ -31,6 +38,7 @@ const clients = new SystemClients();
 let workload: Workload;
 let context: WorkloadContext;
 let inputs: InputStream | undefined;
+let clientStreams: ClientStreams | undefined;
 let ownClients: OwnClients | undefined;
 let hasShownError = false;
 let hasShownOpenCall = false;
@@ -57,14 +65,14 @@ function checkJson(_key: string, value: unknown): unknown {
   throw new Error(`operations and their outputs must be JSON: got a ${what}`);
 }
 
-function startInputs(): InputStream {
-  const generated = workload.generate(context);
-  return new InputStream(workload, async () => {
-    const { done, value } = await generated.next();
+function startGenerator(given: GeneratorContext): (previous?: Completion) => Promise<Op> {
+  const generated = workload.generate(given);
+  return async (previous) => {
+    const { done, value } = await generated.next(previous!);
     if (done) throw new Error("it must yield operations without end");
     // A generator may change the object that it has yielded.
     return JSON.parse(JSON.stringify(checkInput(value), checkJson));
-  });
+  };
 }
 
 const perform: HostApi["perform"] = async ({ input, owner, hasClient, ...target }) => {
@@ -124,13 +132,23 @@ const api: HostApi = {
     }
     resolveWorkloadModel(workload);
     if (workload.openClient !== undefined) ownClients = new OwnClients(workload);
-    return { kinds, reads, opensClients: ownClients !== undefined };
+    const isPerClient = workload.perClient === true;
+    if (isPerClient) {
+      // A client's choices must not depend on the order in which the clients draw.
+      clientStreams = new ClientStreams((client) =>
+        startGenerator({ keys, client, random: seededRandom(seed + 1 + client) })
+      );
+    }
+    return { kinds, reads, opensClients: ownClients !== undefined, isPerClient };
   },
   setup: async () => checkInputs(workload.setup ? await workload.setup(context) : []),
-  generate: ({ isRead }) => (inputs ??= startInputs()).take(isRead),
+  generate: ({ isRead, owner }) =>
+    clientStreams?.take(owner!) ??
+      (inputs ??= new InputStream(workload, startGenerator(context))).take(isRead),
   async perform(request) {
     const performed = await perform(request);
     noteResult(request.input, performed);
+    if (request.owner !== undefined) clientStreams?.complete(request.owner, performed.outcome);
     return performed;
   },
   closeClient: async () => await ownClients?.closeAll(),

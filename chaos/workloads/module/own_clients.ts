@@ -1,5 +1,5 @@
 // The clients that a workload opens itself, with the life cycle of Jepsen's: a client belongs to one
-// node, performs one operation at a time, and is replaced after an operation that does not succeed.
+// node, performs one operation at a time, and is replaced after an error that lacks `keepClient`.
 // A shared connection would mix the transactions of concurrent operations.
 
 import { OPEN_CALL_ADVICE } from "../../../checker/user_model/open_calls.ts";
@@ -72,7 +72,8 @@ export class OwnClients {
     const performed = await decideOutcome(calls, perform, this.#workload.reads?.includes(input.f));
     // An abandoned call may be a part of a transaction, which the next operation must not join.
     const isBusy = calls.openCall !== undefined && calls.hasOpenCalls;
-    if (performed.outcome.type === "ok" && !isBusy) idle.push(client);
+    const isSound = performed.outcome.type === "ok" || performed.keepsClient && !calls.hasOpenCalls;
+    if (isSound && !isBusy) idle.push(client);
     else this.#close(client);
     return performed;
   }

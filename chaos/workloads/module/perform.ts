@@ -31,6 +31,8 @@ export interface Performed {
   readonly statements: readonly string[];
   /** True if `perform` returned undefined or NaN, which the history has as null. */
   readonly isBlank?: boolean;
+  /** True if the workload has marked a failure as an ordinary rejection. */
+  readonly keepsClient?: boolean;
 }
 
 /** Returns the system module's client, with a timeout on each call. */
@@ -103,7 +105,7 @@ export async function decideOutcome(
       isBlank,
     };
   } catch (cause) {
-    const { outcome } = Object(cause);
+    const { outcome, keepClient } = Object(cause);
     const source = findSource(calls, cause);
     const isDeclared = outcome === "none" || outcome === "unknown";
     if (cause instanceof MistakeError || source === undefined && !isDeclared) throw cause;
@@ -111,6 +113,11 @@ export async function decideOutcome(
       (isDeclared
         ? outcome === "none" && !calls.contradictsNoEffect(cause)
         : source === "system" && calls.possibleWrites === 0);
+    if (hadNoEffect && keepClient === true) {
+      // The checks of availability leave out conflicts, because they fail by design.
+      const error = `conflict: ${describeError(cause)}`;
+      return { outcome: { type: "fail", error }, statements, keepsClient: true };
+    }
     const error = (source === "library" ? LIBRARY_ERROR : "") + describeError(cause);
     return { outcome: { type: hadNoEffect ? "fail" : "info", error }, statements };
   }

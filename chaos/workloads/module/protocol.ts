@@ -14,6 +14,7 @@ export interface WorkloadDescription {
   readonly kinds: readonly string[];
   readonly reads: readonly string[];
   readonly opensClients: boolean;
+  readonly isPerClient: boolean;
 }
 
 type History = readonly HistoryEntry<Op>[];
@@ -24,8 +25,8 @@ export interface HostApi {
   /** Imports a module that only has to check a history. */
   importChecks(argument: null): Promise<void>;
   setup(argument: null): Promise<Op[]>;
-  /** Draws an operation, if possible a read or a write as `isRead` says. */
-  generate(argument: { isRead?: boolean | undefined }): Promise<Op>;
+  /** Draws an operation for the client `owner`, if possible a read or a write as `isRead` says. */
+  generate(argument: { isRead?: boolean | undefined; owner?: number | undefined }): Promise<Op>;
   /** Performs an operation for the client `owner`. The runner's own calls have no owner. */
   perform(
     argument: Target & { input: Op; owner?: number | undefined; hasClient: boolean },

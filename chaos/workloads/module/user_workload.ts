@@ -23,7 +23,9 @@ const INTERRUPT_GRACE_MS = 700;
 const descriptions = new Map<string, WorkloadDescription>();
 
 class UserRun implements WorkloadRun {
+  readonly newKey?: () => KeyCalls;
   readonly #path: string;
+  readonly #isPerClient: boolean;
   readonly #settings: WorkloadSettings;
   readonly #seed: number;
   #host: HostProcess | undefined;
@@ -33,6 +35,11 @@ class UserRun implements WorkloadRun {
     this.#path = path;
     this.#settings = settings;
     this.#seed = Math.floor(settings.random() * 2 ** 32);
+    this.#isPerClient = descriptions.get(path)?.isPerClient === true;
+    // The runner knows none of the module's keys, so a nemesis aims its ordinary operations. It
+    // must not take those of a client's own generator.
+    if (this.#isPerClient) return;
+    this.newKey = () => ({ write: this.#draw(false), read: () => this.#draw(true) });
   }
 
   /** Starts the host at its first use, because the checker's worker also creates runs. */
@@ -59,7 +66,8 @@ class UserRun implements WorkloadRun {
   }
 
   async #draw(isRead?: boolean, owner?: number): Promise<Call> {
-    return this.#toCall(await (await this.#load()).ask("generate", { isRead }), owner);
+    const call = this.#toCall(await (await this.#load()).ask("generate", { isRead, owner }), owner);
+    return this.#isPerClient ? { ...call, isInSequence: true } : call;
   }
 
   get before(): Promise<Call[]> {
@@ -70,13 +78,8 @@ class UserRun implements WorkloadRun {
     return this.#draw(undefined, client);
   }
 
-  read(client?: number): Promise<Call> {
-    return this.#draw(true, client);
-  }
-
-  /** The runner knows none of the module's keys, so a nemesis aims its ordinary operations. */
-  newKey(): KeyCalls {
-    return { write: this.#draw(false), read: () => this.#draw(true) };
+  read(client?: number): Promise<Call> | undefined {
+    return this.#isPerClient ? undefined : this.#draw(true, client);
   }
 
   async after({ calls }: RecordedRun): Promise<Call[]> {

@@ -28,6 +28,32 @@ const IN_BACKGROUND = `perform: (op, node) => correct.perform(op, node)
 const WITH_TIMEOUT = `perform: (op, node) =>
   Promise.race([correct.perform(op, node), ...op.value % 10 === 0 ? ["timeout"] : []])`;
 
+const AS_TEXT =
+  `perform: async (op, node) => (await correct.perform(op, node))?.toString() ?? null`;
+/** The store has no conditions, so these two keep their state in the workload's process. */
+const COUNTING_CAS = `model: "cas-register(init=0)", kinds: ["cas"], value: 0,
+  *generate({ random }) {
+    for (;;) yield { f: "cas", value: random() < 0.5 ? [0, 1] : [1, 0] };
+  },
+  perform({ value: [from, to] }) {
+    return this.value === from ? (this.value = to, 1) : 0;
+  }`;
+const withLock = (isFree) =>
+  `model: "mutex", kinds: ["acquire", "release"], perClient: true,
+  openClient: () => ({}),
+  *generate() {
+    for (let turn = 0;; turn++) {
+      const { type } = yield { f: "acquire", turn };
+      if (type === "ok") yield { f: "release" };
+    }
+  },
+  perform(op, { client }) {
+    const { holder } = this;
+    if (op.f === "release") return void (this.holder = undefined);
+    if (${isFree}) return void (this.holder = client);
+    throw Object.assign(new Error("held"), { outcome: "none", keepClient: true });
+  }`;
+
 /** For each cell, the store's variant, the members that differ, and the reason unless it holds. */
 export const WORKLOADS = {
   "correct": ["correct", ""],
@@ -70,6 +96,15 @@ export const WORKLOADS = {
     "correct",
     "perform: async (op, node) => void await correct.perform(op, node)",
     /no read has returned a value/,
+  ],
+  "number-as-text": ["correct", AS_TEXT, /get returned "\d+" in place of \d+/],
+  "number-as-text-stale-read": ["stale-read", AS_TEXT, /^(Stale read|Lost write|Value never)/],
+  "cas-returns-a-count": ["correct", COUNTING_CAS, /cas returned 0 in place of false/],
+  "lock": ["correct", withLock("holder === undefined")],
+  "lock-with-two-holders": [
+    "correct",
+    withLock("holder === undefined || op.turn % 5 === 0"),
+    /acquire/,
   ],
   "late-request": [
     "correct",

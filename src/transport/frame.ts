@@ -150,6 +150,10 @@ export class FrameReader {
   #nextSmall(): Frame | undefined {
     const start = this.#start;
     const available = this.#end - start;
+    // A TLS alert is shorter than a header.
+    if (available >= 2 && isTlsRecord(this.#view.getUint16(start))) {
+      throw new CodecError("the peer uses TLS and this node does not: pass --ca to all or none");
+    }
     if (available < FRAME_HEADER_BYTES) return undefined;
     const lengthBytes = this.#view.getUint32(start);
     const type = this.#buffer[start + 4];
@@ -193,6 +197,11 @@ export class FrameReader {
     verify(large.payload, large.checksum, large.type);
     return { type: large.type, payload: large.payload, owned: true };
   }
+}
+
+/** Recognizes a TLS alert or handshake by its first two bytes. No frame is that long. */
+function isTlsRecord(prefix: number): boolean {
+  return prefix === 0x1503 || prefix === 0x1603;
 }
 
 function verify(payload: Uint8Array, checksum: number, type: number): void {

@@ -189,6 +189,14 @@ Deno.test("nodes without a common version fail to link and both log the versions
 Deno.test("connections that use another protocol are rejected", async () => {
   const http = new TextEncoder().encode("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
   assertStringIncludes(await sendRaw((out) => out.payload.raw(http)), "damaged frame header");
+  for (
+    const tls of [
+      Uint8Array.of(0x16, 3, 1, 0, 40, ...Array(40).fill(1)),
+      Uint8Array.of(0x15, 3, 3, 0, 2, 2, 50),
+    ]
+  ) {
+    assertStringIncludes(await sendRaw((out) => out.payload.raw(tls)), "the peer uses TLS");
+  }
   assertStringIncludes(
     await sendRaw((out) => out.append(FrameType.Hello, new Uint8Array(60))),
     "magic",

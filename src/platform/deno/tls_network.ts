@@ -106,6 +106,13 @@ export class TlsNetwork implements Network {
     return this.#audience === "peers" ? "peer" : "client";
   }
 
+  /** Words a failed handshake. The runtime calls any text other than TLS a corrupt message. */
+  #explain({ message }: Error): string {
+    if (!message.includes("InvalidContentType")) return message;
+    const remedy = this.#audience === "peers" ? ": pass --ca to all or none" : "";
+    return `this node uses TLS and the ${this.#who} does not${remedy}`;
+  }
+
   async listen(
     address: Address,
     onConnection: (connection: Connection) => void,
@@ -167,7 +174,7 @@ export class TlsNetwork implements Network {
         event: "tls.connection_rejected",
         remote: socket?.remoteAddress,
         code: "certificate",
-        reason: rejection ? String(rejection) : error.message,
+        reason: rejection ? String(rejection) : this.#explain(error),
       });
     });
     return new Promise((resolve, reject) => {
@@ -199,7 +206,7 @@ export class TlsNetwork implements Network {
         });
       });
     return this.#resolver.connect(hostname, timeoutMs, open).catch((cause: Error) => {
-      throw new Error(`Cannot reach ${address}: ${cause.message}`, { cause });
+      throw new Error(`Cannot reach ${address}: ${this.#explain(cause)}`, { cause });
     });
   }
 }

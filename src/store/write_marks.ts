@@ -9,7 +9,7 @@ import { Feature } from "../base/levels.ts";
 import { touchedBy } from "./commands/operations.ts";
 import { type Codec, list, U16 } from "./entries/codecs.ts";
 import { ANONYMOUS } from "./owners.ts";
-import type { Command, CommandResult, Idempotency } from "./types.ts";
+import type { Command, CommandResult, Idempotency, Key } from "./types.ts";
 
 /** A 64-bit hash of a name and a key, followed by the name's owner, as a latin1 string. */
 export type WriteMark = string;
@@ -28,20 +28,40 @@ export function listWriteMarks(
   level: number,
   result?: CommandResult,
 ): readonly WriteMark[] {
+  const marked = listMarkedKeys(idempotency, command, level, result);
+  return marked.length === 0 ? NO_MARKS : marked.map(({ mark }) => mark);
+}
+
+/** A written key, or the start of a deleted range, and its mark. */
+interface MarkedKey {
+  readonly key: Key;
+  readonly mark: WriteMark;
+}
+
+const NO_KEYS: readonly MarkedKey[] = [];
+
+/** Works like `listWriteMarks`, but also returns the key of each mark. */
+export function listMarkedKeys(
+  idempotency: Idempotency,
+  command: Command | undefined,
+  level: number,
+  result?: CommandResult,
+): readonly MarkedKey[] {
   if (idempotency.kind !== "key" || !idempotency.isNamed || level < Feature.writeMarks) {
-    return NO_MARKS;
+    return NO_KEYS;
   }
-  if (command?.kind !== "txn" || result !== undefined && result.kind !== "txn") return NO_MARKS;
+  if (command?.kind !== "txn" || result !== undefined && result.kind !== "txn") return NO_KEYS;
   const operations = result === undefined
     ? [...command.then, ...command.else]
     : command[result.succeeded ? "then" : "else"];
   // A stamped key is new every time.
   const then = operations.filter(({ kind }) => kind !== "get" && kind !== "putStamped");
   const name = idempotency.key.slice(0, idempotency.key.lastIndexOf("."));
-  return touchedBy({ kind: "txn", compares: [], then, else: [] }).map(({ start, end = "" }) =>
+  return touchedBy({ kind: "txn", compares: [], then, else: [] }).map(({ start, end = "" }) => ({
+    key: start,
     // Unlike concatenation, `join` returns a flat string, which takes half the memory.
-    [hashText(`${name}\u0100${start}\u0100${end}`), idempotency.owner ?? ANONYMOUS].join("")
-  );
+    mark: [hashText(`${name}\u0100${start}\u0100${end}`), idempotency.owner ?? ANONYMOUS].join(""),
+  }));
 }
 
 /**

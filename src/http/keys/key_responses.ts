@@ -12,7 +12,14 @@ import {
 } from "../../store/mod.ts";
 import type { Applied, OperationError, TxnOperationResult } from "../../store/types.ts";
 import { problem, type RequestProblemCode } from "../problem.ts";
-import { BYTES_TYPE, keyMember, recordJson, TEXT_TYPE, valueBody } from "../value_format.ts";
+import {
+  BYTES_TYPE,
+  keyMember,
+  keyText,
+  recordJson,
+  TEXT_TYPE,
+  valueBody,
+} from "../value_format.ts";
 
 /**
  * Shared init for JSON responses. Append further headers to the `Response`: passing them to the
@@ -195,9 +202,16 @@ const REJECTIONS = {
   "txn-too-large":
     "The transaction would read, write or return too many bytes or keys; nothing was applied",
   "idempotency-stale": "The session has already acknowledged this sequence number",
-  "idempotency-key-reused":
-    "The idempotency key or sequence number was already used for a different request; give each step that writes a key its own name",
 };
+
+/** `key` is the common key of two transactions. Older nodes do not report it. */
+function describeReuse(key: string | undefined): string {
+  const cause = key === undefined
+    ? "The idempotency key or sequence number was already used for a different request"
+    : `Another transaction with this idempotency key has already written ${keyText(key)}`;
+  return `${cause}. Unless this request repeats that one, give each transaction or write its own ` +
+    "name, such as order-17/reserve and order-17/pay";
+}
 
 /**
  * Converts a rejected write's result to problem details. Throws if the result is not a rejection.
@@ -209,8 +223,9 @@ export function toWriteRejection({ result }: Applied): WriteRejection {
     case "range-too-large":
     case "txn-too-large":
     case "idempotency-stale":
-    case "idempotency-key-reused":
       return { code: result.kind, detail: REJECTIONS[result.kind] };
+    case "idempotency-key-reused":
+      return { code: result.kind, detail: describeReuse(result.key) };
     case "condition-failed":
       return conditionRejection(result.revision);
     case "txn-failed":

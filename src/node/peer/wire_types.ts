@@ -126,7 +126,7 @@ type WireCommandResult =
   | { kind: "settled" }
   | { kind: "abandoned"; count: number }
   | { kind: "idempotency-stale" }
-  | { kind: "idempotency-key-reused" }
+  | { kind: "idempotency-key-reused"; key?: string }
   | { kind: "idempotency-table-full"; of?: "keys" | "sessions" | "session"; waitMs?: number };
 
 /** Response to `Write`. */

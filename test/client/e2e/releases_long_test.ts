@@ -1,7 +1,7 @@
 // Compatibility test. Runs one program with an old SDK against the current cluster, and with the
 // current SDK against an old cluster.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { pathToFileURL } from "node:url";
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
@@ -96,3 +96,25 @@ for (const name of RELEASES) {
     },
   });
 }
+
+const VERSION_0_7 = commitNamed("059d2d42");
+
+Deno.test({
+  name: "with the SDK of 0.7.0, the transactions of one order can share an idempotencyKey",
+  ignore: VERSION_0_7 === undefined,
+  async fn() {
+    now ??= TestCluster.start({ nodes: 1 });
+    const sdk = await import(pathToFileURL(`${buildRelease(VERSION_0_7)}/src/client/mod.ts`).href);
+    await now.ready();
+    const order = async (kv, id) => {
+      const options = { idempotencyKey: id };
+      await kv.atomic().increment(`${id}/stock`, -1).set(id, "reserved").commit(options);
+      await kv.atomic().increment(`${id}/charged`, 60).set(id, "paid").commit(options);
+      return (await kv.getMany([`${id}/stock`, `${id}/charged`, id])).map(({ value }) => value);
+    };
+    await using earlier = await sdk.connect(now.nodes[0].http);
+    for (let i = 0; i < 2; i++) assertEquals(await order(earlier, "order-1"), ["-1", "60", "paid"]);
+    await using current = await connect(now.nodes[0].http);
+    await assertRejects(() => order(current, "order-2"), Error, 'already written "order-2"');
+  },
+});

@@ -7,6 +7,7 @@ export {
   allowsKey,
   allowsRange,
   covers,
+  describeOtherKeys,
   LIBRARY_ROLES,
   missingRole,
   type Principal,

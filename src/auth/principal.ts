@@ -1,8 +1,9 @@
 // The identity behind a bearer token, and what its roles and key prefixes allow. All three protocol
 // frontends use these definitions.
 
-import { prefixEnd } from "../base/bytes.ts";
+import { bytesFromLatin1, prefixEnd, utf8TextOrUndefined } from "../base/bytes.ts";
 import { isLibraryKey } from "../base/library_keys.ts";
+import { namedObjectPrefixes } from "../base/lock_keys.ts";
 import type { Key } from "../store/types.ts";
 
 /** The roles that a token can have. No role includes another: `write` does not include `read`. */
@@ -114,4 +115,20 @@ export function covers(current: Principal | undefined, earlier: Principal): bool
   if (current === earlier) return true;
   if (current === undefined || missingRole(current, earlier.roles) !== undefined) return false;
   return (earlier.prefixes ?? [""]).every((prefix) => allowsChange(current, prefix));
+}
+
+/** Number of prefixes that an error names. */
+const NAMED_PREFIXES_MAX = 10;
+
+/**
+ * Words the keys that a principal's prefixes do not cover, for an error to that principal. The
+ * prefixes of locks and queues, which follow those of the token file, are left out.
+ */
+export function describeOtherKeys({ prefixes = [] }: Principal): string {
+  const first = prefixes.slice(0, NAMED_PREFIXES_MAX + 1)
+    .map((prefix) => utf8TextOrUndefined(bytesFromLatin1(prefix)) ?? prefix);
+  const derived = new Set(first.flatMap(namedObjectPrefixes));
+  const named = first.filter((prefix) => !derived.has(prefix))
+    .map((prefix, i) => i < NAMED_PREFIXES_MAX ? JSON.stringify(prefix) : "…");
+  return `these keys: its prefixes are ${named.join(", ")}`;
 }

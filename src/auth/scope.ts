@@ -11,6 +11,7 @@ import {
   allowsKey,
   allowsRange,
   covers,
+  describeOtherKeys,
   LIBRARY_ROLES,
   missingRole,
   narrowForChange,
@@ -176,14 +177,14 @@ export class Scope {
   }
 
   #checkKey(need: Need, key: Key): Failure | undefined {
-    if (!allowsKey(this.principal, key)) return this.#deny("does not allow these keys");
+    if (!allowsKey(this.principal, key)) return this.#denyKeys();
     return need === "write" && isLibraryKey(key)
       ? this.#checkLibraries(key, `${key}\0`)
       : undefined;
   }
 
   #checkRange(need: Need, start: Key, end: Key | undefined): Failure | undefined {
-    if (!allowsRange(this.principal, start, end)) return this.#deny("does not allow these keys");
+    if (!allowsRange(this.principal, start, end)) return this.#denyKeys();
     // A deletion that starts elsewhere passes over the libraries (invariant: libraries-by-owner).
     return need === "write" && isLibraryKey(start) ? this.#checkLibraries(start, end) : undefined;
   }
@@ -195,6 +196,10 @@ export class Scope {
     }
     if (allowsRange(narrowForChange(this.principal, start), start, end)) return undefined;
     return this.#deny("does not allow changing these function libraries");
+  }
+
+  #denyKeys(): Failure {
+    return this.#deny(`does not allow ${describeOtherKeys(this.principal)}`);
   }
 
   #deny(reason: string): Failure {

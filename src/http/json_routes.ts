@@ -10,7 +10,7 @@ import {
   TXN_RANGE_COMPARES_MAX,
   TXN_REQUEST_COMPARES_MAX,
 } from "../base/limits.ts";
-import { missingRole, type Principal } from "../auth/mod.ts";
+import { describeOtherKeys, missingRole, type Principal } from "../auth/mod.ts";
 import { Audit, forbidden, requiredPermissions } from "./access/mod.ts";
 import type { ApiDocument } from "./openapi/docs_page.ts";
 import type { SchemaRoute } from "./openapi/schema_route.ts";
@@ -21,12 +21,14 @@ import type { ApiDescription, DocumentRoute, Route, RouteHost } from "./route.ts
 import type { RouteContext } from "./route_context.ts";
 import { ROUTES } from "./routes.ts";
 import { TimeSlices } from "../node/api/time_slices.ts";
+import { TXN_TOO_LONG } from "./txn/txn_length.ts";
 import { rejectConditionalHeaders, rejectUnsupportedHeaders } from "./unsupported_headers.ts";
 import { classifyBody } from "./request_labels.ts";
 
 const TXN_COMPARES = {
   names: ["if", "reserve"],
   lengthMax: TXN_REQUEST_COMPARES_MAX + TXN_RANGE_COMPARES_MAX,
+  tooLong: TXN_TOO_LONG,
 };
 
 /** Lazily loaded modules, shared by the whole process. */
@@ -153,5 +155,5 @@ function authorizeBody(
   if (missing !== undefined) return forbidden(principal, `the role ${missing}`);
   const { prefixes } = principal;
   const isWithin = prefixes === undefined || needs.isWithin(prefixes);
-  return isWithin ? undefined : forbidden(principal, "these keys");
+  return isWithin ? undefined : forbidden(principal, describeOtherKeys(principal));
 }

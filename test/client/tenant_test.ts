@@ -69,3 +69,12 @@ Deno.test("transact explains that a token must cover its idempotencyKey", async 
   const { status, outcome } = await assertRejects(call, PontoonError, "stores its result at");
   assertEquals([status, outcome], [403, "none"]);
 });
+
+Deno.test("a key outside the token's scope gets an error with the token's prefixes", async () => {
+  await using kv = await clusterWithToken("é/").connect({ token: "secret" });
+  const calls = [() => kv.get("a"), () => kv.count("a"), () => kv.atomic().set("a", 1).commit()];
+  for (const call of calls) {
+    const { message } = await assertRejects(call, PontoonError);
+    assert(message.endsWith('does not allow these keys: its prefixes are "é/"'), message);
+  }
+});

@@ -50,7 +50,7 @@ Deno.test("a token needs the roles and the keys of a body before the body is val
       ["not JSON", ["admin"], undefined, denied("the role read or write")],
       [body("get"), ["write"], undefined, denied("the role read")],
       [body("put"), ["read"], undefined, denied("the role write")],
-      [body("get"), ["read"], ["b"], denied("these keys")],
+      [body("get"), ["read"], ["b"], denied('these keys: its prefixes are "b"')],
       [body("get"), ["read"], ["a"], invalid],
       [body("put"), ["write"], undefined, invalid],
     ],

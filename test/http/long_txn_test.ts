@@ -55,7 +55,7 @@ Deno.test("validation in time slices agrees with the schema, and pauses between 
     [{ ...body, if: [...body.if, { typo: 1 }] }, "if.3"],
     [{ ...body, else: "x" }, "else"],
     [{ ...body, typo: [] }, "typo"],
-    [{ then: times(TXN_REQUEST_OPERATIONS_MAX + 1, () => body.then[0]) }, "at most 1000"],
+    [{ then: times(TXN_REQUEST_OPERATIONS_MAX + 1, () => body.then[0]) }, "1,000 operations"],
   ];
   for (const [one, message] of invalid) {
     assertEquals(TxnSchema.safeParse(one).success, false);

@@ -135,16 +135,19 @@ export function checkDepth(value: unknown, depth = 0): void {
   }
 }
 
-function checkListLength(length: number, lengthMax: number): void {
+function checkListLength(length: number, lengthMax: number, message?: string): void {
   if (length <= lengthMax) return;
-  throw new RequestError("invalid-body", `An array may have at most ${lengthMax} elements`);
+  throw new RequestError(
+    "invalid-body",
+    message ?? `An array may have at most ${lengthMax} elements`,
+  );
 }
 
 /** Rejects a partly scanned body as soon as it cannot be a valid list of operations. */
 function checkShape(
   lists: readonly ArrayOffsets[],
   elementBytesMax: number,
-  lengthMax: number,
+  longList: LongList | undefined,
 ): void {
   if (lists.length > JSON_LISTS_MAX) {
     throw new RequestError(
@@ -159,7 +162,11 @@ function checkShape(
         `An operation has ${membersMax} fields, which is too many: see /docs`,
       );
     }
-    checkListLength(elements.length / 2, lengthMax);
+    checkListLength(
+      elements.length / 2,
+      longList?.lengthMax ?? DOCUMENT_LIST_MAX,
+      longList?.tooLong,
+    );
     for (let i = 1; i < elements.length; i += 2) {
       if (elements[i]! - elements[i - 1]! > elementBytesMax) {
         throw new RequestError(
@@ -175,6 +182,8 @@ function checkShape(
 export interface LongList {
   readonly names: readonly string[];
   readonly lengthMax: number;
+  /** Message for any array of this body that is too long. */
+  readonly tooLong?: string;
 }
 
 /**
@@ -190,11 +199,10 @@ export async function parseDocument(
 ): Promise<unknown> {
   if (body.length <= JSON_WHOLE_BYTES_MAX) return parseWhole(body);
   const elementBytesMax = ESCAPED_RATIO * valueSizeBytesMax + ELEMENT_EXTRA_BYTES;
-  const lengthMax = longList?.lengthMax ?? DOCUMENT_LIST_MAX;
   const { lists } = await scanned(
     body,
     steps,
-    ({ lists }) => checkShape(lists, elementBytesMax, lengthMax),
+    ({ lists }) => checkShape(lists, elementBytesMax, longList),
   );
   const frame = buildFrame(body, lists);
   const document = parse(frame);
@@ -205,7 +213,9 @@ export async function parseDocument(
   for (const [name, member] of Object.entries(members)) {
     if (!Array.isArray(member)) continue;
     const { elements } = lists[member[0]]!;
-    if (!longList?.names.includes(name)) checkListLength(elements.length / 2, DOCUMENT_LIST_MAX);
+    if (!longList?.names.includes(name)) {
+      checkListLength(elements.length / 2, DOCUMENT_LIST_MAX, longList?.tooLong);
+    }
     const list: unknown[] = [];
     for (let i = 0; i < elements.length; i += 2) {
       const element = body.subarray(elements[i], elements[i + 1]);

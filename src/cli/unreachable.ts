@@ -1,21 +1,19 @@
 // Words the messages for a node or a cluster that cannot be reached.
 
 import { completeAddress } from "../client/calls/addresses.ts";
+import { PORT_WITHOUT_TLS, REPLY_NOT_HTTP, UNTRUSTED_CA } from "../client/calls/connect_advice.ts";
 import { rootCauseMessage } from "../client/calls/connect_errors.ts";
 
 const NO_RESPONSE = "no response: ";
 
 /** Parts of the runtime's messages, and what they mean. The first match counts. */
 const FAILURES: readonly (readonly [RegExp, string])[] = [
-  [
-    /UnknownIssuer|BadSignature|CaUsedAsEndEntity/,
-    "certificate not trusted: pass its CA with --ca",
-  ],
+  [UNTRUSTED_CA, "certificate not trusted: pass its CA with --ca"],
   [/certificate:.*expired/i, "certificate has expired"],
   [/NotValidYet|not valid yet/, "certificate is not valid yet"],
   [/NotValidForName|not valid for name/, "certificate is for another name or address"],
-  [/InvalidContentType|corrupt message/, "the node does not use TLS: try http://"],
-  [/invalid HTTP version/, "the reply is not HTTP: try https://, and check the port"],
+  [PORT_WITHOUT_TLS, "the node does not use TLS: try http://"],
+  [REPLY_NOT_HTTP, "the reply is not HTTP: try https://, and check the port"],
   [/Connection refused/i, "connection refused"],
   [/dns error|failed to lookup/, "unknown host"],
 ];

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { lockFlag } from "../../scripts/support/lock_file.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
+import { connect } from "../../src/client/mod.ts";
 import { findUncoveredHosts, isServerAuthOnly } from "../../src/platform/deno/mod.ts";
 import { TestCluster } from "../../scripts/support/cluster.ts";
 import { run } from "../cli/terminal.ts";
@@ -148,6 +149,26 @@ Deno.test({
     assertMatch(await health(`https://${http}`, "--ca", ca), / yes /);
     assertMatch(await health(`https://${http}`), /certificate not trusted: .*--ca/);
     assertMatch(await health(`http://${http}`), /try https:/);
+    for (const [scheme, advice] of [["https", /NODE_EXTRA_CA_CERTS/], ["http", /try https:/]]) {
+      // Only the last attempt is reported, and it may time out on a busy machine.
+      await until(
+        `the SDK advises ${advice}`,
+        30_000,
+        () =>
+          connect(`${scheme}://${http}`, { timeoutMs: 1 }).catch(({ message }) =>
+            advice.test(message)
+          ),
+      );
+    }
+    {
+      using plain = await Deno.connect({ hostname: "127.0.0.1", port: +peer.split(":")[1] });
+      await plain.write(new Uint8Array(64));
+      await until(
+        "a peer without TLS is logged",
+        10_000,
+        () => Deno.readTextFileSync(logFile).includes("this node uses TLS and the peer does not"),
+      );
+    }
 
     const second = await issueToken("app");
     await until("the new token is accepted", 5000, async () => await status(second) === 200);

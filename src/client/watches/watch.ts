@@ -4,7 +4,7 @@
 import { Level } from "../../base/levels.ts";
 import { AttemptTimeout } from "../calls/attempt.ts";
 import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
-import { rootCauseMessage } from "../calls/connect_errors.ts";
+import { explainNoResponse } from "../calls/connect_advice.ts";
 import { PontoonError, transientError } from "../error.ts";
 import { boundParameter, decodeKeyFields, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
 import type { MapRefresher } from "../calls/map_refresher.ts";
@@ -201,7 +201,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
     if (this.#reconnectTimeoutMs !== undefined) {
       this.#failure = transientError(
         "deadline",
-        `Cannot watch: found no node that reaches a majority (${rootCauseMessage(cause)}). ` +
+        `Cannot watch: found no node that reaches a majority (${explainNoResponse(cause)}). ` +
           "Watch again after the last cursor",
         cause,
       );

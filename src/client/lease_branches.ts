@@ -7,8 +7,9 @@ import { Level } from "../base/levels.ts";
 import type { Routing } from "./calls/routing.ts";
 import { findRoutingKey, latin1OfMembers } from "./encoding/key.ts";
 import { permanentError } from "./error.ts";
+import { findLeaseId } from "./lease_option.ts";
 import type { Compare, TxnDocument, TxnOperation } from "./txn.ts";
-import type { CallOptions } from "./types.ts";
+import type { CallOptions, Revision } from "./types.ts";
 
 export type LeaseGuard = Extract<Compare, { readonly lease: number }>;
 
@@ -35,9 +36,35 @@ export interface LeaseFields {
 
 export type Grant = (options: CallOptions) => Promise<void>;
 
+/**
+ * Returns the fields that identify a lease. The guard of a `KeyLease` has the lease's key. Throws
+ * `TypeError`.
+ */
+export function encodeLeaseFields(given: { readonly id: Revision }): LeaseFields {
+  const lease = findLeaseId({ lease: given, strict: true });
+  const { guard } = given as { guard?: LeaseGuard };
+  if (!guard || guard.lease !== lease) return { lease };
+  const { key: leaseKey, key64: leaseKey64 } = guard;
+  return { lease, leaseKey, leaseKey64, [BRANCHES]: branchesByGuard.get(guard) };
+}
+
+/** Replaces an operation's `lease` with its fields, if it is the result of `kv.lease`. */
+function encodeOperation(operation: TxnOperation): TxnOperation {
+  const lease = findLeaseObject(operation);
+  if (lease === undefined) return operation;
+  const fields = encodeLeaseFields(lease);
+  const isAttached = operation.op !== "renew" && operation.op !== "drop";
+  return { ...operation, ...isAttached ? fields : { lease: fields.lease } } as TxnOperation;
+}
+
+function findLeaseObject(operation: TxnOperation): { readonly id: Revision } | undefined {
+  const { lease } = operation as { lease?: Revision | { readonly id: Revision } | null };
+  return typeof lease === "object" && lease !== null ? lease : undefined;
+}
+
 function namesLease(operation: TxnOperation): boolean {
   const { leaseKey, leaseKey64 } = operation as LeaseFields;
-  return (leaseKey ?? leaseKey64) !== undefined;
+  return (leaseKey ?? leaseKey64 ?? findLeaseObject(operation)) !== undefined;
 }
 
 /**
@@ -52,7 +79,8 @@ export function resolveLeases(
 ): TxnDocument {
   for (const name of ["then", "else"] as const) {
     if (!document[name]?.some(namesLease)) continue;
-    const resolved = document[name].map((operation) => resolveLease(routing, operation, missing));
+    const resolved = document[name].map(encodeOperation)
+      .map((operation) => resolveLease(routing, operation, missing));
     document = { ...document, [name]: resolved };
   }
   for (const compare of document.if ?? []) {

@@ -1,6 +1,6 @@
 // Checks that every way to write gives `lease`, `keepTtl` and `ifRevision` the same meaning.
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { FakeCluster } from "./fake_cluster.ts";
 
 const connect = (options = {}) => new FakeCluster().connect({ timeoutMs: 60_000, ...options });
@@ -47,6 +47,52 @@ for (const [name, write] of Object.entries(WRITES)) {
     }
   });
 }
+
+const SENDS = {
+  "queue.send": (kv, key, value, options) => kv.queue(key).send(value, options),
+};
+
+for (const [name, write] of Object.entries({ ...WRITES, ...SENDS })) {
+  Deno.test(`${name} names the right spelling for a lease's ID or promise`, async () => {
+    for (const strict of [false, true]) {
+      const warnings = [];
+      const log = (level, _, { error }) => level === "warn" && warnings.push(error);
+      await using kv = await connect({ strict, hooks: { log } });
+      await using held = await kv.lease("{t}");
+      for (const [lease, advice] of [[held.id, "not its id"], [Promise.resolve(held), "await"]]) {
+        const call = () => write(kv, "{t}a", 1, { lease });
+        if (strict || name.startsWith("tx.")) await assertRejects(call, TypeError, advice);
+        else assertStringIncludes(await call().then(() => warnings.shift()), advice);
+      }
+      await write(kv, "{t}a", 1, { lease: undefined });
+      assertEquals(warnings, []);
+    }
+  });
+}
+
+Deno.test("kv.txn takes a lease or its ID without a warning, and rejects a promise", async () => {
+  const warnings = [];
+  await using kv = await connect({
+    hooks: { log: (level) => level === "warn" && warnings.push(1) },
+  });
+  const held = await kv.lease("{t}");
+  const put = (key, lease) => kv.txn({ then: [{ op: "put", key, value: "v", lease }] });
+  await put("{t}a", held);
+  await put("{t}b", held.id);
+  await assertRejects(() => put("{t}c", Promise.resolve(held)), TypeError, "await");
+  assertEquals(await kv.count(), 2);
+  await held.release();
+  assertEquals([await kv.count(), warnings], [0, []]);
+});
+
+Deno.test("an atomic operation with too many writes is told the limit", async () => {
+  await using kv = await connect();
+  for (const [count, value] of [[1001, ""], [1001, "x".repeat(200)], [6000, ""]]) {
+    const atomic = kv.atomic();
+    for (let i = 0; i < count; i++) atomic.set(`k${i}`, value);
+    await assertRejects(() => atomic.commit(), Error, "A transaction may have 1,000 operations");
+  }
+});
 
 for (const [name, set] of Object.entries(SETS)) {
   Deno.test(`${name} honors keepTtl, and rejects two expiries with strict`, async () => {

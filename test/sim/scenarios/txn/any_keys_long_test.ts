@@ -1,6 +1,6 @@
 // Tests leases, range deletions and named writes on keys of several partitions, through the SDK.
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { GuardError, PontoonError } from "../../../../src/client/mod.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { findKey } from "../../drivers/transfer_load.ts";
@@ -147,3 +147,37 @@ for (const partitions of [1, 3]) {
       assert((await kv.set("charged", 0, { ...options, keepTtl: true })).ok);
     }, partitions));
 }
+
+for (const partitions of [1, 3]) {
+  Deno.test(`a rejected step names the common key and the remedy in ${partitions} partitions`, () =>
+    simulate(async ({ kv }) => {
+      const step = (first, idempotencyKey) =>
+        kv.atomic().increment(first).set("orders/17é", first).commit({ idempotencyKey });
+      await step("stock", "order-17");
+      for (const first of ["paid", "charged", "billed"]) {
+        const error = await assertRejects(() => step(first, "order-17"), PontoonError);
+        assertMatch(error.message, /written "orders\/17é".* its own name, .*order-17\/pay/);
+        assertEquals([error.code, error.outcome], ["idempotency-key-reused", "unknown"]);
+        assertEquals((await kv.get(first)).revision, 0);
+      }
+      assert((await step("paid", "order-17/pay")).ok);
+    }, partitions));
+}
+
+Deno.test("kv.txn attaches keys of any partition to a lease, in both branches", () =>
+  simulate(async ({ kv, key }) => {
+    const lease = await kv.lease(key("own", 1));
+    const [leader, candidate, count] = [key("leader", 2), key("candidate", 2), key("count", 3)];
+    const campaign = {
+      if: [{ key: leader, exists: false }],
+      then: [{ ...put(leader), lease }],
+      else: [{ ...put(candidate), lease }],
+    };
+    for (const wins of [true, false]) assertEquals((await kv.txn(campaign)).succeeded, wins);
+    await kv.txn({
+      then: [CLEAR, { ...put("tree/a"), lease }, { op: "increment", key: count, lease }],
+    });
+    assertEquals(await kv.count(), 4);
+    await lease.release();
+    assertEquals(await kv.count(), 0);
+  }));

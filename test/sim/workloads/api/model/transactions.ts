@@ -114,7 +114,7 @@ function previous(db: Database, operation: { readonly key: string }): Reply[] {
 
 function put({ db, newLease }: Context, operation: Operation<"put">): Expected {
   const { key, only, keepTtl, ttl } = operation;
-  const lease = operation.lease === "new" ? newLease : operation.lease;
+  const lease = operation.lease === "new" ? newLease : operation.lease as number | undefined;
   const [old, before] = [db.data[key], previous(db, operation)];
   if (only === (old ? "absent" : "present")) return ["skipped", ...before];
   if (lease !== undefined && !db.has(leaseKey(lease))) fail("no-lease");

@@ -118,6 +118,20 @@ type Fetch = typeof globalThis extends { fetch: infer Type } ? Type
 const STATEMENT_START = /^(?=\/\*\*)|(?<!\*\/\n)^(?=[a-z])/m;
 
 /**
+ * Restores the line breaks around and within the comments that follow a brace. The bundler joins the
+ * lines of an interface up to its first semicolon, and an editor then shows no such comment.
+ */
+function unfoldComments(declarations: string): string {
+  return declarations.replace(/([{}]) \/\*\* (.*?) \*\/ /g, (_, brace: string, text: string) => {
+    const indent = brace === "{" ? "    " : "";
+    const lines = text.startsWith("* ")
+      ? ["/**", ...text.split(/ (?=\*(?: |$))/).map((line) => ` ${line}`), " */"]
+      : [`/** ${text} */`];
+    return [brace, ...lines, ""].join(`\n${indent}`);
+  });
+}
+
+/**
  * Removes from the declarations every value export that the bundle lacks, because it would be
  * undefined at run time. The compiler declares the exports of all the SDK's files. Internal classes
  * remain exported as types.
@@ -127,7 +141,7 @@ function declareExportsOnly(dir: string): void {
   const values = new Set(list.split(",").map((name) => name.trim()));
   const file = `${dir}/mod.d.ts`;
   const types: string[] = [];
-  const statements = Deno.readTextFileSync(file).split(STATEMENT_START)
+  const statements = unfoldComments(Deno.readTextFileSync(file)).split(STATEMENT_START)
     .flatMap((statement) => {
       // A file's re-export would repeat the export of the declaration itself.
       if (/^export (?:type )?\{/m.test(statement)) return [];

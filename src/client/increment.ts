@@ -8,16 +8,16 @@ import type { CallResponse } from "./calls/retry_policy.ts";
 /** Options for an increment. All numbers are signed 64-bit integers. */
 export interface IncrementOptions extends TouchOptions {
   /** Starting value for a missing key. The default is 0. */
-  readonly initial?: number | bigint;
+  readonly initial?: number | bigint | undefined;
   /** Inclusive bounds of the new value. */
-  readonly min?: number | bigint;
-  readonly max?: number | bigint;
+  readonly min?: number | bigint | undefined;
+  readonly max?: number | bigint | undefined;
   /**
    * Overflow behavior: fail with `out-of-range` (the default), clamp to the bound, or wrap around.
    */
-  readonly beyond?: "fail" | "clamp" | "wrap";
+  readonly beyond?: "fail" | "clamp" | "wrap" | undefined;
   /** New TTL, or null to remove the TTL. If omitted, the TTL is unchanged. */
-  readonly ttlMs?: number | null;
+  readonly ttlMs?: number | null | undefined;
 }
 
 /** Result of a successful increment. */

@@ -9,11 +9,11 @@ export interface LocalOptions extends ConnectOptions {
    * Data directory, which is created if it is missing and kept afterwards. The default is a
    * temporary directory that is deleted when the node stops.
    */
-  readonly dir?: string | URL;
+  readonly dir?: string | URL | undefined;
   /** Number of partitions of a new store, from 1 to 1,024. The default is 8. */
-  readonly partitions?: number;
+  readonly partitions?: number | undefined;
   /** Time allowed for the node to start and load its data. The default is 60,000. */
-  readonly startTimeoutMs?: number;
+  readonly startTimeoutMs?: number | undefined;
 }
 
 /** A client that owns its node. `close()` also stops the node and waits for it to exit. */

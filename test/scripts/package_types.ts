@@ -42,6 +42,30 @@ for await (const event of kv.watch<number>({ prefix: "n" })) {
 ${WRONG_CALLS.map((call) => `// @ts-expect-error\n${call};`).join("\n")}
 `;
 
+/**
+ * Returns a program that passes `undefined` for every option in the SDK's `declarations`. It fails
+ * only with `exactOptionalPropertyTypes`.
+ */
+export function buildUndefinedOptions(declarations: string): string {
+  const names = declarations.match(/(?<=^export (?:interface|type) )\w+Options\b/gm)
+    .concat("ListSelector", "TxnDocument", "Hooks");
+  return `
+import type * as sdk from "pontoon-client";
+import type { LocalOptions } from "pontoon/local";
+type Unset<T> = { [Name in keyof T]-?: {} extends Pick<T, Name> ? [undefined] : [T[Name]] };
+type Given<T> = { [Name in keyof Unset<T>]: Unset<T>[Name] extends [infer Value] ? Value : never };
+${
+    [...names.map((name) => `sdk.${name}`), "LocalOptions"]
+      .map((type) => `(given: Given<${type}>): ${type} => given;`).join("\n")
+  }
+declare const kv: sdk.Kv, lease: sdk.KeyLease | undefined, ttl: number | undefined;
+kv.txn({ then: [{ op: "put", key: "a", value: "", lease, ttl, contentType: undefined }] });
+kv.batch([{ op: "put", key: "a", value: "", lease, ttlMs: ttl }]);
+kv.admin.setReplicationFactor(3, { force: undefined });
+(await kv.set("a", 1, { ttlMs: ttl })).created;
+`;
+}
+
 export const TYPED_LOCAL = `
 import { type LocalKv, openLocal, type Transaction } from "pontoon";
 import * as local from "pontoon/local";

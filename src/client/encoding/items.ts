@@ -23,13 +23,13 @@ import { needsTxn } from "../write_operations.ts";
 /** Options for {@linkcode Kv.items}. */
 export interface ItemsOptions extends CallOptions, JsonOptions {
   /** Number of items per page, from 1 to 10,000 (the default). */
-  readonly pageSize?: number;
+  readonly pageSize?: number | undefined;
   /** Cursor at which to resume: the `next` field of an earlier page. */
-  readonly after?: string;
+  readonly after?: string | undefined;
   /** Snapshot to read from: the `snapshot` of a list. */
-  readonly snapshot?: string;
+  readonly snapshot?: string | undefined;
   /** Alias of `snapshot`. Passing both throws `TypeError`. */
-  readonly moment?: string;
+  readonly moment?: string | undefined;
 }
 
 /** One page of a collection. `value` has the same JSON format as the complete collection. */
@@ -47,7 +47,7 @@ export interface AddItemsOptions extends WriteOptions {
   /** Expected revision of the key, or 0 if the key must not exist yet. */
   readonly ifRevision: Revision;
   /** TTL, which applies if the key is created. */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
 }
 
 /** Yields the pages of a collection, or nothing if the key does not exist. */

@@ -66,7 +66,7 @@ export function encodeValue(
 /** JSON fields of a value in `POST /txn` or `POST /batch`. */
 export interface ValueFields {
   readonly value: string;
-  readonly encoding?: "base64";
+  readonly encoding?: "base64" | undefined;
   readonly contentType: string;
 }
 

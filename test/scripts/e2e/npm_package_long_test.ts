@@ -16,6 +16,7 @@ import { pageFile } from "../../support/pages.ts";
 import { freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
 import {
   adaptProgram,
+  buildUndefinedOptions,
   PROJECTS,
   TYPED_CALLS,
   TYPED_LOCAL,
@@ -229,6 +230,27 @@ for (const [name, options] of Object.entries(PROJECTS)) {
     },
   );
 }
+
+const readClientTypes = () =>
+  Deno.readTextFileSync(`${folder}/node_modules/pontoon-client/mod.d.ts`);
+
+testInstalled(
+  "the settings of tsc --init accept the manual's examples and undefined options",
+  async () => {
+    const project = `${folder}/new`;
+    const tsc = (...args) =>
+      run(project, "node", `${parent}/node_modules/typescript/bin/tsc`, ...args);
+    writeProject(project, { extension: "ts" });
+    Deno.writeTextFileSync(`${project}/options.ts`, buildUndefinedOptions(readClientTypes()));
+    Deno.removeSync(`${project}/tsconfig.json`);
+    await tsc("--init");
+    await tsc("--noEmit");
+  },
+);
+
+testInstalled("each comment in the SDK's types starts its own line, and keeps its lines", () => {
+  assertEquals(readClientTypes().match(/^.*(?:\S.*\/\*\*|\/\*\* \*).*$/gm), null);
+});
 
 testInstalled(
   "the SDK's types compile on TypeScript 5.2 without the types of Node or the DOM",

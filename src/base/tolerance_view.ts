@@ -52,6 +52,8 @@ export interface ToleranceView {
   readonly dead?: readonly string[];
   /** Present if data partitions have fewer voters on living members than the replication factor. */
   readonly belowReplication?: ReplicationShortfall;
+  /** Present if the cluster has only ever had one member, so that it has lost no replica. */
+  readonly isSingleNode?: true;
   /** Moves that hang, or were recently cancelled for lack of progress. Absent if there are none. */
   readonly stalledMoves?: readonly {
     readonly partition: number;
@@ -68,6 +70,29 @@ export interface UnfitMove {
   readonly reason: string;
   /** Memory or disk space that this member must gain. */
   readonly missingBytes: number;
+}
+
+/** Returns the cluster's state under the name that `kv status` and the dashboard give it. */
+export function judgeHealth(view: ToleranceView): "healthy" | "degraded" | "unavailable" {
+  if (view.tolerates.node.failures < 0) return "unavailable";
+  const faults = [
+    // A dead member whose replicas have been replaced is no longer a fault.
+    view.silent.filter((name) => !view.dead?.includes(name)),
+    view.brokenLinks,
+    view.stalledDisks,
+    view.fullDisks,
+    view.slowFollowers,
+    view.overloaded,
+    view.slowCpus,
+    view.stalledMoves,
+    view.unfitMoves,
+  ];
+  return lacksReplicas(view) || faults.some((list) => list?.length) ? "degraded" : "healthy";
+}
+
+/** Returns whether it is a fault that partitions are below the replication factor. */
+export function lacksReplicas({ belowReplication, isSingleNode }: ToleranceView): boolean {
+  return belowReplication !== undefined && !isSingleNode;
 }
 
 /** Formats the margins: "1 node, 0 zones". */

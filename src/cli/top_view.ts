@@ -1,10 +1,10 @@
 // Pure functions that compute statistics from consecutive cluster samples and render `kv top`.
 
-import { findVoterLag } from "../base/roles.ts";
 import { computeLoadRates, type LoadCounts, sumLoads } from "../base/load_view.ts";
 import type { ClusterView } from "../client/mod.ts";
 import { durationText, formatCount, sizeText, tableLines, truncate } from "./format.ts";
 import { newestView, type NodeResponse } from "./endpoints.ts";
+import { findLeaderView, findPartitionLag, type ShownLag } from "./lag.ts";
 
 /** One sample of all nodes. */
 export interface Sample {
@@ -23,7 +23,8 @@ interface PartitionStats {
   readonly entriesPerSecond: number;
   /** Rates per second on all replicas. Undefined if no node has reported them. */
   readonly load: LoadCounts | undefined;
-  readonly lag: number;
+  /** Undefined if no leader has responded. */
+  readonly lag: ShownLag | undefined;
   readonly health: string;
 }
 
@@ -108,8 +109,7 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
     )
       .toSorted((a, b) => b.term - a.term);
     const leaderId = seen.find(({ leaderNodeId }) => leaderNodeId !== undefined)?.leaderNodeId;
-    const leading = views.find(({ nodeId }) => nodeId === leaderId)?.partitions
-      .find((replica) => replica.partition === partition);
+    const leading = findLeaderView(views, partition);
     const commitIndex = highestCommitIndex(views, partition);
     const commitBefore = highestCommitIndex(earlier, partition);
     const entries = seconds > 0 && commitBefore > 0 ? (commitIndex - commitBefore) / seconds : 0;
@@ -120,7 +120,7 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
       commitIndex,
       entriesPerSecond: Math.max(0, entries),
       load: sumRates(rates.filter((replica) => replica.partition === partition)),
-      lag: findVoterLag(leading?.replicas ?? []) ?? 0,
+      lag: findPartitionLag(leading),
       health: leading?.health ?? seen[0]?.health ?? "unknown",
     };
   });
@@ -189,9 +189,10 @@ export function screenLines(history: readonly Stats[], options: ScreenOptions): 
   const down = now.nodes.filter(({ up }) => !up).length;
   const sick = now.partitions.filter(({ health }) => health !== "ok").length;
   const well = down === 0 && sick === 0;
-  const state = well
-    ? paint(GREEN, "● healthy")
-    : paint(RED, `● ${down} of ${now.nodes.length} nodes down, ${sick} partitions unhealthy`);
+  const state = well ? paint(GREEN, "● healthy") : paint(
+    RED,
+    `● ${down} of ${now.nodes.length} nodes unreachable, ${sick} partitions unhealthy`,
+  );
   const title = `${paint(BOLD, "pontoon")}  epoch ${now.epoch}`;
   const lines = [`${title}  ${state}  ${paint(DIM, options.clock)}`, ""];
   const width = Math.min(HISTORY_MAX, Math.max(10, columns - 44));
@@ -245,7 +246,7 @@ function nodeLines(stats: Stats, columns: number, paint: Paint): string[] {
     stats.nodes.map((node) => ({
       node: node.name,
       url: node.url,
-      state: node.up ? node.state : "down",
+      state: node.up ? node.state : "unreachable",
       leads: node.leads,
       holds: node.holds,
       "reads/s": node.load?.reads,
@@ -279,7 +280,7 @@ function partitionLines(stats: Stats, columns: number, paint: Paint): string[] {
       "writes/s": load?.writes,
       "bytes/s": load && load.readBytes + load.writtenBytes,
       "entries/s": entriesPerSecond,
-      lag,
+      lag: lag?.isLagMinimum ? `≥${formatCount(lag.lag)}` : lag?.lag,
       health,
     })),
     formatCount,
@@ -297,12 +298,14 @@ function partitionLines(stats: Stats, columns: number, paint: Paint): string[] {
 export function plainLine(stats: Stats): string {
   const down = stats.nodes.filter(({ up }) => !up).map(({ name }) => name);
   const leads = stats.nodes.map(({ name, leads }) => `${name}:${leads}`).join(" ");
-  const lag = Math.max(0, ...stats.partitions.map((replica) => replica.lag));
+  const lag = Math.max(0, ...stats.partitions.map(({ lag }) => lag?.lag ?? 0));
+  const unknownCount = stats.partitions.filter(({ lag }) => lag?.isLagMinimum ?? true).length;
   const { load } = stats;
   const read = stats.readMs === undefined ? "failed" : `${stats.readMs.toFixed(1)} ms`;
   return `${
     formatCount(stats.entriesPerSecond)
   } entries/s  read ${read}  leads ${leads}  lag ${lag}` +
     (load ? `  ${formatCount(load.reads)} reads/s  ${formatCount(load.writes)} writes/s` : "") +
+    (unknownCount === 0 ? "" : `  ${unknownCount} lags unknown`) +
     (down.length === 0 ? "" : `  down ${down.join(" ")}`);
 }

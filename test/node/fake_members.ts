@@ -133,7 +133,7 @@ export function createDamaged(partition, replicaId = 1) {
 
 /** Returns a leader's progress of active replicas 1, 2, …, with the given match indexes. */
 export function createProgress(...matches) {
-  return matches.map((match, i) => ({ id: i + 1, match, recentActive: true }));
+  return matches.map((match, i) => ({ id: i + 1, match, next: match + 1, recentActive: true }));
 }
 
 /** Creates a replica manager of the replicas in `hosted`, on a node without tiering. */

@@ -1,9 +1,9 @@
 // Implements the admin commands: `member`, `drain`, `replicas`, `level`, `partition`,
 // `transactions` and `endpoint`.
 
-import { findVoterLag } from "../../base/roles.ts";
 import { type Command, InvalidArgumentError } from "commander";
 import { sumLoads } from "../../base/load_view.ts";
+import { compareNames } from "../../base/names.ts";
 import type { ClusterView } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
@@ -17,6 +17,7 @@ import {
   queryNode,
   toBaseUrl,
 } from "../endpoints.ts";
+import { findLeaderView, findMemberLag, findPartitionLag, type ShownLag } from "../lag.ts";
 import { addCacheCommand } from "./cache.ts";
 import { hashEndpoints } from "./hash.ts";
 
@@ -25,7 +26,9 @@ export function addClusterCommands(program: Command, run: Run): void {
     "manage members: list, add, remove, zone, drain",
   )
     .description("Lists and changes the members of the cluster.");
-  member.command("list").description("Lists the members with their role, zone and lag.").action(
+  member.command("list").description(
+    "Lists the members with their role, zone, lag and gossip state.",
+  ).action(
     run(listMembers),
   );
   member.command("add").argument("<peer>", "peer address of a running node: HOST:PORT")
@@ -54,6 +57,7 @@ export function addClusterCommands(program: Command, run: Run): void {
         "[node]",
         "name or nodeId; with --check, defaults to the single node in --endpoints",
       )
+      .summary("move all replicas off a member")
       .description("Moves a member's replicas elsewhere without removing the member.")
       .option("--undo", "cancel a drain or a removal")
       .option(
@@ -100,7 +104,7 @@ export function addClusterCommands(program: Command, run: Run): void {
     .summary("manage partitions: list, move, transfer, prefer")
     .description("Lists partitions, moves replicas and transfers leadership.");
   partition.command("list").description(
-    "Lists the partitions, with their reads and writes since each node started.",
+    "Lists the partitions, with their reads and writes since each node started. BYTES is one replica's data with its indexes and the cached results of writes, so it is never 0.",
   ).action(run(listPartitions));
   partition.command("move").argument("<partition>", "partition number", parsePartition)
     .requiredOption("--from <node>", "name or nodeId of the source member")
@@ -345,13 +349,11 @@ async function listMembers(context: Context): Promise<void> {
   const holds = (nodeId: string) =>
     view.routing.filter(({ replicas, readers = [] }) => [...replicas, ...readers].includes(nodeId))
       .length;
-  const lags = await fetchLags(context);
-  const members = view.members.toSorted((a, b) =>
-    a.name.localeCompare(b.name, "en", { numeric: true })
-  );
+  const views = (await fetchViews(context)).flatMap(({ body }) => body ?? []);
+  const members = view.members.toSorted((a, b) => compareNames(a.name, b.name));
   print(
     context,
-    members.map(({ nodeId, name, http, peer, state, reachable, role, zone }) => ({
+    members.map(({ nodeId, name, http, peer, state, reachable, role, zone, ...health }) => ({
       name,
       http,
       peer,
@@ -363,20 +365,25 @@ async function listMembers(context: Context): Promise<void> {
       // Scripts read `-o raw` by position, so new columns go last.
       role: role ?? "voter",
       zone,
-      lag: lags.get(nodeId),
+      ...formatLag(context, findMemberLag(views, view, nodeId)),
+      gossip: describeGossip(health),
     })),
   );
 }
 
-/** Returns the number of entries that each member lacks, according to the leaders that respond. */
-async function fetchLags(context: Context): Promise<Map<string, number>> {
-  const lags = new Map<string, number>();
-  for (const { body } of await fetchViews(context)) {
-    for (const { nodeId, lag } of body?.partitions.flatMap(({ replicas }) => replicas) ?? []) {
-      if (lag !== undefined) lags.set(nodeId, (lags.get(nodeId) ?? 0) + lag);
-    }
-  }
-  return lags;
+/** Names a member's state as the manual does. Gossip's own `dead` means only unreachable. */
+function describeGossip(
+  { gossip = "alive", dead }: Pick<ClusterView["members"][number], "gossip" | "dead">,
+): string {
+  return dead ? "dead" : gossip === "dead" ? "unreachable" : gossip;
+}
+
+/** Returns the fields of a row for a lag. Scripts get a number even if it is only a minimum. */
+function formatLag(context: Context, shown: ShownLag | undefined): Record<string, unknown> {
+  if (!shown?.isLagMinimum) return { lag: shown?.lag };
+  if (context.form() === "json") return { ...shown };
+  const isForPerson = context.form() === "table" && context.io.out.isTerminal;
+  return { lag: isForPerson ? `≥${shown.lag}` : shown.lag };
 }
 
 async function showLevel(context: Context): Promise<void> {
@@ -419,20 +426,20 @@ async function listPartitions(context: Context): Promise<void> {
     context,
     newest.routing.map(({ partition, slots, replicas, leader, preferredZone }) => {
       // Prefer the leader's view, which is the most current.
-      const views_ = views.filter(({ nodeId }) => nodeId === leader);
-      const seen = [...views_, ...views].flatMap(({ partitions }) => partitions)
-        .find((entry) => entry.partition === partition);
+      const leading = findLeaderView(views, partition);
+      const seen = leading ??
+        views.flatMap(({ partitions }) => partitions).find((one) => one.partition === partition);
       const loads = views.flatMap(({ partitions }) =>
         partitions.find((replica) => replica.partition === partition)?.load ?? []
       );
       const load = loads.length === 0 ? undefined : sumLoads(loads);
       return {
         partition,
-        leader: name(leader),
-        replicas: replicas.map(name).join(","),
+        leader: name(leading?.leaderNodeId ?? leader),
+        replicas: replicas.map(name).sort(compareNames).join(","),
         term: seen?.term,
         commit: seen?.commitIndex,
-        lag: seen && (findVoterLag(seen.replicas) ?? 0),
+        ...formatLag(context, findPartitionLag(leading)),
         health: seen?.health,
         slots: slots.map(([start, end]) => `${start}-${end - 1}`).join(","),
         keys: seen?.keys,

@@ -236,6 +236,9 @@ export const StatusSchema = z.object({
     .optional().describe(
       "The number of data partitions with fewer voters on living members than the replication factor, and the fewest such voters.",
     ),
+  isSingleNode: z.literal(true).optional().describe(
+    "Present if the cluster has only ever had one member.",
+  ),
   soleLeader: z.string().optional().describe("The member at which all leaders are gathered."),
   idleMembers: z.array(z.string()).optional().describe(
     "Members that lead nothing because there are too few partitions.",
@@ -258,6 +261,9 @@ const ReplicaSchema = z.object({
   role: z.enum(["voter", "learner", "read-replica"]),
   matchIndex: z.int().optional().describe("Known to the leader only."),
   lag: z.int().optional(),
+  isLagMinimum: z.literal(true).optional().describe(
+    "Present if the replica has acknowledged nothing to this leader, so that it may lack more.",
+  ),
 }).openapi("Replica");
 
 export const HashesSchema = z.object({

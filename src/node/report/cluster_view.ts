@@ -30,6 +30,7 @@ import type {
 } from "../api/api_types.ts";
 import type { Topology } from "../topology.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import type { FollowerLag } from "./follower_lag.ts";
 import { describeTiering } from "./tiering_stats.ts";
 
 interface ViewDeps extends NodeDeps {
@@ -39,6 +40,7 @@ interface ViewDeps extends NodeDeps {
   readonly levels: FeatureLevelManager;
   readonly liveness: Liveness;
   readonly memberHealth: MemberHealth;
+  readonly followerLag: FollowerLag;
   readonly cutOff: { readonly isCutOff: boolean };
   readonly reconciler: ReplicaReconciler;
   readonly rebalancer: Rebalancer;
@@ -104,7 +106,7 @@ function describePlacement(map: ClusterMap): LeaderPlacementView {
     ? `${placement === "gathered" ? "every" : "not every"} voting node stores every partition`
     : placement === "gathered"
     ? "cross-partition transactions dominate"
-    : "the default";
+    : "this cluster was created before 0.8.0; see kv leaders gathered";
   return { placement, setting, reason };
 }
 
@@ -153,7 +155,8 @@ function moveView(entry: PartitionEntry, move: Move, deps: ViewDeps): MoveView {
   };
 }
 
-function partitionView(hosted: HostedReplica, { topology, memberHealth }: ViewDeps): PartitionView {
+function partitionView(hosted: HostedReplica, deps: ViewDeps): PartitionView {
+  const { followerLag, memberHealth, topology } = deps;
   const { partition } = hosted;
   if (hosted.kind === "damaged") {
     return {
@@ -172,20 +175,16 @@ function partitionView(hosted: HostedReplica, { topology, memberHealth }: ViewDe
   }
   const { replica } = hosted;
   const { confState } = replica.configuration;
-  const progress = new Map(
-    replica.core.status().progress.map((follower) => [follower.id, follower]),
-  );
+  const lags = followerLag.measure(hosted);
   const view = (replicaId: number, role: ReplicaView["role"]): ReplicaView => {
     const nodeId = topology.nodeOf(partition, replicaId) ?? "";
     // A dead member keeps its learner of the meta group, whose lag would grow indefinitely.
     const isIgnored = hosted.kind === "meta" && role === "learner" && memberHealth.isDead(nodeId);
-    const match = isIgnored ? undefined : progress.get(replicaId)?.match;
     return {
       replicaId,
       nodeId,
       role: topology.isReadReplica(nodeId) ? "read-replica" : role,
-      matchIndex: match,
-      lag: match === undefined ? undefined : Math.max(0, replica.core.lastIndex - match),
+      ...(isIgnored ? {} : lags.get(replicaId)),
     };
   };
   return {

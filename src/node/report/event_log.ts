@@ -1,7 +1,7 @@
 // Bounded in-memory log of node and cluster events, for operators. Old entries are dropped, so no
 // logic may depend on an entry being present.
 
-import type { NodeId, PartitionId, Term } from "../../base/ids.ts";
+import { META_PARTITION, type NodeId, type PartitionId, type Term } from "../../base/ids.ts";
 import { CLUSTER_EVENTS_KEPT_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 
@@ -43,9 +43,15 @@ export interface ClusterEvent {
   readonly count: number;
   /** The first `PARTITIONS_NAMED_MAX` partitions affected. */
   readonly partitions: readonly PartitionId[];
+  /** Number of data partitions affected, if `partitions` does not name them all. */
+  readonly partitionCount?: number;
+  /** The name of a member that has left, which the cluster map no longer has. */
+  readonly name?: string;
+  /** For elections, the leaders that were lost. */
+  readonly lost?: readonly NodeId[];
   /** Term of the last election. */
   readonly term?: Term;
-  /** Duration of the slowest sync. */
+  /** Duration of the slowest sync or failover. */
   readonly durationMs?: number;
   /** For a move, the nodes that gain (`to`) and lose (`from`) a replica. */
   readonly to?: readonly NodeId[];
@@ -55,7 +61,7 @@ export interface ClusterEvent {
 /** The optional fields of an event. */
 type HappeningDetails =
   & { readonly partition?: PartitionId }
-  & Pick<ClusterEvent, "term" | "durationMs" | "to" | "from">;
+  & Pick<ClusterEvent, "name" | "lost" | "term" | "durationMs" | "to" | "from">;
 
 const PARTITIONS_NAMED_MAX = 8;
 /**
@@ -73,6 +79,7 @@ interface Kept {
   happening: ClusterEvent;
   readonly beganMs: number;
   lastMs: number;
+  readonly partitions: Set<PartitionId>;
 }
 
 export class EventLog {
@@ -94,27 +101,30 @@ export class EventLog {
     const nowMs = this.#clock.monotonicMs();
     const { partition, ...more } = details;
     const change = ++this.#changes;
+    // The transfers that follow a failover are not a part of it.
     const last = this.#entries.findLast(({ happening }) =>
-      happening.kind === kind && happening.nodeId === nodeId
+      happening.kind === kind && happening.nodeId === nodeId && !happening.lost === !more.lost
     );
     const isInRow = last !== undefined && ROWS.has(kind) &&
       nowMs - last.lastMs < ROW_GAP_MS && nowMs - last.beganMs < ROW_MS_MAX;
     if (isInRow) {
       const { happening } = last;
-      const named = partition !== undefined && !happening.partitions.includes(partition) &&
-        happening.partitions.length < PARTITIONS_NAMED_MAX;
+      if (partition !== undefined) last.partitions.add(partition);
       last.lastMs = nowMs;
       last.happening = {
         ...happening,
         ...more,
         ...longer(happening, more),
+        ...more.lost && { lost: [...new Set([...happening.lost ?? [], ...more.lost])] },
+        ...describePartitions(last.partitions),
         change,
         count: happening.count + 1,
-        partitions: named ? [...happening.partitions, partition] : happening.partitions,
       };
       return;
     }
+    const partitions = new Set(partition === undefined ? [] : [partition]);
     this.#entries.push({
+      partitions,
       beganMs: nowMs,
       lastMs: nowMs,
       happening: {
@@ -124,7 +134,7 @@ export class EventLog {
         kind,
         nodeId,
         count: 1,
-        partitions: partition === undefined ? [] : [partition],
+        ...describePartitions(partitions),
         ...more,
       },
     });
@@ -141,6 +151,14 @@ export class EventLog {
   ownSince(change: number): ClusterEvent[] {
     return this.since(change).filter(({ kind }) => OWN.has(kind));
   }
+}
+
+function describePartitions(
+  all: ReadonlySet<PartitionId>,
+): Pick<ClusterEvent, "partitions" | "partitionCount"> {
+  const partitions = all.values().take(PARTITIONS_NAMED_MAX).toArray();
+  if (partitions.length === all.size) return { partitions };
+  return { partitions, partitionCount: all.size - Number(all.has(META_PARTITION)) };
 }
 
 function longer(before: ClusterEvent, now: HappeningDetails): { durationMs?: number } {

@@ -31,7 +31,7 @@ function noteMembers(
     if (was === undefined) eventLog.note("joined", nodeId);
     else if (was.state !== state) eventLog.note(state, nodeId);
   }
-  for (const nodeId of old.keys()) eventLog.note("left", nodeId);
+  for (const { nodeId, name } of old.values()) eventLog.note("left", nodeId, { name });
 }
 
 function noteMove(eventLog: EventLog, before: PartitionEntry, after: PartitionEntry): void {

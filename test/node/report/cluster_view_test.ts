@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Level } from "../../../src/base/levels.ts";
 import { clusterView } from "../../../src/node/report/cluster_view.ts";
+import { FollowerLag } from "../../../src/node/report/follower_lag.ts";
 import {
   A,
   B,
@@ -25,12 +26,14 @@ import {
 /** Returns the view of node a, which reaches only b and has gossip only about b. */
 function viewOf(map, hosted = []) {
   const gossip = { status: "suspect", sinceMs: 399.6, load: { leaderCount: 2 } };
+  const [topology, hosting] = [createTopology(map), createHosting(hosted)];
   return clusterView({
     config: { name: "a" },
     platform: { clock: { monotonicMs: () => 1000 } },
     metadata: { record: { nodeId: A, clusterId: map.clusterId } },
-    topology: createTopology(map),
-    hosting: createHosting(hosted),
+    topology,
+    hosting,
+    followerLag: new FollowerLag(topology, hosting),
     transport: { isUsable: (nodeId) => nodeId === B },
     cutOff: { isCutOff: false },
     liveness: { gossipState: (nodeId) => nodeId === B ? gossip : undefined },
@@ -72,10 +75,11 @@ Deno.test("a draining member is drained without replicas, and a read replica at 
 
 Deno.test("the leader placement states its reason", () => {
   const needsLevel = `gathering needs feature level ${Level.Reservations}`;
+  const isOld = "this cluster was created before 0.8.0; see kv leaders gathered";
   const rows = [
     [{ level: Level.Reservations - 1 }, "spread", "auto", needsLevel],
-    [{}, "spread", "auto", "the default"],
-    [{ transactionsDominate: true, level: Level.OneCluster }, "spread", "auto", "the default"],
+    [{}, "spread", "auto", isOld],
+    [{ transactionsDominate: true, level: Level.OneCluster }, "spread", "auto", isOld],
     [
       { transactionsDominate: true, level: Level.Reservations },
       "gathered",
@@ -126,7 +130,6 @@ Deno.test("a partition lists its replicas with their roles and lag", () => {
     status: { progress: createProgress(10, 7) },
   });
   leader.snapshots.latest = { sizeBytes: 300 };
-  const unknown = { matchIndex: undefined, lag: undefined };
   assertEquals(viewOf(map, [leader]).partitions, [{
     partition: 1,
     term: 3,
@@ -138,8 +141,8 @@ Deno.test("a partition lists its replicas with their roles and lag", () => {
     replicas: [
       { replicaId: 1, nodeId: A, role: "voter", matchIndex: 10, lag: 0 },
       { replicaId: 2, nodeId: B, role: "voter", matchIndex: 7, lag: 3 },
-      { replicaId: 4, nodeId: D, role: "read-replica", ...unknown },
-      { replicaId: 6, nodeId: "", role: "learner", ...unknown },
+      { replicaId: 4, nodeId: D, role: "read-replica" },
+      { replicaId: 6, nodeId: "", role: "learner" },
     ],
     asleep: false,
     keys: 6,

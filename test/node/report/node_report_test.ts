@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { NodeMetrics } from "../../../src/node/metrics.ts";
+import { FollowerLag } from "../../../src/node/report/follower_lag.ts";
 import { nodeReport } from "../../../src/node/report/node_report.ts";
 import {
   C,
@@ -18,6 +19,7 @@ function reportOf(hosted, options = {}) {
   const hosting = { ...createHosting(hosted), snapshotTransfers: { sends: () => [] } };
   hosting.tiering.activation.state = tiering;
   hosting.tiering.valueStore.stats = () => ({ files: 0, readDuration: { count: 0 } });
+  const topology = createTopology(createMap());
   return nodeReport({
     cacheEviction: { isOn: () => false },
     config: {},
@@ -25,7 +27,8 @@ function reportOf(hosted, options = {}) {
     wal: { sizeBytes: 10, retainedBytes: 5, space: { roomBytes: 1, measure() {} } },
     metadata: { record: { boots: 2 } },
     meters: new NodeMetrics(),
-    topology: createTopology(createMap()),
+    topology,
+    followerLag: new FollowerLag(topology, hosting),
     hosting,
     memory: { state: {}, dataBytesMax, describeUse: () => undefined },
     liveness: {},
@@ -71,4 +74,12 @@ Deno.test("a leader lists the known nodes that lag", () => {
   const status = { progress: createProgress(10, 10, 9, 0) };
   const expected = { ...DATA, role: "leader", behind: { [C]: 1 }, voterSets: [[1, 2, 3]] };
   assertEquals(replicaOf(createHosted(1, { isLeader: true, status })), expected);
+});
+
+Deno.test("a follower that has acknowledged nothing is behind by the whole log for safety checks", () => {
+  const progress = [...createProgress(10, 10), { id: 3, match: 0, next: 9 }];
+  const { behind, behindMin } = replicaOf(
+    createHosted(1, { isLeader: true, status: { progress } }),
+  );
+  assertEquals([behind, behindMin], [{ [C]: 10 }, { [C]: 2 }]);
 });

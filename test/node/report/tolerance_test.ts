@@ -288,9 +288,9 @@ Deno.test("a link is listed after 3 s between running members, as relayed if bot
 Deno.test("a margin is given for each kind of label in use, and an unlabelled node stands alone", () => {
   const members = createMembers("abc", { a: { host: "h" } });
   const { tolerates } = assess(createMap(undefined, { members })).view();
-  const limit = "b, the cluster's map would lose its majority";
+  const limit = "the cluster's map would lose its majority";
   assertEquals(tolerates, {
-    node: { failures: 1, limit: `without a and ${limit}` },
-    host: { failures: 1, limit: `without host h and ${limit}` },
+    node: { failures: 1, limit: `without a and b, ${limit}` },
+    host: { failures: 1, limit: `without b and host h, ${limit}` },
   });
 });

@@ -1,0 +1,56 @@
+// Derives the lag of members and partitions from the views of several nodes. Only a partition's
+// leader knows its lag, so the lag is unknown if no leader has responded.
+
+import { findVoterLag, listVoters } from "../base/roles.ts";
+import type { ClusterView } from "../client/mod.ts";
+
+type PartitionView = ClusterView["partitions"][number];
+
+export interface ShownLag {
+  readonly lag: number;
+  /** Whether the lag may be larger. */
+  readonly isLagMinimum: boolean;
+}
+
+/** Returns the view of the partition's leader, unless another replica is in a later term. */
+export function findLeaderView(
+  views: readonly ClusterView[],
+  partition: number,
+): PartitionView | undefined {
+  let leading: PartitionView | undefined;
+  let term = 0;
+  for (const { nodeId, partitions } of views) {
+    const view = partitions.find((one) => one.partition === partition);
+    if (view === undefined || view.term < term) continue;
+    if (view.term > term) leading = undefined;
+    term = view.term;
+    if (view.leaderNodeId === nodeId) leading = view;
+  }
+  return leading;
+}
+
+/** Returns the lag of the partition's slowest voter. */
+export function findPartitionLag(leading: PartitionView | undefined): ShownLag | undefined {
+  if (leading === undefined) return undefined;
+  const isLagMinimum = listVoters(leading.replicas).some((replica) => replica.isLagMinimum);
+  return { lag: findVoterLag(leading.replicas) ?? 0, isLagMinimum };
+}
+
+/** Returns the number of entries that a member lacks in all its groups. */
+export function findMemberLag(
+  views: readonly ClusterView[],
+  { routing }: ClusterView,
+  nodeId: string,
+): ShownLag | undefined {
+  const meta = { partition: 0, replicas: [nodeId], readers: [] };
+  let lag: number | undefined;
+  let isLagMinimum = false;
+  for (const { partition, replicas, readers = [] } of [meta, ...routing]) {
+    const leading = findLeaderView(views, partition);
+    const replica = leading?.replicas.find((one) => one.nodeId === nodeId);
+    if (replica?.lag !== undefined) lag = (lag ?? 0) + replica.lag;
+    const isUnknown = leading === undefined && [...replicas, ...readers].includes(nodeId);
+    if (isUnknown || replica?.isLagMinimum) isLagMinimum = true;
+  }
+  return lag === undefined ? undefined : { lag, isLagMinimum };
+}

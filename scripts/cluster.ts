@@ -108,7 +108,7 @@ class Run {
     listenForStop((cause) => this.#stop(cause), () => this.#force());
     const { nodes } = options;
     const count = nodes.length === 1 ? "one node" : `${nodes.length} nodes`;
-    print(`starting ${count}, data in ${shortPath(options.dataDir)}`);
+    print(`starting ${count}, data in ${options.dataDir}`);
     this.#cluster = new Cluster(options, (node) => this.#nodeEnded(node));
     this.#stopControl = serveControl(options.dataDir, {
       nodes: () => this.#cluster.specs,

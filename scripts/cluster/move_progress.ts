@@ -4,7 +4,7 @@
 import type { ClusterView, MoveView } from "../../src/node/service.ts";
 import { ClusterError } from "./options.ts";
 
-/** Tracks replica moves and reports the changes between polls. */
+/** Tracks replica moves, and reports the start, the cancellation and the end of each. */
 export class MoveProgress {
   #known = new Map<string, { readonly move: MoveView; readonly line: string }>();
   #blocked = "";
@@ -32,7 +32,7 @@ export class MoveProgress {
       lines.push(`partition ${partitionName(move.partition)}: done`);
     }
     for (const [id, move] of moves) {
-      const line = this.#lineOf(move, views);
+      const line = this.#lineOf(move);
       if (this.#known.get(id)?.line !== line) lines.push(line);
       this.#known.set(id, { move, line });
     }
@@ -48,27 +48,17 @@ export class MoveProgress {
     return this.#names.get(nodeId) ?? nodeId.slice(0, 8);
   }
 
-  #lineOf(move: MoveView, views: readonly ClusterView[]): string {
+  #lineOf(move: MoveView): string {
     const names = (ids: readonly string[]) => ids.map((id) => this.#name(id)).join(", ");
     const what = move.removing.length === 0
       ? `adding a replica on ${names(move.adding)}`
       : move.adding.length === 0
       ? `removing the replica on ${names(move.removing)}`
       : `${names(move.removing)} -> ${names(move.adding)}`;
-    return `partition ${partitionName(move.partition)}: ${what}, ${stateOf(move, views)}`;
+    return `partition ${partitionName(move.partition)}: ${what}, ${
+      move.cancelled ? "rolling back" : "copying"
+    }`;
   }
-}
-
-function stateOf(
-  { partition, beganEpoch, phase, cancelled }: MoveView,
-  views: readonly ClusterView[],
-) {
-  if (cancelled) return "rolling back";
-  if (phase === "promoted") return "changing voters";
-  const reported = views.flatMap(({ moves }) => moves)
-    .find((one) => one.partition === partition && one.beganEpoch === beganEpoch && one.progress);
-  const lag = Math.max(0, ...reported?.progress?.map((one) => one.lag) ?? []);
-  return lag > 0 ? "copying" : "learning";
 }
 
 function partitionName(partition: number): string {

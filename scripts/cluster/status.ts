@@ -42,15 +42,18 @@ export function isReady(nodes: readonly NodeStatus[], requiresTokens = false): b
     ids.every((id) => newestView(nodes, id) !== undefined);
 }
 
-/** Formats each node's state and the number of groups that it leads, with the meta group. */
+/** Formats each node's state and the number of data partitions that it leads. */
 export function statusLine(nodes: readonly NodeStatus[]): string {
   const states = nodes.map(({ name, state }) => `${name} ${state}`).join(", ");
-  const leaders = partitionIds(nodes).map((id) => newestView(nodes, id)?.leader);
+  const leaders = partitionIds(nodes).filter((id) => id !== 0).map((id) =>
+    newestView(nodes, id)?.leader
+  );
   if (leaders.length === 0) return `status: ${states}`;
   const counts = [...nodes.map(({ name }) => name), undefined].map((name) => ({
     name: name ?? "none",
     count: leaders.filter((leader) => leader === name).length,
   })).filter(({ name, count }) => name !== "none" || count > 0);
   const words = counts.map(({ name, count }) => `${name} ${count}`).join(", ");
-  return `status: ${states} | leaders of ${leaders.length} Raft groups: ${words}`;
+  const noun = leaders.length === 1 ? "partition" : "partitions";
+  return `status: ${states} | leaders of ${leaders.length} ${noun}: ${words}`;
 }

@@ -273,7 +273,7 @@ Deno.test("statusLine() counts the leaders of many partitions", () => {
   }));
   assertEquals(
     statusLine([node("n1", { partitions }), node("n2", { partitions: [] })]),
-    "status: n1 ready, n2 ready | leaders of 6 Raft groups: n1 3, n2 2, none 1",
+    "status: n1 ready, n2 ready | leaders of 5 partitions: n1 2, n2 2, none 1",
   );
 });
 
@@ -283,7 +283,7 @@ Deno.test("statusLine() uses the leader with the highest term", () => {
   });
   assertEquals(
     statusLine([node("n1"), stale]),
-    "status: n1 ready, n2 ready | leaders of 2 Raft groups: n1 2, n2 0",
+    "status: n1 ready, n2 ready | leaders of 1 partition: n1 1, n2 0",
   );
 });
 
@@ -309,7 +309,7 @@ const MOVE = {
   cancelled: false,
 };
 
-Deno.test("MoveProgress reports each state of a move once, and its completion", () => {
+Deno.test("MoveProgress reports only the start and the end of a move", () => {
   const progress = new MoveProgress();
   const copying = { ...MOVE, progress: [{ nodeId: "d", lag: 12 }] };
   const leader = movingView({ name: "n2", moves: [copying] });
@@ -317,9 +317,8 @@ Deno.test("MoveProgress reports each state of a move once, and its completion", 
   assertEquals(progress.update([other, leader]), ["partition 2: n1 -> n4, copying"]);
   assertEquals(progress.update([other, leader]), []);
   const promoted = movingView({ epoch: 6, moves: [{ ...MOVE, phase: "promoted" }] });
-  // A lagging node's view must not override a newer map.
-  assertEquals(progress.update([leader, promoted]), ["partition 2: n1 -> n4, changing voters"]);
-  assertEquals(progress.update([movingView({ epoch: 7 })]), ["partition 2: done"]);
+  assertEquals(progress.update([leader, promoted]), []);
+  assertEquals(progress.update([leader, movingView({ epoch: 7 })]), ["partition 2: done"]);
   assertEquals(progress.done, 1);
 });
 

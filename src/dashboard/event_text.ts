@@ -2,7 +2,7 @@
 
 import type { EventRow } from "./view.ts";
 import { capitalize } from "./finding.ts";
-import { describeMove, duration, partitionsText } from "./format.ts";
+import { counted, describeMove, duration, list, partitionsText } from "./format.ts";
 
 /** Severity of an event, which determines its colour. */
 type EventTone = "bad" | "change" | "good" | "plain";
@@ -12,13 +12,22 @@ interface EventText {
   readonly text: string;
 }
 
-function elected({ member, count, partitions, term }: EventRow): string {
-  // `count` includes the meta group and repeated elections, so it is no number of partitions.
-  if (count > partitions.length) return `${member} was elected leader ${count} times`;
-  const what = partitionsText(partitions.toSorted((a, b) => a - b), 6);
-  return `${member} was elected leader of ${what}${
-    partitions.length === 1 ? `, term ${term}` : ""
-  }`;
+function elected(event: EventRow): string {
+  const { member, count, partitions, partitionCount, lost, durationMs = 0, term } = event;
+  // A leader that keeps losing and winning the same groups has more elections than groups.
+  const isRepeated =
+    count > (partitionCount === undefined ? partitions.length : partitionCount + 1);
+  const what = event.hasAllPartitions
+    ? "all partitions"
+    : partitionCount !== undefined
+    ? counted(partitionCount, "partition")
+    : partitionsText(partitions.toSorted((a, b) => a - b), 6);
+  return [
+    `${event.winners ? `${list(event.winners)} now lead` : `${member} now leads`} ${what}`,
+    ...count === 1 ? [`term ${term}`] : [],
+    ...lost === undefined ? [] : [`${duration(durationMs)} after losing ${list(lost)}`],
+    ...isRepeated ? [`in ${count} elections`] : [],
+  ].join(", ");
 }
 
 /** Describes an event. An unknown kind from a newer version is displayed by name. */
@@ -30,9 +39,10 @@ export function describeEvent(event: EventRow): EventText {
     case "started":
       return { tone: "good", text: `${member} started` };
     case "suspect":
-      return { tone: "bad", text: `${member} is suspected to be down: it responded to no probe` };
+      return { tone: "bad", text: `${member} is suspect: it responded to no probe` };
     case "dead":
-      return { tone: "bad", text: `${member} is considered dead` };
+      // This is gossip's verdict after a few seconds. In the manual, dead means being replaced.
+      return { tone: "bad", text: `${member} is unreachable` };
     case "alive":
       return { tone: "good", text: `${member} is reachable again` };
     case "joined":

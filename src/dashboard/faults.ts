@@ -20,7 +20,7 @@ const BEHIND_ENTRIES = 10_000;
 const HANDOVER_MS_MAX = 300;
 /** Fraction of the memory limit at which to warn, early enough for an operator to react. */
 const MEMORY_SHORT_SHARE = 0.9;
-/** How long a slow fsync stays in the findings. */
+/** Age up to which a slow sync is quoted in the finding for its disk. */
 const SLOW_DISK_SHOWN_MS = 60_000;
 
 /** Returns the number of usable voters and the quorum size. */
@@ -76,13 +76,11 @@ export function leaderless(view: DashboardView): Finding[] {
     const names = [...missing];
     findings.push({
       tone: "broken",
-      what: `${capitalize(partitionsText(partitions))} ${
-        stuck.length === 1 ? "has lost quorum and is" : "have lost quorum and are"
-      } unavailable.`,
+      what: describeLostMajority(view, partitions),
       forMs: longest(stuck),
       doing: names.length === 0
         ? "Too few undamaged replicas remain; an operator must restore one."
-        : `No data is lost: service resumes automatically once enough of ${
+        : `Requests fail, but no data is lost: service resumes automatically once enough of ${
           list(names)
         } are reachable again. Restart them with their data.`,
       partitions,
@@ -104,11 +102,20 @@ export function leaderless(view: DashboardView): Finding[] {
       forMs: longest(electing),
       doing: `The other replicas are electing ${
         electing.length === 1 ? "a new leader" : "new leaders"
-      }. Requests wait for a second or two.`,
+      }. Requests wait for that, or fail at their timeout.`,
       partitions,
     });
   }
   return findings;
+}
+
+function describeLostMajority(view: DashboardView, groups: readonly number[]): string {
+  // The meta group matters to clients less than their partitions, and fails with them.
+  const data = groups.filter((partition) => partition !== 0);
+  const subject = data.length > 1 && data.length === dataPartitions(view).length
+    ? `All ${data.length} partitions`
+    : capitalize(partitionsText(data.length === 0 ? groups : data));
+  return `${subject} ${data.length > 1 ? "have lost their" : "has lost its"} majority.`;
 }
 
 /** Reports whether the leader was lost only just now, with all voters still reachable. */
@@ -171,8 +178,11 @@ export function unreachableMembers(view: DashboardView): Finding[] {
     const forMs = member.status === "alive" ? undefined : member.statusForMs;
     return {
       tone: "degraded",
-      what: `${member.name} is unreachable.`,
-      forMs,
+      what: view.tolerance?.dead?.includes(member.name)
+        ? `${member.name} has been declared dead.`
+        : forMs === undefined
+        ? `${member.name} is unreachable.`
+        : `${member.name} has been unreachable for ${duration(forMs)}.`,
       doing: stopped.length > 0
         ? `Too few other replicas remain for ${
           counted(stopped.length, "partition")
@@ -356,13 +366,12 @@ export function laggingReplicas(view: DashboardView): Finding[] {
 }
 
 export function slowDisks(view: DashboardView): Finding[] {
-  const recent = view.happenings.filter(({ kind, atMs }) =>
-    kind === "disk-slow" && view.atMs - atMs < SLOW_DISK_SHOWN_MS
-  );
+  // The node decides whether its disk is slow. A single slow sync is only an event.
   const slow = view.members.filter(({ diskSlow }) => diskSlow);
-  const names = [
-    ...new Set([...recent.map(({ member }) => member), ...slow.map(({ name }) => name)]),
-  ];
+  const names = slow.map(({ name }) => name);
+  const recent = view.happenings.filter(({ kind, member, atMs }) =>
+    kind === "disk-slow" && names.includes(member) && view.atMs - atMs < SLOW_DISK_SHOWN_MS
+  );
   if (names.every((name) => view.tolerance?.stalledDisks.includes(name))) return [];
   const worstMs = Math.max(0, ...recent.map(({ durationMs }) => durationMs ?? 0));
   const leads = slow.reduce((sum, member) => sum + member.leads, 0);
@@ -373,7 +382,7 @@ export function slowDisks(view: DashboardView): Finding[] {
     } slow${worstMs === 0 ? "" : `: a sync took ${duration(worstMs)}`}.`,
     ...(recent.length === 0 ? {} : { forMs: Math.max(0, view.atMs - recent[0].atMs) }),
     // Nodes that share a disk are all slow together, so leadership cannot always move away.
-    doing: slow.length === names.length && leads === 0
+    doing: leads === 0
       ? `Other nodes lead ${
         names.length === 1 ? "its partitions until it has" : "their partitions until they have"
       } been fast for a minute.`

@@ -52,6 +52,13 @@ function joined(large: number, largeUnit: string, small: number, smallUnit: stri
     : `${large}\u00a0${largeUnit} ${small}\u00a0${smallUnit}`;
 }
 
+/** Formats the local time of day: 14:03:09. */
+export function clockTime(atMs: number): string {
+  const date = new Date(atMs);
+  return [date.getHours(), date.getMinutes(), date.getSeconds()]
+    .map((part) => String(part).padStart(2, "0")).join(":");
+}
+
 /** Formats a latency: 0.34 ms, 12 ms, 1.2 s. */
 export function latency(ms: number): string {
   if (ms >= 1000) return `${(ms / 1000).toFixed(1)}\u00a0s`;

@@ -28,6 +28,7 @@ import {
   brokenLinks,
   describeTolerance,
   lostZones,
+  reducedRedundancy,
   stalledDisks,
   unknownMembers,
   zoneAtRisk,
@@ -72,6 +73,7 @@ export function summarizeHealth(whole: DashboardView): Health {
     ...tieringFaults(whole),
     ...laggingReplicas(view),
     ...slowDisks(view),
+    ...reducedRedundancy(view),
     ...readReplicaFaults(whole),
     ...leavingMembers(whole),
     ...movesInProgress(view),
@@ -118,7 +120,9 @@ function healthySummary(view: DashboardView): { tone: Tone; sentence: string; do
   }
   return {
     tone: "well",
-    sentence: "The cluster is healthy.",
+    sentence: view.tolerance?.isSingleNode
+      ? "The cluster is healthy, with one copy of the data."
+      : "The cluster is healthy.",
     doing: `${counted(view.members.length, "node")} and ${
       counted(partitions, "partition")
     }; every partition has a leader, and every replica keeps up with it. ${describeTolerance(view)}`

@@ -12,9 +12,13 @@ const ICON = "data:image/svg+xml," + encodeURIComponent(
     '<path d="M2.5 9h5l-1 4h-3zM11.5 9h5l-1 4h-3zM20.5 9h5l-1 4h-3z"/></g></svg>',
 );
 
-export function pageHtml(): string {
+/**
+ * Returns the page. `isAlias` says that the node serves it at `/dashboard`, which the page cannot
+ * tell from a proxy's path prefix of that name.
+ */
+export function pageHtml(isAlias = false): string {
   return `<!doctype html>
-<html lang="en">
+<html lang="en"${isAlias ? " data-alias" : ""}>
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">

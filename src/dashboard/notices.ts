@@ -102,13 +102,13 @@ export function busyMembers({ tolerance }: DashboardView): Finding[] {
   const { overloaded = [], slowCpus = [] } = tolerance ?? {};
   return [
     ...overloaded.map((one): Finding => ({
-      tone: "busy",
+      tone: "degraded",
       what: `${one.name} is overloaded: ${describeOverload(one)}.`,
       doing: "It serves what it can. If this lasts, add CPU time or nodes, or send less.",
       members: [one.name],
     })),
     ...slowCpus.map((name): Finding => ({
-      tone: "note",
+      tone: "degraded",
       what: `${name} has much less CPU time than the other members.`,
       doing: "It gives up its leaderships, and tries again later.",
       members: [name],

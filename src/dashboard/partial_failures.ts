@@ -1,9 +1,9 @@
 // Health checks for failures that are not those of one whole node: lost zones, broken links,
 // stalled disks and members whose state is unknown. All are pure functions.
 
-import { describeMargins } from "../base/tolerance_view.ts";
+import { describeMargins, lacksReplicas } from "../base/tolerance_view.ts";
 import { capitalize, type Finding, isUnreachable } from "./finding.ts";
-import { counted, list } from "./format.ts";
+import { counted, list, partitionsText } from "./format.ts";
 import type { DashboardView } from "./view.ts";
 
 /** Returns a sentence on what else may fail, or "" if that is unknown. */
@@ -91,6 +91,39 @@ export function unknownMembers({ members, tolerance }: DashboardView): Finding[]
     doing: "A node that does not report counts as failed.",
     members: names,
   }];
+}
+
+/** Reports the remaining faults for which `kv status` calls a cluster degraded. */
+export function reducedRedundancy(view: DashboardView): Finding[] {
+  const { tolerance } = view;
+  if (tolerance === undefined) return [];
+  const { slowFollowers = [], stalledMoves = [], belowReplication } = tolerance;
+  const findings = slowFollowers.map((name): Finding => ({
+    tone: "degraded",
+    what: `${name} cannot keep up with the writes.`,
+    doing: `It counts as failed: check its disk and network. ${describeTolerance(view)}`,
+    members: [name],
+  }));
+  if (stalledMoves.length > 0) {
+    const partitions = stalledMoves.map(({ partition }) => partition);
+    findings.push({
+      tone: "degraded",
+      what: `The move of ${partitionsText(partitions)} has stalled.`,
+      doing: "A move without progress is cancelled once its partition has a majority.",
+      partitions,
+    });
+  }
+  if (lacksReplicas(tolerance)) {
+    const { partitions, voters, replication } = belowReplication!;
+    findings.push({
+      tone: "degraded",
+      what: `${counted(partitions, "partition")} ${
+        partitions === 1 ? "is" : "are"
+      } below the replication factor of ${replication}.`,
+      doing: `The weakest has ${counted(voters, "replica")}. Each replica needs a node of its own.`,
+    });
+  }
+  return findings;
 }
 
 /** Notes a layout in which one zone holds a majority, although all members work. */

@@ -68,7 +68,7 @@ input, select, textarea { background: var(--panel); border: 1px solid var(--line
 .more li { --tone: var(--faint); } .more .broken { --tone: var(--bad); } .more .degraded { --tone: var(--amber); } .more .busy { --tone: var(--busy); }
 .more i { transform: translateY(-1px); }
 
-.headline { display: grid; grid-template-columns: repeat(5, 1fr); border-top: 1px solid var(--line); border-bottom: 1px solid var(--line); }
+.headline { display: grid; grid-template-columns: repeat(6, 1fr); border-top: 1px solid var(--line); border-bottom: 1px solid var(--line); }
 .headline > div { padding: 12px 16px 11px; border-left: 1px solid var(--line); min-width: 0; } .headline > div:first-child { border-left: 0; padding-left: 0; }
 .headline dt { color: var(--dim); font-size: 12.5px; } .headline dd { font-size: 22px; font-weight: 580; letter-spacing: -.015em; line-height: 1.25; }
 .headline small { display: inline-block; color: var(--dim); font-weight: 400; letter-spacing: 0; }
@@ -99,6 +99,8 @@ section { margin-top: 38px; }
 .cell.adding { background: none; box-shadow: inset 0 0 0 1.5px var(--adding); color: var(--adding); }
 .cell.removing { background: none; box-shadow: inset 0 0 0 1.5px var(--removing); color: var(--dim); }
 .cell.behind { background: var(--behind); color: #16181d; }
+.cell.no-leader { background: var(--broken-soft); color: var(--bad); }
+.cell.candidate { background: var(--broken-soft); box-shadow: inset 0 0 0 1.5px var(--warm); color: var(--text); }
 .cell.broken { background: var(--broken); color: var(--panel); }
 .cell.silent { background: repeating-linear-gradient(-45deg, var(--silent) 0 3px, var(--track) 3px 7px); color: var(--text); }
 .cell.silent.leads { box-shadow: inset 0 0 0 2px var(--bad); }
@@ -141,9 +143,9 @@ progress { appearance: none; border: 0; height: 6px; width: 100%; border-radius:
 progress::-webkit-progress-bar { background: var(--track); } progress::-webkit-progress-value { background: var(--adding); border-radius: 3px; }
 progress::-moz-progress-bar { background: var(--adding); } progress:indeterminate { background: linear-gradient(90deg, var(--track), var(--adding), var(--track)); }
 
-.work { padding: 3px 16px; } .work-row { display: grid; grid-template-columns: 148px 78px minmax(0, 1fr) 86px minmax(0, 1fr); gap: 10px; align-items: center; padding: 7px 0; }
+.work { padding: 3px 16px; } .work-row { display: grid; grid-template-columns: 148px 104px minmax(0, 1fr) 96px minmax(0, 1fr); gap: 10px; align-items: center; padding: 7px 0; }
 .work-row + .work-row { border-top: 1px solid var(--line); } .work-row .what small, .figure small { display: block; color: var(--dim); line-height: 1.3; }
-.figure { text-align: right; } .figure b { font-size: 16px; letter-spacing: -.01em; } .chart { min-width: 0; height: 58px; overflow: hidden; }
+.figure { text-align: right; } .figure b { font-size: 16px; letter-spacing: -.01em; } .chart { min-width: 0; height: 72px; overflow: hidden; }
 .uplot, .u-wrap { position: relative; user-select: none; } .uplot { width: min-content; line-height: 1.5; } .u-over, .u-under { position: absolute; }
 .uplot canvas { display: block; position: relative; width: 100%; height: 100%; } .u-axis { position: absolute; } .u-legend, .u-off, .u-select { display: none; }
 .u-cursor-x, .u-cursor-y { position: absolute; left: 0; top: 0; pointer-events: none; will-change: transform; } .u-cursor-y { display: none; }
@@ -168,17 +170,21 @@ kbd { border: 1px solid var(--line); border-bottom-width: 2px; border-radius: 5p
 .failure { color: var(--bad); overflow-wrap: anywhere; } .notice { color: var(--amber); }
 .token { max-width: 520px; margin: 72px auto; padding: 24px 26px; display: grid; gap: 14px; } .token label { display: grid; gap: 5px; } .token h2 { font-size: 19px; font-weight: 620; }
 
-.keys { display: grid; grid-template-columns: minmax(300px, 5fr) 7fr; gap: 16px; align-items: start; } .card .bar { display: flex; gap: 10px; align-items: center; padding: 10px 12px; border-bottom: 1px solid var(--line); }
+.keys { display: grid; grid-template-columns: minmax(300px, 1fr) minmax(0, 1fr); gap: 16px; align-items: start; } .card .bar { display: flex; gap: 10px; align-items: center; padding: 10px 12px; border-bottom: 1px solid var(--line); }
 .bar.foot { border: 0; border-top: 1px solid var(--line); justify-content: space-between; } .watch { color: var(--dim); font-size: 12.5px; display: inline-flex; gap: 6px; align-items: center; white-space: nowrap; }
 .watch i { width: 7px; height: 7px; border-radius: 50%; background: var(--faint); } .watch.on i { background: var(--good); }
 .beyond { margin: 0; padding: 7px 14px; font-size: 12.5px; color: var(--dim); border-top: 1px solid var(--line); } button.link { border: 0; background: none; padding: 0; color: var(--accent); text-decoration: underline; }
-.key-list ul { max-height: 68vh; overflow-y: auto; padding: 5px; } .key-list .failure { padding: 10px 14px; }
-.key-list li button { display: flex; gap: 11px; width: 100%; border: 0; background: none; text-align: left; padding: 5px 8px; align-items: baseline; border-radius: 7px; transition: background-color .6s; }
+.key-list ul { max-height: 68vh; padding: 5px; } .key-list .failure { padding: 10px 14px; }
+.key-list .columns, .key-list li button { display: grid; grid-template-columns: minmax(0, 1fr) 76px 58px 76px 62px; gap: 8px; }
+.key-list .columns { padding: 7px 13px 0; color: var(--dim); font-size: 12px; } .key-list .columns, .key-list ul { scrollbar-gutter: stable; overflow-y: auto; }
+.key-list li button { width: 100%; border: 0; background: none; text-align: left; padding: 5px 8px; align-items: baseline; border-radius: 7px; transition: background-color .6s; }
 .key-list li button:hover { background: var(--track); } .key-list li button[aria-current=true] { background: var(--accent-soft); }
-.key-list li button.fresh { background: color-mix(in srgb, var(--good) 22%, transparent); transition: none; } .key-list .key { flex: 1; overflow: hidden; text-overflow: ellipsis; white-space: nowrap; }
-.key-list .type, .key-list .revision { color: var(--dim); font-size: 12px; } .key-list .ttl { color: var(--amber); font-size: 12px; white-space: nowrap; } .key-list .revision { min-width: 3.5em; text-align: right; }
+.key-list li button.fresh { background: color-mix(in srgb, var(--good) 22%, transparent); transition: none; } .key-list .key, .key-list .type { overflow: hidden; text-overflow: ellipsis; white-space: nowrap; }
+.key-list .type, .key-list .num { color: var(--dim); font-size: 12px; } .key-list .num { text-align: right; white-space: nowrap; } .key-list .ttl { color: var(--amber); }
 .empty { color: var(--dim); padding: 14px 10px; } .key-view { padding: 6px; } .viewer { padding: 12px 14px; } .viewer h3.key { font-size: 15px; font-weight: 600; overflow-wrap: anywhere; margin-bottom: 12px; }
 .viewer header input { margin-bottom: 12px; } .value { margin: 0 0 14px; padding: 12px 14px; background: var(--track); border-radius: 9px; overflow: auto; max-height: 56vh; white-space: pre-wrap; overflow-wrap: anywhere; }
+.value.items { margin-top: 6px; padding-top: 6px; } .items th { color: var(--dim); font-size: 12px; font-weight: 450; } .items th, .items td { text-align: left; vertical-align: top; padding: 4px 14px 4px 0; }
+.items td { border-top: 1px solid var(--line); font: 12.5px/1.5 ui-monospace, "DejaVu Sans Mono", monospace; min-width: 8ch; }
 .value.hex { white-space: pre; overflow-wrap: normal; } textarea { min-height: 220px; max-height: 60vh; field-sizing: content; resize: vertical; font-family: ui-monospace, "DejaVu Sans Mono", monospace; font-size: 12.5px; display: block; }
 .editor .fields { display: flex; gap: 18px; margin: 11px 0 14px; flex-wrap: wrap; } .fields label { display: grid; gap: 3px; color: var(--dim); font-size: 12.5px; } .fields label > * { color: var(--text); font-size: 14px; }
 .conflict { border: 1px solid var(--amber); border-left-width: 4px; border-radius: 5px 10px 10px 5px; padding: 10px 14px; margin-bottom: 14px; display: grid; gap: 8px; }
@@ -186,7 +192,7 @@ kbd { border: 1px solid var(--line); border-bottom-width: 2px; border-radius: 5p
 @media (max-width: 860px) {
   .wrap { padding: 12px 14px 56px; } .identity span + span { display: none; } section { margin-top: 30px; } .health { margin: 20px 0 24px; padding-left: 14px; }
   .headline { grid-template-columns: repeat(3, 1fr); border-bottom: 0; } .headline > div { padding: 9px 10px; border-bottom: 1px solid var(--line); } .headline > div:nth-child(3n+1) { border-left: 0; padding-left: 0; } .headline dd { font-size: 19px; }
-  .head .side { margin-left: 0; width: 100%; margin-top: 4px; } .keys { grid-template-columns: 1fr; } .key-list ul { max-height: 44vh; }
+  .head .side { margin-left: 0; width: 100%; margin-top: 4px; } .keys { grid-template-columns: minmax(0, 1fr); } .key-list ul { max-height: 44vh; }
   .strip-row { grid-template-columns: 42px minmax(0, 1fr) 164px; gap: 8px; } .figures { grid-template-columns: 1fr 1fr; white-space: nowrap; } .wide-only { display: none; }
   .work-row { grid-template-columns: minmax(0, 1fr) minmax(0, 1fr); gap: 2px 12px; } .work-row .what { grid-column: 1 / -1; } .work-row .what small { display: inline; margin-left: 8px; }
   .figure { text-align: left; } .work-row .figure:nth-of-type(2) { grid-area: 2 / 1; } .work-row .figure:nth-of-type(4) { grid-area: 2 / 2; } .work-row .chart:nth-of-type(3) { grid-area: 3 / 1; } .work-row .chart:nth-of-type(5) { grid-area: 3 / 2; }
@@ -198,6 +204,8 @@ kbd { border: 1px solid var(--line); border-bottom-width: 2px; border-radius: 5p
 @media (max-width: 560px) {
   .top nav a { padding: 3px 8px; } .identity { display: none; } .map th:first-child { width: 46px; padding-left: 10px; } .map th, .map td, .map td:last-child, .map th:last-child { padding-inline: 1.5px; } .map tbody th, .map tbody td { padding-block: 1.5px; } .map { margin-right: 8px; width: calc(100% - 8px); } .map .cell { height: 30px; }
   .map .cell span { display: none; } .map .leader::after { content: "●"; font-size: 10px; } .map tfoot tr:not(:last-child) { display: none; } .map tfoot th { visibility: hidden; }
+  .timeline li { grid-template-columns: 58px 8px 1fr; gap: 8px; } .timeline small { display: none; }
+  .key-list .columns, .key-list li button { grid-template-columns: minmax(0, 1fr) 66px 50px 70px; gap: 6px; } .key-list .columns > :last-child, .key-list .revision { display: none; }
   .legend { gap: 2px 10px; } .health .doing { font-size: 14px; } .more li { font-size: 13px; }
 }
 @media (prefers-reduced-motion: no-preference) { .health.broken i, .health.busy .tone i { animation: pulse 1.6s ease-in-out infinite; } @keyframes pulse { 50% { opacity: .35; } } }

@@ -4,6 +4,7 @@
 import type { MemoryUse } from "../base/memory_accounts.ts";
 import type { CacheRule } from "../base/cache_rules.ts";
 import type { LoadCounts } from "../base/load_view.ts";
+import type { ResponseCounts } from "../base/response_counts.ts";
 import type { TieringView } from "../base/tiering_view.ts";
 import type { ToleranceView } from "../base/tolerance_view.ts";
 
@@ -18,6 +19,8 @@ export interface OperationStatsRow {
   readonly count: number;
   readonly sumSeconds: number;
   readonly counts: readonly number[];
+  /** How the requests ended. Omitted for syncs and applies, and by older versions. */
+  readonly responses?: ResponseCounts;
 }
 
 export type WorkName = "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply";
@@ -43,6 +46,8 @@ export interface MemberRow {
   readonly leads: number;
   /** Number of entries that it lacks, in all partitions whose leaders have reported. */
   readonly lag?: number;
+  /** Set if it may lack more, because its lag in some partition is unknown or only a minimum. */
+  readonly isLagMinimum?: true;
   /** Whether this is the node that serves the page. */
   readonly isSelf: boolean;
   /** Whether the serving node is connected to it. */
@@ -91,6 +96,10 @@ export interface ReplicaCell {
   readonly change?: "adding" | "removing";
   /** Number of entries by which it lags the leader. Omitted without a report from the leader. */
   readonly behind?: number;
+  /** Set if it has acknowledged nothing to this leader, and so may lack more. */
+  readonly isBehindMinimum?: true;
+  /** Set while it knows no leader. A candidate asks for votes. */
+  readonly election?: "no-leader" | "candidate";
   /** Number of committed but unapplied entries. Omitted without a report from its node. */
   readonly unapplied?: number;
   /** Fault description: `corrupt: …` or `awaiting-snapshot`. */
@@ -148,6 +157,13 @@ export interface EventRow {
   readonly member: string;
   readonly count: number;
   readonly partitions: readonly number[];
+  /** Number of data partitions affected, if `partitions` does not name them all. */
+  readonly partitionCount?: number;
+  readonly hasAllPartitions?: true;
+  /** For elections, the names of the leaders that were lost. */
+  readonly lost?: readonly string[];
+  /** The names of their successors, if there are several. */
+  readonly winners?: readonly string[];
   readonly term?: number;
   readonly durationMs?: number;
   readonly to?: readonly string[];

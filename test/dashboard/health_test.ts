@@ -114,7 +114,7 @@ const CASES: readonly {
       () => ({ leader: undefined, leaderlessMs: 60_000 }),
     ),
     tone: "broken",
-    sentence: "Partitions 1, 2, 4, 5 and 2 more have lost quorum and are unavailable.",
+    sentence: "Partitions 1, 2, 4, 5 and 2 more have lost their majority.",
     doing: "once enough of n2 and n3 are reachable again",
     forMs: 60_000,
   },
@@ -132,9 +132,8 @@ const CASES: readonly {
     name: "a node is dead, and no other can take its replicas",
     view: SURVIVED,
     tone: "degraded",
-    sentence: "n2 is unreachable.",
+    sentence: "n2 has been unreachable for 12\u00a0s.",
     doing: "another failure would stop 8 partitions. No other node can take its replicas",
-    forMs: 12_000,
   },
   {
     name: "a node is dead, and its replicas can be rebuilt",
@@ -144,9 +143,8 @@ const CASES: readonly {
       ({ replicas }) => ({ leader: replicas.find((one) => one.member !== 1)!.member }),
     ),
     tone: "degraded",
-    sentence: "n2 is unreachable.",
+    sentence: "n2 has been unreachable for 12\u00a0s.",
     doing: "Unless it returns within 4\u00a0min 48\u00a0s, its replicas will be rebuilt",
-    forMs: 12_000,
   },
   {
     name: "a leader's disk is full",
@@ -223,9 +221,26 @@ const CASES: readonly {
     doing: "no longer vote",
   },
   {
-    name: "a disk is slow",
+    name: "one sync was slow",
     view: {
       ...HEALTHY,
+      happenings: [{
+        atMs: HEALTHY.atMs,
+        kind: "disk-slow",
+        member: "n2",
+        count: 1,
+        partitions: [],
+        durationMs: 1000,
+      }],
+    },
+    tone: "well",
+    sentence: "The cluster is healthy.",
+    doing: "every partition has a leader",
+  },
+  {
+    name: "a disk is slow",
+    view: {
+      ...withMember(HEALTHY, "n2", { diskSlow: true }),
       happenings: [{
         atMs: HEALTHY.atMs - 5000,
         kind: "disk-slow",
@@ -261,7 +276,7 @@ const CASES: readonly {
         overloaded: [{ name: "n2", waiting: 840, delayMs: 1200, rejected: 7 }],
       },
     },
-    tone: "busy",
+    tone: "degraded",
     sentence: "n2 is overloaded: 840 waiting, for about 1200 ms; 7 rejected since its start.",
     doing: "add CPU time",
   },
@@ -456,7 +471,7 @@ Deno.test("with a majority lost, nothing promises enough replicas, an election o
   for (const size of [3, 5]) {
     const view = ["n2", "n3"].reduce((view, name) => withMember(view, name, DEAD), viewOf(size, 8));
     const { sentence, doing, more } = summarizeHealth(view);
-    assertStringIncludes(sentence, "lost quorum");
+    assertStringIncludes(sentence, "lost their majority");
     const all = [doing, ...more.map((finding) => finding.doing)].join("\n");
     assertStringIncludes(all, "Too few other replicas remain");
     assert(!/Enough other|be rebuilt on/.test(all), all);

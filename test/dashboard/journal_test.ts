@@ -118,10 +118,15 @@ Deno.test("noteMapChange() records membership changes and moves, but not the ini
 Deno.test("happeningWords() describes known events and falls back to the name of an unknown kind", () => {
   const base = { atMs: 0, member: "n1", count: 1, partitions: [3], to: ["n4"], from: ["n2"] };
   const text = (kind: string, more = {}) => describeEvent({ ...base, kind, ...more }).text;
-  assertEquals(text("elected", { term: 7 }), "n1 was elected leader of partition 3, term 7");
+  assertEquals(text("elected", { term: 7 }), "n1 now leads partition 3, term 7");
+  assertEquals(
+    text("elected", { count: 13, partitionCount: 12, lost: ["n2"], durationMs: 230 }),
+    "n1 now leads 12 partitions, 230\u00a0ms after losing n2",
+  );
+  assertEquals(text("dead"), "n1 is unreachable");
   assertEquals(
     text("elected", { count: 40, partitions: [1, 2], term: 7 }),
-    "n1 was elected leader 40 times",
+    "n1 now leads partitions 1 and 2, in 40 elections",
   );
   assertEquals(text("move-began"), "Partition 3 started moving from n2 to n4");
   assertEquals(text("move-done", { from: [] }), "Partition 3 moved to n4");

@@ -12,6 +12,7 @@ import {
   parseEtagRevision,
   prettyJson,
 } from "../../src/dashboard/page/values.ts";
+import { tabulateCollection } from "../../src/dashboard/page/collection_table.ts";
 import { MetricsHistory, quantileMs } from "../../src/dashboard/page/metrics_history.ts";
 import { bytes, duration, latency, list, short } from "../../src/dashboard/format.ts";
 import { member, workOf } from "./views.ts";
@@ -87,6 +88,27 @@ Deno.test("keyTarget() can address any key, and keys sort by their bytes", () =>
 Deno.test("revisionOfTag() parses ETags with and without suffixes", () => {
   const tags = ['"7"', '"7.zstd.0a1b2c3d"', '"70.json.0a1b2c3d"', "7", null];
   assertEquals(tags.map(parseEtagRevision), [7, 7, 70, undefined, undefined]);
+  assertEquals(['W/"7"', '"7-gzip"', 'W/"7.zstd-br"'].map(parseEtagRevision), [7, 7, 7]);
+});
+
+Deno.test("a collection becomes a table, and a malformed one does not", () => {
+  const rowsOf = (type, json) =>
+    tabulateCollection(`application/x-redis-${type}+json`, JSON.parse(json))?.rows;
+  assertEquals(rowsOf("hash", '{"__proto__":"<b>","a":"\\udcff💩"}'), [
+    ["__proto__", "<b>"],
+    ["a", "\\xff💩"],
+  ]);
+  assertEquals(rowsOf("list", '["a",""]'), [["0", "a"], ["1", ""]]);
+  assertEquals(rowsOf("set", '["a"]'), [["a"]]);
+  assertEquals(rowsOf("zset", '[["a",-1e999],["b",1.5]]'), [["a", "-inf"], ["b", "1.5"]]);
+  assertEquals(rowsOf("stream", '{"entries":[["1-0",1,"x","y"]],"fields":[["z"],["a","b"]]}'), [
+    ["1-0", "a: x\nb: y"],
+  ]);
+  for (const type of ["hash", "list", "set", "zset", "stream", "other"]) {
+    for (const json of ["null", "7", '"ab"', "[7]", '{"a":{}}']) {
+      assertEquals(rowsOf(type, json), undefined, `${type} ${json}`);
+    }
+  }
 });
 
 Deno.test("formOf() detects the value format, and hexDump() formats bytes", () => {

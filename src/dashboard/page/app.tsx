@@ -11,7 +11,7 @@ import type { DashboardView } from "../view.ts";
 import { short } from "../format.ts";
 import { Caches } from "./caches.tsx";
 import { Charts } from "./charts.tsx";
-import { storedToken, storeToken } from "./client.ts";
+import { storedToken, storeToken, toNodeUrl } from "./client.ts";
 import { HealthBanner } from "./health_banner.tsx";
 import { Keys } from "./keys.tsx";
 import { parseKeysLocation } from "./keys_url.ts";
@@ -126,7 +126,7 @@ export function App({ live }: { live: Live }) {
         <nav aria-label="Views">
           <a href="#" aria-current={tab === "cluster" ? "page" : undefined}>Cluster</a>
           <a href="#keys" aria-current={tab === "keys" ? "page" : undefined}>Keys</a>
-          <a href="/docs">API</a>
+          <a href={toNodeUrl("/docs")}>API</a>
         </nav>
         <button
           type="button"
@@ -209,7 +209,9 @@ function Cluster({ live, view }: { live: Live; view: DashboardView }) {
 }
 
 function Figures({ live, view }: { live: Live; view: DashboardView }) {
-  const last = live.history.samples.at(-1)?.lines;
+  const sample = live.history.samples.at(-1);
+  const last = sample?.lines;
+  const failed = sample && sample.rejectedPerSecond + sample.unknownPerSecond;
   const writes = last === undefined ? undefined : last.put.perSecond + last.other.perSecond;
   const reads = last === undefined ? undefined : last.get.perSecond + last.scan.perSecond;
   const reported = view.partitions.filter(({ keys }) => keys !== undefined);
@@ -223,7 +225,9 @@ function Figures({ live, view }: { live: Live; view: DashboardView }) {
     [
       "Nodes",
       `${alive.length}`,
-      alive.length === view.members.length ? "all alive" : `of ${view.members.length} alive`,
+      alive.length === view.members.length
+        ? "all reachable"
+        : `of ${view.members.length} reachable`,
     ],
     [
       "Partitions",
@@ -238,13 +242,14 @@ function Figures({ live, view }: { live: Live; view: DashboardView }) {
     ],
     ["Writes", writes === undefined ? "–" : short(writes), "per second"],
     ["Reads", reads === undefined ? "–" : short(reads), "per second"],
+    ["Failed", failed === undefined ? "–" : short(failed), "per second"],
   ];
   return (
     <dl class="headline">
       {stats.map(([name, value, note]) => (
         <div key={name}>
           <dt>{name}</dt>
-          <dd>
+          <dd class={name === "Failed" && failed ? "bad" : ""}>
             {value} <small>{note}</small>
           </dd>
         </div>

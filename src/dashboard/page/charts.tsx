@@ -2,11 +2,11 @@
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
 // Cluster-wide throughput and latency charts. Each operation type has a row with two charts on a
-// shared time axis, next to the current values.
+// shared time axis, next to the current values. Failed requests have a row of their own.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import uPlot from "uplot";
-import { latency, short } from "../format.ts";
+import { clockTime, latency, short } from "../format.ts";
 import type { Live } from "./live.ts";
 import { orDash } from "./node_table.tsx";
 import { colour, onColours, Section } from "./ui.tsx";
@@ -20,29 +20,38 @@ const ROWS: readonly { readonly line: Series; readonly name: string; readonly un
   { line: "sync", name: "Disk syncs", unit: "writing a batch to disk" },
   { line: "apply", name: "Applies", unit: "applying committed entries" },
 ];
-const HEIGHT = 58;
+const FAILURES = [
+  { field: "rejectedPerSecond", name: "503, not applied" },
+  { field: "unknownPerSecond", name: "504, unknown" },
+] as const;
+const HEIGHT = 72;
+const FONT = "10.5px ui-sans-serif, system-ui, sans-serif";
 const MINUTES = [2, 10] as const;
 /** Minimum time span of a chart, so that the first few samples are not stretched across it. */
 const SPAN_MIN_SECONDS = 30;
 const SYNC_KEY = "pontoon";
 
-type Kind = "rate" | "latency";
+/** What one chart shows. */
+interface Plot {
+  /** Name that identifies the chart, and describes it to a screen reader. */
+  readonly label: string;
+  readonly kind: "rate" | "failures" | "latency";
+  /** One function per curve. */
+  readonly curves: readonly ((sample: Sample) => number | undefined)[];
+}
 
-function seriesOf(samples: readonly Sample[], line: Series, kind: Kind): uPlot.AlignedData {
+function seriesOf(samples: readonly Sample[], { curves }: Plot): uPlot.AlignedData {
   const at = samples.map(({ atMs }) => atMs / 1000);
-  const of = (pick: "p50Ms" | "p99Ms") => samples.map(({ lines }) => lines[line][pick] ?? null);
-  return kind === "rate"
-    ? [at, samples.map(({ lines }) => lines[line].perSecond)]
-    : [at, of("p50Ms"), of("p99Ms")];
+  return [at, ...curves.map((read) => samples.map((sample) => read(sample) ?? null))];
 }
 
 function optionsOf(
-  kind: Kind,
+  kind: Plot["kind"],
   width: number,
   range: () => [number, number],
   onPoint: (index: number | null) => void,
 ): uPlot.Options {
-  const text = kind === "rate" ? short : latency;
+  const text = kind === "latency" ? latency : short;
   const line = (stroke: string, fill?: string): uPlot.Series => ({
     stroke: colour(stroke),
     width: 1.5,
@@ -52,20 +61,29 @@ function optionsOf(
   return {
     width,
     height: HEIGHT,
-    padding: [6, 4, 7, 0],
+    padding: [6, 24, 0, 0],
     legend: { show: false },
     cursor: { sync: { key: SYNC_KEY }, drag: { x: false, y: false }, points: { size: 5 } },
     scales: {
       x: { range },
-      y: { range: (_, __, high) => [0, Math.max(high ?? 0, kind === "rate" ? 4 : 0.4) * 1.15] },
+      y: { range: (_, __, high) => [0, Math.max(high ?? 0, kind === "latency" ? 0.4 : 4) * 1.15] },
     },
     axes: [
-      { show: false },
+      {
+        size: 20,
+        gap: 2,
+        space: 76,
+        stroke: colour("dim"),
+        font: FONT,
+        ticks: { size: 3, width: 1, stroke: colour("faint") },
+        grid: { show: false },
+        values: (_, values) => values.map((seconds) => clockTime(1000 * seconds)),
+      },
       {
         size: 50,
         gap: 3,
         stroke: colour("dim"),
-        font: "10.5px ui-sans-serif, system-ui, sans-serif",
+        font: FONT,
         ticks: { show: false },
         grid: { stroke: colour("line"), width: 1 },
         splits: (_u, _axis, _low, high) => [0, niceBelow(high / 1.15)],
@@ -74,6 +92,8 @@ function optionsOf(
     ],
     series: kind === "rate"
       ? [{}, line("accent", "accent-soft")]
+      : kind === "failures"
+      ? [{}, line("bad", "broken-soft")]
       : [{}, line("accent"), line("warm")],
     hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? null)] },
   };
@@ -86,16 +106,14 @@ function niceBelow(value: number): number {
   return step * power;
 }
 
-interface ChartProps {
+interface ChartProps extends Plot {
   readonly live: Live;
-  readonly line: Series;
-  readonly kind: Kind;
   readonly minutes: number;
-  readonly label: string;
   readonly onPoint: (index: number | null) => void;
 }
 
-function Chart({ live, line, kind, minutes, label, onPoint }: ChartProps) {
+function Chart(props: ChartProps) {
+  const { live, kind, minutes, label, onPoint } = props;
   const ref = useRef<HTMLDivElement>(null);
   useEffect(() => {
     const holder = ref.current;
@@ -108,7 +126,7 @@ function Chart({ live, line, kind, minutes, label, onPoint }: ChartProps) {
       return [last / 1000 - Math.min(60 * minutes, known), last / 1000];
     };
     let plot: uPlot | undefined;
-    const data = () => seriesOf(live.history.samples, line, kind);
+    const data = () => seriesOf(live.history.samples, props);
     const build = () => {
       plot?.destroy();
       plot = new uPlot(optionsOf(kind, holder.clientWidth, range, onPoint), data(), holder);
@@ -132,7 +150,7 @@ function Chart({ live, line, kind, minutes, label, onPoint }: ChartProps) {
       observer.disconnect();
       plot?.destroy();
     };
-  }, [line, kind, minutes]);
+  }, [label, minutes]);
   return <div ref={ref} class="chart" role="img" aria-label={label} />;
 }
 
@@ -147,7 +165,7 @@ export function Charts({ live }: { live: Live }) {
     <Section
       id="work"
       title="Throughput and latency"
-      note="All nodes combined, since this page was opened"
+      note="All reachable nodes, since this page was opened"
       side={
         <span class="legend">
           <span>
@@ -172,6 +190,27 @@ export function Charts({ live }: { live: Live }) {
       }
     >
       <div class="card work">
+        <div class="work-row failures">
+          <div class="what">
+            <b>Failed requests</b>
+            <small>per second</small>
+          </div>
+          {FAILURES.flatMap(({ field, name }) => [
+            <div key={field} class="figure">
+              <b class={sample?.[field] ? "bad" : ""}>{orDash(sample?.[field], short)}</b>
+              <small>{name}</small>
+            </div>,
+            <Chart
+              key={name}
+              live={live}
+              kind="failures"
+              curves={[(one) => one[field]]}
+              minutes={minutes}
+              label={`Requests per second with ${name}`}
+              onPoint={setPoint}
+            />,
+          ])}
+        </div>
         {rows.map(({ line, name, unit }) => {
           const now = sample?.lines[line];
           return (
@@ -186,8 +225,8 @@ export function Charts({ live }: { live: Live }) {
               </div>
               <Chart
                 live={live}
-                line={line}
                 kind="rate"
+                curves={[({ lines }) => lines[line].perSecond]}
                 minutes={minutes}
                 label={`${name} per second`}
                 onPoint={setPoint}
@@ -198,8 +237,8 @@ export function Charts({ live }: { live: Live }) {
               </div>
               <Chart
                 live={live}
-                line={line}
                 kind="latency"
+                curves={[({ lines }) => lines[line].p50Ms, ({ lines }) => lines[line].p99Ms]}
                 minutes={minutes}
                 label={`Latency of ${name}`}
                 onPoint={setPoint}

@@ -4,15 +4,29 @@
 
 import { EventParser, type ServerEvent } from "../../client/watches/sse.ts";
 
-const TOKEN_SLOT = "pontoon-token";
+/** Returns the path under which a proxy serves the node, without a final slash. */
+function findPathPrefix(): string {
+  const path = location.pathname.replace(/\/+$/, "");
+  return "alias" in document.documentElement.dataset ? path.replace(/\/dashboard$/, "") : path;
+}
+
+/** Returns the URL of one of the node's paths. */
+export function toNodeUrl(path: string): string {
+  return location.origin + findPathPrefix() + path;
+}
+
+/** One origin can serve several clusters, which must not get each other's token. */
+function findTokenSlot(): string {
+  return `pontoon-token${findPathPrefix()}`;
+}
 
 export function storedToken(): string {
-  return sessionStorage.getItem(TOKEN_SLOT) ?? "";
+  return sessionStorage.getItem(findTokenSlot()) ?? "";
 }
 
 export function storeToken(token: string): void {
-  if (token === "") sessionStorage.removeItem(TOKEN_SLOT);
-  else sessionStorage.setItem(TOKEN_SLOT, token);
+  if (token === "") sessionStorage.removeItem(findTokenSlot());
+  else sessionStorage.setItem(findTokenSlot(), token);
 }
 
 /** An error response with its problem document, or a network failure (status 0). */
@@ -41,7 +55,7 @@ export async function call(path: string, init: RequestInit = {}): Promise<Respon
   if (token !== "") headers.set("authorization", `Bearer ${token}`);
   let response: Response;
   try {
-    response = await fetch(path, { ...init, headers, cache: "no-store" });
+    response = await fetch(toNodeUrl(path), { ...init, headers, cache: "no-store" });
   } catch (error) {
     if (init.signal?.aborted) throw error;
     throw new ApiError(0, { detail: "Cannot reach the node" });

@@ -9,7 +9,7 @@
 // 4. A reader that stops broadcasts `bye`. If it crashes, the others time out and take over.
 
 import type { ServerEvent } from "../../client/watches/sse.ts";
-import { events, storedToken, waitUntilVisible } from "./client.ts";
+import { events, storedToken, toNodeUrl, waitUntilVisible } from "./client.ts";
 
 /** Maximum wait for the reader to reply to `ask`. */
 const REPLY_TIMEOUT_MS = 150;
@@ -33,8 +33,8 @@ export async function* sharedEvents(
   whole: () => ServerEvent | undefined,
 ): AsyncGenerator<ServerEvent> {
   await waitUntilVisible(signal);
-  // The channel name includes the token, so that only tabs with the same token share data.
-  const channel = new BroadcastChannel(`pontoon ${path} ${storedToken()}`);
+  // The channel name keeps tabs with another token, or of another node, from sharing data.
+  const channel = new BroadcastChannel(`pontoon ${toNodeUrl(path)} ${storedToken()}`);
   const own = crypto.getRandomValues(new Uint32Array(2)).join();
   const stop = new AbortController();
   const end = () => stop.abort();

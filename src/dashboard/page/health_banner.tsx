@@ -9,7 +9,7 @@ import type { DashboardView } from "../view.ts";
 import type { Live } from "./live.ts";
 
 const TONE_WORDS: Readonly<Record<Tone, string>> = {
-  broken: "Broken",
+  broken: "Unavailable",
   degraded: "Degraded",
   busy: "Working",
   note: "Note",
@@ -36,7 +36,7 @@ export function HealthBanner({ live, compact }: { live: Live; compact: boolean }
             : "This node is unreachable."}
           {sinceMs === undefined
             ? null
-            : <span class="for">last seen {duration(sinceMs)} ago</span>}
+            : <span class="for">Last seen {duration(sinceMs)} ago.</span>}
         </p>
         {connection === "connecting" ? null : (
           <p class="doing">
@@ -56,7 +56,7 @@ export function HealthBanner({ live, compact }: { live: Live; compact: boolean }
       </p>
       <p class="sentence">
         {sentence}
-        {forMs === undefined ? null : <span class="for">for {duration(forMs)}</span>}
+        {forMs === undefined ? null : <span class="for">For {duration(forMs)}.</span>}
       </p>
       <p class="doing">{doing}</p>
       {more.length === 0 || compact ? null : (

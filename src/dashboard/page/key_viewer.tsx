@@ -8,8 +8,13 @@ import { useEffect, useRef, useState } from "hono/jsx/dom";
 import { formatDenoKvValue } from "../../deno_kv_data/v8_value.ts";
 import type { KeyFields } from "../../client/encoding/key.ts";
 import type { TxnResult } from "../../client/txn.ts";
-import { bytes as bytesText, duration, number } from "../format.ts";
+import { bytes as bytesText, counted, duration, number } from "../format.ts";
 import { ApiError, call, callJson, errorText } from "./client.ts";
+import {
+  type CollectionTable,
+  parseCollectionType,
+  tabulateCollection,
+} from "./collection_table.ts";
 import type { KeyChange } from "./key_list.ts";
 import { Fact } from "./partition_map.tsx";
 import {
@@ -19,6 +24,7 @@ import {
   keyLabel,
   type KeyRecord,
   keyTarget,
+  nameType,
   parseEtagRevision,
   prettyJson,
   sameKey,
@@ -27,7 +33,7 @@ import {
 } from "./values.ts";
 
 const TYPES: readonly string[] = ["text/plain; charset=utf-8", "application/json"];
-/** Number of items displayed for a large collection. */
+/** Maximum number of a collection's items that are displayed. */
 const ITEMS_SHOWN = 1000;
 /** Maximum attempts to read the value and its metadata at the same revision. */
 const READS_MAX = 4;
@@ -40,6 +46,8 @@ interface Shown {
   readonly seenMs: number;
   /** Whether only the first items of a large collection were loaded. */
   readonly isPart?: boolean;
+  /** The items of a Redis collection. */
+  readonly table?: CollectionTable;
 }
 
 /** Reads a key's metadata and bytes. Returns undefined if the key does not exist. */
@@ -51,9 +59,16 @@ async function readKey(name: KeyFields): Promise<Shown | undefined> {
       // Fetch the raw bytes, because parsing JSON can alter a value.
       const raw = await call(keyTarget(name, { raw: "" }));
       const bytes = new Uint8Array(await raw.arrayBuffer());
-      if (parseEtagRevision(raw.headers.get("etag")) !== record.revision) continue;
+      // Some proxies remove the tag of a response that they compress.
+      const revision = parseEtagRevision(raw.headers.get("etag")) ??
+        (await callJson<KeyRecord>(keyTarget(name))).revision;
+      if (revision !== record.revision) continue;
       const text = textOrUndefined(bytes);
-      return { record, bytes, text, form: detectFormat(record.contentType, text), seenMs };
+      const form = detectFormat(record.contentType, text);
+      const table = form === "json"
+        ? tabulateCollection(record.contentType, parseJson(text!))
+        : undefined;
+      return { record, bytes, text, form, table, seenMs };
     }
   } catch (error) {
     if (error instanceof ApiError && error.status === 404) return undefined;
@@ -63,12 +78,21 @@ async function readKey(name: KeyFields): Promise<Shown | undefined> {
   throw new Error("The key changes too quickly to be shown");
 }
 
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
 async function readItems(name: KeyFields): Promise<Shown> {
   const target = keyTarget(name, { limit: String(ITEMS_SHOWN) });
   const record = await callJson<KeyRecord & { readonly value: unknown }>(target);
   const text = JSON.stringify(record.value);
   const bytes = new TextEncoder().encode(text);
-  return { record, bytes, text, form: "json", seenMs: Date.now(), isPart: true };
+  const table = tabulateCollection(record.contentType, record.value);
+  return { record, bytes, text, form: "json", table, seenMs: Date.now(), isPart: true };
 }
 
 function editable({ form, text }: Shown): string {
@@ -237,7 +261,12 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
             name="Size"
             value={shown.isPart ? "too large to show in full" : bytesText(shown.bytes.length)}
           />
-          <Fact name="Type" value={shown.record.contentType} />
+          <Fact
+            name="Type"
+            value={parseCollectionType(shown.record.contentType) === undefined
+              ? shown.record.contentType
+              : nameType(shown.record.contentType)}
+          />
           <Fact name="TTL" value={leftMs === undefined ? "none" : duration(leftMs)} />
         </dl>
       )}
@@ -352,6 +381,9 @@ function Value({ shown }: { shown: Shown | undefined }) {
   if (shown === undefined) return <p class="empty">Reading…</p>;
   const { form, bytes, text } = shown;
   if (bytes.length === 0) return <p class="empty">The value is empty.</p>;
+  if (shown.table !== undefined) {
+    return <Items table={shown.table} isPart={shown.isPart === true} />;
+  }
   const denoKv = formatDenoKvValue(shown.record.contentType, bytes);
   if (denoKv !== undefined) return <pre class="value text">{denoKv}</pre>;
   if (form === "bytes") {
@@ -368,6 +400,33 @@ function Value({ shown }: { shown: Shown | undefined }) {
     <div>
       {shown.isPart ? <p class="dim">The first {number(ITEMS_SHOWN)} items.</p> : null}
       <pre class={`value ${form}`}>{form === "json" ? prettyJson(text!) : text}</pre>
+    </div>
+  );
+}
+
+function Items({ table: { headings, rows }, isPart }: { table: CollectionTable; isPart: boolean }) {
+  const shown = rows.slice(0, ITEMS_SHOWN);
+  return (
+    <div>
+      <p class="dim">
+        {isPart || shown.length < rows.length
+          ? `The first ${counted(shown.length, "item")}${
+            isPart ? "" : ` of ${number(rows.length)}`
+          }.`
+          : counted(rows.length, "item")}
+      </p>
+      <div class="value items">
+        <table>
+          <thead>
+            <tr>{headings.map((heading) => <th key={heading} scope="col">{heading}</th>)}</tr>
+          </thead>
+          <tbody>
+            {shown.map((cells, row) => (
+              <tr key={row}>{cells.map((cell, column) => <td key={column}>{cell}</td>)}</tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
     </div>
   );
 }

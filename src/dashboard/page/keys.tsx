@@ -5,20 +5,19 @@
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import type { KeyFields } from "../../client/encoding/key.ts";
-import { counted, duration, number } from "../format.ts";
+import { bytes, counted, duration, number } from "../format.ts";
 import { FRESH_MS, type KeyChange, KeyList } from "./key_list.ts";
 import { formatKeysLocation, type KeysLocation, parseKeysLocation } from "./keys_url.ts";
+import { type KeySize, KeySizes } from "./key_sizes.ts";
+import { orDash } from "./node_table.tsx";
 import { KeyViewer } from "./key_viewer.tsx";
 import { Section } from "./ui.tsx";
-import { keyLabel, sameKey } from "./values.ts";
+import { keyLabel, nameType, sameKey } from "./values.ts";
 
 const TYPING_PAUSE_MS = 200;
 
-function shortType(contentType: string): string {
-  const name = contentType.split(";")[0];
-  return { "application/json": "json", "text/plain": "text", "application/octet-stream": "bytes" }[
-    name
-  ] ?? name;
+function formatSize(size: KeySize | undefined): string {
+  return size === "large" ? size : orDash(size, bytes);
 }
 
 export function Keys() {
@@ -34,6 +33,8 @@ export function Keys() {
     list.current = new KeyList(again, (next) => change.current = next);
   }
   const keys = list.current;
+  const [sizes] = useState(() => new KeySizes(() => redraw((count: number) => count + 1)));
+  useEffect(() => void sizes.update(keys.keys));
   const go = (part: Partial<KeysLocation>) => setPlace((now) => ({ ...now, ...part }));
   const setSelected = (name: KeyFields | undefined) => go({ name });
   const select = ({ key, key64 }: KeyFields) => {
@@ -114,6 +115,13 @@ export function Keys() {
             </span>
           </div>
           {keys.error === "" ? null : <p class="failure" role="alert">{keys.error}</p>}
+          <div class="columns">
+            <span>Key</span>
+            <span>Type</span>
+            <span class="num">Size</span>
+            <span class="num">TTL</span>
+            <span class="num">Revision</span>
+          </div>
           <ul onKeyDown={walkList}>
             {keys.keys.map((record) => {
               const { ttlMs, seenMs } = record;
@@ -127,11 +135,14 @@ export function Keys() {
                     onClick={() => select(record)}
                   >
                     <span class="key">{keyLabel(record)}</span>
+                    <span class="type" title={record.contentType}>
+                      {nameType(record.contentType)}
+                    </span>
+                    <span class="size num">{formatSize(sizes.get(record))}</span>
                     {ttlMs === undefined
-                      ? null
-                      : <span class="ttl">{duration(seenMs + ttlMs - nowMs)}</span>}
-                    <span class="type">{shortType(record.contentType)}</span>
-                    <span class="revision">{record.revision}</span>
+                      ? <span class="num">–</span>
+                      : <span class="ttl num">{duration(seenMs + ttlMs - nowMs)}</span>}
+                    <span class="revision num">{record.revision}</span>
                   </button>
                 </li>
               );

@@ -25,6 +25,7 @@ const CLOCK_ERROR_BAD_MS = 1_000;
 
 function stateOf(member: MemberRow, { tolerance }: DashboardView): NodeState {
   const { status, statusForMs, reachable, isSelf, state, diskLow, memoryFull } = member;
+  if (tolerance?.dead?.includes(member.name)) return { tone: "bad", words: "dead" };
   if (!isSelf && (status !== "alive" || !reachable)) {
     const since = status === "alive" || statusForMs === undefined
       ? ""
@@ -39,7 +40,7 @@ function stateOf(member: MemberRow, { tolerance }: DashboardView): NodeState {
   if (state === "draining") return { tone: "change", words: "draining" };
   if (state === "leaving") return { tone: "change", words: "leaving" };
   if (state === "drained") return { tone: "plain", words: "drained" };
-  return { tone: "good", words: "alive" };
+  return { tone: "good", words: "active" };
 }
 
 function clockText({ clockErrorMs }: MemberRow): string {
@@ -52,7 +53,10 @@ function clockText({ clockErrorMs }: MemberRow): string {
 const COLUMNS: readonly Column<MemberRow>[] = [
   { name: "Leads", text: ({ leads }) => String(leads) },
   { name: "Replicas", text: ({ replicas }) => String(replicas) },
-  { name: "Lag", text: (one) => orDash(one.lag, short) },
+  {
+    name: "Lag",
+    text: ({ lag, isLagMinimum }) => `${isLagMinimum ? "≥ " : ""}${orDash(lag, short)}`,
+  },
   { name: "Requests/s", text: (member) => orDash(member.requestsPerSecond, short) },
   {
     name: "Memory",

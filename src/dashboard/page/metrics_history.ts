@@ -2,6 +2,7 @@
 // counters and histograms.
 
 import { DURATION_BOUNDS_SECONDS } from "../../base/histogram.ts";
+import type { ResponseCounts } from "../../base/response_counts.ts";
 import type { DashboardView, OperationStatsRow, WorkName } from "../view.ts";
 
 /** The chart series. `other` combines several operation types. */
@@ -23,6 +24,7 @@ const SAMPLE_GAP_MS = 950;
 
 /** Statistics of one series over the window that ends at the sample. */
 interface LineSample {
+  /** Rate of the operations, without the requests that got 503 or 504. */
   readonly perSecond: number;
   /** Median latency. Omitted if there were no operations. */
   readonly p50Ms?: number;
@@ -32,6 +34,9 @@ interface LineSample {
 export interface Sample {
   readonly atMs: number;
   readonly lines: Readonly<Record<Series, LineSample>>;
+  /** Rates of the requests that got 503 and 504. */
+  readonly rejectedPerSecond: number;
+  readonly unknownPerSecond: number;
 }
 
 /** The counters of all members at one time. */
@@ -84,6 +89,7 @@ export class MetricsHistory {
 
 function sampleBetween(from: CounterSnapshot, to: CounterSnapshot): Sample {
   const seconds = (to.atMs - from.atMs) / 1000;
+  let [rejectedCount, unknownCount] = [0, 0];
   const lines = Object.fromEntries(
     Object.entries(WORKS_OF).map(([line, works]) => {
       let count = 0;
@@ -95,7 +101,12 @@ function sampleBetween(from: CounterSnapshot, to: CounterSnapshot): Sample {
         for (const work of works) {
           // A restarted node counts from zero.
           const restarted = now[work].count < before[work].count;
-          count += now[work].count - (restarted ? 0 : before[work].count);
+          const [earlier, later] = [before[work], now[work]].map(countResponses);
+          const measureGrowth = (outcome: keyof ResponseCounts) =>
+            Math.max(0, later[outcome] - (restarted ? 0 : earlier[outcome]));
+          count += measureGrowth("served");
+          rejectedCount += measureGrowth("rejected");
+          unknownCount += measureGrowth("unknown");
           now[work].counts.forEach((value, i) => {
             counts[i] += value - (restarted ? 0 : before[work].counts[i]);
           });
@@ -108,5 +119,14 @@ function sampleBetween(from: CounterSnapshot, to: CounterSnapshot): Sample {
       }];
     }),
   );
-  return { atMs: to.atMs, lines: lines as Record<Series, LineSample> };
+  return {
+    atMs: to.atMs,
+    lines: lines as Record<Series, LineSample>,
+    rejectedPerSecond: rejectedCount / seconds,
+    unknownPerSecond: unknownCount / seconds,
+  };
+}
+
+function countResponses({ count, responses }: OperationStatsRow): ResponseCounts {
+  return responses ?? { served: count, rejected: 0, unknown: 0 };
 }

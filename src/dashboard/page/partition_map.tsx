@@ -34,6 +34,8 @@ function Legend({ view }: { view: DashboardView }) {
     voter: "follower",
     learner: "learner",
     behind: "lagging",
+    "no-leader": "no leader",
+    candidate: "candidate",
     adding: "being added",
     removing: "being removed",
     silent: "node unreachable",
@@ -88,6 +90,8 @@ function cellText(kind: CellKind, { behind, unapplied }: ReplicaCell): string {
   if (kind === "removing") return "leaving";
   if (kind === "learner") return "learner";
   if (kind === "broken") return "damaged";
+  if (kind === "no-leader") return "no leader";
+  if (kind === "candidate") return "candidate";
   if (kind === "behind") return `−${short(Math.max(behind ?? 0, unapplied ?? 0))}`;
   return "";
 }

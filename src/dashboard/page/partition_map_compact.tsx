@@ -29,6 +29,8 @@ const COLOURS: Readonly<Record<CellKind, string>> = {
   adding: "adding",
   removing: "removing",
   behind: "behind",
+  "no-leader": "faint",
+  candidate: "warm",
   broken: "broken",
   silent: "silent",
 };

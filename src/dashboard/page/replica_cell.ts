@@ -15,6 +15,8 @@ export type CellKind =
   | "adding"
   | "removing"
   | "behind"
+  | "no-leader"
+  | "candidate"
   | "broken"
   | "silent";
 
@@ -22,6 +24,7 @@ export function cellKind(member: MemberRow, cell: ReplicaCell): CellKind {
   if (cell.trouble !== undefined) return "broken";
   if (isUnreachable(member)) return "silent";
   if (cell.change === "adding") return "adding";
+  if (cell.election !== undefined) return cell.election;
   if (cell.role === "leader") return "leader";
   if (cell.change === "removing") return "removing";
   return Math.max(cell.behind ?? 0, cell.unapplied ?? 0) >= LAG_SHOWN
@@ -32,16 +35,17 @@ export function cellKind(member: MemberRow, cell: ReplicaCell): CellKind {
 }
 
 export function describeCell(member: MemberRow, row: PartitionRow, cell: ReplicaCell): string {
-  const parts = [
-    cell.role === "leader" ? "leader" : cell.role === "learner" ? "learner" : "follower",
-  ];
+  const role = cell.role === "voter" ? "follower" : cell.role;
+  const parts: string[] = [cell.election === "candidate" ? "candidate" : role];
+  if (cell.election !== undefined) parts.push("no leader");
   if (cell.change === "adding") parts.push("being added");
   if (cell.change === "removing") parts.push("being removed");
   if (cell.trouble !== undefined) parts.push(cell.trouble);
   if (isUnreachable(member)) parts.push("node unreachable");
   else {
     if (cell.behind !== undefined && cell.role !== "leader") {
-      parts.push(cell.behind === 0 ? "up to date" : `${number(cell.behind)} entries behind`);
+      const lag = `${number(cell.behind)} entries behind`;
+      parts.push(cell.isBehindMinimum ? `at least ${lag}` : cell.behind === 0 ? "up to date" : lag);
     }
     if (cell.unapplied !== undefined && cell.unapplied > 0) {
       parts.push(`${number(cell.unapplied)} committed, not yet applied`);

@@ -172,7 +172,7 @@ export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) 
         )}
         {orphans.length === 0 ? null : (
           <p class="under bad">
-            {number(slotCount(orphans))} slots have no leader: requests for their keys wait.
+            {number(slotCount(orphans))} slots have no leader: requests for their keys fail.
           </p>
         )}
       </div>

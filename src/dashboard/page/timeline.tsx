@@ -6,16 +6,10 @@
 import { useState } from "hono/jsx/dom";
 import { describeEvent } from "../event_text.ts";
 import type { DashboardView } from "../view.ts";
-import { duration } from "../format.ts";
+import { clockTime, duration } from "../format.ts";
 import { Section } from "./ui.tsx";
 
 const SHOWN = 14;
-
-function clockTime(atMs: number): string {
-  const date = new Date(atMs);
-  return [date.getHours(), date.getMinutes(), date.getSeconds()]
-    .map((part) => String(part).padStart(2, "0")).join(":");
-}
 
 export function Timeline({ view }: { view: DashboardView }) {
   const [all, setAll] = useState(false);

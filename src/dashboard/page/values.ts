@@ -6,6 +6,7 @@ import { parseDenoKvKey } from "../../deno_kv_data/key_parts.ts";
 import { formatValue } from "../../deno_kv_data/v8_value.ts";
 import { base64UrlOfLatin1, bytesOfLatin1 } from "../../client/encoding/base64.ts";
 import { type KeyFields, latin1OfMembers } from "../../client/encoding/key.ts";
+import { parseCollectionType } from "./collection_table.ts";
 
 /** A record without its value, as returned by a `keysOnly` scan. */
 export interface KeyRecord extends KeyFields {
@@ -22,6 +23,11 @@ const INDENTED_MAX = 50;
 /** Maximum number of bytes in a hex dump. */
 export const HEX_SHOWN_BYTES = 4096;
 const HEX_ROW = 16;
+const TYPE_NAMES: ReadonlyMap<string, string> = new Map([
+  ["application/json", "json"],
+  ["text/plain", "text"],
+  ["application/octet-stream", "bytes"],
+]);
 
 export function sameKey(a: KeyFields, b: KeyFields): boolean {
   return a.key === b.key && a.key64 === b.key64;
@@ -37,9 +43,9 @@ export function keyTarget(name: KeyFields, parameters: Record<string, string> = 
   return `/key?${query.toString().replace(/=(?=&|$)/g, "")}`;
 }
 
-/** Parses the revision from an ETag, ignoring its representation and cluster ID suffixes. */
+/** Parses the revision from an ETag, ignoring its suffixes and whatever a proxy has added. */
 export function parseEtagRevision(tag: string | null): number | undefined {
-  const digits = tag === null ? null : /^"(\d+)[".]/.exec(tag);
+  const digits = tag === null ? null : /^(?:W\/)?"(\d+)[".-]/.exec(tag);
   return digits === null ? undefined : Number(digits[1]);
 }
 
@@ -50,6 +56,14 @@ export function keyLabel(name: KeyFields): string {
     parseDenoKvKey(bytesOfLatin1(latin1OfMembers(name)));
   if (denoKv) return `${denoKv.database} ${formatValue(denoKv.parts)}`;
   return key ?? `base64url:${key64}`;
+}
+
+/** Returns the usual name of a content type: "json", "text", "sorted set". */
+export function nameType(contentType: string): string {
+  const collection = parseCollectionType(contentType);
+  if (collection !== undefined) return collection === "zset" ? "sorted set" : collection;
+  const [name] = contentType.split(";");
+  return TYPE_NAMES.get(name) ?? name;
 }
 
 /** Chooses the display format of a value. `text` is undefined if the bytes are not UTF-8. */

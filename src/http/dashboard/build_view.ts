@@ -5,9 +5,9 @@ import { type CacheRule, toCacheRuleViews } from "../../base/cache_rules.ts";
 import { isReplaced } from "../../base/roles.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { findIdleMembers, findSoleLeader } from "../../base/load_view.ts";
+import { compareNames } from "../../base/names.ts";
 import type {
   DashboardView,
-  EventRow,
   MemberRow,
   MoveRow,
   PartitionRow,
@@ -18,6 +18,7 @@ import type { Readiness } from "../../node/report/readiness.ts";
 import { REPORT_AGE_MS_MAX } from "../../node/report/report_collector.ts";
 import type { NodeStats } from "../../node/metrics.ts";
 import type { ClusterView, MoveView, OverviewSource } from "../../node/service.ts";
+import { listEventRows } from "./event_rows.ts";
 
 /** Minimum number of clocks for estimating skew. If only two differ, either could be wrong. */
 const CLOCKS_MIN = 3;
@@ -45,8 +46,9 @@ type PartitionReports = ReadonlyMap<NodeId, ReplicaReport>;
 export function composeView(parts: ViewInputs): DashboardView {
   const { cluster, nowMs } = parts;
   const fresh = new Map<NodeId, Report>();
+  const lost = new Set(cluster.members.flatMap(({ nodeId, reachable }) => reachable ? [] : nodeId));
   for (const [nodeId, known] of parts.reports) {
-    if (known.ageMs <= REPORT_AGE_MS_MAX) fresh.set(nodeId, known);
+    if (known.ageMs <= REPORT_AGE_MS_MAX && !lost.has(nodeId)) fresh.set(nodeId, known);
   }
   // Replaced machines would fill the page, and keep the cluster from ever looking healthy.
   const meta = cluster.partitions.find(({ partition }) => partition === META_PARTITION);
@@ -58,13 +60,16 @@ export function composeView(parts: ViewInputs): DashboardView {
     Number(a.role !== undefined) - Number(b.role !== undefined) || compareNames(a.name, b.name)
   );
   const names = new Map(cluster.members.map(({ nodeId, name }) => [nodeId, name]));
+  for (const { nodeId, name } of parts.happenings) if (name !== undefined) names.set(nodeId, name);
   const nameOf = (nodeId: NodeId) => names.get(nodeId) ?? nodeId.slice(0, 8);
   const indexOf = new Map(ordered.map(({ nodeId }, index) => [nodeId, index]));
   const partitions = partitionRows(cluster, fresh, indexOf);
   const leads = new Array<number>(ordered.length).fill(0);
   const lags = new Map<number, number>();
+  const minimumLags = new Set<number>();
   for (const { partition, leader, replicas } of partitions) {
-    for (const { member, behind } of replicas) {
+    for (const { member, behind, isBehindMinimum } of replicas) {
+      if (behind === undefined || isBehindMinimum) minimumLags.add(member);
       if (behind !== undefined) lags.set(member, (lags.get(member) ?? 0) + behind);
     }
     if (partition !== META_PARTITION && leader !== undefined) leads[leader]++;
@@ -83,6 +88,7 @@ export function composeView(parts: ViewInputs): DashboardView {
       ...memberRow(member, cluster.nodeId, fresh.get(member.nodeId), clocks, distances),
       leads: leads[index],
       lag: lags.get(index),
+      ...(lags.has(index) && minimumLags.has(index) ? { isLagMinimum: true } : {}),
     })),
     ...(parts.tolerance === undefined ? {} : { tolerance: parts.tolerance }),
     idleMembers: findIdleMembers(cluster),
@@ -93,25 +99,8 @@ export function composeView(parts: ViewInputs): DashboardView {
       .filter(({ partition }) => partition !== META_PARTITION)
       .map((move) => moveRow(move, fresh, nameOf)),
     ...(cluster.plan === undefined ? {} : { plan: cluster.plan }),
-    happenings: parts.happenings.map((event): EventRow => ({
-      atMs: event.atMs,
-      kind: event.kind,
-      member: nameOf(event.nodeId),
-      count: event.count,
-      partitions: event.partitions,
-      term: event.term,
-      durationMs: event.durationMs,
-      to: event.to?.map(nameOf),
-      from: event.from?.map(nameOf),
-    })),
+    happenings: listEventRows(parts.happenings, cluster.routing.length, nameOf),
   };
-}
-
-/** Compares names in natural order, so that n2 sorts before n10. */
-function compareNames(a: string, b: string): number {
-  const [left, right] = [a, b].map((name) => /^(.*?)(\d*)$/.exec(name)!);
-  if (left[1] !== right[1]) return left[1] < right[1] ? -1 : 1;
-  return Number(left[2]) - Number(right[2]);
 }
 
 function memberRow(
@@ -129,7 +118,9 @@ function memberRow(
     isSelf,
     status: isSelf ? "alive" : gossip ?? "alive",
     statusForMs: isSelf ? undefined : gossipForMs,
-    requestsPerSecond: report?.requestsPerSecond ?? load?.requestsPerSecond,
+    // Gossip keeps the last rate of a member that has stopped.
+    requestsPerSecond: report?.requestsPerSecond ??
+      (member.reachable ? load?.requestsPerSecond : undefined),
     logBytes: report?.logBytes ?? (load?.logBytes || undefined),
     diskFreeBytes: report?.diskFreeBytes ?? (load?.diskFreeBytes || undefined),
     diskLow: report?.diskLow,
@@ -243,6 +234,7 @@ function partitionRow(
   const { leader, term } = findLeader(routing.leader, own.term, reported);
   const leading = leader === undefined ? undefined : reported.get(leader);
   const behind = leading?.role === "leader" ? leading.behind : undefined;
+  const behindMin = behind && leading?.behindMin;
   const { readers = [] } = routing;
   const nodes = new Set([...routing.replicas, ...readers, ...move?.adding ?? []]);
   const replicas = [...nodes].flatMap((nodeId): ReplicaCell[] => {
@@ -256,7 +248,11 @@ function partitionRow(
       member,
       role: nodeId === leader ? "leader" : isLearner ? "learner" : "voter",
       change: isAdding ? "adding" : move?.removing.includes(nodeId) ? "removing" : undefined,
-      behind: behind === undefined ? undefined : behind[nodeId] ?? 0,
+      behind: behind === undefined ? undefined : behindMin?.[nodeId] ?? behind[nodeId] ?? 0,
+      ...(behindMin?.[nodeId] === undefined ? {} : { isBehindMinimum: true }),
+      ...(replica?.leaderlessMs === undefined
+        ? {}
+        : { election: replica.isCandidate ? "candidate" : "no-leader" }),
       unapplied: replica?.unapplied,
       trouble: replica?.trouble,
       ...(replica?.load === undefined ? {} : { load: replica.load }),

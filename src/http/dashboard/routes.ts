@@ -15,10 +15,16 @@ export function wantsPage(request: Request): boolean {
   return /\btext\/html\b/.test(request.headers.get("accept") ?? "");
 }
 
+interface Page {
+  readonly html: string;
+  readonly headers: Record<string, string>;
+}
+
 export class DashboardRoutes {
   readonly #options: RouteDeps;
   readonly #feed: DashboardFeed;
-  #page: Promise<{ readonly html: string; readonly headers: Record<string, string> }> | undefined;
+  /** The page, by whether it is served at an alias of `/`. */
+  readonly #pages = new Map<boolean, Promise<Page>>();
 
   constructor(options: RouteDeps) {
     this.#options = options;
@@ -27,16 +33,19 @@ export class DashboardRoutes {
 
   /** Serves the page. Its script and style are loaded on the first request. */
   async page(request: Request): Promise<Response> {
-    const { html, headers } = await (this.#page ??= this.#build());
-    if (request.headers.get("if-none-match") === headers.etag) {
+    const isAlias = splitUrl(request.url).path !== "/";
+    if (!this.#pages.has(isAlias)) this.#pages.set(isAlias, this.#build(isAlias));
+    const { html, headers } = await this.#pages.get(isAlias)!;
+    // A proxy that compresses the page puts `W/` before its tag, or a suffix behind it.
+    if (request.headers.get("if-none-match")?.includes(headers.etag.slice(0, -1))) {
       return new Response(null, { status: 304, headers });
     }
     return new Response(html, { headers });
   }
 
-  async #build(): Promise<{ html: string; headers: Record<string, string> }> {
+  async #build(isAlias: boolean): Promise<Page> {
     const { pageHtml, PAGE_SCRIPT, PAGE_STYLE } = await import("../../dashboard/html.ts");
-    const html = pageHtml();
+    const html = pageHtml(isAlias);
     const hash = (text: string) => this.#options.digest.sha256(utf8Bytes(text)).toBase64();
     return {
       html,

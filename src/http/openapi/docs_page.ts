@@ -213,7 +213,7 @@ export function docsPage({ info, paths = {}, components }: ApiDocument): string 
     `<meta name="viewport" content="width=device-width, initial-scale=1">` +
     `<title>${escape(info.title)} API</title><style>${STYLE}</style></head><body>` +
     `<h1>${escape(info.title)} API</h1><p>${escape(info.description ?? "")} ` +
-    `OpenAPI document: <a href="/openapi.json">/openapi.json</a>.</p><nav>${links.join("")}</nav>` +
+    `OpenAPI document: <a href="openapi.json">/openapi.json</a>.</p><nav>${links.join("")}</nav>` +
     operations.map(({ method, path, operation }) => operationSection(method, path, operation))
       .join("") +
     `<h1>Schemas</h1>${schemas.join("")}</body></html>`;

@@ -46,7 +46,7 @@ Deno.test({
         assertMatch(meaning, /Requests pause briefly; no data is lost/);
         return await confirmed(page) ? to : undefined;
       });
-      await page.waitForSelector(`.timeline >> text=${successor} was elected leader`);
+      await page.waitForSelector(`.timeline >> text=${successor} now leads`);
       const drained = cluster.nodes[3].name;
       await until("the drain is accepted", TIMEOUT_MS, async () => {
         await page.click(`.members button.link >> text=${drained}`);

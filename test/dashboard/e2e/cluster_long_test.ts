@@ -1,6 +1,6 @@
 // Browser test of the dashboard on a real cluster while a leader is killed and restarted.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
@@ -55,7 +55,7 @@ Deno.test({
       });
       await page.waitForSelector(".health >> text=No other node can take its replicas");
       const health = await page.locator(".health.degraded").innerText();
-      assertStringIncludes(health, `${victim.name} is unreachable.`);
+      assertMatch(health, RegExp(`${victim.name} (is|has been) unreachable`));
       const row = page.locator(".members tbody tr", { hasText: victim.name });
       assertStringIncludes(await row.innerText(), "unreachable");
       cluster.spawn(victim);

@@ -206,3 +206,51 @@ Deno.test({
     assertEquals((await kv.getMany(keys)).map(({ value }) => value), [null, { by: "editor" }]);
   },
 });
+
+/** Serves the node under `prefix`, and changes entity tags as a compressing proxy does. */
+function startProxy(prefix: string, changeTag: (headers: Headers) => void) {
+  return Deno.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    onListen() {},
+    onError: () => new Response(null, { status: 502 }),
+  }, async ({ url, method, headers }) => {
+    const { pathname, search } = new URL(url);
+    if (!pathname.startsWith(prefix)) return new Response(null, { status: 404 });
+    const path = pathname.slice(prefix.length) || "/";
+    const received = await fetch(`http://${http}${path}${search}`, { method, headers });
+    const response = new Response(received.body, received);
+    if (response.headers.has("etag")) changeTag(response.headers);
+    return response;
+  });
+}
+
+Deno.test({
+  name: "the key browser shows sizes and a collection's table, also behind a proxy",
+  ...browserTest,
+  async fn() {
+    const scores = '[["<b>ann</b>",1.5],["bob",2]]';
+    await put(http, "table/scores", scores, "application/x-redis-zset+json");
+    await put(http, "table/compressed", "long ".repeat(5000), "text/plain");
+    const weaken = (headers) => headers.set("etag", `W/${headers.get("etag")}`);
+    const remove = (headers) => headers.delete("etag");
+    const places = [
+      ["", "/dashboard/", weaken],
+      ["/store/v1", "/dashboard", weaken],
+      ["/store/v1", "", remove],
+      ["/dashboard", "/", weaken],
+    ];
+    for (const [prefix, path, changeTag] of places) {
+      const proxy = startProxy(prefix, changeTag);
+      const url = `http://127.0.0.1:${proxy.addr.port}${prefix}`;
+      await withPage(`${url}${path}#keys?prefix=table/`, async (page) => {
+        await row(page, "sorted set").locator(".size", { hasText: `${scores.length}` }).click();
+        await row(page, "compressed").locator(".size", { hasText: "25.0" }).waitFor();
+        await page.waitForSelector(".items");
+        const cells = await page.locator(".items th, .items td").allInnerTexts();
+        assertEquals(cells, ["Member", "Score", "<b>ann</b>", "1.5", "bob", "2"]);
+        assertEquals(await page.getAttribute("text=API", "href"), `${url}/docs`);
+      }).finally(() => void proxy.shutdown());
+    }
+  },
+});

@@ -5,6 +5,7 @@ import { assertRows, defined } from "../unit_fixtures.ts";
 
 const MEMBERS = ["a", "b", "c"].map((nodeId, i) => ({ nodeId, name: `n${i + 1}` }));
 const ROUTING = { partition: 1, slots: [], replicas: ["c", "b", "a"], leader: "a" };
+const REACHABLE = MEMBERS.map((member) => ({ ...member, reachable: true }));
 const MOVE = { partition: 1, adding: ["b"], removing: ["c"] };
 
 const replica = (more) => ({ partition: 1, role: "voter", term: 2, commitIndex: 10, ...more });
@@ -17,7 +18,7 @@ const hosting = (replicas) =>
 function compose({ cluster, reports = {}, links = [], ageMs = 0, ...rest } = {}) {
   return defined(composeView({
     cluster: {
-      ...{ nodeId: "a", members: MEMBERS, partitions: [], routing: [ROUTING], moves: [] },
+      ...{ nodeId: "a", members: REACHABLE, partitions: [], routing: [ROUTING], moves: [] },
       ...cluster,
     },
     figures: { links },
@@ -136,9 +137,10 @@ Deno.test("a new replica is empty if it lacks the whole log and gets no snapshot
 });
 
 Deno.test("events name members, and former members by the start of their ID", () =>
-  assertRows((event) => compose({ happenings: [event] }).happenings[0], [
+  assertRows((event) => compose({ happenings: [{ ...event, partitions: [] }] }).happenings[0], [
     [{ nodeId: "a", to: ["b"], from: ["0123456789"] }, {
       member: "n1",
+      partitions: [],
       to: ["n2"],
       from: ["01234567"],
     }],

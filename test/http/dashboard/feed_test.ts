@@ -34,7 +34,7 @@ Deno.test("a delta has the changed partitions and new events, unless the rows di
   };
   view.routing[1].preferredZone = "x";
   assertEquals(await next(), [false, [PARTITION + 1], undefined]);
-  node.reportCollector.happenings = () => [{ nodeId: "a" }];
+  node.reportCollector.happenings = () => [{ nodeId: "a", partitions: [] }];
   assertEquals(await next(), [false, [], 1]);
   view.routing.pop();
   assertEquals(await next(), [true, [PARTITION], 1]);

@@ -20,7 +20,10 @@ Deno.test("a long transaction is rejected with the path of its first fault", () 
     return [(await parseLongTxn(body, steps)).then.length, steps.rests];
   }, [
     [{ then: gets(TXN_REQUEST_OPERATIONS_MAX) }, [TXN_REQUEST_OPERATIONS_MAX, 0]],
-    [{ then: gets(TXN_REQUEST_OPERATIONS_MAX + 1) }, rejected("invalid-body", "then: An array")],
+    [
+      { then: gets(TXN_REQUEST_OPERATIONS_MAX + 1) },
+      rejected("invalid-body", "then: A transaction may have 1,000"),
+    ],
     [{ else: [...gets(1), { op: "get", key: 7 }] }, rejected("invalid-body", "else.1.key: ")],
     [{ then: gets(1), if: 7 }, rejected("invalid-body", "if: ")],
   ]));

@@ -16,6 +16,7 @@ export const RELEASES = [
   "e241b58c",
   "904f76e9",
   "059d2d42",
+  "aa71d6fe",
 ];
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */

@@ -64,6 +64,9 @@ jobs:
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
       - run: bash .ci/run ${{ matrix.task }}
+        env:
+          # Try every mutant, not only this version's sample.
+          PONTOON_TEST_ROTATE: 0
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -10,12 +10,8 @@ import { selectTurn } from "./rotation.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const TIMEOUT_MS = 300_000;
-/**
- * Output of a test that failed on an assertion, an out-of-range read, a rejected request or a
- * simulated deadline, and not because it could not run.
- */
-const KILL =
-  / FAILED \([^]*(?:AssertionError|Property failed|RangeError|PontoonError|ServerError|OverBudget|not within)/;
+/** The report of a test that has run and failed. A file that cannot be loaded has none. */
+const KILL = / \.\.\. FAILED \(/;
 const OWN = MUTANTS.filter(hasOwnTest);
 const TURN_SIZE = 20;
 

@@ -1,5 +1,6 @@
 // Measures ordinary traffic with an open loop: requests arrive on a schedule, whether or not earlier
 // requests have finished. A closed loop slows down with the cluster, and so hides a growing queue.
+// One row has a closed loop nevertheless, because only that shows what a linger gains.
 
 import { quantile } from "../../../scripts/bench/support/measure.ts";
 import { sleep, withSdkCluster } from "../drivers/sdk_cluster.ts";
@@ -10,6 +11,7 @@ import type { Clients } from "./operations.ts";
 import { type Figures, type Row, TRAFFIC } from "./table.ts";
 import { type Choices, TRAFFIC_SHAPES, type TrafficShape } from "./traffic_shapes.ts";
 
+/** By default, three nodes gather their leaders, and five spread them. */
 const NODE_COUNTS = [3, 5];
 /** Number of application servers. Each has one Redis connection and one SDK client. */
 const SERVERS = 6;
@@ -31,22 +33,34 @@ async function measureShape(shape: TrafficShape, servers: readonly Clients[]): P
   ));
   const latenciesMs: number[] = [];
   let errors = 0;
-  const arrive = async (dueMs: number) => {
-    await sleep(dueMs);
+  const startMs = performance.now();
+  const serve = async (server: Clients) => {
     const sentMs = performance.now();
-    await shape.serve(servers[choices.pick(SERVERS)], choices).catch(() => errors++);
-    if (dueMs >= WARM_UP_MS) latenciesMs.push(performance.now() - sentMs);
+    await shape.serve(server, choices).catch(() => errors++);
+    if (sentMs >= startMs + WARM_UP_MS) latenciesMs.push(performance.now() - sentMs);
   };
-  const intervalMs = 1000 / shape.perSecond;
-  const length = (WARM_UP_MS + MEASURED_MS) / intervalMs;
-  await Promise.all(Array.from({ length }, (_, i) => arrive(i * intervalMs)));
+  const durationMs = WARM_UP_MS + MEASURED_MS;
+  const { load } = shape;
+  if ("tasks" in load) {
+    await Promise.all(Array.from({ length: load.tasks }, async () => {
+      while (performance.now() < startMs + durationMs) await serve(servers[0]);
+    }));
+  } else {
+    const intervalMs = 1000 / load.perSecond;
+    await Promise.all(Array.from({ length: durationMs / intervalMs }, async (_, i) => {
+      await sleep(i * intervalMs);
+      await serve(servers[choices.pick(SERVERS)]);
+    }));
+  }
   return { median: quantile(latenciesMs, 0.5), p99: quantile(latenciesMs, 0.99), errors };
 }
 
 export async function measureTraffic(): Promise<Row[]> {
-  const rows = TRAFFIC_SHAPES.map(({ name, perSecond }) => (
-    { section: TRAFFIC, name: `${name}, ${perSecond}/s`, costs: [] as Figures[] }
-  ));
+  const rows = TRAFFIC_SHAPES.map(({ name, load }) => ({
+    section: TRAFFIC,
+    name: `${name}, ${"tasks" in load ? `${load.tasks} tasks` : `${load.perSecond}/s`}`,
+    costs: [] as Figures[],
+  }));
   for (const count of NODE_COUNTS) {
     await withSdkCluster({ nodes: count, partitions: 8, redis: true }, async (context) => {
       const { network, nodes } = context.cluster;

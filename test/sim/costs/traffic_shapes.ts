@@ -13,7 +13,8 @@ export interface Choices {
 
 export interface TrafficShape {
   readonly name: string;
-  readonly perSecond: number;
+  /** The rate of an open loop, or the number of tasks of one server that each send in a loop. */
+  readonly load: { readonly perSecond: number } | { readonly tasks: number };
   /** Number of watches, in all, that stay open on keys that nobody writes. */
   readonly idleWatches?: number;
   /** Serves one request on a server, whose concurrent requests share its clients. */
@@ -37,16 +38,16 @@ const announce = (id: number): Command[] => [["SET", `price:${id}`, id], ["PUBLI
 
 export const TRAFFIC_SHAPES: readonly TrafficShape[] = [{
   name: "cache, Zipf keys",
-  perSecond: 1000,
+  load: { perSecond: 1000 },
   serve: ({ redis }, { pick, zipf }) =>
     redis([pick(5) > 0 ? ["GET", `page:${zipf()}`] : ["SET", `page:${zipf()}`, VALUE, "EX", 60]]),
 }, {
   name: "counters, Zipf keys",
-  perSecond: 1000,
+  load: { perSecond: 1000 },
   serve: ({ redis }, { zipf }) => redis([["INCR", `views:${zipf()}`], ["GET", `views:${zipf()}`]]),
 }, {
   name: "sessions",
-  perSecond: 500,
+  load: { perSecond: 500 },
   async serve({ redis }, { pick }) {
     const key = `session:${pick(200)}`;
     await redis([["GET", key]]);
@@ -54,42 +55,42 @@ export const TRAFFIC_SHAPES: readonly TrafficShape[] = [{
   },
 }, {
   name: "limiter, 50 keys",
-  perSecond: 1000,
+  load: { perSecond: 1000 },
   serve: ({ redis }, { pick }) => redis([limit(`tenant:${pick(50)}`)]),
 }, {
   name: "limiter, Zipf keys",
-  perSecond: 1000,
+  load: { perSecond: 1000 },
   serve: ({ redis }, { zipf }) => redis([limit(`user:${zipf()}`)]),
 }, {
   name: "limiter in MULTI",
-  perSecond: 500,
+  load: { perSecond: 500 },
   serve({ redis }, { zipf }) {
     const key = `address:${zipf()}`;
     return redis([["MULTI"], ["INCR", key], ["EXPIRE", key, 60], ["EXEC"]]);
   },
 }, {
   name: "SET and PUBLISH",
-  perSecond: 1000,
+  load: { perSecond: 1000 },
   serve: ({ redis }, { pick }) => redis(announce(pick(10_000))),
 }, {
   name: "50 of those at once",
-  perSecond: 10,
+  load: { perSecond: 10 },
   serve: ({ redis }, { pick }) =>
     redis(Array.from({ length: 50 }, () => announce(pick(10_000))).flat()),
 }, {
   name: "job, added and taken",
-  perSecond: 200,
+  load: { perSecond: 200 },
   async serve({ redis }) {
     await redis([["EVAL", ADD_JOB, 3, "mail:id", "mail:jobs", "mail:wait", VALUE]]);
     await redis([["EVAL", TAKE_JOB, 2, "mail:jobs", "mail:wait"]]);
   },
 }, {
   name: "HTTP heartbeats",
-  perSecond: 500,
+  load: { perSecond: 500 },
   serve: ({ http }, { pick }) => http("PUT", `/key/alive/${pick(500)}?ttl=30`, VALUE),
 }, {
   name: "SDK transfers",
-  perSecond: 200,
+  load: { perSecond: 200 },
   serve({ kv }, { pick }) {
     const keys = [`customer/${pick(1000)}`, `shop/${pick(100)}`];
     return kv.transact(async (tx) => {
@@ -100,7 +101,11 @@ export const TRAFFIC_SHAPES: readonly TrafficShape[] = [{
   },
 }, {
   name: "locks, 300 idle watches",
-  perSecond: 100,
+  load: { perSecond: 100 },
   idleWatches: 300,
   serve: async ({ kv }, { pick }) => (await kv.lock(`report-${pick(50)}`)).release(),
+}, {
+  name: "SET on one connection",
+  load: { tasks: 20 },
+  serve: ({ redis }, { pick }) => redis([["SET", `item:${pick(10_000)}`, VALUE]]),
 }];

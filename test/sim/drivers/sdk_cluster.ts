@@ -6,7 +6,7 @@ import { banAmbient } from "../world/ambient.ts";
 import { preloadNode } from "../world/preload.ts";
 import { simulatedFetch, simulatedGlobals } from "../world/runtime.ts";
 import { Incarnation } from "../world/clock.ts";
-import { IdleCluster, type IdleOptions } from "../idle_cluster.ts";
+import { createCluster, type IdleCluster, type IdleOptions } from "../idle_cluster.ts";
 import { SeededRandom } from "../world/random.ts";
 
 const PROGRAM_MS_MAX = 120_000;
@@ -37,7 +37,7 @@ export async function withSdkCluster(
   program: (context: SdkCluster) => Promise<void>,
 ): Promise<void> {
   await preloadNode();
-  const cluster = new IdleCluster(options);
+  const cluster = createCluster(options);
   const { scheduler, nodes } = cluster;
   const clients = new Incarnation(scheduler, "clients");
   const schedule = (delayMs: number, callback: () => void) => clients.schedule(delayMs, callback);

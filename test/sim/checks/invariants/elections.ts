@@ -198,7 +198,9 @@ export function checkCampaign(watched: Watched, before: { role: number; term: nu
   const { core, serving, ended } = watched.replica;
   const { role, term } = core;
   if (role === Role.Follower) return;
-  if (!serving && !ended && role !== before.role) {
+  // A candidate may lose a value while the votes arrive. Like any leader, it then hands over.
+  const hasWon = role === Role.Leader && term === before.term;
+  if (!serving && !ended && role !== before.role && !hasWon) {
     throw new Violation("no campaign without the state", describeReplica(watched));
   }
   // A pre-candidate has not incremented its term yet.

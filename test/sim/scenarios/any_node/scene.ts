@@ -5,7 +5,7 @@ import { assertEquals } from "@std/assert";
 import { load } from "../../../../src/cli/lazy_modules.ts";
 import { connect, type Kv } from "../../../../src/client/mod.ts";
 import { banAmbient } from "../../world/ambient.ts";
-import { IdleCluster, ignoringProcessExit } from "../../idle_cluster.ts";
+import { createCluster, type IdleCluster, ignoringProcessExit } from "../../idle_cluster.ts";
 import { preloadNode } from "../../world/preload.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
@@ -75,7 +75,7 @@ export async function withScene(
 ): Promise<void> {
   await preloadNode();
   await Promise.all(Object.values(load).map((one) => one()));
-  const cluster = new IdleCluster({ nodes: 3, partitions: 3, redis: true, checksInvariants: true });
+  const cluster = createCluster({ nodes: 3, partitions: 3, redis: true, checksInvariants: true });
   const { scheduler, network } = cluster;
   const random = new SeededRandom(2);
   const host = { scheduler, network, random, trace: new Trace(false), syncDelayMsMean: 1 };

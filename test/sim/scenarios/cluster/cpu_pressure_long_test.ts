@@ -78,7 +78,7 @@ Deno.test("a leader that is behind proposes nothing, and hands over although its
   }));
 
 Deno.test("a node with little CPU time gives up its leaderships, and soon gets some back", () =>
-  withSdkCluster({ nodes: 3, partitions: 3 }, async ({ cluster }) => {
+  withSdkCluster({ nodes: 3, partitions: 3, gathersLeaders: false }, async ({ cluster }) => {
     const slow = findLeader(cluster);
     await starve(() => [slow], 6000);
     assertEquals(listLed(cluster, slow).length, 0);

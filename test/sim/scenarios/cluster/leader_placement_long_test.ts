@@ -8,16 +8,19 @@ import { add, OPTIONS, txn, withServices } from "../../drivers/service_calls.ts"
 const countLeaders = (cluster) => Object.values(cluster.leaderCounts()).sort();
 
 Deno.test("leaders stay spread while all requests are transactions", () =>
-  withServices({ partitions: 3 }, async ({ cluster, apis, key, repeat, sleep }) => {
-    const command = txn([add(key("a", 1)), add(key("b", 2))]);
-    const load = repeat(
-      1,
-      () => apis[0].transact(command, undefined, OPTIONS).then(() => sleep(40)),
-    );
-    await sleep(16_000);
-    await load.stop();
-    assertEquals(countLeaders(cluster), [1, 1, 1]);
-  }));
+  withServices(
+    { partitions: 3, gathersLeaders: false },
+    async ({ cluster, apis, key, repeat, sleep }) => {
+      const command = txn([add(key("a", 1)), add(key("b", 2))]);
+      const load = repeat(
+        1,
+        () => apis[0].transact(command, undefined, OPTIONS).then(() => sleep(40)),
+      );
+      await sleep(16_000);
+      await load.stop();
+      assertEquals(countLeaders(cluster), [1, 1, 1]);
+    },
+  ));
 
 Deno.test("a flapping node does not take gathered leaders back", () => {
   return ignoringProcessExit(() =>
@@ -63,7 +66,7 @@ Deno.test("the setting fixes the placement, and no transaction fails while it ch
   }));
 
 Deno.test("a new cluster gathers its leaders while every voting node stores every partition", () =>
-  withServices({ partitions: 8, gathersLeaders: true }, async ({ cluster, apis: [api], sleep }) => {
+  withServices({ partitions: 8 }, async ({ cluster, apis: [api], sleep }) => {
     const listTerms = () => new Set(api.cluster().partitions.map(({ term }) => term));
     assertEquals(countLeaders(cluster), [0, 0, 8]);
     cluster.join("reader", "read-replica");
@@ -82,7 +85,7 @@ Deno.test("a new cluster gathers its leaders while every voting node stores ever
   }));
 
 Deno.test("a preferred zone and the setting come before the default placement", () => {
-  const options = { partitions: 6, gathersLeaders: true, zones: ["a", "b", "c"] };
+  const options = { partitions: 6, zones: ["a", "b", "c"] };
   return withServices(options, async ({ cluster, apis: [{ administration }], sleep }) => {
     assert((await administration.preferZone(1, "c", 1000)).ok);
     assert((await administration.preferZone(2, "b", 1000)).ok);
@@ -95,7 +98,7 @@ Deno.test("a preferred zone and the setting come before the default placement", 
 });
 
 Deno.test("the leaders of a new cluster gather at its heaviest node", () =>
-  withCluster({ nodes: 3, partitions: 4, gathersLeaders: true }, async (cluster) => {
+  withCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     cluster.nodes[2].reconfigure({ weight: 4 });
     cluster.start();
     await cluster.settle();
@@ -103,7 +106,7 @@ Deno.test("the leaders of a new cluster gather at its heaviest node", () =>
   }));
 
 Deno.test("a leading node that has hung takes no partition back", () =>
-  withServices({ partitions: 8, gathersLeaders: true }, async (rig) => {
+  withServices({ partitions: 8 }, async (rig) => {
     const { cluster, apis, key, leaderOf, sleep } = rig;
     const command = txn(Array.from({ length: 8 }, (_, i) => add(key("a", 1 + i))));
     for (let round = 0; round < 3; round++) {
@@ -121,7 +124,7 @@ Deno.test("a leading node that has hung takes no partition back", () =>
 
 Deno.test("an upgraded cluster keeps its leaders spread", () => {
   const protocol = { oldest: 1, newest: Level.OneServer };
-  return withServices({ partitions: 3, gathersLeaders: true, protocol }, async (rig) => {
+  return withServices({ partitions: 3, protocol }, async (rig) => {
     const { cluster, sleep } = rig;
     for (const node of cluster.nodes) {
       node.crash();
@@ -136,7 +139,7 @@ Deno.test("an upgraded cluster keeps its leaders spread", () => {
 });
 
 Deno.test("with gathered leaders, a transaction on eight partitions takes two rounds", () =>
-  withServices({ partitions: 8, gathersLeaders: true }, async (rig) => {
+  withServices({ partitions: 8 }, async (rig) => {
     const { cluster, apis, key, timed } = rig;
     const roundMs = 40;
     for (const follower of ["n1", "n2"]) cluster.network.slow("n0", follower, roundMs);

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("a one-second pause of a node with many groups causes no election", async () => {
-  await withIdleCluster({ nodes: 3, partitions: 140 }, async (cluster) => {
+  await withIdleCluster({ nodes: 3, partitions: 140, gathersLeaders: false }, async (cluster) => {
     await cluster.until("leaders are balanced", 60_000, () => {
       return Object.values(cluster.leaderCounts()).every((count) => count > 40);
     });

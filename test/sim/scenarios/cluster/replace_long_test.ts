@@ -57,7 +57,7 @@ for (const atNewAddress of [false, true]) {
         node.start();
         await cluster.run(100);
         const { reason } = await stoppable(cluster, other);
-        assertMatch(reason, /would lose its majority/);
+        assertMatch(reason, /would lose its majority|has no leader/);
         await cluster.until(`${node.name} is ready`, LIMIT_MS, () => isReady(node));
         assertEquals(cluster.replicaCounts(node)[node.name], PARTITIONS);
         await cluster.run(1000);

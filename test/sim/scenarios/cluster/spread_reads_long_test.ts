@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { repeat, sleep, withSdkCluster } from "../../drivers/sdk_cluster.ts";
 
-const GATHERED = { nodes: 3, partitions: 8, gathersLeaders: true };
+const GATHERED = { nodes: 3, partitions: 8 };
 const KEYS = Array.from({ length: 32 }, (_, i) => `k${i}`);
 
 /** Reads `keys` at once every 50 ms, and returns the nodes that served the reads. */

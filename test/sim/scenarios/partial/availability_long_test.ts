@@ -10,7 +10,7 @@ const metaLeader = (cluster: IdleCluster) =>
   cluster.nodes.find((node) => nodeOf(node).hosting.meta()!.replica.isLeader)!;
 
 Deno.test("leaders gather on the node that has all its links, and spread again after healing", async () => {
-  await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
+  await withIdleCluster({ nodes: 3, partitions: 6, gathersLeaders: false }, async (cluster) => {
     await cluster.post(cluster.nodes[0], "/cluster/partitions/0/transfer", { to: "n0" });
     await cluster.run(15_000);
     assertEquals(metaLeader(cluster).name, "n0");

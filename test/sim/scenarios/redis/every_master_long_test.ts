@@ -97,7 +97,7 @@ Deno.test("a scan of every master returns each key once while leaders move", () 
   }));
 
 Deno.test("a restarted master lists the keys of a hash tag that it leads", () =>
-  withRedisCluster({ nodes: 3, partitions: 8 }, async (context) => {
+  withRedisCluster({ nodes: 3, partitions: 8, gathersLeaders: false }, async (context) => {
     const [node, other] = context.cluster.nodes;
     const slots = await (await context.dial(other)).call("CLUSTER", "SLOTS");
     await context.restart(node);
@@ -119,7 +119,7 @@ Deno.test("after a scan, a former master deletes a key, but redirects other comm
     assertEquals(replies.sort(), ["1", "MOVED", "MOVED"]);
   }));
 
-const GATHERED = { nodes: 3, partitions: 8, gathersLeaders: true };
+const GATHERED = { nodes: 3, partitions: 8 };
 
 Deno.test("with gathered leaders, every node is a master that serves its slots", () =>
   withRedisCluster(GATHERED, async (context) => {

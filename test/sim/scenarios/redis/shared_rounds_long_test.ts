@@ -6,8 +6,11 @@ import { range, withRedisCluster } from "./placement.ts";
 
 const INCREMENT_ALL = "for _, key in ipairs(KEYS) do redis.call('INCR', key) end";
 
-function withNearCluster(program) {
-  return withRedisCluster({ nodes: 3, partitions: 6, seed: 1 }, async (context) => {
+/** Gathered leaders answer sooner, so fewer requests meet in one round. */
+const SPREAD = { gathersLeaders: false };
+
+function withNearCluster(program, options = {}) {
+  return withRedisCluster({ nodes: 3, partitions: 6, seed: 1, ...options }, async (context) => {
     Object.assign(context.cluster.network.options, { delayMsMean: 0.15, mergesWrites: true });
     await sleep(3000);
     await program(context);
@@ -73,7 +76,7 @@ Deno.test("the puts of many HTTP clients share log entries", () =>
       await (await fetch(url + pickKey(), { method: "PUT", body: "v" })).text();
     const { entries } = await measure(cluster, 48, 100, put);
     assert(entries < 0.2, `${entries} entries for each put`);
-  }));
+  }, SPREAD));
 
 Deno.test("tasks that share connections need one commit across partitions for each step", () =>
   withNearCluster(async ({ cluster, dial }) => {
@@ -88,4 +91,4 @@ Deno.test("tasks that share connections need one commit across partitions for ea
       const { ms } = await run(6, connectionCount);
       assert(ms < 1.5 * alone.ms, `${ms} ms on ${connectionCount} connections, ${alone.ms} alone`);
     }
-  }));
+  }, SPREAD));

@@ -43,7 +43,7 @@ async function statuses(cluster: IdleCluster, method: "PUT" | "GET"): Promise<nu
 }
 
 Deno.test("leadership moves from nodes with full disks to nodes with free space", async () => {
-  await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
+  await withIdleCluster({ nodes: 3, partitions: 6, gathersLeaders: false }, async (cluster) => {
     const [n0, n1, n2] = cluster.nodes;
     await leads(cluster, { n0: 2, n1: 2, n2: 2 });
     assertEquals(await statuses(cluster, "PUT"), [201]);

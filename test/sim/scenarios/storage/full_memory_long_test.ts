@@ -76,6 +76,8 @@ Deno.test("a cluster at its memory limit rejects puts and accepts them again aft
       10_000,
       () => apis.every((api) => !api.stats().memory.isFull),
     );
+    // The leader hears of the followers' memory by gossip.
+    await cluster.run(2000);
     assert(await fill(cluster, "c") > 0);
   });
 });

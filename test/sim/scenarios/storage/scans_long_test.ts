@@ -68,7 +68,7 @@ Deno.test("a scan sends one request per node, or one per partition to an older n
 });
 
 Deno.test("bounded-staleness scans query each node once for the indexes of all its leaders", async () => {
-  await withIdleCluster({ nodes: 3, partitions: 12 }, async (cluster) => {
+  await withIdleCluster({ nodes: 3, partitions: 12, gathersLeaders: false }, async (cluster) => {
     const [first] = cluster.nodes;
     const bounded = "consistency=stale&maxStaleness=500";
     const kinds = await asked(first, async () => {

@@ -39,7 +39,7 @@ async function troubles(cluster: IdleCluster, index: number): Promise<string[]> 
 }
 
 Deno.test("a node with a slow disk reports it and leads nothing until it has been fast for a minute", async () => {
-  await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
+  await withIdleCluster({ nodes: 3, partitions: 6, gathersLeaders: false }, async (cluster) => {
     await leads(cluster, { n0: 2, n1: 2, n2: 2 });
     cluster.nodes[1].slowSyncs(1000, SLOW_MS);
     await writeFor(cluster, SLOW_MS / 2);
@@ -71,7 +71,7 @@ Deno.test("a write is acknowledged once a majority has synced it, even if the le
 });
 
 Deno.test("leadership does not move when all disks are slow", async () => {
-  await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
+  await withIdleCluster({ nodes: 3, partitions: 6, gathersLeaders: false }, async (cluster) => {
     await leads(cluster, { n0: 2, n1: 2, n2: 2 });
     for (const node of cluster.nodes) node.slowSyncs(700, 40_000);
     await writeFor(cluster, 15_000);

@@ -30,7 +30,7 @@ for (const { pauseMs, hasKey } of CASES) {
     const name =
       `a batch of ${size} ${how} idempotency keys has results after ${pauseMs} ms of pause`;
     Deno.test(name, () =>
-      withServices({ partitions: 6 }, async (rig) => {
+      withServices({ partitions: 6, gathersLeaders: false }, async (rig) => {
         const { cluster, apis, key, leaderOf, sleep } = rig;
         // Any other node would pass concurrent transactions on to the meta group's leader.
         const at = cluster.nodes.findIndex((node) =>

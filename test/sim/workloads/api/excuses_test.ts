@@ -11,19 +11,22 @@ import { Excuses } from "./excuses.ts";
 const OVERLOADED = "overloaded (503): try again";
 
 function withExcuses(body, limits = {}, partitions = 1) {
-  return withIdleCluster({ nodes: 3, partitions }, async ({ scheduler, network, nodes }) => {
-    const injector = new Injector({ scheduler, network, nodes, trace: new Trace(false) });
-    const excuses = new Excuses({ network, nodes, injector }, limits);
-    excuses.clear();
-    scheduler.afterEvent = () => excuses.observe();
-    /** Returns the nodes whose clients have an excuse after `ms`, and "any" for all other clients. */
-    const listExcused = async (ms) => {
-      await scheduler.runFor(ms);
-      return [...nodes, undefined].filter((node) => excuses.explain(OVERLOADED, { node }))
-        .map((node) => node?.name ?? "any").join();
-    };
-    await body({ excuses, injector, listExcused, nodes });
-  });
+  return withIdleCluster(
+    { nodes: 3, partitions, gathersLeaders: false },
+    async ({ scheduler, network, nodes }) => {
+      const injector = new Injector({ scheduler, network, nodes, trace: new Trace(false) });
+      const excuses = new Excuses({ network, nodes, injector }, limits);
+      excuses.clear();
+      scheduler.afterEvent = () => excuses.observe();
+      /** Returns the nodes whose clients have an excuse after `ms`, and "any" for all other clients. */
+      const listExcused = async (ms) => {
+        await scheduler.runFor(ms);
+        return [...nodes, undefined].filter((node) => excuses.explain(OVERLOADED, { node }))
+          .map((node) => node?.name ?? "any").join();
+      };
+      await body({ excuses, injector, listExcused, nodes });
+    },
+  );
 }
 
 largeTest(

@@ -76,3 +76,7 @@ export const TRANSACT_ITEMS_MAX_RELEASED = 128;
 export const OPTION_WARNINGS_MAX = 100;
 /** Maximum length of an `idempotencyKey` in base64url, which leaves room in its header. */
 export const IDEMPOTENCY_KEY_LENGTH_MAX = 240;
+/** Number of calls in flight up to which all reads go to the leader, where they share a batch. */
+export const UNSPREAD_CALLS_MAX = 16;
+/** Longest `Pontoon-Min-Applied` header. Reverse proxies commonly reject 8 KiB of headers. */
+export const MIN_APPLIED_LENGTH_MAX = 4096;

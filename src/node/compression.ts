@@ -4,7 +4,11 @@
 
 import { constants, crc32, zstdCompressSync } from "node:zlib";
 import { assert } from "../base/assert.ts";
-import { COMPRESSION_SAMPLE_BYTES, COMPRESSION_SAMPLED_FROM_BYTES } from "../base/limits.ts";
+import {
+  COMPRESSION_AT_ONCE_BYTES_MAX,
+  COMPRESSION_SAMPLE_BYTES,
+  COMPRESSION_SAMPLED_FROM_BYTES,
+} from "../base/limits.ts";
 import type { Change } from "./api/api_types.ts";
 import type { Clock } from "../platform/ports.ts";
 import { type Command, type CommandValue, storedLength } from "../store/mod.ts";
@@ -20,9 +24,6 @@ export interface CompressionOptions {
 
 /** Minimum fraction that compression must save to justify decompressing on every read. */
 const GAIN_MIN = 1 / 8;
-
-/** Size of the values that are compressed without a pause, in about 10 ms. */
-const AT_ONCE_BYTES_MAX = 2 * 1024 * 1024;
 
 function isPut(
   operation: TxnOperation,
@@ -48,7 +49,7 @@ export class Compressor {
     for (const operation of command.then) {
       if (isPut(operation)) sizeBytes += storedLength(operation.value);
     }
-    return sizeBytes > AT_ONCE_BYTES_MAX;
+    return sizeBytes > COMPRESSION_AT_ONCE_BYTES_MAX;
   }
 
   /** Works like `pack`, but yields between the values. `pack` leaves the result unchanged. */

@@ -6,6 +6,7 @@ import { registerGauges } from "../base/gauges.ts";
 import {
   CONNECTION_ALLOWANCE_BYTES,
   REDIS_CLIENTS_MAX,
+  REDIS_FRUGAL_CONNECTIONS_MIN,
   REDIS_STALLED_MS_MAX,
   RESPONSE_YIELDS_MS,
 } from "../base/limits.ts";
@@ -20,8 +21,6 @@ import { COMMAND_BYTES, LargeReadTurns } from "./large_read_turns.ts";
 const CONNECTION_BYTES = 10 * 1024;
 /** Size of the buffers for large reads, as a fraction of the budget. */
 const SPARE_SHARE = 1 / 4;
-/** Number of connections from which they save memory at the price of some reads. */
-const FRUGAL_COUNT = 512;
 /** Fraction of the limit on open connections from which they are a crowd. */
 const CROWD_SHARE = 1 / 4;
 /** Size of the long pieces of messages that are written in one turn of the event loop. */
@@ -82,7 +81,7 @@ export class ConnectionSet<Connection extends Member = Member> {
   }
 
   get isFrugal(): boolean {
-    return this.#connections.size >= FRUGAL_COUNT;
+    return this.#connections.size >= REDIS_FRUGAL_CONNECTIONS_MIN;
   }
 
   /** Whether the connections take so much memory that they keep nothing between their requests. */

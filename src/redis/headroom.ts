@@ -4,7 +4,7 @@
 // sizes-before-work).
 
 import { estimateParsedBytes } from "../base/binary_safe_json.ts";
-import { MEMORY_ANNOUNCED_SHARE_MIN } from "../base/limits.ts";
+import { MEMORY_ANNOUNCED_SHARE_MIN, REDIS_UNSCANNED_LENGTH_MAX } from "../base/limits.ts";
 import type { MemoryLedger } from "../node/memory_ledger.ts";
 import { OverBudget } from "../redis_data/budget.ts";
 import { ErrorReply } from "../redis_data/resp/reply.ts";
@@ -13,8 +13,6 @@ const NO_HEADROOM = new ErrorReply(
   "ERR the request needs more memory than this node has free; nothing was done",
 );
 
-/** Length up to which a document's memory is guessed, because a scan would slow down every read. */
-const UNSCANNED_LENGTH_MAX = 16 * 1024;
 const USUAL_EXPANSION = 8;
 
 /** The allocations of one request. A request that stays small is never rejected. */
@@ -48,7 +46,7 @@ export class HeadroomMeter {
 
   /** Requires the memory for decoding a JSON document, which can be fifty times its size. */
   requireParsed(document: string): void {
-    const isShort = document.length <= UNSCANNED_LENGTH_MAX;
+    const isShort = document.length <= REDIS_UNSCANNED_LENGTH_MAX;
     this.require(isShort ? USUAL_EXPANSION * document.length : estimateParsedBytes(document));
   }
 }

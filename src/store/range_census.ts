@@ -1,14 +1,11 @@
 // Counts and samples the records of a key range by their ranks in the ordered index, without
 // reading the records.
 
+import { CENSUS_READ_RECORDS_MAX } from "../base/limits.ts";
 import type { OutlivesExpiry } from "./comparisons.ts";
 import type { Records } from "./records/records.ts";
 import type { Key, PartitionTimeMs } from "./types.ts";
 
-/**
- * Number of records up to which a range is read instead, and of expired records that are examined.
- */
-const READ_RECORDS_MAX = 2048;
 /** Number of evenly spaced records from which the share of those with an expiry is estimated. */
 const EXPIRY_SAMPLE_SIZE = 256;
 
@@ -31,13 +28,13 @@ export function countByRank(
   end: Key | undefined,
   outlivesExpiry?: OutlivesExpiry,
 ): RangeCount | undefined {
-  if (records.size <= READ_RECORDS_MAX || (records.cold?.size ?? 0) > 0) return undefined;
+  if (records.size <= CENSUS_READ_RECORDS_MAX || (records.cold?.size ?? 0) > 0) return undefined;
   const [from, to] = records.findHotRanks(start, end);
-  if (to - from <= READ_RECORDS_MAX) return undefined;
+  if (to - from <= CENSUS_READ_RECORDS_MAX) return undefined;
   let expired = 0;
   let examined = 0;
   for (const { key } of records.due(timeMs)) {
-    if (++examined > READ_RECORDS_MAX) return undefined;
+    if (++examined > CENSUS_READ_RECORDS_MAX) return undefined;
     if (key >= start && (end === undefined || key < end) && !outlivesExpiry?.(key)) expired++;
   }
   const expiringCount = Math.max(0, estimateExpiring(records, from, to) - expired);

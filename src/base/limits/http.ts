@@ -206,3 +206,12 @@ export const HOT_KEYS_MAX = 100;
  * Number of keys that a sampling tracks. It finds every key with over 0.2% of a node's accesses.
  */
 export const HOT_SUMMARY_KEYS_MAX = 1024;
+/** Size of a chunk of a watch's stream, by which the progress of a slow client shows. */
+export const WATCH_CHUNK_BYTES_MAX = 64 * KiB;
+/** Size from which the watches of a node share the bytes of a value. */
+export const WATCH_SHARED_BYTES_MIN = 4096;
+/**
+ * Number of watches of several partitions from which they sleep. Their common readers bring all
+ * changes to this node, which a few watches do not justify.
+ */
+export const SLEEPING_WATCHES_MIN = 32;

@@ -74,3 +74,5 @@ export const VALUE_REPAIR_WAIT_MS_MAX = 5000;
  * while it has reached its disk reserve. Beyond it, the largest is released.
  */
 export const PINNED_FILE_BYTES_MAX = 64 * MiB;
+/** Number of results that are held back in order to reach the next fetch. */
+export const FETCHED_RESULTS_AHEAD_MAX = 16;

@@ -8,8 +8,6 @@ import type { MapRefresher } from "./map_refresher.ts";
 import type { NodePool, PooledNode } from "./node_pool.ts";
 import type { Routing } from "./routing.ts";
 
-/** Number of calls in flight up to which all reads go to the leader, where they share a batch. */
-export const UNSPREAD_CALLS_MAX = 16;
 /** Round-trip time up to which a node counts as near. Zones are within it, and regions are not. */
 const NEAR_MS_MAX = 10;
 /** Interval at which a follower that gets no reads is measured again. */

@@ -12,12 +12,11 @@
 
 import { registerGauges } from "../../base/gauges.ts";
 import type { PartitionId } from "../../base/ids.ts";
+import { REQUEST_ROUND_CLIENTS_MIN } from "../../base/limits.ts";
 import { COMMIT_MS_MAX, Linger } from "../../base/linger.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { type CoarseClock, getCoarseClock } from "../coarse_clock.ts";
 
-/** Number of concurrent requests from which they wait for each other. */
-const CLIENTS_MIN = 16;
 /** A prompt partition takes at most this multiple of the fastest one's time, plus a margin. */
 const PROMPT_FACTOR = 2;
 /** The margin, as a share of the longest prompt request. */
@@ -90,7 +89,7 @@ export class RequestRounds {
 
   /** Returns whether a request to the partition should wait for the next round. */
   isGathering(partition: PartitionId, timeoutMs: number): boolean {
-    return timeoutMs >= TIMEOUT_MS_MIN && this.#linger.clients >= CLIENTS_MIN &&
+    return timeoutMs >= TIMEOUT_MS_MIN && this.#linger.clients >= REQUEST_ROUND_CLIENTS_MIN &&
       !this.#linger.isBackingOff &&
       this.#stepClock.monotonicMs() - this.#answeredMs <= COMMIT_MS_MAX &&
       this.#isPrompt(this.#findPace(partition));

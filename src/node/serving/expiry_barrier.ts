@@ -3,6 +3,7 @@
 // pause. A read of such an overdue key waits while the leader logs the time.
 
 import { registerGauges } from "../../base/gauges.ts";
+import { EXPIRY_BARRIER_KEYS_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { ReadOutcome } from "../../replica/reads.ts";
 import type { Key, Store } from "../../store/mod.ts";
@@ -16,8 +17,6 @@ const WAIT_MS_MAX = 2000;
 const STALL_MS_MIN = 250;
 /** Delay after a rejected proposal, for example during a consistent cut. */
 const RETRY_MS = 10;
-/** Number of due keys that a read of ranges examines. If there are more, it waits. */
-const VISITED_KEYS_MAX = 64;
 
 interface ExpiryBarrierDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
@@ -59,7 +58,7 @@ export class ExpiryBarrier {
     // The keys of a lease are not indexed by their deadline.
     if (store.hasLeases) return true;
     return store.due(nowMs).some(({ key, expiresAtMs }, visited) =>
-      visited === VISITED_KEYS_MAX ||
+      visited === EXPIRY_BARRIER_KEYS_MAX ||
       isOverdue(expiresAtMs) &&
         ranges.some(({ start, end }) => key >= start && (end === undefined || key < end))
     );

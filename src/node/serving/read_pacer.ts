@@ -2,14 +2,11 @@
 // at once, and each copies its value before any frontend can see the size and apply backpressure.
 
 import { registerGauges } from "../../base/gauges.ts";
-import { READ_BYTES_PER_TURN_MAX } from "../../base/limits.ts";
+import { READ_BYTES_PER_TURN_MAX, READ_PACED_SIZE_BYTES_MIN } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Store } from "../../store/mod.ts";
 import type { MemoryLedger } from "../memory_ledger.ts";
 import type { ReadScope } from "./read_scope.ts";
-
-/** Size below which a value is not counted, so that small reads cost nothing. */
-const COUNTED_BYTES_MIN = 8 * 1024;
 
 export class ReadPacer {
   readonly #clock: Pick<Clock, "defer">;
@@ -27,7 +24,7 @@ export class ReadPacer {
   /** Returns whether a read must wait for a later turn. A read of small values never does. */
   holdsBack({ keys, ranges }: ReadScope, store: Pick<Store, "mayReachSize">): boolean {
     return this.#isExhausted &&
-      (ranges.length > 0 || keys.some((key) => store.mayReachSize(key, COUNTED_BYTES_MIN)));
+      (ranges.length > 0 || keys.some((key) => store.mayReachSize(key, READ_PACED_SIZE_BYTES_MIN)));
   }
 
   get #isExhausted(): boolean {
@@ -36,7 +33,7 @@ export class ReadPacer {
 
   /** Counts a value that has been read. */
   count(sizeBytes: number): void {
-    if (sizeBytes < COUNTED_BYTES_MIN) return;
+    if (sizeBytes < READ_PACED_SIZE_BYTES_MIN) return;
     if (this.#readBytes === 0) this.#clock.defer(() => this.#beginTurn());
     this.#readBytes += sizeBytes;
   }

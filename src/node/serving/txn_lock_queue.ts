@@ -10,7 +10,11 @@
 
 import { registerGauges } from "../../base/gauges.ts";
 import { assert } from "../../base/assert.ts";
-import { LOCK_QUEUE_SIZE_BYTES_MAX, LOCK_QUEUE_WAITERS_MAX } from "../../base/limits.ts";
+import {
+  LOCK_QUEUE_SIZE_BYTES_MAX,
+  LOCK_QUEUE_WAITERS_MAX,
+  TXN_HOLDER_SCANNED_ITEMS_MAX,
+} from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Touched } from "../../store/commands/operation.ts";
 import { countItems } from "../../store/commands/operations.ts";
@@ -28,9 +32,6 @@ import { TicketClock } from "../ticket_clock.ts";
 export const PREPARE_WAIT_MS_MAX = 600;
 /** Maximum wait of a read or write. Its router then retries, and notices a new leader. */
 const PLAIN_WAIT_MS_MAX = 250;
-
-/** Number of accesses up to which a holder is scanned instead of indexed. */
-const SCANNED_ITEMS_MAX = 64;
 
 /** A request that may have to wait for locks. */
 export interface LockRequest {
@@ -183,7 +184,7 @@ export class TxnLockQueue {
       if (envelope.timeMs >= sinceMs) recent.push(envelope.command);
     }
     const holders = recent.filter((holder) =>
-      countItems(holder.txn) <= Math.max(SCANNED_ITEMS_MAX, accesses.length)
+      countItems(holder.txn) <= Math.max(TXN_HOLDER_SCANNED_ITEMS_MAX, accesses.length)
         ? touchedBy(holder.txn).some((access) => claims.blocks(access))
         : this.#indexHolder(holder).blocksAny(accesses)
     );

@@ -13,7 +13,11 @@
 // retries but is safe, because the locks themselves are replicated state.
 
 import { assert } from "../../base/assert.ts";
-import { EDIT_CHANGES_AT_ONCE_MAX, TXN_LEFT_OVER_MAX } from "../../base/limits.ts";
+import {
+  EDIT_CHANGES_AT_ONCE_MAX,
+  PREPARE_DECODED_AT_ONCE_BYTES_MAX,
+  TXN_LEFT_OVER_MAX,
+} from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import {
   type Applied,
@@ -52,8 +56,6 @@ export interface TxnParticipantDeps {
 /** Interval at which a waiting prepare rechecks its locks. */
 const CHECK_INTERVAL_MS = 1;
 
-/** Size above which decoding a prepare gets a turn of the event loop to itself. */
-const DECODED_AT_ONCE_BYTES_MAX = 512 * 1024;
 /** Number of turns in which the keys of a large prepare are indexed. */
 const INDEXING_STEPS = 3;
 
@@ -92,7 +94,9 @@ export class TxnParticipant {
 
   /** Handles an encoded `prepare`, and takes ownership of the bytes. `done` receives the vote. */
   prepare(envelope: Uint8Array, deadlineMs: number, done: Respond<WriteResponse>): void {
-    if (envelope.length <= DECODED_AT_ONCE_BYTES_MAX) return this.#vote(envelope, deadlineMs, done);
+    if (envelope.length <= PREPARE_DECODED_AT_ONCE_BYTES_MAX) {
+      return this.#vote(envelope, deadlineMs, done);
+    }
     // The node has already decoded a forwarded prepare once in this turn, to validate it.
     this.#deps.clock.setTimer(0, () => this.#vote(envelope, deadlineMs, done));
   }

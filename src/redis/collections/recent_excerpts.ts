@@ -2,11 +2,11 @@
 // A command that only reads is *rehearsed* on such an outdated excerpt, so that its first read
 // already asks for the items that it will miss. No reply depends on the cache.
 
+import { REDIS_RECENT_EXCERPTS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 
-/** The oldest entry makes room for a new one. With the size limit, they take at most 2 MiB. */
-const ENTRIES_MAX = 256;
+/** Length of the longest excerpt that is remembered. */
 const EXCERPT_LENGTH_MAX = 8 * 1024;
 /** Age at which the size and the ends of a collection are no longer a good guess. */
 const AGE_MS_MAX = 10_000;
@@ -36,7 +36,7 @@ export class RecentExcerpts {
     if (record === undefined || excerpt === undefined || excerpt.length > EXCERPT_LENGTH_MAX) {
       return;
     }
-    if (this.#entries.size === ENTRIES_MAX) {
+    if (this.#entries.size === REDIS_RECENT_EXCERPTS_MAX) {
       this.#entries.delete(this.#entries.keys().next().value!);
     }
     this.#entries.set(key, { record, excerpt, readMs: this.#clock.monotonicMs() });

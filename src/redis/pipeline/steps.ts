@@ -3,7 +3,11 @@
 // order without locks: a run of reads, or a run of commands for one queue.
 
 import type { PartitionId } from "../../base/ids.ts";
-import { REDIS_BATCH_SIZE_BYTES_MAX, TXN_OPERATIONS_MAX } from "../../base/limits.ts";
+import {
+  REDIS_BATCH_SIZE_BYTES_MAX,
+  REDIS_JOINING_KEYS_MAX,
+  TXN_OPERATIONS_MAX,
+} from "../../base/limits.ts";
 import type { Key } from "../../store/types.ts";
 import type { OperationPlan } from "../commands/command.ts";
 import { CROSS_PARTITION_ID } from "../keyspace/cross_partition.ts";
@@ -12,9 +16,6 @@ import { isRead, listKeys } from "../keyspace/keyspace_results.ts";
 import type { SpeculativeCommand } from "../speculation/speculative_command.ts";
 import { routeKeys } from "./command_speculation.ts";
 import type { KeyedItem } from "./items.ts";
-
-/** Number of keys beyond which a command shares no commit or read with other partitions' commands. */
-const JOINING_KEYS_MAX = 128;
 
 export interface Routed {
   readonly item: KeyedItem;
@@ -34,14 +35,14 @@ export function route(item: KeyedItem): Routed {
   if (item.path === "direct") {
     // A direct command has one partition, because `planCommand` knows of the order.
     const { operations } = item.work;
-    const mayJoin = operations.length > 0 && operations.length <= JOINING_KEYS_MAX;
+    const mayJoin = operations.length > 0 && operations.length <= REDIS_JOINING_KEYS_MAX;
     const partition = operations.length === 0
       ? CROSS_PARTITION_ID
       : context.service.partitionOf((operations[0] as { readonly key: Key }).key);
     return { item, partition, work: item.work, onlyReads: operations.every(isRead), mayJoin };
   }
   const { keys, isLong, onlyReads = false } = item.speculation as SpeculativeCommand;
-  const mayJoin = keys.length > 0 && keys.length <= JOINING_KEYS_MAX && !isLong;
+  const mayJoin = keys.length > 0 && keys.length <= REDIS_JOINING_KEYS_MAX && !isLong;
   if (item.path === "multi-key") {
     return { item, partition: item.whole.partition, work: item.whole.work, onlyReads, mayJoin };
   }

@@ -3,7 +3,7 @@
 // that order (`message_order.ts`).
 
 import { Feature } from "../../base/levels.ts";
-import { BROADCAST_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { BROADCAST_SIZE_BYTES_MAX, REDIS_PUBLISHED_AT_ONCE_MAX } from "../../base/limits.ts";
 import { crc16 } from "../../base/slot.ts";
 import type { NodeService } from "../../node/service.ts";
 import type {
@@ -23,9 +23,6 @@ export interface Place extends Position {
   readonly key: Key;
 }
 
-/** Number of messages that are broadcast and delivered in one turn of the event loop. */
-const GROUP_MESSAGES_MAX = 128;
-
 /** Returns the partitions of the keys that can number messages. */
 export function listPlaces(
   service: Pick<NodeService, "partitionOf" | "levelOf">,
@@ -44,7 +41,9 @@ export function splitIntoGroups(messages: readonly Message[]): Message[][] {
   const groups: Message[][] = [];
   let sizeBytes = Infinity;
   for (const message of messages) {
-    if (sizeBytes >= BROADCAST_SIZE_BYTES_MAX || groups.at(-1)!.length === GROUP_MESSAGES_MAX) {
+    if (
+      sizeBytes >= BROADCAST_SIZE_BYTES_MAX || groups.at(-1)!.length === REDIS_PUBLISHED_AT_ONCE_MAX
+    ) {
       groups.push([]);
       sizeBytes = 0;
     }

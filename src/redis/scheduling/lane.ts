@@ -11,6 +11,8 @@
 import {
   REDIS_BATCH_SIZE_BYTES_MAX,
   REDIS_LANE_BATCH_COMMANDS_MAX,
+  REDIS_LANE_COMMAND_ROUNDS_MAX,
+  REDIS_LANE_OWNER_COMMANDS_MAX,
   REDIS_LANE_STALL_MS,
 } from "../../base/limits.ts";
 import { Linger } from "../../base/linger.ts";
@@ -31,13 +33,10 @@ import {
 /** Longest linger of a lane. A client that misses a batch waits for a whole two-phase commit. */
 const LANE_RETURN_MS_MAX = 40;
 
-/** Part of a batch's limits that one connection may fill. */
-const OWNER_SHARE = 1 / 8;
+/** Part of a batch's size that one connection may fill. */
+const OWNER_SIZE_SHARE = 1 / 8;
 /** Part of the stall time for which a batch waits for reserved keys. */
 const TURN_SHARE = 1 / 4;
-
-/** Number of fetches in a row that a batch makes for one command. A job's script needs about three. */
-const COMMAND_ROUNDS_MAX = 8;
 
 /** The part of `LaneAdmission` that a lane uses. */
 export interface LaneHost extends Contention {
@@ -51,7 +50,7 @@ export interface LaneHost extends Contention {
 export class Lane extends CommandQueue {
   readonly mayWait = true;
   readonly mayClose = true;
-  readonly commandRoundsMax = COMMAND_ROUNDS_MAX;
+  readonly commandRoundsMax = REDIS_LANE_COMMAND_ROUNDS_MAX;
   readonly #host: LaneHost;
   readonly #awaitsReservations: boolean;
   readonly #linger: Linger;
@@ -104,10 +103,11 @@ export class Lane extends CommandQueue {
     const shares = new Map<object, number>();
     const { within = [], beyond = [] } = Object.groupBy(this.waiting, (command) => {
       const share = shares.get(command.owner) ?? 0;
-      if (share >= OWNER_SHARE) return "beyond";
+      if (share >= 1) return "beyond";
       shares.set(command.owner, share + measureShare(command));
       return "within";
     });
+    // Reach: REDIS_LANE_OWNER_COMMANDS_MAX
     this.waiting = within.concat(beyond);
     return within.length;
   }
@@ -176,13 +176,14 @@ export class Lane extends CommandQueue {
   }
 }
 
-/** Estimates the part of a batch that a command fills, from the size of its request. */
+/** Estimates the part of its owner's share that a command fills, from the size of its request. */
 function measureShare({ forwardable }: QueuedCommand): number {
   let sizeBytes = 0;
   for (const { words } of forwardable ? forwardable.queued ?? [forwardable.call] : []) {
     for (const word of words) sizeBytes += word.length;
   }
-  return Math.max(1 / REDIS_LANE_BATCH_COMMANDS_MAX, sizeBytes / REDIS_BATCH_SIZE_BYTES_MAX);
+  const shareBytes = OWNER_SIZE_SHARE * REDIS_BATCH_SIZE_BYTES_MAX;
+  return Math.max(1 / REDIS_LANE_OWNER_COMMANDS_MAX, sizeBytes / shareBytes);
 }
 
 function countOwners(commands: readonly QueuedCommand[]): number {

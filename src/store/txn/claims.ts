@@ -1,15 +1,13 @@
 // Counted set of accesses to keys and ranges, which tells whether further accesses conflict with
 // them. Unlike the lock table it is not replicated, and its entries may conflict with each other.
 
+import { CLAIMS_REMOVED_SINGLY_MAX } from "../../base/limits.ts";
 import type { Touched } from "../commands/operation.ts";
 import type { Key } from "../types.ts";
 
 function contains({ start, end, isRange }: Touched, key: Key): boolean {
   return isRange ? key >= start && (end === undefined || key < end) : key === start;
 }
-
-/** Number of last accesses up to which removing each is cheaper than allocating empty tables. */
-const REMOVED_SINGLY_MAX = 16;
 
 export class Claims {
   /** Number of accesses to each key that only read it, and that may write it. */
@@ -33,7 +31,7 @@ export class Claims {
   /** Removes accesses. They must be the objects that were added. */
   remove(accesses: readonly Touched[]): void {
     this.#size -= accesses.length;
-    if (this.#size === 0 && accesses.length > REMOVED_SINGLY_MAX) {
+    if (this.#size === 0 && accesses.length > CLAIMS_REMOVED_SINGLY_MAX) {
       for (const table of [this.#reads, this.#writes, this.#ranges]) table.clear();
       return;
     }

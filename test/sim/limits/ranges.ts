@@ -5,6 +5,7 @@
 import type { SeededRandom } from "../world/random.ts";
 import { toStreamName, withCurrentNames } from "../cli/released_names.ts";
 import type { LimitName } from "./names.ts";
+import { PATH_VALUES } from "./path_ranges.ts";
 import { LIMITS_UNDER_TOOLS, TOOL_VALUES } from "./tool_ranges.ts";
 
 /** Limits that only the theme `eviction` reaches. */
@@ -18,6 +19,7 @@ const EVICTION_VALUES = {
 export const SMALL_VALUES = {
   ...TOOL_VALUES,
   ...EVICTION_VALUES,
+  ...PATH_VALUES,
   // HTTP and Deno KV
   RESPONSE_CHUNK_SIZE_BYTES: [64, 512],
   BATCH_READS_SIZE_BYTES: [16, 256],
@@ -402,22 +404,27 @@ const LAYOUT_LIMITS = new RegExp(
     "SNAPSHOTS?_(RECEIVING|TRANSFERS|WRITES)|WAL_(EXTENT|INDEX|REPLAY|START))_",
 );
 
+/** Returns whether no client can notice that the limit has been shrunk. */
+function isHarmless(name: string): boolean {
+  return name in PATH_VALUES || LAYOUT_LIMITS.test(name);
+}
+
 /** Returns whether one of `limits` can make a burst of requests wait or overflow a queue. */
 export function canThrottle(limits: LimitOverrides = {}): boolean {
-  return Object.keys(limits).some((name) => !LAYOUT_LIMITS.test(name));
+  return Object.keys(limits).some((name) => !isHarmless(name));
 }
 
 /** Shrinks a random subset of the limits, because one small limit can mask another. */
 export function drawLimits(random: SeededRandom): LimitOverrides {
   const share = random.pick([0.1, 0.3, 0.6]);
-  if (random.chance(0.25)) return drawSubset(random, (name) => LAYOUT_LIMITS.test(name) ? 0.7 : 0);
+  if (random.chance(0.25)) return drawSubset(random, (name) => isHarmless(name) ? 0.7 : 0);
   return drawSubset(random, (name) => name in TOOL_VALUES || name in EVICTION_VALUES ? 0 : share);
 }
 
 /** Draws the limits of the theme `general`. */
 export function drawGeneralLimits(random: SeededRandom): LimitOverrides {
   const share = random.pick([0, 0.3, 0.7]);
-  return drawSubset(random, (name) => LAYOUT_LIMITS.test(name) ? share : 0);
+  return drawSubset(random, (name) => isHarmless(name) ? share : 0);
 }
 
 /** Draws the limits of the theme `eviction`. Its small memory needs small pages and little waste. */

@@ -1,11 +1,9 @@
 // Asynchronous driver for the store's iterators that ask for cold values, such as images and state
 // hashes. It never blocks on the disk, and reads one run of values ahead of its consumer.
 
+import { FETCHED_RESULTS_AHEAD_MAX } from "../../../base/limits.ts";
 import type { ValueFetch } from "../../../store/mod.ts";
 import type { FetchScope, ReplicaValues } from "../../../values/mod.ts";
-
-/** Number of results that are held back in order to reach the next fetch. */
-const RESULTS_AHEAD_MAX = 16;
 
 /**
  * Yields the results of `steps`, and returns its return value. The results must stay valid after
@@ -31,7 +29,7 @@ export async function* fetchSteps<Result, Return>(
         fetched.catch(() => {});
         yield* ready.splice(0);
         await fetched;
-      } else if (ready.push(next.value) === RESULTS_AHEAD_MAX) yield* ready.splice(0);
+      } else if (ready.push(next.value) === FETCHED_RESULTS_AHEAD_MAX) yield* ready.splice(0);
     }
   } finally {
     scope.release();

@@ -68,18 +68,16 @@ export function sumByFolder(files: Map<string, Lines>): FolderCoverage[] {
   });
 }
 
-/** Prints the ranges of lines below `folder` that did not run. */
-export function printUnreached(files: Map<string, Lines>, folder: string): void {
+/** Describes the ranges of lines below `folder` that did not run, with one row for each file. */
+export function listUnreached(files: Map<string, Lines>, folder: string): string[] {
   const prefix = folder.startsWith("src/") ? folder : `src/${folder}`;
-  for (const [path, lines] of files) {
-    if (!path.startsWith(prefix)) continue;
+  return [...files].filter(([path]) => path.startsWith(prefix)).flatMap(([path, lines]) => {
     const ranges: number[][] = [];
-    let isInRange = false;
     for (const [line, isReached] of lines) {
-      if (!isReached && isInRange) ranges.at(-1)![1] = line;
-      else if (!isReached) ranges.push([line]);
-      isInRange = !isReached;
+      if (isReached) continue;
+      if (ranges.at(-1)?.at(-1) === line - 1) ranges.at(-1)![1] = line;
+      else ranges.push([line]);
     }
-    if (ranges.length > 0) console.log(`${path}: ${ranges.map((r) => r.join("-")).join(" ")}`);
-  }
+    return ranges.length === 0 ? [] : `${path}: ${ranges.map((r) => r.join("-")).join(" ")}`;
+  });
 }

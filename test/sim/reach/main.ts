@@ -2,7 +2,8 @@
 
 import { SIZE_LIMITS } from "../limits/names.ts";
 import { UNREACHABLE } from "../limits/unshrunk.ts";
-import { printUnreached, sumByFolder } from "./coverage.ts";
+import { listAddedLines, selectAdded } from "./added_lines.ts";
+import { listUnreached, sumByFolder } from "./coverage.ts";
 import { GATE_THEMES, gateCampaign, recordFloors } from "./floors.ts";
 import { measureReach, type Reach } from "./measure.ts";
 import { BUG_PROBES } from "./probes.ts";
@@ -13,6 +14,8 @@ Runs a campaign, then prints the line coverage of src/ by folder, and the number
 reached each limit and each fixed bug. The exit code is that of the campaign.
 
   --unreached FOLDER  Also list the lines of this folder that no seed ran
+  --since COMMIT      Also list the lines of the data paths that are new since this commit, and
+                      that no seed ran
   --record            Run the seeds of reach_long_test.ts instead, and rewrite their floors; with
                       --theme tools, those of that theme instead of whole-api`;
 
@@ -60,6 +63,8 @@ if (args.some((arg) => UNSUPPORTED.test(arg))) {
 // The campaign handles an interrupt, after which the seeds so far are reported.
 Deno.addSignalListener("SIGINT", () => {});
 const unreached = takeOption(args, "--unreached");
+const since = takeOption(args, "--since");
+const added = since === undefined ? undefined : listAddedLines(since);
 const out = takeOption(args, "--out") ?? "out/sim";
 const records = args.includes("--record");
 const wanted = records ? takeOption(args, "--theme") ?? "whole-api" : undefined;
@@ -74,6 +79,12 @@ const reach = await measureReach(
   out,
 );
 printReach(reach);
-if (unreached !== undefined) printUnreached(reach.lines, unreached);
+if (unreached !== undefined) console.log(listUnreached(reach.lines, unreached).join("\n"));
+if (added !== undefined) {
+  const lines = selectAdded(reach.lines, added);
+  const { reached, total } = sumByFolder(lines).at(-1)!;
+  console.log(`\n${total - reached} of the ${total} lines added since ${since} did not run:`);
+  console.log(listUnreached(lines, "src/").join("\n"));
+}
 if (theme && reach.code === 0) recordFloors(theme, reach);
 Deno.exit(reach.code);

@@ -77,10 +77,11 @@ export const wholeApi: Theme = (random, drawn) => {
   };
 };
 
-/** Runs `wholeApi` during a rolling upgrade from a released or a random feature level. */
+/** Runs `wholeApi` during a rolling upgrade from the previous feature level, or an older one. */
 export const wholeApiUpgrade: Theme = (random, drawn) => {
   const { options, faults } = wholeApi(random, drawn);
-  const oldLevel = random.pick([1, 6, 15, 1 + random.int(NEWEST_LEVEL - 1)]);
+  const olderLevel = random.pick([1, 6, 15, 1 + random.int(NEWEST_LEVEL - 1)]);
+  const oldLevel = random.chance(0.5) ? NEWEST_LEVEL - 1 : olderLevel;
   return { options: { ...options, beginsOld: true, oldLevel }, faults };
 };
 

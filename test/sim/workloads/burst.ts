@@ -44,7 +44,7 @@ export interface Aim {
 export interface BurstWorkload {
   /** Sends one burst, and checks its results. Several bursts may run at once. */
   burst(aim: Aim): Promise<void>;
-  /** Deletes the data that a disk may have no room for. It runs when the faults have ended. */
+  /** Closes clients, and deletes data that a disk may have no room for, after the last burst. */
   release?(): Promise<void>;
   /** Checks the final state of the partitions that have survived. */
   conclude?(): Promise<void>;
@@ -54,6 +54,16 @@ export interface BurstWorkload {
 export function pickOutsider({ checks, pickNode }: BurstHost, { node, partition }: Aim): SimNode {
   const hosts = checks.truth.listVoterSets(partition).flat().map(({ node }) => node);
   return [pickNode(), pickNode(), pickNode()].find((one) => one && !hosts.includes(one)) ?? node;
+}
+
+/** Deletes the keys with `prefix` after their hash tag, in each partition that has survived. */
+export async function deletePrefix(host: BurstHost, prefix: string): Promise<void> {
+  const { checks: { prober, truth }, partitions, pickNode } = host;
+  const surviving = partitions.filter((partition) => truth.hasMajority(partition, () => true));
+  await Promise.all(surviving.map(async (partition) => {
+    const [node, path] = [pickNode(), `/keys?prefix=${prober.findTag(partition)}${prefix}`];
+    if (node !== undefined) await prober.insist(node, { method: "DELETE", path });
+  }));
 }
 
 export function requireThat(invariant: string, holds: boolean, describe: () => string): void {

@@ -4,7 +4,13 @@
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { describeFailure } from "../checks/prober.ts";
-import { type Aim, type BurstHost, type BurstWorkload, requireThat } from "./burst.ts";
+import {
+  type Aim,
+  type BurstHost,
+  type BurstWorkload,
+  deletePrefix,
+  requireThat,
+} from "./burst.ts";
 
 const PUTS_MAX = 12;
 const PAUSE_MS_MAX = 30;
@@ -77,12 +83,7 @@ export class BulkWorkload implements BurstWorkload {
     }
   }
 
-  async release(): Promise<void> {
-    const { checks: { prober, truth }, partitions, pickNode } = this.#host;
-    const surviving = partitions.filter((partition) => truth.hasMajority(partition, () => true));
-    await Promise.all(surviving.map(async (partition) => {
-      const [node, path] = [pickNode(), `/keys?prefix=${prober.findTag(partition)}bulk/`];
-      if (node !== undefined) await prober.insist(node, { method: "DELETE", path });
-    }));
+  release(): Promise<void> {
+    return deletePrefix(this.#host, "bulk/");
   }
 }

@@ -1,10 +1,13 @@
 // The workloads that run in bursts, and those whose clients last for a whole run, by name.
 
 import type { BurstHost, BurstWorkload } from "./burst.ts";
+import { BusyClientWorkload } from "./busy_client.ts";
 import { CollectionWorkload } from "./collections.ts";
 import { DeadlineWorkload } from "./deadlines.ts";
 import { DrawWorkload } from "./draws.ts";
+import { EndingLeaseWorkload } from "./ending_leases.ts";
 import { FlushWorkload } from "./flushes.ts";
+import { HeavyTailWorkload } from "./heavy_tail.ts";
 import { HotKeyWorkload } from "./hot_keys.ts";
 import { BlockedPops } from "./lasting/blocked_pops.ts";
 import type { LastingWorkload } from "./lasting/lasting.ts";
@@ -33,6 +36,9 @@ export const WORKLOADS = {
   draws: DrawWorkload,
   messages: MessageWorkload,
   streams: StreamWorkload,
+  "busy-client": BusyClientWorkload,
+  "heavy-tail": HeavyTailWorkload,
+  "ending-leases": EndingLeaseWorkload,
   "hot-keys": HotKeyWorkload,
   workers: WorkerWorkload,
   "shared-connections": SharedConnectionWorkload,

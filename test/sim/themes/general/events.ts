@@ -41,6 +41,8 @@ const FREE_KIB = [0, 20, 200, 600, 1200, 2000];
 const CLOCK_ERRORS_MS = [-3_600_000, -3000, -3000, 3000, 3_600_000];
 /** Time in which the machines that start with the founders join, and get their replicas. */
 const GROWTH_MS = { base: 1500, perPartition: 300 };
+/** Times in which an upgraded node stops and is down, and the pause before the next node. */
+const UPGRADE_MS_MAX = { stop: 300, down: 200, pause: 1000 };
 /** A later event often hides what an earlier event has broken, so most runs have few. */
 const EVENT_COUNTS = [2, 2, 3, 3, 4, 5, 7, 10];
 
@@ -50,6 +52,7 @@ export function drawEvents(random: SeededRandom, options: SimOptions, focus?: re
   for (let left = random.pick(EVENT_COUNTS); left > 0; left--) events.add();
   if (random.chance(0.3)) events.addAfterIdleness();
   events.addEarlyFailures();
+  if (options.beginsOld) events.addRollingUpgrade();
   return events.finish();
 }
 
@@ -170,6 +173,17 @@ class Events {
       this.#faults.push(this.#draw(random.pick(EARLY_KINDS), fault.node, []));
     }
     this.#nowMs = endMs;
+  }
+
+  /** Restarts one founder after the other with the new version, whatever else happens meanwhile. */
+  addRollingUpgrade(): void {
+    const { nodes, spares } = this.#options;
+    let atMs = this.#drawMs(1);
+    for (let node = 0; node < nodes - spares; node++) {
+      const downMs = this.#random.int(UPGRADE_MS_MAX.down);
+      this.#faults.push({ atMs, kind: "upgrade", node, downMs });
+      atMs += downMs + UPGRADE_MS_MAX.stop + this.#random.int(UPGRADE_MS_MAX.pause);
+    }
   }
 
   #drawBlackoutFate(): Kind {

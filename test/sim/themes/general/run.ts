@@ -153,6 +153,7 @@ class Play {
     for (const partition of partitions) checks.prober.findTag(partition);
     await new CostProbe(checks, random.stream("fresh costs")).checkRequests();
     excuses.clear();
+    if (this.#schedule.options.beginsOld) excuses.note("an upgrade");
   }
 
   async #drain(): Promise<void> {

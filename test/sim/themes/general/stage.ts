@@ -25,6 +25,7 @@ import type { Fault } from "../../faults/faults.ts";
 import { HttpClient } from "../../workloads/http_client.ts";
 import { Injector } from "../../faults/injector.ts";
 import { Invariants, Violation } from "../../checks/invariants.ts";
+import { listStores } from "../../world/cluster_state.ts";
 import { SimNetwork } from "../../world/network.ts";
 import type { Outages } from "../../faults/outages.ts";
 import { SeededRandom } from "../../world/random.ts";
@@ -63,10 +64,13 @@ export class Stage implements BurstHost {
   readonly globals: Readonly<Record<string, unknown>>;
   /** Whether workloads are running, whose errors need the faults to be sampled. */
   hasClients = false;
+  /** The feature level that all replicas have reached. */
+  #featureLevel: number;
 
   constructor({ seed, options, faults }: SimSchedule, record: boolean) {
     const { scheduler, nodes, invariants } = this;
     const random = this.random = new SeededRandom(seed);
+    this.#featureLevel = options.oldLevel ?? NEWEST_LEVEL;
     const trace = this.trace = new Trace(record);
     const recorder = this.recorder = record ? new Recorder(scheduler) : undefined;
     const { networkDelayMsMean: delayMsMean, splitChance, mergesWrites, syncDelayMsMean } = options;
@@ -131,7 +135,7 @@ export class Stage implements BurstHost {
       mayExpireLate: this.clockSkewMs > 0,
       keepsCommandsWhole: true,
       interruptChance: () => 0,
-      featureLevel: () => NEWEST_LEVEL,
+      featureLevel: () => this.#findFeatureLevel(),
       sleep: (delayMs) => new Promise((resolve) => later(delayMs, resolve)),
       note: (who, what) => trace.note(scheduler.nowMs, who, abbreviate(what)),
       onError,
@@ -152,6 +156,13 @@ export class Stage implements BurstHost {
     )[this.nodes.length >> 1];
   }
 
+  #findFeatureLevel(): number {
+    const levels = listStores(this.nodes).map(({ level }) => level);
+    // A replica that has just started has a lower level for a moment.
+    if (levels.length > 0) this.#featureLevel = Math.max(this.#featureLevel, Math.min(...levels));
+    return this.#featureLevel;
+  }
+
   pickNode = (): SimNode | undefined => {
     const running = this.nodes.filter(({ process }) => process?.handler !== undefined);
     return running.length === 0 ? undefined : this.env.random.pick(running);
@@ -168,7 +179,7 @@ export class Stage implements BurstHost {
 }
 
 function configure(options: SimOptions, index: number): NodeConfig {
-  const { nodes, spares, general, logWindowBytes } = options;
+  const { nodes, spares, general, logWindowBytes, oldLevel } = options;
   const { zone, hasRedis } = general!.machines[index];
   const all = Array.from({ length: nodes }, (_, i) => ({ name: `n${i}`, peer: `n${i}:1` }));
   const [name, isFounder] = [`n${index}`, index < nodes - spares];
@@ -181,6 +192,7 @@ function configure(options: SimOptions, index: number): NodeConfig {
       { redis: { plain: `${name}:90`, strict: `${name}:91`, advertise: `${name}:91` } },
     initial: isFounder ? all.slice(0, nodes - spares) : [],
     join: isFounder && !general!.sharesFlags ? [] : seeds,
+    ...isFounder && oldLevel && { protocol: { oldest: 1, newest: oldLevel } },
     partitions: options.partitions,
     replication: options.replication ?? 3,
     spreadsLeaders: !options.gathersLeaders,

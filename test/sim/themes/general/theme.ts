@@ -1,6 +1,7 @@
 // The theme `general`: swarm testing without a plot. A seed draws its topology, its workloads, its
 // limits and disks, and its faults (`events.ts`), each from a random stream of its own.
 
+import { NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { drawClockMoves } from "../clocks/moves.ts";
 import {
   drawGeneralLimits,
@@ -51,9 +52,13 @@ export interface GeneralOptions {
 const TTL_WORKLOADS: readonly WorkloadName[] = ["deadlines", "flushes", "shared-keys"];
 /** The workloads that show little without the cluster and the faults of their presets. */
 const PRESET_WORKLOADS: readonly WorkloadName[] = ["hot-keys", "workers", "shared-connections"];
+/** The workloads that write enough to fill a small disk. */
+const LARGE_WORKLOADS: readonly WorkloadName[] = ["bulk", "heavy-tail"];
 const SPARES = 3;
 const LONG_DEAD_AFTER_MS = 20_000;
 const CROWD_CHANCE = 0.15;
+/** Probability that the founders start at the previous feature level, as in most real upgrades. */
+const UPGRADE_CHANCE = 0.1;
 const MiB = 1024 * 1024;
 
 /** The part of the theme that a preset fixes. */
@@ -95,12 +100,11 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Pr
   const share = load.pick([0.25, 0.5, 0.75]);
   const workloads = preset.workloads ??
     [...new Set([load.pick(names), ...names.filter(() => load.chance(share))])];
+  const writesMuch = workloads.some((name) => LARGE_WORKLOADS.includes(name));
   const disks = random.stream("disks");
   const bytesPerSecond = disks.pick([25e6, 125e6, 1e9]);
   // A tiered node reserves more space than a small disk has.
-  const smallShare = isTiered
-    ? 0
-    : disks.pick(workloads.includes("bulk") ? [0, 0.3, 0.3] : [0, 0, 0, 0.3]);
+  const smallShare = isTiered ? 0 : disks.pick(writesMuch ? [0, 0.3, 0.3] : [0, 0, 0, 0.3]);
   const machines = Array.from({ length: founders + spares + readReplicas }, (_, i): Machine => ({
     ...zones > 0 && { zone: `z${i % zones}` },
     hasRedis: shape.chance(redisShare),
@@ -138,6 +142,8 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Pr
     syncDelayMsMean: disks.pick([0.1, 1, 5, 15]),
     snapshotLogBytes: limits.pick([16, 256, 256]) * 1024,
     ...logWindowBytes && { logWindowBytes },
+    ...random.stream("upgrade").chance(UPGRADE_CHANCE) &&
+      { beginsOld: true, oldLevel: NEWEST_LEVEL - 1 },
     tokens: false,
     lostNode: -1,
     limits: {
@@ -146,7 +152,7 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Pr
       ...SCALED_DISK_LIMITS,
       // The collections of the workloads are then too large for a node without a replica.
       ...limits.chance(0.5) && { REDIS_SMALL_COLLECTION_BYTES: 512, REDIS_EXCERPT_EXTENSIONS: 0 },
-      ...!workloads.includes("bulk") && SCALED_RETENTION_LIMITS,
+      ...!writesMuch && SCALED_RETENTION_LIMITS,
     },
     ...isTiered && { tiering: { budgetsBytes: [1, 12_000, null], readDelayMsMean: 0.2 } },
     ...preset.options,

@@ -93,11 +93,23 @@ export class RedisConnection implements Disposable {
     this.#repliedMs = atMs;
   }
 
-  /** Returns undefined if the node has no Redis port, or cannot be reached. */
-  static async open(env: Environment<SimNode>, node: SimNode, database = 0) {
+  /**
+   * Returns undefined if the node has no Redis port, or cannot be reached. The client reads no reply
+   * until `reading` has resolved.
+   */
+  static async open(
+    env: Environment<SimNode>,
+    node: SimNode,
+    database = 0,
+    reading?: Promise<void>,
+  ) {
     const dialledMs = performance.now();
     const socket = await env.network.dial(env.locate(node).redis, DIAL_TIMEOUT_MS).catch(() => {});
     if (socket === undefined) return undefined;
+    if (reading !== undefined) {
+      const read = socket.read.bind(socket);
+      socket.read = (into) => reading.then(() => read(into));
+    }
     const connection = new RedisConnection(env, node, new TestClient(socket), dialledMs);
     if (database === 0 || !(await connection.send(["SELECT", database], [])).failure) {
       return connection;

@@ -1,6 +1,7 @@
 // A lease expires or is dropped while transactions attach keys to it. Most of them also write a
 // witness in another partition. No attached key may outlive the lease, and a transaction must write
-// both of its keys or neither (invariant: pinned-leases).
+// both of its keys or neither (invariant: pinned-leases). A lease of the SDK must also cover the
+// partitions that it reaches while it is being released (invariant: own-lease).
 
 import { Feature } from "../../../src/base/levels.ts";
 import type { TxnDocument, TxnResult } from "../../../src/client/txn.ts";
@@ -11,6 +12,9 @@ const WRITERS = 2;
 const ATTACHMENTS_MAX = 3;
 /** Lifetimes of a lease, in the range of a few commits. */
 const LIFETIMES_MS = [10, 30, 100];
+const SDK_LEASE_CHANCE = 0.25;
+/** Time in which a release, or the grant that it has overtaken, deletes a key. */
+const RELEASE_MS = 500;
 const DROP_CHANCE = 0.6;
 const DROPPED_TTL_SECONDS = 2;
 
@@ -39,6 +43,7 @@ export class EndingLeaseWorkload implements BurstWorkload {
     const { checks: { prober }, env: { random, sleep } } = this.#host;
     if (!await this.#client.connect()) return;
     const key = `${prober.findTag(partition)}lease${this.#count++}`;
+    if (random.chance(SDK_LEASE_CHANCE)) return await this.#releaseSdkLease(key);
     const [lifetimeMs, isDropped] = [random.pick(LIFETIMES_MS), random.chance(DROP_CHANCE)];
     const ttl = isDropped ? DROPPED_TTL_SECONDS : lifetimeMs / 1000;
     const { value: granted } = await this.#send([key], { then: [{ op: "grant", key, ttl }] });
@@ -49,6 +54,32 @@ export class EndingLeaseWorkload implements BurstWorkload {
     const { error } = await this.#send([key], { then: [{ op: "drop", ...lease }] });
     const attachments = (await writing).flat();
     if (error === undefined || error.code === "no-lease") await this.#checkEnded(attachments);
+  }
+
+  async #releaseSdkLease(name: string): Promise<void> {
+    const { checks: { prober }, env, partitions } = this.#host;
+    const client = this.#client;
+    const { value: lease } = await client.call([name], (kv) => kv.lease(name));
+    if (lease === undefined) return;
+    const keys = [0, 1, 2].map((i) => `${prober.findTag(env.random.pick(partitions))}${name}.${i}`);
+    const [all, startedMs] = [[name, ...keys], performance.now()];
+    const pause = () => env.sleep(env.random.between(0, env.random.pick(LIFETIMES_MS)));
+    await Promise.all([
+      pause().then(() => lease.release()),
+      ...keys.map((key) =>
+        pause().then(() => client.call(all, (kv) => kv.set(key, 1, { lease }), "no-lease"))
+      ),
+    ]);
+    await env.sleep(RELEASE_MS);
+    const { value: entries = [] } = await client.call(all, (kv) => kv.getMany(keys));
+    // After a release that has failed, the keys last for their TTL.
+    const request = { keys: all, elapsedMs: performance.now() - startedMs };
+    requireThat(
+      "no key outlives its lease",
+      entries.every(({ revision }) => revision === 0) ||
+        env.waives("a lease ends in time", request),
+      () => `one of ${keys} still exists`,
+    );
   }
 
   /** Attaches keys until a transaction fails. */

@@ -2,7 +2,9 @@
 // partitions. They conflict and meet in the lane, where a large value fills its connection's share.
 // Each write returns the value that it replaces, so the replies give the order of a key's writes.
 // One order of all writes must agree with every key and connection (invariant: connection-order).
+// Another client sends a whole pipeline before it reads, so the node has to buffer its requests.
 
+import { NO_QUOTA_BYTES } from "../world/disk.ts";
 import type { SimNode } from "../world/sim_node.ts";
 import {
   type Aim,
@@ -23,6 +25,12 @@ const COMMANDS = { min: 3, max: 8 };
 const PARETO = { bytesMin: 20, shape: 0.5, bytesMax: 160 * 1024 };
 /** Total size of a run's values, after which they are all small. */
 const BYTES_MAX = 1024 * 1024;
+/** Size of a value that suits a small disk, whose thresholds are scaled down with it. */
+const SMALL_DISK_BYTES_MAX = 4 * 1024;
+/** Number of reads of the largest value whose replies fill a socket's buffer. */
+const BLOCKING_READS = 8;
+/** Time in which a node notices that its write is blocked. */
+const BLOCKED_MS = 200;
 const SWAP =
   "local old = redis.call('GET', KEYS[1]) redis.call('SET', KEYS[1], ARGV[1]) return old";
 const STYLES: readonly ((key: string, value: string) => Command)[] = [
@@ -37,11 +45,15 @@ interface Write extends Result {
 
 export class HeavyTailWorkload implements BurstWorkload {
   readonly #host: BurstHost;
+  readonly #valueBytesMax: number;
   #count = 0;
   #sizeBytes = 0;
+  #hasReadLate = false;
 
   constructor(host: BurstHost) {
     this.#host = host;
+    const hasSmallDisk = host.env.nodes.some(({ disk }) => disk.quotaBytes < NO_QUOTA_BYTES);
+    this.#valueBytesMax = hasSmallDisk ? SMALL_DISK_BYTES_MAX : PARETO.bytesMax;
   }
 
   async burst({ node, partition }: Aim): Promise<void> {
@@ -54,6 +66,31 @@ export class HeavyTailWorkload implements BurstWorkload {
     checkOrder(
       await Promise.all(Array.from({ length: CLIENTS }, () => this.#write(pickClientNode(), keys))),
     );
+    if (!this.#hasReadLate && random.chance(0.3)) await this.#readLate(node, `${keys[0]}+`);
+  }
+
+  async #readLate(node: SimNode, key: string): Promise<void> {
+    const { env } = this.#host;
+    this.#hasReadLate = true;
+    const reading = Promise.withResolvers<void>();
+    using connection = await RedisConnection.open(env, node, 0, reading.promise);
+    if (connection === undefined) return reading.resolve();
+    const send = async (command: Command, expected: string) => {
+      const { reply, failure } = await connection.send(command, [key]);
+      return failure ?? reply === expected;
+    };
+    const value = key.padEnd(this.#valueBytesMax, key);
+    const replies = [send(["SET", key, value], "OK")];
+    for (let i = 0; i < BLOCKING_READS; i++) replies.push(send(["GET", key], value));
+    for (let i = 0; i < 4; i++) {
+      await env.sleep(BLOCKED_MS / 2);
+      const text = `${i}`.repeat(1 + env.random.int(2000));
+      replies.push(send(["ECHO", text], text));
+    }
+    reading.resolve();
+    const results = await Promise.all(replies);
+    const isRight = results[0] !== true && results[0] !== false || !results.includes(false);
+    requireThat("a pipeline keeps its order", isRight, () => `a late reader of ${key}: ${results}`);
   }
 
   /** Sends pipelines until one fails, and returns their writes in order. */
@@ -74,9 +111,11 @@ export class HeavyTailWorkload implements BurstWorkload {
   }
 
   #drawValue(): string {
-    const { bytesMin, shape, bytesMax } = PARETO;
+    const { bytesMin, shape } = PARETO;
     const drawnBytes = bytesMin / (1 - this.#host.env.random.float()) ** (1 / shape);
-    const sizeBytes = this.#sizeBytes < BYTES_MAX ? Math.min(drawnBytes, bytesMax) : bytesMin;
+    const sizeBytes = this.#sizeBytes < BYTES_MAX
+      ? Math.min(drawnBytes, this.#valueBytesMax)
+      : bytesMin;
     this.#sizeBytes += sizeBytes;
     const name = `w${this.#count++}.`;
     return name.padEnd(sizeBytes, name);

@@ -76,6 +76,8 @@ export class MessageWorkload implements BurstWorkload {
       const commands: Command[] = usesScript
         ? [["EVAL", SCRIPT, 1, key, key, item]]
         : [["MULTI"], ["RPUSH", key, item], ["PUBLISH", key, item], ...counts, ["EXEC"]];
+      // The transaction's message then has to wait for its connection's earlier message.
+      if (env.random.chance(0.2)) commands.unshift(["PUBLISH", `${key}+`, item]);
       const all = await Promise.all(commands.map((command) => connection.send(command, keys)));
       const result = all.at(-1)!;
       results.set(item, { ...result, reply: [result.reply].flat()[0] });

@@ -28,12 +28,16 @@ export class TrackingCaches extends Listeners {
     const redis = await this.dial(session);
     if (redis === undefined) return undefined;
     const mode = random.pick([[], ["BCAST", "PREFIX", this.key]]);
+    // A client that does not hear of its own writes must still hear of all others.
+    const ignoresOwn = random.chance(0.3);
+    if (ignoresOwn) mode.push("NOLOOP");
     for (const command of [["HELLO", 3], ["CLIENT", "TRACKING", "ON", ...mode]]) {
       if (await call(redis, command) instanceof Error) return undefined;
     }
     session.isListening = true;
     const closed = redis.closed.then(() => "connection closed");
     for (;;) {
+      if (ignoresOwn && random.chance(0.3)) await call(redis, ["INCR", this.key]);
       const invalidated = Promise.withResolvers<void>();
       // As with Redis, an invalidation that precedes the reply concerns an earlier value.
       let hasReply = false;

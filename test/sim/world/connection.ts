@@ -1,11 +1,13 @@
-// Simulated TCP connection with delays, fragmentation, merged writes, backpressure, FIN and RST.
+// Simulated TCP connection with delays, bandwidth, fragmentation, merged writes, backpressure, FIN and RST.
 // Bytes are never lost or reordered while the connection is open.
 
 import { assert } from "../../../src/base/assert.ts";
 import { assertAttached } from "../../../src/base/bytes.ts";
 import { copyRange } from "../../../src/base/bytes.ts";
 import type { Address, Connection } from "../../../src/platform/ports.ts";
+import type { Bottleneck } from "./bottleneck.ts";
 import type { Incarnation, Scheduler } from "./clock.ts";
+import type { Geography } from "./geography.ts";
 import { type DirectedLink, isTunnelTraffic } from "./link.ts";
 import type { SeededRandom } from "./random.ts";
 
@@ -40,6 +42,7 @@ function copyToSlab(bytes: Uint8Array): Piece {
 export interface Wire {
   readonly scheduler: Scheduler;
   readonly random: SeededRandom;
+  readonly geography: Geography;
   readonly options: {
     readonly splitChance: number;
     readonly mergesWrites?: boolean | undefined;
@@ -77,6 +80,8 @@ export class SimConnection implements Connection {
   /** The owner's open connections, including this one. */
   readonly #siblings: Set<SimConnection>;
   readonly #isDialler: boolean;
+  /** The link that limits the bytes that this end writes, if any. */
+  readonly #bottleneck: Bottleneck | undefined;
   #peer: SimConnection | null = null;
   /** Chunks in flight to this end, in order. */
   readonly #coming: Chunk[] = [];
@@ -111,6 +116,8 @@ export class SimConnection implements Connection {
     this.#owner = owner;
     this.#siblings = siblings;
     this.#isDialler = isDialler;
+    const [own, other] = isDialler ? [link.from, link.to] : [link.to, link.from];
+    this.#bottleneck = wire.geography.findBottleneck(own, other);
     this.remote = remote;
     link.connections.add(this);
     siblings.add(this);
@@ -177,8 +184,11 @@ export class SimConnection implements Connection {
   #notifyObserver(bytes: Uint8Array): void {
     const { onSend } = this.#wire;
     const peer = this.#peer;
-    if (onSend === undefined || peer === null || peer.#coming.length === 0) return;
-    peer.#coming[peer.#coming.length - 1].sent = onSend(this.#link, this.#isDialler, bytes);
+    if (onSend === undefined || peer === null) return;
+    const sent = onSend(this.#link, this.#isDialler, bytes);
+    // Behind a bottleneck, the write has no chunk yet.
+    const last = this.#bottleneck === undefined ? peer.#coming.at(-1) : undefined;
+    if (last !== undefined) last.sent = sent;
   }
 
   /**
@@ -211,7 +221,8 @@ export class SimConnection implements Connection {
     this.#closed = true;
     this.#forget();
     this.#reading = null;
-    if (!silently && this.#broken === null) this.#dispatch("end");
+    if (silently) this.#bottleneck?.drop(this);
+    else if (this.#broken === null) this.#dispatch("end");
   }
 
   /** Breaks both ends of the connection, like an RST. */
@@ -229,6 +240,7 @@ export class SimConnection implements Connection {
   #break(): void {
     if (this.#broken !== null) return;
     this.#broken = new Error("connection reset by peer");
+    this.#bottleneck?.drop(this);
     this.#forget();
     this.#serveRead();
     this.#wakeWriters();
@@ -263,9 +275,18 @@ export class SimConnection implements Connection {
   #dispatch(piece: Piece | "end"): void {
     const peer = this.#peer;
     assert(peer !== null, "the connection must have a peer");
+    if (piece !== "end") peer.#pendingBytes += piece.end - piece.start;
+    if (this.#bottleneck === undefined) return this.#transmit(peer, piece);
+    if (piece === "end") return this.#bottleneck.send(this, 0, () => this.#transmit(peer, piece));
+    const { bytes, start: offset } = piece;
+    this.#bottleneck.send(this, piece.end - offset, (start, end) => {
+      this.#transmit(peer, { bytes, start: offset + start, end: offset + end });
+    });
+  }
+
+  #transmit(peer: SimConnection, piece: Piece | "end"): void {
     const chunk: Chunk = { piece, arrived: false, sent: undefined };
     peer.#coming.push(chunk);
-    if (piece !== "end") peer.#pendingBytes += piece.end - piece.start;
     this.#wire.scheduler.schedule(this.#wire.delayMs(this.#link), () => {
       chunk.arrived = true;
       peer.#deliver();

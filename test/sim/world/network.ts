@@ -1,5 +1,7 @@
 // Simulated network of TCP-like streams, with random delays and fragmentation and per-link faults.
 //
+// Hosts may also be far apart, or behind a link with a bandwidth (`geography.ts`).
+//
 // The directed link from A to B consists of all connections that A dialled to B. On it, "forward"
 // means from A to B and "backward" means from B to A.
 //
@@ -9,6 +11,7 @@
 import type { Address, Connection, Listener, Network } from "../../../src/platform/ports.ts";
 import type { Incarnation, Scheduler } from "./clock.ts";
 import { SimConnection, type Wire } from "./connection.ts";
+import { Geography } from "./geography.ts";
 import { DirectedLink } from "./link.ts";
 import type { SeededRandom } from "./random.ts";
 
@@ -54,6 +57,7 @@ export class SimNetwork {
   readonly scheduler: Scheduler;
   readonly random: SeededRandom;
   readonly options: SimNetworkOptions;
+  readonly geography: Geography;
   readonly #links = new Map<string, DirectedLink>();
   readonly #listeners = new Map<Address, ListenerEntry>();
   /** Name of the node that last listened at each address. */
@@ -70,6 +74,7 @@ export class SimNetwork {
     options: Partial<SimNetworkOptions> = {},
   ) {
     this.scheduler = scheduler;
+    this.geography = new Geography(scheduler);
     this.random = random.stream("network");
     this.options = { ...DEFAULT_OPTIONS, ...options };
   }
@@ -220,7 +225,8 @@ export class SimNetwork {
   delayMs(link: DirectedLink): number {
     const { delayMsMin, delayMsMean } = this.options;
     const exponential = -Math.log(1 - this.random.float()) * delayMsMean;
-    return delayMsMin + exponential + link.extraDelayMs;
+    const distanceMs = this.geography.measureDelayMs(link.from, link.to);
+    return delayMsMin + exponential + link.extraDelayMs + distanceMs;
   }
 
   #bind(address: Address, entry: ListenerEntry): Listener | Error {

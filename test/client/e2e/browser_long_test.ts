@@ -1,6 +1,6 @@
 // Runs the SDK in a browser, from an origin that the nodes allow with `--cors-origin`.
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { bundleClient } from "../../../scripts/build_client.ts";
 import { freePorts } from "../../../scripts/support/ports.ts";
 import { browserTest, withWindow } from "../../support/browser.ts";
@@ -28,7 +28,7 @@ window.run = async (urls) => {
 </script>`;
 
 Deno.test({
-  name: "a web page on an allowed origin can use the SDK",
+  name: "a web page on an allowed origin can use the SDK and send any header, and no other can",
   ...browserTest,
   fn: async () => {
     const [port] = freePorts(1);
@@ -37,7 +37,12 @@ Deno.test({
     const controller = new AbortController();
     await using cluster = TestCluster.start({
       nodes: 3,
-      flags: ["--partitions", "4", "--cors-origin", origin],
+      flags: [
+        "--partitions",
+        "4",
+        "--cors-origin",
+        `*,capacitor://localhost,${origin.toUpperCase()}/`,
+      ],
     });
     await bundleClient(dir);
     const server = Deno.serve(
@@ -64,7 +69,23 @@ Deno.test({
           listed: ["b/bytes", "b/json"],
           seen: ["b/bytes", "b/json"],
         });
+
+        const putFrom = (frame) =>
+          frame.evaluate((url) => {
+            const traceparent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
+            return fetch(url, { method: "PUT", body: "x", headers: { traceparent } })
+              .then(({ ok }) => ok, () => "blocked");
+          }, `http://${cluster.nodes[0].http}/key/traced`);
+        assertEquals(await putFrom(page), true);
+        await page.setContent('<iframe sandbox="allow-scripts" srcdoc="sandboxed"></iframe>');
+        assertEquals(await putFrom(page.frames()[1]), "blocked");
+        await page.goto(`http://localhost:${port}`);
+        assertEquals(await putFrom(page), "blocked");
       });
+      assertMatch(
+        Deno.readTextFileSync(cluster.nodes[0].logFile),
+        /--cors-origin .*name each origin/,
+      );
     } finally {
       controller.abort();
       await server.finished;

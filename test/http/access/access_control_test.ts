@@ -68,12 +68,30 @@ Deno.test("only a preflight from an allowed origin is answered without the route
     const isExposing = "access-control-expose-headers" in headers;
     return [status, headers.vary, headers["access-control-allow-origin"], isExposing];
   }, [
-    ["OPTIONS", { origin, ...preflight }, [204, "Origin", origin, false]],
+    ["OPTIONS", { origin, ...preflight }, [
+      204,
+      "Origin, Access-Control-Request-Headers",
+      origin,
+      false,
+    ]],
     ["OPTIONS", { origin }, [200, "Origin", origin, true]],
     ["GET", { origin, ...preflight }, [200, "Origin", origin, true]],
     ["OPTIONS", { origin: "https://other.test", ...preflight }, [200, "Origin", undefined, false]],
     ["GET", {}, [200, "Origin", undefined, false]],
   ]);
+});
+
+Deno.test("a preflight allows the requested headers and the API's, for allowed origins only", () => {
+  const { access } = setUp(undefined, { corsOrigins: ["https://app.test"] });
+  return assertRows(async (origin) => {
+    const { headers } = await access.guard(READ, ok)(createRequest("OPTIONS", "/a", {
+      origin,
+      "access-control-request-method": "GET",
+      "access-control-request-headers": "baggage,traceparent",
+    }));
+    const allowed = headers.get("access-control-allow-headers")?.toLowerCase().split(/, */) ?? [];
+    return ["baggage", "traceparent", "if-match"].filter((name) => allowed.includes(name));
+  }, [["https://app.test", ["baggage", "traceparent", "if-match"]], ["https://other.test", []]]);
 });
 
 Deno.test("without allowed origins, a response does not vary by origin", async () => {

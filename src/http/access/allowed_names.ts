@@ -29,6 +29,9 @@ export function parseHosts(values: readonly string[]): AllowedNames {
   return parseValues("--allow-host", values, parseHost);
 }
 
+/** A space, or a semicolon before a URL. After a slash, either would hide a name in the path. */
+const OTHER_SEPARATOR = /\s|;[a-z][a-z\d+.-]*:\/\//i;
+
 function parseValues(
   flag: string,
   values: readonly string[],
@@ -36,20 +39,25 @@ function parseValues(
 ): AllowedNames {
   const names = new Set<string>();
   const warnings: string[] = [];
-  const warn = (text: string, problem: string) =>
-    warnings.push(`${flag} ${JSON.stringify(text)} has no effect: ${problem}`);
+  const warn = (text: string, problem: string) => {
+    const withoutPassword = text.replace(/.*@/s, "…@");
+    warnings.push(`${flag} ${JSON.stringify(withoutPassword)} has no effect: ${problem}`);
+  };
   for (const value of values) {
     // A password may contain commas, and the host before an `@` is not the URL's host.
     if (/^(?:.*\/\/)?[^/?#]*@/s.test(value)) {
-      warn(value.replace(/.*@/s, "…@"), "remove the user name and password");
+      warn(value, "remove the user name and password");
       continue;
     }
     const { elements, ambiguous } = splitList(value);
     if (elements.length === 0) warn(value, "the value is empty");
-    // A client may send a name that the parser does not know, so the exact value matches too.
-    else if (!value.includes("*")) names.add(value);
+    // A client may send a name that the parser does not know, so the exact value matches too. For
+    // example, nginx's `$server_name` can be `*.example`. To a browser, `*` would mean every page.
+    else if (value !== "*") names.add(value);
     for (const element of elements) {
-      const parsed = parseElement(element);
+      const parsed = OTHER_SEPARATOR.test(element)
+        ? { problem: "separate the names with commas" }
+        : parseElement(element);
       if ("problem" in parsed) warn(element, parsed.problem);
       else for (const name of parsed.names) names.add(name);
     }
@@ -88,6 +96,12 @@ function parseOrigin(element: string): Parsed {
   if (authority.includes("*")) {
     return { problem: `wildcards are not supported; name each origin, ${ORIGIN_EXAMPLE}` };
   }
+  if (element === "null") {
+    return { problem: "to allow every sandboxed page of any site, pass it in a flag of its own" };
+  }
+  if (scheme === "ws" || scheme === "wss") {
+    return { problem: `pass the page's origin, ${ORIGIN_EXAMPLE}` };
+  }
   if (scheme === "file" && authority + rest !== "") {
     return { problem: `a file has no origin; serve the page from one, ${ORIGIN_EXAMPLE}` };
   }
@@ -98,7 +112,7 @@ function parseOrigin(element: string): Parsed {
     return url === undefined ? invalid : { names: [url.origin] };
   }
   // `URL.origin` is "null" for the scheme of an app or extension, whose host may keep its capitals.
-  if (/[\s\\]/.test(authority)) return invalid;
+  if (authority.includes("\\") || (authority === "" && scheme !== "file")) return invalid;
   return { names: [`${scheme}://${authority}`, `${scheme}://${authority.toLowerCase()}`] };
 }
 
@@ -121,7 +135,8 @@ function parseHost(element: string): Parsed {
   return { names: [typed, port === undefined ? url.hostname : `${url.hostname}:${Number(port)}`] };
 }
 
-const AUTHORITY = /^(\[[\da-f:.]+\]|[\w\P{ASCII}-][\w\P{ASCII}.-]*)(?::\d+)?$/iu;
+/** `host[:port]`. It excludes punctuation such as curly quotes, which `URL` would encode. */
+const AUTHORITY = /^(\[[\da-f:.]+\]|(?!\.)[\p{L}\p{M}\p{N}_.-]+)(?::\d+)?$/iu;
 
 /** Parses `host[:port]` as a browser does. Returns undefined if it is invalid. */
 function parseAuthority(scheme: string, authority: string): URL | undefined {

@@ -76,21 +76,20 @@ Deno.test("the origin of an app or extension matches, and never becomes null", (
 Deno.test("an origin that can never match warns with the remedy, and admits no page", () =>
   assertAdmits("--cors-origin", ORIGINS, [
     ["*", [], [], "name each origin"],
-    ["https://*.test", [], ["https://*.test", "https://.test"], "name each origin"],
+    ["https://*.test", [], ["https://.test"], "name each origin"],
     [`*,${APP}`, [APP], [], "name each origin"],
     ["", [], [], "empty"],
     ["app.test", [], [], "pass a scheme"],
     ["localhost:3000", [], ["http://localhost:3000"], "pass a scheme"],
-    ...["NULL", "null/", " null", "null,", "about:blank", `blob:${APP}`].map((value) => [
-      value,
-      [],
-      [],
-      "pass a scheme",
-    ]),
+    ...["NULL", "null/", "about:blank", `blob:${APP}`, `${APP}”`, "https://＊.test", "capacitor://"]
+      .map((value) => [value, [], [], "pass a scheme"]),
+    ...[" null", "null,"].map((value) => [value, [], [], "a flag of its own"]),
+    [`${APP},null`, [APP], [], "every sandboxed page"],
+    ["wss://app.test", [], [], "the page's origin"],
     ["file:///srv/index.html", [], ["file://"], "serve the page"],
     ["http://3000", [], ["http://0.0.11.184"], "pass a scheme"],
     ["https://app\\.test", [], ["https://app"], "pass a scheme"],
-    [`${APP} ${OTHER}`, [], [], "pass a scheme"],
+    ...[" ", "/ ", "/\n", ";", "/;"].map((gap) => [APP + gap + OTHER, [], [], "with commas"]),
     [`${APP}@other.test`, [], [], "remove the user name"],
     [`${APP},x:y@other.test`, [], [], "remove the user name"],
     [`${APP}/?next=a,${OTHER}`, [APP], [], "a flag of its own"],
@@ -107,12 +106,16 @@ Deno.test("a host takes effect as people type it", () =>
     ["[fd00::1]:7001", ["[fd00::1]:7001"], ["[fd00::1]:7002"]],
     ["bücher.test", ["xn--bcher-kva.test"]],
     ["my_db.", ["my_db."]],
+    ["_", ["_"]],
   ]));
 
 Deno.test("a host that can never match warns with the remedy, and admits no other", () =>
   assertAdmits("--allow-host", HOSTS, [
     ["*", [], [], "name each host"],
-    ["*.db.test", [], [], "name each host"],
+    // nginx's `$server_name` is the pattern itself.
+    ["*.db.test", ["*.db.test"], [], "name each host"],
+    ...["＊", "“db.test”", "db.test，other.test"].map((value) => [value, [], [], "pass a host"]),
+    ["https://db.test/ other.test", [], [], "with commas"],
     [".db.test", [], [], "name each host"],
     [",", [], [], "empty"],
     ["https://", [], [":80"], "pass a host"],
@@ -123,6 +126,8 @@ Deno.test("a host that can never match warns with the remedy, and admits no othe
   ]));
 
 Deno.test("a warning does not repeat a password", () => {
-  const { warnings } = start("--allow-host", "https://ada:se,cret@db.test");
-  assert(warnings.length === 1 && !/se,|cret/.test(warnings[0]), warnings[0]);
+  for (const value of ["https://ada:se,cret@db.test", "https://other.test/,ada:secret@db.test"]) {
+    const { warnings } = start("--allow-host", value);
+    assert(warnings.length === 1 && !/se,|cret/.test(warnings[0]), warnings[0]);
+  }
 });

@@ -261,6 +261,7 @@ class Run {
 async function main(): Promise<void> {
   const options = parseOptions(Deno.args);
   if (options === undefined) return console.log(HELP);
+  for (const warning of options.warnings) print(`warning: ${warning}`);
   const claim = claimDataDir(options);
   const { numbers, first, readReplicas } = claim.roster;
   const nodes = numbers.map((number): NodeSpec => {

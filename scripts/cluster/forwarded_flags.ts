@@ -40,7 +40,10 @@ export function forwardFlag(name: string, value: string | undefined): string[] {
   if (PER_NODE_FLAGS.includes(name)) reject("all nodes would get the same value");
   if (TLS_FLAGS.includes(name)) reject("a local cluster has no TLS");
   if (value === undefined) return [flag];
-  if (!FILE_FLAGS.includes(name)) return [flag, value];
+  // A node rejects a separate word that starts with a dash.
+  if (!FILE_FLAGS.includes(name)) {
+    return value.startsWith("-") ? [`${flag}=${value}`] : [flag, value];
+  }
   const path = resolve(value);
   if (path.includes(",")) reject("Deno's permissions cannot name a path with a comma");
   return [flag, path];

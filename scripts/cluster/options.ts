@@ -6,6 +6,7 @@ import { parseArgs } from "node:util";
 import { READ_REPLICAS_MAX } from "../../src/base/limits.ts";
 import { findCachePrefixDoubt } from "../../src/base/slips.ts";
 import { NODE_FLAGS } from "../../src/flags.ts";
+import { parseHosts, parseOrigins } from "../../src/http/access/allowed_names.ts";
 import { forwardFlag } from "./forwarded_flags.ts";
 
 export const HOST = "127.0.0.1";
@@ -103,6 +104,8 @@ export interface ClusterOptions {
   readonly caches?: readonly string[];
   /** Additional flags for every node. */
   readonly nodeOptions: readonly string[];
+  /** The nodes' warnings about those flags, which would otherwise reach only their log files. */
+  readonly warnings: readonly string[];
 }
 
 function integer(text: string, flag: string, low: number, high: number): number {
@@ -197,7 +200,11 @@ export function parseOptions(args: string[]): ClusterOptions | undefined {
     );
   }
   const caches = values.cache && { caches: values.cache };
-  return { ...place, ...shape, ...caches, fresh: values.fresh, restart, nodeOptions };
+  const warnings = [
+    ...parseHosts(values["allow-host"] ?? []).warnings,
+    ...parseOrigins(values["cors-origin"] ?? []).warnings,
+  ];
+  return { ...place, ...shape, ...caches, fresh: values.fresh, restart, nodeOptions, warnings };
 }
 
 /** Throws ClusterError if two port ranges overlap. */

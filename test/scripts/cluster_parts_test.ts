@@ -22,6 +22,7 @@ import {
 } from "../../scripts/cluster/process_table.ts";
 import { isReady, type NodeStatus, statusLine } from "../../scripts/cluster/status.ts";
 import { StopRequests } from "../../scripts/cluster/shutdown_signals.ts";
+import { readFlags } from "../../src/main.ts";
 
 function options(...args: string[]): ClusterOptions {
   const parsed = parseOptions(args);
@@ -44,6 +45,15 @@ Deno.test("parseOptions() derives addresses and directories", () => {
   assertEquals(options("--no-redis").nodes[0].redis, undefined);
   assertEquals(options("--redis").nodes[0].redis?.plain, "127.0.0.1:9001");
   assertEquals(parseOptions(["--help"]), undefined);
+});
+
+Deno.test("parseOptions() warns of a host or origin that cannot match, and nodes accept it", () => {
+  const { warnings, nodeOptions } = options("--cors-origin", "*,http://a/", "--allow-host=-*");
+  assertEquals(warnings.map((text) => /name each \w+/.exec(text)?.[0]), [
+    "name each host",
+    "name each origin",
+  ]);
+  assertEquals(readFlags(["--name=n1", "--data=d", ...nodeOptions]).security.warnings, warnings);
 });
 
 Deno.test("parseOptions() passes node flags through to every node", () => {

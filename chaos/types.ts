@@ -4,6 +4,7 @@
 import type { Json } from "../checker/mod.ts";
 import type { Link, LinkCounters, LinkEffect, Links } from "../scripts/support/link_proxy/types.ts";
 import type { Command } from "../scripts/support/logged_process.ts";
+import type { Routes } from "./links/reroute.ts";
 import type { Random } from "../scripts/support/seeded_random.ts";
 
 export type { Link, LinkCounters, LinkEffect, Links, Random };
@@ -66,6 +67,8 @@ export type Ability =
   | "packet-loss"
   /** Links are proxied and can be delayed, stalled and reset. */
   | "slow-links"
+  /** The same holds for every link between the workload's clients and a node. */
+  | "client-links"
   /** Peer frames can be duplicated and replayed. */
   | "frames"
   /** Each node's wall clock can be offset and run fast or slow. */
@@ -84,8 +87,12 @@ export type Ability =
   | "overload"
   /** Nodes can join and leave. */
   | "membership"
-  /** Leadership can be transferred and replicas can be moved. */
-  | "moves";
+  /** Replicas can be moved. */
+  | "moves"
+  /** Leadership can be transferred. */
+  | "transfers"
+  /** A follower can be made to catch up from a snapshot. */
+  | "snapshots";
 
 /** TTL behaviour of a system, if it differs from Pontoon's. */
 export interface TtlBehaviour {
@@ -159,6 +166,11 @@ export interface System {
   readonly leases?: TtlBehaviour | undefined;
   /** Link fault injection, if it was set up. */
   readonly links: Links | undefined;
+  /** Fault injection between the clients and the nodes, if it was set up. */
+  readonly clientLinks?: Links | undefined;
+  /** The proxy of `clientLinks` for each address that a node may announce. */
+  readonly clientRoutes?: Routes | undefined;
+  readonly snapshots?: Snapshots | undefined;
   /** Clock and disk fault injection, if supported. */
   readonly machines: Machines | undefined;
   /** Membership changes, if supported. */
@@ -190,6 +202,8 @@ export interface System {
   /** Returns the versions of the system's components, by name. */
   versions(): Promise<Readonly<Record<string, string>>>;
   stop(): Promise<void>;
+  /** Transfers a leadership to a random node, and reports whether the leader changed. */
+  transferLeadership?(random: Random): Promise<FaultEffect>;
   /** Stops a node permanently, and removes it from `nodes`. */
   retire?(node: SystemNode): Promise<void>;
   /** Describes a connection between two nodes that avoids the link proxy, if there is one now. */
@@ -208,6 +222,16 @@ export interface System {
   figures?(calls: number): readonly Statistic[];
   /** Returns additional report files, by name. Called after `stop`. */
   files?(context: ReportContext): Readonly<Record<string, string>>;
+}
+
+/** Control over the snapshots of a system with a replicated log. */
+export interface Snapshots {
+  /** The flags with which the runner has lowered the threshold. Empty if it has not. */
+  readonly flags: readonly string[];
+  /** Writes on `node` until a follower that is stopped meanwhile needs a snapshot. */
+  fillLog(node: SystemNode, stopped: () => boolean): Promise<FaultEffect>;
+  /** Returns a count that grows when `node` receives a snapshot, if the system shows that. */
+  readonly countReceived?: ((node: SystemNode) => Promise<number>) | undefined;
 }
 
 /** The machines of `--hosts`. */
@@ -311,6 +335,8 @@ export interface Membership {
   drain(member: SystemNode, timeoutMs: number): Promise<void>;
   /** Gathers the leaders if they are spread, and otherwise spreads them. */
   switchLeaderPlacement?(): Promise<void>;
+  /** Returns "gathered" or "spread", if a node reports it. */
+  readLeaderPlacement?(): Promise<string | undefined>;
   /** Transfers the leadership of a random partition, and reports whether the leader changed. */
   transfer(random: Random): Promise<FaultEffect>;
   /** Moves a random replica to another node, and reports whether that node got a replica. */
@@ -331,6 +357,8 @@ export interface NemesisContext {
   readonly aimReads?: ((node: SystemNode, durationMs: number) => Promise<void>) | undefined;
   /** Control over the clients, if the workload can write new keys. */
   readonly clients?: ClientControl | undefined;
+  /** Counts the workload's calls that have failed, or waited for `delayMs`, since `sinceMs`. */
+  readonly countDisturbed?: ((sinceMs: number, delayMs: number) => number) | undefined;
   /** True if no other nemesis can act during a fault. */
   readonly isExclusive?: boolean | undefined;
 }

@@ -26,6 +26,11 @@ export interface Election {
   readonly leader: string;
 }
 
+/** Returns the elections that another node won than the one before. */
+export function listLeaderChanges(elections: readonly Election[]): Election[] {
+  return elections.filter(({ leader }, i) => i > 0 && leader !== elections[i - 1]!.leader);
+}
+
 const INTERVAL_MS = 150;
 /** Bound on the observation delay. An unresponsive node delays the next poll by this long. */
 export const SEEN_WITHIN_MS = 1000;
@@ -42,7 +47,9 @@ export class LeaderObserver {
   readonly #system: System;
   readonly #now: () => number;
   readonly #last = new Map<string, LeaderSpan>();
-  #highestTerm = 0;
+  /** Below 0, because that is the term of Sentinel's first master. */
+  #highestTerm = -1;
+  #partition: string | undefined;
   #leader: SystemNode | undefined;
 
   /** @param now milliseconds since the start of the run */
@@ -57,7 +64,12 @@ export class LeaderObserver {
   }
 
   get term(): number {
-    return this.#highestTerm;
+    return Math.max(0, this.#highestTerm);
+  }
+
+  /** The partition of `elections`, if the system has several. */
+  get partition(): string | undefined {
+    return this.#partition;
   }
 
   /** Polls until `stopped` returns true. */
@@ -79,6 +91,7 @@ export class LeaderObserver {
     const status = partitions?.[0];
     if (status === undefined) return;
     const atMs = this.#now();
+    if (partitions!.length > 1) this.#partition = status.partition;
     for (const { partition, term, leader } of partitions ?? []) {
       if (leader === undefined || term <= (this.#terms.get(partition) ?? 0)) continue;
       this.#terms.set(partition, term);

@@ -5,7 +5,8 @@
 // pass.
 
 import type { RunOptions } from "../options.ts";
-import { runName } from "../options.ts";
+import { hidePasswords } from "../base/secrets.ts";
+import { hideEnvironment, runName } from "../options.ts";
 import type { RunResults } from "../check/run_record.ts";
 import type { Valid } from "../check/verdict.ts";
 
@@ -69,6 +70,12 @@ export function planCampaign(
     byOffers,
     runs: canary === "none" ? planned : [canaryRun(canary, runs[0]!), ...planned],
   };
+}
+
+/** Returns the plan without the values of environment variables and the passwords in URLs. */
+export function hideSecrets(plan: CampaignPlan): CampaignPlan {
+  const runs = plan.runs.map((run) => ({ ...run, options: hideEnvironment(run.options) }));
+  return JSON.parse(hidePasswords(JSON.stringify({ ...plan, runs })));
 }
 
 export function savePlan(plan: CampaignPlan, dir: string): void {

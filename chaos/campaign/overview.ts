@@ -5,6 +5,7 @@ import { runName } from "../options.ts";
 import { nemesesText } from "../options.ts";
 import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "../report/html.ts";
 import { counted, number, seconds } from "../base/numbers.ts";
+import { hidePasswords, hideVariables } from "../base/secrets.ts";
 import { listed, systemTitle, verdictWord } from "../report/format.ts";
 import type { Valid } from "../check/verdict.ts";
 import {
@@ -33,7 +34,7 @@ export function overviewRuns(plan: CampaignPlan, finished: readonly FinishedRun[
     return {
       name: runName(options),
       href: `${runName(options)}/index.html`,
-      system: options.system,
+      system: hidePasswords(hideVariables(options.system)),
       workload: options.workload,
       nemesis: nemesesText(options.nemeses),
       seed: options.seed,

@@ -19,6 +19,8 @@ interface Step
   readonly only?: readonly string[];
   /** If true, the step is left out if no workload suits it. Default: it then runs them all. */
   readonly isSpecific?: boolean;
+  /** If true, the step is left out with its first nemesis, because the others only add to that. */
+  readonly needsFirst?: boolean;
   /** If true, the step tests a guarantee that other systems may not give, or a fault they must ask for. */
   readonly isForPontoon?: boolean;
 }
@@ -43,6 +45,9 @@ const POWER_CUTS: Step = {
   quietMs: [800, 1400],
 };
 
+/** A library may resend a request whose reply is lost. */
+const LOST_CLIENT_REPLIES: Step = { nemeses: ["clients-lost-replies"], timeLimitMs: 3000 };
+
 /** Faults that write keys of their own, which `durability` keeps until the final reads. */
 const AIMED = { only: ["durability"], schedule: "sequential", quietMs: [300, 500] } as const;
 
@@ -66,6 +71,7 @@ const STEPS: readonly Step[] = [
     faultMs: [1400, 1800],
     quietMs: [300, 500],
   },
+  LOST_CLIENT_REPLIES,
   // Power cuts follow the plain crashes, or they would hide the bugs of a system that never syncs.
   { ...AIMED, nemeses: ["power-cut-failover", "power-cut-comeback"], timeLimitMs: 9000 },
   { ...AIMED, nemeses: ["torn-write"], timeLimitMs: 4000 },
@@ -114,6 +120,14 @@ const STEPS: readonly Step[] = [
   },
   POWER_CUTS,
   { ...AIMED, nemeses: ["power-cut-voter"], timeLimitMs: 6000 },
+  { ...AIMED, nemeses: ["power-cut-snapshot"], timeLimitMs: 6000, faultMs: [100, 300] },
+  {
+    nemeses: ["transfer", "lag"],
+    needsFirst: true,
+    only: ["register"],
+    timeLimitMs: 8000,
+    quietMs: [100, 200],
+  },
   {
     nemeses: ["clock-skew", "kill-leader"],
     only: ["ttl"],
@@ -121,8 +135,13 @@ const STEPS: readonly Step[] = [
     isForPontoon: true,
     timeLimitMs: 12_000,
   },
-  { nemeses: ["kill", "lag"], timeLimitMs: 6000, faultMs: [400, 1600], quietMs: BRIEF_PAUSE_MS },
-  { nemeses: ["kill", "partition"], timeLimitMs: 6000, quietMs: BRIEF_PAUSE_MS, leadsInTurn: true },
+  {
+    nemeses: ["kill", "partition", "lag"],
+    timeLimitMs: 8000,
+    faultMs: [400, 1600],
+    quietMs: BRIEF_PAUSE_MS,
+    leadsInTurn: true,
+  },
   {
     nemeses: ["partition-one-way", "partition-bridge", "pause"],
     timeLimitMs: 6000,
@@ -156,6 +175,7 @@ const STEPS: readonly Step[] = [
 
 const SINGLE_NODE_STEPS: readonly Step[] = [
   { nemeses: ["kill"], timeLimitMs: 10_000, faultMs: [100, 500], quietMs: [1000, 1600] },
+  LOST_CLIENT_REPLIES,
   POWER_CUTS,
 ];
 
@@ -214,20 +234,21 @@ export function planSeries(
   workloads: readonly string[],
 ): RunOptions[] {
   const plan = (
-    { only, isSpecific, isForPontoon, ...step }: Step,
+    { only, isSpecific, isForPontoon, needsFirst, ...step }: Step,
     names: readonly string[],
   ): RunOptions[] => {
     const suited = only === undefined ? names : names.filter((name) => only.includes(name));
     if (isForPontoon && base.system !== "pontoon" || isSpecific && suited.length === 0) return [];
     const chosen = suited.length > 0 ? suited : names;
-    return chosen.length === 0 ? [] : [{
+    const nemeses = step.nemeses.filter((name) =>
+      isSupported(name, abilities) && !omitted.some((one) => isVariant(name, one))
+    );
+    return chosen.length === 0 || needsFirst && nemeses[0] !== step.nemeses[0] ? [] : [{
       ...base,
       failoverMs: FAILOVER_TIMEOUT_MS,
       ...step,
       workload: chosen.join("+"),
-      nemeses: step.nemeses.filter((name) =>
-        isSupported(name, abilities) && !omitted.some((one) => isVariant(name, one))
-      ),
+      nemeses,
       rate: base.rate * (chosen.length > CROWDED.workloads ? CROWDED.rateFactor : 1),
       ...(!chosen.includes("api") &&
         { concurrency: Math.max(base.concurrency, CLIENTS_PER_NODE * base.nodes) }),

@@ -34,10 +34,18 @@ export interface SeriesHooks {
 const OPTIONAL_FAULTS = {
   votes: { title: "Power cuts after a vote", nemeses: ["power-cut-voter"] },
   clocks: { title: "Clock faults", nemeses: ["clock-jump"] },
+  clients: { title: "Faults on client links", nemeses: ["clients-lost-replies"] },
+  snapshots: { title: "Power cuts after a snapshot", nemeses: ["power-cut-snapshot"] },
   tears: { title: "Torn writes", nemeses: ["torn-write"] },
   power: {
     title: "Power cuts",
-    nemeses: ["power-cut-failover", "power-cut-comeback", "power-cut-all", "power-cut-voter"],
+    nemeses: [
+      "power-cut-failover",
+      "power-cut-comeback",
+      "power-cut-all",
+      "power-cut-voter",
+      "power-cut-snapshot",
+    ],
   },
   newLeaders: {
     title: "Faults aimed at new leaders",
@@ -105,7 +113,7 @@ function hasSymptom({ problem, gates }: RunResults): boolean {
 
 /**
  * Returns the group of optional faults that an inconclusive run has shown to be impossible: the
- * system does not start under libfaketime, or two runs saw no wrong clock, no election or no
+ * system does not start under libfaketime, or two runs saw no effect, such as a wrong clock or an
  * append to tear. A power cut without an effect is different, because the system has not used its disk.
  */
 function findImpossibleFaults(results: RunResults, isRepeat: boolean): OptionalFaults | undefined {

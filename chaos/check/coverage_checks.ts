@@ -1,6 +1,7 @@
 // Coverage checks ("gates" in `results.json`). A run passes only if enough operations succeeded and
 // its faults took effect. Otherwise a valid history proves nothing.
 
+import { counted } from "../base/numbers.ts";
 import type { Fault, NodeExit } from "../types.ts";
 import type { RecordedCall, WorkloadPart } from "../workloads/types.ts";
 
@@ -179,56 +180,6 @@ export function checkLoadBetweenFaults(
   };
 }
 
-/** Shortest period without a success that counts as an outage. */
-const OUTAGE_MS_MIN = 500;
-/** At low rates, an outage must also span this many of the expected gaps between calls. */
-const OUTAGE_GAPS_MIN = 5;
-
-/** A run is inconclusive if its outages exceed both this share of its time and this duration. */
-const OUTAGE_SHARE_MAX = 2 / 3;
-const OUTAGE_TOTAL_MS_MAX = 5000;
-
-/** Returns for how long the runner itself held the clients between two times. */
-function measureHeld(faults: readonly Fault[], fromMs: number, toMs: number): number {
-  return faults.filter(({ holdsClients }) => holdsClients)
-    .map(({ atMs, untilMs }) => Math.min(toMs, untilMs) - Math.max(fromMs, atMs))
-    .reduce((sum, overlapMs) => sum + Math.max(0, overlapMs), 0);
-}
-
-/** Returns the time before `elapsedMs` in which clients at `rate` calls per second had no success. */
-export function measureOutages(
-  calls: readonly RecordedCall[],
-  elapsedMs: number,
-  rate: number,
-  faults: readonly Fault[] = [],
-): number {
-  const leastMs = Math.max(OUTAGE_MS_MIN, OUTAGE_GAPS_MIN * 1000 / rate);
-  const ends = calls.flatMap(({ outcome, doneMs }) =>
-    outcome?.type === "ok" && doneMs! <= elapsedMs ? [doneMs!] : []
-  );
-  const times = [0, ...ends.sort((a, b) => a - b), elapsedMs];
-  return times.slice(1).map((atMs, i) => atMs - times[i]! - measureHeld(faults, times[i]!, atMs))
-    .filter((gapMs) => gapMs >= leastMs).reduce((sum, gapMs) => sum + gapMs, 0);
-}
-
-/** Returns why a run tested too little, if no operation succeeded for most of it. */
-export function describeOutages(
-  calls: readonly RecordedCall[],
-  elapsedMs: number,
-  rate: number,
-  faults: readonly Fault[] = [],
-): string | undefined {
-  const outageMs = measureOutages(calls, elapsedMs, rate, faults);
-  const calledMs = elapsedMs - measureHeld(faults, 0, elapsedMs);
-  if (
-    calls.length === 0 || outageMs <= Math.max(OUTAGE_TOTAL_MS_MAX, OUTAGE_SHARE_MAX * calledMs)
-  ) {
-    return undefined;
-  }
-  return `No operation succeeded during ${Math.round(100 * outageMs / calledMs)} % of the run, ` +
-    "so it tested little. Give the system more time with --fault-interval or --recovery-time.";
-}
-
 export const SERVICE_CHECK = "operations succeeded during at least a third of the run";
 
 export const READY_CHECK = "every node was ready after the last heal";
@@ -262,12 +213,12 @@ export function checkCoverage(coverage: Coverage): CoverageCheck[] {
     ),
   ];
   if (coverage.expect.includes("leader-change")) {
-    // The first observed election is not a leader change.
+    // The first observed election is not a change. A later one counts even if the same node wins.
     const changes = Math.max(0, coverage.elections - 1);
     gates.push({
       name: "the leader changed",
       passed: changes > 0,
-      detail: changes === 1 ? "it changed once" : `it changed ${changes} times`,
+      detail: `a leader was elected in ${counted(changes, "later term")}`,
     });
   }
   if (coverage.expect.includes("snapshot-sent")) {

@@ -9,8 +9,9 @@ export type NodeLogs = ReadonlyMap<string, string>;
 
 /** Logged by a node after it has sent a snapshot. */
 const SNAPSHOT_SENT = '"event":"snapshot.sent"';
-/** Logged by a node whose WAL is corrupt or ends before its durable mark, or that lost a value. */
-const DAMAGED = /"event":"(wal\.damaged|values\.file_damaged|values\.file_missing)"/;
+/** Logged by a node whose WAL is corrupt or ends before its durable mark, or that lost a file's data. */
+const DAMAGED =
+  /"event":"(wal\.damaged|snapshot\.damaged|snapshot\.refetching|values\.file_damaged|values\.file_missing)"/;
 
 /** Reads all `*.log` files in `folder`. Returns an empty map if the folder does not exist. */
 export function readNodeLogs(folder: string): NodeLogs {
@@ -39,8 +40,8 @@ export function damagesFiles(nemesis: string): boolean {
 
 function parseDamageReason(line: string): string {
   try {
-    const { damage, path } = JSON.parse(line);
-    return damage?.reason ?? path ?? "no reason given";
+    const { damage, path, error } = JSON.parse(line);
+    return damage?.reason ?? path ?? error ?? "no reason given";
   } catch {
     return "the log line is truncated";
   }

@@ -8,6 +8,7 @@ import type { RunOptions } from "../options.ts";
 import type { Valid } from "./verdict.ts";
 import type { Fault, Statistic } from "../types.ts";
 import type { WorkloadError } from "../workloads/module/host_process.ts";
+import type { Provenance } from "../workloads/module/provenance.ts";
 import type { Recorder } from "../workloads/recorder.ts";
 import type { RecordedCall, Waivers } from "../workloads/types.ts";
 
@@ -15,6 +16,12 @@ export interface FinalReads {
   /** Position in the history at which the final reads start. */
   readonly finalFrom: number;
   readonly isComplete: boolean;
+}
+
+/** The start of a phase of a run, such as "healing". */
+export interface Phase {
+  readonly name: string;
+  readonly atMs: number;
 }
 
 /** Complete record of a run. Times are in milliseconds since the clients started. */
@@ -37,6 +44,13 @@ export interface RunRecord {
   readonly judgement: CheckResult;
   /** Additional statistics from the workload and the system. */
   readonly figures?: readonly Statistic[];
+  readonly phases?: readonly Phase[];
+  /** The partition that `elections` and `spans` describe, if the system has several. */
+  readonly leadersOf?: string | undefined;
+  /** The settings that depend on the seed, in words. */
+  readonly choices?: readonly string[];
+  /** The code of the user's workloads. */
+  readonly workloads?: readonly Provenance[];
   /** Contents of additional report files, by file name. */
   readonly files: Readonly<Record<string, string>>;
   readonly interrupted: boolean;
@@ -77,6 +91,8 @@ export interface RunResults {
   readonly startedAt: string;
   readonly elapsedMs: number;
   readonly versions: Readonly<Record<string, string>>;
+  readonly choices?: RunRecord["choices"];
+  readonly workloads?: RunRecord["workloads"];
   readonly counts: RunRecord["counts"];
   /** Number of successful operations, by kind. */
   readonly succeeded: Readonly<Record<string, number>>;

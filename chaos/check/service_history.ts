@@ -144,6 +144,20 @@ export function listAnswering(
   return nodes.filter((name) => served.some(({ node }) => node === name));
 }
 
+/** Counts the calls that have failed, or waited for `delayMs`, between `sinceMs` and `nowMs`. */
+export function countDisturbed(
+  calls: readonly RecordedCall[],
+  sinceMs: number,
+  nowMs: number,
+  delayMs: number,
+): number {
+  const recent = calls.filter(({ doneMs = nowMs }) => doneMs > sinceMs);
+  return withoutConflicts(recent).filter((call) =>
+    call.outcome !== undefined && !isServedByItsNode(call) ||
+    (call.doneMs ?? nowMs) - Math.max(call.atMs, sinceMs) >= delayMs
+  ).length;
+}
+
 function listErrors(calls: readonly RecordedCall[]): string[] {
   return calls.flatMap(({ outcome }) =>
     outcome === undefined || outcome.type === "ok" ? [] : outcome.error

@@ -6,7 +6,7 @@ const NO_DISK = "the runner does not touch a host's disk";
 const ONLY_DROPS = "nftables can only drop packets";
 
 /** Matches the nemeses whose family stands for them in a list. */
-const VARIANT = /^(partition|power-cut|damage)-/;
+const VARIANT = /^(partition|power-cut|damage|clients)-/;
 
 const OBSTACLES: Readonly<Partial<Record<Ability, string>>> = {
   clocks: "the runner never sets a host's clock",
@@ -18,6 +18,7 @@ const OBSTACLES: Readonly<Partial<Record<Ability, string>>> = {
   membership: "they need spare nodes, or delete a node's files",
   "slow-links": ONLY_DROPS,
   frames: ONLY_DROPS,
+  "client-links": "the runner does not proxy the clients of a host",
 };
 
 /**

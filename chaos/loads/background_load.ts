@@ -24,6 +24,11 @@ function randomBytes(count: number): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
+/** Writes a large value. Returns whether the write was acknowledged. */
+export function writeFiller(node: Pick<SystemNode, "http">, key: string): Promise<boolean> {
+  return tryPut(node, key, randomBytes(VALUE_BYTES));
+}
+
 /** Writes to random nodes until `stopped` returns true. */
 export async function runBackgroundLoad(
   nodes: () => readonly SystemNode[],
@@ -32,7 +37,7 @@ export async function runBackgroundLoad(
 ): Promise<void> {
   const open = new Set<Promise<boolean>>();
   for (let i = 0; !stopped(); i++) {
-    const one = tryPut(pick(random, nodes()), `filler-${i % KEYS}`, randomBytes(VALUE_BYTES))
+    const one = writeFiller(pick(random, nodes()), `filler-${i % KEYS}`)
       .finally(() => open.delete(one));
     open.add(one);
     if (open.size >= OPEN_MAX) await Promise.race(open);

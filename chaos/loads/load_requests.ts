@@ -12,7 +12,7 @@ export interface LoadResponse {
 
 /** Sends a request. Returns undefined if it fails or times out. */
 export async function tryRequest(
-  { http }: SystemNode,
+  { http }: Pick<SystemNode, "http">,
   path: string,
   init: RequestInit = {},
 ): Promise<LoadResponse | undefined> {
@@ -27,7 +27,7 @@ export async function tryRequest(
 
 /** Writes a binary value. Returns whether the write was acknowledged. */
 export async function tryPut(
-  node: SystemNode,
+  node: Pick<SystemNode, "http">,
   key: string,
   body: Uint8Array<ArrayBuffer>,
 ): Promise<boolean> {

@@ -28,6 +28,7 @@ import { MessageLog } from "./message_log.ts";
 import { Network } from "./network.ts";
 import { MessageProcess } from "./node.ts";
 import type { MaelstromOptions } from "./options.ts";
+import { hideVariables } from "../base/secrets.ts";
 import { Clients } from "./rpc.ts";
 import { allServices } from "./services.ts";
 import { CAPABILITIES } from "../systems/capabilities.ts";
@@ -115,7 +116,7 @@ export class MaelstromSystem implements System {
     { latencyMs, latencyShape, showsLogs }: MaelstromOptions,
     mayKill: boolean,
   ) {
-    this.name = MAELSTROM_PREFIX + command;
+    this.name = hideVariables(MAELSTROM_PREFIX + command);
     this.abilities = new Set([
       ...CAPABILITIES.maelstrom.suffers,
       ...mayKill ? ["processes"] as const : [],
@@ -141,6 +142,10 @@ export class MaelstromSystem implements System {
     }
     this.links.onSend = (message) => this.#messageLog.sent(message);
     this.links.onArrive = (message) => this.#messageLog.arrived(message);
+  }
+
+  get clientLinks(): Network {
+    return this.links;
   }
 
   /** Returns the RPC function of a logical process. Each process has a separate client ID. */

@@ -3,6 +3,7 @@
 
 import { markOnset } from "../base/fault_onset.ts";
 import { split } from "../systems/network_layout.ts";
+import { hideVariables } from "../base/secrets.ts";
 import { userFolder } from "../systems/program/command.ts";
 import { programFile } from "../systems/program/program_file.ts";
 import { CommandLineError, type CommandWords, shellSplit } from "../systems/program/shell_split.ts";
@@ -87,7 +88,7 @@ export function commandNemesis(text: string): Nemesis {
       const started = await run(begin, arena.system, node!);
       return {
         targets: isOfNode ? [node!.name] : arena.system.nodes.map((one) => one.name),
-        detail: beginning!,
+        detail: hideVariables(beginning!),
         verify: () => ({
           bit: started.succeeded,
           detail: started.succeeded ? started.text : `the command failed: ${started.text}`,
@@ -96,7 +97,9 @@ export function commandNemesis(text: string): Nemesis {
           const { succeeded, text } = await run(end, arena.system, node!);
           // If the injection failed, there may be nothing to heal.
           if (!succeeded && started.succeeded) {
-            throw new Error(`Cannot heal the fault ${name}: ${ending} failed: ${text}`);
+            throw new Error(
+              `Cannot heal the fault ${name}: ${hideVariables(ending!)} failed: ${text}`,
+            );
           }
         },
       };

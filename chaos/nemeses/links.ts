@@ -1,11 +1,10 @@
 // Nemeses that degrade links without partitioning them: latency, limited bandwidth, resets, stalls,
-// packet loss and duplicated frames, plus faults between clients and nodes.
+// packet loss and duplicated frames.
 
 import { between, pick } from "../base/random.ts";
 import { sleepUnlessAborted } from "../base/sleep.ts";
 import { allLinks, CLIENT } from "../systems/network_layout.ts";
 import type { Link, LinkEffect, Nemesis, NemesisContext, Random } from "../types.ts";
-import { MisbehavingClients, readFrontends } from "./misbehaving_clients.ts";
 import { injectLinkFault } from "./network_partitions.ts";
 import { choose, inTurn, nodeNames } from "./targets.ts";
 
@@ -199,50 +198,4 @@ const REPEAT: Nemesis = {
     ),
 };
 
-const CLIENT_EFFECTS: readonly { readonly effect: LinkEffect; readonly detail: string }[] = [
-  { effect: { kind: "blackhole", direction: "backward" }, detail: "responses are dropped" },
-  { effect: { kind: "blackhole" }, detail: "all traffic is dropped" },
-  { effect: { kind: "flaky", meanMs: 200 }, detail: "connections are reset" },
-  { effect: { kind: "hold" }, detail: "all traffic is stalled" },
-  { effect: { kind: "slow", delayMs: 100, jitterMs: 200 }, detail: "all traffic is delayed" },
-];
-
-/** Number of misbehaving clients per target node. */
-const CROWD_COUNT = 6;
-
-const CLIENTS: Nemesis = {
-  name: "clients",
-  summary: "Drops, resets, stalls or delays client connections, while misbehaving clients " +
-    "disconnect or stop reading during responses on every frontend",
-  needs: ["slow-links"],
-  layer: "links",
-  pace: { quietMs: [500, 1500], faultMs: [1000, 3000] },
-  async inject(arena) {
-    const targets = await choose(arena, pick(arena.random, ["one", "leader", "all"]));
-    const links = targets.map(({ name }) => ({ from: CLIENT, to: name }));
-    const { effect, detail } = pick(arena.random, CLIENT_EFFECTS);
-    const fault = await injectLinkFault(arena, links, effect, detail);
-    if (fault === undefined) return undefined;
-    const crowds = targets.map(readFrontends).filter((frontends) => frontends !== undefined)
-      .map((frontends) => new MisbehavingClients(frontends, arena.random, CROWD_COUNT));
-    return {
-      ...fault,
-      async verify() {
-        const effect = await fault.verify();
-        const counts = crowds.flatMap(({ left }) => [...left.values()]);
-        const left = counts.reduce((sum, count) => sum + count, 0);
-        // Clients behind a gateway bypass the links, so abandoned responses also count as an
-        // effect.
-        return {
-          bit: effect.bit || left > 0,
-          detail: `${effect.detail}, ${left} responses abandoned`,
-        };
-      },
-      async heal() {
-        await Promise.all([fault.heal(), ...crowds.map((crowd) => crowd.end())]);
-      },
-    };
-  },
-};
-
-export const LINK_NEMESES: readonly Nemesis[] = [SLOW, FLAKY, STALL, LOSS, REPEAT, CLIENTS];
+export const LINK_NEMESES: readonly Nemesis[] = [SLOW, FLAKY, STALL, LOSS, REPEAT];

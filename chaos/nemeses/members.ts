@@ -46,14 +46,13 @@ function listRequests(done: readonly FaultEffect[]): string {
 const TRANSFER: Nemesis = {
   name: "transfer",
   summary: "Transfers leadership to other replicas",
-  needs: ["moves"],
+  needs: ["transfers"],
   layer: "nodes",
   pace: { quietMs: [300, 1000], faultMs: [0, 300] },
   async inject({ system, random, stopped }) {
-    const membership = system.membership!;
     const done: FaultEffect[] = [];
     for (let i = 0; i < TRANSFERS && !stopped(); i++) {
-      done.push(await membership.transfer(random));
+      done.push(await system.transferLeadership!(random));
       await sleepUnlessAborted(TRANSFER_GAP_MS * random(), stopped);
     }
     const count = done.filter(({ bit }) => bit).length;

@@ -1,6 +1,7 @@
 // Registry of the nemeses, with lookup by name and filtering by a system's abilities.
 
 import type { Ability, FaultOutline, Nemesis } from "../types.ts";
+import { CLIENTS, CLIENTS_LOST_REPLIES } from "./client_links.ts";
 import { commandNemesis } from "./custom_command.ts";
 import { declaredNemesis } from "./declared.ts";
 import { DAMAGE_NEMESES, DAMAGE_SINGLES } from "./corruption.ts";
@@ -8,7 +9,7 @@ import { LAG, LINK_NEMESES, LOST_REPLIES } from "./links.ts";
 import { CLOCK_REWIND, CLOCK_SKEW, MACHINE_NEMESES } from "./clock_and_disk.ts";
 import { MEMBER_NEMESES } from "./members.ts";
 import { PARTITION_FOLLOWER, PARTITION_NEMESES, PARTITION_SINGLES } from "./network_partitions.ts";
-import { POWER_NEMESES, POWER_QUORUMS, POWER_SINGLES } from "./power.ts";
+import { POWER_CUT_SNAPSHOT, POWER_NEMESES, POWER_QUORUMS, POWER_SINGLES } from "./power.ts";
 import { PROCESS_NEMESES, PROCESS_SINGLES } from "./processes.ts";
 import { PAUSE_FAILOVER, RESTART_FAILOVER } from "./deposed_leader.ts";
 import { ELECTION_NEMESES } from "./elections.ts";
@@ -29,6 +30,7 @@ export const MAIN_NEMESES: readonly Nemesis[] = [
   ...REPLACE_NEMESES,
   ...PARTITION_NEMESES,
   ...LINK_NEMESES,
+  CLIENTS,
   ...MACHINE_NEMESES,
 ];
 
@@ -45,6 +47,7 @@ export const NEMESES: readonly Nemesis[] = [
   ...PROCESS_SINGLES,
   ...POWER_SINGLES,
   ...POWER_QUORUMS,
+  POWER_CUT_SNAPSHOT,
   ...DAMAGE_SINGLES,
   ...PARTITION_SINGLES,
   PARTITION_FOLLOWER,
@@ -52,6 +55,7 @@ export const NEMESES: readonly Nemesis[] = [
   CLOCK_REWIND,
   LAG,
   LOST_REPLIES,
+  CLIENTS_LOST_REPLIES,
   STALE_FAILOVER,
   PAUSE_FAILOVER,
   RESTART_FAILOVER,
@@ -68,6 +72,7 @@ export interface Needs {
   readonly faulty: boolean;
   readonly spares: number;
   readonly mayCutPower?: boolean;
+  readonly proxiesClients?: boolean;
 }
 
 /**
@@ -100,6 +105,7 @@ export function requiredSetup(nemeses: readonly Nemesis[]): Needs {
     faulty: needs.has("disks") || needs.has("space") || needs.has("clocks"),
     spares: nemeses.includes(REPLACE_MACHINE) ? SUCCESSORS : needs.has("membership") ? 1 : 0,
     ...needs.has("power") && { mayCutPower: true },
+    ...needs.has("client-links") && { proxiesClients: true },
   };
 }
 

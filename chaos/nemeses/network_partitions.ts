@@ -114,8 +114,8 @@ export async function injectLinkFault(
   links: readonly Link[],
   effect: LinkEffect,
   detail: string,
+  controls: Links | undefined = system.links,
 ): Promise<ActiveFault | undefined> {
-  const controls = system.links;
   if (controls === undefined || links.length === 0) return undefined;
   const before = await controls.counters(links);
   markOnset();

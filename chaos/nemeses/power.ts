@@ -5,6 +5,7 @@ import { markOnset } from "../base/fault_onset.ts";
 import { pick } from "../base/random.ts";
 import type {
   ActiveFault,
+  FaultEffect,
   Machines,
   Nemesis,
   NemesisContext,
@@ -14,6 +15,7 @@ import type {
 import { until } from "../../scripts/support/wait.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { crashBareMajority } from "./bare_majority.ts";
+import { combineEffects } from "./evidence.ts";
 import { type Choice, CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
 /** Fsync delay before the power cut, so that unsynced writes accumulate. */
@@ -23,6 +25,7 @@ const SLOW_FOR_MS = 150;
 /** Time in which the last replies of a crashed node turn into acknowledgements to the clients. */
 const REPLY_MS = 50;
 const EXIT_TIMEOUT_MS = 5000;
+const CATCH_UP_TIMEOUT_MS = 20_000;
 
 function lost(losses: readonly PowerCutLoss[]): { bit: boolean; detail: string } {
   const sum = (name: Exclude<keyof PowerCutLoss, "wasWritten">) =>
@@ -141,6 +144,53 @@ export const POWER_QUORUMS: readonly Nemesis[] = [
     inject: (arena) => cutBareMajority(arena, "leader"),
   },
 ];
+
+/** Stops `follower` until the others have compacted their logs, and waits until it has caught up. */
+async function leaveBehindSnapshot(
+  { system, stopped }: NemesisContext,
+  leader: SystemNode,
+  follower: SystemNode,
+): Promise<FaultEffect> {
+  const { fillLog, countReceived } = system.snapshots!;
+  await system.kill(follower);
+  const missed = await fillLog(leader, stopped);
+  const count = () => countReceived?.(follower).catch(() => 0) ?? 0;
+  const before = await count();
+  await system.restart(follower);
+  if (!missed.bit) return missed;
+  if (countReceived === undefined) {
+    const bit = await system.ready(CATCH_UP_TIMEOUT_MS).then(() => true, () => false);
+    return combineEffects(missed, { bit, detail: bit ? "it caught up" : "it did not catch up" });
+  }
+  const hasReceived = async () => await count() > before;
+  await until("a snapshot", CATCH_UP_TIMEOUT_MS, async () => stopped() || await hasReceived())
+    .catch(() => {});
+  const bit = await hasReceived();
+  return combineEffects(missed, { bit, detail: `it received ${bit ? "a" : "no"} snapshot` });
+}
+
+/** Exposes a follower that relies on a received snapshot before that is durable. */
+export const POWER_CUT_SNAPSHOT: Nemesis = {
+  ...POWER_CUT,
+  name: "power-cut-snapshot",
+  summary: "Power loss of all nodes, just after a follower has caught up from a snapshot",
+  needs: ["processes", "power", "snapshots"],
+  turnMs: 60_000,
+  async inject(arena) {
+    const { node: leader } = await findLeader(arena);
+    const followers = arena.system.nodes.filter((node) => node !== leader);
+    // The others must remain a majority.
+    if (followers.length < 2) return undefined;
+    const follower = pick(arena.random, followers);
+    const caughtUp = await leaveBehindSnapshot(arena, leader, follower);
+    const fault = await cutPower(arena, "all");
+    return {
+      ...fault,
+      detail: `all, after ${follower.name} was stopped`,
+      verify: async () => combineEffects(caughtUp, await fault.verify()),
+    };
+  },
+};
 
 const FAILING_SYNC: Nemesis = {
   name: "failing-sync",

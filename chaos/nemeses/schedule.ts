@@ -37,6 +37,7 @@ export interface ScheduleOptions {
   readonly readOnly?: NemesisContext["readOnly"];
   readonly aimReads?: NemesisContext["aimReads"];
   readonly clients?: NemesisContext["clients"];
+  readonly countDisturbed?: NemesisContext["countDisturbed"];
   readonly electionMs?: NemesisContext["electionMs"];
   /** Time without faults at the start, in addition to the first pause. Default: 0. */
   readonly warmUpMs?: number;
@@ -94,7 +95,7 @@ class Schedule {
     // others.
     const random = seededRandom(Math.floor(this.#options.random() * 2 ** 32));
     const stopped = () => this.#stopped;
-    const { readOnly, aimReads, clients, electionMs } = this.#options;
+    const { readOnly, aimReads, clients, countDisturbed, electionMs } = this.#options;
     const arena: NemesisContext = {
       system,
       random,
@@ -102,6 +103,7 @@ class Schedule {
       readOnly,
       aimReads,
       clients,
+      countDisturbed,
       electionMs,
       isExclusive,
     };

@@ -6,6 +6,7 @@ import type { RunRecord } from "../check/run_record.ts";
 import { BANK_TOTAL } from "../workloads/bank.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 import { number, seconds } from "../base/numbers.ts";
+import { labelPauses } from "./figures.ts";
 import { escapeHtml } from "./html.ts";
 
 const WIDTH = 1180;
@@ -37,7 +38,7 @@ function xOf({ elapsedMs }: RunRecord, atMs: number): number {
   return Math.round(10 * (LEFT + share * (WIDTH - LEFT - 20))) / 10;
 }
 
-/** Frames a chart with its heading, a time axis and the periods of the faults. */
+/** Frames a chart with its heading, a time axis, the faults and the runner's pauses. */
 function chart(
   record: RunRecord,
   id: string,
@@ -50,12 +51,16 @@ function chart(
     `<rect x="${xOf(record, atMs)}" width="${xOf(record, untilMs) - xOf(record, atMs)}" ` +
     `height="${height}" fill="var(--shade)" opacity=".08"/>`
   );
+  const pauses = labelPauses(record).map(({ atMs, untilMs, label }) =>
+    `<rect x="${xOf(record, atMs)}" width="${xOf(record, untilMs) - xOf(record, atMs)}" ` +
+    `height="${height}" fill="var(--dim)" opacity=".14"><title>${label}</title></rect>`
+  );
   const ticks = [0, 0.25, 0.5, 0.75, 1].map((share) => share * record.elapsedMs)
     .map((atMs) => label(xOf(record, atMs), height + 16, seconds(atMs), "middle"));
   return `<h2>${title}</h2>\n<p class="lead">${lead}</p>
 <div class="card"><svg id="${id}" role="img" aria-label="${title}" viewBox="0 0 ${WIDTH} ${
     height + AXIS_HEIGHT
-  }">${shades.join("")}${body}${ticks.join("")}</svg></div>`;
+  }">${shades.join("")}${pauses.join("")}${body}${ticks.join("")}</svg></div>`;
 }
 
 function nodeOutcomes(record: RunRecord): string {

@@ -1,13 +1,15 @@
 // Precomputes the data for a report page, so that the page's scripts need no knowledge of models or
 // systems. Calls are stored by column to keep the JSON small.
 
+import { listLeaderChanges } from "../base/leader_observer.ts";
 import { labelTargets } from "../base/sides.ts";
 import { nemesesText, shortWorkloadName } from "../options.ts";
 import type { RunRecord, RunResults } from "../check/run_record.ts";
 import type { Statistic } from "../types.ts";
 import { buildCounterexampleTable, type CounterexampleTable } from "./counterexample.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
-import { counted, number, quantile, seconds } from "../base/numbers.ts";
+import { counted } from "../base/numbers.ts";
+import { computeFigures, labelPauses } from "./figures.ts";
 import { describeSystem, formatTitle, verdictWord } from "./format.ts";
 
 /** Number of calls above which their descriptions are omitted, to limit the page size. */
@@ -61,6 +63,9 @@ export interface ReportData {
   readonly clients: number;
   readonly calls: CallColumns;
   readonly faults: readonly PageFault[];
+  /** The periods in which the runner sent no calls. */
+  readonly pauses: readonly { from: number; to: number; label: string }[];
+  /** The changes of the leader. */
   readonly elections: readonly { at: number; term: number; leader: string }[];
   readonly spans: readonly PageSpan[];
   /** Indexes of the calls that are involved in a violation. */
@@ -76,74 +81,6 @@ const OUTCOMES = { ok: 0, fail: 1, info: 2 } as const;
 
 function tenth(value: number): number {
   return Math.round(value * 10) / 10;
-}
-
-function milliseconds(value: number): string {
-  if (Number.isNaN(value)) return "–";
-  return value < 10
-    ? `${value.toFixed(1)} ms`
-    : value < 9950
-    ? `${number(value)} ms`
-    : seconds(value);
-}
-
-/** Returns the length and start of the longest period without a successful call. */
-function longestStall(
-  { calls, elapsedMs }: RunRecord,
-): { readonly ms: number; readonly at: number } {
-  const done = calls.filter(({ outcome }) => outcome?.type === "ok").map(({ doneMs }) => doneMs!)
-    .sort((a, b) => a - b);
-  let longest = { ms: 0, at: 0 };
-  let last = 0;
-  for (const at of [...done, elapsedMs]) {
-    if (at - last > longest.ms) longest = { ms: at - last, at: last };
-    last = at;
-  }
-  return longest;
-}
-
-function computeStats(record: RunRecord): Statistic[] {
-  const { counts, calls, elapsedMs, elections, faults } = record;
-  const took = calls.filter(({ outcome }) => outcome?.type === "ok")
-    .map(({ atMs, doneMs }) => doneMs! - atMs).sort((a, b) => a - b);
-  const stall = longestStall(record);
-  const done = counts.ok + counts.fail + counts.info;
-  const changes = Math.max(0, elections.length - 1);
-  const bit = faults.filter((fault) => fault.bit).length;
-  return [
-    {
-      label: "operations",
-      value: number(done),
-      note: `${number(counts.ok)} ok · ${number(counts.fail)} failed · ` +
-        `${number(counts.info)} unknown`,
-    },
-    {
-      label: "throughput",
-      value: `${number(1000 * counts.ok / Math.max(elapsedMs, 1))}/s`,
-      note: `successful, over ${seconds(elapsedMs)}`,
-    },
-    {
-      label: "median latency",
-      value: milliseconds(quantile(took, 0.5)),
-      note: `p99 ${milliseconds(quantile(took, 0.99))} · max ${milliseconds(took.at(-1) ?? NaN)}`,
-    },
-    {
-      label: "longest outage",
-      value: seconds(stall.ms),
-      note: `without a success, from ${seconds(stall.at)}`,
-    },
-    {
-      label: "faults",
-      value: number(faults.length),
-      note: faults.length === 0 ? "none were injected" : `${bit} took effect`,
-    },
-    // Omit this statistic if the system does not report leaders.
-    ...(elections.length === 0 ? [] : [{
-      label: "leader changes",
-      value: number(changes),
-      note: `highest term ${elections.at(-1)!.term}`,
-    }]),
-  ];
 }
 
 function toColumns(record: RunRecord, kinds: readonly string[]): CallColumns {
@@ -187,11 +124,12 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
     results.anomalies?.calls,
   );
   const nodeAt = new Map(nodes.map((node, i) => [node, i]));
+  const pauses = labelPauses(record);
   return {
     title: formatTitle(record),
     word: verdictWord(record.valid),
     results,
-    figures: [...computeStats(record), ...record.figures ?? []],
+    figures: [...computeFigures(record, pauses), ...record.figures ?? []],
     subtitle: [
       describeSystem(options),
       ...Object.entries(options.settings ?? {}).map(([name, value]) => `${name}=${value}`),
@@ -200,6 +138,7 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       `workload ${options.workload}`,
       `nemesis ${nemesesText(options.nemeses)}`,
       `seed ${options.seed}`,
+      ...record.choices ?? [],
     ].join(" · "),
     durationMs: Math.max(record.elapsedMs, 1),
     nodes,
@@ -216,7 +155,16 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       bit,
       detail,
     })),
-    elections: elections.map(({ atMs, term, leader }) => ({ at: tenth(atMs), term, leader })),
+    pauses: pauses.map(({ atMs, untilMs, label }) => ({
+      from: tenth(atMs),
+      to: tenth(untilMs),
+      label,
+    })),
+    elections: listLeaderChanges(elections).map(({ atMs, term, leader }) => ({
+      at: tenth(atMs),
+      term,
+      leader,
+    })),
     spans: spans.map(({ node, term, leader, fromMs, toMs }) => ({
       node: nodeAt.get(node)!,
       term,

@@ -1,5 +1,6 @@
 // Text formatting for reports: the one-sentence verdict and lists.
 
+import { listLeaderChanges } from "../base/leader_observer.ts";
 import { nemesesText, type RunOptions, shortSystemName } from "../options.ts";
 import { isModulePath } from "../systems/capabilities.ts";
 import type { Fault } from "../types.ts";
@@ -65,11 +66,11 @@ const CHECKED_PROPERTIES: Readonly<Record<string, string>> = {
 
 /** Returns the verdict and its basis as one sentence. */
 export function formatVerdict(record: RunRecord): string {
-  const { valid, counts, options, elections, elapsedMs, judgement } = record;
+  const { valid, calls, options, elections, leadersOf, elapsedMs, judgement } = record;
   const system = describeSystem(options);
-  const done = counts.ok + counts.fail + counts.info;
   if (valid === "unknown") return `This run of ${system} is inconclusive.`;
-  const what = `${counted(done, "operation")} of ${listed(options.workload.split("+"))} by ` +
+  const what =
+    `${counted(calls.length, "operation")} of ${listed(options.workload.split("+"))} by ` +
     `${counted(options.concurrency, "client")} in ${seconds(elapsedMs)}`;
   const property = CHECKED_PROPERTIES[options.workload] ??
     (isModulePath(options.workload) ? "correct" : "linearizable");
@@ -79,12 +80,13 @@ export function formatVerdict(record: RunRecord): string {
     }, produced a history ` +
       `that no ${property} system allows.`;
   }
-  const changes = Math.max(0, elections.length - 1);
+  const changes = listLeaderChanges(elections).length;
+  const leader = `the leader${leadersOf === undefined ? "" : ` of ${leadersOf}`}`;
   const led = options.nodes === 1 || elections.length === 0
     ? ""
     : changes === 0
-    ? "; one leader served throughout"
-    : `; the leader changed ${["", "once", "twice"][changes] ?? `${changes} times`}`;
+    ? `; ${leader} did not change`
+    : `; ${leader} changed ${["", "once", "twice"][changes] ?? `${changes} times`}`;
   const { conclusion, verdict, holds } = judgement;
   const shown = judgement.workload !== undefined
     ? ": every workload passed its checks"

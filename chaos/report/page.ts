@@ -64,6 +64,7 @@ function charts(data: ReportData): string {
 <span class="key"><i style="--c:var(--fail)"></i>failed, no effect</span>
 <span class="key"><i style="--c:var(--info)"></i>outcome unknown</span>
 <span class="key"><i class="shade"></i>active fault</span>
+${data.pauses.length > 0 ? `<span class="key"><i class="paused"></i>runner paused</span>` : ""}
 ${data.elections.length > 0 ? `<span class="key"><i class="vote"></i>new leader</span>` : ""}
 ${data.marks.length > 0 ? `<span class="key"><i class="wrong"></i>violation</span>` : ""}
 <span class="grow"></span>${kinds}
@@ -71,7 +72,7 @@ ${data.marks.length > 0 ? `<span class="key"><i class="wrong"></i>violation</spa
 </div>
 <div class="stack">
 ${data.faults.length > 0 ? panel("faults", "Faults") : ""}
-${data.elections.length > 0 ? panel("leaders", "Leaders and followers") : ""}
+${data.results.elections.length > 0 ? panel("leaders", "Leaders and followers") : ""}
 ${panel("throughput", "Operations per second")}
 ${panel("latency", "Latency")}
 ${panel("calls", "Clients")}
@@ -164,6 +165,30 @@ function gates(data: ReportData): string {
 <div class="card scroll"><table><tbody>${rows}</tbody></table></div>`;
 }
 
+/** Lists the code of the user's workloads, so that a reader can tell whether theirs is the same. */
+function workloadCode({ results: { workloads = [] } }: ReportData): string {
+  if (workloads.length === 0) return "";
+  const files = workloads.flatMap(({ files }) => files);
+  const libraries = Object.entries(Object.assign({}, ...workloads.map((one) => one.libraries)));
+  const rows = [
+    ...files.map(({ file, sha256 }) => [file, `SHA-256 ${sha256}`]),
+    ...libraries.map(([name, version]) => [name, `version ${version}`]),
+  ].map(([name, id]) => `<tr><td><b>${escapeHtml(name!)}</b></td><td>${escapeHtml(id!)}</td></tr>`);
+  const sources = files.flatMap(({ file, source }) =>
+    source === undefined
+      ? []
+      : `<details><summary>${escapeHtml(file)}</summary><pre>${escapeHtml(source)}</pre></details>`
+  );
+  return `<h2>The workload’s code</h2>
+<p class="lead">Its files and libraries.${
+    sources.length > 0 ? "" : " --include-source adds the source."
+  }</p>
+<div class="card scroll" id="code"><table><tbody>${rows.join("\n")}</tbody></table>${
+    sources.join("")
+  }</div>
+`;
+}
+
 function again(data: ReportData): string {
   const { command, versions } = data.results;
   const files = data.files.map((file) =>
@@ -183,7 +208,7 @@ function again(data: ReportData): string {
 <div class="card"><div class="again"><code>${escapeHtml(command)}</code>
 <button class="chip" id="copy">Copy</button></div>
 <div class="files">${files}</div></div>
-${recheck}<footer>${escapeHtml(reported)}${reported === "" ? "" : " · "}${
+${workloadCode(data)}${recheck}<footer>${escapeHtml(reported)}${reported === "" ? "" : " · "}${
     escapeHtml(data.results.startedAt)
   }</footer>`;
 }

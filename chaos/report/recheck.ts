@@ -1,6 +1,7 @@
 // Lists the checker's model for each history of a run, so that `deno task check DIR` needs no flags.
 
 import { forbids } from "../../checker/mod.ts";
+import { nameLauncher } from "../base/launcher.ts";
 import type { Recheck, RunRecord } from "../check/run_record.ts";
 import { type RunOptions, shellQuote, shortWorkloadName } from "../options.ts";
 import { isModulePath } from "../systems/capabilities.ts";
@@ -50,5 +51,7 @@ export function listRechecks(
 /** Returns the command that checks the histories in `dir` again. */
 export function formatRecheckCommand(dir: string, { workload }: RunOptions): string {
   const modules = workload.split("+").filter(isModulePath).map(shellQuote).join("+");
-  return `deno task check ${shellQuote(dir)}${modules === "" ? "" : ` --workload ${modules}`}`;
+  return `${nameLauncher()} check ${shellQuote(dir)}${
+    modules === "" ? "" : ` --workload ${modules}`
+  }`;
 }

@@ -48,6 +48,8 @@ h2 + .lead { color: var(--dim); margin: 0 0 14px; max-width: 88ch; }
   color: var(--dim); border-bottom: 1px solid var(--line); }
 .bar .grow { flex: 1; } .key { display: inline-flex; align-items: center; gap: 6px; white-space: nowrap; }
 .key i { width: 10px; height: 10px; border-radius: 3px; background: var(--c); flex: none; }
+.key i.paused { background: color-mix(in srgb, var(--dim) 30%, transparent); border-radius: 2px; }
+#code details { padding: 8px 16px; } #code summary { cursor: pointer; } #code pre { font-size: 12.5px; }
 .key i.line { height: 3px; width: 16px; border-radius: 2px; } .key i.shade { background: color-mix(in srgb, var(--shade) 22%,
   transparent); border-radius: 2px; } .key i.vote { width: 0; height: 12px; border-left: 2px dashed var(--accent);
   border-radius: 0; background: none; } .key i.wrong { background: none; border: 2px solid var(--violation); }

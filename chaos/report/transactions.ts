@@ -22,19 +22,18 @@ const STYLE = `${CYCLE_STYLE}
 
 const OUTCOMES = { ok: "committed", fail: "reported as failed", info: "outcome unknown" };
 
-/** Returns the cycle of an anomaly. The first two transactions of a lost update form one. */
+/** Returns the cycle of an anomaly. The two transactions of a lost update form one. */
 function findCycle(anomaly: Anomaly): Parameters<typeof drawCycle>[0] | undefined {
   const { type, cycle, transactions, key } = anomaly;
   if (cycle !== undefined) return { ...anomaly, cycle };
   if (type !== "lost-update") return undefined;
-  const pair = transactions.slice(0, 2);
-  const edges = pair.map(({ id }, i): Dependency => ({
+  const edges = transactions.map(({ id }, i): Dependency => ({
     type: "rw",
     from: id,
-    to: pair[1 - i]!.id,
+    to: transactions[1 - i]!.id,
     text: `T${i + 1} read ${key} without the write of T${2 - i}`,
   }));
-  return { ...anomaly, transactions: pair, cycle: edges };
+  return { ...anomaly, cycle: edges };
 }
 
 /** Returns the section, or "" if the headline cites no transaction. */

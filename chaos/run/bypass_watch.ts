@@ -24,7 +24,7 @@ export class BypassWatch {
   /** Looks for a bypass at the end of a link fault that was in place from `fromMs` to `toMs`. */
   inspect({ kind, targets }: Fault, fromMs: number, toMs: number): void {
     const isProxied = this.#system.links?.net === "proxy";
-    if (this.#source === "built-in" || !isProxied || kind === "clients") return;
+    if (this.#source === "built-in" || !isProxied || kind.startsWith("clients")) return;
     if (!this.#mayRoute && kind.startsWith("partition")) {
       this.#cuts.push({ links: targets, fromMs, toMs });
     }

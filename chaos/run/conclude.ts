@@ -134,6 +134,8 @@ export async function conclude(
     command: formatCommand(options),
     startedAt: log.startedAt,
     versions: log.versions,
+    ...{ phases: log.phases, choices: log.choices, workloads: log.provenance },
+    leadersOf: log.observer?.partition?.replace(/^(?=\d)/, "partition "),
     counts: log.counts,
     finalReads: { finalFrom: log.finalFrom, isComplete: evidence.isComplete },
     spans: log.observer?.spans ?? [],

@@ -5,7 +5,7 @@ import { seededRandom } from "../base/random.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { wasUnderLoad } from "../check/coverage_checks.ts";
 import { untilViolation } from "../check/online_check.ts";
-import { listAnswering, listCalled } from "../check/service_history.ts";
+import { countDisturbed, listAnswering, listCalled } from "../check/service_history.ts";
 import { runBackgroundLoad } from "../loads/background_load.ts";
 import { awaitFailover, type Failover } from "../nemeses/failover.ts";
 import { runNemeses } from "../nemeses/mod.ts";
@@ -116,6 +116,8 @@ async function injectFaults(
       hold: (isHeld) => clients.hold(isHeld),
       write: (node, isLarge) => aimed.write(node, isLarge),
     },
+    countDisturbed: (sinceMs, delayMs) =>
+      countDisturbed(log.calls, sinceMs - log.originMs, log.now(), delayMs),
     electionMs: () => patience.electionMs,
     warmUpMs: isSequential ? WARM_UP_MS : 0,
     awaitRecovery: async (healedAtMs) => {

@@ -12,13 +12,14 @@ import { REPLACE_MACHINE, REPLACEMENT_FLAGS } from "../nemeses/machine_replaceme
 import { findNemeses, NEMESIS_NAMES, partitionBySupport, requiredSetup } from "../nemeses/mod.ts";
 import type { RunOptions } from "../options.ts";
 import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
-import { findTraits, type Traits } from "../systems/capabilities.ts";
+import { findTraits, isModulePath, type Traits } from "../systems/capabilities.ts";
 import { BUILT_IN_MODULES } from "../systems/external/mod.ts";
 import { createSystem } from "../systems/mod.ts";
 import { explainUnavailable } from "../systems/unavailable_faults.ts";
 import type { Feature, Nemesis, System, SystemNode } from "../types.ts";
 import { Clients } from "../workloads/clients.ts";
 import { findWorkload, missingFeatures, type WorkloadVariant } from "../workloads/mod.ts";
+import { traceWorkload } from "../workloads/module/provenance.ts";
 import type { WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
 import { BypassWatch } from "./bypass_watch.ts";
 import { Patience } from "./patience.ts";
@@ -69,8 +70,33 @@ export interface Prepared {
 export const READY_TIMEOUT_MS = 40_000;
 /** Features that are probed in every run, because the workloads adapt to the result. */
 const BASIC_FEATURES: readonly Feature[] = ["kv", "conditions", "txn", "steps"];
-/** The lowest snapshot threshold that a node accepts, so that lagging nodes soon need a snapshot. */
-const SNAPSHOT_FLAGS = ["--snapshot-log-bytes", "1048576"];
+
+/**
+ * Returns the settings that a seed chooses. The runs of a series have consecutive seeds, and so take
+ * turns with all four combinations.
+ */
+export function chooseBySeed(
+  seed: number,
+): { switchesPlacement: boolean; snapshotsOften: boolean } {
+  return { switchesPlacement: seed % 2 === 1, snapshotsOften: seed % 4 >= 2 };
+}
+
+/** Describes those settings, as far as the system has them. */
+async function describeChoices(
+  { membership, snapshots }: System,
+  { settings }: RunOptions,
+): Promise<string[]> {
+  const placement = await membership?.readLeaderPlacement?.();
+  const threshold = snapshots?.flags.length
+    ? `frequent snapshots (${snapshots.flags.join(" ")})`
+    : settings === undefined
+    ? "default snapshot threshold"
+    : "snapshot threshold as configured";
+  return [
+    ...placement === undefined ? [] : [`leaders ${placement}`],
+    ...snapshots ? [threshold] : [],
+  ];
+}
 
 /**
  * Creates the system that `options` describe, without starting it.
@@ -89,7 +115,9 @@ export async function createRunSystem(
   await findWorkload(options.workload, { consistency }).load?.();
   // A module's definition is complete only once it has been loaded.
   const workload = findWorkload(options.workload, { consistency });
-  const { proxy, faulty, spares, mayCutPower } = requiredSetup(findNemeses(nemeses));
+  const { proxy, faulty, spares, mayCutPower, proxiesClients } = requiredSetup(
+    findNemeses(nemeses),
+  );
   const named = findNemeses(nemeses.filter((name) => name !== "all"));
   return await createSystem({
     name: options.system,
@@ -97,6 +125,10 @@ export async function createRunSystem(
     seed: options.seed,
     dir,
     net: options.net !== "proxy" ? options.net : proxy || readReplicas > 0 ? "proxy" : "none",
+    proxiesClients,
+    snapshotsOften: chooseBySeed(options.seed).snapshotsOften ||
+      options.expect.includes("snapshot-sent") ||
+      named.some(({ needs }) => needs.includes("snapshots")),
     hosts: options.hosts,
     faulty,
     spares,
@@ -113,7 +145,6 @@ export async function createRunSystem(
     ...(root === undefined ? {} : { root }),
     flags: [
       ...["--partitions", String(options.partitions ?? workload.partitions ?? 1)],
-      ...(options.expect.includes("snapshot-sent") ? SNAPSHOT_FLAGS : []),
       ...(options.tiering ? TIERING_FLAGS : []),
       ...(named.includes(REPLACE_MACHINE) ? REPLACEMENT_FLAGS : []),
     ],
@@ -131,7 +162,7 @@ function selectNemeses({ nemeses, faults }: RunOptions, system: System): readonl
 
 /** Starts the system, unless it lacks a feature that the workload needs. Returns the time taken. */
 async function startSystem(log: RunLog, system: System, variant: WorkloadVariant): Promise<number> {
-  const { workload: name, mutant } = log.options;
+  const { workload: name, mutant, includesSource } = log.options;
   const workload = findWorkload(name, variant);
   const lacking = missingFeatures(workload, [...system.features]).join(", ");
   if (lacking !== "") {
@@ -142,6 +173,9 @@ async function startSystem(log: RunLog, system: System, variant: WorkloadVariant
     await system.versions(),
     await describeEnvironment(),
     mutant && { mutant },
+  );
+  log.provenance = await Promise.all(
+    name.split("+").filter(isModulePath).map((path) => traceWorkload(path, includesSource)),
   );
   const beganMs = performance.now();
   await system.start();
@@ -175,8 +209,7 @@ export async function prepare(
   const startMs = await startSystem(log, system, variant);
   if (log.interrupted()) return undefined;
   const nemeses = selectNemeses(log.options, system);
-  // The runs of a series have consecutive seeds, and so take turns with both placements.
-  if (seed % 2 === 1) await system.membership?.switchLeaderPlacement?.();
+  if (chooseBySeed(seed).switchesPlacement) await system.membership?.switchLeaderPlacement?.();
 
   log.phase = "probing the API";
   const hasChosen = onOffers !== undefined && await offerFeatures(log, system, onOffers);
@@ -199,6 +232,7 @@ export async function prepare(
     return system.nodes.filter(({ name }) => names.includes(name));
   };
 
+  log.choices = await describeChoices(system, options);
   const nodes = () => system.nodes;
   const coldData = options.tiering ? new ColdData(nodes, seededRandom(seed + 4)) : undefined;
   if (coldData !== undefined) {
@@ -213,6 +247,7 @@ export async function prepare(
     hasClient: traits.source === "module" ||
       BUILT_IN_MODULES.some(({ name }) => name === system.name),
     leases: system.leases,
+    routes: system.clientRoutes,
     tellsNew,
     negativeBalances: options.negativeBalances,
     maelstrom: options.maelstrom ?? DEFAULTS,

@@ -10,13 +10,8 @@
 
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { classify } from "../check/anomalies.ts";
-import {
-  checkPartCounts,
-  type CoverageCheck,
-  describeOutages,
-  measureOutages,
-  READY_CHECK,
-} from "../check/coverage_checks.ts";
+import { checkPartCounts, type CoverageCheck, READY_CHECK } from "../check/coverage_checks.ts";
+import { describeOutages, measureOutages } from "../check/outages.ts";
 import { describeRefusals, findPortClash, probeService, type Refusal } from "../check/recovery.ts";
 import { findMissingService, listCalled } from "../check/service_history.ts";
 import { countWindowCalls, isRefusal, measureSuccessRate } from "../check/success_rate.ts";
@@ -197,9 +192,10 @@ async function runWithoutFaults({ log, options, run, clients }: Prepared): Promi
   const isPaced = !run.parts && schedule !== "sequential" && (quietMs ?? faultMs) !== undefined;
   if (maelstrom !== undefined || isPaced) return;
   const { faults } = log.snapshot();
+  const { calledMs, outageMs } = measureOutages(log.calls, log.now(), rate, faults);
   const servedByMs = describeOutages(log.calls, log.drivenMs!, rate, faults) === undefined
     ? 0
-    : measureOutages(log.calls, log.now(), rate, faults) / OUTAGE_SHARE;
+    : log.now() + outageMs / OUTAGE_SHARE - calledMs;
   const endMs = log.now() + timeLimitMs;
   await driveWhile({ log, clients }, () => {
     const lacking = checkPartCounts(log.calls, run.parts ?? [])

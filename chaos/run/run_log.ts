@@ -3,8 +3,10 @@
 
 import type { LeaderObserver } from "../base/leader_observer.ts";
 import { CheckThread } from "../check/check_thread.ts";
+import type { Phase } from "../check/run_record.ts";
 import { runName, type RunOptions } from "../options.ts";
 import type { Fault, HostLoss, Hosts } from "../types.ts";
+import type { Provenance } from "../workloads/module/provenance.ts";
 import { Recorder } from "../workloads/recorder.ts";
 import type { RecordedCall, RecordedRun } from "../workloads/types.ts";
 import { HistoryFile } from "./history_file.ts";
@@ -46,12 +48,18 @@ export class RunLog implements RunView {
   readonly interrupted: () => boolean;
   /** The run's options. Feature detection may replace the workload and the rate. */
   options: RunOptions;
-  phase = "starting the system";
+  /** The settings that depend on the seed, in words. */
+  choices: readonly string[] = [];
+  /** The code of the user's workloads. */
+  provenance: readonly Provenance[] = [];
+  /** The phases since the clients started. */
+  readonly phases: Phase[] = [];
   /** Time at which the clients stopped, before the final reads. */
   drivenMs: number | undefined;
   /** Position in the history at which the final reads start. */
   finalFrom = Infinity;
   hosts: Hosts | undefined;
+  #phase = "starting the system";
   #originMs = performance.now();
   #observer: LeaderObserver | undefined;
 
@@ -71,6 +79,15 @@ export class RunLog implements RunView {
   begin(observer: LeaderObserver): void {
     this.#originMs = performance.now();
     this.#observer = observer;
+  }
+
+  get phase(): string {
+    return this.#phase;
+  }
+
+  set phase(name: string) {
+    this.#phase = name;
+    if (this.#observer !== undefined) this.phases.push({ name, atMs: this.now() });
   }
 
   /** The value of `performance.now()` at which the run's clock is zero. */

@@ -1,11 +1,14 @@
 // Describes the environment of a run for its report: Git commit, operating system and CPU count.
 
+import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 /** Returns `git describe --dirty` for this checkout, or undefined outside a repository. */
 async function commit(): Promise<string | undefined> {
+  // Git would describe the project in which the package is installed.
+  if (!existsSync(`${ROOT}.git`)) return undefined;
   try {
     const { success, stdout } = await new Deno.Command("git", {
       args: ["-C", ROOT, "describe", "--always", "--dirty", "--abbrev=10"],

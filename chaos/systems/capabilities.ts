@@ -21,6 +21,8 @@ const PONTOON_FAULTS = [
   ...PROCESS,
   "graceful-stop",
   "moves",
+  "transfers",
+  "snapshots",
   "clocks",
   "space",
   "disks",
@@ -73,7 +75,7 @@ export const CAPABILITIES = {
   },
   maelstrom: {
     features: ["messages"],
-    suffers: ["pauses", "links", "packet-loss", "slow-links", "frames"],
+    suffers: ["pauses", "links", "packet-loss", "slow-links", "client-links", "frames"],
     isLinked: false,
   },
 } as const satisfies Record<string, Capabilities>;
@@ -83,6 +85,13 @@ export function externalCapabilities(
   { features, suffers }: Pick<ExternalSystem, "features" | "suffers">,
 ): Capabilities {
   return { features, suffers: [...PROCESS, "power", ...suffers], isLinked: true };
+}
+
+/** Returns the faults that a system supports because it declares the means for them. */
+export function listDeclaredAbilities(
+  { snapshots, transfer }: { readonly snapshots?: unknown; readonly transfer?: unknown } = {},
+): Ability[] {
+  return [...snapshots ? ["snapshots"] as const : [], ...transfer ? ["transfers"] as const : []];
 }
 
 /** Returns the faults that a system supports with the given link mechanism. */

@@ -2,10 +2,12 @@
 // tracks membership. A `SystemKind` supplies the system-specific commands and status queries.
 
 import { markOnset } from "../base/fault_onset.ts";
+import { pick } from "../base/random.ts";
 import { findDirectConnection } from "../check/bypass.ts";
 import { ProxyLinks } from "../../scripts/support/link_proxy/proxy_links.ts";
 import type {
   Ability,
+  FaultEffect,
   FaultOutline,
   Feature,
   Links,
@@ -13,6 +15,7 @@ import type {
   Membership,
   NodeExit,
   PartitionStatus,
+  Random,
   System,
   SystemNode,
   TtlBehaviour,
@@ -22,7 +25,8 @@ import { until } from "../../scripts/support/wait.ts";
 import { downloadPackages } from "./deno_command.ts";
 import { type Command, type NodeControl, NodeProcess } from "./node_process.ts";
 import { ManagedNode } from "./managed_node.ts";
-import type { Layout, NodeLocation } from "./network_layout.ts";
+import { CLIENT, type Layout, type NodeLocation } from "./network_layout.ts";
+import { createSnapshots, isOverridden, type SnapshotSupport } from "./snapshots.ts";
 
 /** The system-specific parts of a `Cluster`. */
 export interface SystemKind {
@@ -68,6 +72,11 @@ export interface SystemKind {
       folder: string,
     ): Promise<unknown>;
   };
+  readonly snapshots?: SnapshotSupport | undefined;
+  /** Asks `leader` to hand its leadership over to `successor`. `Membership` has its own way. */
+  readonly transfer?:
+    | ((leader: NodeLocation, successor: NodeLocation) => Promise<unknown>)
+    | undefined;
   /** Factories for the optional capabilities. */
   readonly machines?: (cluster: Cluster) => Machines;
   readonly membership?: (cluster: Cluster) => Membership;
@@ -81,7 +90,10 @@ export interface ClusterOptions {
   /** Number of places at the end of `layout` that are read replicas instead of spares. */
   readonly readReplicas?: number;
   readonly seed: number;
-  /** Links to use instead of the proxy. The cluster closes them when it stops. */
+  /** True if the nodes get the flags of `SystemKind.snapshots`, unless `settings` override them. */
+  readonly snapshotsOften?: boolean | undefined;
+  readonly settings?: Readonly<Record<string, string>> | undefined;
+  /** Links between the nodes to use instead of the proxy. The cluster closes them when it stops. */
   readonly links?: Links;
   /** Wraps a node's command, for example to run it in a network namespace. */
   readonly wrap?: (command: Command, place: NodeLocation) => Command;
@@ -89,6 +101,7 @@ export interface ClusterOptions {
 
 const START_TIMEOUT_MS = 40_000;
 const PROBE_TIMEOUT_MS = 1000;
+const TRANSFER_TIMEOUT_MS = 3000;
 const REASON_CHARACTERS_MAX = 300;
 /** Delay before a node that exited unexpectedly is restarted, as a supervisor would. */
 const RESTART_DELAY_MS = 500;
@@ -141,13 +154,14 @@ export class Cluster implements System {
   readonly machines: Machines | undefined;
   readonly membership: Membership | undefined;
   readonly hosts: System["hosts"];
+  readonly snapshots: System["snapshots"];
   readonly layout: Layout;
   readonly ends: NodeExit[] = [];
   readonly readReplicas: readonly ClusterNode[];
   readonly #options: ClusterOptions;
   readonly #everyone: readonly ClusterNode[];
   #members: ClusterNode[];
-  #links: Links | undefined;
+  #proxy: Links | undefined;
   #companion: NodeProcess | undefined;
   /** True after `stop`. An interrupted run abandons its tasks, which must then start nothing. */
   #isStopped = false;
@@ -160,11 +174,20 @@ export class Cluster implements System {
     this.hosts = kind.hosts;
     this.layout = layout;
     this.features = new Set(kind.features);
-    const linked: Ability[] = layout.links.length > 0
+    const linked: Ability[] = this.#proxiesPeers
       ? ["links", "slow-links"]
       : options.links === undefined
       ? []
       : ["links", "packet-loss"];
+    if (layout.clientRoutes !== undefined) linked.push("client-links");
+    if (kind.transfer !== undefined) linked.push("transfers");
+    if (kind.snapshots !== undefined) {
+      const { flags } = kind.snapshots;
+      const isLowered = options.snapshotsOften && !isOverridden(flags, options.settings);
+      const locate = (node: SystemNode) => this.own(node).place;
+      this.snapshots = createSnapshots(kind.snapshots, isLowered ? flags : [], locate);
+      linked.push("snapshots");
+    }
     if (layout.links.some(({ framed }) => framed)) linked.push("frames");
     if (kind.abilities.includes("processes")) linked.push("pauses");
     this.abilities = new Set([...kind.abilities, ...linked, "overload"]);
@@ -190,19 +213,31 @@ export class Cluster implements System {
     );
   }
 
+  get #proxiesPeers(): boolean {
+    const { links, clientRoutes } = this.layout;
+    return links.some(({ from }) => from !== CLIENT || clientRoutes === undefined);
+  }
+
   get links(): Links | undefined {
-    return this.#links;
+    return this.#proxiesPeers ? this.#proxy : this.#options.links;
+  }
+
+  get clientLinks(): Links | undefined {
+    return this.clientRoutes && this.#proxy;
+  }
+
+  get clientRoutes(): System["clientRoutes"] {
+    return this.layout.clientRoutes;
   }
 
   async start(): Promise<void> {
-    const { kind, layout, seed, links, wrap } = this.#options;
+    const { kind, layout, seed, wrap } = this.#options;
     // A node in a network namespace cannot reach the package registry.
     if (wrap !== undefined) {
       await downloadPackages(kind.command(layout.locations[0]!, layout, false));
     }
-    this.#links = links ??
-      (layout.links.length > 0 ? await ProxyLinks.start(layout.links, seed) : undefined);
-    if (this.#isStopped) return await this.#links?.close();
+    if (layout.links.length > 0) this.#proxy = await ProxyLinks.start(layout.links, seed);
+    if (this.#isStopped) return await this.#proxy?.close();
     for (const node of [...this.#members, ...this.readReplicas]) await this.restart(node);
     await this.#startGateway();
     await this.ready(START_TIMEOUT_MS).catch((cause) => {
@@ -232,7 +267,8 @@ export class Cluster implements System {
     if (this.#isStopped) return Promise.resolve();
     const node = this.own(given);
     const { kind, layout, wrap } = this.#options;
-    const command = kind.command(node.place, layout, node.joining);
+    const plain = kind.command(node.place, layout, node.joining);
+    const command = { ...plain, args: [...plain.args, ...this.snapshots?.flags ?? []] };
     node.process.start(wrap === undefined ? command : wrap(command, node.place));
     node.down = false;
     node.owedRestart = false;
@@ -314,6 +350,24 @@ export class Cluster implements System {
     return this.#members.find(({ name }) => name === firsts[0]?.leader);
   }
 
+  async transferLeadership(random: Random): Promise<FaultEffect> {
+    if (this.membership !== undefined) return await this.membership.transfer(random);
+    const leader = await this.leader();
+    const others = this.#members.filter((node) => node !== leader && node.running && !node.down);
+    if (leader === undefined || others.length === 0) {
+      return { bit: false, detail: "there is no leader or no successor" };
+    }
+    const successor = pick(random, others);
+    const what = `leadership from ${leader.name} to ${successor.name}`;
+    try {
+      await this.#options.kind.transfer!(this.own(leader).place, successor.place);
+      await until(what, TRANSFER_TIMEOUT_MS, async () => await this.leader() === successor);
+      return { bit: true, detail: what };
+    } catch (cause) {
+      return { bit: false, detail: `${what}, failed: ${(cause as Error).message}` };
+    }
+  }
+
   findBypass(): Promise<string | undefined> {
     return findDirectConnection(
       new Map(this.#members.map(({ name, process }) => [name, process.pids?.() ?? []])),
@@ -352,7 +406,7 @@ export class Cluster implements System {
     for (const { process } of this.#everyone) process.close?.();
     await this.#options.kind.close?.();
     await this.#companion?.kill();
-    await (this.#links ?? this.#options.links)?.close();
+    await Promise.all([this.#proxy?.close(), this.#options.links?.close()]);
     for (const end of ends) if (end.status === "rejected") throw end.reason;
   }
 

@@ -1,7 +1,8 @@
 // Entry point of the gateway process, which serves the key API on top of another store, with one
-// port per node. Its arguments are the store's name and a JSON list of `Front`s. It exits when
-// stdin closes.
+// port per node. Its arguments are the store's name, a JSON list of `Front`s, and optionally the
+// `Routes` to the clients' proxy. It exits when stdin closes.
 
+import { rerouteConnections } from "../links/reroute.ts";
 import type { Front } from "./gateways.ts";
 import { keyApi, type Store } from "./api_adapter.ts";
 
@@ -40,7 +41,8 @@ export async function endWithInput(): Promise<never> {
 }
 
 if (import.meta.main) {
-  const [kind, list] = Deno.args as [string, string];
+  const [kind, list, routes] = Deno.args as [string, string, string?];
+  if (routes !== undefined) rerouteConnections(JSON.parse(routes));
   for (const { listen, target } of JSON.parse(list) as Front[]) {
     serve(listen, keyApi(await STORES[kind]!(target)));
   }

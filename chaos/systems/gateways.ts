@@ -5,7 +5,7 @@ import type { Endpoint } from "../types.ts";
 import { takePorts } from "./ports.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
 import type { Command } from "./node_process.ts";
-import { findEndpoint, type Layout, type NodeLocation } from "./network_layout.ts";
+import { findEndpoint, type Layout, type NodeLocation, routeEndpoint } from "./network_layout.ts";
 
 /** One node's gateway: its listen address, and the target that is passed to its store. */
 export interface Front {
@@ -18,8 +18,9 @@ const GATEWAY = localPath("./gateway.ts", import.meta.url);
 const PERMISSIONS = ["--allow-net", "--allow-env", "--allow-read", "--allow-sys"];
 
 /** Returns the command that starts the gateway. `store` is a store name in `gateway.ts`. */
-export function gatewayCommand(store: string, fronts: readonly Front[]): Command {
-  return denoCommand(PERMISSIONS, GATEWAY, [store, JSON.stringify(fronts)]);
+export function gatewayCommand(store: string, fronts: readonly Front[], layout: Layout): Command {
+  const routes = layout.clientRoutes === undefined ? [] : [JSON.stringify(layout.clientRoutes)];
+  return denoCommand(PERMISSIONS, GATEWAY, [store, JSON.stringify(fronts), ...routes]);
 }
 
 /**
@@ -42,7 +43,7 @@ export function withGateways(
       locations: layout.locations.map((place, i) => ({
         ...place,
         clientHttp: listen(i),
-        endpoint: locate(place),
+        endpoint: routeEndpoint(place, locate(place)),
       })),
     },
     fronts: layout.locations.map(({ clientHttp }, i) => ({

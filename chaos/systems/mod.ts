@@ -29,6 +29,7 @@ import {
   type LinkShape,
   loopbackLayout,
   networkLayout,
+  withClientLinks,
 } from "./network_layout.ts";
 import { outlineFaults } from "./module/declarations.ts";
 import { describeModule, type ModuleDescription, moduleKind } from "./module/system.ts";
@@ -41,6 +42,7 @@ import {
   type Capabilities,
   externalCapabilities,
   isModulePath,
+  listDeclaredAbilities,
 } from "./capabilities.ts";
 import { BUGGY_SYSTEMS, buggySystem } from "./buggy.ts";
 
@@ -55,7 +57,9 @@ export const SYSTEM_NAMES: readonly string[] = [
 ];
 
 /** What a system declares about itself, and the command line needs in order to plan its runs. */
-export type Declarations = Pick<ModuleDescription, "advertisesAddresses" | "faults">;
+export type Declarations =
+  & Pick<ModuleDescription, "advertisesAddresses" | "faults">
+  & Partial<Pick<ModuleDescription, "abilities">>;
 
 /** Returns the declarations of a system that is not a user's module. */
 export function findDeclarations(name: string): Declarations {
@@ -63,6 +67,7 @@ export function findDeclarations(name: string): Declarations {
   return {
     advertisesAddresses: foreign !== undefined && foreign.links === undefined,
     faults: outlineFaults(foreign?.faults),
+    abilities: listDeclaredAbilities(foreign),
   };
 }
 
@@ -79,6 +84,10 @@ export interface SystemOptions {
   readonly dir: string;
   /** Mechanism for link faults. Default: "none". */
   readonly net?: "none" | Links["net"];
+  /** Routes the clients through a proxy too, except with the net "hosts". Default: false. */
+  readonly proxiesClients?: boolean | undefined;
+  /** Lowers the snapshot threshold of a system that declares how. Default: false. */
+  readonly snapshotsOften?: boolean | undefined;
   /** With the net "hosts", the machine of each node, by its name for `ssh`. */
   readonly hosts?: readonly string[] | undefined;
   /** Enables clock and disk fault injection, where supported. Default: false. */
@@ -161,8 +170,9 @@ async function resolveSystem(options: SystemOptions): Promise<ResolvedSystem> {
     };
   if (name === "pontoon" || name === "pontoon-deno-kv" || name === "pontoon-redis") {
     const readReplicas = Array.from({ length: options.readReplicas ?? 0 }, (_, i) => `e${i + 1}`);
+    const own = Object.entries(settings ?? {}).map(([flag, value]) => `--${flag}=${value}`);
     const nodeKind = pontoon(
-      { faulty: faulty || mayCutPower, root, flags, readReplicas },
+      { faulty: faulty || mayCutPower, root, flags: [...flags ?? [], ...own], readReplicas },
       names,
     );
     const all = [...namesOf(nodes + spares), ...readReplicas];
@@ -265,7 +275,7 @@ export function powerObstacle(name: string): string | undefined {
  * @throws Error if the system is unknown or cannot run on this machine
  */
 export async function createSystem(options: SystemOptions): Promise<System> {
-  const { net = "none", seed, readReplicas = 0 } = options;
+  const { net = "none", seed, readReplicas = 0, snapshotsOften, settings } = options;
   // Use an absolute path, because nodes may have a different working directory.
   const dir = resolve(options.dir);
   Deno.mkdirSync(dir, { recursive: true });
@@ -278,9 +288,11 @@ export async function createSystem(options: SystemOptions): Promise<System> {
   const { kind, names, nodes, shape, advertisesAddresses } = await resolveSystem(
     net === "hosts" ? { ...options, ...PLAIN_MACHINES } : options,
   );
+  const common = { nodes, seed, snapshotsOften, settings };
+  const place = (layout: Layout) => kind(options.proxiesClients ? withClientLinks(layout) : layout);
   if (net === "hosts") {
     const placement = { destinations: options.hosts!, names, dir, shape, signal: options.signal };
-    return new Cluster({ ...await placeOnHosts(placement, kind), nodes, seed });
+    return new Cluster({ ...await placeOnHosts(placement, kind), ...common });
   }
   if (net === "proxy" && advertisesAddresses) {
     throw new Error(
@@ -290,17 +302,16 @@ export async function createSystem(options: SystemOptions): Promise<System> {
   }
   if (net !== "netns") {
     const layout = loopbackLayout(names, dir, { ...shape, proxied: net === "proxy" });
-    return new Cluster({ ...await kind(layout), nodes, readReplicas, seed });
+    return new Cluster({ ...await place(layout), ...common, readReplicas });
   }
   const blocker = netnsUnavailableReason();
   if (blocker !== undefined) throw new Error(`Cannot use --net netns: ${blocker}`);
   const network = await createNetwork(names);
   const { addresses, tag } = network;
   return new Cluster({
-    ...await kind(networkLayout(names, dir, { ...shape, addresses })),
-    nodes,
+    ...await place(networkLayout(names, dir, { ...shape, addresses })),
+    ...common,
     readReplicas,
-    seed,
     links: await PacketLinks.start("netns", allLinks(names), createBridgeFilter(network)),
     wrap: ({ program, args, ...rest }, { name }) => ({
       program: "ip",

@@ -3,6 +3,7 @@
 
 import type { ProxiedLink } from "../../scripts/support/link_proxy/messages.ts";
 import { split } from "../../scripts/support/ports.ts";
+import type { Routes } from "../links/reroute.ts";
 import type { Endpoint, Link } from "../types.ts";
 import { takePorts } from "./ports.ts";
 
@@ -22,6 +23,8 @@ export interface NodeLocation {
   readonly clientHttp: string;
   /** Additional listen ports, by their names in `LinkShape`. */
   readonly ports?: Readonly<Record<string, number>>;
+  /** The port of the clients' proxy for each port of the node, if all are proxied. */
+  readonly proxyPorts?: Readonly<Record<number, number>>;
   /** The node's own addresses, if they are not `clientHttp` and `ports`. */
   readonly endpoint?: Endpoint;
   readonly dataDir: string;
@@ -33,6 +36,8 @@ export interface Layout {
   readonly locations: readonly NodeLocation[];
   /** Proxied links. Empty if there is no proxy. */
   readonly links: readonly ProxiedLink[];
+  /** Present if the clients reach every port of a node through the proxy. */
+  readonly clientRoutes?: Routes;
   /** Returns the address that `from` must dial to reach `to`, or its additional port `port`. */
   dialAddress(from: string, to: string, port?: string): string;
   /** Present if the nodes run on other machines. */
@@ -46,8 +51,21 @@ export interface Layout {
 
 export { split };
 
-export function findEndpoint({ endpoint, clientHttp, ports = {} }: NodeLocation): Endpoint {
-  return endpoint ?? { address: clientHttp, ports, isHttp: true };
+/** Returns the addresses by which clients reach `endpoint`, which has the node's own ports. */
+export function routeEndpoint(
+  { proxyPorts, clientHttp }: NodeLocation,
+  endpoint: Endpoint,
+): Endpoint {
+  if (proxyPorts === undefined) return endpoint;
+  const ports = Object.entries(endpoint.ports).map((
+    [name, port],
+  ) => [name, proxyPorts[port] ?? port]);
+  return { ...endpoint, address: clientHttp, ports: Object.fromEntries(ports) };
+}
+
+export function findEndpoint(place: NodeLocation): Endpoint {
+  const { endpoint, clientHttp, ports = {} } = place;
+  return endpoint ?? routeEndpoint(place, { address: clientHttp, ports, isHttp: true });
 }
 
 /** Link endpoint that represents all clients. */
@@ -68,7 +86,7 @@ export interface LinkShape {
   readonly peersByHttp?: boolean;
   /** Names of additional ports of each node. Peers reach them over the same links. */
   readonly ports?: readonly string[];
-  /** Names of additional ports that no proxy intercepts, so that a node can announce them. */
+  /** Names of additional ports that peers reach without a proxy, so that a node can announce them. */
   readonly directPorts?: readonly string[];
   /** Set if all peers dial one address per node. The HTTP header identifies the dialler. */
   readonly dialler?: { readonly header: string; readonly valueOf: (peer: string) => string };
@@ -143,6 +161,30 @@ export function loopbackLayout(
     logFile: `${dir}/${name}.log`,
   }));
   return { locations, links: [...proxied, ...extraLinks], dialAddress };
+}
+
+/**
+ * Puts a proxy on loopback between the clients and every port of every node. The nodes keep their
+ * own addresses, so that their traffic stays out of it.
+ */
+export function withClientLinks(layout: Layout): Layout {
+  const links = layout.links.filter(({ from }) => from !== CLIENT);
+  const clientRoutes: Record<string, string> = {};
+  const locations = layout.locations.map((place) => {
+    const { host, port } = split(place.http);
+    const own = [
+      ...new Set([port, split(place.peerListen).port, ...Object.values(place.ports ?? {})]),
+    ];
+    const proxies = takePorts(own.length);
+    own.forEach((one, i) => {
+      const [target, listen] = [`${host}:${one}`, `127.0.0.1:${proxies[i]}`];
+      clientRoutes[target] = listen;
+      links.push({ from: CLIENT, to: place.name, listen, target, framed: false });
+    });
+    const proxyPorts = Object.fromEntries(own.map((one, i) => [one, proxies[i]!]));
+    return { ...place, clientHttp: clientRoutes[place.http]!, proxyPorts };
+  });
+  return { ...layout, locations, links, clientRoutes };
 }
 
 const HTTP_PORT = 7001;

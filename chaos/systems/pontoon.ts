@@ -1,8 +1,11 @@
 // Pontoon as a system under test. It is treated as a black box, through its command line and
 // `GET /cluster`.
 
+import { dirname } from "node:path";
 import { NODE_V8_FLAGS } from "../../scripts/support/node_flags.ts";
 import { nodeScript } from "../../scripts/support/node_script.ts";
+import { readNodeLogs, snapshotsSent } from "../check/node_logs.ts";
+import { writeFiller } from "../loads/background_load.ts";
 import type { PartitionStatus } from "../types.ts";
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, ROOT } from "./deno_command.ts";
@@ -11,6 +14,7 @@ import { type Layout, type NodeLocation, split } from "./network_layout.ts";
 import { clusterView } from "./pontoon_api.ts";
 import { PontoonMembership } from "./pontoon_members.ts";
 import { CAPABILITIES } from "./capabilities.ts";
+import { FILLER_KEY, type SnapshotSupport } from "./snapshots.ts";
 
 /** Options for the Pontoon nodes. */
 export interface PontoonOptions {
@@ -25,6 +29,16 @@ export interface PontoonOptions {
 }
 
 const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--allow-sys=osUptime,statfs"];
+
+const SNAPSHOTS: SnapshotSupport = {
+  // The lowest threshold that a node accepts.
+  flags: ["--snapshot-log-bytes=8192"],
+  // These exceed the 16 MiB of entries that a leader keeps in memory.
+  writes: 72,
+  write: ({ http }) => writeFiller({ http }, FILLER_KEY),
+  // Only the sender logs a snapshot.
+  countReceived: ({ logFile }) => Promise.resolve(snapshotsSent(readNodeLogs(dirname(logFile)))),
+};
 
 async function status({ http }: NodeLocation): Promise<readonly PartitionStatus[]> {
   const { members, partitions } = await clusterView(http);
@@ -87,7 +101,7 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
     name: "pontoon",
     features: CAPABILITIES.pontoon.features,
     abilities: [
-      ...["processes", "graceful-stop", "files", "membership", "moves"] as const,
+      ...["processes", "graceful-stop", "files", "membership", "moves", "transfers"] as const,
       ...(faulty ? ["clocks", "space", "disks", "power"] as const : []),
     ],
     readyPath: "/health/ready",
@@ -104,7 +118,11 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
         root,
       ),
     status,
-    versions: () => Promise.resolve({ deno: Deno.version.deno, v8: Deno.version.v8 }),
+    snapshots: SNAPSHOTS,
+    async versions() {
+      const { version } = JSON.parse(await Deno.readTextFile(`${ROOT}package.json`));
+      return { pontoon: version, deno: Deno.version.deno, v8: Deno.version.v8 };
+    },
     ...(faulty ? { machines: (cluster) => new FaultyMachines(cluster) } : {}),
     membership: (cluster) => new PontoonMembership(cluster),
   };

@@ -20,7 +20,7 @@ export function viaFrontend(
     ...nodes,
     name,
     features: CAPABILITIES[name].features,
-    companion: gatewayCommand(name.slice("pontoon-".length), gateways),
+    companion: gatewayCommand(name.slice("pontoon-".length), gateways, plain),
     command: (place, _, joining) =>
       nodes.command(plain.locations.find((one) => one.name === place.name)!, plain, joining),
   };

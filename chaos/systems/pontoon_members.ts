@@ -139,8 +139,12 @@ export class PontoonMembership implements Membership {
     await change("activate");
   }
 
+  async readLeaderPlacement(): Promise<string | undefined> {
+    return (await this.#anyView([]))?.leaderPlacement?.placement;
+  }
+
   async switchLeaderPlacement(): Promise<void> {
-    const before = (await this.#anyView([]))?.leaderPlacement?.placement;
+    const before = await this.readLeaderPlacement();
     const placement = before === "gathered" ? "spread" : "gathered";
     await this.#postToAnyNode("/cluster/leaders", { placement });
   }

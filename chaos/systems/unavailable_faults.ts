@@ -17,6 +17,12 @@ function explainLack(ability: Ability, { nodes, links }: System): string {
       return "only network namespaces drop single packets: add --net netns, as root on Linux";
     case "slow-links":
       return "network namespaces cannot delay or reset connections: use --net proxy";
+    case "client-links":
+      return "the runner does not proxy its clients";
+    case "snapshots":
+      return "it works on Pontoon, etcd and a module that declares snapshots";
+    case "transfers":
+      return "it works on Pontoon, etcd and a module that has transferLeadership";
     case "frames":
       return links?.net === "netns"
         ? "only the proxy can duplicate messages: use --net proxy"

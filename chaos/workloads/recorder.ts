@@ -2,6 +2,7 @@
 // the order of observation. As in Jepsen, a client must switch to a new process after an
 // indeterminate call.
 
+import { hidePasswords } from "../base/secrets.ts";
 import type { Fault } from "../types.ts";
 import type { Call, Outcome, RecordedCall } from "./types.ts";
 
@@ -68,11 +69,13 @@ export class Recorder {
 
   complete(
     recorded: RecordedCall,
-    outcome: Outcome,
+    given: Outcome,
     attempts: number,
     statements: readonly string[] = [],
   ): void {
     if (this.#isClosed) return;
+    // A library's error may quote its connection URL.
+    const outcome = given.type === "ok" ? given : { ...given, error: hidePasswords(given.error) };
     if (statements.length > 0) recorded.statements = statements;
     recorded.outcome = outcome;
     recorded.doneMs = this.#now();

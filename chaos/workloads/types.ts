@@ -11,6 +11,7 @@ import type {
 } from "../../checker/mod.ts";
 import type { OpenCall } from "../../checker/user_model/open_calls.ts";
 import type { Fault, Random, Statistic, SystemNode, TtlBehaviour, Workload } from "../types.ts";
+import type { Routes } from "../links/reroute.ts";
 import type { MaelstromOptions } from "../maelstrom/options.ts";
 import type { Awaitable } from "../base/awaitable.ts";
 import type { Election } from "../base/leader_observer.ts";
@@ -96,6 +97,8 @@ export interface WorkloadSettings {
   readonly maelstrom?: MaelstromOptions;
   /** True if the system is a module, whose client a user's workload can call. Default: false. */
   readonly hasClient?: boolean;
+  /** The clients' proxy for each address of a node, in a run with faults on client links. */
+  readonly routes?: Routes | undefined;
   /** Returns whether the user or the series has ended the run. */
   readonly interrupted?: () => boolean;
   /** Returns the milliseconds since the start of the run. */

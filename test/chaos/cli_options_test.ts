@@ -49,7 +49,7 @@ Deno.test("a cmd: program defaults to a series of short runs that stops at the f
   const one = parseCommand(["--system", "cmd:./store {port}", "--nodes", "1"], () => 1);
   assertEquals(
     (one as Command & { kind: "runs" }).runs.map(({ workload, nemeses }) => [workload, nemeses]),
-    [["register+durability", ["kill"]], ["register+durability", ["power-cut-all"]]],
+    ["kill", "clients-lost-replies", "power-cut-all"].map((one) => ["register+durability", [one]]),
   );
 });
 
@@ -214,7 +214,7 @@ Deno.test("parseCommand() rejects invalid values and names the flag", () => {
 });
 
 Deno.test("a cmd: run is named after its program, and its command survives shell quoting", () => {
-  const system = "cmd:X='1 2' python3 '/a b/it is.py' {port} --data {data}";
+  const system = "cmd:X='1 {port}' python3 '/a b/it is.py' {port} --data {data}";
   const args = ["--system", system, "--ready", "/up?x=1", "--nemesis", "kill"];
   const command = parseCommand(args, () => 77) as Command & { kind: "runs" };
   const [options] = command.runs;

@@ -1,7 +1,7 @@
 // Tests of the coverage check for unexpected node exits: only a disk fault may cause one.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
-import { checkCoverage, describeOutages } from "../../chaos/check/coverage_checks.ts";
+import { assertEquals } from "@std/assert";
+import { checkCoverage } from "../../chaos/check/coverage_checks.ts";
 import type { Fault, NodeExit } from "../../chaos/types.ts";
 
 function endGate(reasons: readonly string[], faults: readonly Fault[] = []) {
@@ -31,27 +31,4 @@ Deno.test("a node exit that no disk fault explains fails the coverage check", ()
   const gate = endGate([injected, broken]);
   assertEquals(gate?.passed, false);
   assertEquals(gate?.detail.startsWith("1 did: n1, exit code 70"), true);
-});
-
-Deno.test("a run warns if most of its time passes without a success", () => {
-  const until = (endMs: number) =>
-    Array.from({ length: endMs / 100 }, (_, i) => ({ outcome: { type: "ok" }, doneMs: 100 * i }));
-  assertStringIncludes(
-    describeOutages(until(2100) as never, 10_000, 300)!,
-    "during 80 % of the run",
-  );
-  assertEquals(describeOutages(until(6000) as never, 10_000, 300), undefined);
-  assertEquals(describeOutages(until(2100) as never, 10_000, 0.5), undefined);
-});
-
-Deno.test("the time in which the runner holds the clients is neither an outage nor service", () => {
-  const calls = Array.from(
-    { length: 21 },
-    (_, i) => ({ outcome: { type: "ok" }, doneMs: 100 * i }),
-  );
-  const describe = (holdsClients, elapsedMs) =>
-    describeOutages(calls, elapsedMs, 300, [{ holdsClients, atMs: 2000, untilMs: 10_000 }]);
-  assertEquals(describe(true, 10_000), undefined);
-  assertStringIncludes(describe(false, 10_000), "during 80 % of the run");
-  assertStringIncludes(describe(true, 18_000), "during 80 % of the run");
 });

@@ -31,7 +31,10 @@ function createInertSystem(folder = "") {
       counters: () => ({ noSpaceErrors: 0, delayedSyncs: 0, failedSyncs: 0, wallErrorMs: 500 }),
       cutPower: () => ({ writes: 0, bytes: 0, directoryEntries: 0 }),
     },
-    membership: { spares: [], settled: done, drain: done, transfer: unseen, move: unseen },
+    clientLinks: { set: done, counters: noCounters },
+    membership: { spares: [], settled: done, drain: done, move: unseen },
+    snapshots: { fillLog: unseen },
+    transferLeadership: unseen,
   };
 }
 

@@ -39,7 +39,7 @@ Deno.test("--hosts rejects what ssh could take for an option, and flags that con
 Deno.test("campaigns and series plan only the faults that hosts can suffer", () => {
   const etcd = "--hosts a,b,c --system etcd";
   assertEquals(listNemeses(plan(`${etcd} --nemesis each`)), [
-    ...["kill", "pause", "swizzle", "partition", "loss", "compact", "defragment"],
+    ...["kill", "pause", "swizzle", "transfer", "partition", "loss", "compact", "defragment"],
   ]);
   const series = listNemeses(plan("--hosts a,b,c --series"));
   assert(series.includes("partition-leader"));

@@ -112,6 +112,7 @@ Deno.test("nemeses are resolved by name and matched to a system's abilities", ()
     faulty: true,
     spares: 1,
     mayCutPower: true,
+    proxiesClients: true,
   });
   const { can, cannot } = partitionBySupport(
     findNemeses(["kill", "power-cut"]),

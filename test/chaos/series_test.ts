@@ -6,6 +6,8 @@ import { SERVICE_CHECK } from "../../chaos/check/coverage_checks.ts";
 import { type Command, parseCommand } from "../../chaos/cli/cli_options.ts";
 import type { RunOptions } from "../../chaos/options.ts";
 import { seededRandom } from "../../chaos/base/random.ts";
+import { chooseBySeed } from "../../chaos/run/prepare.ts";
+import { Cluster } from "../../chaos/systems/cluster.ts";
 import { RunClock } from "../../chaos/run/run_clock.ts";
 import type { RunResults } from "../../chaos/check/run_record.ts";
 import { runSeries } from "../../chaos/campaign/series_runner.ts";
@@ -330,4 +332,44 @@ Deno.test("bank overdraws accounts only if negative balances are allowed", () =>
     const inputs = JSON.stringify(Array.from({ length: 50 }, () => run.next(0).input));
     assertEquals(inputs.includes('"value":-'), negativeBalances);
   }
+});
+
+Deno.test("a series loses its clients' replies, and keeps its verdict if it cannot", async () => {
+  const losesReplies = ({ nemeses }: RunOptions) => nemeses.includes("clients-lost-replies");
+  for (const flags of [[], ["--nodes", "1"], ["--net", "netns"], ["--system", "redis-sentinel"]]) {
+    assert((await series(() => ({}), ...flags)).runs.some(losesReplies), `${flags}`);
+  }
+  const missed = await series((run) => ({
+    valid: !losesReplies(run) || "unknown",
+    reason: "none",
+  }));
+  assertEquals(missed.valid, true);
+  assertStringIncludes(missed.output, "Faults on client links were not tested: none");
+  const remote = await series(() => ({}), "--system", "etcd", "--hosts", "a,b,c");
+  assertEquals([remote.valid, remote.runs.some(losesReplies)], [true, false]);
+  assertStringIncludes(remote.output, "clients-lost-replies");
+});
+
+Deno.test("a series reaches snapshots and transfers in the systems that have them", () => {
+  const listSteps = (declarations, ...flags) =>
+    parseCommand(flags, () => 1, declarations).runs.map(({ nemeses }) => nemeses.join("+"))
+      .filter((step) => /snapshot|transfer|^lag$/.test(step));
+  const all = ["lag", "power-cut-snapshot", "transfer+lag"];
+  assertEquals(listSteps(undefined, "--series"), all);
+  assertEquals(listSteps(undefined, "--system", "etcd"), all);
+  assertEquals(listSteps(undefined, "--system", "cmd:./store {port}"), ["lag"]);
+  const declared = { faults: [], abilities: ["snapshots", "transfers"] };
+  assertEquals(listSteps(declared, "--system", "./mine.ts"), all);
+});
+
+Deno.test("seeds choose the snapshot threshold apart from the placement, and a user's flag wins", () => {
+  assertEquals(new Set([5, 6, 7, 8].map((seed) => JSON.stringify(chooseBySeed(seed)))).size, 4);
+  const listFlags = (snapshotsOften, settings) => {
+    const kind = { features: [], abilities: [], snapshots: { flags: ["--snapshot-count=9"] } };
+    const layout = { locations: [], links: [] };
+    return new Cluster({ kind, layout, snapshotsOften, settings }).snapshots.flags;
+  };
+  assertEquals(listFlags(true, { other: "1" }), ["--snapshot-count=9"]);
+  assertEquals(listFlags(true, { "snapshot-count": "500" }), []);
+  assertEquals(listFlags(false), []);
 });

@@ -32,6 +32,28 @@ export const READ_MUTANTS: readonly Mutant[] = [
     replacement: "  if (raft.term < 0) {\n    raft.reads.postponed",
   },
   {
+    name: "transferee-reads-before-its-first-commit",
+    breaks: BREAKS,
+    seenIn: "Raft dissertation §3.10 and §6.4: a transferee has the log, but not the commit index",
+    recipe: "deno task chaos --workload register --nemesis transfer+lag --time-limit 15s",
+    file: "src/raft/read_only.ts",
+    target: "    raft.reads.postponed.push({ from, context });\n",
+    replacement: `    if (raft.isTransferee) respond(raft, from, raft.log.committed, context);
+    else raft.reads.postponed.push({ from, context });
+`,
+    // Followers learn the commit index only with the next entry or heartbeat, as in plain Raft.
+    also: {
+      file: "src/raft/replication.ts",
+      target: `  if (maybeCommit(raft)) {
+    bcastAppend(raft);
+  } else if (progress.id !== raft.id && progress.canBumpCommit(raft.log.committed)) {
+    maybeSendAppend(raft, progress, true);
+  }
+`,
+      replacement: "  maybeCommit(raft);\n",
+    },
+  },
+  {
     name: "read-index-answer-matched-to-a-retried-request",
     breaks: BREAKS,
     seenIn: "etcd's server: a ReadIndex response is valid only for its own request ID",

@@ -92,6 +92,15 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
       await snapshots.write(point, { kind,`,
   },
   {
+    name: "received-snapshot-not-synced",
+    breaks: "acknowledged writes survive power loss",
+    seenIn: "etcd syncs a received snapshot before it renames the file",
+    recipe: "deno task chaos --workload durability --nemesis power-cut-snapshot --time-limit 15s",
+    file: "src/snapshot/sinks.ts",
+    target: "      await paced.finish();\n",
+    replacement: "",
+  },
+  {
     name: "snapshot-loaded-after-its-entries",
     breaks: "entries are applied in order, each once",
     seenIn: "etcd-raft: applies wait while a snapshot is restored",

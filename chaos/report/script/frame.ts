@@ -55,7 +55,7 @@ export function timeText(timeMs: number, stepMs: number): string {
   return `${(timeMs / 1000).toFixed(digits)} s`;
 }
 
-/** Resizes and clears a canvas, then draws the grid, faults, elections and violation markers. */
+/** Resizes and clears a canvas, then draws the grid, faults, pauses, elections and violation markers. */
 export function makeFrame(
   canvas: HTMLCanvasElement,
   height: number,
@@ -86,6 +86,12 @@ export function makeFrame(
       const long = clamp(x(fault.to)) - from;
       context.globalAlpha = fault.bit ? 0.075 : 0.03;
       if (long > 0) context.fillRect(from, 0, long, bottom);
+    }
+    context.fillStyle = colours.dim;
+    context.globalAlpha = 0.14;
+    for (const pause of data.pauses) {
+      const from = clamp(x(pause.from));
+      context.fillRect(from, 0, clamp(x(pause.to)) - from, bottom);
     }
     context.globalAlpha = 1;
   }

@@ -62,6 +62,14 @@ export function drawThroughput(
   });
   context.globalAlpha = 1;
   context.restore();
+  context.textAlign = "center";
+  context.fillStyle = colours.dim;
+  for (const pause of data.pauses) {
+    const [from, to] = [Math.max(x(pause.from), left), Math.min(x(pause.to), right)];
+    const fitting = [pause.label, "runner paused", "paused"]
+      .find((text) => context.measureText(text).width + 6 < to - from);
+    if (fitting !== undefined) context.fillText(fitting, (from + to) / 2, (top + height) / 2);
+  }
   context.textAlign = "right";
   for (let rate = step; rate <= highest; rate += step) {
     context.fillStyle = colours.faint;

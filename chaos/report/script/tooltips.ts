@@ -65,6 +65,9 @@ export function describeAt(
       `${reported(0)} ok per second`,
       `${reported(1)} failed, ${reported(2)} unknown`,
       `from ${((fromMs + slice * lengthMs) / 1000).toFixed(2)} s, over ${lengthMs} ms`,
+      ...data.pauses.filter(({ from, to }) => from <= timeMs && timeMs < to).map(({ label }) =>
+        label
+      ),
     ];
   }
   if (panel === "latency") {

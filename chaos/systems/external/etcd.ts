@@ -3,11 +3,15 @@
 
 import type { PartitionStatus } from "../../types.ts";
 import type { NodeLocation } from "../network_layout.ts";
+import { FILLER_KEY } from "../snapshots.ts";
 import { callEtcd, ETCD_FAULTS, listMembers } from "./etcd_faults.ts";
 import { type ExternalSystem, findProgram } from "./external_system.ts";
 
 const CLUSTER_TOKEN = "chaos";
 const ASK_TIMEOUT_MS = 2000;
+const SNAPSHOT_COUNT = 100;
+/** Number of entries that etcd keeps before a snapshot. Version 3.4 has no flag for it. */
+const CATCH_UP_ENTRIES = 5000;
 
 /** Names by member ID. A member that replaces another has its name, but a new ID. */
 type MemberNames = Map<string, string>;
@@ -40,6 +44,21 @@ export const etcd: ExternalSystem = {
   suffers: ["space"],
   links: { dialler: { header: "x-peerurls", valueOf: (peer) => `http://${peer}` } },
   faults: ETCD_FAULTS,
+  snapshots: {
+    flags: [`--snapshot-count=${SNAPSHOT_COUNT}`],
+    writes: CATCH_UP_ENTRIES + 2 * SNAPSHOT_COUNT,
+    write: ({ http }) => callEtcd(http, "kv/put", { key: btoa(FILLER_KEY) }).then(() => true),
+    async countReceived({ http }) {
+      const signal = AbortSignal.timeout(ASK_TIMEOUT_MS);
+      const metrics = await (await fetch(`http://${http}/metrics`, { signal })).text();
+      return [...metrics.matchAll(/^etcd_network_snapshot_receive_success\S* (\d+)/gm)]
+        .reduce((sum, [, count]) => sum + Number(count), 0);
+    },
+  },
+  async transfer({ http }, successor) {
+    const member = (await listMembers(http)).find(({ name }) => name === successor.name);
+    await callEtcd(http, "maintenance/transfer-leadership", { targetID: member?.ID });
+  },
   nodes: (_, { settings = {} }) => {
     const memberNames: MemberNames = new Map();
     return {

@@ -8,6 +8,7 @@ import { gatewayCommand, withGateways } from "../gateways.ts";
 import { describeNode, outlineFaults } from "../module/declarations.ts";
 import type { Layout, LinkShape, NodeLocation } from "../network_layout.ts";
 import { ReaperClient } from "../program/reaper_client.ts";
+import type { SnapshotSupport } from "../snapshots.ts";
 
 /** Description of an external system. */
 export interface ExternalSystem {
@@ -26,7 +27,7 @@ export interface ExternalSystem {
    * cannot be proxied, so that partitions require network namespaces.
    */
   readonly links?: LinkShape;
-  /** Names of each node's additional ports, which no proxy intercepts. */
+  /** Names of each node's additional ports, which peers reach without a proxy. */
   readonly ports?: readonly string[];
   /** Returns the addresses for a user's workload. Default: the node's client address, with HTTP. */
   readonly endpoint?: (place: NodeLocation) => Endpoint;
@@ -35,6 +36,9 @@ export interface ExternalSystem {
    * are added to the node's command, because that is built anew for each start.
    */
   readonly faults?: Readonly<Record<string, DeclaredFault>>;
+  readonly snapshots?: SnapshotSupport;
+  /** Asks `leader` to hand its leadership over to `successor`. */
+  readonly transfer?: SystemKind["transfer"];
   /** Configures the nodes for one run. */
   nodes(layout: Layout, options: ExternalOptions): ExternalNodes;
 }
@@ -74,7 +78,7 @@ function isFile(path: string): boolean {
 
 /** Builds the `SystemKind` and layout that run an external system behind gateways. */
 export function externalKind(
-  { name, features, leases, faults, nodes, endpoint }: ExternalSystem,
+  { name, features, leases, faults, nodes, endpoint, snapshots, transfer }: ExternalSystem,
   plain: Layout,
   options: ExternalOptions = {},
 ): { readonly kind: SystemKind; readonly layout: Layout } {
@@ -94,7 +98,7 @@ export function externalKind(
       abilities: ["processes"],
       ...leases && { leases },
       readyPath: "/health/ready",
-      companion: gatewayCommand(own.store, gateways),
+      companion: gatewayCommand(own.store, gateways, plain),
       command(place, _, joining) {
         const command = own.command(plainly(place), plain, joining);
         return { ...command, args: [...command.args, ...addedArgs.get(place.name) ?? []] };
@@ -112,6 +116,13 @@ export function externalKind(
       status: (place) => own.status(plainly(place), plain),
       ...own.examine && { examine: (place: NodeLocation) => own.examine!(plainly(place), plain) },
       ...own.clock && { clock: (place: NodeLocation) => own.clock!(plainly(place)) },
+      snapshots: snapshots && {
+        ...snapshots,
+        write: snapshots.write && ((place) => snapshots.write!(plainly(place))),
+        countReceived: snapshots.countReceived &&
+          ((place) => snapshots.countReceived!(plainly(place))),
+      },
+      transfer: transfer && ((leader, successor) => transfer(plainly(leader), plainly(successor))),
       versions: own.versions,
       close: () => reaping.close(),
     },

@@ -67,7 +67,8 @@ export async function readClock(address: string): Promise<number> {
 export const redisVersions: ExternalNodes["versions"] = async (run) => {
   const text = await run({ program: "/bin/sh", args: ["-c", `${SERVER} --version`] })
     .catch((cause) => Promise.reject(new Error(`Cannot run ${SERVERS.join(" or ")}`, { cause })));
-  return { server: /v=(\S+)/.exec(text)?.[1] ?? text.trim() };
+  const server = /v=(\S+)/.exec(text)?.[1] ?? text.trim();
+  return { program: /valkey/i.test(text) ? "Valkey" : "Redis", server };
 };
 
 /** Returns the line of a configuration that sets the data directory, whose path may have spaces. */

@@ -3,6 +3,12 @@
 //
 // It must not import packages, because it runs without this repository's import map.
 
+import {
+  connectDirectly,
+  rerouteConnections,
+  rerouteRequest,
+  type Routes,
+} from "../../links/reroute.ts";
 import type { DeclaredFault, NodeInfo, SystemModule } from "../../system_module.ts";
 import { clientApi } from "./client_api.ts";
 import { outlineFaults } from "./declarations.ts";
@@ -18,14 +24,15 @@ export type HostRequest =
   | {
     readonly do: "serve";
     readonly gateways: readonly Gateway[];
+    readonly routes?: Routes | undefined;
   };
 
 interface Gateway {
   readonly listen: string;
   /** The node, at the addresses on which it listens. */
   readonly node: NodeInfo;
-  /** The address at which clients reach the node, through the proxy if there is one. */
-  readonly route: Pick<NodeInfo, "host" | "port">;
+  /** The addresses at which clients reach the node, through the proxy if there is one. */
+  readonly route: Pick<NodeInfo, "host" | "port" | "ports">;
 }
 
 const READY_PATH = "/health/ready";
@@ -42,23 +49,34 @@ function isListening({ host: hostname, port }: NodeInfo): Promise<boolean> {
   return Deno.connect({ hostname, port }).then((socket) => (socket.close(), true), () => false);
 }
 
-/** Serves `POST /fault/NAME/STEP`, by which the runner calls a step of a declared fault. */
+/** Calls the step of a declared fault that the path `/fault/NAME/STEP` names. */
 async function performFaultStep(
   faults: Readonly<Record<string, DeclaredFault>>,
   path: string,
   node: NodeInfo,
-): Promise<Response> {
+): Promise<unknown> {
   const [name, step] = path.split("/").slice(2) as [string, "inject" | "whileStopped" | "heal"];
+  const result = await faults[name]![step]!(node);
+  const isUsed = typeof result === "string" || result === false || Array.isArray(result);
+  return isUsed && step !== "heal" ? result : undefined;
+}
+
+/** Responds to the runner with the result or the error of the module's code. */
+async function respondWith(call: () => Promise<unknown>): Promise<Response> {
   try {
-    const result = await faults[name]![step]!(node);
-    const isUsed = typeof result === "string" || result === false || Array.isArray(result);
-    return Response.json(isUsed && step !== "heal" ? { result } : {});
+    return Response.json({ result: await connectDirectly(call) });
   } catch (cause) {
     return Response.json({ error: cause instanceof Error ? cause.message : String(cause) });
   }
 }
 
 async function execute(url: string, request: HostRequest): Promise<void> {
+  if (request.do === "serve" && request.routes !== undefined) {
+    rerouteConnections(request.routes);
+    const plainFetch = fetch;
+    globalThis.fetch = (to: RequestInfo | URL, init?: RequestInit) =>
+      plainFetch(rerouteRequest(to), init);
+  }
   const loaded = await import(url);
   const system: SystemModule = loaded.default ?? loaded;
   for (const name of ["command", "connect"] as const) {
@@ -73,6 +91,8 @@ async function execute(url: string, request: HostRequest): Promise<void> {
         interfaces: system.interfaces,
         advertisesAddresses: system.advertisesAddresses === true,
         faults: outlineFaults(system.faults),
+        snapshots: system.snapshots,
+        transfer: typeof system.transferLeadership === "function",
       }
       : await Promise.all(request.nodes.map((node) => system.command(node)));
     return Deno.writeTextFileSync(request.out, JSON.stringify(result));
@@ -89,10 +109,11 @@ async function execute(url: string, request: HostRequest): Promise<void> {
   const interfaces = new Interfaces(system.interfaces);
   let setup: Promise<unknown> | undefined = interfaces.has("setup") ? undefined : Promise.resolve();
   const connect = async (node: NodeInfo) => {
-    await (setup ??= Promise.try(() => system.setup!(request.gateways[0]!.node)).catch((cause) => {
-      setup = undefined;
-      throw cause;
-    }));
+    await (setup ??= Promise.try(connectDirectly, () => system.setup!(request.gateways[0]!.node))
+      .catch((cause) => {
+        setup = undefined;
+        throw cause;
+      }));
     return await system.connect(node);
   };
   const gateways = request.gateways.map((gateway) => ({
@@ -100,14 +121,20 @@ async function execute(url: string, request: HostRequest): Promise<void> {
     api: clientApi(() => connect({ ...gateway.node, ...gateway.route }), logError, interfaces),
   }));
   const readiness = new Readiness(gateways.map(({ node, api }) => ({
-    isListening: () => isListening(node),
+    isListening: () => connectDirectly(() => isListening(node)),
     serves: async () => (await api(new Request(`http://gateway${READY_PATH}`))).ok,
   })));
   gateways.forEach(({ listen, node, route, api }, index) => {
     const [hostname, port] = listen.split(":") as [string, string];
     Deno.serve({ hostname, port: Number(port), onListen: () => {} }, async (request) => {
       const { pathname } = new URL(request.url);
-      if (pathname.startsWith("/fault/")) return performFaultStep(system.faults!, pathname, node);
+      if (pathname.startsWith("/fault/")) {
+        return respondWith(() => performFaultStep(system.faults!, pathname, node));
+      }
+      const successor = gateways.find((one) => pathname === `/transfer/${one.node.name}`)?.node;
+      if (successor !== undefined) {
+        return respondWith(async () => void await system.transferLeadership!(node, successor));
+      }
       // A user's workload connects clients of its own.
       if (pathname === "/module") return Response.json({ url, node: { ...node, ...route } });
       const response = await api(request);

@@ -4,10 +4,10 @@
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { hostCommand } from "../../base/host_command.ts";
-import type { Interface, NodeInfo } from "../../system_module.ts";
-import type { FaultOutline } from "../../types.ts";
+import type { Interface, NodeInfo, SystemModule } from "../../system_module.ts";
+import type { Ability, FaultOutline } from "../../types.ts";
 import { UNPOOLED_CLIENT } from "../../workloads/session.ts";
-import { CAPABILITIES } from "../capabilities.ts";
+import { CAPABILITIES, listDeclaredAbilities } from "../capabilities.ts";
 import type { SystemKind } from "../cluster.ts";
 import { withGateways } from "../gateways.ts";
 import { findEndpoint, type Layout, split } from "../network_layout.ts";
@@ -59,6 +59,9 @@ export interface ModuleDescription {
   readonly interfaces: readonly Interface[];
   readonly advertisesAddresses: boolean;
   readonly faults: readonly FaultOutline[];
+  readonly snapshots?: SystemModule["snapshots"];
+  /** The faults for which the module declares the means. */
+  readonly abilities: readonly Ability[];
 }
 
 /** Returns what a module declares. */
@@ -66,7 +69,7 @@ export async function describeModule(
   system: string,
   signal?: AbortSignal,
 ): Promise<ModuleDescription> {
-  const { ports = [], interfaces = [], advertisesAddresses, faults } = Object(
+  const { ports = [], interfaces = [], advertisesAddresses, faults, snapshots, transfer } = Object(
     await queryModule(system, (out) => ({ do: "describe", out }), signal),
   );
   if (!Array.isArray(ports) || !ports.every((name) => typeof name === "string")) {
@@ -77,7 +80,16 @@ export async function describeModule(
       `Cannot use the module ${system}: interfaces must list some of ${INTERFACES.join(", ")}`,
     );
   }
-  return { ports, interfaces, advertisesAddresses, faults };
+  const { flags, writes } = Object(snapshots);
+  const hasFlags = Array.isArray(flags) && flags.every((flag) => typeof flag === "string");
+  if (snapshots !== undefined && !(hasFlags && Number.isSafeInteger(writes) && writes > 0)) {
+    throw new Error(
+      `Cannot use the module ${system}: snapshots must have an array of flags and a number of writes`,
+    );
+  }
+  const abilities = listDeclaredAbilities({ snapshots, transfer });
+  const support = snapshots && { snapshots: { flags, writes } };
+  return { ports, interfaces, advertisesAddresses, faults, abilities, ...support };
 }
 
 export interface ModuleOptions extends Pick<NodeInfo, "consistency" | "settings"> {
@@ -90,9 +102,9 @@ export interface ModuleOptions extends Pick<NodeInfo, "consistency" | "settings"
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Calls a step of a declared fault in the module's host, through the node's gateway. */
-async function requestFaultStep(gateway: string, fault: string, step: string): Promise<unknown> {
-  const response = await fetch(`http://${gateway}/fault/${fault}/${step}`, {
+/** Calls the module's code for a fault in the module's host, through the node's gateway. */
+async function requestFault(gateway: string, path: string): Promise<unknown> {
+  const response = await fetch(`http://${gateway}${path}`, {
     method: "POST",
     signal: AbortSignal.timeout(FAULT_STEP_TIMEOUT_MS),
     client: UNPOOLED_CLIENT,
@@ -106,8 +118,9 @@ async function requestFaultStep(gateway: string, fault: string, step: string): P
 export async function moduleKind(
   system: string,
   plain: Layout,
-  { description: { interfaces, faults }, signal, isRemote, isHttp = true, ...given }: ModuleOptions,
+  { description, signal, isRemote, isHttp = true, ...given }: ModuleOptions,
 ): Promise<{ readonly kind: SystemKind; readonly layout: Layout }> {
+  const { interfaces, faults, snapshots, abilities } = description;
   const nodes = plain.locations.map((place) => ({ ...describeNode(place, plain), ...given }));
   for (const { dataDir } of nodes) Deno.mkdirSync(dataDir, { recursive: true });
   const request = (out: string) => ({ do: "commands", out, nodes }) as const;
@@ -118,9 +131,10 @@ export async function moduleKind(
   const file = resolve(userFolder(), system);
   const folder = dirname(file);
   const { layout, fronts } = withGateways(plain, (place) => ({ ...findEndpoint(place), isHttp }));
-  const gateways = fronts.map(({ listen, target }, i) => (
-    { listen, node: nodes[i]!, route: split(target) }
-  ));
+  const gateways = fronts.map(({ listen, target }, i) => {
+    const { ports } = findEndpoint(layout.locations[i]!);
+    return { listen, node: nodes[i]!, route: { ...split(target), ports } };
+  });
   const findIndex = (node: string) => nodes.findIndex(({ name }) => name === node);
   const reaping = new ReaperClient();
   const leaders = new LeaderTracker("/leader");
@@ -134,7 +148,7 @@ export async function moduleKind(
       companion: hostCommand(
         HOST,
         file,
-        JSON.stringify({ do: "serve", gateways } satisfies HostRequest),
+        JSON.stringify({ do: "serve", gateways, routes: plain.clientRoutes } satisfies HostRequest),
       ),
       command(place) {
         const words = commands[findIndex(place.name)] as unknown[];
@@ -144,12 +158,16 @@ export async function moduleKind(
       faults: {
         outlines: faults,
         async perform(fault, step, { name, http }) {
-          const result = await requestFaultStep(http, fault, step);
+          const result = await requestFault(http, `/fault/${fault}/${step}`);
           const isCommand = step === "whileStopped" && Array.isArray(result) && result.length > 0;
           if (isCommand) commands[findIndex(name)] = result;
           return result;
         },
       },
+      snapshots,
+      transfer: abilities.includes("transfers")
+        ? ({ http }, { name }) => requestFault(http, `/transfer/${name}`)
+        : undefined,
       process: (place, onOwnEnd) => reaping.process(place, onOwnEnd),
       status: (place, layout) => leaders.ask(place, layout),
       versions: () => Promise.resolve({}),

@@ -1,6 +1,7 @@
 // Implements `--system cmd:…`: a user's program as a system under test, defined by a command line
 // with placeholders and by optional readiness and leader endpoints.
 
+import { hideVariables } from "../../base/secrets.ts";
 import { ContractError } from "../api_probe.ts";
 import type { PartitionStatus } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
@@ -121,7 +122,7 @@ export function program(options: ProgramOptions, isRemote = false): SystemKind {
   const reaping = new ReaperClient();
   const leaders = new LeaderTracker(options.leader);
   return {
-    name: COMMAND_PREFIX + options.command,
+    name: hideVariables(COMMAND_PREFIX + options.command),
     features: CAPABILITIES.program.features,
     abilities: ["processes"],
     ...(options.ready === undefined

@@ -9,6 +9,7 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { checkWorkload, resolveWorkloadModel } from "../../../checker/workload.ts";
 import { seededRandom } from "../../base/random.ts";
+import { rerouteConnections, rerouteRequest } from "../../links/reroute.ts";
 import type {
   Completion,
   GeneratorContext,
@@ -118,7 +119,8 @@ const api: HostApi = {
     const loaded = await import(url);
     workload = loaded.default ?? loaded;
   },
-  async import({ keys, seed }) {
+  async import({ keys, seed, routes }) {
+    if (routes !== undefined) rerouteConnections(routes);
     await api.importChecks(null);
     context = { keys, random: seededRandom(seed) };
     for (const name of ["generate", "perform"] as const) {
@@ -200,7 +202,8 @@ function onStrayError(event: Event, cause: unknown): void {
 const plainFetch = fetch;
 /** Keeps `fetch` from sending a request twice, and counts the module's own as an operation's calls. */
 globalThis.fetch = (resource: RequestInfo | URL, init?: RequestInit) => {
-  const send = (to = resource) => plainFetch(to, { client: UNPOOLED_CLIENT, ...init });
+  const send = (to = resource) =>
+    plainFetch(rerouteRequest(to), { client: UNPOOLED_CLIENT, ...init });
   const caller = {};
   Error.captureStackTrace(caller, fetch);
   const operation = isRaisedIn(caller, url) ? findOperation() : undefined;

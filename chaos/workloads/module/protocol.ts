@@ -2,6 +2,7 @@
 // JSON.
 
 import type { HistoryEntry, WorkloadVerdict } from "../../../checker/workload.ts";
+import type { Routes } from "../../links/reroute.ts";
 import type { Fault } from "../../types.ts";
 import type { Op } from "../../workload_module.ts";
 import type { Target } from "./node.ts";
@@ -21,7 +22,9 @@ type History = readonly HistoryEntry<Op>[];
 
 /** The requests, which are named after the parts of the module that they run. */
 export interface HostApi {
-  import(argument: { keys: number; seed: number }): Promise<WorkloadDescription>;
+  import(
+    argument: { keys: number; seed: number; routes?: Routes | undefined },
+  ): Promise<WorkloadDescription>;
   /** Imports a module that only has to check a history. */
   importChecks(argument: null): Promise<void>;
   setup(argument: null): Promise<Op[]>;

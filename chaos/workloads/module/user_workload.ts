@@ -48,6 +48,7 @@ class UserRun implements WorkloadRun {
     await (this.#loaded ??= this.#host.ask("import", {
       keys: this.#settings.keys,
       seed: this.#seed,
+      routes: this.#settings.routes,
     }));
     return this.#host;
   }

@@ -11,7 +11,6 @@ import { ALL_FAMILIES, ALL_STYLES, STYLES } from "../../sim/workloads/api/option
 import { TRANSIENT } from "../../sim/workloads/api/rejections.ts";
 import { Users } from "../../sim/workloads/api/users.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { readFrontends } from "../../../chaos/nemeses/misbehaving_clients.ts";
 import { sleep } from "../../../chaos/base/sleep.ts";
 import type { SystemNode } from "../../../chaos/types.ts";
 import { nameApiAnomaly } from "./anomalies.ts";
@@ -59,7 +58,8 @@ export class ApiRun implements WorkloadRun {
       locate: (node) => ({
         url: `http://${(node as SystemNode).http}`,
         get redis() {
-          return readFrontends(node as SystemNode)?.redis ?? "";
+          const { address, ports } = (node as SystemNode).endpoint;
+          return address.replace(/\d+$/, String(ports.redis));
         },
       }),
       network: new DenoNetwork(),

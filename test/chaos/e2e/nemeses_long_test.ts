@@ -103,6 +103,7 @@ Deno.test("each nemesis takes effect and heals, and no acknowledged write is los
     dir,
     net: "proxy",
     faulty: true,
+    proxiesClients: true,
     flags: ["--partitions", "2"],
     seed: SEED,
   });

@@ -1,0 +1,6 @@
+// Names the launcher of this process, for the commands that a user is meant to copy.
+
+/** Returns the words before a task's name. The package's executable sets the variable. */
+export function nameLauncher(): string {
+  return Deno.env.get("PONTOON_LAUNCHER") === "npx" ? "npx pontoon" : "deno task";
+}

@@ -1,0 +1,106 @@
+// Tests the faults between a workload and its nodes, on a real proxy and fake servers.
+
+import { assertEquals } from "@std/assert";
+import { countDisturbed } from "../../chaos/check/service_history.ts";
+import { CLIENTS_LOST_REPLIES } from "../../chaos/nemeses/client_links.ts";
+import {
+  findEndpoint,
+  loopbackLayout,
+  withClientLinks,
+} from "../../chaos/systems/network_layout.ts";
+import { HostProcess } from "../../chaos/workloads/module/host_process.ts";
+import { ProxyLinks } from "../../scripts/support/link_proxy/proxy_links.ts";
+import { until } from "../../scripts/support/wait.ts";
+
+/** Each kind dials the node's own address, as a library does that has learnt it from a sentinel. */
+const WORKLOAD = `
+import { connect } from "node:net";
+const REQUEST = "GET / HTTP/1.1\\r\\nHost: a\\r\\n\\r\\n";
+const ask = (socket) =>
+  new Promise((done) => socket.on("data", () => done(true)).on("error", () => done(false)).write(REQUEST));
+const KINDS = {
+  options: (port) => ask(connect({ host: "127.0.0.1", port })),
+  positional: (port) => ask(connect(port, "localhost")),
+  fetch: (port) => fetch("http://127.0.0.1:" + port).then(() => true, () => false),
+  async deno(port) {
+    const connection = await Deno.connect({ hostname: "127.0.0.1", port });
+    await connection.write(new TextEncoder().encode(REQUEST));
+    return connection.read(new Uint8Array(9)).then((count) => count > 0, () => false);
+  },
+};
+export default {
+  kinds: Object.keys(KINDS), check: () => [], *generate() {},
+  perform: ({ f, port }) => KINDS[f](port),
+};`;
+const KINDS = ["options", "positional", "fetch", "deno"];
+/** Far more than the headers of all replies. */
+const REPLY_BYTES = 4000;
+const HEADERS = { "connection": "close", "cache-control": "no-transform" };
+
+Deno.test("a reply is lost at any port or announced address, and never between nodes", async () => {
+  const dir = Deno.makeTempDirSync();
+  Deno.writeTextFileSync(`${dir}/mine.js`, WORKLOAD);
+  const layout = withClientLinks(
+    loopbackLayout(["n1"], dir, { directPorts: ["redis"], proxied: false }),
+  );
+  const [place] = layout.locations;
+  const port = place.ports.redis;
+  let applied = 0;
+  await using _ = Deno.serve(
+    { hostname: "127.0.0.1", port, onListen() {} },
+    () => (applied++, new Response("x".repeat(REPLY_BYTES), { headers: HEADERS })),
+  );
+  const clientLinks = await ProxyLinks.start(layout.links, 1);
+  const host = new HostProcess("mine.js", dir);
+  const inputs = [
+    ...KINDS.map((f) => ({ f, port })),
+    { f: "deno", port: findEndpoint(place).ports.redis },
+  ];
+  const performAll = () =>
+    Promise.all(inputs.map(async (input) => {
+      const target = { name: "n1", address: place.clientHttp };
+      return (await host.ask("perform", { ...target, input })).outcome.output;
+    }));
+  try {
+    await host.ask("import", { keys: 1, seed: 1, routes: layout.clientRoutes });
+    assertEquals(await performAll(), inputs.map(() => true));
+    let disturbed = 0;
+    const fault = await CLIENTS_LOST_REPLIES.inject({
+      system: { nodes: [{ name: "n1" }], clientLinks },
+      countDisturbed: () => disturbed,
+    });
+    const pending = performAll();
+    await until("the requests are applied", 20_000, () => applied === 2 * inputs.length);
+    assertEquals((await (await fetch(`http://127.0.0.1:${port}`)).text()).length, REPLY_BYTES);
+    await until("every reply is dropped", 20_000, async () => {
+      const { swallowedBytes } = await clientLinks.counters(layout.links);
+      return swallowedBytes >= inputs.length * REPLY_BYTES;
+    });
+    assertEquals((await fault.verify()).bit, false);
+    disturbed = 1;
+    assertEquals((await fault.verify()).bit, true);
+    await fault.heal();
+    assertEquals((await pending).includes(true), false);
+  } finally {
+    await host.stop();
+    await clientLinks.close();
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
+Deno.test("only a call that fails or waits during a fault is evidence of it", () => {
+  const count = (call) => countDisturbed([{ attempts: 1, ...call }], 1000, 2000, 250);
+  const [ok, lost] = [{ type: "ok" }, { type: "info", error: "reset" }];
+  for (
+    const [expected, call] of [
+      [0, { atMs: 1100, doneMs: 1110, outcome: ok }],
+      [0, { atMs: 0, doneMs: 1100, outcome: ok }],
+      [0, { atMs: 0, doneMs: 900, outcome: lost }],
+      [0, { atMs: 1100, doneMs: 1110, outcome: { type: "fail", error: "conflict: held" } }],
+      [0, { atMs: 1990 }],
+      [1, { atMs: 1100 }],
+      [1, { atMs: 1100, doneMs: 1110, outcome: lost }],
+      [1, { atMs: 1100, doneMs: 1400, outcome: ok }],
+    ]
+  ) assertEquals(count(call), expected, JSON.stringify(call));
+});

@@ -463,14 +463,13 @@ export class ListAnalysis implements Analysis {
     this.#findings.add("lost-update", () => {
       const name = this.#key(this.#record.versions.key.items[version]!);
       const list = this.#record.list(version);
-      const names = transactions.map((_, i) => `T${i + 1}`);
       return {
         key: name,
         values: [list],
-        transactions: transactions.map((t) => this.#record.tell(t)),
-        text: `${names.slice(0, -1).join(", ")} and ${names.at(-1)} ` +
-          `${names.length === 2 ? "both" : "all"} read ${show(name)} as ${show(list)} ` +
-          `and appended to it, so each missed the others' updates.`,
+        // Two suffice as proof.
+        transactions: transactions.slice(0, 2).map((t) => this.#record.tell(t)),
+        text: `T1 and T2 both read ${show(name)} as ${show(list)} ` +
+          "and appended to it, so each missed the other's update.",
       };
     });
   }

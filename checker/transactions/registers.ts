@@ -183,7 +183,7 @@ export class RegisterAnalysis implements Analysis {
 
   /**
    * Reports `lost-update`: transactions that read the same version of a key and then each wrote the
-   * key.
+   * key. The first two suffice as proof.
    */
   #checkUpdates(): void {
     const first = new Int32Array(this.#versions.size);
@@ -194,21 +194,18 @@ export class RegisterAnalysis implements Analysis {
         const found = this.#found.items[i]!;
         if (found === NONE || this.#left.items[i] === NONE) continue;
         if (first[found] === 0) first[found] = t + 1;
-        else if (colliding.has(found)) colliding.get(found)!.push(t);
-        else colliding.set(found, [first[found]! - 1, t]);
+        else if (!colliding.has(found)) colliding.set(found, [first[found]! - 1, t]);
       }
     }
     for (const [version, transactions] of colliding) {
       this.#findings.add("lost-update", () => {
         const [k, v] = this.#decodeVersion(version);
-        const names = transactions.map((_, i) => `T${i + 1}`);
         return {
           key: k,
           values: [v],
           transactions: transactions.map((t) => this.#record.tell(t)),
-          text: `${names.slice(0, -1).join(", ")} and ${names.at(-1)} ` +
-            `${names.length === 2 ? "both" : "all"} read ${show(k)} as ${show(v)} ` +
-            "and overwrote it, so each missed the others' updates.",
+          text: `T1 and T2 both read ${show(k)} as ${show(v)} ` +
+            "and overwrote it, so each missed the other's update.",
         };
       });
     }

@@ -14,6 +14,15 @@ export type Direction = "forward" | "backward";
 /** Queue size above which the proxy stops reading from the sender (backpressure). */
 const QUEUE_BYTES_MAX = 32 * 1024 * 1024;
 
+/** Size of the pieces in which a link with a bandwidth delivers a chunk, so that it is not silent. */
+const SEGMENT_BYTES = 16 * 1024;
+
+function* splitIntoSegments(bytes: Uint8Array): Generator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += SEGMENT_BYTES) {
+    yield bytes.subarray(at, at + SEGMENT_BYTES);
+  }
+}
+
 /** Returns whether `effect` drops the bytes that travel in `direction`. */
 export function isBlackhole(effect: LinkEffect | undefined, direction: Direction): boolean {
   if (effect?.kind !== "blackhole") return false;
@@ -134,7 +143,11 @@ export class DelayQueue {
   }
 
   #enqueue(bytes: Uint8Array | undefined): void {
-    this.#queue.push({ bytes, dueMs: this.#dueMs(bytes?.length ?? 0) });
+    const { effect } = this.#host;
+    const isNarrow = effect?.kind === "slow" && effect.bytesPerSecond !== undefined;
+    for (const piece of isNarrow && bytes ? splitIntoSegments(bytes) : [bytes]) {
+      this.#queue.push({ bytes: piece, dueMs: this.#dueMs(piece?.length ?? 0) });
+    }
     this.#queuedBytes += bytes?.length ?? 0;
     this.#pump();
   }

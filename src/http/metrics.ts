@@ -466,6 +466,11 @@ function addLinks(families: Families, links: NodeStats["links"]): void {
   each("link_sent_bytes_total", "Bytes sent to the peer.", (link) => link.writtenBytes);
   each("link_received_bytes_total", "Bytes received from the peer.", (link) => link.readBytes);
   each(
+    "link_window_wait_seconds_total",
+    "Time for which entries or snapshots have waited for the link to the peer.",
+    (link) => link.windowWaitMs / 1000,
+  );
+  each(
     "link_dropped_messages_total",
     "Raft messages dropped because the queue was full.",
     (link) => link.droppedMessages,

@@ -11,7 +11,7 @@ import { encodeHeader, FRAME_HEADER_BYTES, FrameChain, frameParts } from "./form
 import type { PieceResult, PieceSource } from "./pieces.ts";
 import type { SnapshotMetadata } from "./types.ts";
 
-/** Bytes kept before the requested offset. They cover the sender's window twice. */
+/** Bytes kept before the requested offset. A longer rewind encodes the state again. */
 const REWIND_BYTES = 2 * 1024 * 1024;
 
 /** An encoded frame, or the footer if `last` is true. */

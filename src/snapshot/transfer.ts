@@ -95,6 +95,10 @@ export class SendState {
     return this.#next !== undefined;
   }
 
+  get isEnded(): boolean {
+    return this.#ended !== undefined;
+  }
+
   get replyDueMs(): number {
     return this.#lastReplyMs + this.#limits.replyTimeoutMs;
   }

@@ -166,3 +166,44 @@ Deno.test("with silent commit updates, a heartbeat recovers a lost acknowledgeme
   cluster.tick(1, 2);
   assert(leader.raw.quiesce());
 });
+
+Deno.test("entries that a gate holds stay in the log, and follow once it admits them", () => {
+  let isOpen = true;
+  const appendGate = { findSizeBytesMax: () => 100, admit: ({ id }) => isOpen || id !== 3 };
+  const cluster = new Cluster([1, 2, 3], { appendGate });
+  const leader = cluster.elect(1);
+  const { lastIndex } = leader.raw;
+  isOpen = false;
+  leader.raw.proposeBatch(Array.from({ length: 10 }, () => new Uint8Array(90)));
+  cluster.pump();
+  assertEquals([leader.raw.committed, cluster.raw(3).lastIndex], [lastIndex + 10, lastIndex]);
+  isOpen = true;
+  leader.raw.resumeAppends(3);
+  cluster.pump();
+  assertEquals(cluster.raw(3).committed, lastIndex + 10);
+});
+
+Deno.test("replicas that are reported alive keep their leader, but commit nothing", () => {
+  const cluster = new Cluster([1, 2], { checkQuorum: true, preVote: true });
+  const leader = cluster.elect(1);
+  const { committed } = leader.raw;
+  cluster.filter = () => false;
+  cluster.propose(1, "held up");
+  const tick = (isAlive) => {
+    for (let i = 0; i < 100; i++) {
+      for (const [id, other] of [[1, 2], [2, 1]]) {
+        if (isAlive) cluster.raw(id).reportAlive(other);
+        cluster.raw(id).tick();
+      }
+      cluster.pump();
+    }
+  };
+  tick(true);
+  assertEquals([cluster.leaders(), cluster.raw(2).leader, leader.raw.committed], [
+    [1],
+    1,
+    committed,
+  ]);
+  tick(false);
+  assertEquals(cluster.leaders(), []);
+});

@@ -36,6 +36,7 @@ class Leader {
   nowMs = 0;
   wanted = 0;
   hasSlowerDisk = false;
+  isSaturated = false;
   firstOnDisk = 2;
   sent: Message[] = [];
   readonly reads: EntryRequest[] = [];
@@ -67,6 +68,7 @@ class Leader {
       wake() {},
       dataBytes: () => 2048 * 100_000,
       hasSlowerDisk: () => this.hasSlowerDisk,
+      links: { isSaturated: () => this.isSaturated },
     };
     this.catchUp = new CatchUp(options as unknown as ConstructorParameters<typeof CatchUp>[0], {
       core: () => this.core,
@@ -239,18 +241,20 @@ Deno.test("a slow writer is never rejected while the held entries exceed the bud
   }
 });
 
-Deno.test("a follower with a slower disk keeps its entries, but slows no write", async () => {
-  const leader = new Leader(100_000);
-  await leader.sendSnapshot();
-  leader.log.isHoldOverBudget = true;
-  leader.catchUp.tick();
-  leader.growTo(100);
-  assert(leader.catchUp.rejectsWrites);
-  leader.hasSlowerDisk = true;
-  leader.catchUp.tick();
-  leader.growTo(200);
-  assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [50, false]);
-});
+for (const [what, cause] of [["a slower disk", "hasSlowerDisk"], ["a full link", "isSaturated"]]) {
+  Deno.test(`a follower with ${what} keeps its entries, but slows no write`, async () => {
+    const leader = new Leader(100_000);
+    await leader.sendSnapshot();
+    leader.log.isHoldOverBudget = true;
+    leader.catchUp.tick();
+    leader.growTo(100);
+    assert(leader.catchUp.rejectsWrites);
+    leader[cause] = true;
+    leader.catchUp.tick();
+    leader.growTo(200);
+    assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [50, false]);
+  });
+}
 
 Deno.test("read-ahead stops at its limit until the follower acknowledges entries", async () => {
   const leader = new Leader(100_000);

@@ -1,5 +1,5 @@
-// Notifies the local replicas when a peer node connects, disconnects or is suspected of having
-// failed.
+// Notifies the local replicas when a peer node connects, disconnects, is delayed by its link, or is
+// suspected of having failed.
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import { findLeaderPlacement } from "../../partition/mod.ts";
@@ -35,6 +35,18 @@ export function onPeerSuspected(hosting: ReplicaManager, topology: Topology, nod
   }
 }
 
+/** Reports that a node is alive behind a slow link. See `Replica.peerDelayed` for `peerMs`. */
+export function onPeerDelayed(
+  hosting: ReplicaManager,
+  topology: Topology,
+  nodeId: NodeId,
+  peerMs: number | undefined,
+): void {
+  for (const { replica, peerId } of sharedWith(hosting, topology, nodeId)) {
+    replica.peerDelayed(peerId, peerMs);
+  }
+}
+
 /**
  * Wakes the groups that may have quiesced without the node's learner, because it is a read replica
  * or was dead (invariant: safe-quiescence).
@@ -54,7 +66,7 @@ function* sharedWith(
 ): Generator<
   {
     readonly partition: PartitionId;
-    readonly replica: Pick<Replica, "peerLost" | "suspectPeer">;
+    readonly replica: Pick<Replica, "peerDelayed" | "peerLost" | "suspectPeer">;
     readonly peerId: ReplicaId;
   }
 > {

@@ -18,6 +18,8 @@ import { runGeneral } from "./general/run.ts";
 import { generalTheme, type Preset } from "./general/theme.ts";
 import { runLocks } from "./locks/run.ts";
 import { locksTheme } from "./locks/theme.ts";
+import { runNarrowLink } from "./narrow_link/run.ts";
+import { narrowLinkTheme } from "./narrow_link/theme.ts";
 import { runOverload } from "./overload/run.ts";
 import { overloadTheme } from "./overload/theme.ts";
 import type { Plot, Theme } from "./plot.ts";
@@ -56,7 +58,8 @@ function preset(fixed: Preset, weight = 0): ThemeRow {
 }
 
 const ROWS = {
-  general: { weight: 60.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  general: { weight: 56.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  "narrow-link": { weight: 4, draw: narrowLinkTheme, run: runNarrowLink },
   "busy-restarts": preset({
     kinds: ["stop", "crash"],
     workloads: ["hot-keys", "workers"],

@@ -169,7 +169,7 @@ Deno.test("a batched entry is limited in count and size, and no write is lost", 
   assertEquals(keys, many.map((_, i) => `key-${i}`));
   const large = Array.from({ length: 9 }, (_, i) => ({
     timeMs: 0,
-    command: put(`key-${i}`, "v".repeat(100_000)),
+    command: put(`key-${i}`, "v".repeat(Math.floor(0.4 * BATCHED_SIZE_BYTES_MAX))),
   }));
   for (const { data, count } of entriesOf(large)) {
     assert(data.length <= BATCHED_SIZE_BYTES_MAX && count <= 2, `${data.length} bytes`);

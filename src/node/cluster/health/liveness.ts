@@ -89,6 +89,11 @@ export class Liveness {
     this.#gossip.setMembers(map.members.map(({ nodeId }) => nodeId), nowMs);
   }
 
+  /** Handles the news that a member is alive, although its link may hold up a probe. */
+  onPeerDelayed(nodeId: NodeId): void {
+    this.#gossip.noteAlive(nodeId);
+  }
+
   /** Advances gossip and the periodic checks. Call on every tick. */
   tick(): void {
     const nowMs = this.#deps.platform.clock.monotonicMs();

@@ -1,0 +1,99 @@
+// Tests the peer transport on a link with little bandwidth: its window, its turns and its keepalive.
+
+import { assert, assertEquals } from "@std/assert";
+import { HOME } from "../sim/world/geography.ts";
+import { TestBench } from "./harness.ts";
+
+const KIB = 1024;
+
+async function linkSites(roundTripMs, bytesPerSecond) {
+  const bench = new TestBench(1, { splitChance: 0, mergesWrites: true, bufferBytes: 2 ** 22 });
+  const { geography } = bench.network;
+  geography.place("b", "site");
+  geography.setRoundTrip(HOME, "site", roundTripMs);
+  const link = geography.limit("site", bytesPerSecond);
+  const [a, b] = await bench.cluster("a", "b");
+  await bench.scheduler.runFor(1000);
+  return { bench, scheduler: bench.scheduler, link, a, b };
+}
+
+/** Sends `count` pieces that start with `mark`, each as soon as the link admits it. */
+function stream({ clock, transport }, mark, sizeBytes, count, { isQuiet = false, sinceMs } = {}) {
+  const next = () => {
+    const sender = {
+      waitingSinceMs: sinceMs ?? clock.monotonicMs(),
+      isQuiet,
+      resume() {
+        if (!transport.admitBulk("b", sender, sizeBytes)) return;
+        transport.sendDatagram("b", new Uint8Array(sizeBytes).fill(mark));
+        if (--count > 0) next();
+      },
+    };
+    sender.resume();
+  };
+  next();
+}
+
+const listMarks = ({ datagrams }) => datagrams.map(({ body }) => body[0]);
+
+Deno.test("senders fill a link in equal shares, and a request still passes promptly", async () => {
+  for (const [roundTripMs, bytesPerSecond] of [[5, 250_000], [40, 625_000], [150, 2_500_000]]) {
+    const { scheduler, a, b } = await linkSites(roundTripMs, bytesPerSecond);
+    for (const mark of [0, 1, 2]) stream(a, mark, 16 * KIB, Infinity);
+    const startMs = scheduler.nowMs;
+    while (scheduler.nowMs < startMs + 6000) {
+      const result = await scheduler.settle(a.transport.request("b", new Uint8Array(1), 600));
+      assertEquals(result.kind, "responded");
+    }
+    const capacityBytes = bytesPerSecond * (scheduler.nowMs - startMs) / 1000;
+    for (const marks of Map.groupBy(listMarks(b), (mark) => mark).values()) {
+      const share = marks.length * 16 * KIB / capacityBytes;
+      assert(share > 0.25, `a share of ${share} at ${roundTripMs} ms`);
+    }
+    const [{ isSaturated, windowWaitMs }] = a.transport.status();
+    assert(isSaturated && windowWaitMs > 5000, `${windowWaitMs} ms of waiting`);
+  }
+});
+
+Deno.test("the oldest data goes first, and quiet senders pass without starving it", async () => {
+  const { scheduler, a, b } = await linkSites(40, 250_000);
+  stream(a, 0, 64 * KIB, 1);
+  stream(a, 2, 8 * KIB, 2, { sinceMs: 2 });
+  stream(a, 1, 8 * KIB, 2, { sinceMs: 1 });
+  stream(a, 9, 8 * KIB, 3, { isQuiet: true });
+  await scheduler.runFor(5000);
+  assertEquals(listMarks(b), [0, 9, 1, 9, 1, 9, 2, 2]);
+  assertEquals(a.transport.status()[0].isSaturated, false);
+});
+
+Deno.test("a frame that takes seconds to cross breaks no link", async () => {
+  const { scheduler, a, b } = await linkSites(40, 250_000);
+  stream(a, 1, 1024 * KIB, 1);
+  await scheduler.runFor(6000);
+  assertEquals(listMarks(b), [1]);
+  assertEquals([...a.events, ...b.events].filter((event) => event.startsWith("down")), []);
+});
+
+Deno.test("a link that goes silent within a frame is down in a second, and frees its senders", async () => {
+  const { scheduler, link, a, b } = await linkSites(40, 250_000);
+  stream(a, 1, 1024 * KIB, 1);
+  let isResumed = false;
+  const waiter = { waitingSinceMs: 0, isQuiet: false, resume: () => isResumed = true };
+  assertEquals(a.transport.admitBulk("b", waiter, KIB), false);
+  await scheduler.runFor(2000);
+  link.down.setCut(true);
+  await scheduler.runFor(1100);
+  assertEquals([a.transport.isUp("b"), b.transport.isInboundUp("a"), isResumed], [
+    false,
+    false,
+    true,
+  ]);
+});
+
+Deno.test("room that was admitted but never used returns", async () => {
+  const { scheduler, a, b } = await linkSites(40, 250_000);
+  assert(a.transport.admitBulk("b", { waitingSinceMs: 0, isQuiet: false, resume() {} }, 9e6));
+  stream(a, 1, KIB, 1);
+  await scheduler.runFor(1000);
+  assertEquals(listMarks(b), [1]);
+});

@@ -69,8 +69,8 @@ export const LINGER_MUTANTS: readonly Mutant[] = [
     breaks: "linger-is-bounded",
     recipe: inRounds("few"),
     file: "src/node/api/request_rounds.ts",
-    target: "this.#linger.clients >= CLIENTS_MIN",
-    replacement: "this.#linger.clients >= CLIENTS_MIN / 8",
+    target: "this.#linger.clients >= REQUEST_ROUND_CLIENTS_MIN",
+    replacement: "this.#linger.clients >= REQUEST_ROUND_CLIENTS_MIN / 8",
   },
   {
     name: "round-keeps-waiting-for-a-lost-leader",

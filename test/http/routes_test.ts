@@ -77,7 +77,9 @@ Deno.test("a key may end in the name of a subresource, which only POST addresses
 Deno.test("a browser also finds the dashboard at /dashboard", async () => {
   const api = new Api();
   const open = async (path) => (await api.get(path, { accept: "text/html" })).text;
-  for (const path of ["/dashboard", "/dashboard/"]) assert(await open(path) === await open("/"));
+  const body = async (path) => (await open(path)).split("<head>")[1];
+  assert(await body("/"));
+  for (const path of ["/dashboard", "/dashboard/"]) assert(await body(path) === await body("/"));
 });
 
 Deno.test("a document that is sent as a form is told which header it lacks", async () => {

@@ -13,7 +13,6 @@ export interface LabelledPause extends Period {
 /** The reason why the runner records no calls in a phase. */
 const PAUSE_REASONS: Readonly<Record<string, string>> = {
   "preparing": "loading the workload",
-  "running": "clients held",
   "healing": "waiting for the nodes",
   "final writes": "final writes",
   "stopping the system": "stopping",
@@ -23,8 +22,12 @@ export function labelPauses(
   { calls, elapsedMs, options, faults, phases = [] }: RunRecord,
 ): LabelledPause[] {
   return listPauses(calls, elapsedMs, options.rate, faults).map((pause) => {
-    const phase = phases.findLast(({ atMs }) => atMs <= (pause.atMs + pause.untilMs) / 2);
-    const reason = PAUSE_REASONS[phase?.name ?? ""];
+    const middleMs = (pause.atMs + pause.untilMs) / 2;
+    const phase = phases.findLast(({ atMs }) => atMs <= middleMs);
+    const isHeld = faults.some(({ holdsClients, atMs, untilMs }) =>
+      holdsClients && atMs <= middleMs && middleMs < untilMs
+    );
+    const reason = isHeld ? "clients held" : PAUSE_REASONS[phase?.name ?? ""];
     return { ...pause, label: reason === undefined ? "runner paused" : `runner paused: ${reason}` };
   });
 }

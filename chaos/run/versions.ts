@@ -1,4 +1,5 @@
-// Describes the environment of a run for its report: Git commit, operating system and CPU count.
+// Describes the environment of a run for its report: Pontoon's version and Git commit, the
+// operating system and the CPU count.
 
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -25,6 +26,7 @@ async function commit(): Promise<string | undefined> {
 export async function describeEnvironment(): Promise<Record<string, string>> {
   const known = await commit();
   return {
+    pontoon: JSON.parse(await Deno.readTextFile(`${ROOT}package.json`)).version,
     ...(known === undefined ? {} : { commit: known }),
     os: `${Deno.build.os} ${Deno.osRelease()} ${Deno.build.arch}`,
     cores: String(navigator.hardwareConcurrency),

@@ -119,10 +119,7 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
       ),
     status,
     snapshots: SNAPSHOTS,
-    async versions() {
-      const { version } = JSON.parse(await Deno.readTextFile(`${ROOT}package.json`));
-      return { pontoon: version, deno: Deno.version.deno, v8: Deno.version.v8 };
-    },
+    versions: () => Promise.resolve({ deno: Deno.version.deno, v8: Deno.version.v8 }),
     ...(faulty ? { machines: (cluster) => new FaultyMachines(cluster) } : {}),
     membership: (cluster) => new PontoonMembership(cluster),
   };

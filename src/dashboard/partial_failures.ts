@@ -63,6 +63,20 @@ export function brokenLinks(view: DashboardView): Finding[] {
   }];
 }
 
+export function saturatedLinks({ members }: DashboardView): Finding[] {
+  const limited = members.filter((member) => member.isLinkLimited && !isUnreachable(member));
+  const names = limited.map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [{
+    tone: "busy",
+    what: names.length === 1
+      ? `${names[0]} lags, because its link is at its limit.`
+      : `${list(names)} lag, because their links are at their limits.`,
+    doing: "Data crosses as fast as the link allows. If this lasts, add bandwidth or write less.",
+    members: names,
+  }];
+}
+
 export function stalledDisks(view: DashboardView): Finding[] {
   const names = view.tolerance?.stalledDisks ?? [];
   if (names.length === 0) return [];

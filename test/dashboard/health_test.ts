@@ -263,6 +263,13 @@ const CASES: readonly {
     doing: "Other nodes lead its partitions until it has been fast for a minute.",
   },
   {
+    name: "a member lags behind a narrow link",
+    view: withMember(HEALTHY, "n2", { lag: 40, isLinkLimited: true }),
+    tone: "busy",
+    sentence: "n2 lags, because its link is at its limit.",
+    doing: "add bandwidth",
+  },
+  {
     name: "a node is overloaded",
     view: {
       ...HEALTHY,

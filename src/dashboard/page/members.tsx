@@ -37,6 +37,7 @@ function stateOf(member: MemberRow, { tolerance }: DashboardView): NodeState {
   if (memoryFull) return { tone: "bad", words: "memory full" };
   const cut = tolerance?.brokenLinks.filter(({ between }) => between.includes(member.name)) ?? [];
   if (cut.length > 0) return { tone: "bad", words: `${counted(cut.length, "link")} broken` };
+  if (member.isLinkLimited) return { tone: "change", words: "limited by its link" };
   if (state === "draining") return { tone: "change", words: "draining" };
   if (state === "leaving") return { tone: "change", words: "leaving" };
   if (state === "drained") return { tone: "plain", words: "drained" };

@@ -74,6 +74,7 @@ export function composeView(parts: ViewInputs): DashboardView {
     }
     if (partition !== META_PARTITION && leader !== undefined) leads[leader]++;
   }
+  const saturated = new Set(fresh.values().flatMap(({ report }) => report.saturatedLinks ?? []));
   const clocks = clockErrors(parts);
   const distances = collectDistances(parts);
   return {
@@ -89,6 +90,7 @@ export function composeView(parts: ViewInputs): DashboardView {
       leads: leads[index],
       lag: lags.get(index),
       ...(lags.has(index) && minimumLags.has(index) ? { isLagMinimum: true } : {}),
+      ...(lags.get(index) && saturated.has(member.nodeId) ? { isLinkLimited: true } : {}),
     })),
     ...(parts.tolerance === undefined ? {} : { tolerance: parts.tolerance }),
     idleMembers: findIdleMembers(cluster),

@@ -36,6 +36,7 @@ function reportOf(hosted, options = {}) {
     rebalancer: { listUnfitMoves: () => [] },
     memberHealth: { listDead: () => [] },
     linkCosts: { listOwn: () => [] },
+    transport: { status: () => [] },
     router: {},
     admission: { describe: () => undefined },
     cpuPressure: { isSlow: () => false },

@@ -2,6 +2,7 @@
 // until the site has all data, the bytes that have crossed, and the latency of small requests.
 
 import { SNAPSHOT_CHUNK_BYTES } from "../../../../src/base/limits.ts";
+import type { DashboardView } from "../../../../src/dashboard/view.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { replicasOf } from "../../world/cluster_state.ts";
 import type { SimNode } from "../../world/sim_node.ts";
@@ -64,6 +65,7 @@ export class Scenes {
           this.#probe(scene, node, method, this.#measureLatencyMsMax(scene, node, method)),
         );
       }
+      if (scene.isWatched) probes.use(await this.#watchDashboard());
       // Writers that wait for the site keep the whole scene's data in flight, twice in a row.
       const [total, writers] = scene.kind === "writers" ? [2 * count, count] : [count, IMPORTERS];
       await this.#transfer(scene, total, 0, () => this.#write(scene, total, writers));
@@ -160,6 +162,31 @@ export class Scenes {
       }
       await sleep(PROBE_PAUSE_MS);
     });
+  }
+
+  /** Requires on disposal that the dashboard at home has blamed the site's link, and no other. */
+  async #watchDashboard(): Promise<AsyncDisposable> {
+    const { fetchAtHome, member, nodes } = this.#stage;
+    const { body } = await fetchAtHome(`http://${nodes[0].name}:80/dashboard/events`);
+    const reader = body!.getReader();
+    let text = "";
+    const reading = (async () => {
+      for (let piece; (piece = (await reader.read()).value) !== undefined;) {
+        text += new TextDecoder().decode(piece);
+      }
+    })();
+    return {
+      async [Symbol.asyncDispose]() {
+        await Promise.all([reader.cancel(), reading]);
+        const blamed = new Set(
+          text.matchAll(/^event: view\ndata: (.*)\n\n/gm)
+            .flatMap(([, data]) => (JSON.parse(data) as DashboardView).members)
+            .filter(({ isLinkLimited }) => isLinkLimited).map(({ name }) => name),
+        );
+        const names = [...blamed].join();
+        requireThat("an operator sees a full link", names === member.name, () => `"${names}"`);
+      },
+    };
   }
 
   async #send(node: SimNode, method: string, key: string, value?: Uint8Array): Promise<void> {

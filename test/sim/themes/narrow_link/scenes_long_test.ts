@@ -26,8 +26,8 @@ const CASES = {
 for (const [name, [role, kind, valueKiB]] of Object.entries(CASES)) {
   Deno.test(name, async () => {
     const schedule = drawSchedule(1, { theme: "narrow-link" });
-    const scenes = [{ kind, isOnePartition: false, seconds: 2.5, valueBytes: valueKiB * KIB }];
-    const narrowLink = { ...LINK, role, scenes };
+    const scene = { kind, isOnePartition: false, seconds: 2.5, valueBytes: valueKiB * KIB };
+    const narrowLink = { ...LINK, role, scenes: [{ ...scene, isWatched: kind === "import" }] };
     const options = { ...schedule.options, partitions: 8, gathersLeaders: true, narrowLink };
     assertEquals((await runNarrowLink({ ...schedule, options }, false)).failure, undefined);
   });

@@ -15,6 +15,8 @@ export interface Scene {
   readonly isOnePartition: boolean;
   readonly seconds: number;
   readonly valueBytes: number;
+  /** Whether an operator watches the dashboard during an import, which must blame the link. */
+  readonly isWatched?: boolean;
 }
 
 export interface NarrowLinkOptions {

@@ -106,6 +106,8 @@ export class SegmentPreallocator {
   #working = false;
   /** Size of the segment that is being prepared, so far. */
   #filledBytes = 0;
+  /** Time at which the current write or sync began. */
+  #stepStartedMs: number | undefined;
   #hurried = false;
   #closed = false;
   #pause: { readonly timer: TimerHandle; readonly resume: () => void } | undefined;
@@ -129,6 +131,11 @@ export class SegmentPreallocator {
   /** The prepared segment, which stays ready until `taken` is called. */
   get ready(): OpenSegment | undefined {
     return this.#ready;
+  }
+
+  /** The time since which the disk has left a write or sync of the preparation unfinished. */
+  get stepStartedMs(): number | undefined {
+    return this.#stepStartedMs;
   }
 
   /** Returns the disk space of the segment that is ready or being prepared. */
@@ -195,9 +202,9 @@ export class SegmentPreallocator {
     let filled = SEGMENT_HEADER_BYTES;
     try {
       file = disk.open(path, { create: true, truncate: true });
-      await file.write(page, 0);
+      await this.#track(file.write(page, 0));
       if (roomy) filled = await this.#fill(file, capacityBytes);
-      await file.sync();
+      await this.#track(file.sync());
     } catch (error) {
       if (!isOutOfSpace(error)) throw error;
       // After a failed sync, a later sync may succeed without writing anything (invariant:
@@ -206,7 +213,7 @@ export class SegmentPreallocator {
       this.#discard(path);
       return undefined;
     }
-    await disk.syncDirectory(folder);
+    await this.#track(disk.syncDirectory(folder));
     // A hurried segment may grow past its zero-filled part. A segment that hit a full disk may not.
     return {
       level,
@@ -229,17 +236,27 @@ export class SegmentPreallocator {
     while (filled < capacityBytes && !this.#hurried) {
       const slice = zeros.subarray(0, Math.min(zeros.length, capacityBytes - filled));
       try {
-        await file.write(slice, filled);
+        await this.#track(file.write(slice, filled));
       } catch (error) {
         if (isOutOfSpace(error)) break;
         throw error;
       }
       filled += slice.length;
       this.#filledBytes = filled;
-      await file.sync();
+      await this.#track(file.sync());
       if (filled < capacityBytes) await this.#rest(filled / capacityBytes);
     }
     return filled;
+  }
+
+  /** Waits for one write or sync. The sum of several would make a slow disk look stalled. */
+  async #track(step: Promise<unknown>): Promise<void> {
+    this.#stepStartedMs = this.#clock.monotonicMs();
+    try {
+      await step;
+    } finally {
+      this.#stepStartedMs = undefined;
+    }
   }
 
   /**

@@ -63,7 +63,8 @@ export class SlowDiskDetector {
     return nowMs - (this.#startedMs ?? nowMs) >= VERY_SLOW_MS || nowMs < this.#slowUntilMs;
   }
 
-  isStalled(nowMs: number): boolean {
-    return nowMs - (this.#startedMs ?? nowMs) >= STALL_MS;
+  /** Returns whether the current sync, or else one that began at `otherStartedMs`, is overdue. */
+  isStalled(nowMs: number, otherStartedMs?: number): boolean {
+    return nowMs - (this.#startedMs ?? otherStartedMs ?? nowMs) >= STALL_MS;
   }
 }

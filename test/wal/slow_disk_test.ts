@@ -60,6 +60,41 @@ Deno.test("a disk that is too slow for its log is saturated, but does not count 
   assert(bytesPerSecond > MIB / 4 && bytesPerSecond <= MIB / 2, `${bytesPerSecond} per second`);
 });
 
+Deno.test("a log that waits for its next segment on a hung disk counts as stalled", async () => {
+  const rig = new WalRig("hung");
+  const { wal } = await rig.open({ segmentSizeBytes: 64 * 1024, batchSizeBytesMax: 32 * 1024 });
+  wal.createGroup(1, 1);
+  // Only the syncs of the segments that are prepared from now on hang.
+  const { open } = rig.disk;
+  rig.disk.open = (path, options) =>
+    Object.assign(open.call(rig.disk, path, options), { sync: () => new Promise(() => {}) });
+  for (let index = 1; index <= 30; index++) {
+    wal.append({ group: 1, entries: entriesFrom(index, 1, 1, 8000) }, () => {});
+    wal.flush();
+    await rig.scheduler.runFor(20);
+  }
+  assertEquals([wal.queuedBytes > 0, wal.diskStalled], [true, false]);
+  await rig.scheduler.runFor(10_000);
+  assert(wal.diskStalled);
+});
+
+Deno.test("a log that waits for its next segment on a merely slow disk is not stalled", async () => {
+  let syncMs = 1;
+  const rig = new WalRig("crawling", { syncDelayMs: () => syncMs });
+  const { wal } = await rig.open({ segmentSizeBytes: 64 * 1024, batchSizeBytesMax: 32 * 1024 });
+  wal.createGroup(1, 1);
+  // A new segment takes three syncs, which together last longer than a stalled one.
+  syncMs = 3000;
+  for (let index = 1; index <= 30; index++) {
+    wal.append({ group: 1, entries: entriesFrom(index, 1, 1, 8000) }, () => {});
+  }
+  wal.flush();
+  while (wal.queuedBytes > 0) {
+    assertEquals(wal.diskStalled, false);
+    await rig.scheduler.runFor(100);
+  }
+});
+
 Deno.test("recovery keeps few files open, however many starts have added a segment", async () => {
   const rig = new WalRig("restarts");
   for (let start = 1; start <= 40; start++) {

@@ -27,7 +27,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     seenIn: "Pillai et al., All File Systems Are Not Created Equal, OSDI '14",
     theme: "power-cuts",
     file: "src/wal/segment_preallocator.ts",
-    target: "await disk.syncDirectory(folder);",
+    target: "await this.#track(disk.syncDirectory(folder));",
     replacement: "",
     recipe:
       "deno task chaos --workload register --nemesis power-cut --time-limit 25s --expect snapshot-sent",
@@ -89,9 +89,9 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     theme: "out-of-room",
     file: "src/wal/segment_preallocator.ts",
     target: `      this.#filledBytes = filled;
-      await file.sync();`,
+      await this.#track(file.sync());`,
     replacement: `      this.#filledBytes = filled;
-      await file.sync().catch(() => {});`,
+      await this.#track(file.sync()).catch(() => {});`,
   },
   {
     name: "segment-removed-while-needed",

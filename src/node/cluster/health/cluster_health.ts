@@ -80,7 +80,12 @@ export class ClusterHealth {
     return {
       ...ALL_HEALTHY,
       ...memberHealth.judge(),
-      full: new Set(members.filter((nodeId) => liveness.isFull(nodeId))),
+      // A member's own notification arrives seconds before its gossip.
+      full: new Set(
+        members.filter((id) =>
+          liveness.isFull(id) || memoryUpdates.findDiskRoomBytes(id) !== undefined
+        ),
+      ),
       slow: new Set(
         members.filter((id) => memberPolls.isSlow(id) || memberHealth.keepsFailing(id)),
       ),

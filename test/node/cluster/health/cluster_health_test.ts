@@ -4,7 +4,10 @@ import { assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { ClusterHealth } from "../../../../src/node/cluster/health/cluster_health.ts";
 import { MemberHealth } from "../../../../src/node/cluster/health/member_health.ts";
-import { MemoryPressureTracker } from "../../../../src/node/cluster/health/memory_pressure.ts";
+import {
+  MemoryPressure,
+  MemoryPressureTracker,
+} from "../../../../src/node/cluster/health/memory_pressure.ts";
 import { ALL_HEALTHY } from "../../../../src/partition/mod.ts";
 import { createFieldLog } from "../../job_harness.ts";
 import { drainMicrotasks } from "../../../sim/world/clock.ts";
@@ -13,7 +16,9 @@ import { VirtualClock } from "../../../support/virtual_clock.ts";
 const members = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
 const replicas = members.map(({ nodeId }, i) => ({ nodeId, replicaId: i + 1 }));
 
-function createHealth() {
+function createHealth(
+  memoryUpdates = { isFull: (id: string) => id === "c", findDiskRoomBytes: () => undefined },
+) {
   const clock = new VirtualClock();
   const { log, lines } = createFieldLog();
   const reachable = new Set(["b", "c"]);
@@ -46,7 +51,7 @@ function createHealth() {
       isFull: (id: string) => id === "a",
     },
     memberPolls: { isSlow: (id: string) => id === "b" },
-    memoryUpdates: { isFull: (id: string) => id === "c" },
+    memoryUpdates,
     linkCosts: { lasting: () => new Map() },
   };
   const memberHealth = new MemberHealth(deps);
@@ -179,4 +184,21 @@ Deno.test("writes do not wait for a follower that has died while it was freeing 
   assertEquals(tracker.hasWaitingFollower(1), true);
   down.add("b");
   assertEquals(tracker.hasWaitingFollower(1), false);
+});
+
+Deno.test("a member is full from its own notification until that is withdrawn or expires", () => {
+  const { tracker, clock } = createTracker();
+  const { health } = createHealth(tracker);
+  const isFull = () => health.status().full.has("b");
+  const shortOfDisk = 16;
+  tracker.heard("b", MemoryPressure.Short);
+  assertEquals(isFull(), false);
+  tracker.heard("b", shortOfDisk, 1000);
+  assertEquals(isFull(), true);
+  tracker.heard("b", MemoryPressure.None);
+  assertEquals(isFull(), false);
+  // A member that restarts with room withdraws nothing.
+  tracker.heard("b", shortOfDisk, 1000);
+  clock.nowMs += 10_000;
+  assertEquals(isFull(), false);
 });

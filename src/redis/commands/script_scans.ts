@@ -78,9 +78,13 @@ async function keysInScript(call: Call, txn: SpeculativeTxn): Promise<Key[]> {
 }
 
 async function dbsizeInScript(call: Call, txn: SpeculativeTxn): Promise<Reply> {
-  const storedCount = await txn.slices.wait(() => dbsize(call));
+  const { database, listing } = call;
+  const countStored = () => dbsize(call);
+  const storedCount = await txn.slices.wait(() =>
+    listing?.countDatabase(database, countStored) ?? countStored()
+  );
   const count = (keys: readonly Key[]) =>
-    keys.filter((key) => belongsToDatabase(call.database, key)).length;
+    keys.filter((key) => belongsToDatabase(database, key)).length;
   return await txn.slices.run(() => {
     const createdCount = count(txn.createdRecords().map(({ key }) => key));
     return Math.max(0, storedCount - count(txn.listDeletedKeys())) + createdCount;

@@ -1,0 +1,143 @@
+// Tests DBSIZE in a transaction: it is atomic, and costs neither the keys' names nor a pause.
+
+import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../../../src/base/levels.ts";
+import { TestClient } from "../../../redis/client.ts";
+import { Meter } from "../../costs/meter.ts";
+import { sleep } from "../../drivers/sdk_cluster.ts";
+import { Incarnation } from "../../world/clock.ts";
+import { withSdkCluster } from "../checked_cluster.ts";
+
+const times = (count, one) => Array.from({ length: count }, (_, i) => one(i));
+const exec = async (client, ...commands) =>
+  (await client.pipeline([["MULTI"], ...commands, ["EXEC"]])).at(-1);
+
+const CLUSTERS = {
+  "three nodes": { nodes: 3, gathersLeaders: true },
+  "five nodes": { nodes: 5, gathersLeaders: false },
+};
+
+function withClients(options, body) {
+  return withSdkCluster({ partitions: 4, redis: true, ...options }, async ({ cluster }) => {
+    const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "clients"));
+    const clients = await Promise.all(
+      times(5, async (i) => new TestClient(await network.dial(`n${i % options.nodes}:90`, 1000))),
+    );
+    await body(clients, cluster);
+  });
+}
+
+/** Repeats `step` while `work` runs, and returns the number of steps. */
+async function repeatDuring(step, work) {
+  let [count, isOver] = [0, false];
+  const loop = (async () => {
+    while (!isOver) await step(count++);
+  })();
+  await work().finally(() => isOver = true);
+  await loop;
+  return count;
+}
+
+function measurePeerBytes({ network, nodes }) {
+  const links = nodes.flatMap((from) => nodes.map((to) => network.link(from.name, to.name)));
+  return links.reduce((sum, link) => sum + link.forwardBytes + link.backwardBytes, 0);
+}
+
+for (const [name, options] of Object.entries(CLUSTERS)) {
+  Deno.test(`DBSIZE in MULTI sends no names and holds up no updates, on ${name}`, () =>
+    withClients(options, async ([client, writer], cluster) => {
+      using _constantDelays = new Meter(cluster.network, cluster.nodes);
+      const keys = times(2000, (i) => `${i}`.padEnd(100));
+      await client.call("MSET", ...keys.flatMap((key) => [key, 1]));
+      await sleep(500);
+      const beforeBytes = measurePeerBytes(cluster);
+      assertEquals(await exec(client, ["GET", keys[0]], ["DBSIZE"]), ["1", 2000]);
+      assertEquals(await exec(client, ["SET", "new", 1], ["DBSIZE"]), ["OK", 2001]);
+      const sentBytes = measurePeerBytes(cluster) - beforeBytes;
+      assert(sentBytes < keys.join("").length / 2, `${sentBytes} bytes`);
+
+      const measureRate = (step) => repeatDuring(step, () => sleep(400));
+      const update = (i) => writer.call("SET", keys[1 + i % 50], i);
+      const count = async () =>
+        assertEquals(await exec(client, ["GET", keys[0]], ["DBSIZE"]), ["1", 2001]);
+      const alone = [await measureRate(update), await measureRate(count)];
+      const together = await Promise.all([update, count].map(measureRate));
+      assert(
+        together[0] > 0.9 * alone[0] && together[1] > 0.7 * alone[1],
+        `${together} of ${alone}`,
+      );
+
+      // A quiet database needs no reservation, so a count costs what an empty listing does.
+      const write = (listing) => measureRate(() => exec(client, ["SET", "new", 1], listing));
+      assert(await write(["DBSIZE"]) > 0.9 * await write(["KEYS", "none*"]));
+    }));
+}
+
+const OLD = { nodes: 3, protocol: { oldest: 1, newest: Level.Unattended - 1 } };
+
+for (const [name, options] of Object.entries({ ...CLUSTERS, "an old level": OLD })) {
+  Deno.test(`DBSIZE in MULTI agrees with the keys that it reads, on ${name}`, () =>
+    withClients(options, async ([reader, lister, marker, mover, adder]) => {
+      // The database always has these four keys, and `extra` more.
+      await reader.call("MSET", "extra", 0, "mark", 0, "token:0", 1, "fixed", 1);
+      const move = async (i) => {
+        await exec(mover, ["DEL", `token:${i % 7}`], ["SET", `token:${(i + 1) % 7}`, 1]);
+        await sleep(i % 5 * 15);
+      };
+      const add = async (i) => {
+        await exec(adder, ["SET", `added:${i}`, 1], ["INCR", "extra"]);
+        await exec(adder, ["DEL", `added:${i}`], ["DECR", "extra"]);
+        await sleep(i % 4 * 25);
+      };
+      const check = async (client, more, pauseMs) => {
+        const [before, extra, after] = await exec(
+          client,
+          ["DBSIZE"],
+          ["GET", "extra"],
+          ["DBSIZE"],
+          ...more,
+        );
+        assertEquals([before, after], [4 + +extra, 4 + +extra]);
+        await sleep(pauseMs);
+      };
+      const steps = [
+        move,
+        add,
+        () => check(reader, [], 1),
+        () => check(lister, [["KEYS", "fix*"]], 20),
+        (i) => check(marker, [["SET", "mark", i]], 150),
+      ];
+      await Promise.all(steps.map((step) => repeatDuring(step, () => sleep(2000))));
+    }));
+}
+
+Deno.test("a count that no instant had is not returned, although every partition repeats it", () =>
+  withClients(CLUSTERS["three nodes"], async ([client, mover], { nodes }) => {
+    const { api } = nodes[0].process.running.node;
+    const [first, second] = [1, 2].map((partition) =>
+      times(99, (i) => `k${i}`).find((key) => api.partitionOf(key) === partition)
+    );
+    await client.call("SET", first, 1);
+    // The only key moves to each of the two partitions just before that is counted.
+    const scanPage = api.scanPage.bind(api);
+    let previous = Promise.resolve();
+    api.scanPage = (partition, query, ...rest) => {
+      if (partition > 2 || query.snapshotId !== undefined) {
+        return scanPage(partition, query, ...rest);
+      }
+      const [from, to] = partition === 1 ? [second, first] : [first, second];
+      return previous = previous.then(() => exec(mover, ["DEL", from], ["SET", to, 1]))
+        .then(() => scanPage(partition, query, ...rest));
+    };
+    assertEquals(await exec(client, ["GET", "absent"], ["DBSIZE"]), [null, 1]);
+  }));
+
+Deno.test("WATCH guards a transaction that counts keys", () =>
+  withClients(CLUSTERS["three nodes"], async ([client, other]) => {
+    for (const command of [["GET", "a"], ["SET", "a", 1]]) {
+      await client.call("WATCH", "watched");
+      await other.call("INCR", "watched");
+      assertEquals(await exec(client, ["DBSIZE"], command), null);
+    }
+    assertEquals(await client.call("DBSIZE"), 1);
+  }));

@@ -9,7 +9,7 @@ import { admitsWrite, type DiskState, type Wal, type WriteKind } from "../../wal
 import type { Failure } from "../api/api_types.ts";
 import { DISK_FULL, failure } from "../api/errors.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
-import { classifyWrite } from "../pressure/draining.ts";
+import { classifyWrite, type ResultStage } from "../pressure/draining.ts";
 
 const LEADER_LOW = failure(
   "disk-full",
@@ -28,6 +28,7 @@ interface DiskAdmissionDeps {
   readonly pressure: {
     hasFollowerAtReserve(partition: PartitionId, except: ReadonlySet<NodeId>): boolean;
   };
+  readonly queueGrowth: { findStage(partition: PartitionId): ResultStage };
   readonly shortage: {
     readonly shortMembers: ReadonlySet<NodeId>;
     findNeededState(partition: PartitionId): DiskState;
@@ -39,6 +40,7 @@ function classify(
   sizeBytes: number,
   store: Store | undefined,
   fitsEviction: boolean,
+  stage: ResultStage,
 ): WriteKind {
   if (isFlush(command)) return "flushes";
   if (store?.copiesColdValue(command)) {
@@ -48,14 +50,14 @@ function classify(
     return onlyMoves && fitsEviction ? "replaces" : "grows";
   }
   if (!mayGrow(command)) return "deletes";
-  const effect = store === undefined ? "grows" : classifyWrite(command, store);
+  const effect = store === undefined ? "grows" : classifyWrite(command, store, stage);
   if (effect === "grows" || effect === "outgrows") return "grows";
   return sizeBytes > DRAINING_SIZE_BYTES_MAX ? "replaces" : "drains";
 }
 
 /** Returns why an encoded command cannot be proposed to the partition, or undefined if it can. */
 export function checkDiskAdmission(
-  { wal, hosting, pressure, shortage }: DiskAdmissionDeps,
+  { wal, hosting, pressure, queueGrowth, shortage }: DiskAdmissionDeps,
   partition: PartitionId,
   envelope: Uint8Array,
 ): Failure | undefined {
@@ -69,7 +71,13 @@ export function checkDiskAdmission(
   const { command } = decodeEnvelope(envelope);
   const store = hosting.data(partition)?.data.store;
   const fitsEviction = wal.space.fitsEviction && shortage.findNeededState(partition) === "ok";
-  const kind = classify(command, envelope.length, store, fitsEviction);
+  const kind = classify(
+    command,
+    envelope.length,
+    store,
+    fitsEviction,
+    queueGrowth.findStage(partition),
+  );
   if (own === "exhausted") return admitsWrite(own, kind) && wal.fitsFlush ? undefined : DISK_FULL;
   if (!admitsWrite(own, kind)) return LEADER_LOW;
   return admitsWrite(needed, kind) ? undefined : FOLLOWER_LOW;

@@ -38,6 +38,7 @@ interface ReplicationPauseDeps extends NodeDeps {
   readonly wal: Wal;
   readonly memory: Pick<MemoryGuard, "isFull">;
   readonly memberDisks: MemberDisks;
+  readonly queueGrowth: { readonly lacksRoom: boolean };
   readonly memoryUpdates: { tellDiskRoom(roomBytes: number | undefined): void };
   /** Source of the members' reports, which are current only while something follows them. */
   readonly reportCollector: {
@@ -132,10 +133,9 @@ export class ReplicationPause {
     return replacesInPlace(entry.move, nodeId) || !memberDisks.hasRoomierMajority(entry);
   }
 
-  /** Notifies the leaders of a shortage, also if the node keeps following because its debt is lost. */
+  /** Notifies the members of a shortage, which can begin before this node pauses. */
   #tell(): void {
-    const { isReadReplica, memoryUpdates, wal: { diskLow, space } } = this.#deps;
-    const lacksRoom = this.#isShort || diskLow && space.roomBytes <= space.thresholds.shortBytes;
+    const { isReadReplica, memoryUpdates, queueGrowth: { lacksRoom }, wal: { space } } = this.#deps;
     if (!isReadReplica) memoryUpdates.tellDiskRoom(lacksRoom ? space.roomBytes : undefined);
   }
 

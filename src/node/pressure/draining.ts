@@ -3,6 +3,7 @@
 // records a lock or a claim before the job can be deleted.
 
 import {
+  BOOKKEEPING_SIZE_BYTES_MAX,
   CLAIM_SIZE_BYTES_MAX,
   REDIS_DOCUMENT_SIZE_BYTES_MAX,
   RESULT_SIZE_BYTES_MAX,
@@ -23,10 +24,18 @@ import { payloadSizeBytes } from "../api/submission.ts";
 /**
  * Effects of a write, from the best to the worst. A write that `shrinks` lengthens no value. A write
  * that `drains` may need space now, and is a step towards freeing more. It `outgrows` if it also
- * stores a large result, which the memory reserve admits and a low disk does not.
+ * stores a result, which the memory reserve admits and for which a low disk has no room.
  */
 const EFFECTS = ["shrinks", "drains", "outgrows", "grows"] as const;
 type WriteEffect = typeof EFFECTS[number];
+
+/** Net growth that a move may cause for each deleted key, by stage (`disk/queue_growth.ts`). */
+const ALLOWED_BYTES = {
+  results: RESULT_SIZE_BYTES_MAX,
+  claims: BOOKKEEPING_SIZE_BYTES_MAX,
+  none: 0,
+} as const;
+export type ResultStage = keyof typeof ALLOWED_BYTES;
 
 /** The part of a store that the classification reads. It never reads a cold value. */
 export interface DrainedStore {
@@ -37,11 +46,15 @@ export interface DrainedStore {
 }
 
 /** Returns the effect of a command that stores a value. */
-export function classifyWrite(command: Command, store: DrainedStore): WriteEffect {
+export function classifyWrite(
+  command: Command,
+  store: DrainedStore,
+  stage: ResultStage = "results",
+): WriteEffect {
   if (command.kind === "prepare") {
     // A member of a batch must not be admitted on another member's deletes.
     const members = command.members === undefined ? [command] : splitMembers(command);
-    const effects = members.map(({ txn }) => classifyWrite(txn, store));
+    const effects = members.map(({ txn }) => classifyWrite(txn, store, stage));
     return EFFECTS.findLast((effect) => effects.includes(effect)) ?? "shrinks";
   }
   if (command.kind === "put") return classifyOperation(command, store);
@@ -50,10 +63,13 @@ export function classifyWrite(command: Command, store: DrainedStore): WriteEffec
   const effects = stores.map((operation) => classifyOperation(operation, store));
   if (effects.every((effect) => effect === "shrinks")) return "shrinks";
   const growing = stores.filter((_, i) => effects[i] === "grows");
-  if (growing.length === 0) return stores.some((one) => one.isOutgrowing) ? "outgrows" : "drains";
-  if (takesLock(command, growing, store)) return "drains";
-  if (!isMove(command, store)) return "grows";
-  return measureExcessBytes(command.then, store) > 0 ? "outgrows" : "drains";
+  if (growing.length > 0) {
+    if (takesLock(command, growing, store)) return "drains";
+    if (!isMove(command, store)) return "grows";
+  } else if (stores.some((one) => one.isOutgrowing)) return "outgrows";
+  // The frontend has measured a marked request, but allows it some growth in every stage.
+  else if (stage !== "none") return "drains";
+  return measureExcessBytes(command.then, store, ALLOWED_BYTES[stage]) > 0 ? "outgrows" : "drains";
 }
 
 function classifyOperation(operation: TxnOperation, store: DrainedStore): WriteEffect {
@@ -100,15 +116,19 @@ function isMove({ then, else: otherwise, onFailure }: TxnCommand, store: Drained
     );
 }
 
-/** Returns the net growth of a move, less a small result for each key that it deletes. */
-function measureExcessBytes(operations: readonly TxnOperation[], store: DrainedStore): number {
+/** Returns the net growth of a move, less `allowedBytes` for each key that it deletes. */
+function measureExcessBytes(
+  operations: readonly TxnOperation[],
+  store: DrainedStore,
+  allowedBytes: number,
+): number {
   let bytes = 0;
   for (const one of operations) {
-    bytes += "value" in one ? storedLength(one.value) : payloadSizeBytes(one);
+    if (storesValue(one)) bytes += "value" in one ? storedLength(one.value) : payloadSizeBytes(one);
     if (one.kind !== "put" && one.kind !== "delete" || !store.metadata(one.key)) continue;
     const isCollection = isCollectionType(store.metadata(one.key)!.contentType);
     bytes -= isCollection ? store.measureValue(one.key) : measureStoredBytes(one.key, store);
-    if (one.kind === "delete") bytes -= RESULT_SIZE_BYTES_MAX;
+    if (one.kind === "delete") bytes -= allowedBytes;
   }
   return bytes;
 }

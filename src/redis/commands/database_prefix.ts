@@ -129,7 +129,7 @@ function prefixAccessor(
     find: (key, kind) => collections.find(there(key), kind),
     open: (key, kind) => collections.open(there(key), kind),
     openString: (key) => collections.openString(there(key)),
-    changed: (key) => collections.changed(there(key)),
+    changed: (key, ackedCount) => collections.changed(there(key), ackedCount),
     touch: (key) => collections.touch(there(key)),
     replace: (key, ...rest) => collections.replace(there(key), ...rest),
     operate: (operations) =>

@@ -5,7 +5,11 @@
 //
 // The leader cannot tell either from the write set, because a removal may lie in another partition.
 
-import { RESULT_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import {
+  BOOKKEEPING_SIZE_BYTES_MAX,
+  CLAIM_SIZE_BYTES_MAX,
+  RESULT_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
 import { type AnyCollection, countMembers } from "../../redis_data/codec.ts";
 import { Stream } from "../../redis_data/stream.ts";
 
@@ -22,8 +26,9 @@ export function measureExtent(collection: AnyCollection): Extent {
 }
 
 export class DrainDetector {
-  /** Net growth that the batch's removals allow on a low disk. */
-  allowedBytes = 0;
+  #removalCount = 0;
+  /** Number of the removals that only deliver a stream's entries, which become pending. */
+  #deliveryCount = 0;
   #writes = false;
   #removes = false;
   #hasGrowingRequest = false;
@@ -33,18 +38,33 @@ export class DrainDetector {
     return !this.#hasGrowingRequest && (this.#removes || !this.#writes);
   }
 
+  /** Net growth that the batch's removals allow on a low disk. */
+  get resultBytes(): number {
+    return this.#removalCount * RESULT_SIZE_BYTES_MAX;
+  }
+
+  /**
+   * Returns the net growth that they allow on a disk without room for results. `lockCount` is the
+   * number of the batch's new keys that expire.
+   */
+  measureClaimBytes(lockCount: number): number {
+    const jobCount = this.#removalCount - this.#deliveryCount;
+    return this.#deliveryCount * RESULT_SIZE_BYTES_MAX + jobCount * BOOKKEEPING_SIZE_BYTES_MAX +
+      Math.min(lockCount, jobCount) * CLAIM_SIZE_BYTES_MAX;
+  }
+
   noteWrite(removes: boolean, count = 1): void {
     this.#writes = true;
     this.#removes ||= removes;
-    if (removes) this.allowedBytes += count * RESULT_SIZE_BYTES_MAX;
+    if (removes) this.#removalCount += count;
   }
 
   /** Notes the change of a collection. A stream is drained by any command that adds no entry. */
-  noteChange(before: Extent, after: Extent, ackedCount = 1): void {
-    this.noteWrite(
-      after.added === undefined ? after.count < before.count : after.added === before.added,
-      Math.max(ackedCount, before.count - after.count),
-    );
+  noteChange(before: Extent, after: Extent, ackedCount?: number): void {
+    const isStream = after.added !== undefined;
+    const removes = isStream ? after.added === before.added : after.count < before.count;
+    this.noteWrite(removes, Math.max(ackedCount ?? 1, before.count - after.count));
+    if (removes && ackedCount === undefined && after.count === before.count) this.#deliveryCount++;
   }
 
   endRequest(): void {

@@ -108,3 +108,24 @@ for (const [what, command, effect] of CASES) {
     assertEquals(classifyWrite(command, STORE), effect);
   });
 }
+
+Deno.test("each stage of a low disk admits less growth for a finished job", () => {
+  const marked = (...then) => txn(then.map((one) => ({ ...one, isDraining: true })));
+  const commands = {
+    result: finishing(2000, "text"),
+    event: finishing(100, "text"),
+    markedEvent: marked(write("new", 100)),
+    move: finishing(10, "text"),
+    markedMove: marked(remove("text"), write("new", 10)),
+    claim: claiming(write("c", 100, TTL)),
+    renewal: txn([write("cold", 10, TTL)]),
+  };
+  const listAdmitted = (stage) =>
+    Object.keys(commands).filter((name) => classifyWrite(commands[name], STORE, stage) === "drains")
+      .join(" ");
+  assertEquals(["results", "claims", "none"].map(listAdmitted), [
+    "result event markedEvent move markedMove claim renewal",
+    "event markedEvent move markedMove claim renewal",
+    "move markedMove claim renewal",
+  ]);
+});

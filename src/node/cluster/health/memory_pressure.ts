@@ -65,7 +65,7 @@ export class MemoryPressureTracker {
   /** The pressure that this node last reported. */
   #said: number = MemoryPressure.None;
   #nextMs = 0;
-  /** The room on this node's disk, if that is short. */
+  /** The room on this node's disk, if that is too small for queues' results. */
   #roomBytes: number | undefined;
 
   constructor(deps: MemoryNewsDeps) {
@@ -116,13 +116,13 @@ export class MemoryPressureTracker {
     return this.#hasFollower(partition, AT_DISK_RESERVE, except);
   }
 
-  /** Returns the room that another member has reported, if its disk is short. */
+  /** Returns the room that another member has reported, if it is too small for queues' results. */
   findDiskRoomBytes(nodeId: NodeId): number | undefined {
     if (this.#needOf(nodeId) === MemoryPressure.None) return undefined;
     return this.#reported.get(nodeId)!.roomBytes;
   }
 
-  /** Sets the room of this node's disk while it is short. The start and the end are sent at once. */
+  /** Sets this node's room on disk while it lacks some. The start and the end are sent at once. */
   tellDiskRoom(roomBytes: number | undefined): void {
     this.#roomBytes = roomBytes;
     this.tick();
@@ -193,15 +193,13 @@ export class MemoryPressureTracker {
 
   #listeners(lacksDisk: boolean): Set<NodeId> {
     const { hosting, leaders, topology } = this.#deps;
+    // Other followers must know that a group needs them, and any node may run a queue's requests.
+    if (lacksDisk) return new Set(topology.map.members.map(({ nodeId }) => nodeId));
     const meta = topology.map.partitions[META_PARTITION]?.replicas ?? [];
     const listeners = new Set(meta.map(({ nodeId }) => nodeId));
     for (const [partition] of hosting.stores()) {
       const leader = leaders.leaderOf(partition);
       if (leader !== undefined) listeners.add(leader);
-      // Another follower that lacks disk space must know that the group cannot do without it.
-      const entry = lacksDisk ? topology.map.partitions[partition] : undefined;
-      if (entry === undefined) continue;
-      for (const ref of [...entry.replicas, ...entry.move?.adding ?? []]) listeners.add(ref.nodeId);
     }
     return listeners;
   }

@@ -41,8 +41,8 @@ import type { Failure } from "../../api/api_types.ts";
 const MAP_FETCH_INTERVAL_MS = 1000;
 const JOIN_INTERVAL_MS = 300;
 /**
- * Number of consecutive checks without a reachable leader after which the local meta replica is
- * considered isolated.
+ * Number of consecutive checks without a reachable leader, or with an outdated map, after which
+ * the local meta replica is considered isolated.
  */
 const ISOLATED_CHECKS = 3;
 /**
@@ -291,22 +291,31 @@ export class Membership {
   /**
    * Polls other nodes for the cluster map while this node has no meta replica or its meta replica
    * is isolated. A replica is isolated if all voters were replaced while it was down, so that it
-   * lacks the leader's address, or if this node was removed and no member contacts it. It
-   * starts from the map that the node has stored, if any.
+   * lacks the leader's address, if this node was removed and no member contacts it, or if the
+   * leader's disk hangs and cannot supply the missing entries. It starts from the map that the node
+   * has stored, if any.
    */
   async followMap(seeds: readonly Address[]): Promise<void> {
     const { storedMap } = this.#deps.metadata;
     if (storedMap !== undefined) this.#deps.topology.offer(storedMap);
-    let leaderless = 0;
+    let isolatedChecks = 0;
     for (let i = 0; !this.#deps.stopping.aborted; i++) {
       this.#storeMap();
-      leaderless = hearsMetaLeader(this.#deps) ? 0 : leaderless + 1;
-      const follows = this.#followsMap() && leaderless < ISOLATED_CHECKS;
+      const isInTouch = hearsMetaLeader(this.#deps) && !this.#hasOutdatedMap();
+      isolatedChecks = isInTouch ? 0 : isolatedChecks + 1;
+      const follows = this.#followsMap() && isolatedChecks < ISOLATED_CHECKS;
       if (!follows && this.#deps.metadata.record.clusterId !== "") {
         await Promise.all(pickContacts(this.#deps, seeds, i).map((peer) => this.#fetchMap(peer)));
       }
       await sleep(this.#deps.clock, MAP_FETCH_INTERVAL_MS);
     }
+  }
+
+  /** Returns whether gossip shows a member with a newer map. */
+  #hasOutdatedMap(): boolean {
+    const { liveness, topology } = this.#deps;
+    return topology.isKnown && topology.map.members
+      .some(({ nodeId }) => (liveness.gossipState(nodeId)?.epoch ?? 0) > topology.epoch);
   }
 
   /**

@@ -309,3 +309,31 @@ Deno.test("a former meta leader whose own network keeps failing blames no other 
     assertEquals([status, events.has("member.failed")], [200, false]);
   });
 });
+
+Deno.test("a node gets the newest map although the meta leader cannot send it", async () => {
+  await withIdleCluster({ nodes: 5, partitions: 1, logWindowBytes: 1 }, async (cluster) => {
+    const nodeOf = ({ process }) => process.running.node;
+    const leader = cluster.nodes.find((one) => nodeOf(one).hosting.meta()?.replica.isLeader);
+    const [late, ...others] = cluster.nodes.filter((one) =>
+      one !== leader && nodeOf(one).hosting.meta()
+    );
+    await cluster.run(2000);
+    late.crash();
+    // The missing entries outgrow the map, so the leader would have to write a snapshot.
+    for (let i = 0; i < 30; i++) {
+      await cluster.post(leader, "/cluster/replicas", { copies: 4 - i % 2, force: true });
+      await cluster.run(100);
+    }
+    await cluster.run(3000);
+    // The node asks one of these voters at its start, and nobody can take over without them.
+    for (const node of others.slice(0, 2)) node.crash();
+    leader.breakDisk("hung");
+    const { epoch } = nodeOf(leader).topology;
+    late.start();
+    await cluster.until(
+      "it has the map",
+      15_000,
+      () => late.process.running?.node.topology.epoch >= epoch,
+    );
+  });
+});

@@ -128,6 +128,10 @@ export class MachineFaults {
         one.start();
       }
       node.start();
+      // A member that never finishes loading cannot announce its new address, and never counts as
+      // dead. It would keep the old address from the machine that now has it.
+      const loop = reuses && owner !== undefined ? this.#loops.get(owner) : undefined;
+      if (loop !== undefined) this.#endLoop(owner!, loop);
     });
   }
 

@@ -2,6 +2,8 @@
 
 export * from "./types.ts";
 export * from "./disk_state.ts";
-export type { ReplicaSpace, SpaceLedger } from "./space_ledger.ts";
+export type { ReplicaSpace } from "./space_count.ts";
+export type { SpaceLedger } from "./space_ledger.ts";
+export { fitsCatchUp, fitsCompactions, fitsEviction, holdsBacklog } from "./space_rules.ts";
 export { SLOW_SYNC_MS } from "./slow_disk_detector.ts";
 export { Wal, type WalOptions } from "./wal.ts";

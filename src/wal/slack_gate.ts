@@ -6,15 +6,16 @@
 //    slow down, instead of reaching the floor early and waiting for the whole snapshot.
 
 import type { Clock } from "../platform/ports.ts";
-import type { DiskState } from "./disk_state.ts";
+import type { DiskState, DiskThresholds } from "./disk_state.ts";
 
 /** The figures of the ledger that the gate reads. `space_ledger.ts` describes them. */
 interface SpaceLedger {
+  readonly thresholds: DiskThresholds;
   readonly state: DiskState;
   readonly floorBytes: number;
   readonly slackBytes: number;
   readonly spentBytes: number;
-  readonly grantableBytes: number;
+  readonly freeBytes: number;
   readonly isCleaningDue: boolean;
 }
 
@@ -47,14 +48,21 @@ interface Grant {
 
 export class SlackGate {
   readonly #ledger: SpaceLedger;
+  readonly #log: { readonly sizeBytes: number };
   readonly #snapshots: SnapshotProgress;
   readonly #clock: Pick<Clock, "monotonicMs">;
   #grant: Grant | undefined;
   /** The last sign of progress since the floor was reached. */
   #progress: { readonly finishCount: number; readonly atMs: number } | undefined;
 
-  constructor(ledger: SpaceLedger, snapshots: SnapshotProgress, clock: Pick<Clock, "monotonicMs">) {
+  constructor(
+    ledger: SpaceLedger,
+    log: { readonly sizeBytes: number },
+    snapshots: SnapshotProgress,
+    clock: Pick<Clock, "monotonicMs">,
+  ) {
     this.#ledger = ledger;
+    this.#log = log;
     this.#snapshots = snapshots;
     this.#clock = clock;
   }
@@ -89,12 +97,25 @@ export class SlackGate {
     return ledger.floorBytes - ledger.slackBytes > leewayBytes && !this.isStuck;
   }
 
+  /**
+   * Returns the slack that may be used during the snapshots in progress. These entries are still
+   * live during the next snapshot, so they get half of the WAL's space. Deletes always get a little.
+   */
+  #measureGrantBytes(): number {
+    const { floorBytes, freeBytes, slackBytes, thresholds } = this.#ledger;
+    // If cleaning cannot fit anyway, only the snapshots in progress keep their space.
+    const keptBytes = slackBytes >= 0 ? slackBytes : freeBytes - this.#snapshots.neededBytes;
+    const leftBytes = keptBytes - floorBytes;
+    const halfBytes = (this.#log.sizeBytes + leftBytes) / 2;
+    return Math.max(thresholds.findMarginBytes(0), Math.min(leftBytes, halfBytes));
+  }
+
   #exceedsGrant(leewayBytes: number): boolean {
     const { beginCount, neededBytes } = this.#snapshots;
     if (neededBytes === 0) return false;
     const { spentBytes } = this.#ledger;
     if (this.#grant?.beginCount !== beginCount) {
-      this.#grant = { sizeBytes: this.#ledger.grantableBytes, beginCount, neededBytes, spentBytes };
+      this.#grant = { sizeBytes: this.#measureGrantBytes(), beginCount, neededBytes, spentBytes };
     }
     const grant = this.#grant;
     const releasedShare = 1 - (1 - BURST_SHARE) * neededBytes / grant.neededBytes;

@@ -52,7 +52,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     breaks: "eviction leaves the disk space that deletes need",
     recipe: limitsTest("expiry"),
     file: "src/node/hosting/tiering/disk_reserve.ts",
-    target: "    return this.#deps.space.fitsEviction;\n",
+    target: "    return fitsEviction(this.#deps.space);\n",
     replacement: "    return true;\n",
   },
   {

@@ -5,7 +5,13 @@
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { DRAINING_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { type Command, decodeEnvelope, isFlush, mayGrow, type Store } from "../../store/mod.ts";
-import { admitsWrite, type DiskState, type Wal, type WriteKind } from "../../wal/mod.ts";
+import {
+  admitsWrite,
+  type DiskState,
+  fitsEviction,
+  type Wal,
+  type WriteKind,
+} from "../../wal/mod.ts";
 import type { Failure } from "../api/api_types.ts";
 import { DISK_FULL, failure } from "../api/errors.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
@@ -39,7 +45,7 @@ function classify(
   command: Command,
   sizeBytes: number,
   store: Store | undefined,
-  fitsEviction: boolean,
+  mayEvict: boolean,
   stage: ResultStage,
 ): WriteKind {
   if (isFlush(command)) return "flushes";
@@ -47,7 +53,7 @@ function classify(
     // A queue moves its due messages. Their copies enlarge the checkpoint until they are evicted.
     const onlyMoves = command.kind === "txn" &&
       [...command.then, ...command.else].every(({ kind }) => kind === "move");
-    return onlyMoves && fitsEviction ? "replaces" : "grows";
+    return onlyMoves && mayEvict ? "replaces" : "grows";
   }
   if (!mayGrow(command)) return "deletes";
   const effect = store === undefined ? "grows" : classifyWrite(command, store, stage);
@@ -70,12 +76,12 @@ export function checkDiskAdmission(
   if (own === "ok" && needed === "ok") return undefined;
   const { command } = decodeEnvelope(envelope);
   const store = hosting.data(partition)?.data.store;
-  const fitsEviction = wal.space.fitsEviction && shortage.findNeededState(partition) === "ok";
+  const mayEvict = fitsEviction(wal.space) && shortage.findNeededState(partition) === "ok";
   const kind = classify(
     command,
     envelope.length,
     store,
-    fitsEviction,
+    mayEvict,
     queueGrowth.findStage(partition),
   );
   if (own === "exhausted") return admitsWrite(own, kind) && wal.fitsFlush ? undefined : DISK_FULL;

@@ -14,7 +14,7 @@
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import { reportsDamage } from "../../base/replica_trouble.ts";
-import { hasReached, type Wal } from "../../wal/mod.ts";
+import { fitsCatchUp, fitsCompactions, hasReached, type Wal } from "../../wal/mod.ts";
 import { estimateSnapshotBytes } from "../hosting/hosted_replica.ts";
 import type { MemoryGuard } from "../pressure/memory_guard.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
@@ -129,7 +129,7 @@ export class ReplicationPause {
       // The debt's space is given up only to a catch-up that can finish.
       const leftBytes = space.spareBytes - Math.max(0, missingBytes);
       if (space.thresholds.classify(leftBytes) === "critical") return false;
-    } else if (space.fitsCatchUp(missingBytes)) return true;
+    } else if (fitsCatchUp(space, missingBytes)) return true;
     return replacesInPlace(entry.move, nodeId) || !memberDisks.hasRoomierMajority(entry);
   }
 
@@ -209,7 +209,7 @@ export class ReplicationPause {
     }
     // Compaction frees space after any deletion, and a tiered partition may be far larger than the
     // free space. Catching up from the log must leave the space that compaction needs.
-    const canCompact = space.isTiered && space.fitsCompactions(1);
+    const canCompact = space.isTiered && fitsCompactions(space, 1);
     const partition = canCompact || !this.#isShort ? this.#findMostShrunk() : undefined;
     return partition === undefined ? undefined : { partition, reservedBytes: 0 };
   }

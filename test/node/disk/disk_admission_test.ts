@@ -26,9 +26,13 @@ function check(
     copiesColdValue: ({ kind }) => isCold && ["delete", "txn"].includes(kind),
   };
   const deps = {
-    wal: { space: { state: own, fitsEviction }, fitsFlush },
+    wal: {
+      space: { state: own, roomState: own, slackBytes: Number(fitsEviction), floorBytes: 1 },
+      fitsFlush,
+    },
     hosting: { data: () => ({ data: { store } }) },
     pressure: { hasFollowerAtReserve: () => isAtReserve },
+    queueGrowth: { findStage: () => "results" },
     shortage: { findNeededState: () => needed },
   };
   return Object.entries(commands).map(([name, command]) => (

@@ -30,7 +30,14 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
     isDeleted: (partition, replicaId) => deleted.includes(`${partition}/${replicaId}`),
     retainFor: (measure) => wal.measureRetained = measure,
     trackStarvation() {},
-    space: { trackValues() {}, holdsEntries() {}, trackReplicas() {}, measure() {}, announce() {} },
+    space: {
+      owedBytes: 0,
+      trackValues() {},
+      holdsEntries() {},
+      trackReplicas() {},
+      measure() {},
+      announce() {},
+    },
     hold() {},
     ...calls.spies("clearLostGroups"),
   };

@@ -3,7 +3,7 @@
 
 import type { Log } from "../../../platform/ports.ts";
 import type { ValueStats } from "../../../values/mod.ts";
-import type { SpaceLedger } from "../../../wal/mod.ts";
+import { fitsCompactions, fitsEviction, type SpaceLedger } from "../../../wal/mod.ts";
 
 interface DiskReserveDeps {
   readonly log: Log;
@@ -34,7 +34,7 @@ export class DiskReserve {
 
   /** Returns whether eviction may take another step. */
   admitsEviction(): boolean {
-    return this.#deps.space.fitsEviction;
+    return fitsEviction(this.#deps.space);
   }
 
   /** Records that eviction has appended about `sizeBytes`. */
@@ -48,7 +48,7 @@ export class DiskReserve {
     const { space, stats } = this.#deps;
     space.measure();
     // An emptied file keeps the space of its compaction until the next checkpoint.
-    return space.fitsCompactions(running + 1 + Number(stats().checkpointBytes > 0));
+    return fitsCompactions(space, running + 1 + Number(stats().checkpointBytes > 0));
   }
 
   /** Reports a change of `isReached`. Call once per tick. */

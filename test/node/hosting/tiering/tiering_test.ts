@@ -12,7 +12,7 @@ function createTiering(config = { budgetBytes: 1e9 }) {
   const [clock, calls] = [new VirtualClock(), new CallLog()];
   const disk = Object.assign(new SimDisk().mount(), { freeBytes: () => 1e12 });
   const platform = { clock, log: createLog().log };
-  const space = { trackValues() {}, fitsEviction: true };
+  const space = { trackValues() {}, state: "ok", roomState: "ok", slackBytes: 1, floorBytes: 0 };
   const tiering = new Tiering(platform, config ?? undefined, { space, disk }, {});
   const tier = tiering.open(1, 1, NEWEST_LEVEL, NEWEST_LEVEL);
   Object.defineProperty(tier.machine.store, "evictableBytes", { value: 7 });
@@ -26,7 +26,7 @@ Deno.test("only running tiers are evictable, and none while the disk is full or 
   const { space, tiering } = createTiering();
   Object.defineProperty(tiering.open(2, 1, 1, 1).machine.store, "evictableBytes", { value: 100 });
   assertEquals(tiering.measureEvictable(), 7);
-  space.fitsEviction = false;
+  space.roomState = "short";
   assertEquals(tiering.measureEvictable(), 0);
   const stalled = createTiering().tiering;
   Object.defineProperty(stalled.valueStore, "isWriteStalled", { value: true });

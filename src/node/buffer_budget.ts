@@ -32,17 +32,17 @@ const USE_SHARE_MIN = 1 / 2;
 const CHURN_SHARE = 1 / 7;
 
 /** Memory for one response, or for the replies of one connection. Only the budget changes it. */
-export class Reservation {
+export class Allotment {
   sizeBytes = 0;
 
-  /** The reservations of one `client` take at most half of the budget. */
+  /** The allotments of one `client` take at most half of the budget. */
   constructor(readonly client?: string) {}
 }
 
 interface Waiter {
   readonly sizeBytes: number;
   /** The name of its queue. */
-  readonly lane: string;
+  readonly queueName: string;
   onGranted(): void;
 }
 
@@ -56,11 +56,11 @@ export class BufferBudget {
   /** What each use holds, without the overdraft. */
   readonly #heldBytes: Record<BudgetUse, number> = { uploads: 0, responses: 0, pushes: 0 };
   readonly #bytesByClient = new Map<string, number>();
-  #overdraft: Reservation | undefined;
-  /** The reservations that wait to grow, oldest first. */
-  readonly #waiting = new Map<Reservation, Waiter>();
+  #overdraft: Allotment | undefined;
+  /** The allotments that wait to grow, oldest first. */
+  readonly #waiting = new Map<Allotment, Waiter>();
   /** The same, in one queue for each client and order of magnitude. */
-  readonly #lanes = new Map<string, Set<Reservation>>();
+  readonly #queues = new Map<string, Set<Allotment>>();
   /** A lower bound of the sizes that they wait for. */
   #wantedBytesMin = Infinity;
   #churnBytes = 0;
@@ -153,70 +153,70 @@ export class BufferBudget {
     this.#announce(stepBytes);
   }
 
-  /** Resizes a reservation if there is room, and returns whether there is. */
-  tryResize(reservation: Reservation, sizeBytes: number): boolean {
-    const mayResize = this.#mayResize(reservation, sizeBytes);
-    if (mayResize) this.resize(reservation, sizeBytes);
+  /** Resizes an allotment if there is room, and returns whether there is. */
+  tryResize(allotment: Allotment, sizeBytes: number): boolean {
+    const mayResize = this.#mayResize(allotment, sizeBytes);
+    if (mayResize) this.resize(allotment, sizeBytes);
     return mayResize;
   }
 
-  /** Resizes a reservation to memory that is already in use, whether or not there is room. */
-  resize(reservation: Reservation, sizeBytes: number): void {
-    const beforeBytes = reservation.sizeBytes;
+  /** Resizes an allotment to memory that is already in use, whether or not there is room. */
+  resize(allotment: Allotment, sizeBytes: number): void {
+    const beforeBytes = allotment.sizeBytes;
     if (sizeBytes === beforeBytes) return;
-    this.#assign(reservation, sizeBytes);
+    this.#assign(allotment, sizeBytes);
     if (sizeBytes < beforeBytes) this.#grantWaiting();
   }
 
-  /** Grows a reservation when its turn comes, after `tryResize` has failed. */
-  wait(reservation: Reservation, sizeBytes: number, onGranted: () => void): void {
-    this.#endWait(reservation);
-    const lane = `${Math.clz32(sizeBytes)} ${reservation.client}`;
+  /** Grows an allotment when its turn comes, after `tryResize` has failed. */
+  wait(allotment: Allotment, sizeBytes: number, onGranted: () => void): void {
+    this.#endWait(allotment);
+    const queueName = `${Math.clz32(sizeBytes)} ${allotment.client}`;
     // Reach: RESPONSES_SIZE_BYTES_MAX
-    this.#waiting.set(reservation, { sizeBytes, lane, onGranted });
-    this.#lanes.set(lane, (this.#lanes.get(lane) ?? new Set()).add(reservation));
+    this.#waiting.set(allotment, { sizeBytes, queueName, onGranted });
+    this.#queues.set(queueName, (this.#queues.get(queueName) ?? new Set()).add(allotment));
     this.#wantedBytesMin = Math.min(this.#wantedBytesMin, sizeBytes);
   }
 
-  /** Frees a reservation, and cancels its wait. */
-  release(reservation: Reservation): void {
-    this.#endWait(reservation);
-    this.resize(reservation, 0);
+  /** Frees an allotment, and cancels its wait. */
+  release(allotment: Allotment): void {
+    this.#endWait(allotment);
+    this.resize(allotment, 0);
   }
 
-  #endWait(reservation: Reservation): void {
-    const waiter = this.#waiting.get(reservation);
+  #endWait(allotment: Allotment): void {
+    const waiter = this.#waiting.get(allotment);
     if (waiter === undefined) return;
-    this.#waiting.delete(reservation);
-    const lane = this.#lanes.get(waiter.lane)!;
-    lane.delete(reservation);
-    if (lane.size === 0) this.#lanes.delete(waiter.lane);
+    this.#waiting.delete(allotment);
+    const queue = this.#queues.get(waiter.queueName)!;
+    queue.delete(allotment);
+    if (queue.size === 0) this.#queues.delete(waiter.queueName);
   }
 
-  #mayResize(reservation: Reservation, sizeBytes: number): boolean {
-    return sizeBytes <= reservation.sizeBytes || this.#overdraft === undefined ||
-      this.#overdraft === reservation || this.#fits(reservation, sizeBytes);
+  #mayResize(allotment: Allotment, sizeBytes: number): boolean {
+    return sizeBytes <= allotment.sizeBytes || this.#overdraft === undefined ||
+      this.#overdraft === allotment || this.#fits(allotment, sizeBytes);
   }
 
-  /** Returns whether as much would stay free as the reservation's client then holds. */
-  #fits(reservation: Reservation, sizeBytes: number): boolean {
-    const { client } = reservation;
-    const countedBytes = reservation === this.#overdraft ? 0 : reservation.sizeBytes;
+  /** Returns whether as much would stay free as the allotment's client then holds. */
+  #fits(allotment: Allotment, sizeBytes: number): boolean {
+    const { client } = allotment;
+    const countedBytes = allotment === this.#overdraft ? 0 : allotment.sizeBytes;
     const ownBytes = client === undefined ? countedBytes : this.#bytesByClient.get(client) ?? 0;
     return ownBytes + 2 * (sizeBytes - countedBytes) <= this.measureFreeBytes("responses");
   }
 
-  /** Sets the size of a reservation, which becomes or stays the overdraft if that does not fit. */
-  #assign(reservation: Reservation, sizeBytes: number): void {
-    const wasOverdraft = this.#overdraft === reservation;
+  /** Sets the size of an allotment, which becomes or stays the overdraft if that does not fit. */
+  #assign(allotment: Allotment, sizeBytes: number): void {
+    const wasOverdraft = this.#overdraft === allotment;
     const mayOverdraw = wasOverdraft ||
-      this.#overdraft === undefined && sizeBytes > reservation.sizeBytes;
-    const isOverdraft = mayOverdraw && sizeBytes > 0 && !this.#fits(reservation, sizeBytes);
-    if (mayOverdraw) this.#overdraft = isOverdraft ? reservation : undefined;
-    const changeBytes = (isOverdraft ? 0 : sizeBytes) - (wasOverdraft ? 0 : reservation.sizeBytes);
-    reservation.sizeBytes = sizeBytes;
+      this.#overdraft === undefined && sizeBytes > allotment.sizeBytes;
+    const isOverdraft = mayOverdraw && sizeBytes > 0 && !this.#fits(allotment, sizeBytes);
+    if (mayOverdraw) this.#overdraft = isOverdraft ? allotment : undefined;
+    const changeBytes = (isOverdraft ? 0 : sizeBytes) - (wasOverdraft ? 0 : allotment.sizeBytes);
+    allotment.sizeBytes = sizeBytes;
     this.#heldBytes.responses += changeBytes;
-    const { client } = reservation;
+    const { client } = allotment;
     if (client === undefined) return;
     const ownBytes = (this.#bytesByClient.get(client) ?? 0) + changeBytes;
     if (ownBytes === 0) this.#bytesByClient.delete(client);
@@ -229,21 +229,21 @@ export class BufferBudget {
     if (this.#waiting.size === 0) return;
     this.#grantInOrder(this.#waiting.keys());
     let wantedBytesMin = Infinity;
-    for (const lane of this.#lanes.values()) {
+    for (const queue of this.#queues.values()) {
       if (this.measureFreeBytes("responses") < 2 * this.#wantedBytesMin) return;
-      wantedBytesMin = Math.min(wantedBytesMin, this.#grantInOrder(lane));
+      wantedBytesMin = Math.min(wantedBytesMin, this.#grantInOrder(queue));
     }
     // A queue holds sizes down to half of its first.
     this.#wantedBytesMin = wantedBytesMin / 2;
   }
 
-  /** Grants waiting reservations up to the first that does not fit, and returns what that wants. */
-  #grantInOrder(reservations: Iterable<Reservation>): number {
-    for (const reservation of reservations) {
-      const { sizeBytes, onGranted } = this.#waiting.get(reservation)!;
-      if (!this.#mayResize(reservation, sizeBytes)) return sizeBytes;
-      this.#endWait(reservation);
-      this.#assign(reservation, Math.max(sizeBytes, reservation.sizeBytes));
+  /** Grants waiting allotments up to the first that does not fit, and returns what that wants. */
+  #grantInOrder(allotments: Iterable<Allotment>): number {
+    for (const allotment of allotments) {
+      const { sizeBytes, onGranted } = this.#waiting.get(allotment)!;
+      if (!this.#mayResize(allotment, sizeBytes)) return sizeBytes;
+      this.#endWait(allotment);
+      this.#assign(allotment, Math.max(sizeBytes, allotment.sizeBytes));
       // The response that has made room is garbage now, even if nothing of it was sent.
       this.countChurn(sizeBytes);
       onGranted();

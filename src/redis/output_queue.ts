@@ -137,7 +137,7 @@ export class OutputQueue {
     this.#lent = undefined;
   }
 
-  /** Returns the size of the next copy. Replies have a reservation, but a crowd's messages do not. */
+  /** Returns the size of the next copy. Replies have an allotment, unlike a crowd's messages. */
   #measurePiece(): number {
     if (this.length <= REDIS_REPLY_SHORT_PIECE_SIZE_BYTES) return this.length;
     const sizeBytesMax = Math.max(

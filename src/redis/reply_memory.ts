@@ -1,11 +1,11 @@
 // The share of one Redis connection's replies in the node's budget (`node/buffer_budget.ts`).
 //
 // The size of a reply is known only once its values have been found. A command whose reply does not
-// fit drops them, has no effect, and runs again when the memory has been reserved. A reservation
+// fit drops them, has no effect, and runs again when the memory has been reserved. An allotment
 // lasts until the output has been written, because a reply retains its values until its last piece.
 
 import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
-import { type BufferBudget, Reservation } from "../node/buffer_budget.ts";
+import { Allotment, type BufferBudget } from "../node/buffer_budget.ts";
 
 /** The connection whose replies are counted. */
 interface ReplyOwner {
@@ -16,7 +16,7 @@ interface ReplyOwner {
 export class ReplyMemory {
   readonly budget: BufferBudget;
   readonly #owner: ReplyOwner;
-  readonly #reservation = new Reservation();
+  readonly #allotment = new Allotment();
   /** Memory of the replies that have been built since the output was last empty. */
   #reservedBytes = 0;
   /** The most that the output has held since then. */
@@ -33,13 +33,13 @@ export class ReplyMemory {
 
   /** The memory that counts in the budget. */
   get sizeBytes(): number {
-    return this.#reservation.sizeBytes;
+    return this.#allotment.sizeBytes;
   }
 
   /** Reserves `sizeBytes` more if there is room, and returns whether there is. */
   tryReserve(sizeBytes: number): boolean {
     const reservedBytes = Math.max(0, this.#reservedBytes + sizeBytes);
-    if (!this.budget.tryResize(this.#reservation, this.#measure(reservedBytes))) return false;
+    if (!this.budget.tryResize(this.#allotment, this.#measure(reservedBytes))) return false;
     this.#reservedBytes = reservedBytes;
     return true;
   }
@@ -56,27 +56,27 @@ export class ReplyMemory {
     while (!this.tryReserve(sizeBytes)) {
       await new Promise<void>((resolve) => {
         const wantedBytes = this.#measure(this.#reservedBytes + sizeBytes);
-        this.budget.wait(this.#reservation, wantedBytes, this.#endWait = resolve);
+        this.budget.wait(this.#allotment, wantedBytes, this.#endWait = resolve);
       });
     }
   }
 
-  /** Counts the output, some of which may have been queued without a reservation. */
+  /** Counts the output, some of which may have been queued without an allotment. */
   countUnsent(sizeBytes: number): void {
     this.#unsentBytes = Math.max(this.#unsentBytes, sizeBytes);
-    this.budget.resize(this.#reservation, this.#measure(this.#reservedBytes));
+    this.budget.resize(this.#allotment, this.#measure(this.#reservedBytes));
   }
 
   /** Frees the memory, once the output is empty. */
   settle(): void {
     this.#reservedBytes = this.#unsentBytes = 0;
-    this.budget.resize(this.#reservation, 0);
+    this.budget.resize(this.#allotment, 0);
   }
 
   /** Frees the memory permanently. Further replies are dropped, so they need none. */
   close(): void {
     this.#isClosed = true;
-    this.budget.release(this.#reservation);
+    this.budget.release(this.#allotment);
     this.#endWait?.();
   }
 

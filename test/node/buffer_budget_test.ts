@@ -1,15 +1,15 @@
 // Tests the budget for the memory that clients hold.
 
 import { assert, assertEquals } from "@std/assert";
-import { BufferBudget, Reservation } from "../../src/node/buffer_budget.ts";
+import { Allotment, BufferBudget } from "../../src/node/buffer_budget.ts";
 
 const MiB = 1024 * 1024;
 
-/** Returns a reservation that has its size once it is granted. */
+/** Returns an allotment that has its size once it is granted. */
 function ask(budget, sizeBytes, client?: string) {
-  const reservation = new Reservation(client);
-  if (!budget.tryResize(reservation, sizeBytes)) budget.wait(reservation, sizeBytes, () => {});
-  return reservation;
+  const allotment = new Allotment(client);
+  if (!budget.tryResize(allotment, sizeBytes)) budget.wait(allotment, sizeBytes, () => {});
+  return allotment;
 }
 
 const askMany = (count, ...request) => Array.from({ length: count }, () => ask(...request));
@@ -36,7 +36,7 @@ Deno.test("a response beyond the budget gets its turn among endless smaller ones
     crowd.push(ask(budget, 100));
   }
   assertEquals([large.sizeBytes, crowd[0].sizeBytes], [5000, 100]);
-  for (const reservation of [large, ...crowd]) budget.release(reservation);
+  for (const allotment of [large, ...crowd]) budget.release(allotment);
   assertEquals([budget.measureBytes("responses"), budget.waitingCount], [0, 0]);
 });
 

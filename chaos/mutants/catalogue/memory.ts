@@ -159,8 +159,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     breaks: "the unsent replies fit the memory limit",
     file: "src/redis/reply_memory.ts",
     target:
-      "if (!this.budget.tryResize(this.#reservation, this.#measure(reservedBytes))) return false;",
-    replacement: "this.budget.resize(this.#reservation, this.#measure(reservedBytes));",
+      "if (!this.budget.tryResize(this.#allotment, this.#measure(reservedBytes))) return false;",
+    replacement: "this.budget.resize(this.#allotment, this.#measure(reservedBytes));",
     recipe: byScenario("pause"),
   },
   {

@@ -60,7 +60,7 @@ Deno.test("a queued response starts when memory is freed", async () => {
   assertEquals(responseBudget.sizeBytes, MAX);
 });
 
-largeTest("a reservation fails on timeout, on disconnect, and when the queue is full", async () => {
+largeTest("an allotment fails on timeout, on disconnect, and when the queue is full", async () => {
   const { scheduler, responseBudget, begin } = rig();
   const a = client("a");
   begin(a, 500);
@@ -173,7 +173,7 @@ Deno.test("a request that has stopped waiting gets no memory, and leaves no time
   assertEquals(await waiting, undefined);
 });
 
-Deno.test("a reservation can shrink, grow beyond the budget, and not change after its end", () => {
+Deno.test("an allotment can shrink, grow beyond the budget, and not change after its end", () => {
   const { responseBudget } = rig();
   const response = responseBudget.open(client("a"));
   const steps = [["hold", 5000], ["shrink", 6000], ["shrink", 40], ["end"], ["hold", 70]];

@@ -27,8 +27,9 @@ const SCENES = {
     { disksMiB: [2, 2, 3], isShared: true, drains: true },
   ],
   "workers' results do not take the space that cleaning needs": [
-    { disksMiB: [4], storesResults: true, drains: true },
-    { disksMiB: [4, 4, 9], storesResults: true, drains: true },
+    { disksMiB: [4], resultBytes: 32_768, drains: true },
+    { disksMiB: [4, 4, 9], resultBytes: 32_768, drains: true },
+    { disksMiB: [4], resultBytes: 3000, valueBytes: 4096 },
   ],
   "a flood does not take the space that cleaning needs": [
     { disksMiB: [7] },
@@ -80,7 +81,12 @@ Deno.test("full disks can be rescued", async (t) => {
     }
     for (const [name, seed] of Object.entries(SEEDS)) {
       const schedule = drawSchedule(seed);
-      Object.assign(schedule.options.filling, { commitMs: 0, isShared: false, foreignPerByte: 0 });
+      Object.assign(schedule.options.filling, {
+        commitMs: 0,
+        isShared: false,
+        foreignPerByte: 0,
+        resultBytes: 0,
+      });
       await play(`${name}: seed ${seed}`, schedule);
     }
   } finally {

@@ -67,7 +67,7 @@ class Play {
     if (this.#filling.isShared) this.#shareDisks();
     await this.#await("all nodes are ready", () => this.#areReady());
     await this.#grow();
-    if (this.#filling.storesResults) await this.#storeResults();
+    if (this.#filling.resultBytes) await this.#storeResults(this.#filling.resultBytes);
     if (this.#filling.drains) await this.#drain();
     if (this.#filling.addsSmallDisk) await this.#addSmallDisk();
     if (isHogged) await this.#takeEveryByte();
@@ -168,17 +168,20 @@ class Play {
     }
   }
 
-  /** Moves values to other keys of their partitions, and triples them. */
-  async #storeResults(): Promise<void> {
-    const value = "r".repeat(3 * this.#filling.valueBytes);
+  /** Moves values to other keys of their partitions, and adds a result to each. */
+  async #storeResults(resultBytes: number): Promise<void> {
+    const value = "r".repeat(this.#filling.valueBytes + resultBytes);
     const headers = { "content-type": "application/json" };
-    for (let status = 200; status === 200 && this.#kept.length > 0;) {
+    for (let status = 200, left = this.#kept.length; status === 200 && left > 0; left--) {
       const key = this.#kept.shift()!;
-      const result = `data/${this.#keyCount++ % PARTS}/{${key}}`;
+      const result = `data/${1 + left % (PARTS - 1)}/{${key}}`;
       const then = [{ op: "delete", key }, { op: "put", key: result, value }];
       const body = JSON.stringify({ then });
       [status] = await this.#send([["/txn", { method: "POST", headers, body }]]);
-      if (status !== 200 && status !== 503) throw new Violation("workers go on", `got ${status}`);
+      if (status === 200 || status === 503) this.#kept.push(status === 200 ? result : key);
+      else if (status !== 504 && status !== 0) {
+        throw new Violation("workers go on", `got ${status}`);
+      }
       await this.#fleet.scheduler.runFor(WRITE_PAUSE_MS);
     }
   }

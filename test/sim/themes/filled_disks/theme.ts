@@ -28,8 +28,8 @@ export interface FillingOptions {
   readonly isTiered?: boolean;
   /** Whether clients shorten some values while the cluster is full, as consumers do. */
   readonly drains?: boolean;
-  /** Whether workers then replace values with larger results, for as long as that is admitted. */
-  readonly storesResults?: boolean;
+  /** Size of the result that workers add to each value, for as long as that is admitted. */
+  readonly resultBytes?: number;
   /** Whether a node joins the full cluster with a disk that is too small for its share. */
   readonly addsSmallDisk?: boolean;
   /** Whether another program takes every free byte of the full disks. */
@@ -99,6 +99,8 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
     isShared: extra.chance(0.3) && nodes > 1 && !movesData && !isHogged,
     foreignPerByte: extra.pick([0, 0, 0, 3]),
   };
-  const options = withFilling(drawn, partitions, { ...filling, ...fileSystems, addsSmallDisk });
+  const resultBytes = random.stream("workers").pick([0, 0, 200, 3000]);
+  const whole = { ...filling, ...fileSystems, addsSmallDisk, resultBytes };
+  const options = withFilling(drawn, partitions, whole);
   return { options, faults: [] };
 }

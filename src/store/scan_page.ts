@@ -29,6 +29,8 @@ export interface PageQuery {
    * `Level.Unattended`.
    */
   readonly sampleAt?: number;
+  /** Whether a `count` query also asks for the keys that expire first (`first_expiring.ts`). */
+  readonly listsExpiring?: boolean;
 }
 
 /** Query that reads no records, and only obtains the applied index of a linearizable read. */
@@ -41,6 +43,8 @@ export const INDEX_ONLY_QUERY: PageQuery = {
   sizeBytesMax: 0,
 };
 
+export type ExpiringKey = Pick<RecordView, "key" | "revision" | "expiresAtMs">;
+
 export interface Page {
   readonly records: readonly RecordView[];
   /** Number of live records found. It is the only result of a `count` query. */
@@ -50,6 +54,8 @@ export interface Page {
    * For a large range it may be an estimate.
    */
   readonly expiringCount?: number;
+  /** The keys that `listsExpiring` has asked for. */
+  readonly firstExpiring?: readonly ExpiringKey[];
   /** Number of records that a `count` query has examined, if that is not `count`. It is not sent. */
   readonly examinedCount?: number;
   /**

@@ -31,6 +31,8 @@ const COUNT = 4;
 const HAS_END = 8;
 const HAS_SNAPSHOT_ID = 16;
 const SAMPLES = 32;
+/** Older versions reject new bits, and read this combination as a plain count. */
+const LISTS_EXPIRING = COUNT | KEYS;
 
 export function encodePageRequest(
   partition: PartitionId,
@@ -52,7 +54,7 @@ function withQuery(writer: BytesWriter, query: PageQuery): Uint8Array<ArrayBuffe
   const { start, end, reverse, want, limit, sizeBytesMax, snapshotId, sampleAt } = query;
   const flags = (reverse ? REVERSE : 0) | (want === "keys" ? KEYS : want === "count" ? COUNT : 0) |
     (end === undefined ? 0 : HAS_END) | (snapshotId === undefined ? 0 : HAS_SNAPSHOT_ID) |
-    (sampleAt === undefined ? 0 : SAMPLES);
+    (sampleAt === undefined ? 0 : SAMPLES) | (query.listsExpiring ? LISTS_EXPIRING : 0);
   writer.u8(flags).u32(limit).u32(sizeBytesMax).u16(start.length).latin1(start);
   writer.u16(end?.length ?? 0).latin1(end ?? "");
   if (snapshotId !== undefined) writer.u16(snapshotId.length).latin1(snapshotId);
@@ -94,6 +96,7 @@ export function readPageRequest(reader: BytesReader): PageQuery {
     sizeBytesMax,
     ...(snapshotId === undefined ? {} : { snapshotId }),
     ...(sampleAt === undefined ? {} : { sampleAt }),
+    ...((flags & LISTS_EXPIRING) === LISTS_EXPIRING ? { listsExpiring: true } : {}),
   };
 }
 

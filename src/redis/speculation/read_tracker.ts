@@ -174,7 +174,7 @@ export class ReadTracker {
   }
 
   /** Records the deadline of a record from the source. Returns whether the record is live. */
-  noteExpiry({ key, expiresAtMs }: RecordView): boolean {
+  noteExpiry({ key, expiresAtMs }: Pick<RecordView, "key" | "expiresAtMs">): boolean {
     if (expiresAtMs === undefined) return true;
     const dueMs = expiresAtMs - (this.source.skewMs?.(key) ?? 0);
     if (dueMs > this.timeMs) this.nextExpiryMs = Math.min(this.nextExpiryMs, dueMs);

@@ -18,13 +18,16 @@ const CLUSTERS = {
 };
 
 function withClients(options, body) {
-  return withSdkCluster({ partitions: 4, redis: true, ...options }, async ({ cluster }) => {
-    const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "clients"));
-    const clients = await Promise.all(
-      times(5, async (i) => new TestClient(await network.dial(`n${i % options.nodes}:90`, 1000))),
-    );
-    await body(clients, cluster);
-  });
+  return withSdkCluster(
+    { partitions: 4, redis: true, ...options },
+    async ({ cluster, connect }) => {
+      const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "clients"));
+      const clients = await Promise.all(
+        times(5, async (i) => new TestClient(await network.dial(`n${i % options.nodes}:90`, 1000))),
+      );
+      await body(clients, cluster, connect);
+    },
+  );
 }
 
 /** Repeats `step` while `work` runs, and returns the number of steps. */
@@ -130,6 +133,48 @@ Deno.test("a count that no instant had is not returned, although every partition
         .then(() => scanPage(partition, query, ...rest));
     };
     assertEquals(await exec(client, ["GET", "absent"], ["DBSIZE"]), [null, 1]);
+  }));
+
+const EXPIRING = {
+  "a TTL": (kv) => kv.set("brief", "1", { ttlMs: 1000 }),
+  "a lease": (kv) =>
+    kv.txn({
+      then: [{ op: "grant", key: "brief", ttl: 1 }, {
+        op: "put",
+        key: "brief",
+        value: "1",
+        lease: "new",
+      }],
+    }),
+};
+
+for (const [name, putBrief] of Object.entries(EXPIRING)) {
+  Deno.test(`a transaction does not count a key that ${name} has ended before its write`, () =>
+    withClients(CLUSTERS["five nodes"], async ([client, other], cluster, connect) => {
+      await client.pipeline(times(50, (i) => ["SET", `k${i}`, 1, "EX", 900]));
+      await putBrief(await connect());
+      // The commit follows a reader that has found neither the key nor the transaction's write.
+      const { api } = cluster.nodes[0].process.running.node;
+      const scanPage = api.scanPage.bind(api);
+      let seen;
+      const read = () =>
+        sleep(2500).then(() => other.pipeline([["GET", "brief"], ["GET", "mark"]]));
+      api.scanPage = async (...args) =>
+        (await Promise.all([scanPage(...args), seen ??= read()]))[0];
+      assertEquals(await exec(client, ["DBSIZE"], ["SET", "mark", 1]), [50, "OK"]);
+      assertEquals(await seen, [null, null]);
+    }));
+}
+
+Deno.test("a transaction that counts and writes finishes while keys keep expiring", () =>
+  withClients(CLUSTERS["three nodes"], async ([client]) => {
+    await client.pipeline(times(1500, (i) => ["SET", `k${i}`, 1, "PX", 1000 + i]));
+    await sleep(1000);
+    for (let i = 0, before = 1501; i < 3; i++) {
+      const [, count] = await exec(client, ["SET", "mark", i], ["DBSIZE"]);
+      assert(count > 1 && count < before, `${count} after ${before}`);
+      before = count;
+    }
   }));
 
 Deno.test("WATCH guards a transaction that counts keys", () =>

@@ -1,17 +1,20 @@
 // Bounds the data that queues' workers add to a low disk (invariant: cleaning-always-fits). Such a
 // disk rejects producers and admits consumers, but a consumer may keep a result for each job.
 //
-// | Stage     | Begins when                                  | Net growth for each removal  |
-// | --------- | -------------------------------------------- | ---------------------------- |
-// | `results` | the disk is low                              | `RESULT_SIZE_BYTES_MAX`      |
-// | `claims`  | it is short, or the results' budget is spent | `BOOKKEEPING_SIZE_BYTES_MAX` |
-// | `none`    | the claims' budget is spent too              | none, as the leader measures |
+// | Stage         | Begins when the disk is | or the data grows by | Net growth for each removal   |
+// | ------------- | ----------------------- | -------------------- | ----------------------------- |
+// | `results`     | low                     |                      | `RESULT_SIZE_BYTES_MAX`       |
+// | `bookkeeping` | short                   | the results' budget  | `BOOKKEEPING_SIZE_BYTES_MAX`  |
+// | `claims`      | critical                | half the claims'     | the same, or 0 if a job stays |
+// | `none`        |                         | the other half       | 0, as the leader measures     |
 //
-// A worker that deletes its finished jobs needs only the second stage, and adds nothing in sum. The
-// last stage stops results that are as small as a claim.
+// The budgets begin anew after a restart or a change of leader. The disk's state does not.
 //
-// Only the Redis frontend sees all partitions of a request, and it may run on any node. A node in
-// the second stage therefore notifies all members (`replication_pause.ts`).
+// A worker that deletes its finished jobs adds nothing in sum, and goes on in the stage `claims`.
+// The last stage is a backstop for results that look like claims (`drain_detector.ts`).
+//
+// Only the Redis frontend sees all partitions of a request, and it may run on any node. A node
+// therefore notifies all members of its stage (`memory_pressure.ts`).
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { hasReached, type Wal } from "../../wal/mod.ts";
@@ -30,7 +33,11 @@ const CLAIMS_SHARE_MIN = 1 / 32;
 interface QueueGrowthDeps extends Pick<NodeDeps, "hosting" | "topology"> {
   readonly wal: Pick<Wal, "space" | "diskLow">;
   readonly memberDisks: Pick<MemberDisks, "shortMembers" | "findNeededState">;
-  readonly memoryUpdates: { findDiskRoomBytes(nodeId: NodeId): number | undefined };
+  readonly memoryUpdates: {
+    admitsOnlyClaims: boolean;
+    readonly hasMemberAdmittingOnlyClaims: boolean;
+    findDiskRoomBytes(nodeId: NodeId): number | undefined;
+  };
 }
 
 interface PartitionSize {
@@ -65,7 +72,8 @@ export class QueueGrowth {
   readonly #results = new GrowthMeter();
   readonly #claims = new GrowthMeter();
   #areResultsSpent = false;
-  #areClaimsSpent = false;
+  /** The stage of the partitions that reject results. */
+  #laterStage: ResultStage = "bookkeeping";
 
   constructor(deps: QueueGrowthDeps) {
     this.#deps = deps;
@@ -78,19 +86,20 @@ export class QueueGrowth {
       diskLow && (this.#areResultsSpent || space.roomBytes <= space.thresholds.shortBytes);
   }
 
-  /** Whether any member has no room for results. That matters only where a disk is low. */
-  get isRoomLackedAnywhere(): boolean {
+  /** The stage that the Redis frontend applies. Its verdict matters only where a disk is low. */
+  get frontendStage(): ResultStage {
     const { memberDisks, memoryUpdates, topology } = this.#deps;
-    return this.lacksRoom || memberDisks.shortMembers.size > 0 ||
+    if (memoryUpdates.hasMemberAdmittingOnlyClaims) return "claims";
+    const isRoomLacked = this.lacksRoom || memberDisks.shortMembers.size > 0 ||
       topology.map.members.some(({ nodeId }) =>
         memoryUpdates.findDiskRoomBytes(nodeId) !== undefined
       );
+    return isRoomLacked ? "bookkeeping" : "results";
   }
 
   /** Returns the stage of a partition that this node leads. */
   findStage(partition: PartitionId): ResultStage {
-    if (!this.#rejectsResults(partition)) return "results";
-    return this.#areClaimsSpent ? "none" : "claims";
+    return this.#rejectsResults(partition) ? this.#laterStage : "results";
   }
 
   #rejectsResults(partition: PartitionId): boolean {
@@ -99,15 +108,17 @@ export class QueueGrowth {
 
   /** Measures the growth. Call once per tick. */
   tick(): void {
-    const { diskLow } = this.#deps.wal;
+    const { diskLow, space } = this.#deps.wal;
     const sizes = this.#listSizes();
     this.#areResultsSpent =
       this.#results.measureBytes(diskLow ? sizes : []) >= this.#findBudgetBytes(RESULTS_SHARE_MIN);
     // A follower also grows by catching up, which must not stop the workers that free space.
     const restricted = sizes.filter(({ partition }) => this.#rejectsResults(partition))
       .map((size) => ({ ...size, countsGrowth: this.#leads(size.partition) }));
-    this.#areClaimsSpent =
-      this.#claims.measureBytes(restricted) >= this.#findBudgetBytes(CLAIMS_SHARE_MIN);
+    const spent = this.#claims.measureBytes(restricted) / this.#findBudgetBytes(CLAIMS_SHARE_MIN);
+    const isTight = spent >= 1 / 2 || space.isDebtLost || hasReached(space.roomState, "critical");
+    this.#laterStage = spent >= 1 ? "none" : isTight ? "claims" : "bookkeeping";
+    this.#deps.memoryUpdates.admitsOnlyClaims = this.#laterStage !== "bookkeeping";
   }
 
   #findBudgetBytes(shareMin: number): number {

@@ -32,6 +32,7 @@ type WriteEffect = typeof EFFECTS[number];
 /** Net growth that a move may cause for each deleted key, by stage (`disk/queue_growth.ts`). */
 const ALLOWED_BYTES = {
   results: RESULT_SIZE_BYTES_MAX,
+  bookkeeping: BOOKKEEPING_SIZE_BYTES_MAX,
   claims: BOOKKEEPING_SIZE_BYTES_MAX,
   none: 0,
 } as const;

@@ -123,7 +123,7 @@ Deno.test("each stage of a low disk admits less growth for a finished job", () =
   const listAdmitted = (stage) =>
     Object.keys(commands).filter((name) => classifyWrite(commands[name], STORE, stage) === "drains")
       .join(" ");
-  assertEquals(["results", "claims", "none"].map(listAdmitted), [
+  assertEquals(["results", "bookkeeping", "none"].map(listAdmitted), [
     "result event markedEvent move markedMove claim renewal",
     "event markedEvent move markedMove claim renewal",
     "move markedMove claim renewal",

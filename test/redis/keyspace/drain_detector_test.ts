@@ -9,11 +9,11 @@ Deno.test("a batch drains if each of its writers removes something", () => {
   const steps: Record<string, Step> = {
     put: (detector) => detector.noteWrite(false),
     delete: (detector) => detector.noteWrite(true),
-    pop: (detector) => detector.noteChange(extent(4), extent(3)),
-    push: (detector) => detector.noteChange(extent(3), extent(4)),
-    replace: (detector) => detector.noteChange(extent(3), extent(3)),
-    ack: (detector) => detector.noteChange(extent(3, 5), extent(3, 5)),
-    addAndTrim: (detector) => detector.noteChange(extent(3, 5), extent(2, 6)),
+    pop: (detector) => detector.noteChange("key", extent(4), extent(3)),
+    push: (detector) => detector.noteChange("key", extent(3), extent(4)),
+    replace: (detector) => detector.noteChange("key", extent(3), extent(3)),
+    ack: (detector) => detector.noteChange("key", extent(3, 5), extent(3, 5)),
+    addAndTrim: (detector) => detector.noteChange("key", extent(3, 5), extent(2, 6)),
     end: (detector) => detector.endRequest(),
   };
   const isDraining = (names: string) => {

@@ -37,6 +37,8 @@ const SHORT_OF_DISK = 16;
  * the other accounts of its ledger, but no watch history. Requires `Level.Progress`.
  */
 const KEEPS_HISTORIES = 32;
+/** Flag of a member in the stage `claims` or a later one (`disk/queue_growth.ts`). */
+const ADMITS_ONLY_CLAIMS = 64;
 
 /** Interval between notifications while a member is short of memory. */
 const TELL_INTERVAL_MS = 500;
@@ -57,6 +59,8 @@ interface MemoryNewsDeps extends NodeDeps {
 export class MemoryPressureTracker {
   /** Number of notifications that have arrived. */
   heardCount = 0;
+  /** Whether this node's notification has the flag `ADMITS_ONLY_CLAIMS`. */
+  admitsOnlyClaims = false;
   readonly #deps: MemoryNewsDeps;
   /**
    * The last notification of each member that is short of memory, with its monotonic arrival time.
@@ -122,6 +126,12 @@ export class MemoryPressureTracker {
     return this.#reported.get(nodeId)!.roomBytes;
   }
 
+  /** Whether some member, which may be this node, has the flag `ADMITS_ONLY_CLAIMS`. */
+  get hasMemberAdmittingOnlyClaims(): boolean {
+    return this.admitsOnlyClaims ||
+      this.#reported.keys().some((nodeId) => this.#needOf(nodeId) & ADMITS_ONLY_CLAIMS);
+  }
+
   /** Sets this node's room on disk while it lacks some. The start and the end are sent at once. */
   tellDiskRoom(roomBytes: number | undefined): void {
     this.#roomBytes = roomBytes;
@@ -176,8 +186,9 @@ export class MemoryPressureTracker {
     const isShortOfDisk = level >= Level.Progress && this.#roomBytes !== undefined;
     const isWaiting = level >= Level.OneCluster && memory.delaysWrites;
     const keepsHistories = isWaiting && level >= Level.Progress && !memory.isShort;
+    const admitsOnlyClaims = level >= Level.Progress && this.admitsOnlyClaims;
     const need = pressure | (isAtReserve ? AT_DISK_RESERVE : 0) |
-      (isShortOfDisk ? SHORT_OF_DISK : 0) |
+      (isShortOfDisk ? SHORT_OF_DISK : 0) | (admitsOnlyClaims ? ADMITS_ONLY_CLAIMS : 0) |
       (isWaiting ? AWAITS_EVICTION : 0) | (keepsHistories ? KEEPS_HISTORIES : 0);
     const nowMs = clock.monotonicMs();
     if (need === this.#said && (need === MemoryPressure.None || nowMs < this.#nextMs)) return;
@@ -186,7 +197,7 @@ export class MemoryPressureTracker {
     // The first release does not support this request.
     if (level === Level.First) return;
     const body = encodeMemoryRequest(need, isShortOfDisk ? this.#roomBytes : undefined);
-    for (const to of this.#listeners(isAtReserve || isShortOfDisk)) {
+    for (const to of this.#listeners(isAtReserve || isShortOfDisk || admitsOnlyClaims)) {
       if (to !== nodeId) transport.request(to, body, TELL_INTERVAL_MS);
     }
   }

@@ -73,7 +73,11 @@ async function prepareConsumers(user, a, b, admitsResults) {
       await admit(["RENAME", `${a}moved`, b + key]);
     }
     await admit(["XREADGROUP", "GROUP", "workers", "w", "STREAMS", `${a}events`, ">"]);
-    await admit(["XACK", `${a}events`, "workers", ...ids], ["SET", `${b}acked`, RESULT.repeat(2)]);
+    await keepResult(["XACK", `${a}events`, "workers", ...ids], [
+      "SET",
+      `${b}acked`,
+      RESULT.repeat(2),
+    ]);
     await keepResult([...pop, 10], ["SET", `${b}popped`, RESULT]);
     assertEquals(await user.call("SET", `${a}lock`, "mine", "EX", 900), "OK");
   };
@@ -237,13 +241,68 @@ Deno.test("results are rejected for the short followers that a healthy leader ne
   });
 });
 
-Deno.test("results that are as small as a claim are bounded too", async () => {
-  await withIdleCluster({ nodes: 1, partitions: 2, redis: true }, async (cluster) => {
-    const queue = await Queue.fill(cluster, cluster.nodes[0], 50_000);
+Deno.test("results that are as small as a claim stop, and tidy workers go on", async () => {
+  await withIdleCluster({ nodes: 4, partitions: 2, redis: true }, async (cluster) => {
+    const outsider = cluster.nodes.find((one) => !one.process.running.node.hosting.data(2));
+    const queue = await Queue.fill(cluster, outsider, 30_000);
+    const { a, b, user } = queue;
+    await user.call("RPUSH", `${a}other`, ...createList(2000, (i) => i));
     await limitSpace(cluster, cluster.nodes, 120);
     assert(await queue.keepResults(250, 64) > MiB);
+    await queue.requireTidyWorker();
+    // A worker that cannot finish its jobs does not get the whole backlog.
+    const claim = [["LMOVE", `${a}other`, `${b}stuck`, "LEFT", "RIGHT"], [
+      "XADD",
+      `${a}log`,
+      "*",
+      "event",
+      "active",
+    ]];
+    let count = 0;
+    while (count < 2000 && await queue.run(...createList(100, () => claim).flat())) count += 100;
+    assert(count > 0 && count < 2000, `${count} claims`);
+    await queue.requireTidyWorker();
+    const promote = [["LPOP", `${b}stuck`, 5], [
+      "RPUSH",
+      `${a}wait`,
+      ...createList(5, () => "delayed"),
+    ]];
+    assert(
+      await queue.run(...promote, ["LPOP", `${a}wait`], claim[1]),
+      "a claim that promotes jobs",
+    );
+  });
+});
+
+Deno.test("a restart gives tiny results no room that a snapshot needs", async () => {
+  await withIdleCluster({ nodes: 1, partitions: 2, redis: true }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const { a } = await Queue.fill(cluster, node, 200);
+    for (let i = 0; i < 70; i++) {
+      await cluster.fetch(node, `/key/${a}${i}`, { method: "PUT", body: new Uint8Array(MiB) });
+    }
+    await limitSpace(cluster, [node], 90, 90, 90);
+    node.crash();
+    node.start();
+    await cluster.run(5000);
+    const queue = new Queue(cluster, await RedisUser.connect(cluster, node));
+    assertEquals(await queue.keepResults(100, 64), 0);
+    await queue.requireTidyWorker();
+  });
+});
+
+Deno.test("results that look like a claim are bounded too", async () => {
+  await withIdleCluster({ nodes: 1, partitions: 2, redis: true }, async (cluster) => {
+    const queue = await Queue.fill(cluster, cluster.nodes[0], 50_000);
+    const { a, b } = queue;
+    await limitSpace(cluster, cluster.nodes, 120);
+    const result = createText(15_000).slice(0, 15_000);
+    const store = (i) => ["SET", `${b}result/${i}`, result, "EX", 600];
+    let count = 0;
+    while (await queue.run(["LPOP", `${a}wait`, 64], store(count))) count++;
+    assert(count * result.length > MiB && await queue.user.call("LLEN", `${a}wait`) > 0);
     await queue.requireDeletions();
-    await cluster.fetch(cluster.nodes[0], `/keys?prefix=${queue.b}result/1`, { method: "DELETE" });
+    await cluster.fetch(cluster.nodes[0], `/keys?prefix=${b}result/`, { method: "DELETE" });
     await cluster.run(1000);
     await queue.requireTidyWorker();
   });

@@ -128,7 +128,13 @@ function createTracker(level: number = NEWEST_LEVEL) {
     nodeId: "a",
     hosting: { tiering: { reserve }, stores: () => [[1], [2]] },
     leaders: { leaderOf: (partition: number) => partition === 1 ? "c" : undefined },
-    topology: { map: { level, partitions: [{ replicas: replicas.slice(0, 2) }, { replicas }] } },
+    topology: {
+      map: {
+        level,
+        members: replicas,
+        partitions: [{ replicas: replicas.slice(0, 2) }, { replicas }],
+      },
+    },
     transport: {
       request: (to: string, body: Uint8Array) => sent.push(`${to}${body[1]}`),
       isUp: (nodeId) => !down.has(nodeId),

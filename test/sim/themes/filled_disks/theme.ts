@@ -99,7 +99,8 @@ export function filledDisks(random: SeededRandom, drawn: SimOptions): Plot {
     isShared: extra.chance(0.3) && nodes > 1 && !movesData && !isHogged,
     foreignPerByte: extra.pick([0, 0, 0, 3]),
   };
-  const resultBytes = random.stream("workers").pick([0, 0, 200, 3000]);
+  // A smaller follower may lack the space for the data that it has missed, whatever workers add.
+  const resultBytes = isUnequal && nodes > 1 ? 0 : random.stream("workers").pick([0, 200, 3000]);
   const whole = { ...filling, ...fileSystems, addsSmallDisk, resultBytes };
   const options = withFilling(drawn, partitions, whole);
   return { options, faults: [] };

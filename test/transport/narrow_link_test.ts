@@ -97,3 +97,21 @@ Deno.test("room that was admitted but never used returns", async () => {
   await scheduler.runFor(1000);
   assertEquals(listMarks(b), [1]);
 });
+
+Deno.test("a peer that has moved from this data centre to a distant site is paced", async () => {
+  const options = { delayMsMean: 0.1, splitChance: 0, mergesWrites: true, bufferBytes: 2 ** 22 };
+  const bench = new TestBench(1, options);
+  const { network, scheduler } = bench;
+  const [a] = await bench.cluster("a", "b");
+  await scheduler.runFor(1000);
+  network.geography.place("b", "site");
+  network.geography.setRoundTrip(HOME, "site", 40);
+  network.geography.limit("site", 250_000);
+  network.reset("a", "b");
+  network.reset("b", "a");
+  await scheduler.runFor(2000);
+  stream(a, 1, 16 * KIB, 100);
+  await scheduler.runFor(1000);
+  const result = await scheduler.settle(a.transport.request("b", new Uint8Array(1), 600));
+  assertEquals(result.kind, "responded");
+});

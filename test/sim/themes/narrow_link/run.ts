@@ -58,7 +58,8 @@ function awaitReady({ scheduler }: Stage, nodes: readonly SimNode[]): Promise<vo
   return scheduler.runUntil("the nodes are ready", BOOT_MS_MAX, areReady);
 }
 
-async function boot(stage: Stage): Promise<void> {
+/** Starts the nodes, and gives the site its role. */
+export async function boot(stage: Stage): Promise<void> {
   const { checks, fetchAtHome, member, nodes, options: { role, scenes }, scheduler } = stage;
   const started = scenes[0].kind === "join" ? nodes.slice(0, -1) : nodes;
   for (const node of started) node.start();

@@ -46,6 +46,14 @@ function leaveUnchecked(folder: string, mutated: ReadonlySet<string>): void {
   }
 }
 
+/** A mutant may remove the only use of a name. */
+function allowUnusedNames(folder: string): void {
+  const path = `${folder}/deno.json`;
+  const config = JSON.parse(Deno.readTextFileSync(path));
+  config.compilerOptions.noUnusedLocals = false;
+  Deno.writeTextFileSync(path, JSON.stringify(config));
+}
+
 Deno.test("mutants type-check", async () => {
   const trees: MutatedCheckout[] = [];
   try {
@@ -61,6 +69,7 @@ Deno.test("mutants type-check", async () => {
         for (const { file } of splitEdits(mutant)) files.add(`${tree.folder}/${file}`);
       }
       leaveUnchecked(tree.folder, files);
+      allowUnusedNames(tree.folder);
     }
     const { code, stderr } = await new Deno.Command(Deno.execPath(), {
       args: ["check", "--quiet", ...checkoutFlags(trees[0].folder), ...files],

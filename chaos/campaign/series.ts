@@ -46,7 +46,11 @@ const POWER_CUTS: Step = {
 };
 
 /** A library may resend a request whose reply is lost. */
-const LOST_CLIENT_REPLIES: Step = { nemeses: ["clients-lost-replies"], timeLimitMs: 3000 };
+const LOST_CLIENT_REPLIES: Step = {
+  nemeses: ["clients-lost-replies"],
+  only: ["register", "durability", "append", "counter"],
+  timeLimitMs: 3000,
+};
 
 /** Faults that write keys of their own, which `durability` keeps until the final reads. */
 const AIMED = { only: ["durability"], schedule: "sequential", quietMs: [300, 500] } as const;

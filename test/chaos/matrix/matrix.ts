@@ -22,7 +22,7 @@ const BUGS = {
   "degraded": /^No recovery|success rate/,
   "panic": /exit code 101/,
   "unready": /every node was ready.*returned 503 .*diverged/,
-  "unready-lost-write": /^(Lost write|Stale read)/,
+  "unready-lost-write": /^Lost write/,
 };
 const OF_ANY_SHAPE = [
   ...["correct", "lost-write", "stuck-key", "stuck-range", "unreadable-key", "read-only"],

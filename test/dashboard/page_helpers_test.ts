@@ -5,13 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { dashboardScript, SCRIPT_PATH } from "../../scripts/build_dashboard.ts";
 import { latin1OfMembers } from "../../src/client/encoding/key.ts";
-import {
-  detectFormat,
-  hexDump,
-  keyTarget,
-  parseEtagRevision,
-  prettyJson,
-} from "../../src/dashboard/page/values.ts";
+import { detectFormat, hexDump, keyTarget, prettyJson } from "../../src/dashboard/page/values.ts";
 import { tabulateCollection } from "../../src/dashboard/page/collection_table.ts";
 import { MetricsHistory, quantileMs } from "../../src/dashboard/page/metrics_history.ts";
 import { bytes, duration, latency, list, short } from "../../src/dashboard/format.ts";
@@ -83,12 +77,6 @@ Deno.test("keyTarget() can address any key, and keys sort by their bytes", () =>
   assertEquals(keyTarget({ key: "." }, { ttl: "5" }), "/key?key64=Lg&ttl=5");
   assert(latin1OfMembers({ key: "z" }) < latin1OfMembers({ key: "ü" }));
   assert(latin1OfMembers({ key: "ü" }) < latin1OfMembers({ key64: "_w" }));
-});
-
-Deno.test("revisionOfTag() parses ETags with and without suffixes", () => {
-  const tags = ['"7"', '"7.zstd.0a1b2c3d"', '"70.json.0a1b2c3d"', "7", null];
-  assertEquals(tags.map(parseEtagRevision), [7, 7, 70, undefined, undefined]);
-  assertEquals(['W/"7"', '"7-gzip"', 'W/"7.zstd-br"'].map(parseEtagRevision), [7, 7, 7]);
 });
 
 Deno.test("a collection becomes a table, and a malformed one does not", () => {

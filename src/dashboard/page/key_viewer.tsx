@@ -8,6 +8,7 @@ import { useEffect, useRef, useState } from "hono/jsx/dom";
 import { formatDenoKvValue } from "../../deno_kv_data/v8_value.ts";
 import type { KeyFields } from "../../client/encoding/key.ts";
 import type { TxnResult } from "../../client/txn.ts";
+import { parseEntityTag } from "../../base/entity_tags.ts";
 import { bytes as bytesText, counted, duration, number } from "../format.ts";
 import { ApiError, call, callJson, errorText } from "./client.ts";
 import {
@@ -25,7 +26,6 @@ import {
   type KeyRecord,
   keyTarget,
   nameType,
-  parseEtagRevision,
   prettyJson,
   sameKey,
   textOrUndefined,
@@ -60,7 +60,7 @@ async function readKey(name: KeyFields): Promise<Shown | undefined> {
       const raw = await call(keyTarget(name, { raw: "" }));
       const bytes = new Uint8Array(await raw.arrayBuffer());
       // Some proxies remove the tag of a response that they compress.
-      const revision = parseEtagRevision(raw.headers.get("etag")) ??
+      const revision = parseEntityTag(raw.headers.get("etag") ?? "")?.revision ??
         (await callJson<KeyRecord>(keyTarget(name))).revision;
       if (revision !== record.revision) continue;
       const text = textOrUndefined(bytes);

@@ -43,12 +43,6 @@ export function keyTarget(name: KeyFields, parameters: Record<string, string> = 
   return `/key?${query.toString().replace(/=(?=&|$)/g, "")}`;
 }
 
-/** Parses the revision from an ETag, ignoring its suffixes and whatever a proxy has added. */
-export function parseEtagRevision(tag: string | null): number | undefined {
-  const digits = tag === null ? null : /^(?:W\/)?"(\d+)[".-]/.exec(tag);
-  return digits === null ? undefined : Number(digits[1]);
-}
-
 /** Formats a key for display. A Deno KV key is shown as its database name and key parts. */
 export function keyLabel(name: KeyFields): string {
   const { key, key64 } = name;

@@ -8,7 +8,7 @@ import {
   KEY_SIZE_BYTES_MAX,
   STALENESS_MS_MAX,
 } from "../../base/limits.ts";
-import { ENTITY_TAG } from "../entity_tags.ts";
+import { ENTITY_TAG } from "../../base/entity_tags.ts";
 import type { RouteDescription } from "../openapi/schema_route.ts";
 import { PROBLEM_TYPE } from "../problem.ts";
 import { TTL_SECONDS_MAX, TTL_SECONDS_MIN } from "./ttl.ts";

@@ -9,7 +9,7 @@ const CODINGS = "(?:--?(?:gzip|br|deflate|zstd))*";
 
 /**
  * Matches this API's ETag: a revision, optionally with a representation and a cluster ID suffix
- * (see `cluster_id_suffix.ts`). It captures the original tag's text, the revision and the suffix.
+ * (see `http/cluster_id_suffix.ts`). It captures the original text, the revision and the suffix.
  */
 export const ENTITY_TAG = new RegExp(
   String.raw`^${WEAK}"((0|[1-9]\d{0,15})(?:\.(?:json|zstd)(?:\.([0-9a-f]{8}))?)?)${CODINGS}"$`,

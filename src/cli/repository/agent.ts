@@ -6,7 +6,7 @@
 
 import { REPOSITORY_INTERVALS_MAX } from "../../base/limits.ts";
 import { setLongTimer } from "../../client/calls/long_timer.ts";
-import type { BackupOptions } from "../backup/backup.ts";
+import { type BackupOptions, formatCounts } from "../backup/backup.ts";
 import { noteDamaged, requireUndamaged } from "../backup/damage.ts";
 import { formatIntervals, formatTime } from "../backup/restore_point.ts";
 import type { Context } from "../context.ts";
@@ -90,7 +90,11 @@ class Agent {
   readonly #active = new Set<Recording>();
   /** The latest recording that has become restorable. */
   #current: Recording | undefined;
-  readonly #counts = { generations: 0, failures: 0, retentionFailures: 0 };
+  readonly #counts = { generations: 0, failures: 0, gaps: 0, retentionFailures: 0 };
+  /** The recording whose gaps are reported. Its successor takes over once it has ended. */
+  #followed: Recording | undefined;
+  /** The last restorable time up to which gaps have been reported. */
+  #coveredMs: number | undefined;
   /** The deletion that the uploads to a full repository wait for. */
   #makingRoom: Promise<boolean> | undefined;
   /** The generation that was last deleted for room. If it is still listed, deleting frees none. */
@@ -148,6 +152,7 @@ class Agent {
       throw new Exit(EXIT.error, "interrupted before the first base was stored");
     }
     if (last.failure !== undefined) throw this.#explain(last);
+    this.#context.note(`kv: the last generation has ${formatCounts(last.state!)}`);
     this.#context.note(`kv: stopped; restorable up to ${formatTime(this.#readLastRestorableMs())}`);
   }
 
@@ -157,6 +162,7 @@ class Agent {
       pontoon_backup_spool_bytes: this.#countSpooledBytes(),
       pontoon_backup_generations_total: this.#counts.generations,
       pontoon_backup_generation_failures_total: this.#counts.failures,
+      pontoon_backup_gaps_total: this.#counts.gaps,
       pontoon_backup_request_failures_total: this.#repository.failureCount,
       pontoon_backup_retention_failures_total: this.#counts.retentionFailures,
       pontoon_backup_damaged_keys: this.#current?.published?.manifest.damagedKeys ?? 0,
@@ -166,6 +172,21 @@ class Agent {
   #readLastRestorableMs(): number {
     const published = this.#current?.published;
     return published === undefined ? 0 : findLastRestorableMs(published.manifest);
+  }
+
+  /** Logs and counts the gaps that have ended since the last call. */
+  #reportGaps(): void {
+    for (const { fromMs, toMs } of this.#followed?.published?.manifest.restorable ?? []) {
+      const coveredMs = this.#coveredMs ?? fromMs;
+      this.#coveredMs = Math.max(coveredMs, toMs);
+      if (fromMs <= coveredMs + 1) continue;
+      this.#counts.gaps++;
+      this.#context.note(
+        `kv: a gap of ${durationText(fromMs - coveredMs)} cannot be restored: between ${
+          formatTime(coveredMs)
+        } and ${formatTime(fromMs)}`,
+      );
+    }
   }
 
   #countSpooledBytes(): number {
@@ -187,6 +208,7 @@ class Agent {
       isContinuous: this.#options.continuous ?? false,
       uploadIntervalMs: Math.min(UPLOAD_INTERVAL_MS, this.#baseEveryMs / 4),
       countSpooledBytes: () => this.#countSpooledBytes(),
+      onPublished: () => this.#reportGaps(),
     });
     this.#active.add(recording);
     if (this.#context.interrupted.aborted) recording.stop();
@@ -236,6 +258,8 @@ class Agent {
         noteDamaged(this.#context, next.state!);
         previous?.stop();
         await previous?.ended;
+        this.#followed = next;
+        this.#reportGaps();
         await this.#waitFor(
           () =>
             next.isOver || next.published!.manifest.restorable.length >= REPOSITORY_INTERVALS_MAX,

@@ -10,6 +10,7 @@ export const BACKUP_METRICS = {
   pontoon_backup_spool_bytes: "Recorded bytes that wait for their upload.",
   pontoon_backup_generations_total: "Generations that have become restorable.",
   pontoon_backup_generation_failures_total: "Generations that have ended with an error.",
+  pontoon_backup_gaps_total: "Periods between restorable times that cannot be restored.",
   pontoon_backup_request_failures_total:
     "Failed requests to the repository, including retried ones.",
   pontoon_backup_retention_failures_total: "Failed attempts to delete expired generations.",

@@ -30,6 +30,8 @@ export interface RecordingOptions extends Pick<BackupOptions, "parallel" | "skip
   readonly uploadIntervalMs: number;
   /** Returns the spooled size of all recordings of this process, which share one bound. */
   countSpooledBytes(): number;
+  /** Reports that the repository holds a new manifest. */
+  onPublished(): void;
 }
 
 export class Recording {
@@ -157,6 +159,7 @@ export class Recording {
     const policy = previous && this.#retryPolicy();
     const version = await this.#repository.writeManifest(manifest, previous, policy);
     this.published = { manifest, version };
+    this.#options.onPublished();
   }
 
   async #upload(): Promise<void> {

@@ -237,7 +237,9 @@ Deno.test("two writers share a prefix, and one whose generation is deleted start
   );
   Deno.renameSync(/kv: (\S+)\/ is restorable/.exec(one.log)[1], folder.file("moved"));
   await using two = startAgent(source, folder.path, ["--base-every", "1s", ...KEEP_NOTHING]);
-  await one.says(/changed or deleted[^]*is restorable from/);
+  await one.says(/changed or deleted[^]*is restorable from[^]*a gap of .* cannot be restored/);
+  const later = await (await fetch(`http://${address}/metrics`)).text();
+  assertMatch(later, /^pontoon_backup_gaps_total\S+ [1-9]/m);
   await two.says(/deleted the expired/);
   await good(source, "put", "a", "second");
   for (const { code, err } of await Promise.all([one.stop(), two.stop()])) {

@@ -100,6 +100,14 @@ export class BlockReader {
   readonly #buffer = new BytesWriter();
   #readBytes = 0;
 
+  /** Creates a reader for input that starts with `bytes`, at any block of its stream. */
+  static resumeAt(bytes: Uint8Array): BlockReader {
+    const reader = new BlockReader();
+    if (bytes.length < BLOCK_HEADER_SIZE_BYTES) return reader;
+    reader.sequence = new DataView(bytes.buffer, bytes.byteOffset).getUint32(14);
+    return reader;
+  }
+
   /** Number of buffered bytes after `offset`. */
   get pendingBytes(): number {
     return this.#buffer.length - this.#readBytes;

@@ -11,6 +11,7 @@ export const load = {
   backup: once(() => import("./backup/backup.ts")),
   csv: once(() => import("./import/csv.ts")),
   follow: once(() => import("./follow/follow.ts")),
+  history: once(() => import("./history/history.ts")),
   listing: once(() => import("./repository/listing.ts")),
   prune: once(() => import("./repository/prune.ts")),
   recover: once(() => import("./backup/recover.ts")),

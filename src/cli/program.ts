@@ -11,6 +11,7 @@ import { addDenoKvCommands } from "./commands/deno_kv.ts";
 import { addExportCommand } from "./commands/export.ts";
 import { addImportCommand } from "./commands/import.ts";
 import { addFollowCommand } from "./commands/follow.ts";
+import { addHistoryCommand } from "./commands/history.ts";
 import { addHotCommand } from "./commands/hot.ts";
 import { addReadCommands } from "./commands/read.ts";
 import { addStatusCommand } from "./commands/status.ts";
@@ -70,6 +71,7 @@ export function createProgram(io: Io): Command {
   addExportCommand(program, run);
   addImportCommand(program, run);
   addBackupCommands(program, run);
+  addHistoryCommand(program, run);
   addFollowCommand(program, run);
   addDenoKvCommands(program, run);
   addStatusCommand(program, run);

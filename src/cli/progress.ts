@@ -11,19 +11,21 @@ export class Progress implements Disposable {
   readonly #output: Output;
   readonly #operation: string;
   readonly #total: number | undefined;
+  readonly #unit: string;
   readonly #startedMs = performance.now();
   #drawnMs = -Infinity;
   #count = 0;
   #done = 0;
 
   /** `total` is the final value of `done` in `update`, or undefined if it is unknown. */
-  constructor(output: Output, operation: string, total: number | undefined) {
+  constructor(output: Output, operation: string, total: number | undefined, unit = "keys") {
     this.#output = output;
     this.#operation = operation;
     this.#total = total;
+    this.#unit = unit;
   }
 
-  /** Records that `count` keys have been processed, which amounts to `done` out of the total. */
+  /** Records that `count` units have been processed, which amounts to `done` out of the total. */
   update(count: number, done = count): void {
     this.#count = count;
     this.#done = done;
@@ -49,16 +51,16 @@ export class Progress implements Disposable {
     const elapsedMs = performance.now() - this.#startedMs;
     const rate = this.#count / Math.max(elapsedMs, 1) * 1000;
     this.#output.write(
-      `${this.#operation} ${formatCount(this.#count)} keys in ${durationText(elapsedMs)} (${
-        formatCount(rate)
-      }/s)\n`,
+      `${this.#operation} ${formatCount(this.#count)} ${this.#unit} in ${
+        durationText(elapsedMs)
+      } (${formatCount(rate)}/s)\n`,
     );
   }
 
   #line(nowMs: number): string {
     const elapsedMs = Math.max(nowMs - this.#startedMs, 1);
-    const rate = `${formatCount(this.#count / elapsedMs * 1000)} keys/s`;
-    const count = `${formatCount(this.#count)} keys`;
+    const rate = `${formatCount(this.#count / elapsedMs * 1000)} ${this.#unit}/s`;
+    const count = `${formatCount(this.#count)} ${this.#unit}`;
     const total = this.#total;
     if (total === undefined || total === 0) return `${this.#operation}  ${count}  ${rate}`;
     const share = Math.min(1, this.#done / total);

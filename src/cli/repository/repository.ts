@@ -311,6 +311,14 @@ export class Repository implements Disposable {
    * Yields the verified content of each object. Throws `ObjectError`, or `Exit` for a wrong key.
    */
   async *readObjects(generation: Generation): AsyncGenerator<Bytes, void> {
+    for await (const object of this.tryReadObjects(generation)) {
+      if (object instanceof ObjectError) throw object;
+      yield object;
+    }
+  }
+
+  /** Works like `readObjects`, but yields the `ObjectError` of a damaged object and continues. */
+  async *tryReadObjects(generation: Generation): AsyncGenerator<Bytes | ObjectError, void> {
     const key = await this.findKey(generation);
     const { manifest } = generation;
     const folder = formatFolder(manifest);
@@ -334,7 +342,7 @@ export class Repository implements Disposable {
             : "is damaged or was swapped: its checksum does not match"
         }`;
       }
-      throw new ObjectError(problem);
+      return new ObjectError(problem);
     });
   }
 

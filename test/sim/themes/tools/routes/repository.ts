@@ -1,5 +1,5 @@
 // Route: `kv backup` into a bucket, with restarts, new bases and retention, and then `kv restore` to
-// random times that `kv backups` lists.
+// random times that `kv backups` lists. It ends with `kv history`.
 
 import { utf8Bytes } from "../../../../../src/base/bytes.ts";
 import { Level } from "../../../../../src/base/levels.ts";
@@ -9,6 +9,7 @@ import { checkCopy, checkRevisions, type Expectation } from "../compare.ts";
 import { leavingTarget, maybe, require, type Scene } from "../scene.ts";
 import type { Result } from "../shell.ts";
 import { sleep } from "../workload.ts";
+import { checkHistories } from "./history.ts";
 import { restoreIntoLiveCluster } from "./live_restore.ts";
 
 /** Limits that make a recording pause or end, which leaves gaps without a fault. */
@@ -160,4 +161,5 @@ export async function backUpToBucket(scene: Scene): Promise<void> {
     await scene.replaceTarget();
     await restoreAndCheck(scene, listing, key, startMs);
   }
+  await checkHistories(scene, key, completeMs);
 }

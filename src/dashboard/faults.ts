@@ -7,6 +7,7 @@ import {
   dataPartitions,
   type Finding,
   isUnreachable,
+  nameFailure,
   sinceLast,
   voters,
 } from "./finding.ts";
@@ -182,7 +183,7 @@ export function unreachableMembers(view: DashboardView): Finding[] {
         ? `${member.name} has been declared dead.`
         : forMs === undefined
         ? `${member.name} is unreachable.`
-        : `${member.name} has been unreachable for ${duration(forMs)}.`,
+        : `${member.name} has been ${nameFailure(member)} for ${duration(forMs)}.`,
       doing: stopped.length > 0
         ? `Too few other replicas remain for ${
           counted(stopped.length, "partition")

@@ -28,6 +28,11 @@ export function isUnreachable({ isSelf, reachable, status }: MemberRow): boolean
   return !isSelf && (!reachable || status !== "alive");
 }
 
+/** Names the state of a member for which `isUnreachable` holds. */
+export function nameFailure({ reachable, status }: MemberRow): "suspect" | "unreachable" {
+  return reachable && status === "suspect" ? "suspect" : "unreachable";
+}
+
 export function voters({ replicas }: PartitionRow): ReplicaCell[] {
   return replicas.filter(({ role, change }) => role !== "learner" && change !== "adding");
 }

@@ -6,7 +6,7 @@
 import { useState } from "hono/jsx/dom";
 import type { DashboardView, MemberRow } from "../view.ts";
 import { bytes, counted, duration, short } from "../format.ts";
-import { isUnreachable } from "../finding.ts";
+import { isUnreachable, nameFailure } from "../finding.ts";
 import { MemoryFacts } from "./memory_facts.tsx";
 import { type Column, type NodeState, NodeTable, orDash } from "./node_table.tsx";
 import { Fact } from "./partition_map.tsx";
@@ -30,7 +30,7 @@ function stateOf(member: MemberRow, { tolerance }: DashboardView): NodeState {
     const since = status === "alive" || statusForMs === undefined
       ? ""
       : ` for ${duration(statusForMs)}`;
-    return { tone: "bad", words: `unreachable${since}` };
+    return { tone: "bad", words: nameFailure(member) + since };
   }
   if (tolerance?.stalledDisks.includes(member.name)) return { tone: "bad", words: "disk stalled" };
   if (diskLow) return { tone: "bad", words: "disk full" };

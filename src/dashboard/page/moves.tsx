@@ -16,9 +16,8 @@ function phaseWords({ phase, cancelled, sizeBytes, behind, empty }: MoveRow): st
   if (phase === "promoted") return "promoted to voter; removing the old replica";
   if (sizeBytes !== undefined) return "receiving a snapshot";
   if (empty) return "waiting for the leader to prepare a snapshot";
-  return behind !== undefined && behind > 0
-    ? "catching up on the log"
-    : "caught up, awaiting promotion";
+  if (behind === undefined) return "waiting for the state of the replicas";
+  return behind > 0 ? "catching up on the log" : "caught up, awaiting promotion";
 }
 
 function progressOf({ sentBytes, sizeBytes, phase }: MoveRow): number | undefined {

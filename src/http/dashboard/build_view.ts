@@ -226,6 +226,14 @@ function findLeader(
   return { leader, term };
 }
 
+/**
+ * Returns whether a new replica has joined its group. Until then, its leader reports no lag for it,
+ * just as for a replica that has caught up.
+ */
+function isInGroup(replica: ReplicaReport | undefined): boolean {
+  return replica !== undefined && replica.role !== "none";
+}
+
 function partitionRow(
   routing: ClusterView["routing"][number],
   own: { readonly term: number | undefined; readonly self: NodeId },
@@ -250,7 +258,9 @@ function partitionRow(
       member,
       role: nodeId === leader ? "leader" : isLearner ? "learner" : "voter",
       change: isAdding ? "adding" : move?.removing.includes(nodeId) ? "removing" : undefined,
-      behind: behind === undefined ? undefined : behindMin?.[nodeId] ?? behind[nodeId] ?? 0,
+      behind: behind &&
+        (behindMin?.[nodeId] ?? behind[nodeId] ??
+          (isAdding && !isInGroup(replica) ? undefined : 0)),
       ...(behindMin?.[nodeId] === undefined ? {} : { isBehindMinimum: true }),
       ...(replica?.leaderlessMs === undefined
         ? {}
@@ -293,7 +303,11 @@ function moveRow(
     .find((entry) => entry.partition === partition && move.adding.includes(entry.to));
   const leading = reports.flatMap(({ replicas }) => replicas)
     .find((replica) => replica.partition === partition && replica.role === "leader");
-  const lags = move.adding.map((nodeId) => leading?.behind?.[nodeId] ?? 0);
+  const lags = move.adding.flatMap((nodeId) => {
+    const own = fresh.get(nodeId)?.report.replicas.find((one) => one.partition === partition);
+    return leading?.behind?.[nodeId] ?? (isInGroup(own) ? 0 : []);
+  });
+  const isKnown = leading !== undefined && lags.length > 0 && lags.length === move.adding.length;
   const isEmpty = leading !== undefined && send === undefined && leading.commitIndex > 0 &&
     lags.some((lag) => lag >= leading.commitIndex);
   return {
@@ -305,7 +319,7 @@ function moveRow(
     cancelled: move.cancelled,
     sentBytes: send?.sentBytes,
     sizeBytes: send?.sizeBytes,
-    behind: leading === undefined || lags.length === 0 ? undefined : Math.max(...lags),
+    behind: isKnown ? Math.max(...lags) : undefined,
     ...(isEmpty ? { empty: true } : {}),
     waitingFor: move.waitingFor,
   };

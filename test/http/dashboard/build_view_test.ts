@@ -130,7 +130,7 @@ Deno.test("a new replica is empty if it lacks the whole log and gets no snapshot
     [[whole], [send], {}, [10, undefined, 5]],
     [[whole], [{ ...send, partition: 2 }, { ...send, to: "c" }], {}, [10, true, undefined]],
     [[leader({ behind: { b: 9 } })], [], {}, [9, undefined, undefined]],
-    [[leader({ commitIndex: 0 })], [], {}, [0, undefined, undefined]],
+    [[leader({ commitIndex: 0, behind: { b: 1 } })], [], {}, [1, undefined, undefined]],
     [[whole], [], { adding: [] }, [undefined, undefined, undefined]],
     [[{ ...whole, partition: 2 }, { ...whole, role: "voter" }], [], {}, Array(3).fill(undefined)],
   ]);
@@ -144,4 +144,15 @@ Deno.test("events name members, and former members by the start of their ID", ()
       to: ["n2"],
       from: ["01234567"],
     }],
+  ]));
+
+Deno.test("a new replica's lag is unknown until it has joined its group", () =>
+  assertRows((b) => {
+    const reports = hosting({ a: leader({ behind: {} }), ...b && { b } });
+    const { moves, partitions } = compose({ cluster: { moves: [MOVE] }, reports });
+    return [moves[0].behind, partitions[0].replicas.find(({ member }) => member === 1).behind];
+  }, [
+    [undefined, [undefined, undefined]],
+    [replica({ role: "none" }), [undefined, undefined]],
+    [replica({ role: "learner" }), [0, 0]],
   ]));

@@ -16,6 +16,7 @@ const byGate = killedBy("test/wal/slack_gate_test.ts");
 const bySnapshotting = killedBy("test/replica/snapshotting_test.ts");
 const byLedger = killedBy("test/wal/space_ledger_test.ts");
 const byRelease = killedBy("test/wal/release_test.ts");
+const byMembership = killedBy("test/node/cluster/membership/membership_test.ts");
 const byPolicy = killedBy("test/node/disk/snapshot_policy_test.ts");
 
 export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
@@ -304,6 +305,7 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
   {
     name: "full-node-awaits-its-map-from-the-log",
     breaks: "a node without disk space learns that its replicas have moved",
+    recipe: byMembership("exhausted"),
     file: "src/node/cluster/membership/membership.ts",
     target: "if (this.#deps.wal.isExhausted) return false;",
     replacement: "",

@@ -2,6 +2,7 @@
 
 import { killedBy, type Mutant } from "../types.ts";
 
+const liveness = killedBy("test/node/cluster/health/liveness_test.ts");
 const transfer = killedBy("test/snapshot/transfer_test.ts");
 
 export const REGRESSION_MUTANTS: readonly Mutant[] = [
@@ -186,7 +187,7 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "meta-leader-overlooks-its-own-low-disk",
     breaks: "a partition with a healthy majority accepts writes",
-    theme: "general",
+    recipe: liveness("margin"),
     file: "src/node/cluster/health/liveness.ts",
     target: "isOwn ? this.#ownFreeBytes :",
     replacement: "isOwn ? 2 * this.#ownFreeBytes :",

@@ -138,6 +138,16 @@ Deno.test("a member is full if it has reported less than a leader's free space",
   assertEquals(listFull(), [true, true, false]);
 });
 
+Deno.test("a node judges its own disk by the same margin as another member's", () => {
+  const { liveness, tickAt, wal } = createLiveness();
+  const verdicts = [0, 1].map((missingBytes) => {
+    wal.space.roomBytes = LEADER_DISK_FREE_BYTES_MIN - missingBytes;
+    tickAt(3000 * (missingBytes + 1));
+    return liveness.isFull(A);
+  });
+  assertEquals(verdicts, [false, true]);
+});
+
 Deno.test("status changes and newer epochs are passed on, and a suspicion reaches Raft", () => {
   const { hear, lines, calls } = createLiveness();
   hear({ status: "suspect" });

@@ -232,6 +232,17 @@ Deno.test("a fetched map must be a success from the same cluster", async () => {
   }
 });
 
+Deno.test("a meta replica fetches a newer map only if its log is exhausted", async () => {
+  const respond = () => createMapResponse({ epoch: 6 });
+  const { membership, state, topology, wal } = createMembership({ respond });
+  state.meta = { replica: { serving: true }, machine: { map: topology.map } };
+  for (const [isExhausted, epoch] of [[false, 5], [true, 6]]) {
+    wal.isExhausted = isExhausted;
+    await membership.newerMapExists(6, B);
+    assertEquals(topology.epoch, epoch);
+  }
+});
+
 Deno.test("an added node gets the map, unless it is silent, foreign or rejected", async () => {
   const foreign = failure("conflict", "none", `d:1 belongs to cluster ${OTHER_CLUSTER}`);
   const silent = failure("unknown-member", "none", "no Pontoon node responds at d:1");

@@ -14,14 +14,22 @@ import { ALL, at, batchUpTo, pendingHistory } from "./support.ts";
  * Polls `ranges` with a timeout of 20 ms, and returns the chunks and the reads. The last of
  * `responses` repeats.
  */
-async function pollRanges(ranges, responses, keysOnly = true) {
+async function pollRanges(ranges, responses, keysOnly = true, lengthMax = Infinity) {
   const clock = new VirtualClock();
   const [reads, chunks] = [[], []];
   const events = (...given) => {
     reads.push(given);
     return { result: responses.length > 1 ? responses.shift() : responses[0] };
   };
-  const host = { service: { events }, clock, timeoutMs: 20, mark: ".m", signal: {}, keysOnly };
+  const host = {
+    service: { events },
+    clock,
+    timeoutMs: 20,
+    mark: ".m",
+    signal: {},
+    keysOnly,
+    lengthMax,
+  };
   const source = pollChunks(host, ALL, ranges);
   for (let isDone = false; !isDone;) {
     const next = observe(source.next());
@@ -64,6 +72,22 @@ Deno.test("a poll survives a brief outage and omits the changes after its arriva
     '"revision":3',
     '"applied":{"7":3}}',
   ]);
+});
+
+Deno.test("a limited poll ends between entries, and tells partial partitions from current ones", async () => {
+  const rows = [
+    [1, [2, 2], at(3), { applied: {}, partial: { 7: 3 } }],
+    [200, [2, 2, 4, 4], at(4), { applied: {}, partial: { 7: 4 } }],
+    [1000, [2, 2, 4, 4, 5], at(5), { applied: { 7: 5 } }],
+  ];
+  for (const [lengthMax, revisions, position, end] of rows) {
+    const history = [batchUpTo(5, 2, 2, 4, 4, 5)];
+    const { text } = await pollRanges([{ ...RANGE, until: 5 }], history, true, lengthMax);
+    const events = new EventParser().push(text);
+    const { id, data } = events.pop();
+    assertEquals(events.map(({ data }) => JSON.parse(data).revision), revisions);
+    assertEquals([id, JSON.parse(data)], [`${watchCursor([{ partition: 7, position }])}.m`, end]);
+  }
 });
 
 Deno.test("only a partition whose cursor is before the end of its range is read", async () => {

@@ -19,8 +19,16 @@ export interface Poll {
    * Log index up to which the events are complete, by partition. Leaderless partitions are omitted.
    */
   readonly applied: Readonly<Record<string, number>>;
+  /** The same for the partitions that have further changes, which did not fit in a paged poll. */
+  readonly partial: Readonly<Record<string, number>>;
   /** Whether no partition is omitted. */
   readonly complete: boolean;
+}
+
+interface PollOptions extends CallOptions {
+  readonly keysOnly?: boolean;
+  /** Whether the poll may end at the size that its link carries in time. */
+  readonly isPaged?: boolean;
 }
 
 /**
@@ -31,7 +39,7 @@ export async function poll(
   caller: CallExecutor,
   selector: WatchSelector,
   after: string | undefined,
-  { keysOnly = false, timeoutMs, signal }: CallOptions & { readonly keysOnly?: boolean } = {},
+  { keysOnly = false, isPaged = false, timeoutMs, signal }: PollOptions = {},
 ): Promise<Poll> {
   const keys = watchParameter(selector);
   const prefix = "prefix" in selector ? latin1OfBound(selector.prefix) : undefined;
@@ -50,6 +58,7 @@ export async function poll(
     partition,
     forward: true,
     kind: "read",
+    pageType: isPaged ? "text/event-stream" : undefined,
     avoided: partialNodes,
     judge: (response, node) => {
       responder = node;
@@ -63,15 +72,15 @@ export async function poll(
   const events = new EventParser().push(response.text);
   const end = events.pop();
   if (end?.event !== "end" || end.id === undefined) throw cutShort(end);
-  const { applied } = JSON.parse(end.data) as Pick<Poll, "applied">;
+  const { applied, partial = {} } = JSON.parse(end.data) as Pick<Poll, "applied"> & Partial<Poll>;
   const requested = "key" in selector || partition ? 1 : caller.routing.partitions.length;
-  const complete = Object.keys(applied).length >= requested;
+  const complete = Object.keys(applied).length + Object.keys(partial).length >= requested;
   if (!complete) {
     // A node responds twice only after all others were tried, so the search then starts over.
     if (partialNodes.has(responder!)) partialNodes.clear();
     partialNodes.add(responder!);
   }
-  return { events, cursor: end.id, applied, complete };
+  return { events, cursor: end.id, applied, partial, complete };
 }
 
 /** Builds the error for a response that lacks its `end` event. */

@@ -50,6 +50,10 @@ export const WATCHES_DEFAULT = 64;
 export const QUEUE_CANDIDATES_MAX = 64;
 /** Default of a listing's `pageSize`. */
 export const LIST_PAGE_SIZE_DEFAULT = 2000;
+/** Size at which a page of a listing or a poll ends, until its link has been measured. */
+export const PAGE_SIZE_BYTES_INITIAL = 1024 * 1024;
+/** Size below which no transfer is shrunk to fit its link, because round trips would dominate. */
+export const TRANSFER_SIZE_BYTES_MIN = 64 * 1024;
 /** Highest `pageSize` that a node accepts. A higher one is rejected without a request. */
 export const LIST_PAGE_SIZE_MAX = 10_000;
 /**

@@ -43,12 +43,12 @@ export const BULK_COUNT_PER_PARTITION = 200;
 export const BULK_SIZE_BYTES_MAX = 32 * MiB;
 /** Maximum operations in flight, chosen so that a node completes them within one attempt. */
 export const BULK_IN_FLIGHT_MAX = 4000;
+/** Size of the operations in flight, until the link has been measured. It suits 2 Mbit/s. */
+export const BULK_WINDOW_BYTES_INITIAL = 256 * KiB;
 /** Maximum attempts to read a list that keeps changing between pages. */
 export const COLLECTION_WRITE_ATTEMPTS_MAX = 100;
 /** Size of the items at which one page of a collection that a tool writes ends. */
 export const COLLECTION_WRITE_PAGE_SIZE_BYTES = 256 * KiB;
-/** Number of keys that an export lists in one request. */
-export const EXPORT_PAGE_SIZE = 2000;
 /** Maximum number of times that an export to a file starts, if its snapshot keeps being lost. */
 export const EXPORT_STARTS_MAX = 3;
 /** Maximum number of consecutive snapshots that may be lost without any progress. */

@@ -14,8 +14,6 @@ export interface Clients {
   readonly signal: AbortSignal;
 }
 
-const PAGE_SIZE = 2000;
-
 /** Returns whether a collection has the same items in both clusters, or is absent from both. */
 export async function isSameCollection(clients: Clients, key: Key): Promise<boolean> {
   const { source, target, signal } = clients;
@@ -75,7 +73,7 @@ export async function findUnexplainedKeys(
 async function* findDifferences(clients: Clients): AsyncGenerator<string, void> {
   const { signal } = clients;
   async function* list(kv: Kv) {
-    for await (const entry of kv.list({}, { json: "text", pageSize: PAGE_SIZE, signal })) {
+    for await (const entry of kv.list({}, { json: "text", signal })) {
       const name = latin1OfKey(entry.key);
       if (!isLocalKey(name)) yield { name, entry };
     }

@@ -3,14 +3,15 @@
 // A scan loads the cache, and periodic polls of the watch history refresh it. Each poll returns
 // every change that was committed before it was sent, which bounds the cache's age (invariant:
 // cache-age). A read goes to the cluster if the cache is too old, or is behind an index that this
-// client has already seen (invariant: cache-reads-own-writes).
+// client has already seen (invariant: cache-reads-own-writes). On a narrow link, a backlog of
+// changes takes several polls, and only the last of them resets a partition's age.
 
 import { CACHE_SIZE_BYTES_MAX_DEFAULT } from "../limits.ts";
 import { isRequestScoped } from "../calls/request_scope.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
 import { permanentError, PontoonError, transientError } from "../error.ts";
-import { poll } from "../changes.ts";
+import { type Poll, poll } from "../changes.ts";
 import {
   type Key,
   keyOfLatin1,
@@ -36,6 +37,8 @@ import { type AgeClock, CacheState, entryAt, type Timestamp } from "./cache_stat
 const INTERVAL_MS_DEFAULT = 1000;
 /** Maximum backoff after failed polls. */
 const BACKOFF_MS_MAX = 30_000;
+/** Number of consecutive failed refreshes at which the cache warns, once per outage. */
+const FAILURES_BEFORE_WARNING = 3;
 /** Timeout of one poll. */
 const POLL_TIMEOUT_MS = 10_000;
 /** Pause before a first poll that could read no partition is repeated. */
@@ -248,27 +251,49 @@ export class PrefixCache implements KvCache {
     );
   }
 
-  /** Applies one poll to `contents`. Returns false if no partition could be read. */
+  /**
+   * Polls until each partition that can be read has been up to date once. Returns false if no
+   * partition could be read.
+   */
   async #update(contents: CacheState, signal?: AbortSignal): Promise<boolean> {
+    let behind: string[] | undefined;
+    let hasRead = false;
+    do {
+      const page = await this.#applyPoll(contents, signal);
+      if (page === undefined) return true;
+      hasRead ||= Object.keys(page.applied).length > 0;
+      behind = (behind ?? Object.keys(page.partial)).filter((id) => id in page.partial);
+    } while (behind.length > 0 && !this.#isOver);
+    return hasRead;
+  }
+
+  /** Applies one poll to `contents`. Returns undefined if another refresh has overtaken it. */
+  async #applyPoll(contents: CacheState, signal?: AbortSignal): Promise<Poll | undefined> {
     const since = this.#deps.ages.now();
     const selector = { prefix: keyOfLatin1(this.#prefix) };
-    const options = { keysOnly: this.#keepsReads, timeoutMs: POLL_TIMEOUT_MS, signal };
+    const options = {
+      keysOnly: this.#keepsReads,
+      isPaged: true,
+      timeoutMs: POLL_TIMEOUT_MS,
+      signal,
+    };
     const after = contents.cursor;
-    const { events, cursor, applied } = await poll(
-      this.#deps.caller,
-      selector,
-      after,
-      options,
-    );
+    const page = await poll(this.#deps.caller, selector, after, options);
+    const { events, cursor, applied, partial } = page;
     // Refreshes that reads have started can overlap. The slower one must not undo the other.
-    if (contents.cursor !== after) return true;
+    if (contents.cursor !== after) return undefined;
     for (const event of events) this.#apply(contents, event, since);
     this.#checkSize(contents);
     contents.cursor = cursor;
     for (const [partition, appliedIndex] of Object.entries(applied)) {
       contents.known.set(Number(partition), { appliedIndex, since });
     }
-    return Object.keys(applied).length > 0;
+    // The index must cover every delivered change (invariant: cache-fill-order).
+    for (const [partition, appliedIndex] of Object.entries(partial)) {
+      const known = contents.known.get(Number(partition));
+      if (known !== undefined) contents.known.set(Number(partition), { ...known, appliedIndex });
+    }
+    return page;
   }
 
   #apply(contents: CacheState, { event, data }: ServerEvent, since: Timestamp): void {
@@ -308,7 +333,7 @@ export class PrefixCache implements KvCache {
   async #refresh(signal?: AbortSignal): Promise<void> {
     try {
       await this.#update(this.#contents, signal);
-      this.#failures = 0;
+      this.#recordSuccess();
     } catch (error) {
       if (this.#isOver) return;
       this.#failures++;
@@ -319,9 +344,28 @@ export class PrefixCache implements KvCache {
         { error: String(error) },
       );
       if (isGone) {
-        if (await this.#reload(signal)) this.#failures = 0;
+        if (await this.#reload(signal)) this.#recordSuccess();
       } else if (error instanceof PontoonError && !error.retryable) this.#end(error);
+      if (this.#failures === FAILURES_BEFORE_WARNING && !this.#isOver) this.#warnOfFailures(error);
     }
+  }
+
+  #warnOfFailures(error: unknown): void {
+    const { hooks } = this.#deps;
+    const message = "cache keeps failing to refresh; it serves old data";
+    const prefix = keyOfLatin1(this.#prefix);
+    const details = { prefix, ageMs: Math.round(this.ageMs), error: String(error) };
+    if (hooks.log === undefined) console.warn(`Pontoon: ${message}`, details);
+    else hooks.log("warn", message, details);
+  }
+
+  #recordSuccess(): void {
+    if (this.#failures >= FAILURES_BEFORE_WARNING) {
+      this.#deps.hooks.log?.("info", "cache refreshes again", {
+        prefix: keyOfLatin1(this.#prefix),
+      });
+    }
+    this.#failures = 0;
   }
 
   /**

@@ -1,14 +1,20 @@
 // Sends one HTTP request to one node with a deadline. Retries are handled in `call_executor.ts`.
 
+import { concatChunks } from "./batch_framing.ts";
 import type { DeadlineTimer } from "./deadline_timer.ts";
+import { type AttemptLimits, extendDeadline, Progress } from "./progress.ts";
 import type { CallResponse } from "./retry_policy.ts";
+
+/** Size up to which a body is read in one call, which is faster. TCP sends it in one flight. */
+const WHOLE_BODY_BYTES_MAX = 8 * 1024;
+
+const decoder = new TextDecoder();
 
 export interface AttemptInit {
   readonly method: string;
   readonly headers: Record<string, string>;
   readonly body: string | Uint8Array<ArrayBuffer> | undefined;
-  /** Deadline on the `performance.now()` clock. */
-  readonly deadlineMs: number;
+  readonly limits: AttemptLimits;
   /** Caller's signal, which aborts the attempt. */
   readonly signal: AbortSignal | undefined;
 }
@@ -20,6 +26,11 @@ export class AttemptTimeout extends Error {
   constructor(message = "the attempt timed out") {
     super(message);
   }
+}
+
+function explainTimeout({ receivedBytes }: Progress): AttemptTimeout {
+  if (receivedBytes === 0) return new AttemptTimeout();
+  return new AttemptTimeout(`the attempt timed out after ${receivedBytes} bytes of the response`);
 }
 
 /** Response to a call that was sent as a separate HTTP request. */
@@ -35,9 +46,19 @@ export class HttpResponse implements CallResponse {
     this.#headers = headers;
   }
 
-  /** Reads the entire response body. */
-  static async of(response: Response): Promise<HttpResponse> {
-    return new HttpResponse(response, await response.text());
+  /** Reads the entire response body, and records its arrival in `progress`. */
+  static async of(response: Response, progress?: Progress): Promise<HttpResponse> {
+    progress?.recordArrival(0);
+    const isShort = Number(response.headers.get("content-length") ?? NaN) <= WHOLE_BODY_BYTES_MAX;
+    // Some implementations of `fetch`, such as React Native's, have no web streams.
+    const reader = isShort || progress === undefined ? undefined : response.body?.getReader?.();
+    if (reader === undefined) return new HttpResponse(response, await response.text());
+    const chunks: Uint8Array[] = [];
+    for (let read = await reader.read(); !read.done; read = await reader.read()) {
+      progress!.recordArrival(read.value.length);
+      chunks.push(read.value);
+    }
+    return new HttpResponse(response, decoder.decode(concatChunks(chunks)));
   }
 
   get document(): unknown {
@@ -63,15 +84,23 @@ export async function attempt(
   fetcher: typeof fetch,
   deadlines: DeadlineTimer,
   url: string,
-  { method, headers, body, deadlineMs, signal }: AttemptInit,
+  { method, headers, body, limits, signal }: AttemptInit,
+  progress: Progress = new Progress(),
 ): Promise<CallResponse> {
   const controller = new AbortController();
-  const abort = () => controller.abort(signal?.aborted ? signal.reason : new AttemptTimeout());
-  const cancel = deadlines.limit(deadlineMs, signal, abort);
-  if (signal?.aborted) abort();
+  let { deadlineMs } = limits;
+  const check = () => {
+    if (signal?.aborted) return controller.abort(signal.reason);
+    const extendedMs = extendDeadline(limits, progress.lastMs);
+    if (extendedMs <= deadlineMs) return controller.abort(explainTimeout(progress));
+    cancel();
+    cancel = deadlines.limit(deadlineMs = extendedMs, signal, check);
+  };
+  let cancel = deadlines.limit(deadlineMs, signal, check);
+  if (signal?.aborted) check();
   try {
     const response = await fetcher(url, { method, headers, body, signal: controller.signal });
-    return await HttpResponse.of(response);
+    return await HttpResponse.of(response, progress);
   } catch (error) {
     // Runtimes differ in what an aborted `fetch` throws, so throw the signal's reason instead.
     throw controller.signal.aborted ? controller.signal.reason : error;

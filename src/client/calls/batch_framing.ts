@@ -1,6 +1,7 @@
 // NDJSON framing for `POST /calls`: callbacks for a batch in flight, and a splitter for the
 // response stream.
 
+import type { Progress } from "./progress.ts";
 import type { CallResponse } from "./retry_policy.ts";
 
 export interface BatchReceiver {
@@ -21,6 +22,8 @@ export interface BatchReceiver {
 
 /** Handle of a batch in flight. */
 export interface BatchHandle {
+  /** Progress of the request or stream that carries the batch. */
+  readonly progress: Progress;
   /** Stops waiting for the remaining responses. `isLate` is true if one of the calls timed out. */
   abandon(isLate: boolean): void;
 }
@@ -48,7 +51,7 @@ export class LineReader {
   }
 }
 
-function concatChunks(pieces: readonly Uint8Array[]): Uint8Array {
+export function concatChunks(pieces: readonly Uint8Array[]): Uint8Array {
   if (pieces.length === 1) return pieces[0];
   const all = new Uint8Array(pieces.reduce((length, piece) => length + piece.length, 0));
   let at = 0;

@@ -8,6 +8,7 @@ import { type BatchHandle, type BatchReceiver, LineReader } from "./batch_framin
 import { CallStream } from "./call_stream.ts";
 import { canStream } from "./duplex_post.ts";
 import { isFetchDirect } from "./fetch_route.ts";
+import { Progress } from "./progress.ts";
 
 export interface BatchTransportDeps {
   readonly fetch: typeof fetch;
@@ -117,6 +118,7 @@ export class BatchTransport {
 
   #request(url: string, line: string, count: number, receiver: BatchReceiver): BatchHandle {
     const controller = new AbortController();
+    const progress = new Progress();
     let left = count;
     const run = async () => {
       const sentMs = performance.now();
@@ -139,6 +141,7 @@ export class BatchTransport {
       for (;;) {
         const { done, value } = await reader.read();
         if (done) break;
+        progress.recordArrival(value.length);
         lines.push(value);
       }
       if (left > 0) {
@@ -147,6 +150,7 @@ export class BatchTransport {
     };
     run().catch((error) => receiver.lost(error));
     return {
+      progress,
       abandon: () => {
         if (left > 0) controller.abort();
       },

@@ -4,6 +4,7 @@
 
 import { type BatchHandle, type BatchReceiver, LineReader } from "./batch_framing.ts";
 import { DuplexPost } from "./duplex_post.ts";
+import { Progress } from "./progress.ts";
 import { StreamProbe } from "./stream_probe.ts";
 
 /** Time limit for the node's first response. */
@@ -29,6 +30,7 @@ export class CallStream {
   readonly #post: DuplexPost;
   readonly #url: string;
   readonly #probe: StreamProbe | undefined;
+  readonly #progress = new Progress();
   readonly #lines = new Map<number, SentLine>();
   /** Batches that wait for the socket to drain, by batch number. */
   readonly #unwritten = new Map<number, string>();
@@ -63,6 +65,7 @@ export class CallStream {
         const nowMs = performance.now();
         if (this.#lines.size > 0) this.#probe?.recordWait(nowMs - this.#aliveMs, nowMs);
         this.#aliveMs = nowMs;
+        this.#progress.recordArrival(bytes.length, nowMs);
         lines.push(bytes);
       },
       drained: () => this.#writeOn(),
@@ -103,7 +106,7 @@ export class CallStream {
     this.#lines.set(number, { receiver, left: count });
     this.#unwritten.set(number, `{"line":${number},${line}\n`);
     this.#writeOn(this.#isFull);
-    return { abandon: (isLate) => this.#abandon(number, isLate) };
+    return { progress: this.#progress, abandon: (isLate) => this.#abandon(number, isLate) };
   }
 
   /** Sends a ping. Unlike a call, it does not keep the process alive. */

@@ -6,14 +6,15 @@ import { DeadlineTimer } from "../../../src/client/calls/deadline_timer.ts";
 import { FakeRuntime } from "../fake_runtime.ts";
 import { countedSignal, ManualTimer, observe, untilAborted } from "../stubs.ts";
 
-const GET = { method: "GET", headers: {}, body: undefined, deadlineMs: 7, signal: undefined };
+const limits = { deadlineMs: 7, hardDeadlineMs: 7, stallMs: 3 };
+const GET = { method: "GET", headers: {}, body: undefined, limits, signal: undefined };
 
 Deno.test("an attempt reports why it was cut off, and cleans up", async () => {
   const timer = new ManualTimer();
   const { signal, abort, listeners } = countedSignal();
   const hang: typeof fetch = (_, init) =>
     untilAborted(init!.signal!).catch(() => Promise.reject(new Error("the runtime's own error")));
-  const init = { method: "GET", headers: {}, body: undefined, deadlineMs: 1, signal };
+  const init = { ...GET, signal };
   const late = observe(attempt(hang, timer, "http://a", init));
   await timer.ringNext();
   assert(late.error instanceof AttemptTimeout);
@@ -34,7 +35,8 @@ Deno.test("a Retry-After that is not a positive number of seconds asks for no de
 
 Deno.test("the deadline of an attempt also covers the response body", async () => {
   using runtime = new FakeRuntime();
-  const stall = (_, { signal }) => Promise.resolve({ text: () => untilAborted(signal) });
+  const stall = (_, { signal }) =>
+    Promise.resolve({ headers: new Headers(), text: () => untilAborted(signal) });
   const result = observe(attempt(stall, new DeadlineTimer(), "http://a", GET));
   await runtime.advanceTo(6);
   assertEquals(result.isDone, false);

@@ -8,6 +8,7 @@ import { CallExecutor } from "../../../src/client/calls/call_executor.ts";
 import { NeverSent } from "../../../src/client/calls/connect_errors.ts";
 import { DeadlineTimer } from "../../../src/client/calls/deadline_timer.ts";
 import { ConcurrencyLimiter } from "../../../src/client/calls/limiter.ts";
+import { Progress } from "../../../src/client/calls/progress.ts";
 import { Routing, UNKNOWN_PARTITION } from "../../../src/client/calls/routing.ts";
 import { Session } from "../../../src/client/calls/session.ts";
 import { poll } from "../../../src/client/changes.ts";
@@ -92,7 +93,7 @@ function setUpBatched(status, document, overrides = {}) {
   const send = (_url, _line, count, receiver) => {
     counts.push(count);
     queueMicrotask(() => receiver.refused(callResponse(document, status)));
-    return { abandon() {} };
+    return { progress: new Progress(), abandon() {} };
   };
   const parts = setUp([], { batchTransport: { send }, ...overrides });
   parts.routing.adopt(clusterMap({ epoch: 2, featureLevel: { level: Level.Calls } }));

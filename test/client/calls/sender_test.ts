@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { DeadlineTimer } from "../../../src/client/calls/deadline_timer.ts";
 import { ConcurrencyLimiter } from "../../../src/client/calls/limiter.ts";
 import { PooledNode } from "../../../src/client/calls/node_pool.ts";
+import { Progress } from "../../../src/client/calls/progress.ts";
 import { Sender } from "../../../src/client/calls/sender.ts";
 import { Session } from "../../../src/client/calls/session.ts";
 import { FakeRuntime, flush } from "../fake_runtime.ts";
@@ -29,7 +30,7 @@ function setUp(overrides = {}) {
     batchTransport: {
       send(_url, line) {
         lines.push(JSON.parse(`{${line}`));
-        return { abandon() {} };
+        return { progress: new Progress(), abandon() {} };
       },
       close() {},
     },

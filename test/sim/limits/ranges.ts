@@ -239,6 +239,7 @@ export const SMALL_VALUES = {
   IN_FLIGHT_DEFAULT: [1, 4],
   LIMITER_DISPLACED_MAX: [1],
   LIST_PAGE_SIZE_DEFAULT: [1, 3],
+  PAGE_SIZE_BYTES_INITIAL: [1, 300],
   QUEUE_CANDIDATES_MAX: [1, 2],
   SESSION_WINDOW: [1, 2],
   WATCH_WAITING_EVENTS_MAX: [1, 2],
@@ -441,7 +442,7 @@ export function drawEvictionLimits(random: SeededRandom): LimitOverrides {
 export function drawToolLimits(random: SeededRandom): LimitOverrides {
   const share = random.pick([0.3, 0.5, 0.8]);
   return drawSubset(random, (name) => {
-    if (/^(REDIS_DOCUMENT_SIZE|ITEMS_PAGE_SIZE|EXPORT_PAGE_SIZE)/.test(name)) return 0.85;
+    if (/^(REDIS_DOCUMENT_SIZE|ITEMS_PAGE_SIZE|LIST_PAGE_SIZE)/.test(name)) return 0.85;
     return name in TOOL_VALUES ? share : LIMITS_UNDER_TOOLS.test(name) ? share / 2 : 0;
   });
 }

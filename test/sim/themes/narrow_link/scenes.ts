@@ -7,6 +7,7 @@ import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { replicasOf } from "../../world/cluster_state.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { requireThat } from "../../workloads/burst.ts";
+import { playClientScene } from "./client_scene.ts";
 import type { Stage } from "./stage.ts";
 import type { Scene } from "./theme.ts";
 
@@ -48,6 +49,8 @@ export class Scenes {
       await this.#write(scene, count, IMPORTERS);
       await this.#transfer(scene, count, CONNECT_MS, () => member.start());
       alarms.length = 0;
+    } else if (scene.kind === "client") {
+      await playClientScene(stage, scene, count);
     } else if (scene.kind === "outage") {
       stage.setCut(true);
       {

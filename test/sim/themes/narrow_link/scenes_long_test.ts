@@ -15,6 +15,7 @@ const CASES = {
   ],
   "a site catches up after an outage at the rate of its link": ["spare-voter", "outage", 16],
   "a new read replica copies the data at the rate of its link": ["read-replica", "join", 16],
+  "the SDK at the site writes, lists and caches through home": ["read-replica", "client", 48],
   "writers that need a distant voter all get their turn": ["needed-voter", "writers", 48],
   "values that hold a needed link up for a second cause no election": [
     "needed-voter",

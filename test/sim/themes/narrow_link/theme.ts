@@ -10,7 +10,7 @@ export type SiteRole = "read-replica" | "spare-voter" | "needed-voter";
 
 /** A step of a run. Its data takes the link `seconds` to carry, in values of `valueBytes`. */
 export interface Scene {
-  readonly kind: "import" | "outage" | "join" | "writers";
+  readonly kind: "import" | "outage" | "join" | "writers" | "client";
   /** Whether all data goes to one partition, beside which the others are quiet. */
   readonly isOnePartition: boolean;
   readonly seconds: number;
@@ -51,6 +51,10 @@ export function narrowLinkTheme(random: SeededRandom, drawn: SimOptions): Plot {
     ...role === "read-replica" && random.chance(0.4) ? [drawScene("join")] : [],
     ...Array.from({ length: 1 + random.int(2) }, () => drawScene(random.pick(kinds))),
   ];
+  // A stream of its own keeps the other draws of a seed.
+  if (role !== "needed-voter" && random.stream("client").chance(0.4)) {
+    scenes.push({ ...scenes.at(-1)!, kind: "client" });
+  }
   const options: SimOptions = {
     ...drawn,
     nodes: 3,

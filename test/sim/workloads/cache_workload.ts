@@ -9,6 +9,7 @@
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { READABLE_LEVEL } from "../../../src/base/levels.ts";
 import { bytesFromLatin1 } from "../../../src/base/bytes.ts";
+import type { CallRequest } from "../../../src/client/calls/call.ts";
 import type { CallResponse as ClientResponse } from "../../../src/client/calls/retry_policy.ts";
 import { decodeError } from "../../../src/client/calls/retry_policy.ts";
 import { AgeClock } from "../../../src/client/cache/cache_state.ts";
@@ -16,6 +17,7 @@ import { CacheRegistry } from "../../../src/client/cache/registry.ts";
 import { type CacheDeps, PrefixCache } from "../../../src/client/cache/prefix_cache.ts";
 import { SIMULATION_EPOCH_MS } from "../world/clock.ts";
 import { PontoonError } from "../../../src/client/error.ts";
+import { PAGE_SIZE_BYTES_INITIAL } from "../../../src/client/limits.ts";
 import type { Entry } from "../../../src/client/types.ts";
 import { EventParser } from "../../../src/client/watches/sse.ts";
 import { type RecordView, type Store, StoreMachine } from "../../../src/store/mod.ts";
@@ -135,6 +137,8 @@ class CacheClient {
   #partitionOf: (key: string) => PartitionId = () => 0;
   /** Applied index reported by the cache's last poll, by partition. */
   #known = new Map<PartitionId, number>();
+  /** Whether the cache serves old contents beside a new load, whose poll must then be whole. */
+  #isReloading = false;
   /** Timestamped samples of the indexes acknowledged to any client. */
   readonly #acknowledged: { readonly atMs: number; readonly positions: SessionPositions }[] = [];
   /** Indexes that the cache's own client has seen. */
@@ -191,7 +195,7 @@ class CacheClient {
     this.#partitionOf = (key) => topology.partitionOf(key);
     return {
       ages,
-      hooks: {},
+      hooks: { log() {} },
       deadlines: { sleep: (ms: number) => this.#http.pause(ms) },
       caller: {
         routing: {
@@ -201,12 +205,12 @@ class CacheClient {
         appliedAt: (partition: PartitionId) => this.#seen.get(partition) ?? 0,
         noteAllApplied: () => {},
         partialNodes: new Set(),
-        call: ({ target }: { readonly target: string }) => this.#call(target),
+        call: (request: CallRequest) => this.#call(request),
       },
     } as unknown as CacheDeps;
   }
 
-  async #call(target: string): Promise<ClientResponse> {
+  async #call({ target, pageType }: CallRequest): Promise<ClientResponse> {
     const lost = (reason: string) =>
       new PontoonError(reason, { code: "connection", outcome: "none", retryable: true });
     const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));
@@ -214,11 +218,17 @@ class CacheClient {
       method: "GET",
       path: target,
       // With the short timeout, some polls skip a partition that has no leader.
-      headers: { "pontoon-timeout-ms": this.#random.pick(["200", "1500"]) },
+      headers: {
+        "pontoon-timeout-ms": this.#random.pick(["200", "1500"]),
+        // A seed that shrinks this limit gets partial polls throughout.
+        ...pageType && !this.#isReloading &&
+          { accept: `${pageType}; max-bytes=${PAGE_SIZE_BYTES_INITIAL}` },
+      },
     });
     const { trace, scheduler } = this.#host;
     const reported = attempt.kind === "decided" ? attempt.response.body : attempt.reason;
     trace.note(scheduler.nowMs, "copier", `${target} ${node.name} -> ${reported.slice(-200)}`);
+    this.#isReloading ||= reported.includes("history-gone");
     if (attempt.kind !== "decided") throw lost(attempt.reason);
     const { status, headers, body } = attempt.response;
     const isPoll = target.startsWith("/watch");
@@ -235,8 +245,12 @@ class CacheClient {
   #noteEnd(text: string): void {
     const end = new EventParser().push(text).at(-1);
     if (end?.event !== "end") return;
-    for (const [id, index] of Object.entries<number>(JSON.parse(end.data).applied)) {
+    const { applied, partial = {} } = JSON.parse(end.data);
+    this.#isReloading &&= Object.keys(applied).length === 0;
+    for (const [id, index] of Object.entries<number>({ ...applied, ...partial })) {
       const partition = Number(id);
+      // A cache serves no partition before it has been up to date once.
+      if (id in partial && !this.#known.has(partition)) continue;
       const before = this.#known.get(partition) ?? 0;
       if (index < before) {
         this.#host.onViolation(`cache index regressed from ${before} to ${index}`);

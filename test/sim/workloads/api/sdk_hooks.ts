@@ -14,6 +14,8 @@ export const rejectIgnoredOption: Hooks["log"] = (_, message, details) =>
 export function createCheckingHooks(): Hooks {
   let lastEpoch = -1;
   return {
+    // Without this hook, a cache would warn of an outage on the console.
+    log() {},
     onAttempt(event) {
       const { attempt, durationMs, status, code } = event;
       report(attempt >= 1 && durationMs >= 0 && (status > 0 || code !== undefined), event);

@@ -17,8 +17,11 @@ const COMMAND_TIMEOUT_MS = 120_000;
 /** A line that only changes the state of the shell. */
 const SETTING = /^(export |set |\w+=)/;
 
+/** In a block with prompts, the other lines are output. */
 const listCommands = (page) =>
-  codeBlocks(`docs/how-to/${page}.md`).flatMap(({ source }) => source.trim().split("\n"));
+  codeBlocks(`docs/how-to/${page}.md`).flatMap(({ source }) =>
+    source.match(/(?<=^\$ ).*/gm) ?? source.trim().split("\n")
+  );
 
 /** Runs a script. A continuous backup is stopped once it has stored a base. */
 async function runShell(script, cwd, env) {

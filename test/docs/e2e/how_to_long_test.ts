@@ -90,9 +90,10 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
     await run(terminal, "deno task cluster --nodes 1");
     await run(terminal, "deno task kv put tenant/7/name ada");
     await run(terminal, "deno task kv backup repository/ --key-file backup.key");
-    const command = listCommands("disaster-recovery").slice(0, 2).join("; ")
-      .replace("s3://bucket/prod", "repository/").replace(/ --at [^"]*/, "");
-    await run(terminal, command);
+    const [history, from, restore] = listCommands("disaster-recovery")
+      .map((line) => line.replace("s3://bucket/prod", "repository/").replace(/ --at [^"]*/, ""));
+    await run(terminal, history);
+    await run(terminal, `${from}; ${restore}`);
   },
   "migrate": async (terminal) => {
     await using target = new Terminal();

@@ -21,14 +21,14 @@ import type { ApiDescription, DocumentRoute, Route, RouteHost } from "./route.ts
 import type { RouteContext } from "./route_context.ts";
 import { ROUTES } from "./routes.ts";
 import { TimeSlices } from "../node/api/time_slices.ts";
-import { TXN_TOO_LONG } from "./txn/txn_length.ts";
+import { describeTxnLimits } from "./txn/txn_length.ts";
 import { rejectConditionalHeaders, rejectUnsupportedHeaders } from "./unsupported_headers.ts";
 import { classifyBody } from "./request_labels.ts";
 
 const TXN_COMPARES = {
   names: ["if", "reserve"],
   lengthMax: TXN_REQUEST_COMPARES_MAX + TXN_RANGE_COMPARES_MAX,
-  tooLong: TXN_TOO_LONG,
+  describeLimits: describeTxnLimits,
 };
 
 /** Lazily loaded modules, shared by the whole process. */

@@ -135,11 +135,11 @@ export function checkDepth(value: unknown, depth = 0): void {
   }
 }
 
-function checkListLength(length: number, lengthMax: number, message?: string): void {
+function checkListLength(length: number, lengthMax: number, describe?: () => string): void {
   if (length <= lengthMax) return;
   throw new RequestError(
     "invalid-body",
-    message ?? `An array may have at most ${lengthMax} elements`,
+    describe?.() ?? `An array may have at most ${lengthMax} elements`,
   );
 }
 
@@ -165,7 +165,7 @@ function checkShape(
     checkListLength(
       elements.length / 2,
       longList?.lengthMax ?? DOCUMENT_LIST_MAX,
-      longList?.tooLong,
+      longList?.describeLimits,
     );
     for (let i = 1; i < elements.length; i += 2) {
       if (elements[i]! - elements[i - 1]! > elementBytesMax) {
@@ -182,8 +182,8 @@ function checkShape(
 export interface LongList {
   readonly names: readonly string[];
   readonly lengthMax: number;
-  /** Message for any array of this body that is too long. */
-  readonly tooLong?: string;
+  /** Returns the message for any array of this body that is too long. */
+  readonly describeLimits?: () => string;
 }
 
 /**
@@ -214,7 +214,7 @@ export async function parseDocument(
     if (!Array.isArray(member)) continue;
     const { elements } = lists[member[0]]!;
     if (!longList?.names.includes(name)) {
-      checkListLength(elements.length / 2, DOCUMENT_LIST_MAX, longList?.tooLong);
+      checkListLength(elements.length / 2, DOCUMENT_LIST_MAX, longList?.describeLimits);
     }
     const list: unknown[] = [];
     for (let i = 0; i < elements.length; i += 2) {

@@ -5,6 +5,7 @@ import { TXN_REQUEST_COMPARES_MAX, TXN_REQUEST_OPERATIONS_MAX } from "../../base
 
 const group = (count: number) => String(count).replace(/\B(?=(\d{3})+$)/g, ",");
 
-export const TXN_TOO_LONG: string =
-  `A transaction may have ${group(TXN_REQUEST_OPERATIONS_MAX)} operations in each branch, and ` +
-  `${group(TXN_REQUEST_COMPARES_MAX)} comparisons of keys: split it`;
+export function describeTxnLimits(): string {
+  return `A transaction may have ${group(TXN_REQUEST_OPERATIONS_MAX)} operations in each branch, ` +
+    `and ${group(TXN_REQUEST_COMPARES_MAX)} comparisons of keys: split it`;
+}

@@ -43,6 +43,7 @@ const write = (key: string) => ({ op: "put", key, value: "1" });
 const LIST = { "content-type": "application/x-redis-list+json" };
 const BODY = "body exceeds the limit of # bytes";
 const AT_MOST = "at most # elements|<=# items";
+const TXN_LIMITS = "may have # operations";
 
 export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
   ADMIN_BODY_SIZE_BYTES_MAX: [BODY, (n) => post("/cluster/revisions", new Uint8Array(n))],
@@ -64,7 +65,7 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
     (n) => ({ method: "GET", path: `/keys?cursor=${text(n)}` }),
   ],
   DOCUMENT_LIST_MAX: [
-    AT_MOST,
+    TXN_LIMITS,
     (n, key) => longTxn({ then: [write(key)], other: times(n, () => 0) }),
   ],
   IDEMPOTENCY_KEY_SIZE_BYTES_MAX: [
@@ -119,7 +120,7 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
     (n, key) => txn({ if: times(n, () => ({ key, revision: 0 })), then: [write(key)] }),
     1000,
   ],
-  TXN_REQUEST_OPERATIONS_MAX: [AT_MOST, (n, key) => txn({ then: times(n, () => write(key)) })],
+  TXN_REQUEST_OPERATIONS_MAX: [TXN_LIMITS, (n, key) => txn({ then: times(n, () => write(key)) })],
   // Simulated nodes lower this limit to 1 MiB.
   VALUE_SIZE_BYTES_MAX_DEFAULT: [
     BODY.replace("#", `${2 ** 20}`),
@@ -252,7 +253,8 @@ export async function checkBounds(round: Round): Promise<void> {
     if (name === "WATCHES_MAX" && value >= limit("INBOUND_REQUESTS_MAX")) continue;
     const message = await findError(client, request(value + 1, key));
     assert(message !== undefined, `a request that exceeds ${name} succeeded`);
-    const isOwn = new RegExp(error.replaceAll("#", `${value}`)).test(message);
+    const isOwn = new RegExp(error.replaceAll("#", `${value}`))
+      .test(message.replace(/(?<=\d),(?=\d{3})/g, ""));
     probe(name, isOwn);
     if (!isOwn) env.onError(`${message} (instead of the error of ${name})`);
   }

@@ -19,6 +19,12 @@ type Differences = {
     | Exclude<MembersOf<TxnOperation, Op>, MembersOf<Checked, Op>>;
 };
 
+/** An operation as the SDK sends it, with the ID of its lease in place of the lease. */
+type Sent<Operation> = {
+  [Name in keyof Operation]: Name extends "lease" ? Exclude<Operation[Name], object>
+    : Operation[Name];
+};
+
 type None<Nothing extends never> = Nothing;
 type Accepted<Wide, Narrow extends Wide> = Narrow;
 
@@ -27,4 +33,4 @@ export type SameDocument = None<
   | Exclude<keyof z.input<typeof TxnSchema>, keyof TxnDocument>
   | Exclude<keyof TxnDocument, keyof z.input<typeof TxnSchema>>
 >;
-export type EveryOperationPasses = Accepted<Checked, TxnOperation>;
+export type EveryOperationPasses = Accepted<Checked, Sent<TxnOperation>>;

@@ -182,6 +182,7 @@ export interface WireRecordList {
 export interface WirePageResponse extends WireReadPosition, WireRecordList {
   count: number;
   expiringCount?: number;
+  firstExpiring?: { key: string; revision: number; expiresAtMs: number }[];
   resume?: string;
   stale?: { ageMs?: number };
 }
@@ -303,6 +304,7 @@ interface WireReplicaReport {
   commitIndex: number;
   unapplied: number;
   behind?: Record<string, number>;
+  behindMin?: Record<string, number>;
   slowFollowers?: string[];
   voterSets?: number[][];
   isPreparingSnapshot?: true;
@@ -314,6 +316,7 @@ interface WireReplicaReport {
   asleep?: true;
   locks?: { forMs: number; count: number; keys: string[]; partitions: number[] };
   leaderlessMs?: number;
+  isCandidate?: true;
   trouble?: string;
 }
 
@@ -341,6 +344,9 @@ interface WireClusterEvent {
   nodeId: string;
   count: number;
   partitions: number[];
+  partitionCount?: number;
+  name?: string;
+  lost?: string[];
   term?: number;
   durationMs?: number;
   to?: string[];
@@ -398,6 +404,7 @@ export interface WireReportResponse {
     isUsable: boolean;
     forMs: number;
   }[];
+  saturatedLinks?: string[];
   requestsInFlight: number;
   overload?: { waiting: number; delayMs: number; rejected: number } | undefined;
   cpuSlow?: boolean;
@@ -409,7 +416,12 @@ export interface WireReportResponse {
   unfitMoves?: { partition: number; reason: string; missingBytes: number }[];
   work: Record<
     "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply",
-    { count: number; sumSeconds: number; counts: number[] }
+    {
+      count: number;
+      sumSeconds: number;
+      counts: number[];
+      responses?: { served: number; rejected: number; unknown: number };
+    }
   >;
   replicas: WireReplicaReport[];
   sends: { partition: number; to: string; sentBytes: number; sizeBytes: number }[];

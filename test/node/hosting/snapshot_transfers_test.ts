@@ -56,7 +56,11 @@ function createNode(hosted?, isPaused = false) {
     reserveBytes: () => 1000,
     hosting: { get: () => state.hosted, isPaused: () => isPaused },
     topology: { isReadReplica: (nodeId) => nodeId === "r" },
-    transport: { sendDatagram: (_, body) => sent.push(decodeTransferMessage(body)) },
+    transport: {
+      sendDatagram: (_, body) => sent.push(decodeTransferMessage(body)),
+      distanceMs: () => 0,
+      admitBulk: () => true,
+    },
   });
   const receive = (from, message) => {
     transfers.onDatagram(from, encodeTransferMessage(message));

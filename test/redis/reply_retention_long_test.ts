@@ -20,9 +20,10 @@ function measureLiveBytes(): number {
 for (const read of [["GET", "s"], ["HGETALL", "h"]]) {
   Deno.test(`a stalled pipeline does not retain the replies that were read: ${read[0]}`, async () => {
     await using test = await TestRedisServer.open();
+    // Each character takes one byte, so that only the last eight replies remain unread.
     const parts = Array.from(
       { length: VALUE_BYTES / 1000 },
-      () => String.fromCharCode(...crypto.getRandomValues(new Uint8Array(1000))),
+      () => crypto.getRandomValues(new Uint8Array(750)).toBase64(),
     );
     await (await test.client()).pipeline([
       ["SET", "s", parts.join("")],

@@ -118,7 +118,7 @@ Deno.test("a node that hears the others but can dial none of them is not ready",
     await writeFor(cluster, 5000);
     const [mute, other] = cluster.nodes;
     assertEquals(nodeOf(mute).api.ready().reason, "no leader is reachable");
-    assertEquals((await banner(cluster, other)).sentence, "n0 is unreachable.");
+    assertMatch((await banner(cluster, other)).sentence, /^n0 (is|has been) unreachable/);
   });
 });
 

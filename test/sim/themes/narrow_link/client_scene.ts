@@ -8,7 +8,9 @@ import { requireThat } from "../../workloads/burst.ts";
 import type { Stage } from "./stage.ts";
 import type { Scene } from "./theme.ts";
 
-const WRITERS = 2;
+const WRITERS_MIN = 2;
+/** Each write takes a round trip, so many small values need more writers. */
+const VALUES_PER_WRITER = 400;
 /** Time in which a cache catches up, as a multiple of the time of its values on an idle link. */
 const CATCH_UP = { times: 4, ms: 4000 };
 const POLL_MS = 100;
@@ -20,7 +22,8 @@ export async function playClientScene(stage: Stage, scene: Scene, count: number)
   const values = new Map<string, Uint8Array>();
   const write = (kv: Kv) => {
     let left = count;
-    return Promise.all(Array.from({ length: WRITERS }, async () => {
+    const length = Math.max(WRITERS_MIN, Math.ceil(count / VALUES_PER_WRITER));
+    return Promise.all(Array.from({ length }, async () => {
       while (left-- > 0) {
         const [key, value] = [`${prefix}${values.size}`, random.bytes(scene.valueBytes)];
         values.set(key, value);

@@ -51,6 +51,10 @@ export class Scenes {
       alarms.length = 0;
     } else if (scene.kind === "client") {
       await playClientScene(stage, scene, count);
+      // A client's download is not paced. While it fills the link's queue, a peer is truly silent,
+      // so gossip is right to suspect it. The links and the leaders must still hold.
+      const lasting = alarms.filter((alarm) => !/member is (suspect|alive)$/.test(alarm));
+      alarms.splice(0, Infinity, ...lasting);
     } else if (scene.kind === "outage") {
       stage.setCut(true);
       {

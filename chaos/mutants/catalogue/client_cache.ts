@@ -25,7 +25,7 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     target: 'if (end?.event !== "end" || end.id === undefined) throw cutShort(end);',
     replacement: `if (end?.event !== "end" || end.id === undefined) {
     if (after === undefined) throw cutShort(end);
-    return { events, cursor: after, applied: {}, complete: false };
+    return { events, cursor: after, applied: {}, partial: {}, complete: false };
   }`,
   },
   {

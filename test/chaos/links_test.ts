@@ -5,6 +5,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { FRAME_HEADER_BYTES, FrameSplitter } from "../../scripts/support/link_proxy/frames.ts";
 import { ProxyLinks } from "../../scripts/support/link_proxy/proxy_links.ts";
+import { placeLinks, type Site } from "../../scripts/support/sites.ts";
 import type { Link, LinkEffect } from "../../chaos/types.ts";
 import { singleFrame } from "../../src/transport/frame_writer.ts";
 import { FrameType } from "../../src/transport/frame.ts";
@@ -94,14 +95,17 @@ interface Bench extends AsyncDisposable {
   dial(link: Link): Promise<Deno.TcpConn>;
 }
 
-async function startBench(): Promise<Bench> {
+/** Starts the proxy. `site` is the site of n1, at which both links have an end. */
+async function startBench(site?: Site): Promise<Bench> {
   const plain = new Server(true);
   const framed = new Server(false);
   const listens = new Map([[PLAIN, freePort()], [FRAMED, freePort()]]);
-  const links = await ProxyLinks.start([
+  const routes = [
     { ...PLAIN, listen: `127.0.0.1:${listens.get(PLAIN)}`, target: plain.address, framed: false },
     { ...FRAMED, listen: `127.0.0.1:${listens.get(FRAMED)}`, target: framed.address, framed: true },
-  ], 1);
+  ];
+  const placed = placeLinks(routes, (end) => end === "n1" ? site : undefined);
+  const links = await ProxyLinks.start(placed, 1);
   return {
     links,
     plain,
@@ -251,6 +255,30 @@ Deno.test("a slow link adds at least its delay in each direction", async () => {
   // A round trip incurs the delay twice.
   assert(performance.now() - startMs >= 2 * 60, `${performance.now() - startMs} ms`);
   assertEquals((await bench.links.counters([PLAIN])).delayedBytes, 20_000);
+});
+
+Deno.test("a site keeps its round trip after a cut has healed", async () => {
+  await using bench = await startBench({ name: "eu", roundTripMs: 60 });
+  const assertDistant = async (connection: Deno.TcpConn) => {
+    const startMs = performance.now();
+    await send(connection, "ping");
+    assertEquals(await receive(connection, 4), "ping");
+    assert(performance.now() - startMs >= 60, `${performance.now() - startMs} ms`);
+  };
+  using before = await bench.dial(PLAIN);
+  await assertDistant(before);
+  await bench.links.set([PLAIN], { kind: "blackhole" });
+  await send(before, "lost");
+  await until("the cut drops it", async () => {
+    return (await bench.links.counters([PLAIN])).swallowedBytes === 4;
+  });
+  await bench.links.heal();
+  await assertRejects(() => receive(before, 1), Deno.errors.ConnectionReset);
+  using after = await bench.dial(PLAIN);
+  await assertDistant(after);
+  await send(after, "last");
+  await after.closeWrite();
+  assertEquals(await receive(after, 5), "last");
 });
 
 Deno.test("a lost reply resets the connection after the request has arrived", async () => {

@@ -5,6 +5,7 @@
 import type { Socket } from "node:net";
 import type { Random } from "../seeded_random.ts";
 import type { LinkEffect } from "./types.ts";
+import type { Sender } from "./distance.ts";
 import { FrameSplitter, FrameType, type PeerFrame } from "./frames.ts";
 import type { MutableCounters } from "./messages.ts";
 import type { FrameReplayBuffer } from "./frame_replay.ts";
@@ -54,7 +55,7 @@ interface Piece {
 export class DelayQueue {
   readonly #host: LaneHost;
   readonly #direction: Direction;
-  readonly #from: Socket;
+  readonly #from: Sender;
   readonly #to: Socket;
   readonly #splitter: FrameSplitter | undefined;
   #queue: Piece[] = [];
@@ -64,7 +65,7 @@ export class DelayQueue {
   #full = false;
   #established = false;
 
-  constructor(host: LaneHost, direction: Direction, from: Socket, to: Socket) {
+  constructor(host: LaneHost, direction: Direction, from: Sender, to: Socket) {
     this.#host = host;
     this.#direction = direction;
     this.#from = from;

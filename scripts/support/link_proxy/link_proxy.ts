@@ -4,6 +4,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import type { Random } from "../seeded_random.ts";
 import type { LinkEffect } from "./types.ts";
 import { isBlackhole } from "./delay_queue.ts";
+import type { LinkPaths } from "./distance.ts";
 import { split } from "../ports.ts";
 import type { FrameReplayBuffer } from "./frame_replay.ts";
 import { noCounters, type ProxiedLink } from "./messages.ts";
@@ -24,6 +25,7 @@ export class LinkProxy implements RelayLink {
   readonly late: FrameReplayBuffer;
   readonly framed: boolean;
   readonly random: Random;
+  readonly paths: LinkPaths | undefined;
   readonly #link: ProxiedLink;
   readonly #relays = new Set<Relay>();
   /** Connections accepted during a blackhole. They never get a response. */
@@ -43,6 +45,7 @@ export class LinkProxy implements RelayLink {
     link: ProxiedLink,
     late: FrameReplayBuffer,
     random: Random,
+    paths?: LinkPaths,
     siblings: ReadonlyMap<string, LinkProxy> = new Map(),
   ) {
     this.#link = link;
@@ -55,6 +58,7 @@ export class LinkProxy implements RelayLink {
     this.late = late;
     this.framed = link.framed;
     this.random = random;
+    this.paths = paths;
     this.#server = createServer({ allowHalfOpen: true }, (near) => this.#accept(near));
   }
 

@@ -4,6 +4,7 @@
 
 import { TextLineStream } from "@std/streams";
 import { seededRandom } from "../seeded_random.ts";
+import { SiteLines } from "./distance.ts";
 import { FrameReplayBuffer } from "./frame_replay.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import {
@@ -56,13 +57,16 @@ async function main(): Promise<void> {
   const config: ProxyConfig = JSON.parse(Deno.args[0]!);
   const random = seededRandom(config.seed);
   const late = new Map(config.links.map(({ to }) => [to, new FrameReplayBuffer(random)]));
-  const links = config.links.map((link) => new LinkProxy(link, late.get(link.to)!, random));
+  const siteLines = new SiteLines();
+  const links = config.links.map((link) =>
+    new LinkProxy(link, late.get(link.to)!, random, link.sites && siteLines.findPaths(link.sites))
+  );
   const fronts = links.filter((_, place) => config.links[place]!.dialler === undefined);
   for (const [listen, siblings] of sharedAddresses(config.links, links)) {
     // No fault applies to a connection until its dialler is identified.
     const { to, target, dialler } = config.links.find((link) => link.listen === listen)!;
     const unknown = { from: "", to, listen, target, framed: false, dialler: dialler! };
-    fronts.push(new LinkProxy(unknown, late.get(to)!, random, siblings));
+    fronts.push(new LinkProxy(unknown, late.get(to)!, random, undefined, siblings));
   }
   await Promise.all(fronts.map((link) => link.listen()));
   respond({ ready: true });

@@ -2,7 +2,7 @@
 // requests on the proxy's stdin and responses, in the same order, on its stdout. The proxy exits
 // when stdin closes.
 
-import type { LinkCounters, LinkEffect } from "./types.ts";
+import type { LinkCounters, LinkEffect, LinkSites } from "./types.ts";
 
 /** Configuration of one proxied link. */
 export interface ProxiedLink {
@@ -16,6 +16,8 @@ export interface ProxiedLink {
   readonly framed: boolean;
   /** HTTP header that identifies the dialler. Set when several links share `listen`. */
   readonly dialler?: { readonly header: string; readonly value: string };
+  /** The link's distance, to which any fault is added. Not for links that share `listen`. */
+  readonly sites?: LinkSites;
 }
 
 /** First message from the proxy, sent when every link is listening. */

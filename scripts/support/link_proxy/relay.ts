@@ -1,12 +1,16 @@
-// One proxied TCP connection: two sockets and a `DelayQueue` for each direction. End of stream is
-// forwarded in order with the data. Neither a close nor a reset is forwarded during a blackhole.
+// One proxied TCP connection: two sockets and a `DelayQueue` for each direction, which applies the
+// link's fault. Between sites, the bytes pass a `DistantStream` first. End of stream is forwarded
+// in order with the data. Neither a close nor a reset is forwarded during a blackhole.
 
 import { connect, type Socket } from "node:net";
-import { DelayQueue, isBlackhole, type LaneHost } from "./delay_queue.ts";
+import { DelayQueue, type Direction, isBlackhole, type LaneHost } from "./delay_queue.ts";
+import { DistantStream, type LinkPaths, type Receiver } from "./distance.ts";
 
 /** The interface of a link, as seen by its relays. */
 export interface RelayLink
   extends Pick<LaneHost, "effect" | "counters" | "late" | "framed" | "random"> {
+  /** Undefined if both ends are at one site. */
+  readonly paths: LinkPaths | undefined;
   /** Inspects data from the dialler, and moves the relay to the link that the data identifies. */
   readonly recognise?: (relay: Relay, chunk: Uint8Array) => void;
   /** Called when the relay has closed. */
@@ -17,7 +21,8 @@ export class Relay implements LaneHost {
   #link: RelayLink;
   readonly #near: Socket;
   readonly #far: Socket;
-  readonly #lanes: readonly DelayQueue[];
+  readonly #lanes: DelayQueue[] = [];
+  readonly #distantStreams: DistantStream[] = [];
   #tainted = false;
   #closed = false;
 
@@ -32,11 +37,8 @@ export class Relay implements LaneHost {
     this.#far = connect({ ...target, allowHalfOpen: true });
     near.setNoDelay(true);
     this.#far.setNoDelay(true);
-    const forward = new DelayQueue(this, "forward", near, this.#far);
-    const backward = new DelayQueue(this, "backward", this.#far, near);
-    this.#lanes = [forward, backward];
-    this.#join(near, forward);
-    this.#join(this.#far, backward);
+    this.#join("forward", near, this.#far);
+    this.#join("backward", this.#far, near);
   }
 
   get effect() {
@@ -86,22 +88,36 @@ export class Relay implements LaneHost {
   reset(): void {
     if (this.#closed) return;
     this.#closed = true;
-    for (const lane of this.#lanes) lane.close();
+    for (const stage of [...this.#distantStreams, ...this.#lanes]) stage.close();
     this.#near.resetAndDestroy();
     this.#far.resetAndDestroy();
     this.#link.closed(this);
   }
 
-  #join(socket: Socket, lane: DelayQueue): void {
-    socket.on("data", (chunk: Uint8Array) => {
-      if (socket === this.#near) this.#link.recognise?.(this, chunk);
-      else this.#maybeLoseReply();
-      if (!this.#closed) lane.take(chunk);
-    });
-    socket.on("end", () => lane.end());
+  #join(direction: Direction, from: Socket, to: Socket): void {
+    const faulty: Receiver = {
+      take: (chunk) => {
+        if (from === this.#near) this.#link.recognise?.(this, chunk);
+        else this.#maybeLoseReply();
+        if (!this.#closed) lane.take(chunk);
+      },
+      end: () => lane.end(),
+    };
+    const path = this.#link.paths?.[direction];
+    const distant = path && new DistantStream(path, from, faulty);
+    const lane = new DelayQueue(this, direction, distant ?? from, to);
+    this.#lanes.push(lane);
+    if (distant !== undefined) this.#distantStreams.push(distant);
+    const first = distant ?? faulty;
+    from.on("data", (chunk: Uint8Array) => first.take(chunk));
+    from.on("end", () => first.end());
     // A `close` event always follows an error.
-    socket.on("error", () => {});
-    socket.on("close", (failed: boolean) => this.#socketClosed(failed));
+    from.on("error", () => {});
+    from.on("close", (failed: boolean) => {
+      // A reset crosses the distance too.
+      if (failed && path !== undefined) setTimeout(() => this.#socketClosed(true), path.delayMs);
+      else this.#socketClosed(failed);
+    });
   }
 
   #maybeLoseReply(): void {

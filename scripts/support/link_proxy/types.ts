@@ -9,6 +9,21 @@ export interface Link {
   readonly to: string;
 }
 
+/** A distant place with one line to the voters. */
+export interface Site {
+  readonly name: string;
+  /** Round trip to the voters. */
+  readonly roundTripMs: number;
+  /** Bandwidth of each direction of the line, which all of the site's connections share. */
+  readonly bytesPerSecond?: number;
+}
+
+/** The sites of a link's ends. An end without a site is with the voters. */
+export interface LinkSites {
+  readonly from?: Site;
+  readonly to?: Site;
+}
+
 /** A fault on a link. */
 export type LinkEffect =
   /** Silently drops all bytes in `direction`. "forward" is from the dialler to the acceptor. */

@@ -148,6 +148,21 @@ Deno.test("with strict, the options of a transaction or a list can be passed to 
   assertEquals((await kv.get("a")).value, null);
 });
 
+Deno.test("a mistake with the option reads only warns, as it did before that option existed", async () => {
+  const warnings = [];
+  const log = (level, _, { error }) => level === "warn" && warnings.push(error);
+  await using kv = await new FakeCluster().connect({ strict: true, hooks: { log } });
+  for (const options of [{ reads: "local" }, { reads: ["a"] }, { reads: 2 }, { read: true }]) {
+    await kv.transact((tx) => tx.increment("n"), options);
+  }
+  assertEquals((await kv.get("n", wrong({ reads: "local" }))).value, "4");
+  assertEquals(warnings.slice(0, 2), [
+    'Unused "reads": it must be "leader" or "local"',
+    'Unknown option "read": it is called reads',
+  ]);
+  assertEquals(warnings.length, 3);
+});
+
 Deno.test("with strict, a misspelled option is rejected although a cache could answer", async () => {
   await using kv = await new FakeCluster().connect({ strict: true });
   await using _cache = await kv.cache("a");

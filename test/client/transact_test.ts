@@ -146,7 +146,8 @@ Deno.test("a list within a hash tag scans one partition", async () => {
   assertEquals(new Set(cluster.api.node.pages.map(({ partition }) => partition)).size, 1);
 });
 
-Deno.test("a token can compare only ranges and leases inside its prefixes", async () => {
+/** Returns a cluster whose token `secret` is limited to three prefixes. */
+function withToken() {
   const api = new Api();
   const digest = new NodeDigest();
   const sha256 = digest.sha256(utf8Bytes("secret")).toHex();
@@ -155,7 +156,29 @@ Deno.test("a token can compare only ranges and leases inside its prefixes", asyn
   const policy = { tokens: () => table, hosts: ["n1"], corsOrigins: [] };
   const { clock, log } = api;
   const access = new AccessControl({ policy, clock, digest, log, onRefused() {} });
-  const cluster = onePartition(Object.assign(api, { app: api.appWith(access) }));
+  return onePartition(Object.assign(api, { app: api.appWith(access) }));
+}
+
+Deno.test("a local run fails only if current data leads it outside its token's prefixes", async () => {
+  const cluster = withToken();
+  const connectApp = () => cluster.connect({ token: "secret", ...PATIENT });
+  await using writer = await connectApp();
+  for (
+    const use of [(tx, key) => tx.get(key), (tx, key) => tx.list(key), (tx, key) => tx.delete(key)]
+  ) {
+    await writer.set("a/link", "b/foreign");
+    await using kv = await connectApp();
+    const follow = () =>
+      kv.transact(async (tx) => use(tx, await tx.get("a/link")), { reads: "local" });
+    assertEquals(await failureOf(follow()), ["forbidden", "none"]);
+    await kv.cache("a/", { intervalMs: 3_600_000 });
+    await writer.set("a/link", "c/own");
+    await follow();
+  }
+});
+
+Deno.test("a token can compare only ranges and leases inside its prefixes", async () => {
+  const cluster = withToken();
   await using kv = await cluster.connect({ token: "secret", ...PATIENT });
   for (const prefix of ["a/", "{t}a/"]) {
     await kv.transact(async (tx) => tx.set(`${prefix}1`, (await tx.list(prefix)).length));

@@ -21,6 +21,12 @@ export const ABSENT: KeyRead = { revision: 0, value: undefined, knowsTtl: true }
 export class ReadSet {
   readonly #keys = new Map<string, KeyRead>();
   #ranges: readonly KeyRange[] = [];
+  #listCount = 0;
+
+  /** A number that grows whenever the comparisons change. */
+  get changeCount(): number {
+    return this.#keys.size + this.#listCount;
+  }
 
   get keyCount(): number {
     return this.#keys.size;
@@ -49,6 +55,15 @@ export class ReadSet {
   /** Records that the keys added so far are all the keys of `range`. */
   addRange(range: KeyRange): void {
     this.#ranges = mergeRanges([...this.#ranges, range]);
+    this.#listCount++;
+  }
+
+  /** Returns whether a scan of `range` has missed a key that an earlier read has found. */
+  isMissedBy(range: KeyRange, found: ReadonlyMap<string, KeyRead>): boolean {
+    for (const [key, { revision }] of this.#keys) {
+      if (revision > 0 && containsKey(range, key) && !found.has(key)) return true;
+    }
+    return false;
   }
 
   compares(): Compare[] {

@@ -4,6 +4,9 @@
 // so far, which moves the run's snapshot forward to that request. As in the lazy snapshot algorithm
 // (LSA), a large read set is validated only if a new key may have changed since the snapshot. A run
 // on a pinned snapshot validates nothing.
+//
+// A local run is the exception: it may see a mixture of states until it is validated
+// (`local_reads.ts`).
 
 import { type KeyRange, prefixEnd } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
@@ -21,7 +24,8 @@ import type { RecordDocument } from "../encoding/records.ts";
 import { PontoonError } from "../error.ts";
 import { PagedList } from "../list.ts";
 import type { TxnDocument } from "../txn.ts";
-import type { CallOptions, ListSelector, Revision } from "../types.ts";
+import type { CallOptions, ListOptions, ListSelector, Revision } from "../types.ts";
+import type { LocalReads } from "./local_reads.ts";
 import { ABSENT, type KeyRead, ReadSet } from "./read_set.ts";
 import type { RunClaim } from "./run_claim.ts";
 import { isTooLarge } from "./send_txn.ts";
@@ -36,14 +40,24 @@ export class StaleRead extends Error {
   }
 }
 
-/** Converts a range to a selector. A prefix with a hash tag confines the scan to one partition. */
-function toSelector({ start, end }: KeyRange): ListSelector {
-  const bounds = { start: keyOfLatin1(start), end: keyOfLatin1(end) };
-  // The longest prefix is used, because it must lie within the token's prefixes.
+/** Returns the longest prefix that all keys of a range share. */
+function findCommonPrefix({ start, end }: KeyRange): string {
   let length = 0;
   while (length < start.length && (prefixEnd(start.slice(0, length + 1)) ?? end) >= end) length++;
-  const prefix = start.slice(0, length);
+  return start.slice(0, length);
+}
+
+/** Converts a range to a selector. A prefix with a hash tag confines the scan to one partition. */
+function toSelector(range: KeyRange): ListSelector {
+  const bounds = { start: keyOfLatin1(range.start), end: keyOfLatin1(range.end) };
+  // The longest prefix is used, because it must lie within the token's prefixes.
+  const prefix = findCommonPrefix(range);
   return hashTag(prefix) === undefined ? bounds : { ...bounds, prefix: keyOfLatin1(prefix) };
+}
+
+/** Returns whether an error describes the state of the cluster or the call, and not the data. */
+export function isTransient(error: unknown): boolean {
+  return error instanceof PontoonError && error.retryable;
 }
 
 export class SnapshotReader {
@@ -55,6 +69,7 @@ export class SnapshotReader {
   };
   readonly #caller: CallExecutor;
   readonly #claim: RunClaim;
+  readonly #local: LocalReads | undefined;
   /** Keys that the first request for keys also fetches. */
   #prefetch: readonly string[];
   readonly #options: () => CallOptions;
@@ -73,7 +88,9 @@ export class SnapshotReader {
     options: () => CallOptions,
     claim: RunClaim,
     prefetch: readonly string[] = [],
+    local?: LocalReads,
   ) {
+    this.#local = local;
     this.#claim = claim;
     this.#prefetch = prefetch;
     this.#caller = caller;
@@ -85,6 +102,31 @@ export class SnapshotReader {
     await this.#last;
     await Promise.all(this.#conditions);
     if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  /** Throws `StaleRead` unless the reads of a finished local run are current. */
+  async validateLocalRun(): Promise<void> {
+    if (isTransient(this.#failure?.error)) throw this.#failure!.error;
+    await this.#requireCurrent(this.#local!.validate(this.reads));
+  }
+
+  /**
+   * Counts a read of the callback, even one that is answered from memory, towards the validation of
+   * a local run. Returns the read, which may have to wait for that validation.
+   */
+  countRead<T>(read: Promise<T>): Promise<T> {
+    const isCurrent = this.#local?.countRead(this.reads);
+    if (isCurrent === undefined) return read;
+    const validated = this.#requireCurrent(isCurrent).catch((error) => this.#fail(error));
+    return Promise.all([read, validated]).then(([result]) => result);
+  }
+
+  async #requireCurrent(isCurrent: Promise<boolean>): Promise<void> {
+    try {
+      if (!await isCurrent) throw new StaleRead();
+    } catch (error) {
+      throw this.#isConflict(error) ? new StaleRead() : error;
+    }
   }
 
   /** Reads the idempotency key. */
@@ -160,17 +202,23 @@ export class SnapshotReader {
       if (this.#claim.isReserving) await this.#fetch({}, []);
       const selector = toSelector(range);
       const remaining = this.#options;
-      const entries = new PagedList(this.#caller, selector, {
+      const local = this.#local;
+      const options: ListOptions = {
         limit: Math.min(limit, TRANSACT_KEYS_MAX + 1),
         reverse,
         json: "text",
         snapshot: this.#claim.snapshot,
+        consistency: local && "stale",
         signal: remaining().signal,
         // Each page gets only the time that is left.
         get timeoutMs() {
           return remaining().timeoutMs;
         },
-      });
+      };
+      const scan = new PagedList(this.#caller, selector, options);
+      const entries =
+        local?.list({ ...selector, prefix: keyOfLatin1(findCommonPrefix(range)) }, options, scan) ??
+          scan;
       const found = new Map<string, KeyRead>();
       for await (const entry of entries) {
         found.set(latin1OfKey(entry.key), { ...entry, knowsTtl: true });
@@ -183,13 +231,15 @@ export class SnapshotReader {
         if (key < covered.start || key >= covered.end) continue;
         if (!this.reads.add(key, read)) throw new StaleRead();
       }
+      // A stale scan can be older than an earlier read (invariant: listed-ranges-stay-fixed).
+      if (local && this.reads.isMissedBy(covered, found)) throw new StaleRead();
       this.reads.addRange(covered);
       this.#checkKeyCount(this.reads.keyCount);
       if (this.reads.rangeCount > TRANSACT_RANGES_MAX) {
         throw new RangeError(`A transaction can list at most ${TRANSACT_RANGES_MAX} ranges`);
       }
       // The scan read its pages and partitions at different times.
-      if (this.#claim.snapshot === undefined) await this.#validateAndFetch([]);
+      if (this.#claim.snapshot === undefined && !local) await this.#validateAndFetch([]);
       return result;
     });
   }
@@ -204,11 +254,18 @@ export class SnapshotReader {
     return result;
   }
 
-  /** Aborts the run, and throws its first failure. A lost snapshot counts as a conflict. */
+  /** Aborts the run, and throws its first failure. */
   #fail(error: unknown): never {
-    const isGone = error instanceof PontoonError && error.code === "history-gone";
-    this.#failure ??= { error: isGone ? new StaleRead() : error };
+    this.#failure ??= { error: this.#isConflict(error) ? new StaleRead() : error };
     throw this.#failure.error;
+  }
+
+  /** Returns whether a failed read must make the callback run again. */
+  #isConflict(error: unknown): boolean {
+    // Data that is not in the read set, such as an outdated list, may have caused the failure.
+    // The next run reads from the leaders, and fails too if the cause is real.
+    if (this.#local !== undefined) return !isTransient(error);
+    return error instanceof PontoonError && error.code === "history-gone";
   }
 
   #checkKeyCount(count: number): void {
@@ -218,6 +275,11 @@ export class SnapshotReader {
 
   async #readKeys(unread: readonly string[]): Promise<void> {
     this.#checkKeyCount(this.reads.keyCount + unread.length);
+    const local = this.#local;
+    if (local !== undefined) {
+      const found = await Promise.all(unread.map((key) => local.get(key)));
+      return unread.forEach((key, i) => this.reads.add(key, found[i]));
+    }
     const expected = this.#prefetch.filter((key) => !unread.includes(key) && !this.reads.get(key));
     this.#prefetch = [];
     this.#ownKeyCount += expected.length;

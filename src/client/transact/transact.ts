@@ -1,9 +1,11 @@
 // Interactive transactions with optimistic concurrency control, as in FoundationDB. One `POST /txn`
 // commits the buffered writes if all reads are still current. After a conflict, the callback runs
 // again: behind the client's other conflicting transactions (`conflict_queue.ts`), and if necessary
-// on a snapshot or with a reservation (`footprint.ts`).
+// on a snapshot or with a reservation (`footprint.ts`). The first run may read stale data
+// (`local_reads.ts`).
 
 import { Level } from "../../base/levels.ts";
+import { CacheRegistry } from "../cache/registry.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import { GRACE_MS } from "../calls/failures.ts";
@@ -14,10 +16,11 @@ import type { Compare } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
 import type { ConflictQueue, Turn } from "./conflict_queue.ts";
 import { Footprint, type RunPlan } from "./footprint.ts";
+import { LocalReads } from "./local_reads.ts";
 import { RunClaim } from "./run_claim.ts";
 import { readReceipt, writeReceipt } from "./receipt.ts";
 import { sendTxn } from "./send_txn.ts";
-import { SnapshotReader, StaleRead } from "./snapshot_reader.ts";
+import { isTransient, SnapshotReader, StaleRead } from "./snapshot_reader.ts";
 import { BufferedTransaction } from "./transaction.ts";
 import type { Transaction, TransactOptions } from "./types.ts";
 
@@ -35,6 +38,7 @@ export async function transact<T>(
   callback: Callback<T>,
   options: TransactOptions,
   checker: OptionChecker = new OptionChecker(options.strict),
+  caches: CacheRegistry = new CacheRegistry(),
 ): Promise<T> {
   checker.checkInTransaction(options, OPTIONS.transact);
   if (options.idempotencyTtlMs !== undefined) ttlSeconds(options.idempotencyTtlMs);
@@ -74,8 +78,10 @@ export async function transact<T>(
     await tx.drain(() => caller.sleep(STRAY_WORK_WAIT_MS));
     return result;
   };
-  const footprint = new Footprint();
+  let footprint = new Footprint();
   let plan: RunPlan = {};
+  // Only the first run is local, so a replica that lags or is cut off costs one conflict.
+  let local = options.reads === "local" ? new LocalReads(caller, caches, remaining) : undefined;
   let turn: Turn | undefined;
   const { runCount } = queue;
   try {
@@ -83,10 +89,11 @@ export async function transact<T>(
       remaining();
       const runStartedMs = performance.now();
       const claim = new RunClaim(caller, remaining, plan);
-      const reader = new SnapshotReader(caller, remaining, claim, plan.prefetch);
+      const reader = new SnapshotReader(caller, remaining, claim, plan.prefetch, local);
       const tx = new BufferedTransaction(reader, options.strict, checker);
       const listAccesses = () => ({ ...reader.asked, writes: tx.writes.keys });
       let pauseMs = 0;
+      let isCommitting = false;
       try {
         let result: T;
         try {
@@ -102,10 +109,17 @@ export async function transact<T>(
         const yields = turn === undefined && tx.writes.operations.length > 0 &&
           queue.isContended(listAccesses()) && !queue.mayBeNested(listAccesses(), runCount);
         if (!yields) {
-          await commit(caller, claim, tx, reader.reads.compares(), remaining);
+          // Without writes or guards, the transaction takes effect when its reads were current.
+          isCommitting = tx.writes.operations.length + tx.guards.length > 0;
+          if (isCommitting) await commit(caller, claim, tx, reader.reads.compares(), remaining);
+          else if (local) await reader.validateLocalRun();
           return result;
         }
-      } catch (error) {
+      } catch (cause) {
+        // An error that stale data may have caused is thrown only if that data is current.
+        const error = local && mayStemFromReads(cause, isCommitting)
+          ? await reader.validateLocalRun().then(() => cause, (failure) => failure)
+          : cause;
         if (!(error instanceof StaleRead)) throw error;
         pauseMs = Math.random() * Math.min(BACKOFF_MS_MAX, 4 * 2 ** conflicts++);
       } finally {
@@ -121,6 +135,13 @@ export async function transact<T>(
       } else if (footprint.commits && (turn === undefined || turn.isOver)) {
         turn = queue.join(footprint.accesses, performance.now() - runStartedMs);
       }
+      if (local) {
+        // Stale data may have led the run to keys that its token cannot access, and lag alone is
+        // no reason to pause writers with a snapshot. So only the keys that it has read are kept.
+        plan = { prefetch: plan.prefetch?.filter((key) => reader.reads.get(key) !== undefined) };
+        footprint = new Footprint();
+        local = undefined;
+      }
       pauseMs = Math.min(pauseMs, deadlineMs - performance.now());
       if (pauseMs > 0) await caller.sleep(pauseMs, signal);
       remaining();
@@ -131,6 +152,14 @@ export async function transact<T>(
   }
 }
 
+/** Returns whether a local run that had no effect may have failed because its reads were stale. */
+function mayStemFromReads(error: unknown, isCommitting: boolean): boolean {
+  if (!isCommitting) return !(error instanceof StaleRead);
+  // An operation fails only after the commit has validated the reads.
+  return error instanceof PontoonError && error.outcome === "none" && !isTransient(error) &&
+    error.problem?.operation === undefined;
+}
+
 /** Commits the buffered writes. Throws `StaleRead` only if the commit certainly had no effect. */
 async function commit(
   caller: CallExecutor,
@@ -139,8 +168,6 @@ async function commit(
   reads: readonly Compare[],
   remaining: () => CallOptions,
 ): Promise<void> {
-  // Without writes or guards, the transaction takes effect at its snapshot.
-  if (operations.length + guards.length === 0) return;
   const holds = async (compares: readonly Compare[]) =>
     compares.length === 0 || (await sendTxn(caller, { if: compares }, remaining)).succeeded;
   const compares = [...reads, ...guards];

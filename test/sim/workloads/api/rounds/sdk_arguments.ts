@@ -63,6 +63,7 @@ export const SDK_POOLS: Readonly<Record<string, (context: ArgumentContext) => un
   pageSize: () => [1, 2, 100],
   prefix: ({ prefix }) => [prefix, prefix, `${prefix}b`],
   progress: flag,
+  reads: () => ["leader", "local"],
   reconnectTimeoutMs: () => [TIMEOUT_MS],
   reverse: flag,
   signal: () => [new AbortController().signal],

@@ -7,6 +7,7 @@ const pins = killedBy("test/store/lease_pins_test.ts");
 const options = killedBy("test/sim/scenarios/txn/transact_options_long_test.ts");
 const snapshots = killedBy("test/sim/scenarios/txn/pinned_snapshots_long_test.ts");
 const progress = killedBy("test/sim/scenarios/txn/transact_progress_long_test.ts");
+const local = killedBy("test/client/transact/local_reads_test.ts");
 const sdk = killedBy("test/client/transact_test.ts");
 
 export const TRANSACT_MUTANTS: readonly Mutant[] = [
@@ -72,6 +73,42 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     file: "src/client/transact/transact.ts",
     target: "await reader.finish();",
     replacement: "await reader.finish().catch(() => {});",
+  },
+  {
+    name: "local-commit-skips-validation",
+    breaks: "a transaction with local reads is strictly serializable",
+    seenIn: "invariant local-reads-are-validated",
+    recipe: local("overwrites"),
+    file: "src/client/transact/transact.ts",
+    target: "reader.reads.compares(), remaining);",
+    replacement: "local ? [] : reader.reads.compares(), remaining);",
+  },
+  {
+    name: "local-result-skips-validation",
+    breaks: "a transaction with local reads is strictly serializable",
+    seenIn: "invariant local-reads-are-validated",
+    recipe: local("mixture"),
+    file: "src/client/transact/transact.ts",
+    target: "else if (local) await reader.validateLocalRun();",
+    replacement: "else if (local) await reader.finish();",
+  },
+  {
+    name: "local-error-skips-validation",
+    breaks: "a transaction with local reads is strictly serializable",
+    seenIn: "invariant local-reads-are-validated",
+    recipe: local("thrown"),
+    file: "src/client/transact/transact.ts",
+    target: "? await reader.validateLocalRun().then(",
+    replacement: "? await Promise.resolve().then(",
+  },
+  {
+    name: "stale-list-hides-read-key",
+    breaks: "a transaction with local reads is strictly serializable",
+    seenIn: "invariant listed-ranges-stay-fixed",
+    recipe: local("lacks"),
+    file: "src/client/transact/read_set.ts",
+    target: "&& !found.has(key)) return true;",
+    replacement: "&& !found.has(key)) return false;",
   },
   {
     name: "stray-write-commits-half",

@@ -1,5 +1,5 @@
-// Sends the HTTP requests of one call and classifies their outcome (see "Problems" in
-// `docs/reference/http-api.md`).
+// Sends the HTTP requests of one call and classifies their outcome (see "Request outcomes" in
+// `docs/reference/guarantees.md`).
 //
 // 421, 429, 503 and a failure to connect mean not applied. For a write, any other 5xx status or
 // network error means unknown. The call stays unknown unless a retry with the same idempotency key

@@ -16,11 +16,12 @@ import {
 /** Renderers by page and section name. */
 const SECTIONS: Record<string, Record<string, () => string | Promise<string>>> = {
   "../../README.md": { figures: renderHeadlineFigures },
+  "../internals/feature-levels.md": { levels: renderLevels },
+  "../internals/private-api.md": { routes: () => renderRoutes("private") },
   "cli.md": { cli: renderCli },
   "configuration.md": { "node-flags": renderNodeFlags, "cluster-flags": renderClusterFlags },
   "errors.md": { errors: renderErrors },
-  "feature-levels.md": { levels: renderLevels },
-  "http-api.md": { routes: renderRoutes },
+  "http-api.md": { routes: () => renderRoutes("public") },
   "metrics.md": { metrics: renderMetrics },
   "redis-commands.md": { "redis-commands": renderRedisCommands },
 };

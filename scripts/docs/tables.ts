@@ -27,10 +27,30 @@ const ROLE_LABELS: Readonly<Record<string, string>> = {
   document: "per operation",
 };
 
-export function renderRoutes(): string {
+/** The routes that only Pontoon's own tools use. The user's reference leaves them out. */
+const PRIVATE_ROUTES: readonly string[] = [
+  "POST /calls",
+  "POST /watch",
+  "DELETE /watch",
+  "POST /lock/wait",
+  "POST /election/wait",
+  "POST /queue/time",
+  "GET /cluster/hash",
+  "POST /cluster/revisions",
+  "GET /cluster/partitions/{partition}/copy",
+  "GET /cluster/partitions/{partition}/changes",
+  "GET /cluster/moment",
+  "POST /cluster/edits",
+  "GET /dashboard/events",
+];
+
+export function renderRoutes(audience: "public" | "private"): string {
+  const routes = ROUTES.filter(({ method, path }) =>
+    PRIVATE_ROUTES.includes(`${method} ${path}`) === (audience === "private")
+  );
   return table(
     ["Route", "Role", "Purpose"],
-    ROUTES.map(({ method, path, role, text }) => [
+    routes.map(({ method, path, role, text }) => [
       code(`${method} ${path}`),
       ROLE_LABELS[role] ?? role,
       text,

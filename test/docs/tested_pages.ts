@@ -16,6 +16,7 @@ export const HTTP_PAGES: readonly string[] = [
   "docs/reference/deno-kv.md",
   ...[...Deno.readDirSync(new URL(`../../${HTTP}`, import.meta.url))]
     .map(({ name }) => HTTP + name).filter((path) => path !== `${HTTP}cluster.md`).sort(),
+  "docs/internals/private-api.md",
   `${HTTP}cluster.md`,
 ];
 

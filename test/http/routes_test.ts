@@ -89,14 +89,16 @@ Deno.test("a document that is sent as a form is told which header it lacks", asy
 });
 
 Deno.test("the HTTP API reference lists every route", () => {
-  const text = Deno.readTextFileSync(new URL("../../docs/reference/http-api.md", import.meta.url));
+  const text = ["reference/http-api.md", "internals/private-api.md"]
+    .map((page) => Deno.readTextFileSync(new URL(`../../docs/${page}`, import.meta.url)))
+    .map((page) => /<!-- generated:routes[^]*?\/generated/.exec(page)[0]).join("\n");
   const written = text.split("\n").filter((line) => /^\| `[A-Z]+ \//.test(line))
     .map((line) => line.replace(/ +\|/g, " |"));
   const needed = { open: "none", both: "read, write", document: "per operation" };
   const expected = ROUTES.map(({ method, path, role, text }) =>
     `| \`${method} ${path}\` | ${needed[role as "open"] ?? role} | ${text} |`
   );
-  assertEquals(written, expected, "run `deno task build:docs`");
+  assertEquals(written.sort(), expected.sort(), "run `deno task build:docs`");
 });
 
 Deno.test("responses have no CORS headers by default", async () => {

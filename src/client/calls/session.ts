@@ -1,5 +1,5 @@
 // Client session for exactly-once writes (Raft dissertation §6.3; `Pontoon-Session` in
-// `docs/reference/http-api.md`).
+// `docs/internals/private-api.md`).
 //
 // Each write gets a sequence number, by which the cluster recognizes a retry. Each attempt also
 // acknowledges the sequence number up to which the cluster may discard cached results. Invariant: a

@@ -37,7 +37,7 @@ const INHERENT: Allowances = {
   partitions: [/^cluster (?:slots|shards|nodes)/, /^GET \/(?:cluster|metrics|dashboard)/],
 };
 
-/** The inputs that are dearer than in Redis. `docs/reference/limits.md` gives the reasons. */
+/** The inputs that cost more than in Redis. `docs/internals/benchmarks.md` gives the reasons. */
 const DEARER: Allowances = {
   keys: [/^cluster (?:count|get)keysinslot/],
   members: [/^rename|^xgroup delconsumer/],

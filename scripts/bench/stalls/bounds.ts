@@ -1,4 +1,4 @@
-// The longest stall that each input may cause. `docs/reference/limits.md` states the same bounds.
+// The longest stall that each input may cause. `docs/internals/benchmarks.md` has the same bounds.
 
 import { REDIS_SCRIPT_MS_MAX } from "../../../src/base/limits.ts";
 

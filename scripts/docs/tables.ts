@@ -30,6 +30,7 @@ const ROLE_LABELS: Readonly<Record<string, string>> = {
 /** The routes that only Pontoon's own tools use. The user's reference leaves them out. */
 const PRIVATE_ROUTES: readonly string[] = [
   "POST /calls",
+  "POST /keys/moment",
   "POST /watch",
   "DELETE /watch",
   "POST /lock/wait",

@@ -211,13 +211,13 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   );
   gauge(
     "memory_overhead_bytes",
-    "Memory that the process lastingly needs beside its data and its accounts.",
+    "Steady memory use of the process, without its data and its accounts.",
     stats.memoryUse.overheadBytes,
   );
   families.add(
     "gauge",
     "memory_account_bytes",
-    "Memory that an account of the ledger holds or has reserved beside the data.",
+    "Memory that is held or reserved for a purpose other than the data.",
     (name) =>
       Object.entries(stats.memoryUse.accounts)
         .map(([account, sizeBytes]) => sample(name, sizeBytes, { account })),
@@ -337,7 +337,7 @@ function addSums(
   );
   gauge(
     "most_lag_entries",
-    "Largest follower lag, in log entries, among the partitions that this node leads.",
+    "Largest follower lag, in log entries, among the partitions that this node leads. It is a minimum until the follower has responded to this leader.",
     findVoterLag(view.partitions.flatMap(({ replicas }) => replicas)) ?? 0,
   );
   gauge(

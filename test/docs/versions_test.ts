@@ -1,0 +1,35 @@
+// Checks that the pages that name releases have kept up with the version.
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { readdirSync } from "node:fs";
+import { PONTOON_VERSION } from "../../src/base/version.ts";
+
+const ROOT = new URL("../../", import.meta.url);
+const read = (path) => Deno.readTextFileSync(new URL(path, ROOT));
+
+/** The table of releases, newest first. */
+const RELEASES = [
+  ...read("docs/internals/feature-levels.md").matchAll(/^\| (\d+\.\d+\.\d+) +\| (.*?) +\|$/gm),
+].map(([, version, levels]) => ({ version, levels }));
+
+Deno.test("the table of feature levels starts with this version", () => {
+  assertEquals(RELEASES[0].version, PONTOON_VERSION);
+});
+
+Deno.test("every earlier release has upgrade steps, under its feature level", () => {
+  assert(RELEASES.length > 1);
+  const steps = read("docs/how-to/upgrade-notes.md").replaceAll("(levels ", "(level ");
+  for (const { version, levels } of RELEASES.slice(1)) {
+    assertStringIncludes(steps, `## From ${version} (level ${levels.replace(" or ", " and ")})`);
+  }
+});
+
+Deno.test("no page names the package file of another version", () => {
+  const pages = readdirSync(new URL("docs", ROOT), { recursive: true })
+    .filter((name) => name.endsWith(".md")).map((name) => `docs/${name}`)
+    .concat("README.md", "checker/README.md");
+  const outdated = pages.filter((page) =>
+    read(page).matchAll(/-(\d+\.\d+\.\d+)\.tgz/g).some(([, version]) => version !== PONTOON_VERSION)
+  );
+  assertEquals(outdated, []);
+});

@@ -13,7 +13,7 @@ const OTHER_NAMES = new Set([
   ...["MIGRATE", "REPLICAOF", "HEXPIRE", "IFDEQ", "maxLen", "retryJobs", "UNKNOWN_CLIENT"],
   "HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build()",
   // Placeholders and prefixes.
-  ...["FILE.partial", "./MODULE.ts", "mydb", "test/fuzz/corpus/SURFACE-description.bin"],
+  ...["./MODULE.ts", "mydb", "test/fuzz/corpus/SURFACE-description.bin"],
   ...["pontoon_cold_", "pontoon_value_"],
   // Magic numbers, which the source spells in bytes.
   ...["PNTN", "PONTSNAP", "PONTOWAL", "PWF"],

@@ -78,7 +78,7 @@ export class HttpResponse implements CallResponse {
 
 /**
  * Sends the request and reads the response. If no complete response arrives, rejects with
- * `AttemptTimeout`, the signal's reason or the connection error.
+ * `AttemptTimeout`, the abort reason of the signal or of `controller`, or the connection error.
  */
 export async function attempt(
   fetcher: typeof fetch,
@@ -86,8 +86,8 @@ export async function attempt(
   url: string,
   { method, headers, body, limits, signal }: AttemptInit,
   progress: Progress = new Progress(),
+  controller: AbortController = new AbortController(),
 ): Promise<CallResponse> {
-  const controller = new AbortController();
   let { deadlineMs } = limits;
   const check = () => {
     if (signal?.aborted) return controller.abort(signal.reason);

@@ -36,6 +36,7 @@ export class Routing {
   #members: readonly Member[] = [];
   #partitionOfSlot = new Uint16Array(SLOT_COUNT);
   #routes = new Map<number, PartitionRoute>();
+  #leaderMovedMs = -Infinity;
 
   constructor(pool: NodePool) {
     this.#pool = pool;
@@ -48,6 +49,11 @@ export class Routing {
   /** Feature level of the cluster when the map was fetched. It may have risen since. */
   get level(): number {
     return this.#level;
+  }
+
+  /** Time at which a map last named another leader than before, for any partition. */
+  get leaderMovedMs(): number {
+    return this.#leaderMovedMs;
   }
 
   get hasMap(): boolean {
@@ -73,15 +79,18 @@ export class Routing {
     return this.#partitionOfSlot[hashSlot(latin1)];
   }
 
-  replicasOf(partition: number): readonly PooledNode[] {
-    return (this.#routes.get(partition) ?? NO_ROUTE).replicas;
+  replicasOf(partition: number | undefined): readonly PooledNode[] {
+    return (this.#routes.get(partition ?? UNKNOWN_PARTITION) ?? NO_ROUTE).replicas;
   }
 
   leaderOf(partition: number): PooledNode | undefined {
     return (this.#routes.get(partition) ?? NO_ROUTE).leader;
   }
 
-  /** Returns the partition's replica in a round robin, which comes to the leader last. */
+  /**
+   * Returns the replica at which a busy client reads the partition, so that these reads share one
+   * confirmation. The partitions take the replicas in a round robin, which comes to the leader last.
+   */
   findReadTarget(partition: number): PooledNode | undefined {
     const { readOrder, leader } = this.#routes.get(partition) ?? NO_ROUTE;
     if (readOrder.length === 0 || leader === undefined) return undefined;
@@ -118,8 +127,10 @@ export class Routing {
         const route = this.#routes.get(partition);
         if (route === undefined || leader === undefined) continue;
         // A redirect may be newer than a map, but transactions are never redirected.
-        const isNews = isCurrent && leader !== route.listedLeader;
+        // A node without a replica may still name a leader that has failed.
+        const isNews = isCurrent && leader !== route.listedLeader && !nodeOf(leader)?.isSilent;
         if (!isNews && route.leader !== undefined) continue;
+        this.#noteLeader(partition, leader);
         route.listedLeader = leader;
         route.leader = nodeOf(leader);
       }
@@ -140,21 +151,29 @@ export class Routing {
     // Every read replica has all partitions, so the first partition lists them all.
     const readers = (document.routing[0].readers ?? []).flatMap((nodeId) => nodeOf(nodeId) ?? []);
     this.#pool.setMembers(core, document.clusterId, readers);
+    for (const { nodeId, zone } of document.members) nodeOf(nodeId)!.zone = zone;
     const routes = new Map<number, PartitionRoute>();
     const partitionOfSlot = new Uint16Array(SLOT_COUNT);
     const isGathered = document.leaderPlacement?.placement === "gathered" &&
       document.routing.length > 1;
     for (const { partition, slots, replicas, leader } of document.routing) {
       for (const [start, end] of slots) partitionOfSlot.fill(partition, start, end);
+      this.#noteLeader(partition, leader);
       routes.set(partition, {
         replicas: replicas.map(nodeOf).filter((node) => node !== undefined),
         readOrder: isGathered ? replicas.toSorted().flatMap((one) => nodeOf(one) ?? []) : [],
         leader: nodeOf(leader) ?? this.leaderOf(partition),
-        listedLeader: leader,
+        listedLeader: leader ?? this.#routes.get(partition)?.listedLeader,
       });
     }
     this.#routes = routes;
     this.#partitionOfSlot = partitionOfSlot;
     return true;
+  }
+
+  #noteLeader(partition: number, leader: string | undefined): void {
+    const before = this.#routes.get(partition)?.listedLeader;
+    if (leader === undefined || before === undefined || leader === before) return;
+    this.#leaderMovedMs = performance.now();
   }
 }

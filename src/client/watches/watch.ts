@@ -9,6 +9,7 @@ import { PontoonError, transientError } from "../error.ts";
 import { boundParameter, decodeKeyFields, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
 import type { MapRefresher } from "../calls/map_refresher.ts";
 import type { NodePool, PooledNode } from "../calls/node_pool.ts";
+import { chooseReplica } from "../calls/node_rules.ts";
 import { onAbort } from "../calls/on_abort.ts";
 import { readEntry, type RecordDocument } from "../encoding/records.ts";
 import type { Routing } from "../calls/routing.ts";
@@ -133,7 +134,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
   }
 
   async *#run(): AsyncGenerator<WatchEvent<T>, void, void> {
-    const { deadlines, hooks, pool, routing, mapRefresher } = this.#deps;
+    const { deadlines, hooks, mapRefresher } = this.#deps;
     const { signal } = this.#stop;
     let outage = this.#beginOutage();
     let alarm: Deadline | undefined;
@@ -141,9 +142,8 @@ export class ResumingWatch<T> implements KvWatch<T> {
       while (!signal.aborted) {
         const { tried, reportAtMs } = outage;
         alarm ??= deadlines.set(reportAtMs, () => this.#reportOutage(outage));
-        const replicas = this.#partition === undefined ? [] : routing.replicasOf(this.#partition);
         const nowMs = performance.now();
-        const node = pool.findNearReader(nowMs, tried) ?? pool.nearest(replicas, nowMs, tried);
+        const node = chooseReplica(this.#deps, this.#partition, nowMs, tried);
         let hasStarted = false;
         try {
           for await (const events of this.#stream(node, outage.failures)) {

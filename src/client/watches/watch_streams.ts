@@ -7,13 +7,17 @@ import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
 import { AttemptTimeout, HttpResponse } from "../calls/attempt.ts";
 import { PontoonError } from "../error.ts";
 import type { PooledNode } from "../calls/node_pool.ts";
+import type { OpenRequest } from "../calls/node_rules.ts";
+import type { SilenceMonitor } from "../calls/silence_monitor.ts";
 import { WATCH_WAITING_EVENTS_MAX, WATCH_WAITING_LENGTH_MAX } from "../limits.ts";
 import { EventParser, type ServerEvent } from "./sse.ts";
 import { decodeError } from "../calls/retry_policy.ts";
 
 /** Silence after which a connection counts as lost. Nodes send progress every 20 s. */
 export const SILENCE_MS_MAX = 45_000;
-/** The same limit for a node that sends a heartbeat every second. Older nodes send none. */
+/** Interval of a node's heartbeats. Older nodes send none. */
+const HEARTBEAT_MS = 1000;
+/** The same limit as `SILENCE_MS_MAX`, for a node that sends heartbeats. */
 const HEARTBEAT_SILENCE_MS_MAX = 5000;
 /** Time after which multiplexing is tried again, since the node may have been upgraded. */
 const MULTIPLEX_RETRY_MS = 60_000;
@@ -39,9 +43,19 @@ export class WatchStreams {
   /** Time until which each watch gets a separate stream, for nodes that cannot multiplex. */
   readonly #aloneUntilMs = new Map<PooledNode, number>();
   readonly #attemptTimeoutMs: number;
+  /** All open streams, including those that are not shared. */
+  readonly #all = new Set<Stream>();
+  readonly #silenceMonitor: SilenceMonitor | undefined;
   #names = 0;
 
-  constructor(fetcher: typeof fetch, deadlines: DeadlineTimer, attemptTimeoutMs = SILENCE_MS_MAX) {
+  constructor(
+    fetcher: typeof fetch,
+    deadlines: DeadlineTimer,
+    attemptTimeoutMs = SILENCE_MS_MAX,
+    silenceMonitor?: SilenceMonitor,
+  ) {
+    this.#silenceMonitor = silenceMonitor;
+    silenceMonitor?.addSource(() => this.#all);
     this.#attemptTimeoutMs = attemptTimeoutMs;
     this.#fetch = fetcher;
     this.#deadlines = deadlines;
@@ -87,7 +101,10 @@ export class WatchStreams {
           performance.now() < (this.#aloneUntilMs.get(node) ?? 0);
         const stream = new Stream(node, this.#fetch, this.#deadlines, () => {
           if (this.#streams.get(node) === stream) this.#streams.delete(node);
+          this.#all.delete(stream);
         });
+        if (!isRequestScoped()) this.#all.add(stream);
+        this.#silenceMonitor?.wake(stream.sentMs);
         if (!isAlone) this.#streams.set(node, stream);
         const inbox = await stream.begin(options, isAlone ? undefined : this.#newName(), signal);
         if (inbox !== undefined) return inbox;
@@ -173,8 +190,13 @@ class Inbox {
 }
 
 /** One event stream connection, and the watches on it by name. */
-class Stream {
-  readonly #node: PooledNode;
+class Stream implements OpenRequest {
+  readonly node: PooledNode;
+  readonly attempt = undefined;
+  /** Time at which the current wait for the node began. */
+  sentMs = performance.now();
+  waitMs = 0;
+  progressMs = -Infinity;
   readonly #fetch: typeof fetch;
   readonly #deadlines: DeadlineTimer;
   readonly #onEnd: () => void;
@@ -196,7 +218,7 @@ class Stream {
     deadlines: DeadlineTimer,
     onEnd: () => void,
   ) {
-    this.#node = node;
+    this.node = node;
     this.#fetch = fetcher;
     this.#deadlines = deadlines;
     this.#onEnd = onEnd;
@@ -221,7 +243,7 @@ class Stream {
     const deadline = this.#armSilenceTimer(options.timeoutMs);
     try {
       if (signal.aborted) abort();
-      const response = await this.#fetch(`${this.#node.url}/watch?${query}`, {
+      const response = await this.#fetch(`${this.node.url}/watch?${query}`, {
         headers,
         signal: this.#connection.signal,
       });
@@ -280,7 +302,7 @@ class Stream {
 
   #sendControl(method: string, query: string): Promise<Response> {
     const { signal } = this.#connection;
-    return this.#fetch(`${this.#node.url}/watch?${query}`, { method, signal });
+    return this.#fetch(`${this.node.url}/watch?${query}`, { method, signal });
   }
 
   #add(name: string): Inbox {
@@ -325,10 +347,14 @@ class Stream {
     this.#onEnd();
   }
 
+  fail(reason: Error): void {
+    this.#connection.abort(reason);
+  }
+
   #armSilenceTimer(limitMs: number): Deadline {
     return this.#deadlines.set(
       performance.now() + limitMs,
-      () => this.#connection.abort(new AttemptTimeout(`${this.#node.url} stopped responding`)),
+      () => this.#connection.abort(new AttemptTimeout(`${this.node.url} stopped responding`)),
     );
   }
 
@@ -344,9 +370,13 @@ class Stream {
           await new Promise<void>((resolve) => this.#proceed = resolve);
         }
         const deadline = this.#armSilenceTimer(silenceMsMax ?? SILENCE_MS_MAX);
+        this.sentMs = performance.now();
+        this.waitMs = silenceMsMax === HEARTBEAT_SILENCE_MS_MAX ? HEARTBEAT_MS : Infinity;
         const { done, value } = await reader.read().finally(() => this.#deadlines.cancel(deadline));
+        this.progressMs = performance.now();
+        this.waitMs = Infinity;
         if (done) {
-          end = new StreamEnd(`${this.#node.url} closed the stream`);
+          end = new StreamEnd(`${this.node.url} closed the stream`);
           break;
         }
         const text = decoder.decode(value, { stream: true });

@@ -51,9 +51,11 @@ function setUp(steps = [], overrides = {}) {
     timeoutMs: 200_000,
     attemptTimeoutMs: 20_000,
     mayResend: () => false,
+    silenceMonitor: { addSource() {}, wake() {} },
     batchTransport: { close: () => Promise.resolve(refreshes.push("closed")) },
     mapRefresher: {
       touch: () => refreshes.push("touch"),
+      remeasure() {},
       hint: (epoch) => refreshes.push(epoch ?? "hint"),
     },
     fetch: (url, { headers, signal }) => {

@@ -3,6 +3,8 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { baseUrl } from "../../../src/client/calls/addresses.ts";
 import { NodePool, PooledNode } from "../../../src/client/calls/node_pool.ts";
+import { chooseReplica } from "../../../src/client/calls/node_rules.ts";
+import { Routing } from "../../../src/client/calls/routing.ts";
 import { routed } from "../stubs.ts";
 
 const NONE = new Set<PooledNode>();
@@ -32,7 +34,7 @@ Deno.test("a server error other than 504 does not make a node healthy", () => {
   const healing = [200, 499, 500, 503, 504, 505].filter((status) => {
     const node = new PooledNode("http://a");
     node.failed(0);
-    node.recordResponse(status, 0, false);
+    node.recordResponse(status, 0, { kind: "read" });
     return node.isUp(0);
   });
   assertEquals(healing, [200, 499, 504]);
@@ -107,17 +109,18 @@ Deno.test("a read replica is chosen only if it is verified, measured, up and nea
   const pool = new NodePool(["a"]);
   const [a, reader] = nodesAt(pool, "a", "r");
   pool.setMembers(members("a"), "one", [reader]);
-  const isChosen = (tried = NONE) => pool.findNearReader(0, tried) === reader;
+  const deps = { pool, routing: new Routing(pool), mapRefresher: { remeasure() {} } };
+  const isChosen = (tried = NONE) => chooseReplica(deps, undefined, 0, tried) === reader;
   reader.onResponse(5, 10);
   assertEquals([isChosen(), names(pool.listUnmeasuredReaders(0))], [false, "r"]);
   pool.noteCluster(reader, "one");
   assertEquals([isChosen(), names(pool.listUnmeasuredReaders(0))], [true, ""]);
   assertEquals(names(pool.listUnmeasuredReaders(10)), "r");
   assertEquals(isChosen(new Set([reader])), false);
-  a.latencyMs = 6;
+  a.onResponse(6, 10);
   assert(isChosen());
   a.latencyMs = 4;
-  assertEquals(pool.findNearReader(0, NONE), undefined);
+  assertEquals(isChosen(), false);
   reader.latencyMs = 0;
   assertEquals(isChosen(), false);
   reader.latencyMs = 1;

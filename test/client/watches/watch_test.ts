@@ -42,7 +42,7 @@ function watch(steps, options = {}, selector = { prefix: "" }) {
     },
   };
   const hooks = { log: (_level, _text, { error }) => seen.logs = reasons.push(error) };
-  const mapRefresher = { hint: () => seen.hints++ };
+  const mapRefresher = { hint: () => seen.hints++, remeasure() {} };
   const deps = { pool, routing, deadlines, streams, hooks, mapRefresher };
   const events = new ResumingWatch(deps, selector, options, () => seen.ends++);
   const isUp = (host) => pool.at(`http://${host}`).isUp(0);

@@ -1,0 +1,180 @@
+// The SDK's two routing rules. Safety depends on neither: a poor choice costs time, and leaving a
+// node is an early timeout (invariant: leaving-is-a-timeout).
+//
+// Choosing (`chooseTarget`). A call goes to its partition's leader, unless a replica can serve it
+// sooner. A near replica is preferred only while it keeps up. A replica that is passed over is
+// measured again in the background, so no slow response excludes it for good.
+//
+// Leaving (`shouldLeave`). A node is silent if a response is overdue, nothing else arrives from the
+// node, and it misses a probe. A request leaves a silent node once another node is known to be
+// better: one that has responded since, or for a request to the leader, a new leader. A request is
+// therefore never repeated because its node is slow, or because the client's own link is down.
+
+import { BATCHED_BODY_LENGTH_MAX, UNSPREAD_CALLS_MAX } from "../limits.ts";
+import type { Attempt, Call } from "./call.ts";
+import type { MapRefresher } from "./map_refresher.ts";
+import { NEAR_MS_MAX, type NodePool, type PooledNode } from "./node_pool.ts";
+import type { Routing } from "./routing.ts";
+
+/** One in this many stale reads goes to a random replica of the region, to measure it. */
+const EXPLORE_ONE_IN = 64;
+/** Times for which a response and then a probe may be late, beyond twice the node's latency. */
+const OVERDUE_MS = 200;
+const PROBE_MS = 100;
+/** Time after a change of leaders in which a load balancer may still use the failed node. */
+const BALANCER_LAG_MS = 5000;
+
+export interface NodeRulesDeps {
+  readonly mapRefresher: Pick<MapRefresher, "hint" | "poll" | "probe" | "remeasure">;
+  readonly pool: NodePool;
+  readonly routing: Routing;
+}
+
+export interface Target {
+  node: PooledNode;
+  /** Whether the node may forward the call. */
+  readonly forward: boolean;
+}
+
+/** A request that waits for a response or for more of it. */
+export interface OpenRequest {
+  readonly node: PooledNode;
+  /** The attempt, or undefined for the stream of a watch. */
+  readonly attempt: Attempt | undefined;
+  readonly sentMs: number;
+  /** Time for which the node may send nothing by design. */
+  readonly waitMs: number;
+  /** Time of the last progress of its connection, or `-Infinity`. */
+  readonly progressMs: number;
+  fail(reason: Error): void;
+}
+
+/** Chooses the node for a call's next attempt, while the client has `inFlight` calls. */
+export function chooseTarget(deps: NodeRulesDeps, call: Call, inFlight: number): Target {
+  const { mapRefresher, pool, routing } = deps;
+  const { request: { partition, kind, forward = false, maySpread }, tried, nowMs } = call;
+  if (kind === "stale") {
+    return { node: chooseReplica(deps, partition, nowMs, tried, true), forward: true };
+  }
+  if (partition === undefined) {
+    const node = kind === "once" ? pool.mostReliable(nowMs, tried) : pool.nearest([], nowMs, tried);
+    return { node, forward: true };
+  }
+  const leader = routing.leaderOf(partition);
+  if (leader === undefined) mapRefresher.hint();
+  // A replica knows the leader better than this client does, and may be able to reach it.
+  if (leader === undefined || !pool.isUsable(leader, nowMs)) {
+    return { node: pool.nearest(routing.replicasOf(partition), nowMs, tried), forward: true };
+  }
+  const hasReason = leader.isDistant || inFlight > UNSPREAD_CALLS_MAX;
+  const follower = hasReason && maySpread && call.attempts === 0 &&
+    findFollower(deps, call, partition, leader);
+  return follower ? { node: follower, forward: true } : { node: leader, forward };
+}
+
+/** Chooses the node for a stale read or a watch, which any replica serves by itself. */
+export function chooseReplica(
+  { mapRefresher, pool, routing }: NodeRulesDeps,
+  partition: number | undefined,
+  nowMs: number,
+  tried: ReadonlySet<PooledNode>,
+  mayExplore = false,
+): PooledNode {
+  const nodes = pool.listForStaleRead(routing.replicasOf(partition), nowMs, tried);
+  let best = nodes[0];
+  for (const node of nodes) if (node.isQuickerThan(best)) best = node;
+  const explores = mayExplore && !best.isReader && Math.random() * EXPLORE_ONE_IN < 1;
+  const explored = explores ? nodes[Math.floor(Math.random() * nodes.length)] : undefined;
+  let chosen = best;
+  for (const node of nodes) {
+    // A read measures a node only if that is unlikely to take the read out of the region.
+    if (node.latencyMs === 0 && node.zone === best.zone && !best.isReader) return node;
+    if (node.latencyMs === 0 || !node.isInRegionOf(best)) mapRefresher.remeasure(node, nowMs);
+    else if (node === explored && !node.isReader) chosen = node;
+  }
+  return chosen;
+}
+
+/**
+ * Returns a follower that serves a get sooner than the leader. A follower confirms the get with the
+ * leader, in the round trip that a distant client would need anyway, and at less cost to the leader.
+ */
+function findFollower(
+  { mapRefresher, pool, routing }: NodeRulesDeps,
+  { request, nowMs }: Call,
+  partition: number,
+  leader: PooledNode,
+): PooledNode | undefined {
+  let node = routing.findReadTarget(partition);
+  if (leader.isDistant) {
+    node = leader;
+    for (const replica of routing.replicasOf(partition)) {
+      if (!pool.isUsable(replica, nowMs)) continue;
+      if (!replica.isNear) mapRefresher.remeasure(replica, nowMs);
+      if (replica.closestMs < Math.min(node.closestMs, leader.closestMs / 2)) node = replica;
+    }
+  }
+  if (node === undefined || node === leader || !pool.isUsable(node, nowMs)) return undefined;
+  // Only a get shows whether a follower reaches its leader quickly, so a get must also clear it.
+  const lags = leader.isDistant
+    ? node.getMs > 1.25 * leader.latencyMs + NEAR_MS_MAX
+    : node.getMs === Infinity;
+  const isSlow = !leader.isDistant &&
+    (!node.isNear || node.latencyMs > 2 * leader.latencyMs + NEAR_MS_MAX);
+  if (!lags && !isSlow) return node;
+  mapRefresher.remeasure(node, nowMs, lags ? request.target : undefined);
+  return undefined;
+}
+
+/** Returns whether to give up on a request now. Sends the probes that a later answer needs. */
+export function shouldLeave(deps: NodeRulesDeps, open: OpenRequest, nowMs: number): boolean {
+  const { mapRefresher, pool, routing } = deps;
+  const { node, attempt, sentMs } = open;
+  const patienceMs = measurePatienceMs(node);
+  if (nowMs - sentMs < patienceMs || attempt?.call.request.kind === "once") return false;
+  const { partition, kind, maySpread, body = "" } = attempt?.call.request ?? {};
+  const replicas = routing.replicasOf(partition);
+  const leader = partition === undefined || kind === "stale"
+    ? undefined
+    : routing.leaderOf(partition) ?? node;
+  // A node that is alive ends a long poll when it loses the lead.
+  const isDeposed = leader !== undefined && leader !== node && !attempt!.forward;
+  const dueMs = sentMs + (isDeposed ? 0 : open.waitMs);
+  const lateMs = nowMs - Math.max(dueMs, open.progressMs);
+  if (lateMs > patienceMs) examine(deps, node, lateMs, nowMs);
+  if (node.isSilent && nowMs - node.heardMs > patienceMs) {
+    if (leader !== node && pool.hasBetterThan(node)) return true;
+    mapRefresher.poll(node, replicas, nowMs - node.suspectSinceMs!, nowMs);
+  }
+  if (!pool.isMember(node.url)) {
+    // Other nodes answer the probes of a load balancer, so the only sign is a change of leaders.
+    if (lateMs <= patienceMs || body.length > BATCHED_BODY_LENGTH_MAX) return false;
+    mapRefresher.poll(node, replicas, lateMs, nowMs);
+    const timeouts = attempt?.call.timeouts ?? 0;
+    return routing.leaderMovedMs > dueMs - BALANCER_LAG_MS && lateMs > patienceMs * 2 ** timeouts;
+  }
+  // A follower that has lost its leader answers probes and stale reads, and is silent to gets only.
+  if (!maySpread || leader === undefined || leader === node) return false;
+  const isReceiving = open.progressMs > node.respondedMs;
+  const quietMs = nowMs - Math.max(sentMs, node.gotMs, isReceiving ? open.progressMs : sentMs);
+  if (quietMs <= patienceMs || !pool.isUsable(leader, nowMs)) return false;
+  examine(deps, leader, quietMs, nowMs);
+  const isLeft = quietMs > patienceMs + measurePatienceMs(leader) &&
+    leader.hasRespondedSince(sentMs + patienceMs);
+  if (isLeft) node.getMs = Infinity;
+  return isLeft;
+}
+
+function measurePatienceMs(node: PooledNode): number {
+  return OVERDUE_MS + 2 * node.latencyMs;
+}
+
+/** Probes a node from which nothing arrives, and suspects it if the probe is late too. */
+function examine(deps: NodeRulesDeps, node: PooledNode, lateMs: number, nowMs: number): void {
+  if (node.examinedMs > node.heardMs) {
+    if (nowMs - node.examinedMs >= PROBE_MS + 2 * node.latencyMs) node.suspect("silent", nowMs);
+  } else if (nowMs - node.heardMs > Math.max(measurePatienceMs(node), lateMs / 2)) {
+    node.examinedMs = nowMs;
+    deps.mapRefresher.probe(node);
+  }
+}

@@ -1,13 +1,13 @@
 // `deno task cluster`: runs a durable local cluster until Ctrl-C. It locks the data directory,
-// checks the ports, starts the nodes, prints their addresses, restarts nodes that crash, and stops
-// them on exit.
+// checks the ports, starts the sites' proxies and the nodes, prints their addresses, restarts nodes
+// that crash, and stops them on exit.
 
 import "../src/require_deno.ts";
-import { relative } from "node:path";
 import { bypassProxy } from "../src/bypass_proxy.ts";
+import { formatAnnouncement, requiresTokens, shortPath } from "./cluster/announcement.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { serveControl } from "./cluster/control_server.ts";
-import { claimDataDir, type DataDirClaim, type Roster } from "./cluster/data_dir.ts";
+import { claimDataDir, type DataDirClaim } from "./cluster/data_dir.ts";
 import { authorize } from "./cluster/local_http.ts";
 import { nodeFlags, type NodeProcess } from "./cluster/node_process.ts";
 import {
@@ -21,6 +21,8 @@ import {
 } from "./cluster/options.ts";
 import { describeOverriddenFlags } from "./cluster/overridden_flags.ts";
 import { assertPortsFree, withFreeRedisPorts } from "./cluster/ports.ts";
+import { listNodes, type Roster, withNodes, withoutNode } from "./cluster/roster.ts";
+import { type SiteNetwork, startSiteNetwork } from "./cluster/site_network.ts";
 import { isReady, statusLine } from "./cluster/status.ts";
 import { listenForStop } from "./cluster/shutdown_signals.ts";
 
@@ -34,38 +36,6 @@ const RESTART_DELAY_MS = 1000;
  */
 const RESTARTS_MAX = 5;
 const RESTARTS_WITHIN_MS = 60_000;
-
-/** Returns the path relative to the working directory if it is inside it, otherwise unchanged. */
-function shortPath(path: string): string {
-  const below = relative(Deno.cwd(), path);
-  return below === "" || below.startsWith("..") ? path : below;
-}
-
-function requiresTokens({ nodeOptions }: ClusterOptions): boolean {
-  return nodeOptions.includes("--token-file");
-}
-
-function announcement(options: ClusterOptions): string {
-  const { nodes } = options;
-  const curl = requiresTokens(options) ? 'curl --oauth2-bearer "$PONTOON_TOKEN"' : "curl";
-  const url = (index: number) => `http://${nodes[index % nodes.length].http}`;
-  const redis = nodes.flatMap((node) => node.redis?.plain ?? []);
-  return [
-    "",
-    "cluster ready",
-    ...nodes.map(({ name, http, logPath, role }) =>
-      `  ${name}  http://${http}  log ${shortPath(logPath)}${role ? `  ${role}` : ""}`
-    ),
-    ...(redis.length === 0 ? [] : [`  redis  ${redis.join("  ")}`]),
-    "",
-    `open ${url(0)} in a browser, or try`,
-    `  ${curl} -X PUT ${url(0)}/key/hello -d 'world'`,
-    `  ${curl} ${url(1)}/key/hello`,
-    `  ${curl} ${url(2)}/cluster`,
-    "",
-    "Ctrl-C stops the cluster",
-  ].join("\n");
-}
 
 /**
  * Prints a line. Ignores write errors, so that a closed terminal or pipe does not stop the cluster.
@@ -94,6 +64,7 @@ class Run {
   #statusLine = "";
   #stopping: Promise<void> | undefined;
   readonly #claim: DataDirClaim;
+  readonly #network: SiteNetwork | undefined;
   readonly #stopControl: () => Promise<void>;
   #roster: Roster;
   #failure: string | undefined;
@@ -101,9 +72,10 @@ class Run {
   readonly #restarts = new Map<string, number[]>();
   #restartsPending = 0;
 
-  constructor(options: ClusterOptions, claim: DataDirClaim) {
+  constructor(options: ClusterOptions, claim: DataDirClaim, network: SiteNetwork | undefined) {
     this.#options = options;
     this.#claim = claim;
+    this.#network = network;
     this.#roster = claim.roster;
     listenForStop((cause) => this.#stop(cause), () => this.#force());
     const { nodes } = options;
@@ -122,16 +94,16 @@ class Run {
    * crash.
    */
   #add(): NodeSpec {
-    const { numbers, highest } = this.#roster;
-    if (numbers.length >= NODES_MAX) {
+    if (this.#roster.numbers.length >= NODES_MAX) {
       throw new ClusterError(`Cannot add a node: a local cluster has at most ${NODES_MAX} nodes`);
     }
     if (this.#stopping !== undefined) throw new ClusterError("the cluster is stopping");
-    const number = highest + 1;
-    const wanted = { ...nodeSpec(number, this.#options), joins: true };
-    assertPortsFree([wanted]);
-    const [spec] = withFreeRedisPorts([wanted], print);
-    this.#note({ ...this.#roster, numbers: [...numbers, number], highest: number });
+    const roster = withNodes(this.#roster, 1);
+    const wanted = listNodes(roster, this.#options).slice(-1);
+    assertPortsFree(wanted);
+    const [possible] = withFreeRedisPorts(wanted, print);
+    const spec = this.#network?.place(possible) ?? possible;
+    this.#note(roster);
     this.#cluster.add(spec);
     print(`${spec.name} added: http://${spec.http}`);
     return spec;
@@ -139,9 +111,9 @@ class Run {
 
   async #remove(name: string): Promise<boolean> {
     const { numbers } = this.#roster;
-    const rest = numbers.filter((number) => nodeSpec(number, this.#options).name !== name);
-    if (rest.length === numbers.length) return false;
-    this.#note({ ...this.#roster, numbers: rest });
+    const number = numbers.find((number) => nodeSpec(number, this.#options).name === name);
+    if (number === undefined) return false;
+    this.#note(withoutNode(this.#roster, number));
     print(`${name} removed`);
     return await this.#cluster.remove(name);
   }
@@ -169,7 +141,7 @@ class Run {
         }
         await this.#unlessStopping(this.#declareCaches());
         if (this.#stopping !== undefined) break;
-        print(announcement(this.#options));
+        print(formatAnnouncement(this.#options));
       }
       const running = status.some((node) => node.state !== "ended");
       if (!running && this.#restartsPending === 0 && this.#cluster.allEnded) {
@@ -263,16 +235,12 @@ async function main(): Promise<void> {
   if (options === undefined) return console.log(HELP);
   for (const warning of options.warnings) print(`warning: ${warning}`);
   const claim = claimDataDir(options);
-  const { numbers, first, readReplicas } = claim.roster;
-  const nodes = numbers.map((number): NodeSpec => {
-    const spec = nodeSpec(number, options);
-    if (readReplicas?.includes(number)) return { ...spec, joins: true, role: "read-replica" };
-    return number > first ? { ...spec, joins: true } : spec;
-  });
+  const nodes = listNodes(claim.roster, options);
   assertPortsFree(nodes);
   claim.note(claim.roster);
-  const possible = withFreeRedisPorts(nodes, print);
-  await new Run({ ...options, nodes: possible }, claim).untilStopped();
+  const network = await startSiteNetwork(claim.roster, options);
+  const placed = withFreeRedisPorts(nodes, print).map((node) => network?.place(node) ?? node);
+  await new Run({ ...options, nodes: placed }, claim, network).untilStopped();
   claim.release();
 }
 

@@ -4,6 +4,7 @@
 import { join } from "node:path";
 import { CONTROL_FILE } from "./control_server.ts";
 import { ClusterError, type ClusterOptions, HOST } from "./options.ts";
+import { planRoster, type Roster } from "./roster.ts";
 
 /**
  * Marker file that identifies a directory created by `deno task cluster`. It also serves as the
@@ -29,16 +30,7 @@ interface Marker {
   /** Number of initial nodes. Nodes with higher numbers joined later. */
   readonly first?: number;
   readonly readReplicas?: readonly number[];
-}
-
-/** The nodes that belong to a cluster directory. */
-export interface Roster {
-  readonly numbers: readonly number[];
-  readonly highest: number;
-  /** Number of initial nodes. */
-  readonly first: number;
-  /** Numbers that were assigned to read replicas, including removed ones. */
-  readonly readReplicas?: readonly number[];
+  readonly sites?: Roster["sites"];
 }
 
 /** Exclusive lock on a data directory. It is held until {@linkcode release} or process exit. */
@@ -85,36 +77,8 @@ function rosterOf(marker: Marker): Roster {
     highest: marker.highest ?? nodes,
     first: marker.first ?? nodes,
     ...marker.readReplicas && { readReplicas: marker.readReplicas },
+    ...marker.sites && { sites: marker.sites },
   };
-}
-
-export function countVoters({ numbers, readReplicas = [] }: Roster): number {
-  return numbers.filter((number) => !readReplicas.includes(number)).length;
-}
-
-/** Returns the roster with further read replicas, if it has fewer than `count`. */
-function withReadReplicas(roster: Roster, count: number): Roster {
-  const { numbers, highest, readReplicas = [] } = roster;
-  const missing = count - (numbers.length - countVoters(roster));
-  if (missing <= 0) return roster;
-  const more = Array.from({ length: missing }, (_, index) => highest + index + 1);
-  return {
-    ...roster,
-    numbers: [...numbers, ...more],
-    highest: highest + missing,
-    readReplicas: [...readReplicas, ...more],
-  };
-}
-
-/** Returns the roster to start: the existing nodes, plus new ones if `--nodes` requests more. */
-function wantedRoster(present: Roster | undefined, { nodes, givenShape }: ClusterOptions): Roster {
-  if (present === undefined) {
-    const count = nodes.length;
-    return { numbers: nodes.map((_, index) => index + 1), highest: count, first: count };
-  }
-  const missing = givenShape.has("nodes") ? Math.max(0, nodes.length - countVoters(present)) : 0;
-  const more = Array.from({ length: missing }, (_, index) => present.highest + index + 1);
-  return { ...present, numbers: [...present.numbers, ...more], highest: present.highest + missing };
 }
 
 function writeMarker(file: Deno.FsFile, roster: Roster, port: number): void {
@@ -213,15 +177,15 @@ function claim(options: ClusterOptions): DataDirClaim {
       name !== MARKER_FILE && !name.startsWith(CONTROL_FILE)
     );
     assertNoNodeRuns(dataDir, content);
+    const existing = !fresh && content.length > 0;
+    const present = existing && marker !== undefined ? rosterOf(marker) : undefined;
+    const roster = planRoster(present, options);
     if (fresh) {
       // Keep the marker, so that the directory is still recognized after a crash during deletion.
       for (const name of content) Deno.removeSync(join(dataDir, name), { recursive: true });
     } else if (marker !== undefined && content.length > 0) {
       assertMovable(marker, options);
     }
-    const existing = !fresh && content.length > 0;
-    const present = existing && marker !== undefined ? rosterOf(marker) : undefined;
-    const roster = withReadReplicas(wantedRoster(present, options), options.readReplicas ?? 0);
     const note = (next: Roster) => writeMarker(file, next, options.port);
     // An existing cluster keeps its port until the caller has found the new ports free.
     writeMarker(file, roster, present === undefined ? options.port : marker!.port);
@@ -235,8 +199,8 @@ function claim(options: ClusterOptions): DataDirClaim {
 /**
  * Creates the directory if necessary and locks it. With `fresh`, deletes its contents.
  *
- * @throws ClusterError if the directory is foreign, is in use, or has a cluster that cannot move to
- * the given port.
+ * @throws ClusterError if the directory is foreign, is in use, or has a cluster that does not fit
+ * the flags.
  */
 export function claimDataDir(options: ClusterOptions): DataDirClaim {
   try {

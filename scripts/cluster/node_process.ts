@@ -58,6 +58,7 @@ export function nodeFlags(spec: NodeSpec, cluster: ClusterShape): string[] {
   const { name, dataDir, http, peer, redis } = spec;
   const own = [
     ...cluster.nodeOptions ?? [],
+    ...spec.siteFlags ?? [],
     ...memoryOptions(cluster),
     "--name",
     name,

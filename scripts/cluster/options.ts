@@ -7,6 +7,7 @@ import { READ_REPLICAS_MAX } from "../../src/base/limits.ts";
 import { findCachePrefixDoubt } from "../../src/base/slips.ts";
 import { NODE_FLAGS } from "../../src/flags.ts";
 import { parseHosts, parseOrigins } from "../../src/http/access/allowed_names.ts";
+import { parseSites, type Site } from "../support/sites.ts";
 import { forwardFlag } from "./forwarded_flags.ts";
 
 export const HOST = "127.0.0.1";
@@ -30,6 +31,14 @@ Usage: deno task cluster [options]
 
   --nodes N       number of nodes, named n1, n2, …; may grow on restart  [3]
   --read-replicas N  further nodes that copy all data and never vote     [0]
+  --site NAME=MS[,RATE]  a further read replica in the zone NAME, at a simulated round trip of
+                  MS milliseconds, up to 800, from the voters. RATE, such as 5mbit or 500kbit,
+                  limits each direction of the line that the site's connections share. May
+                  be repeated; the round trip between two sites is the sum of theirs. A site
+                  stays, with its last figures, until its node is removed
+  --client-site NAME  put the SDK and Redis Cluster clients at that site, by advertising
+                  delayed addresses for all other nodes. Without it, they reach every node
+                  without delay. Other clients are at the site of the address that they use
   --port PORT     HTTP port of n1; later nodes use the following ports   [7001]
   --peer-port PORT           first port for traffic between nodes      [HTTP + ${PEER_PORT_DISTANCE}]
   --redis-port PORT          first Redis port                          [HTTP + ${REDIS_PORT_DISTANCE}]
@@ -75,6 +84,10 @@ export interface NodeSpec {
   readonly joins?: boolean;
   /** Role of a joining node, if it is not a voter. */
   readonly role?: "read-replica";
+  /** The node's site, unless it is with the voters. */
+  readonly site?: Site;
+  /** The flags that put the node at its place in a cluster with sites. */
+  readonly siteFlags?: readonly string[];
 }
 
 /** Flags for the shape of a cluster, which existing data can override. */
@@ -87,6 +100,10 @@ export interface ClusterOptions {
   readonly givenShape: ReadonlyMap<ShapeFlag, number>;
   /** Minimum number of read replicas, in addition to `nodes`. Defaults to 0. */
   readonly readReplicas?: number;
+  /** The sites on the command line. Each has a read replica, in addition to `readReplicas`. */
+  readonly sites?: readonly Site[];
+  /** Name of the site of the clients that follow the cluster map. */
+  readonly clientSite?: string;
   /** HTTP port of the first node. */
   readonly port: number;
   /** Peer port of the first node. */
@@ -121,6 +138,8 @@ const TEXT = { type: "string" } as const;
 const OWN_FLAGS = {
   nodes: TEXT,
   "read-replicas": { ...TEXT, default: "0" },
+  site: { ...TEXT, multiple: true },
+  "client-site": TEXT,
   port: { ...TEXT, default: "7001" },
   "peer-port": TEXT,
   "redis-port": TEXT,
@@ -151,6 +170,14 @@ function readFlags(args: string[]) {
   }
 }
 
+function readSites(values: readonly string[] = []): Site[] {
+  try {
+    return parseSites(values);
+  } catch (cause) {
+    throw new ClusterError((cause as Error).message);
+  }
+}
+
 /**
  * Parses the command line.
  *
@@ -163,7 +190,8 @@ export function parseOptions(args: string[]): ClusterOptions | undefined {
   const voters = integer(values.nodes ?? String(NODES_DEFAULT), "--nodes", 1, NODES_MAX);
   const readReplicasMax = Math.min(READ_REPLICAS_MAX, NODES_MAX - voters);
   const readReplicas = integer(values["read-replicas"], "--read-replicas", 0, readReplicasMax);
-  const count = voters + readReplicas;
+  const sites = readSites(values.site);
+  const count = voters + readReplicas + sites.length;
   const firstPort = integer(values.port, "--port", 1, PORT_MAX - count + 1);
   if (values.data === "") throw new ClusterError("--data takes a directory: got nothing");
   const dataDir = resolve(values.data);
@@ -190,7 +218,14 @@ export function parseOptions(args: string[]): ClusterOptions | undefined {
   const place = { port: firstPort, peerPort, ...redisPorts, dataDir };
   const nodes = Array.from({ length: voters }, (_, index) => nodeSpec(index + 1, place));
   const restart = !values["no-restart"];
-  const shape = { nodes, givenShape, partitions, ...readReplicas > 0 && { readReplicas } };
+  const shape = {
+    nodes,
+    givenShape,
+    partitions,
+    ...readReplicas > 0 && { readReplicas },
+    ...sites.length > 0 && { sites },
+    ...values["client-site"] !== undefined && { clientSite: values["client-site"] },
+  };
   for (const prefix of values.cache ?? []) {
     const doubt = findCachePrefixDoubt(prefix);
     if (doubt === undefined) continue;

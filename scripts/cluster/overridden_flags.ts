@@ -2,8 +2,8 @@
 // already. It performs no I/O.
 
 import type { ClusterView } from "../../src/node/service.ts";
-import { countVoters, type Roster } from "./data_dir.ts";
 import type { ClusterOptions, ShapeFlag } from "./options.ts";
+import { countLocalReadReplicas, countVoters, type Roster } from "./roster.ts";
 
 const REMOVAL = "remove nodes with deno task cluster:remove";
 const REMEDIES: Readonly<Record<ShapeFlag, string>> = {
@@ -21,7 +21,7 @@ export function describeOverriddenFlags(
 ): string[] {
   const actual: Record<ShapeFlag, number | undefined> = {
     nodes: countVoters(roster),
-    "read-replicas": roster.numbers.length - countVoters(roster),
+    "read-replicas": countLocalReadReplicas(roster),
     partitions: view?.routing.length,
     replicas: view?.copies,
   };

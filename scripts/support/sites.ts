@@ -7,7 +7,8 @@ import type { Site } from "./link_proxy/types.ts";
 
 export type { Site };
 
-const ROUND_TRIP_MS_MAX = 1000;
+/** A read replica becomes ready only if a leader responds to it within a second. */
+const ROUND_TRIP_MS_MAX = 800;
 const BITS_PER_UNIT: Readonly<Record<string, number>> = { kbit: 1e3, mbit: 1e6, gbit: 1e9 };
 const BITS_PER_SECOND_MIN = 100e3;
 

@@ -13,6 +13,7 @@ import { claimDataDir, MARKER_FILE } from "../../scripts/cluster/data_dir.ts";
 import { isSettled, MoveProgress, ShareWait } from "../../scripts/cluster/move_progress.ts";
 import { nodeArguments } from "../../scripts/cluster/node_process.ts";
 import { describeOverriddenFlags } from "../../scripts/cluster/overridden_flags.ts";
+import { listNodes, withoutNode } from "../../scripts/cluster/roster.ts";
 import { findLastError } from "../../scripts/support/logged_process.ts";
 import { ClusterError, type ClusterOptions, parseOptions } from "../../scripts/cluster/options.ts";
 import {
@@ -260,6 +261,37 @@ Deno.test("claimDataDir() remembers read replicas, which do not count toward --n
     assertEquals(rosterFor("--nodes", "3"), first);
     const { numbers, readReplicas } = rosterFor("--nodes", "4", "--read-replicas", "2");
     assertEquals([numbers.length, readReplicas], [6, [4, 6]]);
+  }));
+
+Deno.test("claimDataDir() remembers sites beside other read replicas, with their last figures", () =>
+  withTempDir((dir) => {
+    const start = (flags: string, change = (roster) => roster) => {
+      const parsed = options("--data", dir, ...flags.split(" "));
+      const claim = claimDataDir(parsed);
+      claim.note(change(claim.roster));
+      claim.release();
+      Deno.mkdirSync(join(dir, "n1"), { recursive: true });
+      return listNodes(claim.roster, parsed).filter(({ role }) => role === "read-replica")
+        .map(({ name, site }) => site ? `${name} ${Object.values(site).join(" ")}` : name);
+    };
+    assertEquals(start("--site eu=80 --read-replicas 1"), ["n4", "n5 eu 80"]);
+    assertEquals(start("--client-site eu --read-replicas 1"), ["n4", "n5 eu 80"]);
+    const changed = ["n4", "n5 eu 20 1000000", "n6 asia 150"];
+    assertEquals(start("--site asia=150 --site eu=20,8mbit"), changed);
+    assertEquals(start("--nodes 3", (roster) => withoutNode(roster, 5)), changed);
+    assertEquals(start("--site eu=80"), ["n4", "n6 asia 150", "n7 eu 80"]);
+    const rejected = {
+      "--client-site mars": "the sites are asia, eu",
+      "--fresh --client-site eu": "has no --site",
+      "--dial-override n2=127.0.0.1:1": "cluster with sites",
+      "--read-replicas 6 --site us=1": "at most 8 read replicas",
+      "--site eu": "NAME=MS",
+    };
+    for (const [flags, reason] of Object.entries(rejected)) {
+      assertThrows(() => start(flags), ClusterError, reason);
+    }
+    assertEquals(start("--nodes 3"), ["n4", "n6 asia 150", "n7 eu 80"]);
+    assertEquals(start("--fresh"), []);
   }));
 
 function node(name: string, changes: Partial<NodeStatus> = {}): NodeStatus {

@@ -195,6 +195,42 @@ Deno.test({
   },
 });
 
+Deno.test({
+  name:
+    "--site delays a read replica's peers, also an added one, and --client-site the map's addresses",
+  ignore: !linux,
+  fn: async () => {
+    const port = freePortRange(3);
+    const flags = "--nodes 1 --partitions 1 --replicas 1 --site eu=60,50mbit --client-site eu";
+    const tool = new ClusterTool("task", [...flags.split(" "), "--port", `${port}`]);
+    const listMembers = async (port: number) => {
+      const { members } = await (await fetch(`http://127.0.0.1:${port}/cluster`)).json();
+      return Object.fromEntries(members.map((one) => [one.name, one]));
+    };
+    try {
+      await tool.prints("cluster ready");
+      assertMatch(
+        tool.output,
+        RegExp(`n2  http://127.0.0.1:${port + 1} .* site eu .60 ms, 50 Mbit`),
+      );
+      assertEquals((await member(tool.dir, "add")).code, 0);
+      const { n1, n2, n3 } = await until("n2 has measured its peers", RUN_TIMEOUT_MS, async () => {
+        const members = await listMembers(port + 1);
+        return members.n1.roundTripMs >= 60 && members.n3?.roundTripMs >= 60 && members;
+      });
+      assert((await listMembers(port)).n2.roundTripMs >= 60);
+      assertEquals([n2.zone, n2.http], ["eu", `127.0.0.1:${port + 1}`]);
+      for (const { name, http } of [n1, n3]) {
+        const startMs = performance.now();
+        assertEquals((await (await fetch(`http://${http}/cluster`)).json()).name, name);
+        assert(performance.now() - startMs >= 60, `${name} is near the client`);
+      }
+    } finally {
+      await tool.dispose();
+    }
+  },
+});
+
 Deno.test("cluster reports an invalid flag in one line", async () => {
   const dir = ClusterTool.tempDir();
   assertMatch(await refusal(["--nodes", "0"], dir), /^pontoon: --nodes takes .* got 0$/);

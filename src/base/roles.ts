@@ -18,3 +18,9 @@ export function findVoterLag(
 export function isReplaced(member: { readonly dead?: true; readonly replicas?: number }): boolean {
   return member.dead === true && member.replicas === 0;
 }
+
+/** Returns the age of a read replica's copy from that of each partition, if all are known. */
+export function findOldestCopyMs(agesMs: readonly (number | undefined)[]): number | undefined {
+  const known = agesMs.filter((ageMs) => ageMs !== undefined);
+  return known.length === 0 || known.length < agesMs.length ? undefined : Math.max(...known);
+}

@@ -1,7 +1,7 @@
-// Derives the lag of members and partitions from the views of several nodes. Only a partition's
-// leader knows its lag, so the lag is unknown if no leader has responded.
+// Derives the lag of members and partitions, and the distance of members, from the views of several
+// nodes. Only a partition's leader knows its lag, so the lag is unknown if no leader has responded.
 
-import { findVoterLag, listVoters } from "../base/roles.ts";
+import { findOldestCopyMs, findVoterLag, listVoters } from "../base/roles.ts";
 import type { ClusterView } from "../client/mod.ts";
 
 type PartitionView = ClusterView["partitions"][number];
@@ -53,4 +53,35 @@ export function findMemberLag(
     if (isUnknown || replica?.isLagMinimum) isLagMinimum = true;
   }
   return lag === undefined ? undefined : { lag, isLagMinimum };
+}
+
+/** Returns the age of a read replica's oldest partition, if the leaders of all have reported it. */
+export function findCopyAgeMs(
+  views: readonly ClusterView[],
+  { routing }: ClusterView,
+  nodeId: string,
+): number | undefined {
+  const agesMs = routing.map(({ partition }) =>
+    findLeaderView(views, partition)?.replicas.find((one) => one.nodeId === nodeId)?.copyAgeMs
+  );
+  return findOldestCopyMs(agesMs);
+}
+
+/** Returns the round trip between a member and the member that leads the most partitions. */
+export function findRoundTripMs(
+  views: readonly ClusterView[],
+  { members, routing }: ClusterView,
+  nodeId: string,
+): number | undefined {
+  const leads = members.map(({ nodeId }) =>
+    routing.filter(({ leader }) => leader === nodeId).length
+  );
+  const mostLeads = Math.max(...leads);
+  if (mostLeads === 0) return undefined;
+  const leader = members[leads.indexOf(mostLeads)].nodeId;
+  const measure = (from: string, to: string) =>
+    views.find((view) => view.nodeId === from)?.members.find((one) => one.nodeId === to)
+      ?.roundTripMs;
+  // Either end may be of an older version, or out of this command's reach.
+  return nodeId === leader ? 0 : measure(leader, nodeId) ?? measure(nodeId, leader);
 }

@@ -128,8 +128,9 @@ table { border-collapse: collapse; width: 100%; }
 .figures b { color: var(--text); font-weight: 560; }
 .strips .under { border: 0; padding: 4px 0 0; min-height: 0; }
 
-.members th, .members td { padding: 8px 12px; text-align: left; border-top: 1px solid var(--line); white-space: nowrap; font-weight: 400; }
-.members thead th { border: 0; color: var(--dim); font-size: 12px; padding: 10px 12px 6px; } .members .num { text-align: right; }
+.members th, .members td { padding: 8px; text-align: left; border-top: 1px solid var(--line); white-space: nowrap; font-weight: 400; }
+.members thead th { border: 0; color: var(--dim); font-size: 12px; padding: 10px 8px 6px; } .members .num { text-align: right; }
+.members tbody th { white-space: normal; } .members tbody th > div > * { display: inline-block; white-space: nowrap; }
 .members th:first-child { padding-left: 16px; } .members td:last-child, .members thead th:last-child { padding-right: 16px; }
 .members small { color: var(--dim); margin-left: 8px; } .tag { margin-left: 7px; font-size: 11px; color: var(--dim); border: 1px solid var(--line); border-radius: 5px; padding: 0 5px; }
 .state { display: inline-flex; align-items: center; gap: 7px; } .state i { width: 7px; height: 7px; border-radius: 50%; background: var(--faint); }

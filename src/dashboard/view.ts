@@ -48,6 +48,8 @@ export interface MemberRow {
   readonly lag?: number;
   /** Set if it may lack more, because its lag in some partition is unknown or only a minimum. */
   readonly isLagMinimum?: true;
+  /** Age of the oldest entry that a read replica lacks, if the leaders of all partitions know it. */
+  readonly copyAgeMs?: number;
   /** Set if it lags while data for it waits for its link. */
   readonly isLinkLimited?: true;
   /** Whether this is the node that serves the page. */

@@ -17,7 +17,14 @@ import {
   queryNode,
   toBaseUrl,
 } from "../endpoints.ts";
-import { findLeaderView, findMemberLag, findPartitionLag, type ShownLag } from "../lag.ts";
+import {
+  findCopyAgeMs,
+  findLeaderView,
+  findMemberLag,
+  findPartitionLag,
+  findRoundTripMs,
+  type ShownLag,
+} from "../lag.ts";
 import { addCacheCommand } from "./cache.ts";
 import { hashEndpoints } from "./hash.ts";
 
@@ -27,7 +34,7 @@ export function addClusterCommands(program: Command, run: Run): void {
   )
     .description("Lists and changes the members of the cluster.");
   member.command("list").description(
-    "Lists the members with their role, zone, lag and gossip state.",
+    "Lists the members with their role, zone, lag and gossip state. ZONE is a member's site, ROUND TRIP MS its distance to the member with the most leaders, and COPY AGE MS the age of a read replica's copy.",
   ).action(
     run(listMembers),
   );
@@ -367,6 +374,8 @@ async function listMembers(context: Context): Promise<void> {
       zone,
       ...formatLag(context, findMemberLag(views, view, nodeId)),
       gossip: describeGossip(health),
+      roundTripMs: findRoundTripMs(views, view, nodeId),
+      copyAgeMs: findCopyAgeMs(views, view, nodeId),
     })),
   );
 }

@@ -44,10 +44,11 @@ function stateOf(member: MemberRow, { tolerance }: DashboardView): NodeState {
   return { tone: "good", words: "active" };
 }
 
-function clockText({ clockErrorMs }: MemberRow): string {
+function clockText({ clockErrorMs, distanceMs = 0 }: MemberRow): string {
   if (clockErrorMs === undefined) return "–";
   const off = Math.abs(clockErrorMs);
-  if (off < CLOCK_ERROR_SHOWN_MS) return "in sync";
+  // A distant clock is known only to within half the round trip.
+  if (off < CLOCK_ERROR_SHOWN_MS + distanceMs / 2) return "in sync";
   return `${clockErrorMs > 0 ? "+" : "−"}${duration(off)}`;
 }
 
@@ -76,7 +77,18 @@ const COLUMNS: readonly Column<MemberRow>[] = [
     isBad: ({ clockErrorMs }) => Math.abs(clockErrorMs ?? 0) >= CLOCK_ERROR_BAD_MS,
   },
   { name: "Up", text: (member) => orDash(member.uptimeMs, duration) },
+  {
+    name: "Round trip",
+    text: ({ isSelf, distanceMs }) => orDash(isSelf ? 0 : distanceMs, duration),
+  },
 ];
+
+/** The last column of a cluster that has read replicas. */
+const COPY_AGE: Column<MemberRow> = {
+  name: "Copy age",
+  text: ({ copyAgeMs, isLagMinimum }) =>
+    orDash(copyAgeMs, (ageMs) => `${isLagMinimum ? "≥ " : ""}${duration(ageMs)}`),
+};
 
 /**
  * Largest member list that is shown in full. A longer list is collapsed, unhealthy members first.
@@ -107,6 +119,7 @@ export function Members({ view }: { view: DashboardView }) {
   const ordered = inOrder(view);
   const shown = view.members.find(({ nodeId }) => nodeId === open);
   const silent = view.members.filter(isUnreachable).length;
+  const hasReadReplicas = view.members.some(({ role }) => role !== undefined);
   const rows = (all || !many ? ordered : ordered.slice(0, SHOWN_OF_MANY)).map((member) => ({
     nodeId: member.nodeId,
     heading: (
@@ -133,7 +146,7 @@ export function Members({ view }: { view: DashboardView }) {
       side={<button type="button" onClick={() => setAdding(true)}>Add a node…</button>}
     >
       <div class="card scroll">
-        <NodeTable columns={COLUMNS} rows={rows} />
+        <NodeTable columns={hasReadReplicas ? [...COLUMNS, COPY_AGE] : COLUMNS} rows={rows} />
         {!many ? null : (
           <p class="under">
             {all

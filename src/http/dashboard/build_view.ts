@@ -2,7 +2,7 @@
 // are pure. Metrics that no node has reported are left undefined.
 
 import { type CacheRule, toCacheRuleViews } from "../../base/cache_rules.ts";
-import { isReplaced } from "../../base/roles.ts";
+import { findOldestCopyMs, isReplaced } from "../../base/roles.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { findIdleMembers, findSoleLeader } from "../../base/load_view.ts";
 import { compareNames } from "../../base/names.ts";
@@ -75,6 +75,11 @@ export function composeView(parts: ViewInputs): DashboardView {
     if (partition !== META_PARTITION && leader !== undefined) leads[leader]++;
   }
   const saturated = new Set(fresh.values().flatMap(({ report }) => report.saturatedLinks ?? []));
+  const copyAgesMs = partitions.filter(({ partition }) => partition !== META_PARTITION)
+    .map(({ partition, leader }) =>
+      leader === undefined ? undefined : fresh.get(ordered[leader].nodeId)?.report.replicas
+        .find((replica) => replica.partition === partition)?.copyAgesMs
+    );
   const clocks = clockErrors(parts);
   const distances = collectDistances(parts);
   return {
@@ -91,6 +96,9 @@ export function composeView(parts: ViewInputs): DashboardView {
       lag: lags.get(index),
       ...(lags.has(index) && minimumLags.has(index) ? { isLagMinimum: true } : {}),
       ...(lags.get(index) && saturated.has(member.nodeId) ? { isLinkLimited: true } : {}),
+      ...(member.role === undefined ? {} : {
+        copyAgeMs: findOldestCopyMs(copyAgesMs.map((byNode) => byNode?.[member.nodeId])),
+      }),
     })),
     ...(parts.tolerance === undefined ? {} : { tolerance: parts.tolerance }),
     idleMembers: findIdleMembers(cluster),
@@ -112,7 +120,8 @@ function memberRow(
   clocks: ReadonlyMap<string, number>,
   distances: ReadonlyMap<string, number>,
 ): Omit<MemberRow, "leads"> {
-  const { peer: _, dead: _dead, load, gossip, gossipForMs, ...shown } = member;
+  const { peer: _, dead: _dead, roundTripMs: _roundTripMs, load, gossip, gossipForMs, ...shown } =
+    member;
   const isSelf = member.nodeId === self;
   const report = known?.report;
   return {

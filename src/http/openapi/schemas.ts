@@ -264,6 +264,9 @@ const ReplicaSchema = z.object({
   isLagMinimum: z.literal(true).optional().describe(
     "Present if the replica has acknowledged nothing to this leader, so that it may lack more.",
   ),
+  copyAgeMs: z.int().optional().describe(
+    "Age of the oldest entry of a data partition that a read replica lacks, or 0 if it lacks none.",
+  ),
 }).openapi("Replica");
 
 export const HashesSchema = z.object({
@@ -335,6 +338,7 @@ export const ClusterSchema = z.object({
       zone: z.string().optional(),
       host: z.string().optional(),
       reachable: z.boolean(),
+      roundTripMs: z.int().optional().describe("Shortest recent round trip from this node."),
       dead: z.literal(true).optional().describe(
         "Present if the member has been unreachable for `--dead-after`.",
       ),

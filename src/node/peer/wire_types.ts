@@ -305,6 +305,7 @@ interface WireReplicaReport {
   unapplied: number;
   behind?: Record<string, number>;
   behindMin?: Record<string, number>;
+  copyAgesMs?: Record<string, number>;
   slowFollowers?: string[];
   voterSets?: number[][];
   isPreparingSnapshot?: true;

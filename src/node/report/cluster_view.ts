@@ -76,6 +76,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
         ...(member.zone === undefined ? {} : { zone: member.zone }),
         ...(member.host === undefined ? {} : { host: member.host }),
         reachable: member.nodeId === nodeId || transport.isUsable(member.nodeId),
+        ...describeRoundTrip(member.nodeId, deps),
         ...(deps.memberHealth.isDead(member.nodeId) ? { dead: true } : {}),
         ...(updates === undefined ? {} : {
           gossip: updates.status,
@@ -93,6 +94,14 @@ export function clusterView(deps: ViewDeps): ClusterView {
     ...describeTiering(hosting),
     ...(deps.cutOff.isCutOff ? { cutOff: true } : {}),
   };
+}
+
+function describeRoundTrip(
+  nodeId: NodeId,
+  { transport }: ViewDeps,
+): Pick<MemberView, "roundTripMs"> {
+  const isMeasured = transport.isUsable(nodeId) && transport.closestMs(nodeId) < Infinity;
+  return isMeasured ? { roundTripMs: Math.round(transport.distanceMs(nodeId)) } : {};
 }
 
 function describePlacement(map: ClusterMap): LeaderPlacementView {

@@ -34,7 +34,7 @@ function viewOf(map, hosted = []) {
     topology,
     hosting,
     followerLag: new FollowerLag(topology, hosting),
-    transport: { isUsable: (nodeId) => nodeId === B },
+    transport: { isUsable: (nodeId) => nodeId === B, closestMs: () => 80, distanceMs: () => 81.2 },
     cutOff: { isCutOff: false },
     liveness: { gossipState: (nodeId) => nodeId === B ? gossip : undefined },
     memberHealth: { isDead: () => false },
@@ -54,7 +54,15 @@ Deno.test("a member has only the labels and the gossip that are known of it", ()
   const gossip = { gossip: "suspect", gossipForMs: 600, load: { leaderCount: 2 } };
   assertEquals(members, [
     { nodeId: A, ...createDetails("a"), state, replicas: 1, reachable: true },
-    { nodeId: B, ...createDetails("b"), state, replicas: 1, reachable: true, ...gossip },
+    {
+      nodeId: B,
+      ...createDetails("b"),
+      state,
+      replicas: 1,
+      reachable: true,
+      roundTripMs: 81,
+      ...gossip,
+    },
     { nodeId: C, ...createDetails("c"), state, replicas: 0, reachable: false, ...labels },
   ]);
 });

@@ -1,9 +1,14 @@
 // Compares what the nodes report to operators with the true state of the simulated cluster, through
 // failovers, a lost majority, a join and a removal.
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals, assertMatch } from "@std/assert";
 import { judgeHealth } from "../../../../src/base/tolerance_view.ts";
-import { findLeaderView, findMemberLag } from "../../../../src/cli/lag.ts";
+import {
+  findCopyAgeMs,
+  findLeaderView,
+  findMemberLag,
+  findRoundTripMs,
+} from "../../../../src/cli/lag.ts";
 import { describeEvent } from "../../../../src/dashboard/event_text.ts";
 import { summarizeHealth } from "../../../../src/dashboard/health.ts";
 import { MetricsHistory } from "../../../../src/dashboard/page/metrics_history.ts";
@@ -250,6 +255,55 @@ Deno.test("a cluster that has only ever had one node is healthy", () =>
     findApi(await joinReady(cluster)).reportCollector.follow(() => {});
     await cluster.run(60_000);
     await assertTruthful(cluster, 200, "degraded");
+  }));
+
+Deno.test("a distant read replica shows its round trip and the age of its copy, also when cut off", () =>
+  withObservedCluster({}, async (cluster) => {
+    const voters = [...cluster.nodes];
+    const edge = cluster.join("edge", "read-replica");
+    const connect = () => {
+      cluster.network.healAll();
+      for (const { name } of voters) {
+        cluster.network.slow(name, edge.name, 75);
+        cluster.network.slow(edge.name, name, 75);
+      }
+    };
+    connect();
+    await cluster.settle();
+    const { nodeId } = cluster.view(edge);
+    /** Returns the figures of `kv member list` and of a follower's dashboard. */
+    const read = () => {
+      const running = listRunning(cluster);
+      const views = running.map((node) => cluster.view(node));
+      const follower = running.find((node) => node !== findLeader(cluster));
+      const row = readDashboard(follower).members.find((member) => member.nodeId === nodeId);
+      return {
+        agesMs: [findCopyAgeMs(views, views[0], nodeId), row.copyAgeMs],
+        roundTripsMs: [findRoundTripMs(views, views[0], nodeId), row.distanceMs],
+      };
+    };
+    await cluster.run(10_000);
+    assertEquals(read().agesMs, [0, 0]);
+    for (const roundTripMs of read().roundTripsMs) assertAlmostEquals(roundTripMs, 150, 5);
+
+    cluster.network.partition([edge.name], voters.map(({ name }) => name));
+    await cluster.run(10_000);
+    assertEquals(read(), { agesMs: [0, 0], roundTripsMs: [undefined, undefined] });
+    const writtenMs = cluster.scheduler.nowMs;
+    const assertAge = () => {
+      const trueMs = cluster.scheduler.nowMs - writtenMs;
+      for (const ageMs of read().agesMs) assertAlmostEquals(ageMs, trueMs, 1500);
+    };
+    await write(cluster, voters[0], 1);
+    await cluster.run(10_000);
+    assertAge();
+    findLeader(cluster).crash();
+    await cluster.run(10_000);
+    assertAge();
+
+    connect();
+    await cluster.run(20_000);
+    assertEquals(read().agesMs, [0, 0]);
   }));
 
 async function joinReady(cluster) {

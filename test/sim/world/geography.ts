@@ -28,6 +28,10 @@ export class Geography {
     this.#sites.set(host, site);
   }
 
+  get hasSites(): boolean {
+    return this.#sites.size > 0;
+  }
+
   findSite(host: string): string {
     return this.#sites.get(host) ?? HOME;
   }
@@ -45,7 +49,7 @@ export class Geography {
 
   /** Returns the one-way delay between two hosts. Other sites meet through home by default. */
   measureDelayMs(from: string, to: string): number {
-    if (this.#sites.size === 0) return 0;
+    if (!this.hasSites) return 0;
     const [source, target] = [this.findSite(from), this.findSite(to)];
     if (source === target) return 0;
     const findTripMs = (a: string, b: string) => this.#roundTripsMs.get(`${a} ${b}`);

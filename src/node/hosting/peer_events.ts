@@ -2,10 +2,10 @@
 // suspected of having failed.
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
-import { findLeaderPlacement } from "../../partition/mod.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Topology } from "../topology.ts";
 import type { ReplicaManager } from "./replica_manager.ts";
+import { listTurns } from "./succession.ts";
 
 /** Reports that both connections with a node are down. `ownId` is this node. */
 export function onPeerDisconnected(
@@ -14,17 +14,8 @@ export function onPeerDisconnected(
   nodeId: NodeId,
   ownId: NodeId,
 ): void {
-  const { map, index } = topology;
-  const isGathered = findLeaderPlacement(map) === "gathered";
   for (const { partition, replica, peerId } of sharedWith(hosting, topology, nodeId)) {
-    const successors = map.partitions[partition].replicas.map((voter) => voter.nodeId)
-      .filter((voter) => voter !== nodeId).sort();
-    // Gathered leaders fail over to one node, and spread leaders to all.
-    const rotation = isGathered ? index.replicaSets[partition] : partition;
-    const position = successors.indexOf(ownId);
-    // A voter that the map does not list yet goes last.
-    const rank = position < 0 ? successors.length : (position + rotation) % successors.length;
-    replica.peerLost(peerId, rank, successors.length);
+    replica.peerLost(peerId, listTurns(topology, partition, nodeId, ownId));
   }
 }
 

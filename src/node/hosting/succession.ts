@@ -1,0 +1,43 @@
+// The order in which the voters campaign after they have lost their leader's node. Each voter has
+// turns of its own, which avoids split votes, so all nodes must compute the same order.
+
+import type { NodeId, PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import { findLeaderPlacement } from "../../partition/mod.ts";
+import type { Topology } from "../topology.ts";
+
+/** The rounds in which a voter campaigns. In the first, others may not have noticed the failure. */
+const ROUNDS = [0, 1];
+/**
+ * The rounds of voters with unequal weights. Whenever a lighter voter notices the failure, a
+ * heavier one has a turn before it.
+ */
+const HEAVIEST_ROUNDS = [0, 1, 2, 3, 4];
+const LIGHTER_ROUNDS = [1, 2];
+
+/**
+ * Returns the turns of the node `own`, counted from the moment at which it has lost the node `lost`.
+ * Spread leaders fail over to all nodes, and gathered leaders to one of the heaviest.
+ */
+export function listTurns(
+  topology: Topology,
+  partition: PartitionId,
+  lost: NodeId,
+  own: NodeId,
+): number[] {
+  const { map, index } = topology;
+  const isGathered = findLeaderPlacement(map) === "gathered";
+  const successors = map.partitions[partition].replicas.map(({ nodeId }) => nodeId)
+    .filter((nodeId) => nodeId !== lost).sort();
+  const rotation = isGathered ? index.replicaSets[partition] : partition;
+  const position = successors.indexOf(own);
+  // A voter that the map does not list yet goes last.
+  const rank = position < 0 ? successors.length : (position + rotation) % successors.length;
+  const weights = successors.map((nodeId) => topology.member(nodeId)!.weight);
+  const rounds = !isGathered || map.level < Level.Distance || new Set(weights).size < 2
+    ? ROUNDS
+    : weights[position] === Math.max(...weights)
+    ? HEAVIEST_ROUNDS
+    : LIGHTER_ROUNDS;
+  return rounds.map((round) => rank + round * successors.length);
+}

@@ -1,7 +1,7 @@
 // Leader balancing as a semi-matching problem: plans leadership transfers so that each node leads
 // its weighted share of partitions. The assignment is optimal when no chain of transfers improves
 // it. If the placement is `gathered`, the partitions of each replica set are first pinned to one
-// node.
+// node, which is the nearest to its majority among the heaviest nodes.
 //
 // Source: Harvey, Ladner, Lovász and Tamir, "Semi-matchings for bipartite graphs and load
 // balancing" (2006).
@@ -13,6 +13,7 @@ import {
   listReplicaSets,
   type PartitionEntry,
 } from "./map.ts";
+import { isMuchFarther, measureMajorityMs } from "./majority_distance.ts";
 import { type ClusterStatus, isDamaged } from "./status.ts";
 
 export interface LeaderTransfer {
@@ -26,10 +27,14 @@ interface Movable {
   readonly partition: PartitionId;
   /** Indexes of the nodes that may lead the partition. */
   candidates: readonly number[];
-  /**
-   * Whether the candidates are restricted to a preferred zone, better links or a gathering node.
-   */
+  /** Whether the candidates are restricted to a preferred zone, better links or by gathering. */
   pinned: boolean;
+}
+
+/** A movable partition, and the index of the node that leads it. */
+interface Led {
+  readonly movable: Movable;
+  readonly from: number;
 }
 
 /**
@@ -61,6 +66,7 @@ function keepLowest<Node>(nodes: readonly Node[], cost: (node: Node) => number):
 class LeaderPlan {
   readonly #map: ClusterMap;
   readonly #leaders: ReadonlyMap<PartitionId, NodeId>;
+  readonly #status: ClusterStatus;
   readonly #numbers = new Map<NodeId, number>();
   readonly #weights: number[];
   readonly #eligible: boolean[];
@@ -75,6 +81,7 @@ class LeaderPlan {
   ) {
     this.#map = map;
     this.#leaders = leaders;
+    this.#status = status;
     map.members.forEach((member, i) => this.#numbers.set(member.nodeId, i));
     this.#weights = map.members.map((member) => member.weight);
     this.#eligible = map.members.map((member) =>
@@ -83,10 +90,11 @@ class LeaderPlan {
     );
     this.#counts = map.members.map(() => 0);
     this.#led = map.members.map(() => new Set());
-    for (const entry of map.partitions.slice(1)) this.#placeLeader(entry, status);
+    for (const entry of map.partitions.slice(1)) this.#placeLeader(entry);
   }
 
-  #placeLeader(entry: PartitionEntry, status: ClusterStatus): void {
+  #placeLeader(entry: PartitionEntry): void {
+    const status = this.#status;
     const leader = this.#leaders.get(entry.partition);
     const node = leader === undefined ? undefined : this.#numbers.get(leader);
     if (node === undefined) return;
@@ -114,31 +122,74 @@ class LeaderPlan {
     });
   }
 
-  /**
-   * Pins the partitions of each replica set to one node. Zones and links come first, so that node
-   * is a candidate for as many of them as possible. A node that leads most of them keeps them, and
-   * so a node that returns from a failure causes no elections (invariant: placement-is-damped).
-   */
+  /** Pins the partitions of each replica set to one node. */
   gather(): void {
     const replicaSets = listReplicaSets(this.#map);
     const all = this.#led.flatMap((led, from) => [...led].map((movable) => ({ movable, from })));
     for (const set of Map.groupBy(all, ({ movable }) => replicaSets[movable.partition]).values()) {
-      if (set.length < 2) continue;
-      const countLed = (node: number) => set.filter(({ from }) => from === node).length;
-      const listAllowed = (node: number) =>
-        set.filter(({ movable }) => movable.candidates.includes(node));
-      const nodes = [...new Set(set.flatMap(({ movable }) => movable.candidates))];
-      const allowed = keepLowest(nodes, (node) => -listAllowed(node).length);
-      const fill = (node: number) =>
-        (this.#counts[node] - countLed(node) + set.length) / this.#weights[node];
-      const home = allowed.find((node) => 2 * countLed(node) > set.length) ??
-        keepLowest(keepLowest(allowed, fill), (node) => -countLed(node))[0];
-      for (const { movable, from } of listAllowed(home)) {
-        movable.candidates = [home];
-        movable.pinned = true;
-        this.#shift(movable, from, home);
-      }
+      if (set.length === 1) this.#restrictSingle(set[0]);
+      else this.#gatherSet(set);
     }
+  }
+
+  /**
+   * Zones and links come first, so the chosen node is a candidate for as many partitions as
+   * possible. Weight comes next, and then distance. Among equals, a node that leads most of the
+   * partitions keeps them (invariant: placement-is-damped).
+   */
+  #gatherSet(set: readonly Led[]): void {
+    const countLed = (node: number) => set.filter(({ from }) => from === node).length;
+    const listAllowed = (node: number) =>
+      set.filter(({ movable }) => movable.candidates.includes(node));
+    const fill = (node: number) =>
+      (this.#counts[node] - countLed(node) + set.length) / this.#weights[node];
+    const nodes = [...new Set(set.flatMap(({ movable }) => movable.candidates))];
+    const allowed = keepLowest(nodes, (node) => -listAllowed(node).length);
+    const steady = this.#dropBackedOff(allowed, (node) => countLed(node) > 0);
+    // A heavier node may be busy with other replica sets.
+    const heaviest = steady.filter((node) =>
+      !steady.some((other) =>
+        this.#weights[other] > this.#weights[node] && fill(other) < fill(node)
+      )
+    );
+    const leader = heaviest.find((node) => 2 * countLed(node) > set.length);
+    const nearest = this.#dropDistant(heaviest, set[0].movable.partition, leader);
+    const home = nearest.find((node) => node === leader) ??
+      keepLowest(keepLowest(nearest, fill), (node) => -countLed(node))[0];
+    for (const { movable, from } of listAllowed(home)) {
+      movable.candidates = [home];
+      movable.pinned = true;
+      this.#shift(movable, from, home);
+    }
+  }
+
+  /** A partition that shares its nodes with no other needs no pin, and `even` applies the weights. */
+  #restrictSingle({ movable, from }: Led): void {
+    const steady = this.#dropBackedOff(movable.candidates, (node) => node === from);
+    movable.candidates = this.#dropDistant(steady, movable.partition, from);
+    movable.pinned ||= movable.candidates.length < steady.length;
+  }
+
+  /** Drops the nodes that are backed off and do not lead, unless no other node is left. */
+  #dropBackedOff(nodes: readonly number[], leads: (node: number) => boolean): readonly number[] {
+    const steady = nodes.filter((node) =>
+      leads(node) || !this.#status.backedOff.has(this.#map.members[node].nodeId)
+    );
+    return steady.length > 0 ? steady : nodes;
+  }
+
+  /** Drops each node whose majority is much farther away than that of a node that is no lighter. */
+  #dropDistant(nodes: readonly number[], partition: PartitionId, leader?: number): number[] {
+    const { members, partitions } = this.#map;
+    const timesMs = nodes.map((node) =>
+      measureMajorityMs(partitions[partition], members[node].nodeId, this.#status)
+    );
+    return nodes.filter((node, i) =>
+      !nodes.some((rival, j) =>
+        this.#weights[rival] >= this.#weights[node] &&
+        isMuchFarther(timesMs[i], timesMs[j], node === leader)
+      )
+    );
   }
 
   /**

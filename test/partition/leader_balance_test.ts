@@ -171,3 +171,77 @@ Deno.test("gathering gives each replica set one leader, in its preferred zone if
     assert(!after.values().some((leader) => slow.has(leader)));
   }
 });
+
+/** Returns gathered leaders on three nodes, and a status with the round trips 0-1, 0-2 and 1-2. */
+function createRegions(partitions, [ms01, ms02, ms12], weights = [1, 1, 1]) {
+  const created = createCluster(3, partitions, 3, (n) => (
+    genesisMember(n, { zone: `z${n - 1}` }, weights[n - 1])
+  ));
+  const map = mustApply(created, { kind: "setLeaderPlacement", placement: "gathered" });
+  const ids = [1, 2, 3].map(nodeId);
+  const roundTripsMs = new Map([
+    [ids[0], { [ids[1]]: ms01, [ids[2]]: ms02 }],
+    [ids[1], { [ids[2]]: ms12 }],
+  ]);
+  /** Returns the indexes of the nodes that lead after a pass, which the next pass must not change. */
+  const place = (leader, more = {}, changed = map) => {
+    const status = { ...ALL_HEALTHY, roundTripsMs, ...more };
+    const before = new Map(
+      map.partitions.slice(1).map(({ partition }) => [partition, ids[leader]]),
+    );
+    const after = applyTransfers(changed, before, status);
+    assertEquals(planLeaders(changed, after, status), []);
+    return [...new Set(after.values())].map((id) => ids.indexOf(id));
+  };
+  return { map, ids, place };
+}
+
+for (const partitions of [1, 8]) {
+  Deno.test(`the leaders of ${partitions} partitions leave a node that is far from a majority`, () => {
+    const { ids, map, place } = createRegions(partitions, [70, 80, 12]);
+    assertEquals([0, 1, 2].map((leader) => place(leader)), [[1], [1], [2]]);
+    assertEquals(place(0, { backedOff: new Set([ids[1]]) }), [2]);
+    assertEquals(place(0, { backedOff: new Set(ids) }), [0]);
+    assertEquals(place(1, { slow: new Set([ids[1]]) }), [2]);
+    assertEquals(place(1, { slow: new Set(ids.slice(1)), backedOff: new Set(ids) }), [0]);
+    const preferring = mustApply(map, { kind: "preferZone", partition: 1, zone: "z0" });
+    assertEquals(place(1, {}, preferring), [0]);
+  });
+
+  Deno.test(`the leaders of ${partitions} partitions stay among near or unknown distances`, () => {
+    for (const roundTripsMs of [[9, 9, 0], [70, 80, 60], [70, 80, undefined]]) {
+      const { place } = createRegions(partitions, roundTripsMs);
+      assertEquals([0, 1, 2].map((leader) => place(leader)), [[0], [1], [2]]);
+    }
+  });
+
+  Deno.test(`the leaders of ${partitions} partitions go to the nearest of the heaviest nodes`, () => {
+    const { ids, place } = createRegions(partitions, [70, 80, 12], [10, 1, 10]);
+    assertEquals([0, 1, 2].map((leader) => place(leader)), [[2], [2], [2]]);
+    assertEquals(place(1, { backedOff: new Set([ids[2]]) }), [0]);
+    assertEquals(place(1, { backedOff: new Set(ids) }), [1]);
+  });
+}
+
+Deno.test("gathered leaders come to rest, whatever the weights and the distances", () => {
+  const sizes = fc.integer({ min: 3, max: 7 });
+  const numbers = fc.array(fc.nat(200), { minLength: 7, maxLength: 7 });
+  fc.assert(
+    fc.property(sizes, fc.integer({ min: 1, max: 16 }), numbers, (size, partitions, places) => {
+      const created = createCluster(size, partitions, 3, (n) => (
+        genesisMember(n, {}, 1 + places[n - 1] % 3)
+      ));
+      const map = mustApply(created, { kind: "setLeaderPlacement", placement: "gathered" });
+      const listTrips = (i) =>
+        map.members.map(({ nodeId }, j) => [nodeId, Math.abs(places[i] - places[j])]);
+      const roundTripsMs = new Map(
+        map.members.map(({ nodeId }, i) => [nodeId, Object.fromEntries(listTrips(i))]),
+      );
+      const status = { ...ALL_HEALTHY, roundTripsMs };
+      let leaders = firstReplicas(map);
+      for (let pass = 0; pass < 5; pass++) leaders = applyTransfers(map, leaders, status);
+      assertEquals(planLeaders(map, leaders, status), []);
+    }),
+    { seed: testSeed(), numRuns: scale(20, 200) },
+  );
+});

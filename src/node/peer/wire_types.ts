@@ -286,6 +286,7 @@ export interface WireLeadsResponse {
   stalledDisk?: true;
   fullDisk?: true;
   isNew?: true;
+  roundTripsMs?: Record<string, number> | undefined;
   saturatedBytesPerSecond?: number;
   /** Only version 0.3 sends and reads it. */
   traffic?: { requests: number; transactions: number };

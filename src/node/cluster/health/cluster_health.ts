@@ -90,6 +90,7 @@ export class ClusterHealth {
         members.filter((id) => memberPolls.isSlow(id) || memberHealth.keepsFailing(id)),
       ),
       linkCosts: this.#deps.linkCosts.lasting(),
+      roundTripsMs: memberPolls.roundTripsMs,
       memoryFull: new Set(members.filter((nodeId) => memoryUpdates.isFull(nodeId))),
       damaged: this.#damaged,
     };

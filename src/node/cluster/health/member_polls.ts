@@ -1,9 +1,14 @@
-// Polls the other members for their conditions and for the partitions that they lead. A node polls
-// all members only while it needs their responses: to choose leaders, to judge a lagging or short
-// follower, to become ready, or to find a leader (`routing/leader_discovery.ts`).
+// Polls the other members for their conditions, their distances and the partitions that they lead.
+// A node polls all members only while it needs their responses: to choose leaders, to judge a
+// lagging or short follower, to become ready, or to find a leader (`routing/leader_discovery.ts`).
 
 import type { NodeId, PartitionId } from "../../../base/ids.ts";
-import { type LinkCost, listCoreMembers } from "../../../partition/mod.ts";
+import {
+  findLeaderPlacement,
+  type LinkCost,
+  listCoreMembers,
+  type RoundTrips,
+} from "../../../partition/mod.ts";
 import type { CallResult } from "../../../transport/mod.ts";
 import type { Wal } from "../../../wal/mod.ts";
 import { NOT_LEADER } from "../../api/errors.ts";
@@ -14,7 +19,6 @@ import {
   type OwnDisk,
   reportDisk,
 } from "../../hosting/peer_disks.ts";
-import type { ReplicaManager } from "../../hosting/replica_manager.ts";
 import { decodeJsonResponse, encodeLeadsRequest, tryDecode } from "../../peer/peer_codec.ts";
 import type { LeaderDiscovery } from "../../routing/leader_discovery.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
@@ -45,6 +49,7 @@ export class MemberPolls {
   readonly #deps: MemberPollsDeps;
   #nextMs = 0;
   #polledMs = -Infinity;
+  readonly #roundTripsMs = new Map<NodeId, RoundTrips>();
 
   constructor(deps: MemberPollsDeps) {
     this.#deps = deps;
@@ -61,10 +66,18 @@ export class MemberPolls {
     if (!needsConditions && !leaderDiscovery.wantsPoll(nowMs - this.#polledMs)) return;
     this.#polledMs = nowMs;
     const { topology, nodeId, transport, hosting: { peerDisks } } = this.#deps;
-    for (const other of peerDisks.keys()) if (!topology.member(other)) peerDisks.delete(other);
+    for (const reports of [peerDisks, this.#roundTripsMs]) {
+      for (const other of reports.keys()) if (!topology.member(other)) reports.delete(other);
+    }
+    this.#roundTripsMs.set(nodeId, listRoundTrips(this.#deps) ?? {});
     for (const { nodeId: other } of listCoreMembers(topology.map)) {
       if (other !== nodeId && transport.isUp(other)) this.poll(other);
     }
+  }
+
+  /** The members' round-trip times. They are current only while this node chooses leaders. */
+  get roundTripsMs(): ReadonlyMap<NodeId, RoundTrips> {
+    return this.#roundTripsMs;
   }
 
   /** Asks one other member now. */
@@ -103,6 +116,7 @@ export class MemberPolls {
     if (result.kind !== "responded") return;
     const response = tryDecode(decodeJsonResponse<PollResponse>, result.body);
     this.#deps.hosting.peerDisks.set(from, response ?? {});
+    this.#roundTripsMs.set(from, response?.roundTripsMs ?? {});
     this.#deps.onCondition?.(from, readCondition(response ?? {}));
     if (Array.isArray(response?.leads)) this.#deps.leaderDiscovery.noteLeader(from, response.leads);
   }
@@ -113,6 +127,8 @@ export interface LeadsResponse extends DiskReport {
   readonly leads: readonly PartitionId[];
   /** Whether the node has joined, and is not yet proven. Older versions omit it. */
   readonly isNew?: true;
+  /** The distances to the other voting members, if the leaders gather. Older versions omit it. */
+  readonly roundTripsMs?: RoundTrips | undefined;
 }
 
 /** A response to a poll. A node that is loading its replicas rejects it as `not-leader`. */
@@ -126,13 +142,28 @@ export function readCondition({ code, stalledDisk, fullDisk, isNew }: PollRespon
 
 /** Returns the response to a `ListLeaders` request. */
 export function buildLeadsResponse(
-  hosting: ReplicaManager,
+  deps: Pick<NodeDeps, "hosting" | "topology" | "transport">,
   wal: OwnDisk,
   isNew: boolean,
 ): LeadsResponse {
   const leads: PartitionId[] = [];
-  for (const hosted of hosting.all()) {
+  for (const hosted of deps.hosting.all()) {
     if (hosted.kind === "data" && hosted.replica.isLeader) leads.push(hosted.partition);
   }
-  return { leads, ...reportDisk(wal), ...isNew && { isNew } };
+  return { leads, ...reportDisk(wal), ...isNew && { isNew }, roundTripsMs: listRoundTrips(deps) };
+}
+
+/**
+ * Returns the shortest round-trip times ever measured, because recent ones would make every busy
+ * leader look distant. Spread leaders do not use them.
+ */
+function listRoundTrips(
+  { topology: { map }, transport }: Pick<NodeDeps, "topology" | "transport">,
+): RoundTrips | undefined {
+  if (findLeaderPlacement(map) !== "gathered") return undefined;
+  return Object.fromEntries(
+    listCoreMembers(map)
+      .map(({ nodeId }) => [nodeId, Math.round(transport.closestMs(nodeId))] as const)
+      .filter(([, roundTripMs]) => roundTripMs < Infinity),
+  );
 }

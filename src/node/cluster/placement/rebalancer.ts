@@ -25,6 +25,7 @@ import type { UnfitMove } from "../../../base/tolerance_view.ts";
 import type { MetaProposals } from "../../routing/meta_proposals.ts";
 import type { PlanView } from "../../api/api_types.ts";
 import type { ClusterHealth } from "../health/cluster_health.ts";
+import { LeadershipBackoff } from "./leadership_backoff.ts";
 import type { LeaderTransfers } from "./leader_transfers.ts";
 import type { MoveWatchdog } from "./move_watchdog.ts";
 import { RefillBackoff } from "./refill_backoff.ts";
@@ -91,6 +92,7 @@ export class Rebalancer {
   /** For each node, the time at which this node last started a non-urgent move to it. */
   readonly #calmMovesMs = new Map<NodeId, number>();
   readonly #refills = new RefillBackoff();
+  readonly #leaderships = new LeadershipBackoff();
   /** The replication factor at the last pass. */
   #replication = 0;
   #shrinkFromMs = 0;
@@ -152,7 +154,9 @@ export class Rebalancer {
   #plan(nowMs: number): void {
     const { topology: { map }, health, log, metaProposals, watchdog } = this.#deps;
     const stalled = new Set([...watchdog.listStalledNodes(), ...this.#refills.listAvoided(nowMs)]);
-    const status = { ...health.status(), stalled };
+    const observed = health.status();
+    const backedOff = this.#leaderships.update(map.members, observed, nowMs);
+    const status = { ...observed, stalled, backedOff };
     const plan = this.#planWithinRoom(status, nowMs);
     if (plan === undefined) return void this.#fetchCapacity();
     const { steps, blocked } = plan;

@@ -841,6 +841,29 @@ Deno.test("a pause of the process extends the search for an unknown outcome once
   assertEquals(await peek(response), LOST);
 });
 
+Deno.test("a transaction gets back the time of each pause, but never runs beyond its timeout", async () => {
+  for (const [pausesMs, isRetried] of [[[600], false], [[600], true], [[5000, 600], false]]) {
+    const { run, prepare, clock, coordinator } = createCoordinator();
+    const runFor = async (durationMs) => {
+      for (let ms = 0; ms < durationMs; ms += 50) await clock.advance(50), coordinator.tick();
+    };
+    coordinator.tick();
+    const response = run(BOTH, WITH_KEY);
+    for (const pauseMs of pausesMs) {
+      clock.nowMs += pauseMs;
+      coordinator.tick();
+    }
+    if (isRetried) await prepare.answer(LOST, LOST);
+    await runFor(100);
+    // The decision gets no response.
+    await prepare.answer(PREPARED, PREPARED);
+    await runFor(600);
+    assertEquals(await peek(response), "pending");
+    await runFor(300);
+    assertEquals((await peek(response)).outcome, "unknown");
+  }
+});
+
 Deno.test("a lagging leader gets older prepares, except for a range, which has none", async () => {
   const rejection = featureLevelError(2, 1);
   for (const compares of [[], [RANGE]]) {

@@ -62,6 +62,10 @@ export interface CachedPage<T> {
   readonly cursor: string | undefined;
 }
 
+function isHistoryGone(error: unknown): boolean {
+  return error instanceof PontoonError && error.code === "history-gone";
+}
+
 export class PrefixCache implements KvCache {
   readonly #deps: CacheDeps;
   readonly #prefix: string;
@@ -337,7 +341,7 @@ export class PrefixCache implements KvCache {
     } catch (error) {
       if (this.#isOver) return;
       this.#failures++;
-      const isGone = error instanceof PontoonError && error.code === "history-gone";
+      const isGone = isHistoryGone(error);
       this.#deps.hooks.log?.(
         "info",
         isGone ? "watch history expired; reloading cache" : "failed to refresh cache",
@@ -377,7 +381,9 @@ export class PrefixCache implements KvCache {
       this.#contents = await this.#load(signal);
       return true;
     } catch (error) {
-      if (error instanceof PontoonError && !error.retryable) this.#end(error);
+      // A burst of writes can outrun the scan too. The next refresh then tries again.
+      const isPermanent = error instanceof PontoonError && !error.retryable;
+      if (isPermanent && !isHistoryGone(error)) this.#end(error);
       return false;
     }
   }

@@ -173,6 +173,16 @@ Deno.test("a reload is retried after a transient error, and replaces the content
   assertEquals(logged[0], "info: watch history expired; reloading cache");
 });
 
+Deno.test("a reload that outlasts the watch history is retried, and the cache stays open", async () => {
+  const { cache, script, deadlines } = await load([record("c/a")]);
+  script.polls.push(...Array(3).fill(sdkError("history-gone")));
+  script.keys = [];
+  await deadlines.ringNext();
+  assertEquals([cache.get("c/a", {}), cache.error], [record("c/a"), undefined]);
+  await deadlines.ringNext();
+  assertEquals([cache.get("c/a", {}).revision, cache.error], [0, undefined]);
+});
+
 Deno.test("a permanent error of a poll or a reload closes the cache once", async () => {
   const forbidden = sdkError("forbidden");
   for (const failure of [forbidden, sdkError("history-gone")]) {

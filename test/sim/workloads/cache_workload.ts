@@ -166,6 +166,7 @@ class CacheClient {
       const parts = this.#parts(ages);
       const copies = new CacheRegistry(ages);
       this.#known = new Map();
+      this.#isReloading = false;
       const keep = this.#keepsReads ? "read" : undefined;
       const copy = parts &&
         await PrefixCache.make(parts, "", { intervalMs: POLL_MS, keep }, () => {})
@@ -195,7 +196,9 @@ class CacheClient {
     this.#partitionOf = (key) => topology.partitionOf(key);
     return {
       ages,
-      hooks: { log() {} },
+      hooks: {
+        log: (_level: string, message: string) => this.#isReloading ||= /reloading/.test(message),
+      },
       deadlines: { sleep: (ms: number) => this.#http.pause(ms) },
       caller: {
         routing: {
@@ -205,7 +208,12 @@ class CacheClient {
         appliedAt: (partition: PartitionId) => this.#seen.get(partition) ?? 0,
         noteAllApplied: () => {},
         partialNodes: new Set(),
-        call: (request: CallRequest) => this.#call(request),
+        call: (request: CallRequest) =>
+          this.#call(request).catch((error) => {
+            // A failed scan or poll ends a reload.
+            if (request.route !== undefined) this.#isReloading = false;
+            throw error;
+          }),
       },
     } as unknown as CacheDeps;
   }
@@ -228,7 +236,6 @@ class CacheClient {
     const { trace, scheduler } = this.#host;
     const reported = attempt.kind === "decided" ? attempt.response.body : attempt.reason;
     trace.note(scheduler.nowMs, "copier", `${target} ${node.name} -> ${reported.slice(-200)}`);
-    this.#isReloading ||= reported.includes("history-gone");
     if (attempt.kind !== "decided") throw lost(attempt.reason);
     const { status, headers, body } = attempt.response;
     const isPoll = target.startsWith("/watch");
@@ -237,16 +244,24 @@ class CacheClient {
       : body;
     const applied = Number(headers.get("pontoon-applied") ?? headers.get("pontoon-applied-at"));
     const response = { status, text, document: undefined, applied, retryAfterMs: 0 };
-    if (status !== 200 && status !== 404) throw decodeError(response, false);
+    if (status !== 200 && status !== 404) {
+      throw decodeError({ ...response, document: JSON.parse(body) }, false);
+    }
     if (isPoll) this.#noteEnd(text);
     return response;
   }
 
   #noteEnd(text: string): void {
     const end = new EventParser().push(text).at(-1);
-    if (end?.event !== "end") return;
+    if (end?.event !== "end") return void (this.#isReloading = false);
     const { applied, partial = {} } = JSON.parse(end.data);
-    this.#isReloading &&= Object.keys(applied).length === 0;
+    if (this.#isReloading && Object.keys(applied).length > 0) {
+      // The new contents serve only the partitions that this poll has read.
+      for (const partition of this.#known.keys()) {
+        if (!(partition in applied)) this.#known.delete(partition);
+      }
+      this.#isReloading = false;
+    }
     for (const [id, index] of Object.entries<number>({ ...applied, ...partial })) {
       const partition = Number(id);
       // A cache serves no partition before it has been up to date once.

@@ -40,6 +40,7 @@ export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
  * - `hang-up`: a Redis client that may interrupt its calls disconnects before their replies.
  * - `read-only`: a Redis client sends `READONLY`, and reads a key after writing it.
  * - `list-in-script`: a script finds keys with `KEYS`, and is pipelined behind another command.
+ * - `local-reads`: most calls of `transact` have `reads: "local"`, also in the scenarios.
  */
 export const HABITS = [
   "expire",
@@ -52,6 +53,7 @@ export const HABITS = [
   "hang-up",
   "read-only",
   "list-in-script",
+  "local-reads",
 ] as const;
 export type Habit = typeof HABITS[number];
 

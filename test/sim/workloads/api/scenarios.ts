@@ -5,7 +5,7 @@ import { Feature, Level } from "../../../../src/base/levels.ts";
 import type { Kv, Lease } from "../../../../src/client/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import { type Environment, TIMEOUT_MS } from "./environment.ts";
-import type { ScenarioName } from "./options.ts";
+import type { Habit, ScenarioName } from "./options.ts";
 import { runBurst } from "./rounds/bursts.ts";
 import { LEASE_TTL_MS, Ledger, listValues, type Scenario } from "./scenario.ts";
 import { bank, fencing, orders, quota } from "./transact_scenarios.ts";
@@ -208,7 +208,9 @@ function log(): Scenario {
   };
 }
 
-export const SCENARIO_FACTORIES: Readonly<Record<ScenarioName, (env: Environment) => Scenario>> = {
+type Factory = (env: Environment, habits: readonly Habit[]) => Scenario;
+
+export const SCENARIO_FACTORIES: Readonly<Record<ScenarioName, Factory>> = {
   lock: (env) => mutex(env, "lock"),
   election: (env) => mutex(env, "election"),
   lease,

@@ -26,7 +26,7 @@ import {
   toTxnOutcome,
   type TxnRequest,
 } from "./results.ts";
-import { drawTransact } from "./transact_generator.ts";
+import { drawReads, drawTransact } from "./transact_generator.ts";
 
 /**
  * Returns whether two operations on one key are in a run of unconditional writes that continues
@@ -215,8 +215,21 @@ export class SdkUser {
 
   async #transact(group: KeyGroup): Promise<void> {
     const { request, run } = drawTransact(this.env, group);
+    const { reads } = drawReads(this.env, group.habits);
+    if (reads && this.env.random.chance(0.3)) await this.#openCache(group);
+    const throws = reads && this.env.random.chance(0.5);
     await this.#call(group, "transact", [request], async (kv, options) => {
-      return [{ reply: [1, ...await kv.transact(run, options)] }];
+      // An error that leaves a local run must be as current as a result.
+      const results = await kv.transact(async (tx) => {
+        const results = await run(tx);
+        const onlyReads = request.document.then!.every(({ op }) => op === "get");
+        if (throws && onlyReads) throw results;
+        return results;
+      }, { ...options, reads }).catch((error) => {
+        if (!Array.isArray(error)) throw error;
+        return error as Reply[];
+      });
+      return [{ reply: [1, ...results] }];
     });
   }
 

@@ -2,11 +2,12 @@
 // model, with a `get` for each key that it reads or lists.
 
 import { assertEquals } from "@std/assert";
-import type { Transaction } from "../../../../src/client/mod.ts";
+import type { Transaction, TransactOptions } from "../../../../src/client/mod.ts";
 import type { TxnOperation } from "../../../../src/client/txn.ts";
 import type { Environment } from "./environment.ts";
 import type { KeyGroup } from "./key_group.ts";
 import { type Reply, UNOBSERVED } from "./model/database.ts";
+import type { Habit } from "./options.ts";
 import { showRecord, type TxnRequest } from "./results.ts";
 
 /** One call on `tx`. `run` returns one result for each of `operations`. */
@@ -80,6 +81,14 @@ function drawStep(env: Environment, group: KeyGroup): Step {
     },
     drawList(env, group),
   ]);
+}
+
+/** Draws where a transaction reads. */
+export function drawReads(
+  { random }: Environment,
+  habits: readonly Habit[],
+): Pick<TransactOptions, "reads"> {
+  return habits.includes("local-reads") && random.chance(0.8) ? { reads: "local" } : {};
 }
 
 /** Returns a callback that returns the model's results, and the request that it equals. */

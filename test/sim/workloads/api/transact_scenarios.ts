@@ -4,7 +4,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { GuardError, type Kv, PontoonError } from "../../../../src/client/mod.ts";
 import { type Environment, TIMEOUT_MS } from "./environment.ts";
+import type { Habit } from "./options.ts";
 import { LEASE_TTL_MS, Ledger, listValues, type Scenario } from "./scenario.ts";
+import { drawReads } from "./transact_generator.ts";
 
 const QUOTA = 2;
 const ACCOUNTS = 4;
@@ -27,7 +29,7 @@ async function twice(step: () => Promise<unknown>): Promise<void> {
 }
 
 /** A list followed by a write enforces a quota, which a phantom would exceed. */
-export function quota(env: Environment): Scenario {
+export function quota(env: Environment, habits: readonly Habit[]): Scenario {
   const prefix = drawPrefix(env, "ticket");
   const sales = new Ledger();
   const refused = new Set<number>();
@@ -41,7 +43,7 @@ export function quota(env: Environment): Scenario {
         await env.sleep(env.random.pick([0, 0, 30]));
         tx.set(`${prefix}${user}/${sale}`, { user, sale });
         return true;
-      });
+      }, drawReads(env, habits));
       if (isSold) return;
       refused.add(user);
       lastUser = Math.max(lastUser, user + 1);
@@ -60,8 +62,11 @@ export function quota(env: Environment): Scenario {
   };
 }
 
-/** Every run of a callback sees a constant total, even a run that is later retried (opacity). */
-export function bank(env: Environment): Scenario {
+/**
+ * Every run of a callback sees a constant total, even a run that is later retried (opacity). Only a
+ * local run may see another total, and neither its result nor its error may then leave the call.
+ */
+export function bank(env: Environment, habits: readonly Habit[]): Scenario {
   const { random } = env;
   const prefix = drawPrefix(env, "bank");
   // An account is absent while it holds its opening balance, so transfers create and delete keys.
@@ -76,7 +81,10 @@ export function bank(env: Environment): Scenario {
       const style = random.pick(["in turn", "lazily", "together", "list"]);
       const [from, step] = [random.int(ACCOUNTS), 1 + random.int(ACCOUNTS - 1)];
       const [to, amount] = [(from + step) % ACCOUNTS, random.pick([0, BALANCE, BALANCE])];
+      const options = drawReads(env, habits);
+      let runCount = 0;
       return kv.transact(async (tx) => {
+        const isLocal = runCount++ === 0 && options.reads === "local";
         const changes: number[] = [];
         const read = async (i: number) => changes[i] = await tx.get<number>(keys[i]) ?? 0;
         if (style === "lazily") {
@@ -91,13 +99,20 @@ export function bank(env: Environment): Scenario {
           const found = await tx.list<number>(`${prefix}account/`);
           keys.forEach((key, i) => changes[i] ??= found.find((one) => one.key === key)?.value ?? 0);
         } else for (const i of keys.keys()) await read(i);
-        if (sum(changes) !== 0 || Math.min(...changes) < -BALANCE) wrongReads.push(changes);
+        if (sum(changes) !== 0 || Math.min(...changes) < -BALANCE) {
+          if (!isLocal) wrongReads.push(changes);
+          else if (random.chance(0.5)) return "inconsistent";
+          else throw new Error(`a local run threw on an inconsistent state: ${changes}`);
+        }
         if (amount === 0 || changes[from] - amount < -BALANCE) return "none";
         for (const [i, change] of [[from, changes[from] - amount], [to, changes[to] + amount]]) {
           if (change === 0) tx.delete(keys[i]);
           else tx.set(keys[i], change);
         }
         tx.set(`${prefix}log/${number}`, { number, from, to });
+      }, options).then((result) => {
+        assert(result !== "inconsistent", "a local run returned an inconsistent state");
+        return result;
       });
     }).finally(() => assertEquals(wrongReads, [], "a callback saw an inconsistent state"));
   return {
@@ -118,7 +133,7 @@ export function bank(env: Environment): Scenario {
 }
 
 /** Repeated orders with one idempotency key take stock and send their message at most once. */
-export function orders(env: Environment): Scenario {
+export function orders(env: Environment, habits: readonly Habit[]): Scenario {
   const prefix = drawPrefix(env, "shop");
   const messageIds = new Map<number, string>();
   const mayBePlaced = new Set<number>();
@@ -129,6 +144,7 @@ export function orders(env: Environment): Scenario {
       idempotencyKey: `${prefix}receipt/${order}`,
       idempotencyTtlMs: RECEIPT_TTL_MS,
       timeoutMs: env.random.pick([TIMEOUT_MS, TIMEOUT_MS, 5 + env.random.int(50)]),
+      ...drawReads(env, habits),
     };
     try {
       const id = await kv.transact((tx) => {
@@ -168,7 +184,7 @@ export function orders(env: Environment): Scenario {
 }
 
 /** No guarded commit lands after the next holder has acquired the lock. */
-export function fencing(env: Environment): Scenario {
+export function fencing(env: Environment, habits: readonly Habit[]): Scenario {
   const { random } = env;
   const keys = [..."abc"].map((letter) => `fenced/${letter}`);
   const commits = new Ledger();
@@ -192,7 +208,7 @@ export function fencing(env: Environment): Scenario {
           tx.guard(lock);
           const text = await tx.get<string>(keys[0]) ?? "";
           for (const key of keys) tx.set(key, `${text}${number} `);
-        });
+        }, drawReads(env, habits));
       }).catch((error) => {
         if (!(error instanceof GuardError)) throw error;
       }).finally(() => releasing);

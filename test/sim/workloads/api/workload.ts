@@ -187,9 +187,9 @@ export class ApiWorkload {
       waives: (check, request) => this.#excuses.waives(check, request),
     };
     this.#scenarios = [
-      ...scenarios.map((name) => SCENARIO_FACTORIES[name]),
-      ...(options.rounds ?? []).map((name) => ROUND_FACTORIES[name]),
-    ].map((create) => create(this.#env));
+      ...scenarios.map((name) => SCENARIO_FACTORIES[name](this.#env, options.habits ?? [])),
+      ...(options.rounds ?? []).map((name) => ROUND_FACTORIES[name](this.#env)),
+    ];
     const { redisRounds = [] } = options;
     if (redisRounds.length > 0) this.#scenarios.push(createRedisRounds(this.#env, redisRounds));
     this.#tenant = host.options.tokens ? new Tenant(this.#env) : undefined;

@@ -77,9 +77,12 @@ async function checkNothingIsShared(): Promise<void> {
   };
   const refresher = new MapRefresher({ pool, routing, deadlines, fetch, hooks: {} });
   const streams = new WatchStreams(fetch, deadlines);
-  const batcher = new CallBatcher({ deadlines, batchTransport: { send: fetch } } as never, {
-    id: "",
-  });
+  const batcher = new CallBatcher(
+    { deadlines, batchTransport: { send: fetch }, onDelay() {} } as never,
+    {
+      id: "",
+    },
+  );
   for (let i = 0; i < 2; i++) {
     refresher.refresh();
     streams.events(node, "key=k", undefined, new AbortController().signal).next();

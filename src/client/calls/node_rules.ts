@@ -7,11 +7,12 @@
 //
 // Leaving (`shouldLeave`). A node is silent if a response is overdue, nothing else arrives from the
 // node, and it misses a probe. A request leaves a silent node once another node is known to be
-// better: one that has responded since, or for a request to the leader, a new leader. A request is
-// therefore never repeated because its node is slow, or because the client's own link is down.
+// better: one that has responded since, or for a request to the leader, a new leader. Nothing
+// leaves for an overloaded node or away from one, because retries would add to the load.
 
 import { BATCHED_BODY_LENGTH_MAX, UNSPREAD_CALLS_MAX } from "../limits.ts";
 import type { Attempt, Call } from "./call.ts";
+import type { ConcurrencyLimiter } from "./limiter.ts";
 import type { MapRefresher } from "./map_refresher.ts";
 import { NEAR_MS_MAX, type NodePool, type PooledNode } from "./node_pool.ts";
 import type { Routing } from "./routing.ts";
@@ -21,6 +22,8 @@ const EXPLORE_ONE_IN = 64;
 /** Times for which a response and then a probe may be late, beyond twice the node's latency. */
 const OVERDUE_MS = 200;
 const PROBE_MS = 100;
+/** Time for which a node counts as overloaded after it was wrongly taken for silent. */
+const STALL_MEMORY_MS = 5000;
 /** Time after a change of leaders in which a load balancer may still use the failed node. */
 const BALANCER_LAG_MS = 5000;
 
@@ -28,6 +31,10 @@ export interface NodeRulesDeps {
   readonly mapRefresher: Pick<MapRefresher, "hint" | "poll" | "probe" | "remeasure">;
   readonly pool: NodePool;
   readonly routing: Routing;
+}
+
+export interface LeavingDeps extends NodeRulesDeps {
+  readonly limiter: Pick<ConcurrencyLimiter, "isOverloaded">;
 }
 
 export interface Target {
@@ -126,43 +133,68 @@ function findFollower(
   return undefined;
 }
 
-/** Returns whether to give up on a request now. Sends the probes that a later answer needs. */
-export function shouldLeave(deps: NodeRulesDeps, open: OpenRequest, nowMs: number): boolean {
-  const { mapRefresher, pool, routing } = deps;
+/** Returns whether to give up on a request now. Sends the probes that a later verdict needs. */
+export function shouldLeave(deps: LeavingDeps, open: OpenRequest, nowMs: number): boolean {
+  const { limiter, mapRefresher, pool, routing } = deps;
   const { node, attempt, sentMs } = open;
+  const { partition, kind, maySpread } = attempt?.call.request ?? {};
   const patienceMs = measurePatienceMs(node);
-  if (nowMs - sentMs < patienceMs || attempt?.call.request.kind === "once") return false;
-  const { partition, kind, maySpread, body = "" } = attempt?.call.request ?? {};
-  const replicas = routing.replicasOf(partition);
-  const leader = partition === undefined || kind === "stale"
-    ? undefined
-    : routing.leaderOf(partition) ?? node;
+  if (nowMs - sentMs < patienceMs || kind === "once") return false;
+  const needsLeader = partition !== undefined && kind !== "stale";
+  const leader = needsLeader ? routing.leaderOf(partition) ?? node : undefined;
+  const steadySinceMs = nowMs - STALL_MEMORY_MS;
+  const hasStalled = node.stalledMs > steadySinceMs || !!leader && leader.stalledMs > steadySinceMs;
+  if (hasStalled || limiter.isOverloaded(nowMs)) return false;
+  const isAtFollower = leader !== undefined && leader !== node;
   // A node that is alive ends a long poll when it loses the lead.
-  const isDeposed = leader !== undefined && leader !== node && !attempt!.forward;
-  const dueMs = sentMs + (isDeposed ? 0 : open.waitMs);
+  const dueMs = sentMs + (isAtFollower && !attempt!.forward ? 0 : open.waitMs);
   const lateMs = nowMs - Math.max(dueMs, open.progressMs);
   if (lateMs > patienceMs) examine(deps, node, lateMs, nowMs);
   if (node.isSilent && nowMs - node.heardMs > patienceMs) {
-    if (leader !== node && pool.hasBetterThan(node)) return true;
-    mapRefresher.poll(node, replicas, nowMs - node.suspectSinceMs!, nowMs);
+    if (leader !== node && pool.hasBetterThan(node, steadySinceMs)) return true;
+    mapRefresher.poll(node, routing.replicasOf(partition), nowMs - node.suspectSinceMs!, nowMs);
   }
   if (!pool.isMember(node.url)) {
-    // Other nodes answer the probes of a load balancer, so the only sign is a change of leaders.
-    if (lateMs <= patienceMs || body.length > BATCHED_BODY_LENGTH_MAX) return false;
-    mapRefresher.poll(node, replicas, lateMs, nowMs);
-    const timeouts = attempt?.call.timeouts ?? 0;
-    return routing.leaderMovedMs > dueMs - BALANCER_LAG_MS && lateMs > patienceMs * 2 ** timeouts;
+    return lateMs > patienceMs && isLostBehind(deps, open, lateMs, nowMs);
   }
-  // A follower that has lost its leader answers probes and stale reads, and is silent to gets only.
-  if (!maySpread || leader === undefined || leader === node) return false;
-  const isReceiving = open.progressMs > node.respondedMs;
-  const quietMs = nowMs - Math.max(sentMs, node.gotMs, isReceiving ? open.progressMs : sentMs);
-  if (quietMs <= patienceMs || !pool.isUsable(leader, nowMs)) return false;
+  return maySpread === true && isAtFollower && isSilentToGets(deps, open, leader, nowMs);
+}
+
+/**
+ * Returns whether a load balancer has probably passed an overdue request to a failed node. Other
+ * nodes answer the probes, so the only sign is a change of leaders, and an upload has no progress.
+ */
+function isLostBehind(
+  { mapRefresher, routing }: NodeRulesDeps,
+  { node, attempt }: OpenRequest,
+  lateMs: number,
+  nowMs: number,
+): boolean {
+  if ((attempt?.call.request.body?.length ?? 0) > BATCHED_BODY_LENGTH_MAX) return false;
+  mapRefresher.poll(node, [], lateMs, nowMs);
+  return routing.leaderMovedMs > nowMs - lateMs - BALANCER_LAG_MS &&
+    lateMs > measurePatienceMs(node) * 2 ** (attempt?.call.timeouts ?? 0);
+}
+
+/**
+ * Returns whether a follower has stopped answering gets while its leader responds. A follower that
+ * has lost its link to the leader still answers probes and stale reads.
+ */
+function isSilentToGets(
+  deps: NodeRulesDeps,
+  { node, sentMs, progressMs }: OpenRequest,
+  leader: PooledNode,
+  nowMs: number,
+): boolean {
+  const patienceMs = measurePatienceMs(node);
+  const isReceiving = progressMs > node.respondedMs;
+  const quietMs = nowMs - Math.max(sentMs, node.gotMs, isReceiving ? progressMs : sentMs);
+  if (quietMs <= patienceMs || !deps.pool.isUsable(leader, nowMs)) return false;
   examine(deps, leader, quietMs, nowMs);
-  const isLeft = quietMs > patienceMs + measurePatienceMs(leader) &&
-    leader.hasRespondedSince(sentMs + patienceMs);
-  if (isLeft) node.getMs = Infinity;
-  return isLeft;
+  if (quietMs <= patienceMs + measurePatienceMs(leader)) return false;
+  if (!leader.hasRespondedSince(sentMs + patienceMs)) return false;
+  node.getMs = Infinity;
+  return true;
 }
 
 function measurePatienceMs(node: PooledNode): number {

@@ -3,11 +3,12 @@
 
 import { AttemptTimeout } from "./attempt.ts";
 import type { Deadline, DeadlineTimer } from "./deadline_timer.ts";
-import type { ConcurrencyLimiter } from "./limiter.ts";
-import { type NodeRulesDeps, type OpenRequest, shouldLeave } from "./node_rules.ts";
+import { type LeavingDeps, type OpenRequest, shouldLeave } from "./node_rules.ts";
 import { isRequestScoped } from "./request_scope.ts";
 
 const SWEEP_INTERVAL_MS = 50;
+/** The same while only long polls and watches are open, which is the step of their timer anyway. */
+const IDLE_SWEEP_INTERVAL_MS = 100;
 
 /** Error for a request that was given up before its timeout. It may still take effect. */
 export class NodeLeft extends AttemptTimeout {
@@ -16,9 +17,8 @@ export class NodeLeft extends AttemptTimeout {
   }
 }
 
-interface SilenceMonitorDeps extends NodeRulesDeps {
+interface SilenceMonitorDeps extends LeavingDeps {
   readonly deadlines: DeadlineTimer;
-  readonly limiter: Pick<ConcurrencyLimiter, "isOverloaded">;
 }
 
 export class SilenceMonitor {
@@ -32,15 +32,15 @@ export class SilenceMonitor {
     this.#deps = deps;
   }
 
-  /** Registers a function that lists open requests. Its owner calls `wake` for each new one. */
+  /** Registers a function that lists open requests. Its owner calls `wake` if one may be slow. */
   addSource(listOpen: () => Iterable<OpenRequest>): void {
     this.#sources.push(listOpen);
   }
 
   /** Starts the sweeps, unless they are running. */
-  wake(nowMs: number): void {
+  wake(delayMs: number = SWEEP_INTERVAL_MS): void {
     if (this.#timer !== undefined || this.#isOff) return;
-    this.#timer = this.#deps.deadlines.set(nowMs + SWEEP_INTERVAL_MS, () => this.#sweep());
+    this.#timer = this.#deps.deadlines.set(performance.now() + delayMs, () => this.#sweep());
   }
 
   close(): void {
@@ -53,9 +53,9 @@ export class SilenceMonitor {
     const requests = this.#sources.flatMap((listOpen) => [...listOpen()]);
     if (requests.length === 0) return;
     const nowMs = performance.now();
-    this.wake(nowMs);
-    // An overloaded node may pause for long, and probes and retries would add to its load.
-    if (this.#deps.limiter.isOverloaded(nowMs)) return;
+    this.wake(
+      requests.every(({ waitMs }) => waitMs > 0) ? IDLE_SWEEP_INTERVAL_MS : SWEEP_INTERVAL_MS,
+    );
     for (const { node, progressMs } of requests) node.hear(progressMs);
     for (const request of requests) {
       if (shouldLeave(this.#deps, request, nowMs)) request.fail(new NodeLeft());

@@ -104,7 +104,7 @@ export class WatchStreams {
           this.#all.delete(stream);
         });
         if (!isRequestScoped()) this.#all.add(stream);
-        this.#silenceMonitor?.wake(stream.sentMs);
+        this.#silenceMonitor?.wake();
         if (!isAlone) this.#streams.set(node, stream);
         const inbox = await stream.begin(options, isAlone ? undefined : this.#newName(), signal);
         if (inbox !== undefined) return inbox;

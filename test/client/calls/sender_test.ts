@@ -22,6 +22,7 @@ function setUp(overrides = {}) {
     hooks: {},
     limiter: new ConcurrencyLimiter(1, deadlines),
     session: new Session("id", deadlines),
+    silenceMonitor: { addSource() {}, wake() {} },
     attemptTimeoutMs: 1000,
     fetch: (url, { method, headers, body }) =>
       new Promise((resolve, reject) =>

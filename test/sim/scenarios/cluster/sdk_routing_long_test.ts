@@ -287,3 +287,26 @@ Deno.test("while a node reports overload, calls neither probe nor leave", () =>
     assert(performance.now() - startedMs >= delayMs);
     assertEquals([paths.filter((path) => path === "/cluster"), countRetries()], [[], 0]);
   }));
+
+Deno.test("reads leave a node that keeps pausing only at its first pause", () =>
+  withScene(THREE, async ({ attempts, connect, countRetries, fetch }) => {
+    const host = "http://n1";
+    let delayMs = 0;
+    const pausing = async (url, init) => {
+      if (url.startsWith(host)) await sleep(delayMs);
+      return await fetch(url, init);
+    };
+    await using kv = await connect({ fetch: pausing });
+    const readPage = () => Promise.all([...KEYS, ...KEYS, ...KEYS, ...KEYS].map((k) => kv.get(k)));
+    const retries = [];
+    for (let pause = 0; pause < 2; pause++) {
+      attempts.length = 0;
+      while (!attempts.some(({ url }) => url.startsWith(host))) await sleep(50).then(readPage);
+      [delayMs, attempts.length] = [900, 0];
+      await readPage();
+      assert(attempts.some(({ url }) => url.startsWith(host)));
+      retries.push(countRetries());
+      delayMs = 0;
+    }
+    assert(retries[0] > 0 && retries[1] === 0, `${retries}`);
+  }));

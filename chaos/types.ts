@@ -6,8 +6,9 @@ import type { Link, LinkCounters, LinkEffect, Links } from "../scripts/support/l
 import type { Command } from "../scripts/support/logged_process.ts";
 import type { Routes } from "./links/reroute.ts";
 import type { Random } from "../scripts/support/seeded_random.ts";
+import type { Site } from "../scripts/support/sites.ts";
 
-export type { Link, LinkCounters, LinkEffect, Links, Random };
+export type { Link, LinkCounters, LinkEffect, Links, Random, Site };
 
 /** Sends a Maelstrom message and resolves to the response body, or to undefined on timeout. */
 export type SendRpc = (
@@ -69,6 +70,8 @@ export type Ability =
   | "slow-links"
   /** The same holds for every link between the workload's clients and a node. */
   | "client-links"
+  /** The system has distant sites, which can be cut off. */
+  | "sites"
   /** Peer frames can be duplicated and replayed. */
   | "frames"
   /** Each node's wall clock can be offset and run fast or slow. */
@@ -131,6 +134,20 @@ export interface SystemNode {
   readonly logFile: string;
 }
 
+/** A site of `--site` in a running system. */
+export interface DistantSite extends Site {
+  /** Name of the site's read replica. */
+  readonly replica: string;
+  /** The address by which the site's clients reach each node, by the node's `http`. */
+  readonly routes: Routes;
+  /** All links that enter or leave the site. */
+  readonly links: readonly Link[];
+  /** Those of `links` that connect two nodes. */
+  readonly peerLinks: readonly Link[];
+  /** True while a nemesis has cut all of `links`. */
+  isCutOff: boolean;
+}
+
 /** One node's view of one partition. */
 export interface PartitionStatus {
   readonly partition: string;
@@ -161,6 +178,8 @@ export interface System {
   readonly nodes: readonly SystemNode[];
   /** Members that never vote. They are not among `nodes`. */
   readonly readReplicas?: readonly SystemNode[];
+  /** Distant sites, each with one of `readReplicas`. */
+  readonly sites?: readonly DistantSite[] | undefined;
   readonly features: ReadonlySet<Feature>;
   readonly abilities: ReadonlySet<Ability>;
   readonly leases?: TtlBehaviour | undefined;

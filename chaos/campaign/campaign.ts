@@ -39,7 +39,7 @@ function canaryRun(system: string, options: RunOptions): PlannedRun {
   const { ready: _1, leader: _2, maelstrom: _3, consistency: _4, faults: _5, ...paced } = options;
   const { faultMs: _6, quietMs: _7, schedule: _8, availability: _9, partitions: _10, ...rest } =
     paced;
-  const { readReplicas: _11, choosesWorkloads: _12, settings: _13, ...own } = rest;
+  const { readReplicas: _11, choosesWorkloads: _12, settings: _13, sites: _14, ...own } = rest;
   return {
     isCanary: true,
     options: {

@@ -8,8 +8,9 @@
 
 import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
 import { NEMESES } from "../nemeses/mod.ts";
+import { PARTITION_SITE } from "../nemeses/sites.ts";
 import type { RunOptions } from "../options.ts";
-import type { Ability } from "../types.ts";
+import type { Ability, Site } from "../types.ts";
 
 interface Step
   extends
@@ -27,6 +28,8 @@ interface Step
 
 const BRIEF_PAUSE_MS = [400, 700] as const;
 const REGISTERS = ["register", "cas-register"];
+/** The site of the step that cuts one off, unless the command line names sites. */
+const SITE: Site = { name: "asia", roundTripMs: 150 };
 
 /** Forces a failover, leaves a follower behind, and crashes one node and then all. */
 const TOUR: Step = {
@@ -165,9 +168,9 @@ const STEPS: readonly Step[] = [
     isForPontoon: true,
     timeLimitMs: 6000,
   },
-  // Some systems need many seconds to elect a leader.
+  // Some systems need many seconds to elect a leader. Pontoon's site catches up meanwhile.
   {
-    nemeses: ["partition-leader", "pause-leader"],
+    nemeses: ["partition-site", "partition-leader", "pause-leader"],
     only: [...REGISTERS, "durability"],
     schedule: "sequential",
     timeLimitMs: 9000,
@@ -212,9 +215,13 @@ function planDeclaredFaults(names: readonly string[]): Step[] {
 }
 
 /** Returns the nemeses that a series leaves out for lack of `abilities`. */
-export function listUnsupportedFaults(abilities: readonly Ability[], nodes: number): string[] {
+export function listUnsupportedFaults(
+  abilities: readonly Ability[],
+  { system, nodes }: Pick<RunOptions, "system" | "nodes">,
+): string[] {
   const steps = (nodes === 1 ? SINGLE_NODE_STEPS : STEPS).filter((step) => !step.isForPontoon);
   return [...new Set(steps.flatMap(({ nemeses }) => nemeses))]
+    .filter((name) => name !== PARTITION_SITE.name || system === "pontoon")
     .filter((name) => !isSupported(name, abilities));
 }
 
@@ -253,6 +260,7 @@ export function planSeries(
       ...step,
       workload: chosen.join("+"),
       nemeses,
+      ...nemeses.includes(PARTITION_SITE.name) && { sites: base.sites ?? [SITE] },
       rate: base.rate * (chosen.length > CROWDED.workloads ? CROWDED.rateFactor : 1),
       ...(!chosen.includes("api") &&
         { concurrency: Math.max(base.concurrency, CLIENTS_PER_NODE * base.nodes) }),

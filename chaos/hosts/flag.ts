@@ -11,6 +11,7 @@ interface Flags {
   readonly hosts?: string | undefined;
   readonly net?: string | undefined;
   readonly "read-replicas"?: string | undefined;
+  readonly site?: readonly string[] | undefined;
 }
 
 /**
@@ -44,7 +45,8 @@ export function parseHosts(
   if (nodes !== undefined && nodes !== hosts.length) {
     throw new UsageError(`--nodes must be ${hosts.length}, one for each of --hosts: got ${nodes}`);
   }
-  const excluded = (["net", "read-replicas"] as const).find((flag) => flags[flag] !== undefined);
+  const excluded = (["net", "read-replicas", "site"] as const)
+    .find((flag) => flags[flag] !== undefined);
   if (excluded !== undefined) throw new UsageError(`--${excluded} cannot be used with --hosts`);
   return hosts;
 }

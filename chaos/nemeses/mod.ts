@@ -13,6 +13,7 @@ import { POWER_CUT_SNAPSHOT, POWER_NEMESES, POWER_QUORUMS, POWER_SINGLES } from 
 import { PROCESS_NEMESES, PROCESS_SINGLES } from "./processes.ts";
 import { PAUSE_FAILOVER, RESTART_FAILOVER } from "./deposed_leader.ts";
 import { ELECTION_NEMESES } from "./elections.ts";
+import { PARTITION_SITE } from "./sites.ts";
 import { STALE_FAILOVER } from "./stale_failover.ts";
 import { TORN_WRITE } from "./torn_write.ts";
 import { REPLACE_NEMESES } from "./disk_replacement.ts";
@@ -29,6 +30,7 @@ export const MAIN_NEMESES: readonly Nemesis[] = [
   ...MEMBER_NEMESES,
   ...REPLACE_NEMESES,
   ...PARTITION_NEMESES,
+  PARTITION_SITE,
   ...LINK_NEMESES,
   CLIENTS,
   ...MACHINE_NEMESES,

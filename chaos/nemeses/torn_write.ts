@@ -119,7 +119,7 @@ async function awaitServingLeader(arena: NemesisContext): Promise<SystemNode> {
 /** Returns why a tear could take away bytes that another node has heard of, if it could. */
 function findObstacle({ system, isExclusive }: NemesisContext): string | undefined {
   if (!isExclusive) return "another fault could heal its links: use --schedule sequential";
-  if (system.readReplicas?.length) return "the faults of read replicas could heal its links";
+  if (system.readReplicas?.length) return "read replicas have faults or clients of their own";
   if (system.abilities.has("disks")) return "it cannot be combined with a simulated disk";
   return undefined;
 }

@@ -1,6 +1,7 @@
 // Precomputes the data for a report page, so that the page's scripts need no knowledge of models or
 // systems. Calls are stored by column to keep the JSON small.
 
+import { describeLine } from "../../scripts/support/sites.ts";
 import { listLeaderChanges } from "../base/leader_observer.ts";
 import { labelTargets } from "../base/sides.ts";
 import { nemesesText, shortWorkloadName } from "../options.ts";
@@ -135,6 +136,7 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       ...Object.entries(options.settings ?? {}).map(([name, value]) => `${name}=${value}`),
       ...options.consistency === undefined ? [] : [`checked for ${options.consistency}`],
       counted(options.nodes, "node"),
+      ...(options.sites ?? []).map((site) => `site ${site.name} (${describeLine(site)})`),
       `workload ${options.workload}`,
       `nemesis ${nemesesText(options.nemeses)}`,
       `seed ${options.seed}`,

@@ -100,7 +100,8 @@ export async function conclude(
   const logs = readNodeLogs(logFolder);
   const elections = log.observer?.elections ?? [];
   const damaged = prepared === undefined ? [] : listDamagedNodes(prepared);
-  const loads = [prepared?.coldData, prepared?.readReplicas].filter((load) => load !== undefined);
+  const loads = [prepared?.coldData, prepared?.readReplicas, ...prepared?.siteClients ?? []]
+    .filter((load) => load !== undefined);
   const interrupted = log.interrupted();
   const observed: Observations = {
     ...{ options, nodes, calls, faults, elections, logs, checked, bypass, interrupted, problem },

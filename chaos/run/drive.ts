@@ -77,6 +77,7 @@ export async function drive(
     supervise(filling, "the background load"),
     supervise(coldData?.cycle(stopped), "the load on cold data"),
     supervise(readReplicas?.cycle(stopped), "the load on read replicas"),
+    ...prepared.siteClients.map((one) => supervise(one.cycle(stopped), "the clients at a site")),
     supervise(clients.drive(stopped), "the clients"),
     supervise(run.beside?.(stopped), "the workload's background task"),
     supervise(healed, "the final heal"),

@@ -1,5 +1,6 @@
 // First phase of a run: starts the system, probes its API and sets up the workload and its clients.
 
+import { pathToFileURL } from "node:url";
 import { LeaderObserver } from "../base/leader_observer.ts";
 import { seededRandom } from "../base/random.ts";
 import type { PartialCheck } from "../check/check_thread.ts";
@@ -7,12 +8,14 @@ import { probeSideBySide } from "../check/recovery.ts";
 import { listWriters } from "../check/service_history.ts";
 import { ColdData, TIERING_FLAGS } from "../loads/cold_data.ts";
 import { ReadReplicaLoad } from "../loads/read_replicas.ts";
+import { SiteClients } from "../loads/site_clients.ts";
 import { DEFAULTS } from "../maelstrom/options.ts";
 import { REPLACE_MACHINE, REPLACEMENT_FLAGS } from "../nemeses/machine_replacement.ts";
 import { findNemeses, NEMESIS_NAMES, partitionBySupport, requiredSetup } from "../nemeses/mod.ts";
 import type { RunOptions } from "../options.ts";
 import { detectCapabilities, probeApi } from "../systems/api_probe.ts";
 import { findTraits, isModulePath, type Traits } from "../systems/capabilities.ts";
+import { ROOT } from "../systems/deno_command.ts";
 import { BUILT_IN_MODULES } from "../systems/external/mod.ts";
 import { createSystem } from "../systems/mod.ts";
 import { explainUnavailable } from "../systems/unavailable_faults.ts";
@@ -62,6 +65,7 @@ export interface Prepared {
   readonly probeExits: number;
   readonly coldData: ColdData | undefined;
   readonly readReplicas: ReadReplicaLoad | undefined;
+  readonly siteClients: readonly SiteClients[];
   /** Stops observing the system, and closes the workload's connections. */
   close(): Promise<void>;
 }
@@ -109,7 +113,8 @@ export async function createRunSystem(
   root: string | undefined,
   signal: AbortSignal | undefined,
 ): Promise<System> {
-  const { consistency, readReplicas = 0 } = options;
+  const { consistency, sites = [] } = options;
+  const readReplicas = (options.readReplicas ?? 0) + sites.length;
   // The faults of the user and of the system need no setup.
   const nemeses = options.nemeses.filter((name) => NEMESIS_NAMES.includes(name));
   await findWorkload(options.workload, { consistency }).load?.();
@@ -133,6 +138,7 @@ export async function createRunSystem(
     faulty,
     spares,
     readReplicas,
+    sites,
     redis: workload.needs.includes("frontends") || workload.opensClients,
     program: options,
     consistency,
@@ -196,11 +202,16 @@ async function offerFeatures(
   return Boolean(chosen);
 }
 
-/** Starts `system` and sets up its test. Returns undefined if the run is interrupted first. */
+/**
+ * Starts `system` and sets up its test. Returns undefined if the run is interrupted first.
+ *
+ * @param root the checkout that Pontoon runs from
+ */
 export async function prepare(
   log: RunLog,
   system: System,
   { onOffers, isProbed = false }: ProbeHooks,
+  root: string = ROOT,
 ): Promise<Prepared | undefined> {
   const { features } = system;
   const { seed, consistency } = log.options;
@@ -239,6 +250,11 @@ export async function prepare(
     log.phase = "writing cold data";
     await coldData.fill(log.interrupted);
   }
+  const siteClients = await Promise.all(
+    (system.sites ?? []).map((site, i) =>
+      SiteClients.connect(system, site, seededRandom(seed + 6 + i), pathToFileURL(root))
+    ),
+  );
   const settings = {
     keys: options.keys,
     promisesApplied: features.has("applied"),
@@ -284,15 +300,16 @@ export async function prepare(
   const watched = observer.watch(() => isClosed);
   return {
     ...{ log, options, system, traits, nemeses, variant, workload, settings, run, clients },
-    ...{ readOnly, bypass, listServing, usesKeyApi, probeExits, coldData },
+    ...{ readOnly, bypass, listServing, usesKeyApi, probeExits, coldData, siteClients },
     nodes: system.nodes.map(({ name }) => name),
     patience: new Patience(options, traits, startMs, log.faults),
-    readReplicas: options.readReplicas
+    readReplicas: system.readReplicas?.length
       ? new ReadReplicaLoad(system, seededRandom(seed + 5))
       : undefined,
     async close() {
       isClosed = true;
       await run.close?.();
+      await Promise.all(siteClients.map((clients) => clients.close()));
       await watched;
       await bypass.close();
     },

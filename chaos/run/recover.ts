@@ -88,7 +88,7 @@ function rejectPortClash({ system: { nodes, ends } }: Prepared, names: readonly 
 
 /** Waits for the earlier service, and then reads and writes every key. */
 async function checkData(prepared: Prepared, waived: Record<string, number>): Promise<Recovered> {
-  const { log, options, run, coldData, readReplicas } = prepared;
+  const { log, options, system, patience, run, coldData, readReplicas, siteClients } = prepared;
   const endEarly = (violations: readonly Violation[]) => ({
     isComplete: false,
     violations,
@@ -109,7 +109,8 @@ async function checkData(prepared: Prepared, waived: Record<string, number>): Pr
     waived["final reads under a node that never led"] = await readUnderEachLeader(prepared);
   }
   await coldData?.finish();
-  await readReplicas?.finish();
+  await readReplicas?.finish(patience.recoveryMs);
+  await Promise.all(siteClients.map((one) => one.finish(system.links!, patience.recoveryMs)));
   await run.finish?.();
   const violations = await writeEveryKey(prepared);
   return { isComplete: !log.interrupted(), violations, waived };

@@ -44,11 +44,12 @@ async function runPhases(
   system: System,
   hooks: RunHooks,
   execution: Execution,
+  root: string | undefined,
 ): Promise<void> {
   let faultsHealed: Promise<unknown> | undefined;
   let isOver = false;
   const test = async () => {
-    const prepared = execution.prepared = await prepare(log, system, hooks);
+    const prepared = execution.prepared = await prepare(log, system, hooks, root);
     if (prepared === undefined) return;
     try {
       const driven = execution.driven = await drive(prepared, (task) => faultsHealed = task);
@@ -83,7 +84,7 @@ async function execute(log: RunLog, hooks: RunHooks): Promise<Execution> {
     execution.system = system;
     log.hosts = system.hosts;
     try {
-      await runPhases(log, system, hooks, execution);
+      await runPhases(log, system, hooks, execution, root);
     } finally {
       log.recorder.close();
       log.phase = "stopping the system";

@@ -180,6 +180,7 @@ export class Cluster implements System {
       ? []
       : ["links", "packet-loss"];
     if (layout.clientRoutes !== undefined) linked.push("client-links");
+    if (layout.sites !== undefined) linked.push("sites");
     if (kind.transfer !== undefined) linked.push("transfers");
     if (kind.snapshots !== undefined) {
       const { flags } = kind.snapshots;
@@ -228,6 +229,10 @@ export class Cluster implements System {
 
   get clientRoutes(): System["clientRoutes"] {
     return this.layout.clientRoutes;
+  }
+
+  get sites(): System["sites"] {
+    return this.layout.sites;
   }
 
   async start(): Promise<void> {

@@ -9,7 +9,7 @@ import { createNetwork, namespaceName, netnsUnavailableReason } from "../links/n
 import { PacketLinks } from "../links/packet_links.ts";
 import { DEFAULTS, type MaelstromOptions } from "../maelstrom/options.ts";
 import { MAELSTROM_PREFIX, MaelstromSystem } from "../maelstrom/system.ts";
-import type { Links, System } from "../types.ts";
+import type { Links, Site, System } from "../types.ts";
 import { Cluster, type SystemKind } from "./cluster.ts";
 import { denoKv } from "./deno_kv.ts";
 import { externalKind } from "./external/external_system.ts";
@@ -44,6 +44,7 @@ import {
   isModulePath,
   listDeclaredAbilities,
 } from "./capabilities.ts";
+import { withSites } from "./sites.ts";
 import { BUGGY_SYSTEMS, buggySystem } from "./buggy.ts";
 
 export { BUGGY_SYSTEMS };
@@ -80,6 +81,8 @@ export interface SystemOptions {
   readonly spares?: number;
   /** Number of Pontoon read replicas, named e1, e2 and so on. Default: 0. */
   readonly readReplicas?: number;
+  /** Distant sites, which get the last of the read replicas. They need the net "proxy". */
+  readonly sites?: readonly Site[] | undefined;
   /** Directory for data and logs. It is created if necessary. */
   readonly dir: string;
   /** Mechanism for link faults. Default: "none". */
@@ -289,7 +292,8 @@ export async function createSystem(options: SystemOptions): Promise<System> {
     net === "hosts" ? { ...options, ...PLAIN_MACHINES } : options,
   );
   const common = { nodes, seed, snapshotsOften, settings };
-  const place = (layout: Layout) => kind(options.proxiesClients ? withClientLinks(layout) : layout);
+  const place = (layout: Layout) =>
+    kind(withSites(options.proxiesClients ? withClientLinks(layout) : layout, options.sites ?? []));
   if (net === "hosts") {
     const placement = { destinations: options.hosts!, names, dir, shape, signal: options.signal };
     return new Cluster({ ...await placeOnHosts(placement, kind), ...common });

@@ -4,7 +4,7 @@
 import type { ProxiedLink } from "../../scripts/support/link_proxy/messages.ts";
 import { split } from "../../scripts/support/ports.ts";
 import type { Routes } from "../links/reroute.ts";
-import type { Endpoint, Link } from "../types.ts";
+import type { DistantSite, Endpoint, Link } from "../types.ts";
 import { takePorts } from "./ports.ts";
 
 /** Addresses and paths of one node. */
@@ -38,6 +38,8 @@ export interface Layout {
   readonly links: readonly ProxiedLink[];
   /** Present if the clients reach every port of a node through the proxy. */
   readonly clientRoutes?: Routes;
+  /** Present if some nodes are at distant sites. */
+  readonly sites?: readonly DistantSite[];
   /** Returns the address that `from` must dial to reach `to`, or its additional port `port`. */
   dialAddress(from: string, to: string, port?: string): string;
   /** Present if the nodes run on other machines. */

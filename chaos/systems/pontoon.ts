@@ -83,6 +83,11 @@ function listRedisFlags({ http, ports: { redis, cluster } = {} }: NodeLocation):
   return ["--redis", `${host}:${redis}`, "--redis-cluster", `${host}:${cluster}`];
 }
 
+/** Puts the read replica of a site into a zone of that name, as `deno task cluster` does. */
+function listZoneFlags({ name }: NodeLocation, { sites = [] }: Layout): string[] {
+  return sites.filter(({ replica }) => replica === name).flatMap((site) => ["--zone", site.name]);
+}
+
 /** Names each Redis port `sentinel` too, because it also serves Sentinel's clients. */
 export function withSentinelPorts(layout: Layout): Layout {
   const locations = layout.locations.map((place) => {
@@ -113,6 +118,7 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
           ...nodeArgs(place, layout, first, joining),
           ...listRedisFlags(place),
           ...options.readReplicas?.includes(place.name) ? ["--role", "read-replica"] : [],
+          ...listZoneFlags(place, layout),
           ...flags,
         ],
         root,

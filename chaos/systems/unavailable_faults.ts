@@ -19,6 +19,8 @@ function explainLack(ability: Ability, { nodes, links }: System): string {
       return "network namespaces cannot delay or reset connections: use --net proxy";
     case "client-links":
       return "the runner does not proxy its clients";
+    case "sites":
+      return "it has no distant site: add --site to pontoon";
     case "snapshots":
       return "it works on Pontoon, etcd and a module that declares snapshots";
     case "transfers":

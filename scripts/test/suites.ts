@@ -62,6 +62,7 @@ export const META_FILES: readonly string[] = [
   "test/sim/scenarios/storage/batch_long_test.ts",
   "test/e2e/soak_long_test.ts",
   "test/e2e/api_mutant_long_test.ts",
+  "test/chaos/e2e/site_mutants_long_test.ts",
   // The chaos runner against other databases, and against stores with planted bugs.
   "test/chaos/e2e/external_systems_long_test.ts",
   "test/chaos/e2e/maelstrom_long_test.ts",

@@ -99,7 +99,9 @@ Deno.test("parseCommand() plans a run per workload and nemesis, and + combines n
 
 Deno.test('parseCommand() expands "each" to all workloads and nemeses', () => {
   const { runs } = runsOf("--workload each --nemesis each");
-  const proxied = CAMPAIGN_NEMESES.filter(({ needs }) => !needs.includes("packet-loss"));
+  const proxied = CAMPAIGN_NEMESES.filter(({ needs }) =>
+    !needs.includes("packet-loss") && !needs.includes("sites")
+  );
   const { features } = CAPABILITIES.pontoon;
   const own = WORKLOADS.filter(({ needs }) =>
     needs.every((need) => (features as readonly string[]).includes(need))

@@ -34,6 +34,7 @@ function createInertSystem(folder = "") {
     clientLinks: { set: done, counters: noCounters },
     membership: { spares: [], settled: done, drain: done, move: unseen },
     snapshots: { fillLog: unseen },
+    sites: [{ name: "asia", roundTripMs: 0, peerLinks: [], links: [{ from: "n1", to: "e1" }] }],
     transferLeadership: unseen,
   };
 }

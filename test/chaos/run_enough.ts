@@ -6,6 +6,8 @@ import { run } from "../../chaos/run/run.ts";
 import type { RunRecord } from "../../chaos/check/run_record.ts";
 
 const TIME_LIMIT_MS_MAX = 60_000;
+/** Matches the failed coverage checks that count calls. */
+const TOO_FEW = /coverage check failed: ((at least \d+ )?operations|read replicas|the clients at)/;
 
 /**
  * Options that give each nemesis one short turn, and then end the run as soon as the system serves
@@ -29,7 +31,7 @@ export async function runEnough(options: RunOptions, expectsViolation = false): 
   try {
     for (let { timeLimitMs } = options;; timeLimitMs *= 3) {
       const record = await run({ ...options, timeLimitMs }, { out });
-      const sawEnough = !/coverage check failed: (at least \d+ )?operations/.test(record.reason) &&
+      const sawEnough = !TOO_FEW.test(record.reason) &&
         !(expectsViolation && record.valid !== false);
       if (sawEnough || 3 * timeLimitMs > TIME_LIMIT_MS_MAX) return record;
     }

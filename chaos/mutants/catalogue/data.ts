@@ -1,6 +1,6 @@
 // Mutants of the data model: conditions, transactions, expiry, scans, watches and sessions.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
 export const DATA_MUTANTS: readonly Mutant[] = [
   {
@@ -175,6 +175,14 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     file: "src/node/routing/staleness_tracker.ts",
     target: "this.#awaited[0].index <= applied",
     replacement: "this.#awaited[0].index <= applied + 1000",
+  },
+  {
+    name: "stale-read-ignores-its-bound",
+    breaks: "a stale read stays within its staleness bound",
+    recipe: killedBy("test/node/routing/stale_reads_test.ts")("exact"),
+    file: "src/node/routing/stale_reads.ts",
+    target: "ageMs <= bounds.maxStalenessMs ?",
+    replacement: "ageMs <= Infinity ?",
   },
   {
     name: "session-runs-backwards",

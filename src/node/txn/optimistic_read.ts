@@ -8,7 +8,8 @@
 // If validation succeeds everywhere, all values were current at the end of step 1, which is the
 // linearization point. Otherwise the partitions that changed are read again. After
 // `OPTIMISTIC_READ_CHANGES_MAX` failed rounds, or once they have taken half of the timeout, the
-// caller falls back to a locking transaction.
+// caller falls back to a locking transaction. With a leader in another region, it does so after the
+// first failed round.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -31,7 +32,10 @@ import type { KvService } from "../api/kv_service.ts";
 
 export interface OptimisticReadDeps {
   readonly clock: Pick<Clock, "monotonicMs">;
-  readonly service: Pick<KvService, "partitionOf" | "levelOf" | "readMany" | "validateReadSet">;
+  readonly service: Pick<
+    KvService,
+    "partitionOf" | "levelOf" | "readMany" | "validateReadSet" | "isDistant"
+  >;
 }
 
 /** The keys requested from one partition, and the last result of reading them. */
@@ -99,6 +103,8 @@ export async function readAndValidate(
     if (views.every(({ seen }) => seen !== undefined)) return buildResponse(views, keys.length);
     // A locking transaction cannot lose to writers, but takes longer and has a lower size limit.
     if (mayLock && rest().timeoutMs < options.timeoutMs / 2) break;
+    // From a distance, a further round takes two long round trips, and is as likely to fail.
+    if (mayLock && views.some(({ partition }) => deps.service.isDistant(partition))) break;
   }
   return undefined;
 }

@@ -28,6 +28,7 @@ function rig(count: number, between: (drivers: Driver[], read: number) => void =
     service: {
       partitionOf: (key) => Number(key[0]),
       levelOf: () => Level.SnapshotReads,
+      isDistant: () => false,
       readMany: (partition, query) => {
         reads.push({ partition, query });
         isBetween = true;

@@ -27,6 +27,7 @@ function setUp(aroundRead = () => {}, level = Level.RangeComparisons) {
     partitionOf: (key) => Number(key[0]),
     dataPartitions: () => [0, 1],
     levelOf: () => level,
+    isDistant: () => false,
     readMany(partition, query) {
       aroundRead(drivers, calls++);
       const { store, index: appliedIndex, timeMs } = drivers[partition];

@@ -36,6 +36,7 @@ import {
 import { CROSS_PARTITION_ID } from "./keyspace/cross_partition.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
 import { LeaderClocks } from "./keyspace/leader_clocks.ts";
+import type { ReadFloors } from "./keyspace/read_floors.ts";
 import type { Tracking } from "./push/tracking.ts";
 import type { ErrorReply } from "../redis_data/resp/reply.ts";
 import { checkEntryLimits } from "./keyspace/entry_limits.ts";
@@ -139,10 +140,9 @@ export class Dispatcher {
     return this.#options.service.applied(partition, { minApplied }) !== undefined;
   }
 
-  /** Returns an index that the partition is known to have committed. */
-  findCommittedIndex(partition: PartitionId): LogIndex {
-    const applied = this.#options.service.applied(partition)?.appliedIndex ?? 0;
-    return Math.max(applied, this.acknowledged.get(partition) ?? 0);
+  /** Returns the floors for the client's reads of several partitions. */
+  findFloors(client: Client): ReadFloors {
+    return this.#findKeyspace(client).floors;
   }
 
   /** Checks that the partition is available, and that the keys are not locked. */

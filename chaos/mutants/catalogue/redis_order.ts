@@ -3,6 +3,7 @@
 import { killedBy, type Mutant } from "../types.ts";
 
 const order = killedBy("test/sim/scenarios/redis/connection_order_long_test.ts");
+const oneRound = killedBy("test/sim/scenarios/redis/one_round_reads_long_test.ts");
 const otherNodes = killedBy("test/sim/scenarios/redis/other_nodes_long_test.ts");
 
 export const REDIS_ORDER_MUTANTS: readonly Mutant[] = [
@@ -19,8 +20,34 @@ export const REDIS_ORDER_MUTANTS: readonly Mutant[] = [
     breaks: "ordered-reads",
     recipe: order("keep"),
     file: "src/redis/pipeline/ordered_reads.ts",
-    target: "if (recent.size === 0) return",
-    replacement: "if (recent.size >= 0) return",
+    target: "if (recent.length === 0) return",
+    replacement: "if (recent.length >= 0) return",
+  },
+  {
+    name: "reads-always-skip-validation",
+    breaks: "one-round-reads",
+    theme: "racing-reads",
+    recipe: oneRound("updates"),
+    file: "src/redis/keyspace/read_floors.ts",
+    target: "if (appliedIndex <= floor) return keys.length;",
+    replacement: "if (appliedIndex >= 0) return keys.length;",
+  },
+  {
+    name: "absent-keys-skip-validation",
+    breaks: "one-round-reads",
+    theme: "racing-reads",
+    recipe: oneRound("deleted"),
+    file: "src/redis/keyspace/read_floors.ts",
+    target: "if (absent.size === 0) return older.length;",
+    replacement: "if (absent.size >= 0) return older.length;",
+  },
+  {
+    name: "expired-key-counts-as-long-absent",
+    breaks: "one-round-reads",
+    recipe: oneRound("expires"),
+    file: "src/store/reads.ts",
+    target: "if (state.records.get(key) !== undefined) return false;",
+    replacement: "if (findVisible(state, key) !== undefined) return false;",
   },
   {
     name: "mset-is-divided",

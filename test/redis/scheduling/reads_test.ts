@@ -256,3 +256,26 @@ Deno.test("validation needs every partition to be unchanged, and reports a failu
     assertEquals(await reads.validate(toReadSet("k", "far")), expected);
   }
 });
+
+Deno.test("a batch that has asked all its leaders is validated only if a key is new or was locked", async () => {
+  for (
+    const [disturb, isValidated] of [
+      [() => {}, false],
+      [(keyspace) => keyspace.records.set("far", record("far", { revision: 10 })), true],
+      [(keyspace) => keyspace.locked.add("far"), true],
+    ]
+  ) {
+    const { keyspace, plan } = createReads({}, record("k"), record("far"));
+    const options = { keyspace, clock: keyspace.clock, plan, partition: CROSS_PARTITION_ID };
+    const reads = new Reads({ ...options, batchSize: 1, confirms: true });
+    await reads.fetch(["k", "far"], false);
+    keyspace.appliedIndex = 10;
+    disturb(keyspace);
+    const readSet = reads.begin();
+    for (const key of ["k", "far"]) readSet.get(key);
+    // The lock's commit may be applied before the validation starts.
+    keyspace.locked.clear();
+    await reads.validate(readSet);
+    assertEquals(keyspace.log.includes("validate far"), isValidated);
+  }
+});

@@ -58,7 +58,13 @@ function preset(fixed: Preset, weight = 0): ThemeRow {
 }
 
 const ROWS = {
-  general: { weight: 56.5, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  general: { weight: 55, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  "racing-reads": preset({
+    kinds: ["slow-link", "slow-link", "transfer", "pause", "crash", "snapshot"],
+    workloads: ["racing-reads"],
+    founders: [3, 3, 5],
+    options: { partitions: 4, replication: 3, networkDelayMsMean: 3 },
+  }, 1.5),
   "narrow-link": { weight: 4, draw: narrowLinkTheme, run: runNarrowLink },
   "busy-restarts": preset({
     kinds: ["stop", "crash"],

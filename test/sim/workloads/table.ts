@@ -18,6 +18,7 @@ import { Watches } from "./lasting/watches.ts";
 import { BulkWorkload, LedgerWorkload } from "./ledger.ts";
 import { MessageWorkload } from "./messages.ts";
 import { PipelineWorkload } from "./pipelines.ts";
+import { RacingReadWorkload } from "./racing_reads.ts";
 import { SharedConnectionWorkload } from "./shared_connections.ts";
 import { SharedKeysWorkload } from "./shared_keys.ts";
 import { SpanningWorkload } from "./spanning.ts";
@@ -42,6 +43,7 @@ export const WORKLOADS = {
   "hot-keys": HotKeyWorkload,
   workers: WorkerWorkload,
   "shared-connections": SharedConnectionWorkload,
+  "racing-reads": RacingReadWorkload,
 } as const satisfies Readonly<Record<string, new (host: BurstHost) => BurstWorkload>>;
 
 export type WorkloadName = keyof typeof WORKLOADS;

@@ -26,8 +26,12 @@ export function withRedisCluster(options, program) {
       partitionOf,
       locate,
       findKey: (stem, accepts) => range(500).map((i) => stem + i).find(accepts),
-      dial: async ({ name }, port = 90) =>
-        new TestClient(await clients.dial(`${name}:${port}`, 1000)),
+      dial: async ({ name }, port = 90, host = undefined) => {
+        const from = host === undefined
+          ? clients
+          : network.forNode(new Incarnation(scheduler, host));
+        return new TestClient(await from.dial(`${name}:${port}`, 1000));
+      },
       countPeerBytes: () =>
         nodes.flatMap((from) => nodes.map((to) => network.link(from.name, to.name)))
           .reduce((sum, link) => sum + link.forwardBytes + link.backwardBytes, 0),

@@ -51,7 +51,12 @@ export interface GeneralOptions {
 /** The workloads whose TTLs assume that most clocks stay right. */
 const TTL_WORKLOADS: readonly WorkloadName[] = ["deadlines", "flushes", "shared-keys"];
 /** The workloads that show little without the cluster and the faults of their presets. */
-const PRESET_WORKLOADS: readonly WorkloadName[] = ["hot-keys", "workers", "shared-connections"];
+const PRESET_WORKLOADS: readonly WorkloadName[] = [
+  "hot-keys",
+  "workers",
+  "shared-connections",
+  "racing-reads",
+];
 /** The workloads that write enough to fill a small disk. */
 const LARGE_WORKLOADS: readonly WorkloadName[] = ["bulk", "heavy-tail"];
 const SPARES = 3;

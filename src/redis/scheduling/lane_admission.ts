@@ -4,7 +4,8 @@
 // 1. A conflict marks the keys of its batch, on its own node.
 // 2. A pipeline that writes a marked key goes to the lane. Its connection's other writes follow for
 //    a moment, so that the lane's linger finds every connection in every commit.
-// 3. The node runs the lane itself until that conflicts too, because all writers may be its own.
+// 3. The node runs the lane itself until that conflicts too, because all writers may be its own. A
+//    node far from all leaders skips this step.
 // 4. The marks are renewed while the lane sees different writers of the same keys. A *guest*, which
 //    has a cheaper path than the lane, renews nothing.
 //
@@ -132,7 +133,10 @@ export class LaneAdmission implements Contention {
 
   findHome({ keys }: QueuedCommand): PartitionId | undefined {
     const { clock, keyspace } = this.#deps;
-    if (clock.monotonicMs() >= this.#travelsUntilMs || !this.#areAvailable(keys)) return undefined;
+    // In a lane far from the leaders, a command would wait for the round trips of the batch ahead.
+    const travels = clock.monotonicMs() < this.#travelsUntilMs ||
+      keyspace.listPartitions().every((partition) => keyspace.isDistant(partition));
+    if (!travels || !this.#areAvailable(keys)) return undefined;
     const risks = keyspace.listRisks();
     return keyspace.listPartitions().find((partition) => risks.get(partition) !== "no-quorum");
   }

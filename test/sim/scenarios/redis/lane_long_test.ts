@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { range, settle, withRedisCluster } from "./placement.ts";
+import { addDistantReplica, range, settle, withRedisCluster } from "./placement.ts";
 
 const findMedian = (values) => values.toSorted((a, b) => a - b)[values.length >> 1];
 const nameKeys = (stem) => range(6).map((i) => stem + i);
@@ -119,4 +119,23 @@ Deno.test("a script that follows many remote pointers does not hold up the lane"
     await others.stop();
     assertEquals([reply, others.errors], [1, []]);
     assertLess(Math.max(...during), 250);
+  }));
+
+Deno.test("conflicting pipelines far from the leaders do not wait for each other's round trips", () =>
+  withRedisCluster({ nodes: 3, partitions: 4, checksInvariants: false }, async (scene) => {
+    const roundTripMs = 150;
+    const dialFar = await addDistantReplica(scene, roundTripMs);
+    const clients = await Promise.all(range(12).map(dialFar));
+    const increments = nameKeys("a").map((key) => ["HINCRBY", key, "n", 1]);
+    const results = await Promise.all(
+      range(72).map(async (i) => {
+        await sleep(40 * i);
+        const startMs = performance.now();
+        const [count] = await clients[i % clients.length].pipeline(increments);
+        return { count, durationMs: performance.now() - startMs };
+      }),
+    );
+    assertEquals(new Set(results.map(({ count }) => count)), new Set(range(72).map((i) => i + 1)));
+    const durationsMs = results.slice(24).map(({ durationMs }) => durationMs);
+    assertLess(findMedian(durationsMs), 1.3 * roundTripMs);
   }));

@@ -3,8 +3,7 @@
 
 import { assert, assertEquals, assertLess, assertNotEquals } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { HOME } from "../../world/geography.ts";
-import { range, withRedisCluster } from "./placement.ts";
+import { addDistantReplica, range, withRedisCluster } from "./placement.ts";
 
 const TRIP_MS = 100;
 const GET_BOTH = "return {redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])}";
@@ -33,19 +32,10 @@ async function countTrips(run) {
 /** Runs a program with a client of a distant read replica, and a client beside the leaders. */
 function withDistantClient(program) {
   return withRedisCluster({ nodes: 3, partitions: 2, checksInvariants: false }, async (scene) => {
-    const { geography, options } = scene.cluster.network;
-    // A pipeline must arrive in one piece.
-    options.splitChance = 0;
-    geography.place("far", "edge");
-    geography.place("distant clients", "edge");
-    geography.setRoundTrip(HOME, "edge", TRIP_MS);
-    const replica = scene.cluster.join("far", "read-replica");
-    while (!replica.process?.running?.node.api.ready().ready) await sleep(100);
-    await sleep(2000);
-    const dialFar = () => scene.dial(replica, 90, "distant clients");
+    const dialFar = await addDistantReplica(scene, TRIP_MS);
     const keys = (stem) => [1, 2].map((partition) => findKeyIn(scene, partition, stem));
     const near = await scene.dial(scene.cluster.nodes[0]);
-    await program({ far: await dialFar(), dialFar, near, keys });
+    await program({ far: await dialFar(), near, keys });
   });
 }
 

@@ -2,6 +2,7 @@
 
 import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
+import { HOME } from "../../world/geography.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 
@@ -26,12 +27,8 @@ export function withRedisCluster(options, program) {
       partitionOf,
       locate,
       findKey: (stem, accepts) => range(500).map((i) => stem + i).find(accepts),
-      dial: async ({ name }, port = 90, host = undefined) => {
-        const from = host === undefined
-          ? clients
-          : network.forNode(new Incarnation(scheduler, host));
-        return new TestClient(await from.dial(`${name}:${port}`, 1000));
-      },
+      dial: async ({ name }, port = 90) =>
+        new TestClient(await clients.dial(`${name}:${port}`, 1000)),
       countPeerBytes: () =>
         nodes.flatMap((from) => nodes.map((to) => network.link(from.name, to.name)))
           .reduce((sum, link) => sum + link.forwardBytes + link.backwardBytes, 0),
@@ -44,6 +41,20 @@ export function withRedisCluster(options, program) {
       },
     });
   });
+}
+
+/** Adds a read replica at a distant site. Returns a function that connects a client there. */
+export async function addDistantReplica({ cluster }, roundTripMs) {
+  const { network, scheduler } = cluster;
+  // A pipeline that arrives in pieces would take a round trip for each.
+  network.options.splitChance = 0;
+  for (const host of ["far", "far clients"]) network.geography.place(host, "edge");
+  network.geography.setRoundTrip(HOME, "edge", roundTripMs);
+  const replica = cluster.join("far", "read-replica");
+  while (!replica.process?.running?.node.api.ready().ready) await sleep(100);
+  await sleep(2000);
+  const clients = network.forNode(new Incarnation(scheduler, "far clients"));
+  return async () => new TestClient(await clients.dial("far:90", 1000));
 }
 
 /** Sends `command key …` with the arguments of `count` members, a thousand at a time. */

@@ -44,7 +44,7 @@ export const REDIS_ORDER_MUTANTS: readonly Mutant[] = [
   {
     name: "expired-key-counts-as-long-absent",
     breaks: "one-round-reads",
-    recipe: oneRound("expires"),
+    recipe: killedBy("test/redis/keyspace/read_floors_test.ts")("reaped"),
     file: "src/store/reads.ts",
     target: "if (state.records.get(key) !== undefined) return false;",
     replacement: "if (findVisible(state, key) !== undefined) return false;",

@@ -22,7 +22,7 @@ export const WAIVERS = {
   "a reader whose history has been dropped":
     "A watch that [may have missed a change](http/watches.md#resuming) gets 410.",
   "an UNKNOWN that the Redis page lists":
-    "Another node's failure causes `UNKNOWN` only in [a few cases](redis.md#errors-and-retries).",
+    "Another node's failure causes `UNKNOWN` only in [a few cases]",
   // An expiry changes a watched key, as in Redis.
   "an EXEC that aborts while keys expire": "A key expires on all replicas.",
   "the TTL of a copy whose requests were delayed":

@@ -138,8 +138,8 @@ export function shouldLeave(deps: LeavingDeps, open: OpenRequest, nowMs: number)
   const { limiter, mapRefresher, pool, routing } = deps;
   const { node, attempt, sentMs } = open;
   const { partition, kind, maySpread } = attempt?.call.request ?? {};
+  if (kind === "once") return false;
   const patienceMs = measurePatienceMs(node);
-  if (nowMs - sentMs < patienceMs || kind === "once") return false;
   const needsLeader = partition !== undefined && kind !== "stale";
   const leader = needsLeader ? routing.leaderOf(partition) ?? node : undefined;
   const steadySinceMs = nowMs - STALL_MEMORY_MS;

@@ -28,6 +28,8 @@ import {
 } from "./results.ts";
 import { drawReads, drawTransact } from "./transact_generator.ts";
 
+const CACHE_INTERVAL_MS = 100;
+
 /**
  * Returns whether two operations on one key are in a run of unconditional writes that continues
  * after them. `kv.batch()` sends all but the last write of such a run concurrently.
@@ -214,16 +216,21 @@ export class SdkUser {
   }
 
   async #transact(group: KeyGroup): Promise<void> {
-    const { request, run } = drawTransact(this.env, group);
+    const { random } = this.env;
     const { reads } = drawReads(this.env, group.habits);
-    if (reads && this.env.random.chance(0.3)) await this.#openCache(group);
-    const throws = reads && this.env.random.chance(0.5);
+    const isReadOnly = reads !== undefined && group.hasOnlyStrings && random.chance(0.6);
+    const throws = isReadOnly && random.chance(0.5);
+    const { request, run } = drawTransact(this.env, group, isReadOnly);
+    if (reads && random.chance(0.6)) {
+      await this.#openCache(group);
+      // A cache serves reads only after a poll has caught up with this client's last call.
+      await this.env.sleep(CACHE_INTERVAL_MS + random.int(CACHE_INTERVAL_MS));
+    }
     await this.#call(group, "transact", [request], async (kv, options) => {
       // An error that leaves a local run must be as current as a result.
       const results = await kv.transact(async (tx) => {
         const results = await run(tx);
-        const onlyReads = request.document.then!.every(({ op }) => op === "get");
-        if (throws && onlyReads) throw results;
+        if (throws) throw results;
         return results;
       }, { ...options, reads }).catch((error) => {
         if (!Array.isArray(error)) throw error;
@@ -391,7 +398,11 @@ export class SdkUser {
     if (this.#cache?.prefix === prefix) return;
     await this.#cache?.cache.close();
     const keep = this.env.random.pick(["all", "read"] as const);
-    const options = { keep, intervalMs: 100, signal: AbortSignal.timeout(TIMEOUT_MS) };
+    const options = {
+      keep,
+      intervalMs: CACHE_INTERVAL_MS,
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    };
     const cache = await this.#kv!.cache({ prefix }, options).catch(() => undefined);
     this.#cache = cache && { prefix, cache };
   }

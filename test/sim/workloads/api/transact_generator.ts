@@ -61,7 +61,7 @@ function drawCopy(group: KeyGroup): Step {
   };
 }
 
-function drawStep(env: Environment, group: KeyGroup): Step {
+function drawStep(env: Environment, group: KeyGroup, isReadOnly: boolean): Step {
   const [key, value, ttlMs] = [group.key(), group.value(), group.ttlMs()];
   const keys = [key, group.key()];
   const writes = [
@@ -71,9 +71,10 @@ function drawStep(env: Environment, group: KeyGroup): Step {
   ];
   // A transaction cannot read a large collection, and returns no content types.
   if (!group.hasOnlyStrings) return env.random.pick(writes);
-  if (group.habits.includes("branch") && env.random.chance(0.5)) return drawCopy(group);
+  const mayCopy = !isReadOnly && group.habits.includes("branch");
+  if (mayCopy && env.random.chance(0.5)) return drawCopy(group);
   return env.random.pick([
-    ...writes,
+    ...isReadOnly ? [] : writes,
     { operations: [get(key)], run: async (tx) => [show(await tx.get(key))] },
     {
       operations: keys.map(get),
@@ -91,14 +92,21 @@ export function drawReads(
   return habits.includes("local-reads") && random.chance(0.8) ? { reads: "local" } : {};
 }
 
-/** Returns a callback that returns the model's results, and the request that it equals. */
+/**
+ * Returns a callback that returns the model's results, and the request that it equals. Only a group
+ * of strings can have a read-only callback.
+ */
 export function drawTransact(
   env: Environment,
   group: KeyGroup,
+  isReadOnly: boolean,
 ): { request: TxnRequest; run: (tx: Transaction) => Promise<Reply[]> } {
-  const steps = Array.from({ length: 1 + env.random.int(4) }, () => drawStep(env, group));
+  const steps = Array.from(
+    { length: 1 + env.random.int(4) },
+    () => drawStep(env, group, isReadOnly),
+  );
   // An incremented key cannot be read, so the increment comes last.
-  if (group.hasOnlyStrings && env.random.chance(0.25)) {
+  if (!isReadOnly && group.hasOnlyStrings && env.random.chance(0.25)) {
     const [key, bounds] = [group.key(), { max: 5 }];
     steps.push(
       write({ op: "increment", key, by: 3, ...bounds }, (tx) => tx.increment(key, 3, bounds)),

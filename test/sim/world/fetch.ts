@@ -31,23 +31,32 @@ interface Path {
 }
 
 /**
- * Returns a `fetch` for a client beside the nodes.
+ * Returns a `fetch` for a client that the network's faults do not affect.
  *
  * @param lossChance returns the probability that a connection breaks before a chunk of a response
+ * @param findDelayMs returns the one-way delay to a node. The client is beside all by default.
  */
 export function simulatedFetch(
   schedule: Schedule,
   random: SeededRandom,
   nodes: readonly SimNode[],
   lossChance: () => number,
+  findDelayMs: (host: string) => number = () => 0,
 ): typeof fetch {
-  const channel: Channel = {
-    send: (bytes, arrive, proceed) =>
-      void schedule(0.1 + random.float(), () => (arrive(bytes), proceed?.())),
-    drop() {},
+  const findPath = (host: string): Path => {
+    const delayMs = findDelayMs(host);
+    const channel: Channel = {
+      send: (bytes, arrive, proceed) =>
+        void schedule(0.1 + random.float(), () => {
+          if (delayMs === 0) arrive(bytes);
+          else schedule(delayMs, () => arrive(bytes));
+          proceed?.();
+        }),
+      drop() {},
+    };
+    return { up: channel, down: channel, isNarrow: false, isRemote: false };
   };
-  const path = { up: channel, down: channel, isNarrow: false, isRemote: false };
-  return createFetch(nodes, () => path, () => random.chance(lossChance()));
+  return createFetch(nodes, findPath, () => random.chance(lossChance()));
 }
 
 /** Returns a `fetch` for the process `client`, which meets the distances and faults of `network`. */

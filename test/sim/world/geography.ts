@@ -28,6 +28,11 @@ export class Geography {
     this.#sites.set(host, site);
   }
 
+  /** Moves every host home. */
+  clear(): void {
+    this.#sites.clear();
+  }
+
   get hasSites(): boolean {
     return this.#sites.size > 0;
   }

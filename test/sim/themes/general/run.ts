@@ -1,5 +1,6 @@
 // Runs a schedule of the theme `general`:
-// 1. Boot the founders, probe their costs, and connect the clients that last for the whole run.
+// 1. Boot the founders, and connect the clients that last for the whole run. Before that, probe
+//    the costs, or at several sites (`sites.ts`) wait for the leaders to be near a majority.
 // 2. Inject the faults. Bursts of requests run around each fault, and now and then in between.
 // 3. Heal the network and restart the machines that are left. Permanent faults stay, and
 //    more bursts run beside them.
@@ -9,8 +10,9 @@
 
 import { META_PARTITION } from "../../../../src/base/ids.ts";
 import { load } from "../../../../src/cli/lazy_modules.ts";
-import type { ReplicaRef } from "../../../../src/partition/mod.ts";
+import { findLeaderPlacement, type ReplicaRef } from "../../../../src/partition/mod.ts";
 import { isHealthy } from "../../checks/ground_truth.ts";
+import { findNewestMap } from "../../checks/healing.ts";
 import { LeaseCheck } from "../../checks/leases.ts";
 import { MemberCheck } from "../../checks/members.ts";
 import { CostProbe } from "../../costs/probe.ts";
@@ -27,9 +29,11 @@ import type { BurstWorkload } from "../../workloads/burst.ts";
 import type { LastingWorkload } from "../../workloads/lasting/lasting.ts";
 import { LASTING_WORKLOADS, WORKLOADS } from "../../workloads/table.ts";
 import { Disaster } from "./disaster.ts";
+import { hasDistantLeader } from "./sites.ts";
 import { Stage, WAIT_MS_MAX } from "./stage.ts";
 
 const BOOT_MS_MAX = 15_000;
+const GATHER_MS_MAX = 30_000;
 /** Time in which the last bursts end. */
 const DRAIN_MS_MAX = 90_000;
 /** Longest time by which a fault follows the bursts that it is meant to interrupt. */
@@ -128,6 +132,8 @@ class Play {
     await checks.conclude();
     for (const workload of this.#workloads) this.#spawn(async () => await workload.conclude?.());
     await this.#drain();
+    // The probe's budgets are those of one room.
+    checks.truth.cluster.network.geography.clear();
     const costs = new CostProbe(checks, random.stream("healed costs"));
     await costs.checkRequests();
     await costs.checkIdleness();
@@ -151,9 +157,19 @@ class Play {
       await scheduler.runUntil("all nodes are ready", BOOT_MS_MAX, () => started.every(isReady));
     }
     for (const partition of partitions) checks.prober.findTag(partition);
-    await new CostProbe(checks, random.stream("fresh costs")).checkRequests();
+    if (this.#schedule.options.general!.sites) await this.#awaitNearLeaders();
+    else await new CostProbe(checks, random.stream("fresh costs")).checkRequests();
     excuses.clear();
     if (this.#schedule.options.beginsOld) excuses.note("an upgrade");
+  }
+
+  /** Requires that gathered leaders leave the nodes that are far from a majority. */
+  async #awaitNearLeaders(): Promise<void> {
+    const { checks, nodes, scheduler } = this.#stage;
+    if (findLeaderPlacement(findNewestMap(nodes)) !== "gathered") return;
+    const { geography } = checks.truth.cluster.network;
+    const areNear = () => !hasDistantLeader(geography, nodes);
+    await scheduler.runUntil("the leaders are near a majority", GATHER_MS_MAX, areNear);
   }
 
   async #drain(): Promise<void> {

@@ -36,6 +36,7 @@ import { tieringConfig } from "../tiering/options.ts";
 import { Trace } from "../../world/trace.ts";
 import { findLostReply } from "../../workloads/known_outcomes.ts";
 import type { BurstHost } from "../../workloads/burst.ts";
+import { placeHosts } from "./sites.ts";
 
 /** Time after which a supervisor restarts a process that has exited. */
 const RESTART_MS = 100;
@@ -87,6 +88,8 @@ export class Stage implements BurstHost {
       const { volume } = options.general!.machines[i];
       nodes.push(new SimNode({ ...host, volume, readDelayMsMean, onEnd }, configure(options, i)));
     }
+    const { sites } = options.general!;
+    if (sites !== undefined) placeHosts(network.geography, sites, nodes, CLIENT_HOST);
     for (const node of nodes) node.jumpWall(options.general!.bootOffsetMs);
     const injector = this.injector = new Injector({ ...host, nodes });
     const excuses = this.excuses = new Excuses({ network, nodes, injector }, options.limits);
@@ -114,7 +117,8 @@ export class Stage implements BurstHost {
     this.http = new HttpClient(scheduler, random.stream("http"), 0, load);
     const process = new Incarnation(scheduler, CLIENT_HOST);
     const later: Schedule = (delayMs, callback) => process.schedule(delayMs, callback);
-    const fetch = simulatedFetch(later, random.stream("fetch"), nodes, () => 0);
+    const findDelayMs = (host: string) => network.geography.measureDelayMs(CLIENT_HOST, host);
+    const fetch = simulatedFetch(later, random.stream("fetch"), nodes, () => 0, findDelayMs);
     this.globals = simulatedGlobals(
       scheduler,
       trackTimers(later, this.clientTimers),

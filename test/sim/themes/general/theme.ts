@@ -20,6 +20,7 @@ import {
   WORKLOADS,
 } from "../../workloads/table.ts";
 import { drawEvents, type Kind } from "./events.ts";
+import { drawSites, type Sites } from "./sites.ts";
 
 /** The properties in which machines differ. */
 export interface Machine {
@@ -31,6 +32,8 @@ export interface Machine {
 export interface GeneralOptions {
   /** The founders, the machines that may be launched later, and the read replicas. */
   readonly machines: readonly Machine[];
+  /** Where the machines and the clients are, unless all are in one room. */
+  readonly sites?: Sites;
   /** Whether the founders have `--join` in addition to `--initial`. */
   readonly sharesFlags: boolean;
   /** The error with which all wall clocks start. A fault may correct it. */
@@ -118,8 +121,12 @@ export function generalTheme(random: SeededRandom, drawn: SimOptions, preset: Pr
       ...disks.chance(smallShare) && { sizeBytes: disks.pick([2.5, 3, 4]) * MiB },
     },
   }));
+  // The presets depend on short delays.
+  const isPreset = Object.keys(preset).length > 0;
+  const sites = !isPreset && drawSites(random.stream("sites"), founders + spares, readReplicas);
   const general = {
     machines,
+    ...sites && { sites },
     sharesFlags: shape.chance(0.5) || founders === 1,
     bootOffsetMs: shape.chance(0.12) ? shape.pick([-3_600_000, 3_600_000]) : 0,
     workloads,

@@ -7,6 +7,7 @@ import { freePorts } from "../../../scripts/support/ports.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
 import { codeBlocks, pageFile } from "../../support/pages.ts";
+import { parseSteps } from "../page_steps.ts";
 import { Terminal } from "../terminal.ts";
 import { SDK_PAGES } from "../tested_pages.ts";
 
@@ -66,7 +67,7 @@ const awaitLeaders = (http: string) =>
 
 /** The pages whose first command needs more than a running cluster. */
 const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
-  "secure deploy scale edge-caching": async (terminal) => {
+  "secure deploy scale": async (terminal) => {
     await run(terminal, first("secure"));
     await run(terminal, listCommands("secure").find((line) => line.includes("peer.secret"))!);
     const machines = new Machines(terminal);
@@ -77,9 +78,12 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
     for (const http of await Promise.all(initial.map((node) => machines.start(node)))) {
       await awaitReady(http);
     }
-    for (const page of ["scale", "edge-caching"]) {
-      await awaitReady(await machines.start(first(page)));
-    }
+    const readReplica = listCommands("edge-caching").find((line) => line.includes("--role"))!;
+    for (const node of [first("scale"), readReplica]) await awaitReady(await machines.start(node));
+  },
+  "edge-caching": async (terminal) => {
+    const laptop = codeBlocks(`${FOLDER}edge-caching.md`).slice(0, 2);
+    for (const step of parseSteps(laptop)) await terminal.perform(step);
   },
   "tiering": async (terminal) => {
     const command = `${first("tiering")} --http 10.0.0.1:7001 --peer 10.0.0.1:8001`;

@@ -1,4 +1,4 @@
-// The clients of the table of costs, whose every message takes 1 ms.
+// The clients of the table of costs, which are at their node's site. A local message takes 1 ms.
 
 import { assert } from "@std/assert";
 import { ServerError } from "../../../src/redis_data/resp/reply_parser.ts";
@@ -17,10 +17,16 @@ class ConstantRandom extends SeededRandom {
   }
 }
 
-export async function connectTo({ cluster, connect }: SdkCluster, node: SimNode): Promise<Clients> {
+export async function connectTo(context: SdkCluster, node: SimNode): Promise<Clients> {
+  const { cluster, connect, createFetchAt } = context;
+  const { geography } = cluster.network;
+  const site = geography.findSite(node.name);
   const process = new Incarnation(cluster.scheduler, `client of ${node.name}`);
   const schedule = (delayMs: number, callback: () => void) => process.schedule(delayMs, callback);
-  const fetch = simulatedFetch(schedule, new ConstantRandom(1), cluster.nodes, () => 0);
+  if (geography.hasSites) geography.place(process.name, site);
+  const fetch = geography.hasSites
+    ? createFetchAt(site)
+    : simulatedFetch(schedule, new ConstantRandom(1), cluster.nodes, () => 0);
   const url = `http://${node.name}:80`;
   const client = new TestClient(
     await cluster.network.forNode(process).dial(`${node.name}:90`, 100),

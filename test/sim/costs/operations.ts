@@ -57,7 +57,7 @@ const strings = ({ a, b, far }: Keys): Command[] => [a, b, far].map((key) => ["S
 const large = ({ a }: Keys): Command[] => [["SET", a, LARGE]];
 const lists = ({ a, b }: Keys) => [...add("RPUSH", a, 1000), ...add("RPUSH", b, 1000)];
 
-const multi = (...commands: Command[]): Command[] => [["MULTI"], ...commands, ["EXEC"]];
+export const multi = (...commands: Command[]): Command[] => [["MULTI"], ...commands, ["EXEC"]];
 const script = (source: string, ...keys: string[]): Command[] => [
   ["EVAL", source, keys.length, ...keys],
 ];
@@ -66,7 +66,7 @@ const INCREMENT_ALL =
 const READ_FIELDS = "for i = 0, 299 do redis.call('HGET', KEYS[1], 'f' .. i * 3) end";
 const MOVE_JOB = "redis.call('RPOPLPUSH', KEYS[1], KEYS[2]) return redis.call('LLEN', KEYS[1])";
 
-function redis(
+export function redis(
   name: string,
   toCommands: (keys: Keys, round: number) => readonly Command[],
   fill?: Operation["fill"],
@@ -86,7 +86,7 @@ function bothSizes(
   );
 }
 
-const toPath = (key: string): string => `/key/${encodeURIComponent(key)}`;
+export const toPath = (key: string): string => `/key/${encodeURIComponent(key)}`;
 const incrementAll = ({ a, b, far }: Keys): Command[] => [a, b, far].map((key) => ["INCR", key]);
 
 function transfer({ kv }: Clients, from: string, to: string): Promise<unknown> {

@@ -16,6 +16,8 @@ export const OVERWRITES =
   "100 overwrites on one node, whose syncs take 20 ms. The bytes are those written to disk";
 export const TRAFFIC =
   "Ordinary traffic of six servers, on a schedule: latency in ms, with syncs of 3 ms";
+export const ROUND_TRIPS =
+  "Distant round trips of a lone call: at a read replica, and with voters in three regions";
 
 /** Cost of one call: its latency, and what all nodes together send, commit and sync for it. */
 export type Cost = Readonly<Record<typeof FIGURES[number], number>>;
@@ -75,6 +77,11 @@ const LAYOUTS: Readonly<Record<string, Partial<Layout>>> = {
     figures: ["median", "p99", "errors"],
     tolerance: allowQueueing,
   },
+  [ROUND_TRIPS]: {
+    columns: ["at a read replica", "in the leader's region", "in another region"],
+    figures: ["trips"],
+    tolerance: () => 0.4,
+  },
 };
 
 const findLayout = (section: string): Layout => ({ ...CALL_LAYOUT, ...LAYOUTS[section] });
@@ -91,29 +98,34 @@ export function scaleDifference(before: Cost, after: Cost, scale: number): Cost 
   return Object.fromEntries(figures);
 }
 
-function formatColumns(names: readonly string[]): string {
-  return formatLine("", names.map((name) => [`    ${name}`.padEnd(CELL_WIDTH)]));
+function formatColumns(names: readonly string[], nameWidth: number): string {
+  return formatLine("".padEnd(nameWidth), names.map((name) => [`    ${name}`.padEnd(CELL_WIDTH)]));
 }
 
 function formatLine(name: string, groups: readonly (readonly string[])[]): string {
   const cells = groups.map((group) =>
     group.map((text) => text.padStart(CELL_WIDTH / group.length)).join("")
   );
-  return [name.padEnd(30), ...cells].join(" |").trimEnd();
+  return [name.padEnd(CELL_WIDTH), ...cells].join(" |").trimEnd();
+}
+
+function countDecimals(figure: string, value: number): number {
+  return Number(figure === "trips" || figure === "kB" && value < 100);
 }
 
 export function formatTable(rows: readonly Row[]): string {
-  const lines = [HEADER, formatColumns(PLACES)];
+  const lines = [HEADER, formatColumns(PLACES, CELL_WIDTH)];
   lines.push(formatLine("", PLACES.map(() => ["ms", "msgs", "kB", "log", "syncs"])));
   for (const [section, members] of Map.groupBy(rows, ({ section }) => section)) {
     lines.push("", `# ${section}`);
     const { columns, figures } = findLayout(section);
-    if (columns !== PLACES) lines.push(formatColumns(columns));
-    if (figures !== FIGURES) lines.push(formatLine("", columns.map(() => figures)));
+    const width = Math.max(...members.map(({ name }) => name.length));
+    if (columns !== PLACES) lines.push(formatColumns(columns, width));
+    if (figures !== FIGURES) lines.push(formatLine("".padEnd(width), columns.map(() => figures)));
     for (const { name, costs } of members) {
       const format = (cost: Figures) =>
-        figures.map((figure) => cost[figure].toFixed(figure === "kB" && cost.kB < 100 ? 1 : 0));
-      lines.push(formatLine(name, costs.map(format)));
+        figures.map((figure) => cost[figure].toFixed(countDecimals(figure, cost[figure])));
+      lines.push(formatLine(name.padEnd(width), costs.map(format)));
     }
   }
   return `${lines.join("\n")}\n`;

@@ -1,7 +1,16 @@
 // Tests the text form of the table of costs, and the comparison of two tables.
 
 import { assertEquals } from "@std/assert";
-import { CONCURRENT, formatTable, listChanges, parseTable, TRAFFIC } from "./table.ts";
+import { EDGE_PAGE, fillEdgePage } from "./edge_page.ts";
+import {
+  CONCURRENT,
+  formatTable,
+  listChanges,
+  parseTable,
+  ROUND_TRIPS,
+  TABLE_FILE,
+  TRAFFIC,
+} from "./table.ts";
 
 const COST = { ms: 10, messages: 6, kB: 1.5, entries: 0, syncs: 3 };
 const row = (name, last = {}) => (
@@ -41,6 +50,21 @@ Deno.test("ordinary traffic changes with a doubled median, a tripled p99 or one 
   }
 });
 
+Deno.test("an operation that gains a distant round trip is a change, however many it had", () => {
+  const table = (trips) => [
+    { section: ROUND_TRIPS, name: "MGET", costs: [{ trips: 1 }, { trips: 1.1 }, { trips }] },
+  ];
+  assertEquals(parseTable(formatTable(table(6.5))), table(6.5));
+  assertEquals(listChanges(table(6), table(6.2)), []);
+  assertEquals(listChanges(table(6), table(7)).length, 1);
+});
+
 Deno.test("a row that only one table has is a change", () => {
   assertEquals(listChanges([row("GET")], [row("PUT")]), ["HTTP: GET: removed", "HTTP: PUT: added"]);
+});
+
+Deno.test("the manual shows the recorded round trips", () => {
+  const page = Deno.readTextFileSync(EDGE_PAGE);
+  const rows = parseTable(Deno.readTextFileSync(TABLE_FILE));
+  assertEquals(page, fillEdgePage(page, rows), "run `deno task build:costs`");
 });

@@ -88,11 +88,11 @@ async function captureDashboard(browser: Browser, dir: string): Promise<void> {
   }
 }
 
+/** Captures the report of the first chaos command in the README, which shows the picture. */
 async function captureChaosReport(browser: Browser, dir: string): Promise<void> {
-  await run(Deno.execPath(), [
-    ...["task", "--quiet", "chaos", "--workload", "cas-register", "--nemesis", "kill+partition"],
-    ...["--schedule", "sequential", "--time-limit", "20s", "--seed", "1", "--out", dir],
-  ], { cwd: ROOT });
+  const readme = Deno.readTextFileSync(`${ROOT}README.md`);
+  const flags = /^\$ deno task chaos (.+)$/m.exec(readme)![1].split(" ");
+  await run(Deno.execPath(), ["task", "--quiet", "chaos", ...flags, "--out", dir], { cwd: ROOT });
   const [{ name }] = Deno.readDirSync(dir);
   const page = await openPage(browser, pathToFileURL(join(dir, name, "index.html")).href);
   await savePicture(page, "chaos-report.png");

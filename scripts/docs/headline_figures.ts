@@ -1,35 +1,6 @@
-// Renders the README's table of figures, as the ranges of columns in `benchmarks.md`.
-
-import { table } from "./markdown.ts";
+// Renders the README's sentences on performance from the tables of `benchmarks.md`.
 
 const BENCHMARKS = new URL("../../docs/reference/benchmarks.md", import.meta.url);
-
-/** A table of `benchmarks.md`, and the rows of the README that summarize it. */
-interface Comparison {
-  readonly heading: string;
-  readonly rival: string;
-  /** Headers of the columns for the default and for one partition. */
-  readonly columns: readonly string[];
-  /** The README's label for each workload of the table's first column. */
-  readonly labels: Readonly<Record<string, string>>;
-}
-
-const COMPARISONS: readonly Comparison[] = [{
-  heading: "Throughput against etcd",
-  rival: "Three etcd nodes",
-  columns: ["Plain HTTP", "Plain HTTP, one partition"],
-  labels: { Get: "Plain HTTP gets", Put: "Plain HTTP puts" },
-}, {
-  heading: "Throughput against etcd",
-  rival: "Three etcd nodes",
-  columns: ["SDK", "SDK, one partition"],
-  labels: { Get: "SDK gets", Put: "SDK puts", Transaction: "SDK transactions of three keys" },
-}, {
-  heading: "Throughput against Redis",
-  rival: "One Redis that syncs",
-  columns: ["Leader", "One partition"],
-  labels: { "`GET`": "Redis `GET`", "`SET`": "Redis `SET`" },
-}];
 
 /** Returns the cells of the first table under a heading. An empty first cell repeats the last. */
 function readTable(page: string, heading: string): string[][] {
@@ -41,21 +12,45 @@ function readTable(page: string, heading: string): string[][] {
   return rows;
 }
 
-function formatRange([header, ...rows]: string[][], workload: string, column: string): string {
-  const ratios = rows.filter(([first]) => first === workload)
-    .map((cells) => parseFloat(cells[header.indexOf(column)]));
-  const ends = [Math.min(...ratios), Math.max(...ratios)];
-  if (!ends.every(Number.isFinite)) throw new Error(`Cannot find ${workload} under "${column}"`);
-  return [...new Set(ends)].map((ratio) => ratio.toFixed(2)).join(" to ");
+/** Returns the figures in `columns` of the rows whose first cell matches `label`. */
+function findFigures(
+  [header, _rule, ...rows]: string[][],
+  label: RegExp,
+  columns: string[],
+): number[] {
+  const figures = rows.filter(([first]) => label.test(first)).flatMap((cells) =>
+    columns.map((column) => parseFloat(cells[header.indexOf(column)]?.replaceAll(",", "")))
+  );
+  if (figures.length > 0 && figures.every(Number.isFinite)) return figures;
+  throw new Error(`Cannot find ${label} under "${columns.join('", "')}"`);
+}
+
+/** Formats the lowest and the highest figure, to two significant digits. */
+function formatRange(figures: number[]): string {
+  const ends = [Math.min(...figures), Math.max(...figures)];
+  return [...new Set(ends.map((figure) => Number(figure.toPrecision(2))))].join(" to ");
 }
 
 export function renderHeadlineFigures(): string {
   const page = Deno.readTextFileSync(BENCHMARKS);
-  const rows = COMPARISONS.flatMap(({ heading, rival, columns, labels }) => {
-    const cells = readTable(page, heading);
-    return Object.entries(labels).map(([workload, label]) => {
-      return [label, rival, ...columns.map((column) => formatRange(cells, workload, column))];
-    });
-  });
-  return table(["Workload", "Compared with", "Eight partitions (default)", "One partition"], rows);
+  const [etcd, redis, jobs, failover] = [
+    "Throughput against etcd",
+    "Throughput against Redis",
+    "Job queues",
+    "Failover",
+  ].map((heading) => readTable(page, heading));
+  const overEtcd = (label: RegExp) => formatRange(findFigures(etcd, label, ["Plain HTTP", "SDK"]));
+  const underRedis = (table: string[][], label: RegExp, column: string) =>
+    formatRange(findFigures(table, label, [column]).map((ratio) => 1 / ratio));
+  const resumesMs = (label: RegExp) => formatRange(findFigures(failover, label, ["Median ms"]));
+  return [
+    `- Depending on client and concurrency, Pontoon serves ${overEtcd(/^Get$/)} times as many ` +
+    `gets as etcd, ${overEtcd(/^Put$/)} times as many puts, and ${overEtcd(/^Transaction$/)} ` +
+    "times as many transactions.",
+    `- One Redis server that syncs is much faster: ${underRedis(redis, /^`GET`$/, "Leader")} ` +
+    `times for \`GET\`, ${underRedis(redis, /^`SET`$/, "Leader")} for \`SET\`, and ` +
+    `${underRedis(jobs, /./, "÷ Redis")} for job queues.`,
+    `- Writes resume about ${resumesMs(/^Killed$/)} ms after a leader is killed, and ` +
+    `${resumesMs(/^Hung$/)} ms after it hangs.`,
+  ].join("\n");
 }

@@ -4,6 +4,7 @@
 import { assert, assertEquals, assertNotMatch, assertStringIncludes } from "@std/assert";
 import { dirname } from "node:path";
 import { pathToFileURL } from "node:url";
+import { clusterView } from "../../scripts/support/cluster.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
 import {
@@ -17,8 +18,11 @@ import { type CommandStep, outputPattern, type Step } from "./page_steps.ts";
 
 /** An IP address, or the host of a URL, that is not on loopback. */
 const FOREIGN_ADDRESS = /\b(?!127\.)\d+(\.\d+){3}\b|\b(https?|s3|redis):\/\/(?!127\.)/;
-/** The three nodes of a cluster, and one that a page adds. */
-const NODES = 4;
+/** The three nodes of a cluster, and two that a page adds. */
+const NODES = 5;
+/** The commands that are written for a cluster whose leader is `n1`. */
+const DEPENDS_ON_LEADER = /^kill -9 |Pontoon-Forward: redirect/;
+const DEFAULT_ENDPOINTS = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003";
 const COMMAND_TIMEOUT_MS = 120_000;
 const STREAM_TIMEOUT_MS = 60_000;
 const REPEAT_COMMENT = " # repeat until you see this";
@@ -32,8 +36,8 @@ export class Terminal implements AsyncDisposable {
   readonly #redisPort = this.#httpPort + NODES;
   #cluster: ClusterTool | undefined;
   #lastOutput = "";
-  /** The process IDs that a page shows as examples, and the real ones. */
-  readonly #pids = new Map<string, number>();
+  /** Number of the leading node, once it matters. It swaps its name and port with `n1`. */
+  #leader: number | undefined;
   /** Values that earlier outputs gave to `<name>` placeholders. */
   readonly #values: Record<string, string> = {};
 
@@ -59,15 +63,16 @@ export class Terminal implements AsyncDisposable {
     }
     const command = step.command.replace(`npx -y ${NPX_DENO} `, "deno ");
     if (/^deno task cluster( |$)/.test(command)) {
-      // A reader who has a cluster running keeps it for the next page.
-      if (this.#cluster !== undefined) return;
-      return await this.#startCluster(command.split(" #")[0].trim().split(" ").slice(3));
+      const flags = command.split(" #")[0].trim().split(" ").slice(3);
+      // A reader who has a cluster running keeps it for a page that needs no flags.
+      if (this.#cluster !== undefined && flags.length === 0) return;
+      return await this.#startCluster(flags);
     }
+    if (this.#cluster && DEPENDS_ON_LEADER.test(command)) this.#leader = await this.#findLeader();
     if (command.endsWith(" &")) return await this.#stream({ ...step, command });
     if (command === "deno task chaos:serve") return await this.#serveReports();
     if (command.endsWith(REPEAT_COMMENT)) return await this.#repeat({ ...step, command });
-    if (command.startsWith("pgrep ")) return await this.#findNodes(step);
-    if (command.startsWith("kill ")) return this.#signalNodes(command);
+    if (command.startsWith("kill ")) return await this.#signalNodes(command);
     if (command === "deno task test") {
       // The test suite cannot run itself, so check that CI runs this command.
       return assertStringIncludes(Deno.readTextFileSync(`${ROOT}.ci/run`), step.command);
@@ -77,10 +82,13 @@ export class Terminal implements AsyncDisposable {
 
   /** Replaces the default addresses and paths in `text` with those of this terminal. */
   #localize(text: string): string {
+    const leader = this.#leader ?? 1;
+    const swap = (n: string) => n === "1" ? leader : Number(n) === leader ? 1 : Number(n);
     return text
-      .replaceAll(/(?<=127\.0\.0\.1:)700(\d)\b/g, (_, n) => String(this.#httpPort + Number(n) - 1))
+      .replaceAll(/(?<=127\.0\.0\.1:)700(\d)\b/g, (_, n) => String(this.#httpPort + swap(n) - 1))
+      .replaceAll(/(?<=\[\.\]pontoon\/n\[?\d*)\d/g, (n) => String(swap(n)))
       .replaceAll(/(?<=-p )900(\d)\b/g, (_, n) => String(this.#redisPort + Number(n) - 1))
-      .replaceAll(".pontoon/", `${this.#cluster?.dataDir ?? this.#dir}/`)
+      .replaceAll(/(\.|\[\.\])pontoon\//g, `${this.#cluster?.dataDir ?? this.#dir}/`)
       .replaceAll('"./src/', `"${pathToFileURL(ROOT)}src/`);
   }
 
@@ -93,6 +101,8 @@ export class Terminal implements AsyncDisposable {
       // On a terminal, redis-cli quotes its replies.
       .replace(/^redis-cli /, "redis-cli --no-raw ");
     assertNotMatch(script, FOREIGN_ADDRESS, "a test may use only loopback addresses");
+    // The first node may be the one that the page kills.
+    const endpoints = this.#leader === undefined ? this.address : this.#localize(DEFAULT_ENDPOINTS);
     return new Deno.Command("bash", {
       args: ["-c", script],
       cwd: this.#dir,
@@ -100,7 +110,7 @@ export class Terminal implements AsyncDisposable {
         PATH: `${dirname(Deno.execPath())}:${Deno.env.get("PATH")}`,
         INIT_CWD: this.#dir,
         NO_COLOR: "1",
-        PONTOON_ENDPOINTS: this.address,
+        PONTOON_ENDPOINTS: endpoints,
       },
       stdin: "null",
       stdout: "piped",
@@ -155,33 +165,43 @@ export class Terminal implements AsyncDisposable {
     return match !== null;
   }
 
+  /** Starts the cluster. A running one is stopped first, as by Ctrl-C, and keeps its directory. */
   async #startCluster(args: string[]): Promise<void> {
+    const running = this.#cluster;
+    if (running === undefined) this.#resources.defer(() => this.#cluster?.dispose());
+    else {
+      Deno.kill(running.runner().pid, "SIGINT");
+      await running.ended();
+    }
+    this.#leader = undefined;
     // `freePortRange` has also checked the ports 1,000 above the range, where the peer ports are.
-    const cluster = new ClusterTool("task", [
+    this.#cluster = new ClusterTool("task", [
       ...args,
       ...["--port", String(this.#httpPort), "--redis-port", String(this.#redisPort)],
       ...["--redis-cluster-port", String(this.#redisPort + 1000)],
-    ]);
-    this.#resources.defer(() => cluster.dispose());
-    this.#cluster = cluster;
-    await cluster.prints("cluster ready");
+    ], running?.dir);
+    await this.#cluster.prints("cluster ready");
   }
 
-  /** Runs `pgrep`, and records which process each of the page's example IDs stands for. */
-  async #findNodes(step: CommandStep): Promise<void> {
-    await this.#run(step);
-    const found = this.#lastOutput.match(/\d+/g)!;
-    step.output!.match(/\d+/g)!.forEach((shown, i) => this.#pids.set(shown, Number(found[i])));
+  /** Returns the number of the node at which the leaders have gathered. */
+  #findLeader(): Promise<number> {
+    return until("one node leads all partitions", COMMAND_TIMEOUT_MS, async () => {
+      const view = await clusterView(this.address);
+      const leader = view?.members.find(({ nodeId }) =>
+        view.routing.every(({ leader }) => leader === nodeId)
+      );
+      return leader && Number(leader.name.slice(1));
+    });
   }
 
-  /** Performs `kill -SIGNAL PID…`. Each process must be one of this terminal's nodes. */
-  #signalNodes(command: string): void {
-    const [, flag, ...shown] = command.split(" ");
-    const signal = (flag === "-9" ? "SIGKILL" : `SIG${flag.slice(1)}`) as Deno.Signal;
+  /** Performs `kill -SIGNAL $(pgrep …)`. Each process must be one of this terminal's nodes. */
+  async #signalNodes(command: string): Promise<void> {
+    const [, name, search] = /^kill -(\w+) \$\((pgrep .*)\)$/.exec(command)!;
+    await this.#run({ command: search, exitCode: 0, output: undefined });
     const nodes = processesWith(this.#cluster!.dataDir);
-    for (const pid of shown.map((example) => this.#pids.get(example))) {
+    for (const pid of this.#lastOutput.match(/\d+/g)!.map(Number)) {
       assert(nodes.some((node) => node.pid === pid), `${command}: ${pid} is not a node`);
-      Deno.kill(pid!, signal);
+      Deno.kill(pid, (name === "9" ? "SIGKILL" : `SIG${name}`) as Deno.Signal);
     }
   }
 

@@ -6,6 +6,7 @@ import { codeBlocks } from "../../support/pages.ts";
 import { parseSteps } from "../page_steps.ts";
 import { Terminal } from "../terminal.ts";
 import { TESTED_PAGES } from "../tested_pages.ts";
+import { tryFeatures } from "../try_features.ts";
 
 /** Optional programs that pages use, and the need that provides each. */
 const NEEDS: Record<string, Need> = {
@@ -17,7 +18,7 @@ const NEEDS: Record<string, Need> = {
   "redis-sentinel": "redis-server",
 };
 
-/** The pages that a newcomer reads in turn, with one cluster. The last of them kills a node. */
+/** The pages that a newcomer reads in turn, with one data directory. */
 const FIRST_PAGES = [
   "README.md",
   ...["sdk", "ticket-shop", "first-cluster"].map((name) => `docs/tutorials/${name}.md`),
@@ -32,7 +33,10 @@ for (const pages of [FIRST_PAGES, ...OTHER_PAGES.map((page) => [page])]) {
     ignore: Object.entries(NEEDS).some(([name, need]) => commands.includes(name) && lacks(need)),
     async fn() {
       await using terminal = new Terminal();
-      for (const step of steps) await terminal.perform(step);
+      for (const page of pages) {
+        for (const step of parseSteps(codeBlocks(page))) await terminal.perform(step);
+        if (page === "README.md") await tryFeatures(terminal);
+      }
     },
   });
 }

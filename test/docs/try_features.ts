@@ -1,0 +1,58 @@
+// Runs the "Try it" column of the README in its order, and checks that each row shows its feature.
+
+import { assertEquals } from "@std/assert";
+import { sleep } from "../../scripts/support/wait.ts";
+import type { Terminal } from "./terminal.ts";
+
+const WRITE_INTERVAL_MS = 200;
+
+type Run = (output: string, exitCode?: number) => Promise<void>;
+
+/** What a reader sees, by feature. A check gets a function for each command of its row. */
+const CHECKS: Record<string, (runs: Run[], terminal: Terminal) => Promise<void>> = {
+  "HTTP API on Hono": ([run]) => run("… GET /key/:key …"),
+  async Watches([run], { address }) {
+    let hasEnded = false;
+    const watching = run("put … room/1 …").finally(() => hasEnded = true);
+    const write = async () => {
+      for (; !hasEnded; await sleep(WRITE_INTERVAL_MS)) {
+        await (await fetch(`http://${address}/key/room/1`, { method: "PUT", body: "v" })).text();
+      }
+    };
+    await Promise.all([watching, write()]);
+  },
+  async "Compare-and-set"([run]) {
+    await run("created …");
+    await run("", 4);
+  },
+  "TTLs": ([run]) => run("created …"),
+  "Range scans": ([run]) => run("KEY REVISION EXPIRES VALUE room/14 1 - bob room/15 … eve"),
+  async "Compression with zstd"([put, head]) {
+    await put("created …");
+    await head("… content-encoding: zstd …");
+  },
+  "Write-ahead log and snapshots": ([run]) => run("… snapshot 1, entries 2..3 …"),
+  "Failure detection by gossip": ([run]) => run("… GOSSIP … alive …"),
+  "Partitions and rebalancing": ([run]) =>
+    run("… partition 1: n1 -> n5, … n5 holds 6 of 32 replicas…"),
+  "History checker": ([run]) => run("…: linearizable …"),
+};
+
+/** Makes a command end by itself, and tolerate a log that is being written. */
+function adapt(command: string): string {
+  return command.replace(/^kv /, "deno task kv ").replace(/.* watch .*/, "$& --limit 1")
+    .replace(/.* wal:inspect .*/, "$& # repeat until you see this");
+}
+
+export async function tryFeatures(terminal: Terminal): Promise<void> {
+  const readme = Deno.readTextFileSync(new URL("../../README.md", import.meta.url));
+  const table = /^\| Feature +\| Try it .*\n.*\n((?:\|.*\n)+)/m.exec(readme)![1];
+  const rows = [...table.matchAll(/^\| \[(.+?)\].*?\|(.*)/gm)];
+  assertEquals(rows.map(([, feature]) => feature), Object.keys(CHECKS));
+  for (const [, feature, cell] of rows) {
+    const runs = [...cell.matchAll(/`(.+?)`/g)].map(([, command]): Run => (output, exitCode = 0) =>
+      terminal.perform({ command: adapt(command), exitCode, output })
+    );
+    await CHECKS[feature](runs, terminal);
+  }
+}

@@ -88,7 +88,7 @@ function createApi({ level = NEWEST_LEVEL, hasMap = true, config = {} } = {}) {
     meters: new NodeMetrics(),
     topology: createTopology(hasMap ? map : undefined),
     transport: { versionOf: () => undefined },
-    leaders: { route: () => ({ kind: state.route, http: "b:80" }) },
+    leaders: { route: () => ({ kind: state.route, http: "b:80" }), leaderOf: () => undefined },
     hosting: Object.assign(hosting, {
       following: hosting.data,
       isPaused: () => state.isPaused,

@@ -18,8 +18,8 @@ import { type CommandStep, outputPattern, type Step } from "./page_steps.ts";
 
 /** An IP address, or the host of a URL, that is not on loopback. */
 const FOREIGN_ADDRESS = /\b(?!127\.)\d+(\.\d+){3}\b|\b(https?|s3|redis):\/\/(?!127\.)/;
-/** The three nodes of a cluster, and two that a page adds. */
-const NODES = 5;
+/** The three nodes of a cluster, and one that a page adds. */
+const NODES = 4;
 /** The commands that are written for a cluster whose leader is `n1`. */
 const DEPENDS_ON_LEADER = /^kill -9 |Pontoon-Forward: redirect/;
 const DEFAULT_ENDPOINTS = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003";

@@ -33,8 +33,6 @@ const CHECKS: Record<string, (runs: Run[], terminal: Terminal) => Promise<void>>
   },
   "Write-ahead log and snapshots": ([run]) => run("… snapshot 1, entries 2..3 …"),
   "Failure detection by gossip": ([run]) => run("… GOSSIP … alive …"),
-  "Partitions and rebalancing": ([run]) =>
-    run("… partition 1: n1 -> n5, … n5 holds 6 of 32 replicas…"),
   "History checker": ([run]) => run("…: linearizable …"),
 };
 
@@ -44,10 +42,17 @@ function adapt(command: string): string {
     .replace(/.* wal:inspect .*/, "$& # repeat until you see this");
 }
 
+const read = (page: string) => Deno.readTextFileSync(new URL(`../../${page}`, import.meta.url));
+
+/** Returns whether the first tutorial runs a row's command, so that it need not run twice. */
+function isInTutorial(cell: string): boolean {
+  return read("docs/tutorials/first-cluster.md").includes(`\n$ ${cell.split("`")[1]}\n`);
+}
+
 export async function tryFeatures(terminal: Terminal): Promise<void> {
-  const readme = Deno.readTextFileSync(new URL("../../README.md", import.meta.url));
-  const table = /^\| Feature +\| Try it .*\n.*\n((?:\|.*\n)+)/m.exec(readme)![1];
-  const rows = [...table.matchAll(/^\| \[(.+?)\].*?\|(.*)/gm)];
+  const table = /^\| Feature +\| Try it .*\n.*\n((?:\|.*\n)+)/m.exec(read("README.md"))![1];
+  const rows = [...table.matchAll(/^\| \[(.+?)\].*?\|(.*)/gm)]
+    .filter(([, , cell]) => !isInTutorial(cell));
   assertEquals(rows.map(([, feature]) => feature), Object.keys(CHECKS));
   for (const [, feature, cell] of rows) {
     const runs = [...cell.matchAll(/`(.+?)`/g)].map(([, command]): Run => (output, exitCode = 0) =>

@@ -22,8 +22,6 @@ const EXPLORE_ONE_IN = 64;
 /** Times for which a response and then a probe may be late, beyond twice the node's latency. */
 const OVERDUE_MS = 200;
 const PROBE_MS = 100;
-/** Time for which a node counts as overloaded after it was wrongly taken for silent. */
-const STALL_MEMORY_MS = 5000;
 /** Time after a change of leaders in which a load balancer may still use the failed node. */
 const BALANCER_LAG_MS = 5000;
 
@@ -142,16 +140,16 @@ export function shouldLeave(deps: LeavingDeps, open: OpenRequest, nowMs: number)
   const patienceMs = measurePatienceMs(node);
   const needsLeader = partition !== undefined && kind !== "stale";
   const leader = needsLeader ? routing.leaderOf(partition) ?? node : undefined;
-  const steadySinceMs = nowMs - STALL_MEMORY_MS;
-  const hasStalled = node.stalledMs > steadySinceMs || !!leader && leader.stalledMs > steadySinceMs;
-  if (hasStalled || limiter.isOverloaded(nowMs)) return false;
+  if (node.isStalling(nowMs) || leader?.isStalling(nowMs) || limiter.isOverloaded(nowMs)) {
+    return false;
+  }
   const isAtFollower = leader !== undefined && leader !== node;
   // A node that is alive ends a long poll when it loses the lead.
   const dueMs = sentMs + (isAtFollower && !attempt!.forward ? 0 : open.waitMs);
   const lateMs = nowMs - Math.max(dueMs, open.progressMs);
   if (lateMs > patienceMs) examine(deps, node, lateMs, nowMs);
   if (node.isSilent && nowMs - node.heardMs > patienceMs) {
-    if (leader !== node && pool.hasBetterThan(node, steadySinceMs)) return true;
+    if (leader !== node && pool.hasBetterThan(node, nowMs)) return true;
     mapRefresher.poll(node, routing.replicasOf(partition), nowMs - node.suspectSinceMs!, nowMs);
   }
   if (!pool.isMember(node.url)) {

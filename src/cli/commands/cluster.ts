@@ -34,7 +34,7 @@ export function addClusterCommands(program: Command, run: Run): void {
   )
     .description("Lists and changes the members of the cluster.");
   member.command("list").description(
-    "Lists the members with their role, zone, lag and gossip state. ZONE is a member's site, ROUND TRIP MS its distance to the member with the most leaders, and COPY AGE MS the age of a read replica's copy.",
+    "Lists the members with their role, zone, lag and gossip state. ROUND TRIP MS is the distance to the member with the most leaders, and COPY AGE MS is the age of a read replica's copy.",
   ).action(
     run(listMembers),
   );
@@ -69,7 +69,7 @@ export function addClusterCommands(program: Command, run: Run): void {
       .option("--undo", "cancel a drain or a removal")
       .option(
         "--check",
-        "only check whether the node can be stopped safely; exit code 5 if not, 1 if it is too old to say",
+        "only check whether the node can be stopped safely; exit code 5 if not",
       )
       .option("--zone <zone>", "with --check: check stopping all members of this zone together")
       .action(run(drain));
@@ -87,7 +87,7 @@ export function addClusterCommands(program: Command, run: Run): void {
   program.command("leaders").argument("[placement]", "auto, gathered or spread", parsePlacement)
     .summary("show or set the leader placement")
     .description(
-      "Shows whether leaders are gathered or spread, and why. `gathered` and `spread` fix the placement. With `auto`, the default, a cluster that was created at feature level 29 or later gathers them while every voting node stores every partition.",
+      "Shows whether leaders are gathered or spread, and why. `gathered` and `spread` fix the placement. With `auto`, the default, a new cluster gathers them while every voting node stores every partition.",
     )
     .action(run(leaders));
   addCacheCommand(program, run);

@@ -130,7 +130,7 @@ export const LevelSchema = z.strictObject({
 }).openapi("LevelChange");
 
 const PlacementSettingSchema = z.enum(["auto", "gathered", "spread"]).describe(
-  "`gathered` gives the partitions of a replica set one leader. `spread` gives every node its share. With `auto`, a cluster that was created at feature level 29 or later gathers its leaders while every voting node stores every partition.",
+  "`gathered` gives the partitions of a replica set one leader. `spread` gives every node its share. With `auto`, a new cluster gathers its leaders while every voting node stores every partition.",
 );
 
 export const PlacementSchema = z.strictObject({ placement: PlacementSettingSchema })

@@ -124,12 +124,11 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
 };
 
 /**
- * First commands that need a registry, Docker or other machines. `test/scripts` builds and runs both
- * packages, and `test/chaos/e2e/hosts_long_test.ts` makes its own hosts.
+ * First commands that need Docker or other machines. `test/scripts` checks the image's files, and
+ * `test/chaos/e2e/hosts_long_test.ts` makes its own hosts.
  */
 const TESTED_ELSEWHERE = {
   "test-on-your-machines": /^deno task chaos --hosts /,
-  embed: /^npm install --allow-git=root "git\+https:/,
   kubernetes: /^docker build -f scripts/,
 };
 

@@ -53,7 +53,7 @@ export class FakeCluster {
   readonly hidden = new Set<number>();
   /** Proxy addresses, and the node that each forwards to. */
   readonly entrances = new Map<string, number>();
-  /** Requests received, in order, except those for the cluster map. */
+  /** Requests received, in order, except probes and those for the cluster map. */
   readonly seen: RecordedRequest[] = [];
   mapRequests = 0;
   /** Feature level of the cluster. At `Level.Calls` and above, the SDK batches small calls. */
@@ -120,6 +120,7 @@ export class FakeCluster {
       this.mapRequests++;
       return new Response(JSON.stringify(this.map()), { headers: JSON_HEADERS });
     }
+    if (seen.target === "/health/live") return Response.json({ live: true });
     this.seen.push(seen);
     this.insideMax = Math.max(this.insideMax, ++this.inside);
     try {

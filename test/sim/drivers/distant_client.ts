@@ -35,7 +35,7 @@ export interface Usage<T> {
   readonly upBytes: number;
   /** Share of the step's time in which the busier direction carried data. */
   readonly utilization: number;
-  /** Paths of the requests, without those for the cluster map. */
+  /** Paths of the requests, without probes and those for the cluster map. */
   readonly paths: readonly string[];
 }
 
@@ -90,7 +90,7 @@ export async function withDistantClient(
   const paths: string[] = [];
   const fetch: typeof globalThis.fetch = (url, init) => {
     const { pathname } = new URL(String(url));
-    if (pathname !== "/cluster") paths.push(pathname);
+    if (pathname !== "/cluster" && pathname !== "/health/live") paths.push(pathname);
     return fetchAtSite(url, init);
   };
   const connectWith = (fetch: typeof fetchAtSite, { urls }: Cluster, options?: ConnectOptions) =>

@@ -12,6 +12,8 @@ const STALE = { consistency: "stale" };
 /** Time after a failover by which calls must have resumed. */
 const RESUME_MS = 500;
 
+const isProbe = (path) => path === "/cluster" || path === "/health/live";
+
 /** Runs a program whose requests cross the simulated network, so that a dead machine is silent. */
 function withScene(options, program) {
   return withSdkCluster(options, async ({ cluster, connect }) => {
@@ -171,7 +173,7 @@ Deno.test("a write that left its node applies once, or fails with the outcome un
     const leader = findLeader();
     const denial = { code: "forbidden", outcome: "none", retryable: false };
     const deny = (url, init) =>
-      url.includes(leader.name) || url.endsWith("/cluster")
+      url.includes(leader.name) || isProbe(new URL(url).pathname)
         ? fetch(url, init)
         : Promise.resolve(Response.json(denial, { status: 403 }));
     await using kv = await connect();
@@ -216,7 +218,7 @@ Deno.test("waiting calls send no probes, and leave a node that has died", () =>
     await sleep(500);
     paths.length = 0;
     await sleep(4000);
-    assertEquals([paths.filter((path) => path === "/cluster"), countRetries()], [[], 0]);
+    assertEquals([paths.filter(isProbe), countRetries()], [[], 0]);
     const diedMs = performance.now();
     await failOver(leader);
     await Promise.all([lock.release(), holder.set("k", 1)]);
@@ -285,7 +287,7 @@ Deno.test("while a node reports overload, calls neither probe nor leave", () =>
     const startedMs = performance.now();
     await readPage();
     assert(performance.now() - startedMs >= delayMs);
-    assertEquals([paths.filter((path) => path === "/cluster"), countRetries()], [[], 0]);
+    assertEquals([paths.filter(isProbe), countRetries()], [[], 0]);
   }));
 
 Deno.test("reads leave a node that keeps pausing only at its first pause", () =>
@@ -309,4 +311,30 @@ Deno.test("reads leave a node that keeps pausing only at its first pause", () =>
       delayMs = 0;
     }
     assert(retries[0] > 0 && retries[1] === 0, `${retries}`);
+  }));
+
+Deno.test("maps and probes leave a narrow link to the calls, also after it was cut", () =>
+  withScene({ nodes: 3, partitions: 8 }, async ({ connect, network: { geography }, process }) => {
+    geography.place(process.name, "shop");
+    geography.setRoundTrip("home", "shop", 40);
+    const { down, up } = geography.limit("shop", 256_000 / 8);
+    await using stack = new AsyncDisposableStack();
+    let count = 0;
+    for (let i = 0; i < 3; i++, await sleep(1000)) {
+      const kv = stack.use(await connect());
+      const step = (key) => kv.set(key, 1).then(() => count++).then(() => sleep(200));
+      for (const key of KEYS.slice(0, 4)) stack.use(repeat(() => step(key)));
+    }
+    // An empty link would carry 490 calls in these 10 s.
+    const assertServed = async () => {
+      count = 0;
+      await sleep(10_000);
+      assert(count > 200, `${count} calls were served`);
+    };
+    await assertServed();
+    for (const isCut of [true, false]) {
+      for (const direction of [down, up]) direction.setCut(isCut);
+      await sleep(4000);
+    }
+    await assertServed();
   }));

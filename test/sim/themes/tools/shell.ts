@@ -127,7 +127,7 @@ export class Shell {
       rewrite: options.rewrite,
       onRequest: (url) => {
         nemesis.noteActivity();
-        if (url.endsWith("/cluster")) return;
+        if (url.endsWith("/cluster") || url.endsWith("/health/live")) return;
         onRequest();
         if (--stepsLeft === 0) {
           process.schedule(nemesis.wire.delayMs(3 * random.float()), interrupt);

@@ -6,6 +6,7 @@ import { META_PARTITION, type NodeId } from "../../../base/ids.ts";
 import {
   acceptsVoters,
   admitSteps,
+  ALL_HEALTHY,
   Capacity,
   type ClusterMap,
   type ClusterStatus,
@@ -136,8 +137,19 @@ export class Rebalancer {
       this.#nextLeadersMs = nowMs + LEADER_SETTLE_MS;
     }
     this.#followPlacement(leads);
-    if (!leads) this.#lastPlan = undefined;
+    if (!leads) this.#standBy(nowMs);
     else if (!this.#planning && this.#deps.health.isInformed) this.#plan(nowMs);
+  }
+
+  /**
+   * Counts the members' outages for the time when this node leads the meta group. The other
+   * verdicts are current only on the leader, or would blame the members for this node's own links.
+   */
+  #standBy(nowMs: number): void {
+    const { health, topology } = this.#deps;
+    const { recovering } = health.status();
+    this.#leaderships.update(topology.map.members, { ...ALL_HEALTHY, recovering }, nowMs);
+    this.#lastPlan = undefined;
   }
 
   /** Schedules leader balancing immediately if the leader placement has changed. */

@@ -79,3 +79,20 @@ Deno.test("gathered leaders fail over to the heavier survivor, whatever its name
     );
   }
 });
+
+Deno.test("a node that keeps failing also waits under the meta group's next leader", () =>
+  ignoringProcessExit(() =>
+    withIdleCluster({ nodes: 3, partitions: 2, weights: [5, 1, 1] }, async (cluster) => {
+      for (let i = 0; i < 3; i++) {
+        await reboot(cluster, cluster.nodes[0]);
+        await cluster.run(15_000);
+      }
+      const leadsMeta = (node) =>
+        cluster.replicas([node]).some(({ kind, replica }) => kind === "meta" && replica.isLeader);
+      const { name } = cluster.nodes.slice(1).find((node) => !leadsMeta(node));
+      await cluster.post(cluster.nodes[1], "/cluster/partitions/0/transfer", { to: name });
+      await cluster.run(20_000);
+      assertEquals(cluster.nodes.find(leadsMeta).name, name);
+      assertEquals(cluster.leaderCounts().n0, 0);
+    })
+  ));

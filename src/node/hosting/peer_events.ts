@@ -5,17 +5,16 @@ import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Topology } from "../topology.ts";
 import type { ReplicaManager } from "./replica_manager.ts";
-import { listTurns } from "./succession.ts";
+import { planSuccession, type SuccessionDeps } from "./succession.ts";
 
-/** Reports that both connections with a node are down. `ownId` is this node. */
+/** Reports that both connections with a node are down. */
 export function onPeerDisconnected(
   hosting: ReplicaManager,
-  topology: Topology,
+  deps: SuccessionDeps,
   nodeId: NodeId,
-  ownId: NodeId,
 ): void {
-  for (const { partition, replica, peerId } of sharedWith(hosting, topology, nodeId)) {
-    replica.peerLost(peerId, listTurns(topology, partition, nodeId, ownId));
+  for (const { partition, replica, peerId } of sharedWith(hosting, deps.topology, nodeId)) {
+    replica.peerLost(peerId, planSuccession(deps, partition, nodeId));
   }
 }
 

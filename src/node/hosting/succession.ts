@@ -4,7 +4,15 @@
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { findLeaderPlacement } from "../../partition/mod.ts";
+import type { Succession } from "../../replica/replica.ts";
+import type { Transport } from "../../transport/mod.ts";
 import type { Topology } from "../topology.ts";
+
+export interface SuccessionDeps {
+  readonly nodeId: NodeId;
+  readonly topology: Topology;
+  readonly transport: Pick<Transport, "closestMs" | "isUp">;
+}
 
 /** The rounds in which a voter campaigns. In the first, others may not have noticed the failure. */
 const ROUNDS = [0, 1];
@@ -16,28 +24,34 @@ const HEAVIEST_ROUNDS = [0, 1, 2, 3, 4];
 const LIGHTER_ROUNDS = [1, 2];
 
 /**
- * Returns the turns of the node `own`, counted from the moment at which it has lost the node `lost`.
+ * Returns the turns of this node, counted from the moment at which it has lost the node `lost`.
  * Spread leaders fail over to all nodes, and gathered leaders to one of the heaviest.
  */
-export function listTurns(
-  topology: Topology,
+export function planSuccession(
+  { nodeId: own, topology, transport }: SuccessionDeps,
   partition: PartitionId,
   lost: NodeId,
-  own: NodeId,
-): number[] {
+): Succession {
   const { map, index } = topology;
   const isGathered = findLeaderPlacement(map) === "gathered";
-  const successors = map.partitions[partition].replicas.map(({ nodeId }) => nodeId)
-    .filter((nodeId) => nodeId !== lost).sort();
+  const voters = map.partitions[partition].replicas.map(({ nodeId }) => nodeId);
+  const successors = voters.filter((nodeId) => nodeId !== lost).sort();
   const rotation = isGathered ? index.replicaSets[partition] : partition;
   const position = successors.indexOf(own);
   // A voter that the map does not list yet goes last.
   const rank = position < 0 ? successors.length : (position + rotation) % successors.length;
-  const weights = successors.map((nodeId) => topology.member(nodeId)!.weight);
+  // The rank ignores the links, on which the nodes may disagree. The rounds need no agreement.
+  const reachable = successors.filter((nodeId) => nodeId === own || transport.isUp(nodeId));
+  const weights = reachable.map((nodeId) => topology.member(nodeId)!.weight);
   const rounds = !isGathered || map.level < Level.Distance || new Set(weights).size < 2
     ? ROUNDS
-    : weights[position] === Math.max(...weights)
+    : weights[reachable.indexOf(own)] === Math.max(...weights)
     ? HEAVIEST_ROUNDS
     : LIGHTER_ROUNDS;
-  return rounds.map((round) => rank + round * successors.length);
+  const roundTripsMs = reachable.map((nodeId) => nodeId === own ? 0 : transport.closestMs(nodeId))
+    .filter(Number.isFinite).sort((a, b) => a - b);
+  return {
+    turns: rounds.map((round) => rank + round * successors.length),
+    majorityMs: roundTripsMs[Math.floor(voters.length / 2)] ?? 0,
+  };
 }

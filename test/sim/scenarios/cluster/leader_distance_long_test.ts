@@ -96,3 +96,26 @@ Deno.test("a node that keeps failing also waits under the meta group's next lead
       assertEquals(cluster.leaderCounts().n0, 0);
     })
   ));
+
+/** Crashes the node that leads all partitions, and returns the number of elections that follow. */
+async function countElections(cluster) {
+  const leader = cluster.nodes.find(({ name }) => name === listLeaders(cluster));
+  const survivors = cluster.nodes.filter((node) => node !== leader);
+  const replicas = cluster.replicas(survivors).filter(({ kind }) => kind === "data");
+  const terms = replicas.map(({ replica }) => replica.term);
+  leader.crash();
+  await cluster.run(3000);
+  return Math.max(...replicas.map(({ replica }, i) => replica.term - terms[i]));
+}
+
+Deno.test("distant survivors do not split their votes", async () => {
+  const continents = { "east middle": 150, "east west": 150, "middle west": 150 };
+  for (const roundTripsMs of [TIE_BREAKER.roundTripsMs, continents]) {
+    await ignoringProcessExit(() =>
+      withIdleCluster({ ...TIE_BREAKER, roundTripsMs, partitions: 4 }, async (cluster) => {
+        await cluster.run(20_000);
+        assertEquals(await countElections(cluster), 1);
+      })
+    );
+  }
+});

@@ -5,7 +5,7 @@
 export interface NodeInfo {
   /** `n1`, `n2`, … */
   readonly name: string;
-  /** Address to listen on. In `connect`, `host` and the ports lead there through the clients' link. */
+  /** Address to listen on. In `connect`, `host` and the ports reach it via the clients' link. */
   readonly host: string;
   /** Port to listen on for clients. */
   readonly port: number;
@@ -167,14 +167,14 @@ export interface SystemModule {
   readonly advertisesAddresses?: boolean;
   /** Faults of the system's own, by the name that `--nemesis` takes. */
   readonly faults?: Readonly<Record<string, DeclaredFault>>;
-  /** How a short run makes the nodes take snapshots. It enables the nemesis `power-cut-snapshot`. */
+  /** Settings that make a short run take snapshots. Enables the nemesis `power-cut-snapshot`. */
   readonly snapshots?: {
     /** Flags that lower the threshold. About half of the seeds append them to `command`. */
     readonly flags: readonly string[];
     /** Number of `put`s after which a follower that has missed them needs a snapshot. */
     readonly writes: number;
   };
-  /** Asks `leader` to hand over. With `Client.leader`, it enables the nemesis `transfer`. */
+  /** Transfers leadership to `successor`. With `Client.leader`, enables the nemesis `transfer`. */
   transferLeadership?(leader: NodeInfo, successor: NodeInfo): unknown;
   /** Returns the program and arguments that run a node. It may write files into `dataDir`. */
   command(node: NodeInfo): readonly string[] | Promise<readonly string[]>;

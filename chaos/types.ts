@@ -103,7 +103,7 @@ export interface TtlBehaviour {
   readonly ttlMs: readonly number[];
   /** Time by which a key may outlive its TTL, without faults or after a leader change. */
   readonly lateMs: number;
-  /** True if every new leader starts all TTLs anew. */
+  /** True if every new leader restarts all TTLs. */
   readonly isRenewedByElections?: boolean;
 }
 
@@ -247,7 +247,7 @@ export interface System {
 export interface Snapshots {
   /** The flags with which the runner has lowered the threshold. Empty if it has not. */
   readonly flags: readonly string[];
-  /** Writes on `node` until a follower that is stopped meanwhile needs a snapshot. */
+  /** Writes on `node` until a currently stopped follower will need a snapshot to catch up. */
   fillLog(node: SystemNode, stopped: () => boolean): Promise<FaultEffect>;
   /** Returns a count that grows when `node` receives a snapshot, if the system shows that. */
   readonly countReceived?: ((node: SystemNode) => Promise<number>) | undefined;
@@ -344,8 +344,8 @@ export interface Membership {
    */
   replace(member: SystemNode, timeoutMs: number): Promise<void>;
   /**
-   * Destroys a member with its disk, and lets a spare join under its own name. No command tells the
-   * cluster. Waits until it tolerates the loss of another node.
+   * Destroys a member with its disk, and lets a spare join under its own name. No admin command is
+   * issued. Waits until the cluster tolerates the loss of another node.
    */
   succeed(member: SystemNode, spare: SystemNode, timeoutMs: number): Promise<void>;
   /** Waits until every partition is healthy and fully replicated, with no move in progress. */
@@ -384,7 +384,7 @@ export interface NemesisContext {
 
 /** Lets a nemesis decide which writes reach which node, and when. */
 export interface ClientControl {
-  /** Keeps the workload's clients from starting calls, or lets them go on. */
+  /** Pauses or resumes the workload's clients. Paused clients start no calls. */
   hold(isHeld: boolean): void;
   /** Starts a write of a key that no other call writes. A large value spans several sectors. */
   write(node: SystemNode, isLarge?: boolean): AimedWrite;

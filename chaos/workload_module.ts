@@ -91,8 +91,9 @@ export interface Workload<Input extends Op = Op, Output = unknown, Client = unkn
   /** Returns operations that run in order before the faults. Each is retried until it succeeds. */
   setup?(context: WorkloadContext): readonly Input[];
   /**
-   * Gives each client a generator of its own. The client performs its operations in order, and each
-   * `yield` evaluates to the operation's `Completion`. Default: all clients draw from one generator.
+   * Gives each client a separate generator. The client performs its operations in order, and each
+   * `yield` evaluates to the operation's `Completion`. Default: all clients draw from one
+   * generator.
    */
   readonly perClient?: boolean;
   /** Yields operations without end. */

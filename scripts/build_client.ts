@@ -118,8 +118,8 @@ type Fetch = typeof globalThis extends { fetch: infer Type } ? Type
 const STATEMENT_START = /^(?=\/\*\*)|(?<!\*\/\n)^(?=[a-z])/m;
 
 /**
- * Restores the line breaks around and within the comments that follow a brace. The bundler joins the
- * lines of an interface up to its first semicolon, and an editor then shows no such comment.
+ * Restores the line breaks around and within the comments that follow a brace. The bundler joins
+ * the lines of an interface up to its first semicolon, and an editor then shows no such comment.
  */
 function unfoldComments(declarations: string): string {
   return declarations.replace(/([{}]) \/\*\* (.*?) \*\/ /g, (_, brace: string, text: string) => {

@@ -12,7 +12,7 @@ const LEADING = new RegExp(
   "g",
 );
 const ASSIGNMENT = new RegExp(String.raw`([A-Za-z_]\w*)=${VALUE}`, "g");
-/** An assignment after `env`, `docker run -e` or `sh -c`. Only its capitals tell it from a flag. */
+/** An assignment after `env`, `docker run -e` or `sh -c`. Unlike a flag, its name is uppercase. */
 const NESTED = new RegExp(String.raw`(?<=[\s'";])([A-Z_][A-Z0-9_]*)=${VALUE}`, "g");
 
 /** A value that the runner fills in, or that only refers to another variable. */
@@ -26,7 +26,7 @@ export function hidePasswords(text: string): string {
   return text.replaceAll(URL_PASSWORD, "$1***@").replaceAll(QUERY_PASSWORD, "$1***");
 }
 
-/** Replaces each `NAME=value` of a command with `NAME=$NAME`, which the reader's environment fills. */
+/** Replaces each `NAME=value` in a command with `NAME=$NAME`, for the reader's shell to expand. */
 export function hideVariables(command: string): string {
   return command.replaceAll(LEADING, (words) => words.replaceAll(ASSIGNMENT, hideValue))
     .replaceAll(NESTED, hideValue);

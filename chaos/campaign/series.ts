@@ -168,7 +168,7 @@ const STEPS: readonly Step[] = [
     isForPontoon: true,
     timeLimitMs: 6000,
   },
-  // Some systems need many seconds to elect a leader. Pontoon's site catches up meanwhile.
+  // Some systems need many seconds to elect a leader. Pontoon's site uses that time to catch up.
   {
     nemeses: ["partition-site", "partition-leader", "pause-leader"],
     only: [...REGISTERS, "durability"],

@@ -9,7 +9,9 @@ export type NodeLogs = ReadonlyMap<string, string>;
 
 /** Logged by a node after it has sent a snapshot. */
 const SNAPSHOT_SENT = '"event":"snapshot.sent"';
-/** Logged by a node whose WAL is corrupt or ends before its durable mark, or that lost a file's data. */
+/**
+ * Logged by a node whose WAL is corrupt or ends before its durable mark, or that lost file data.
+ */
 const DAMAGED =
   /"event":"(wal\.damaged|snapshot\.damaged|snapshot\.refetching|values\.file_damaged|values\.file_missing)"/;
 

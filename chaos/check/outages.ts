@@ -1,5 +1,5 @@
-// Finds the periods in which a system served nothing. Only time in which calls were sent counts: the
-// runner's own pauses, as while it waits for a node to start, say nothing about the system.
+// Finds the periods in which a system served no requests. Only time during which calls were sent
+// counts, because the runner's own pauses, such as waiting for a node to start, are not outages.
 
 import type { Fault } from "../types.ts";
 import type { RecordedCall } from "../workloads/types.ts";
@@ -96,7 +96,7 @@ export function listOutages(
   }));
 }
 
-/** Returns the time before `endMs` in which calls were sent, and the part of it that was an outage. */
+/** Returns how long calls were sent before `endMs`, and how much of that time was an outage. */
 export function measureOutages(
   calls: readonly RecordedCall[],
   endMs: number,

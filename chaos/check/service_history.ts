@@ -54,8 +54,9 @@ function findKey({ input }: RecordedCall): string | undefined {
 }
 
 /**
- * Returns whether the key, and not the time, explains a node's refusals: it refuses a foreign key,
- * serves another, and refuses the first again. A slow start or an outage has no success in between.
+ * Returns whether a node's rejections depend on the key rather than on the time: it rejects a
+ * foreign key, serves another key, and rejects the first again. A slow start or an outage would
+ * have no success in between.
  *
  * @param own the node's calls of one kind, in a period without faults
  */
@@ -70,9 +71,9 @@ function refusesByKey(
 }
 
 /**
- * Returns the nodes that serve only a shard. A key is foreign to a node that never serves it, but
- * goes on to serve others. An owner meets such a key before the first fault already. Its refusals
- * prove nothing, so its recovery is left to the final reads and writes of every key.
+ * Returns the nodes that serve only a shard. A key is foreign to a node that never serves it but
+ * later serves other keys. A shard owner encounters such a key even before the first fault. Its
+ * rejections prove nothing, so the final reads and writes of every key check its recovery instead.
  */
 function listShardOwners(calls: readonly RecordedCall[], faults: readonly Period[]): string[] {
   const isCalm = ({ atMs, doneMs = Infinity }: RecordedCall) =>
@@ -107,8 +108,8 @@ function listShared(calls: readonly RecordedCall[], faults: readonly Period[]): 
 }
 
 /**
- * Returns the nodes that must each accept a write after the faults: all that ever did, unless only
- * one node at a time accepts writes.
+ * Returns the nodes that must each accept a write after the faults. This is every node that has
+ * ever accepted one, unless only one node at a time accepts writes.
  *
  * @param probed the nodes that accepted writes side by side before the clients started
  */
@@ -175,7 +176,7 @@ function describeMissing(what: string, calls: readonly RecordedCall[]): Coverage
   };
 }
 
-/** The calls of a run, with what it takes to tell which of them must succeed again. */
+/** The calls of a run, and the context that determines which of them must succeed again. */
 export interface ServiceHistory {
   readonly calls: readonly RecordedCall[];
   /** The faults that the clients ran under. */
@@ -225,8 +226,9 @@ export function findMissingService(history: ServiceHistory): CoverageCheck[] {
 }
 
 /**
- * Returns a violation for each node that served side by side with others, and has refused every call
- * for `patienceMs` after the last heal. Timeouts prove nothing, because the machine may be busy.
+ * Returns a violation for each node that served concurrently with others, and has rejected every
+ * call for `patienceMs` after the last heal. Timeouts prove nothing, because the machine may be
+ * busy.
  */
 export function findDeadNodes(history: ServiceHistory, patienceMs: number): Violation[] {
   const { calls, faults, called } = history;

@@ -1,6 +1,7 @@
 // Sends the connections of this process through the clients' link proxy, as destination NAT would.
-// A client library follows the addresses that Sentinel or a cluster announces. Those are the servers'
-// own, because the servers use them too, and their traffic must not pass through that proxy.
+// A client library follows the addresses that Sentinel or a cluster announces. Those are the
+// servers' own, because the servers use them too, and their traffic must not pass through that
+// proxy.
 //
 // The hosts of modules import this file, so it has no packages.
 

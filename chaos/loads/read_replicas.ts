@@ -30,7 +30,7 @@ interface Acknowledgement {
   readonly atMs: number;
 }
 
-/** A read replica, as the clients beside it see it. */
+/** A read replica, as seen by its local clients. */
 interface Replica {
   readonly node: SystemNode;
   readonly site: DistantSite | undefined;
@@ -71,7 +71,7 @@ export class ReadReplicaLoad {
     await Promise.all([
       repeat(INTERVAL_MS, () => this.#write(pick(this.#random, KEYS))),
       ...this.#replicas.flatMap((replica, i) => [
-        // Each bound has its own reader, because a read that exceeds its bound waits for the leader.
+        // Each bound has its own reader, because a read beyond its bound waits for the leader.
         ...BOUNDS.map(({ ms, roundTrips }) => {
           const boundMs = Math.ceil(ms + roundTrips * (replica.site?.roundTripMs ?? 0));
           return repeat(BOUNDS.length * INTERVAL_MS, () => this.#readBounded(replica, boundMs));
@@ -112,7 +112,7 @@ export class ReadReplicaLoad {
     };
   }
 
-  /** Waits until the replica has every acknowledged write. Otherwise describes one that it lacks. */
+  /** Waits until the replica has every acknowledged write. On timeout, describes a missing one. */
   async #awaitCatchUp(replica: Replica, timeoutMs: number): Promise<string | undefined> {
     const endMs = performance.now() + timeoutMs;
     for (const [key, acknowledged] of this.#acknowledged) {

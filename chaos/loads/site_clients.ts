@@ -2,10 +2,11 @@
 // application's clients do. `read_replicas.ts` checks the staleness bounds there.
 //
 // - One client writes a key and reads it back. The stale read must include that write.
-// - Two clients run transactions with local reads on a pair of counters. One reads the pair, and the
-//   other increments it, as does a client beside the voters. The history is strictly serializable
-//   only if each transaction finds the counters equal and no lower than any transaction that
-//   finished before it began, and if no two increments start from the same count.
+// - Two clients run transactions with local reads on a pair of counters. One reads the pair, and
+//   the other increments it, as does a client at the voters' site. The history is strictly
+//   serializable only if each transaction finds the counters equal and no lower than any
+//   transaction that finished before it started, and if no two increments start from the same
+//   count.
 
 import type * as Sdk from "../../src/client/mod.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
@@ -14,12 +15,12 @@ import { createSiteFetch, watchLine } from "../systems/sites.ts";
 import type { DistantSite, Links, Random, System } from "../types.ts";
 import type { Violation } from "../workloads/types.ts";
 
-/** Number of key groups that the clients use at once, because each call waits for round trips. */
+/** Number of key groups in concurrent use, because each call waits for round trips. */
 const GROUP_COUNT = 4;
 const INTERVAL_MS = 100;
 /** Timeout of a call. A transaction that conflicts needs several round trips. */
 const TIMEOUT = { ms: 2500, roundTrips: 8 };
-/** Longest pause of the client beside the voters. It lets some local reads be current. */
+/** Maximum pause of the client at the voters' site. Pausing lets some local reads be current. */
 const RIVAL_PAUSE = { ms: 600, roundTrips: 4 };
 
 /** One client for each job, because a client's own writes keep its stale reads from being old. */

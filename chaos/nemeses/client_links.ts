@@ -62,8 +62,8 @@ async function avoidIdleNodes(
 }
 
 /**
- * Disrupts the links from the clients to `targets`. The proxy also carries heartbeats and probes, so
- * its counters are evidence only together with a call of the workload that has suffered.
+ * Disrupts the links from the clients to `targets`. The proxy also carries heartbeats and probes,
+ * so its counters prove an effect only if a call of the workload was also affected.
  */
 async function disrupt(
   arena: NemesisContext,

@@ -145,7 +145,7 @@ export const POWER_QUORUMS: readonly Nemesis[] = [
   },
 ];
 
-/** Stops `follower` until the others have compacted their logs, and waits until it has caught up. */
+/** Stops `follower` until the others have compacted their logs, then waits for it to catch up. */
 async function leaveBehindSnapshot(
   { system, stopped }: NemesisContext,
   leader: SystemNode,

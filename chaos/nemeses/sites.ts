@@ -11,8 +11,8 @@ import { nodeNames } from "./targets.ts";
 const LEAD = { ms: 400, roundTrips: 3 };
 
 /**
- * Cuts the replica's links first, and those of the clients a moment later. Otherwise a write would
- * reach the replica together with its response, and no read could miss its client's own write.
+ * Cuts the replica's links shortly before the clients' links. Otherwise a write would reach the
+ * replica together with its response, and no read could miss its client's own write.
  */
 export const PARTITION_SITE: Nemesis = {
   name: "partition-site",

@@ -38,7 +38,7 @@ const ACCEPT_MS = 50;
 /** Time after which the leader is looked up again, if it has acknowledged no write. */
 const LEADER_TRIAL_MS = 400;
 
-/** Drops all that `node` sends to peers and clients, but delivers what it is sent. */
+/** Drops the outgoing traffic of `node` to peers and clients, but delivers its incoming traffic. */
 async function mute({ system }: NemesisContext, { name }: SystemNode): Promise<void> {
   const links = system.links!;
   const [outgoing, incoming] = (["from", "to"] as const)
@@ -105,7 +105,7 @@ async function tearAppend(
   }
 }
 
-/** Returns the leader, once it has acknowledged a write or the wait for that has ended. */
+/** Returns the leader once it has acknowledged a write, or once that wait times out. */
 async function awaitServingLeader(arena: NemesisContext): Promise<SystemNode> {
   const { stopped } = arena;
   const endMs = performance.now() + findPatienceMs(arena);
@@ -148,7 +148,7 @@ async function inject(arena: NemesisContext): Promise<ActiveFault> {
   }
   const tear = torn ?? "no lone append was found to tear";
   const verify = () => ({ bit: torn !== undefined, detail: "" });
-  // The recovery check judges a node that does not come back.
+  // If the node does not come back, the recovery check reports it.
   const isReady = await system.ready(findPatienceMs(arena)).then(() => true, () => false);
   if (!isReady) return { targets: [witness.name], detail: tear, verify, heal() {} };
   return await crashBareMajority(arena, {

@@ -4,8 +4,8 @@
 // 2. The others elect a winner. It is cut off before they hear from it, gets writes, and is paused.
 //    The voters crash, and their logs are still no longer than the old leader's.
 // 3. The old leader restarts, and is paused until its election timeout has passed.
-// 4. The voters restart. The old leader resumes, and at once asks for their votes in the winner's
-//    term. If they have forgotten their votes, it wins and acknowledges writes.
+// 4. The voters restart. The old leader resumes, and immediately requests their votes in the
+//    winner's term. If they have forgotten their votes, it wins and acknowledges writes.
 // 5. The voters follow the first winner again, which lacks those writes.
 
 import { sleep } from "../base/sleep.ts";
@@ -13,7 +13,7 @@ import type { Nemesis, SystemNode } from "../types.ts";
 import { readUntilServed, writeUntilAcknowledged } from "./aim.ts";
 import { type ElectionScript, POLL_MS, ROUND_MS, script } from "./election_script.ts";
 
-/** Writes that give the first winner's log entries of its own. */
+/** Number of writes that the first winner appends to its log in its term. */
 const WINNER_WRITES = 3;
 /** Time in which a leader appends the writes that it is sent. */
 const APPEND_MS = 60;
@@ -76,7 +76,7 @@ async function campaignFirst(
   const hasCampaigned = async () => await countBytes() > before;
   system.resume(candidate);
   if (await poll(election, hasCampaigned, CAMPAIGN_MS)) return;
-  // A timeout that counts ticks stood still during the pause. So will those of the voters.
+  // A tick-based timeout did not advance during the pause. Pausing the voters freezes theirs too.
   await Promise.all(voters.map((node) => system.pause(node)));
   await poll(election, hasCampaigned, TIMEOUT_SPREAD * timeoutMs);
   for (const node of voters) system.resume(node);

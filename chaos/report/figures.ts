@@ -1,4 +1,5 @@
-// Computes the figures at the top of a report, and the runner's pauses that its charts label.
+// Computes the summary statistics at the top of a report, and the runner's pauses that its charts
+// label.
 
 import { listLeaderChanges } from "../base/leader_observer.ts";
 import { number, quantile, seconds } from "../base/numbers.ts";

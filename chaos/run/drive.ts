@@ -41,7 +41,7 @@ export async function drive(
   const { log, options, system, nemeses, run, clients, coldData, readReplicas } = prepared;
   const clock = new RunClock(options, nemeses, log.calls, log.now);
   let hasFailed = false;
-  /** True once online checking has found a violation. The clients may go on for a moment. */
+  /** True once online checking has found a violation. The clients may still run briefly. */
   let areFaultsOver = false;
   let isViolated = false;
   const stopped = () => hasFailed || isViolated || log.interrupted() || clock.isOver;

@@ -76,8 +76,8 @@ export const READY_TIMEOUT_MS = 40_000;
 const BASIC_FEATURES: readonly Feature[] = ["kv", "conditions", "txn", "steps"];
 
 /**
- * Returns the settings that a seed chooses. The runs of a series have consecutive seeds, and so take
- * turns with all four combinations.
+ * Returns the settings that a seed chooses. The runs of a series have consecutive seeds, and so
+ * cycle through all four combinations.
  */
 export function chooseBySeed(
   seed: number,

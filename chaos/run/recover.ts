@@ -6,7 +6,7 @@
 // 3. Every key is written again, through any node that accepts the write.
 //
 // A node that does not report itself ready may still serve, and may have lost data. It therefore
-// skips none of these steps, and its readiness is judged last.
+// skips none of these steps, and its readiness is checked last.
 
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
 import { classify } from "../check/anomalies.ts";
@@ -39,7 +39,7 @@ const PROBE_TIMEOUT_MS = 5000;
 const OUTAGE_SHARE = 0.5;
 /** Limits of the search for outdated reads, which are repeated on every node after a pause. */
 const CONFIRM = { callsMax: 50_000, readsMax: 60, pauseMs: 500 };
-/** Least time for which a refused call is retried once other keys are known to be served. */
+/** Minimum time for which a rejected call is retried once other keys are known to be served. */
 const LAST_CHANCE_MS = 1000;
 const FINAL_READS = "the final reads succeed";
 const FINAL_WRITES = "every key is written again";
@@ -206,7 +206,7 @@ async function runWithoutFaults({ log, options, run, clients }: Prepared): Promi
   });
 }
 
-/** Runs the clients as long as `isNeeded`, which is asked a few times per second, returns true. */
+/** Runs the clients while `isNeeded` returns true. It is polled a few times per second. */
 async function driveWhile(
   { log, clients }: Pick<Prepared, "log" | "clients">,
   isNeeded: () => boolean,
@@ -242,7 +242,7 @@ async function readUntilSettled({ log, patience, run, clients }: Prepared): Prom
   }
 }
 
-/** Ends the history, and writes every key again. Returns a violation if a key refuses for good. */
+/** Closes the history and rewrites every key. Returns a violation if a key stays unwritable. */
 async function writeEveryKey(prepared: Prepared): Promise<Violation[]> {
   const { log, patience, run, clients } = prepared;
   log.phase = "final writes";
@@ -257,8 +257,9 @@ async function writeEveryKey(prepared: Prepared): Promise<Violation[]> {
 }
 
 /**
- * Returns the violation behind a failure of the final reads or writes: one call was refused for
- * longer than a recovery may take, and still is while other keys are served. Otherwise throws `cause`.
+ * Returns the violation behind a failure of the final reads or writes: one call was rejected for
+ * longer than a recovery may take, and still is while other keys are served. Otherwise throws
+ * `cause`.
  */
 async function proveUnserved(
   prepared: Prepared,
@@ -276,7 +277,7 @@ async function proveUnserved(
   const restMs = Math.max(LAST_CHANCE_MS, patience.recoveryMs - failingMs);
   const again = await clients.decide([call], "", restMs).catch((error: unknown) => error);
   if (!(again instanceof UnservedCallError)) throw cause;
-  // A standby's refusal proves nothing if the primary's attempt in the same round timed out.
+  // A standby's rejection proves nothing if the primary's attempt in the same round timed out.
   const lastRound = [...errors, ...again.errors].slice(-system.nodes.length);
   if (![...lastRound, ...errors.slice(-system.nodes.length)].every(isRefusal)) throw cause;
   const lastError = lastRound.at(-1);

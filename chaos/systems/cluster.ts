@@ -73,7 +73,7 @@ export interface SystemKind {
     ): Promise<unknown>;
   };
   readonly snapshots?: SnapshotSupport | undefined;
-  /** Asks `leader` to hand its leadership over to `successor`. `Membership` has its own way. */
+  /** Transfers leadership from `leader` to `successor`. `Membership` has a separate mechanism. */
   readonly transfer?:
     | ((leader: NodeLocation, successor: NodeLocation) => Promise<unknown>)
     | undefined;

@@ -88,7 +88,7 @@ export interface LinkShape {
   readonly peersByHttp?: boolean;
   /** Names of additional ports of each node. Peers reach them over the same links. */
   readonly ports?: readonly string[];
-  /** Names of additional ports that peers reach without a proxy, so that a node can announce them. */
+  /** Names of additional ports that peers reach without a proxy, so a node can announce them. */
   readonly directPorts?: readonly string[];
   /** Set if all peers dial one address per node. The HTTP header identifies the dialler. */
   readonly dialler?: { readonly header: string; readonly valueOf: (peer: string) => string };

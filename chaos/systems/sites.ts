@@ -1,5 +1,6 @@
-// Adds the distant sites of `--site` to a network layout. A site has a read replica and clients of
-// its own, and every link that leaves the site has the delay and the bandwidth of the site's line.
+// Adds the distant sites of `--site` to a network layout. A site has a read replica and local
+// clients, and every link that leaves the site has the delay and the bandwidth of the site's
+// uplink.
 
 import { placeLinks, type Site } from "../../scripts/support/sites.ts";
 import type { DistantSite, Links } from "../types.ts";

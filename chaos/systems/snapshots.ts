@@ -6,7 +6,7 @@ import { tryRequest } from "../loads/load_requests.ts";
 import type { Snapshots, SystemNode } from "../types.ts";
 import type { NodeLocation } from "./network_layout.ts";
 
-/** What a system declares about its snapshots. */
+/** A system's declaration of how it takes snapshots. */
 export interface SnapshotSupport {
   /** Flags that lower the threshold. */
   readonly flags: readonly string[];

@@ -47,7 +47,7 @@ export interface Call {
   readonly kind: string;
   /** Input of the operation, in the format of the workload's model. */
   readonly input: Json;
-  /** Whether the call changes nothing, if its workload says so. Otherwise its kind tells. */
+  /** Whether the call is read-only. If the workload omits this, the call's kind decides. */
   readonly isRead?: boolean;
   /** True if the call continues its client's earlier calls, as a release continues an acquire. */
   readonly isInSequence?: boolean;
@@ -125,7 +125,7 @@ export interface RecordedRun {
 export interface Violation {
   /** Name of the anomaly in lower case, such as "lost write". */
   readonly anomaly?: string;
-  /** True if the name fits several causes. A cycle does not tell a read from a condition. */
+  /** True if the name fits several causes. In a cycle, a read and a condition look the same. */
   readonly isVague?: boolean;
   readonly message: string;
   /** `RecordedCall.call` positions of the calls involved. */

@@ -1,6 +1,6 @@
-// Keeps the type of an output from becoming a verdict. Many libraries return a number as text, and a
-// condition's result as 1 or 0. A history that is illegal as recorded, but legal once such outputs
-// are converted, shows a mistake of the workload and not of the store.
+// Prevents a mismatch of output types from being reported as a violation. Many libraries return a
+// number as a string, and a condition's result as 1 or 0. If a history is illegal as recorded but
+// legal once such outputs are converted, the mistake is in the workload and not in the store.
 
 import type { HistoryEntry, WorkloadVerdict } from "../workload.ts";
 import { findKind } from "./guard.ts";
@@ -120,16 +120,16 @@ export function judgeWithConvertedTypes(
     // The model expects the recorded types.
     return verdict;
   }
-  // A named model then shows the store's real anomaly, and not each read of a text.
+  // A named model then shows the store's real anomaly, instead of every read of a string.
   if (converted.violations.length > 0) return reads === undefined ? converted : verdict;
   if (converted.undecided !== undefined) return converted;
   throw createMistakeError(conversion);
 }
 
 /**
- * Throws if a check function finds a violation only because it compares numbers with texts. A check
- * that converts the types itself can overlook everything after one further conversion. It must
- * therefore pass twice: with the outputs as numbers, and with the arguments as texts.
+ * Throws if a check function finds a violation only because it compares numbers with strings. A
+ * check that converts the types itself can overlook everything after one further conversion. It
+ * must therefore pass twice: with the outputs as numbers, and with the arguments as strings.
  */
 export async function rejectComparisonWithText(
   history: History,

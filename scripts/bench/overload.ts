@@ -1,14 +1,15 @@
-// Goodput against offered load, for the SDK, plain HTTP and Redis, beside etcd: each node has a CPU
-// quota for its whole process, with the kernel's usual period.
+// Measures goodput against offered load, for the SDK, plain HTTP and Redis, and compares it with
+// etcd. Each node has a CPU quota for its whole process, with the kernel's usual period.
 //
 //   deno task bench overload [put|txn|http|redis|etcd …] [--times 2,5] [--down 0,1] [--runs 3]
 //     [--cores 0.2] [--seconds 6] [--against CHECKOUT] [--sdk CHECKOUT]
 //
-// Each workload gets a new cluster. A run measures its closed-loop rate, which is the capacity. Every
-// multiple of that is then offered without waiting for responses, and followed by half of the
-// capacity until service is normal. A light client and a lock run beside the load. With `--down 1`,
-// the runs follow the crash of one of Pontoon's nodes. `--against` also measures another version's
-// nodes, and `--sdk` takes the SDK from another version. It writes `out/bench/overload.svg`.
+// Each workload gets a new cluster. A run measures its closed-loop rate, which is the capacity.
+// Every multiple of that is then offered without waiting for responses, and followed by half of the
+// capacity until service is normal. A light client and a lock run concurrently with the load. With
+// `--down 1`, the runs follow the crash of one of Pontoon's nodes. `--against` also measures
+// another version's nodes, and `--sdk` takes the SDK from another version. It writes
+// `out/bench/overload.svg`.
 
 import process from "node:process";
 import { fileURLToPath } from "node:url";
@@ -71,7 +72,7 @@ class Generator {
 
   /**
    * Returns the successes per second during `run`, without its first third, and the cores that this
-   * process has used meanwhile.
+   * process used in that period.
    */
   async measure(durationMs: number, run: Promise<unknown>) {
     await sleep(durationMs / 3);
@@ -90,7 +91,7 @@ class Generator {
     }));
   }
 
-  /** Sends `rate` requests a second until `isOver`, and returns the rate that it has reached. */
+  /** Sends `rate` requests per second until `isOver`, and returns the rate that it has reached. */
   async runOpenLoop(rate: number, isOver: (elapsedMs: number) => boolean): Promise<number> {
     const startMs = performance.now();
     let sent = 0;

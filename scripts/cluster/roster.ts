@@ -56,7 +56,7 @@ export function withoutNode(roster: Roster, number: number): Roster {
   return { ...roster, numbers, ...site && { sites } };
 }
 
-/** Gives a known site new figures, or adds a read replica at a new site. */
+/** Updates the parameters of a known site, or adds a read replica at a new site. */
 function withSite(roster: Roster, site: Site): Roster {
   const known = roster.numbers.find((number) => roster.sites?.[number]?.name === site.name);
   const next = known === undefined ? withNodes(roster, 1, "read-replica") : roster;
@@ -84,7 +84,7 @@ function assertSitesFit(roster: Roster, { sites, clientSite, nodeOptions }: Clus
 }
 
 /**
- * Returns the roster to start: the nodes of an existing cluster, and those that the flags add.
+ * Returns the roster to start: the nodes of an existing cluster, plus any nodes that the flags add.
  *
  * @throws ClusterError if the flags for sites do not fit it.
  */

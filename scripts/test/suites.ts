@@ -1,6 +1,6 @@
 // Finds the test files and decides how each runs. Two parts of a file's path decide that:
 //
-// - A file in a folder `e2e/` starts real processes. Such files have a lane of their own, and may be
+// - A file in a folder `e2e/` starts real processes. Such files run in a separate lane, and may be
 //   retried. Other files share their process.
 // - A file `*_long_test.ts` is in the long suite. It takes seconds, or needs another program, the
 //   network, the git history or data outside the repository.
@@ -47,7 +47,7 @@ export type Selection = "gate" | "short" | "long" | "meta" | "all";
 /** Folders that are searched for `*_test.ts`. */
 export const TEST_ROOTS: readonly string[] = ["test", "checker", "src", "chaos"];
 
-/** Long files that judge the tests and their tools instead of Pontoon. They run daily. */
+/** Long files that check the tests and their tools instead of Pontoon. They run daily. */
 export const META_FILES: readonly string[] = [
   "test/mutants/catalogue_types_long_test.ts",
   "test/mutants/kills_long_test.ts",
@@ -81,14 +81,13 @@ const SLOW_TIMEOUT_MS = 600_000;
 const PATIENT = { alone: false } as const;
 /** Tests that take seconds of CPU time, and are therefore left out of the gate. */
 const SLOW = { gate: false } as const;
-/** Files that have a time limit of their own, measure their process or handle its signals. */
+/** Files that need a separate time limit, measure their process or handle its signals. */
 const APART = { shares: false } as const;
 /** Tests that run nodes in the simulator. */
 const SIMULATED = { ...SLOW, simulates: true, timeoutMs: SLOW_TIMEOUT_MS } as const;
 
 /**
- * Settings for a file or folder that differ from what its path says. The longest matching path
- * wins.
+ * Overrides of the settings that a file's or folder's path implies. The longest match wins.
  */
 export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/sim/fixed_seeds": { ...APART, timeoutMs: 2_400_000 },

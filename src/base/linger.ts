@@ -9,9 +9,9 @@
 // 2. It then waits for up to `returnMs` for their clients to come back.
 // 3. While event loop iterations keep delivering requests, that wait extends to `LINGER_MS_MAX`.
 //
-// Open-loop, distant and slow clients do not come back on cue. After waits that were in vain, the
-// linger backs off exponentially (invariant: linger-is-bounded). `docs/internals/write-path.md`
-// lists the batches that linger.
+// Open-loop, distant and slow clients do not come back on cue. After unsuccessful waits, the linger
+// backs off exponentially (invariant: linger-is-bounded). `docs/internals/write-path.md` lists the
+// batches that linger.
 
 interface Timer {
   cancel(): void;
@@ -40,7 +40,7 @@ const FULL_MAX = 64;
 const FULL_SHARE = 0.97;
 /** Client count up to which a batch waits for all, because a straggler costs a whole round. */
 const FEW_CLIENTS = 8;
-/** Share of the clients that an expired wait must have gathered, or it was in vain. */
+/** Share of the clients that an expired wait must have gathered to count as successful. */
 const PAID_SHARE = 0.9;
 /** Number of misses that cause no backoff, and the number at which it stops doubling. */
 const MISSES_FREE = 1;
@@ -76,7 +76,7 @@ export class Linger {
   #returnMs = RETURN_MS;
   #wait: Wait | undefined;
   #timer: Timer | undefined;
-  /** Number of waits in vain, less the waits that have paid since. */
+  /** Number of unsuccessful waits, minus the successful waits since. */
   #misses = 0;
   /** The rest of the backoff, which lasts for a number of batches and for a time. */
   #backoffBatches = 0;
@@ -124,7 +124,7 @@ export class Linger {
 
   /**
    * Returns whether a batch of `queued` requests should wait. If not, the caller must send it. If
-   * so, the caller asks again on `wake`, when the batch grows, and when `inFlight` falls to 0.
+   * so, the caller checks again on `wake`, when the batch grows, and when `inFlight` falls to 0.
    */
   holds(queued: number, inFlight: number, commitMs = COMMIT_MS): boolean {
     this.observe(queued + inFlight);

@@ -48,7 +48,7 @@ export interface MemberRow {
   readonly lag?: number;
   /** Set if it may lack more, because its lag in some partition is unknown or only a minimum. */
   readonly isLagMinimum?: true;
-  /** Age of the oldest entry that a read replica lacks, if the leaders of all partitions know it. */
+  /** Age of the oldest entry that a read replica lacks, if every partition's leader knows it. */
   readonly copyAgeMs?: number;
   /** Set if it lags while data for it waits for its link. */
   readonly isLinkLimited?: true;

@@ -1,4 +1,4 @@
-// Parses `max-bytes`, with which a client on a narrow link asks for a shorter page of a scan or a
+// Parses `max-bytes`, with which a client on a narrow link requests a shorter page of a scan or a
 // poll. It is a parameter of `Accept`, because older nodes ignore it there. They reject an unknown
 // query parameter, and their CORS preflight rejects an unknown header.
 

@@ -33,6 +33,6 @@ export interface RouteContext {
   /** Set only for a route that `carries` calls. */
   readonly gate?: CallGate;
   readonly client: RequestClient;
-  /** What the body says about how the request counts, once it has been read. */
+  /** Labels derived from the request's body, set once the body has been read. */
   labels?: RequestLabels | undefined;
 }

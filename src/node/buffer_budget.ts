@@ -53,7 +53,7 @@ export class BufferBudget {
   #grantedBytes: number;
   readonly #boundBytes: number;
   readonly #announce: (sizeBytes: number) => void;
-  /** What each use holds, without the overdraft. */
+  /** Bytes held per use, excluding the overdraft. */
   readonly #heldBytes: Record<BudgetUse, number> = { uploads: 0, responses: 0, pushes: 0 };
   readonly #bytesByClient = new Map<string, number>();
   #overdraft: Allotment | undefined;
@@ -108,7 +108,7 @@ export class BufferBudget {
     return this.#heldBytes[use] + (use === "responses" ? this.#overdraft?.sizeBytes ?? 0 : 0);
   }
 
-  /** Returns how much a use may hold beside the others. */
+  /** Returns how many bytes a use may hold, given the bytes that the other uses hold. */
   measureCapacityBytes(use: BudgetUse): number {
     const { uploads, responses, pushes } = this.#heldBytes;
     const othersBytes = uploads + responses + pushes - this.#heldBytes[use];
@@ -244,7 +244,7 @@ export class BufferBudget {
       if (!this.#mayResize(allotment, sizeBytes)) return sizeBytes;
       this.#endWait(allotment);
       this.#assign(allotment, Math.max(sizeBytes, allotment.sizeBytes));
-      // The response that has made room is garbage now, even if nothing of it was sent.
+      // The response that has made room is garbage now, even if none of it was sent.
       this.countChurn(sizeBytes);
       onGranted();
     }

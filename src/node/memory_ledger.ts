@@ -1,5 +1,6 @@
-// A ledger of the memory that a node holds beside its data (invariant: shed-before-evicting). Each
-// account has a bound that follows from the memory limit, and a way to give memory back:
+// A ledger of the memory that a node holds in addition to its data
+// (invariant: shed-before-evicting). Each account has a bound that follows from the memory limit,
+// and a way to give memory back:
 //
 // | Account   | Holds                                   | Gives memory back by                     |
 // | --------- | --------------------------------------- | ---------------------------------------- |
@@ -13,8 +14,8 @@
 //
 // Responses and uploads share one budget (`buffer_budget.ts`).
 //
-// Memory that a reader retains is a claim, which the ledger can revoke. The memory guard says how
-// much room there is, and the ledger decides which claims must go.
+// Memory that a reader retains is a claim, which the ledger can revoke. The memory guard reports
+// how much memory is available, and the ledger decides which claims to revoke.
 
 import {
   LOG_WINDOW_BYTES_MAX,
@@ -45,7 +46,7 @@ export interface Claim {
   readonly reader: ReaderState;
   /** The partition whose old records it retains. Claims on one partition share most of them. */
   readonly partition?: number;
-  /** Frees the memory. The reader fails if it goes on. */
+  /** Frees the memory. The reader fails if it continues. */
   revoke(): void;
 }
 
@@ -129,7 +130,7 @@ export class MemoryLedger {
   }
 
   /**
-   * Tells the guard that work is about to make copies of `sizeBytes`, so that it can make room.
+   * Notifies the guard that work is about to make copies of `sizeBytes`, so that it can make room.
    * Returns whether they fit now. Work that can wait should otherwise ask again soon.
    */
   announce(sizeBytes: number): boolean {
@@ -166,7 +167,7 @@ export class MemoryLedger {
     return totalBytes;
   }
 
-  /** Tells the holders how much memory is left for work in flight. */
+  /** Reports to the holders how much memory is left for work in flight. */
   setRoom(roomBytes: number): void {
     for (const { holder } of this.#holders) holder.setRoom?.(roomBytes);
   }

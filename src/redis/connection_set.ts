@@ -1,6 +1,6 @@
 // The open Redis connections of a node, and the rules by which they share its budgets
-// (`node/connection_budget.ts`, `node/buffer_budget.ts`): who may connect, how much each reads at
-// once, and who is disconnected.
+// (`node/connection_budget.ts`, `node/buffer_budget.ts`): who may connect, how much each reads at a
+// time, and who is disconnected.
 
 import { registerGauges } from "../base/gauges.ts";
 import {
@@ -54,7 +54,7 @@ export class ConnectionSet<Connection extends Member = Member> {
   /** Size of the pieces of messages in this turn, and the pieces that wait for a later one. */
   #turnBytes = 0;
   readonly #writers: { readonly sizeBytes: number; resume(): void }[] = [];
-  /** The connections that have written lately. One timer serves all, because few writes block. */
+  /** The connections that have written recently. One timer serves all, because few writes block. */
   readonly #writing = new Set<Member>();
   readonly #writeCheck: Ticker;
   #backlogBytes = 0;
@@ -153,7 +153,7 @@ export class ConnectionSet<Connection extends Member = Member> {
     this.#openBytes += changeBytes;
   }
 
-  /** Returns the size of a connection's next read: what the others leave, or else an equal share. */
+  /** Returns the size of a connection's next read: the unused budget, or else an equal share. */
   measureReadBytesMax(ownBytes: number): number {
     const totalBytes = SPARE_SHARE * this.budget.sizeBytes;
     return Math.max(totalBytes - this.#spareBytes + ownBytes, totalBytes / this.#connections.size);
@@ -197,7 +197,7 @@ export class ConnectionSet<Connection extends Member = Member> {
     const nowMs = this.#clock.monotonicMs();
     const holders = [...this.values()].filter((connection) => connection.measureBytes(use) > 0);
     const rank = (one: Member) => one.measureBytes(use) * (1 + one.stalledMs(nowMs));
-    // What other frontends hold is no reason to disconnect these clients.
+    // Memory that other frontends hold is no reason to disconnect these clients.
     let heldBytes = holders.reduce((sum, one) => sum + one.measureBytes(use), 0);
     for (const connection of holders.sort((a, b) => rank(b) - rank(a))) {
       if (!this.budget.isOverrun(use) || use !== "pushes" && heldBytes <= this.budget.sizeBytes) {

@@ -140,7 +140,7 @@ export class Dispatcher {
     return this.#options.service.applied(partition, { minApplied }) !== undefined;
   }
 
-  /** Returns the floors for the client's reads of several partitions. */
+  /** Returns the floors for the client's multi-partition reads. */
   findFloors(client: Client): ReadFloors {
     return this.#findKeyspace(client).floors;
   }

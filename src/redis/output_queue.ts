@@ -38,7 +38,7 @@ export class OutputQueue {
   #placedBytes = 0;
   /** Number of own bytes that belong to messages. */
   #pushedBytes = 0;
-  /** What counts as pushes in the budget, beside the shared bytes. */
+  /** Bytes that count as pushes in the budget, excluding the shared bytes. */
   #countedBytes = 0;
   /** The buffer or the shared message of the last piece. */
   #buffer: Uint8Array | undefined;

@@ -2,8 +2,8 @@
 // keys' names. The watch history shows writes, but a key stops being live without any event.
 //
 // While the first key is live, all others are too. A two-phase commit checks its partitions at
-// different times, so it also needs the keys that are due meanwhile, which its locks keep alive
-// (invariant: locked-keys-do-not-expire).
+// different times, so it also needs the keys that fall due between those times, which its locks
+// keep alive (invariant: locked-keys-do-not-expire).
 
 import { isLiveAt } from "./comparisons.ts";
 import type { ExpiringKey, PageQuery } from "./scan_page.ts";

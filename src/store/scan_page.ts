@@ -29,7 +29,7 @@ export interface PageQuery {
    * `Level.Unattended`.
    */
   readonly sampleAt?: number;
-  /** Whether a `count` query also asks for the keys that expire first (`first_expiring.ts`). */
+  /** Whether a `count` query also requests the keys that expire first (`first_expiring.ts`). */
   readonly listsExpiring?: boolean;
 }
 

@@ -10,10 +10,10 @@
 // two are apart:
 //
 // - The lag bounds how far partition time is behind. Later leaders keep that distance, because
-//   their step would otherwise end the TTLs that were set meanwhile.
+//   their step would otherwise end the TTLs that were set while it was behind.
 // - The offset converts Unix times (`wall_offset.ts`).
 //
-// Elapsed time omits the machine's sleep, so the leader logs a sleep as a step of its own
+// Elapsed time omits the machine's sleep, so the leader logs a sleep as a separate step
 // (invariant: sleep-counts).
 
 import { Feature } from "../base/levels.ts";
@@ -46,7 +46,7 @@ const MEASUREMENTS = {
   isolated: "lag",
   /** The node hears its peers after a gap, in which it may have lost time. */
   reconnected: "lag",
-  /** The relative TTLs that kept partition time from following a jump have ended. */
+  /** The relative TTLs that kept partition time from following a jump have expired. */
   unblocked: "lag",
   /** The cluster's clock has jumped, or the log has yet to record a jump. */
   jumped: "offset",
@@ -70,7 +70,7 @@ export interface LeaderState {
    * jump. Two clocks that jump together disagree in between, until the next ping.
    */
   readonly wasSettled: boolean;
-  /** The part of the machine's sleep that needs no entry any more. */
+  /** The part of the machine's sleep that no longer needs an entry. */
   readonly sleptMs: number;
 }
 

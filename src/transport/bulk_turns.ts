@@ -47,7 +47,7 @@ export class BulkTurns {
     return false;
   }
 
-  /** Resumes senders while the window has room. One that has more to send then waits again. */
+  /** Resumes senders until the window is full. A sender with more data then waits again. */
   serve(window: BulkWindow): void {
     this.#countWait();
     while (this.isAwaited && window.hasRoom) {

@@ -106,7 +106,7 @@ export class SegmentPreallocator {
   #working = false;
   /** Size of the segment that is being prepared, so far. */
   #filledBytes = 0;
-  /** Time at which the current write or sync began. */
+  /** Time at which the current write or sync started. */
   #stepStartedMs: number | undefined;
   #hurried = false;
   #closed = false;

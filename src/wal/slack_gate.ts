@@ -8,7 +8,7 @@
 import type { Clock } from "../platform/ports.ts";
 import type { DiskState, DiskThresholds } from "./disk_state.ts";
 
-/** The figures of the ledger that the gate reads. `space_ledger.ts` describes them. */
+/** The ledger's measurements that the gate reads. `space_ledger.ts` describes them. */
 interface SpaceLedger {
   readonly thresholds: DiskThresholds;
   readonly state: DiskState;
@@ -21,7 +21,7 @@ interface SpaceLedger {
 
 /** The progress of the node's snapshots. */
 export interface SnapshotProgress {
-  /** Numbers of the snapshots that have started, and of those that have been completed. */
+  /** Counts of the started and the completed snapshots. */
   readonly beginCount: number;
   readonly finishCount: number;
   /** Whether a snapshot is being written, or its predecessor has yet to be deleted. */
@@ -32,7 +32,7 @@ export interface SnapshotProgress {
 
 /** Time without a snapshot after which cleaning counts as stuck, so that waiting gains nothing. */
 const STUCK_MS = 1000;
-/** Fraction of a grant that is released at once. */
+/** Fraction of a grant that is released in one burst. */
 const BURST_SHARE = 1 / 8;
 /** Fraction of the floor that a follower may take. Delaying a proposal is cheaper than a resend. */
 const FOLLOWER_SHARE = 1 / 4;
@@ -40,7 +40,7 @@ const FOLLOWER_SHARE = 1 / 4;
 /** The slack that may be used until the snapshots in progress are complete. */
 interface Grant {
   readonly sizeBytes: number;
-  /** The figures of the snapshots and of the ledger when the last snapshot started. */
+  /** The snapshot counters and the ledger's values when the last snapshot started. */
   readonly beginCount: number;
   readonly neededBytes: number;
   readonly spentBytes: number;
@@ -99,7 +99,8 @@ export class SlackGate {
 
   /**
    * Returns the slack that may be used during the snapshots in progress. These entries are still
-   * live during the next snapshot, so they get half of the WAL's space. Deletes always get a little.
+   * live during the next snapshot, so they get half of the WAL's space. Deletes always get a
+   * little.
    */
   #measureGrantBytes(): number {
     const { floorBytes, freeBytes, slackBytes, thresholds } = this.#ledger;

@@ -63,7 +63,7 @@ export class SlowDiskDetector {
     return nowMs - (this.#startedMs ?? nowMs) >= VERY_SLOW_MS || nowMs < this.#slowUntilMs;
   }
 
-  /** Returns whether the current sync, or else one that began at `otherStartedMs`, is overdue. */
+  /** Returns whether the current sync, or else one that started at `otherStartedMs`, is overdue. */
   isStalled(nowMs: number, otherStartedMs?: number): boolean {
     return nowMs - (this.#startedMs ?? otherStartedMs ?? nowMs) >= STALL_MS;
   }

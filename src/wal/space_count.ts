@@ -18,7 +18,7 @@ export interface ReplicaSpace {
   readonly nextBytes: number;
 }
 
-/** The figures that change only with a count. `space_ledger.ts` defines them. */
+/** The values that change only with a count. `space_ledger.ts` defines them. */
 export interface SpaceCount {
   readonly dataBytes: number;
   /** The value files, if the node has or creates any. */

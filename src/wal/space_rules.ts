@@ -1,4 +1,4 @@
-// The rules by which a node's own work may take disk space. Each reads the ledger's figures
+// The rules by which a node's own work may take disk space. Each reads the ledger's measurements
 // (`space_ledger.ts`). The rules for clients' writes are in `disk_state.ts` and `slack_gate.ts`.
 
 import { VALUE_FILE_BYTES_MAX } from "../base/limits.ts";
@@ -9,7 +9,8 @@ import type { SpaceLedger } from "./space_ledger.ts";
 
 /**
  * Returns whether a follower's backlog must wait until the entries in flight are written and
- * counted. It could otherwise pass through all states at once (invariant: space-counts-when-taken).
+ * counted. It could otherwise pass through all states in one step
+ * (invariant: space-counts-when-taken).
  */
 export function holdsBacklog(space: SpaceLedger): boolean {
   if (space.owedBytes === 0 || space.isDebtLost) return false;

@@ -1,4 +1,4 @@
-// Tests of what a module is told and may declare: its members, its followers and its own faults.
+// Tests the inputs of a module and its declarations: its members, its followers and its own faults.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { declaredNemesis } from "../../chaos/nemeses/declared.ts";

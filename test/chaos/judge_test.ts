@@ -56,7 +56,7 @@ HANDOVER.calls = HANDOVER.calls.map((call) =>
 );
 const RARELY_CALLED = spread(({ node }) => node === "n3");
 RARELY_CALLED.calls = RARELY_CALLED.calls.filter(({ node }, i) => node !== "n3" || i % 10 === 0);
-/** Gives the calls keys, and lets n3 refuse those that `refuses` selects, and all after the fault. */
+/** Assigns keys to the calls. n3 rejects calls that match `refuses`, and all after the fault. */
 function dyingNode(findKey, refuses) {
   const { calls, ...rest } = spread(({ node }) => node === "n3", REFUSED, 30);
   const keyed = calls.map((call, i) => ({ ...call, input: { key: findKey(i) } }));

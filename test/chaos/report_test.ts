@@ -1,4 +1,4 @@
-// Tests what a report states against stores whose behaviour is known, and what it must not hold.
+// Tests a report's statements against stores with known behaviour, and the data that it must omit.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { createHash } from "node:crypto";

@@ -118,7 +118,7 @@ Deno.test("a history is judged by the model and the check, and is undecided with
   await assertRejects(() => judge({ check() {} }, [book(0, true)]), TypeError, "must return");
 });
 
-/** Judges operations of the form `[f, value, output]` that ran one after the other. */
+/** Checks a serial history of operations of the form `[f, value, output]`. */
 function judgeSerial(workload, ...operations) {
   const history = operations.map(([f, value, output = null], i) => ({
     ...{ process: 0, call: 2 * i, return: 2 * i + 1, type: "ok" },

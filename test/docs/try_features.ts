@@ -8,7 +8,7 @@ const WRITE_INTERVAL_MS = 200;
 
 type Run = (output: string, exitCode?: number) => Promise<void>;
 
-/** What a reader sees, by feature. A check gets a function for each command of its row. */
+/** Checks of the output, by feature. A check gets a function for each command of its row. */
 const CHECKS: Record<string, (runs: Run[], terminal: Terminal) => Promise<void>> = {
   "HTTP API on Hono": ([run]) => run("… GET /key/:key …"),
   async Watches([run], { address }) {
@@ -36,7 +36,7 @@ const CHECKS: Record<string, (runs: Run[], terminal: Terminal) => Promise<void>>
   "History checker": ([run]) => run("…: linearizable …"),
 };
 
-/** Makes a command end by itself, and tolerate a log that is being written. */
+/** Adapts a command so that it terminates, and tolerates a log that is being written. */
 function adapt(command: string): string {
   return command.replace(/^kv /, "deno task kv ").replace(/.* watch .*/, "$& --limit 1")
     .replace(/.* wal:inspect .*/, "$& # repeat until you see this");

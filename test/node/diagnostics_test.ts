@@ -1,4 +1,4 @@
-// Tests of what a node tells its operator: slow requests, elections, warnings, events and hashes.
+// Tests a node's diagnostics for operators: slow requests, elections, warnings, events and hashes.
 
 import { assertEquals } from "@std/assert";
 import { stateHashes } from "../../src/node/hosting/state_hashes.ts";

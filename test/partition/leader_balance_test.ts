@@ -183,7 +183,7 @@ function createRegions(partitions, [ms01, ms02, ms12], weights = [1, 1, 1]) {
     [ids[0], { [ids[1]]: ms01, [ids[2]]: ms02 }],
     [ids[1], { [ids[2]]: ms12 }],
   ]);
-  /** Returns the indexes of the nodes that lead after a pass, which the next pass must not change. */
+  /** Returns the indexes of the leading nodes after a pass. The next pass must not change them. */
   const place = (leader, more = {}, changed = map) => {
     const status = { ...ALL_HEALTHY, roundTripsMs, ...more };
     const before = new Map(

@@ -8,7 +8,7 @@ const MIB = 1024 * 1024;
 const CHUNK = new Uint8Array(256 * 1024);
 
 /**
- * Writes two snapshots of `sizeMiB` each, beside a log that syncs all that arrives at
+ * Writes two snapshots of `sizeMiB` each, concurrently with a log that syncs data arriving at
  * `logBytesPerSecond`. Returns the log's longest sync, and the snapshots' rate.
  */
 async function measure(sizeMiB, bytesPerSecond, latencyMs, logBytesPerSecond) {

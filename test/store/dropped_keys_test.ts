@@ -1,4 +1,4 @@
-// Tests that the summary of dropped changes hides no change, and what it can still tell apart.
+// Tests that the summary of dropped changes hides no change, and which keys it still distinguishes.
 
 import { assert, assertEquals } from "@std/assert";
 import { bytesFromLatin1 } from "../../src/base/bytes.ts";

@@ -1,4 +1,4 @@
-// Tests the peer transport on a link with little bandwidth: its window, its turns and its keepalive.
+// Tests the peer transport's window, turns and keepalive on a link with little bandwidth.
 
 import { assert, assertEquals } from "@std/assert";
 import { HOME } from "../sim/world/geography.ts";

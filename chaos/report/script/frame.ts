@@ -55,7 +55,7 @@ export function timeText(timeMs: number, stepMs: number): string {
   return `${(timeMs / 1000).toFixed(digits)} s`;
 }
 
-/** Resizes and clears a canvas, then draws the grid, faults, pauses, elections and violation markers. */
+/** Resizes and clears a canvas, then draws the grid, faults, pauses, elections and violations. */
 export function makeFrame(
   canvas: HTMLCanvasElement,
   height: number,

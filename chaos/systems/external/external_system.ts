@@ -37,7 +37,7 @@ export interface ExternalSystem {
    */
   readonly faults?: Readonly<Record<string, DeclaredFault>>;
   readonly snapshots?: SnapshotSupport;
-  /** Asks `leader` to hand its leadership over to `successor`. */
+  /** Transfers leadership from `leader` to `successor`. */
   readonly transfer?: SystemKind["transfer"];
   /** Configures the nodes for one run. */
   nodes(layout: Layout, options: ExternalOptions): ExternalNodes;

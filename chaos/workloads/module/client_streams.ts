@@ -1,4 +1,4 @@
-// Hands out the operations of a workload with `perClient`. Each client has a generator of its own,
+// Hands out the operations of a workload with `perClient`. Each client has a separate generator,
 // whose `yield` evaluates to the completion of the operation that it has yielded.
 
 import type { Completion, Op } from "../../workload_module.ts";

@@ -3,8 +3,8 @@
 //
 // - If it runs in the background, or has lost a race against the same call, the output does not
 //   depend on it. The operation only waits briefly for it, in case it writes.
-// - Any other call may lack an `await`. The history notes it, and the checker then lets no verdict
-//   rest on the operation (`checker/user_model/open_calls.ts`).
+// - Any other call may lack an `await`. The history notes it, and the checker then bases no verdict
+//   on the operation (`checker/user_model/open_calls.ts`).
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { OpenCall } from "../../../checker/user_model/open_calls.ts";
@@ -23,16 +23,16 @@ interface TrackedCall {
   readonly pending: Promise<unknown>;
   /** The workload's copy of `pending`. */
   readonly promise: CallPromise<unknown>;
-  /** True if a call of the same name has succeeded meanwhile, as in a hedged request. */
+  /** True if a call of the same name succeeded while this one was open, as in a hedged request. */
   hasLostRace?: boolean;
-  /** True if a later call has succeeded meanwhile. */
+  /** True if a later call succeeded while this one was open. */
   isOvertaken?: boolean;
 }
 
 /** Time for which an operation waits for its open writes. It is short, because it idles a client. */
 const OPEN_WRITE_WAIT_MS = 250;
 
-/** A call that began after its operation had returned. The next operation to return reports it. */
+/** A call that started after its operation returned. The next operation to return reports it. */
 let lateCall: OpenCall | undefined;
 const context = new AsyncLocalStorage<OperationCalls>();
 /** The operation whose call failed with each error. */

@@ -28,7 +28,7 @@ export interface HostApi {
   /** Imports a module that only has to check a history. */
   importChecks(argument: null): Promise<void>;
   setup(argument: null): Promise<Op[]>;
-  /** Draws an operation for the client `owner`, if possible a read or a write as `isRead` says. */
+  /** Generates an operation for the client `owner`. If possible, `isRead` selects read or write. */
   generate(argument: { isRead?: boolean | undefined; owner?: number | undefined }): Promise<Op>;
   /** Performs an operation for the client `owner`. The runner's own calls have no owner. */
   perform(

@@ -1,6 +1,6 @@
-// The loads that need most memory, one after the other on one cluster. It is full of durable data
-// at first. It then becomes a cache, which stays at its limit and still accepts every write.
-// The loads are fast and slow clients with 8 MiB values, an export beside a backup, a catch-up and
+// Runs the most memory-intensive loads in sequence on one cluster. The cluster is full of durable
+// data at first. It then becomes a cache, which stays at its limit and still accepts every write.
+// The loads are fast and slow clients with 8 MiB values, an export during a backup, a catch-up and
 // restarts.
 
 import type { TestCluster } from "../../support/cluster.ts";

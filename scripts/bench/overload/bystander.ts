@@ -1,5 +1,6 @@
-// A light client beside the load of the overload benchmark. It writes five times a second and holds
-// a lock with the default TTL, and it counts what the nodes log about their peers.
+// A light client that runs concurrently with the overload benchmark's load. It writes five times
+// per second and holds a lock with the default TTL, and it counts what the nodes log about their
+// peers.
 
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import type { TestNode } from "../../support/cluster.ts";

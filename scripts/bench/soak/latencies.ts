@@ -12,7 +12,7 @@ export interface PartSummary {
   readonly firstError: string | undefined;
 }
 
-/** Ratio of medians that is beyond the noise. A p99 rests on too few arrivals to be judged. */
+/** Ratio of medians that exceeds the noise. The p99 has too few samples to be checked. */
 const SLOWDOWN_MAX = 1.5;
 
 export function summarizeParts(arrivals: readonly Arrival[]): PartSummary[] {

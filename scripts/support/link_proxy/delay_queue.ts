@@ -15,7 +15,7 @@ export type Direction = "forward" | "backward";
 /** Queue size above which the proxy stops reading from the sender (backpressure). */
 const QUEUE_BYTES_MAX = 32 * 1024 * 1024;
 
-/** Size of the pieces in which a link with a bandwidth delivers a chunk, so that it is not silent. */
+/** Size of the segments in which a rate-limited link delivers a chunk, so it is never silent. */
 const SEGMENT_BYTES = 16 * 1024;
 
 function* splitIntoSegments(bytes: Uint8Array): Generator<Uint8Array> {

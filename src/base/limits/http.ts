@@ -108,8 +108,8 @@ export const DUMP_STEPS_AT_ONCE = 8;
 /** Maximum number of remembered attempts. The oldest is evicted first. */
 export const OLD_BACKUP_ATTEMPTS_MAX = 4096;
 /**
- * Total size of the large requests of one size class that a node executes at once. Further ones
- * wait. A request is large above `BODY_WHOLE_SIZE_BYTES_MAX`.
+ * Total size of the large requests of one size class that a node executes concurrently. Further
+ * requests wait. A request is large above `BODY_WHOLE_SIZE_BYTES_MAX`.
  */
 export const UPLOADS_SIZE_BYTES_MAX = 64 * MiB;
 /** The same as a share of the node's memory limit, if that is less. */
@@ -123,13 +123,13 @@ export const UPLOADS_HELD_BUDGETS = 3;
 export const UPLOAD_SMALL_SIZE_BYTES_MAX = 320 * KiB;
 /** Size of the largest request in the class of medium uploads. Larger ones form a third class. */
 export const UPLOAD_MEDIUM_SIZE_BYTES_MAX = 2304 * KiB;
-/** Time without a byte after which an upload counts only with what has arrived of it. */
+/** Idle time after which an upload counts only with the bytes received so far. */
 export const UPLOAD_STALLED_MS = 1_000;
 /** Length of buffered results, in characters, above which they are flushed immediately. */
 export const CALLS_RESPONSE_LENGTH_MAX = 256 * 1024;
 /**
- * Calls of one batch in flight at which no more start. The rest of a large batch thus waits for its
- * client to read results, which the admission gate knows nothing of. The SDK's batches are smaller.
+ * Maximum number of calls of one batch in flight. The rest of a large batch thus waits for its
+ * client to read results, which the admission gate cannot observe. The SDK's batches are smaller.
  */
 export const CALLS_IN_FLIGHT_MAX = 1024;
 /** Length of unread results, in characters, at which the node stops reading from the client. */
@@ -211,7 +211,7 @@ export const WATCH_CHUNK_BYTES_MAX = 64 * KiB;
 /** Size from which the watches of a node share the bytes of a value. */
 export const WATCH_SHARED_BYTES_MIN = 4096;
 /**
- * Number of watches of several partitions from which they sleep. Their common readers bring all
- * changes to this node, which a few watches do not justify.
+ * Minimum number of multi-partition watches at which idle watches sleep. Their shared readers bring
+ * all changes to this node, which a few watches do not justify.
  */
 export const SLEEPING_WATCHES_MIN = 32;

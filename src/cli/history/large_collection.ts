@@ -49,7 +49,7 @@ class Replay {
   readonly #version: Version;
   readonly #table = new CollectionTable();
   #position: WatchPosition;
-  /** The changes that were recorded during the copy. It is undefined once the copy has ended. */
+  /** The changes that were recorded during the copy, or undefined after the copy. */
   #early: WatchEvent[] | undefined = [];
   #hasCopiedVersion = false;
   #isBroken = false;

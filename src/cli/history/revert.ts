@@ -133,7 +133,7 @@ function chooseKeepTtl(version: Version, expiresNow: boolean, ttl: RevertOptions
   );
 }
 
-/** Assembles a large collection beside the key, and then renames it, so that readers see no part. */
+/** Builds a large collection under a staging key and renames it, so readers never see a part. */
 async function replaceCollection(
   context: Context,
   kv: Kv,
@@ -166,7 +166,7 @@ async function replaceCollection(
   }
 }
 
-/** Returns an unused key with the same hash slot, and with the same prefix for tokens and caches. */
+/** Returns an unused key with the same hash slot, and the same prefix for tokens and caches. */
 function createStagingKey(key: string): string {
   const random = hexFromBytes(crypto.getRandomValues(new Uint8Array(4)));
   const stem = `${key.slice(0, KEY_SIZE_BYTES_MAX - STAGING_SUFFIX_BYTES_MAX)}.revert-${random}-`;

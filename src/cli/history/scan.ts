@@ -13,7 +13,7 @@ export class Scan implements Disposable {
   readonly #progress: Progress;
   #readBytes = 0;
 
-  /** `backups` are those that will probably be read. */
+  /** `backups` lists the backups that will probably be read. */
   constructor(context: Context, backups: readonly Backup[]) {
     this.#context = context;
     const totalBytes = backups.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);

@@ -56,7 +56,7 @@ export interface Source extends Disposable {
   readonly hasUnreadable: boolean;
 }
 
-/** Returns the error for a missing backup, which says how to start one. */
+/** Returns the error for a missing backup, which explains how to start one. */
 export function explainNoBackup(problem: string, name = "s3://BUCKET/PREFIX"): string {
   return `${problem}. kv history reads a continuous backup, which records changes from its ` +
     `start:\n  kv backup ${name} --continuous --keep 14d`;

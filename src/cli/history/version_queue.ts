@@ -64,7 +64,7 @@ export class VersionQueue {
     this.add(change);
   }
 
-  /** Drops a partition's changes after `revision`, because the rest of their transaction is lost. */
+  /** Drops a partition's changes after `revision`, as the rest of their transaction is lost. */
   dropAfter(partition: number, revision: number): void {
     const latest = this.#latest.get(partition);
     if (latest === undefined || latest.revision <= revision) return;
@@ -89,7 +89,7 @@ export class VersionQueue {
     versions.sort((a, b) => a.wallMs - b.wallMs).forEach((version) => this.#release(version));
   }
 
-  /** Releases the versions up to a revision of each partition, with the times of their recording. */
+  /** Releases the versions up to a revision of each partition, with their recording times. */
   releaseUpTo(findRevision: (partition: number) => number): void {
     for (const version of this.#take(findRevision)) this.#release(version);
   }

@@ -2,7 +2,8 @@
 //
 // Each partition has a position up to which its changes have been read. Backups overlap, so changes
 // before that position are skipped. If a copy or a block of changes starts after it, the revisions
-// in between are a gap. The next full copy then supplies the keys that were last written in the gap.
+// in between are a gap. The next full copy then supplies the keys that were last written in the
+// gap.
 
 import {
   type BackupRecord,
@@ -211,7 +212,7 @@ export class VersionReader {
     state.copy = undefined;
     if (!copy?.isWhole) return;
     const { applied: revision, wallMs } = copy.begin;
-    // A copy that precedes a gap says nothing about that gap.
+    // A copy that precedes a gap cannot fill that gap.
     state.gaps = gaps.filter(({ to }) => to > revision);
     const lastGap = gaps.findLast(({ to }) => to <= revision);
     if (copy.hasKey || this.#partition === undefined || lastGap === undefined) return;

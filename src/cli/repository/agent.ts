@@ -91,7 +91,7 @@ class Agent {
   /** The latest recording that has become restorable. */
   #current: Recording | undefined;
   readonly #counts = { generations: 0, failures: 0, gaps: 0, retentionFailures: 0 };
-  /** The recording whose gaps are reported. Its successor takes over once it has ended. */
+  /** The recording whose gaps are reported. When it finishes, its successor takes over. */
   #followed: Recording | undefined;
   /** The last restorable time up to which gaps have been reported. */
   #coveredMs: number | undefined;

@@ -53,7 +53,7 @@ function planMerge(
   precedence: Precedence,
 ): MergePlan {
   let written = incoming.filter(({ name, ifAbsent }) => !ifAbsent || !stored.has(name));
-  // A refused library leaves its stored version in place, which may clash with further ones.
+  // A rejected library leaves its stored version in place, which may clash with further ones.
   for (const refused: Incoming[] = [];;) {
     const replaced = indexByName(written);
     const kept = [...stored.values()].filter(({ name }) => !replaced.has(name));
@@ -106,7 +106,7 @@ export class LibraryMerger {
   readonly #kv: Kv;
   readonly #context: Context;
   readonly #precedence: Precedence;
-  /** The unwritten libraries by set and name. A refused one may fit once later ones have come. */
+  /** The unwritten libraries by set and name. A rejected library may fit after later ones. */
   readonly #waiting = new Map<string, Map<string, Incoming>>();
   /** The sets that have got libraries since the last flush. */
   readonly #changed = new Set<string>();
@@ -140,7 +140,7 @@ export class LibraryMerger {
     return this.#changed.size === 0;
   }
 
-  /** Whether the caller should flush, because the input has gone on to another set. */
+  /** Whether the caller should flush, because the input has advanced to another set. */
   get isFull(): boolean {
     return this.#changed.size > 1;
   }
@@ -163,7 +163,7 @@ export class LibraryMerger {
     }
   }
 
-  /** Names the libraries that were refused. Call it after the last flush. */
+  /** Reports the rejected libraries. Call it after the last flush. */
   report(): void {
     for (const [setKey, refused] of this.#waiting) {
       for (const name of refused.keys()) {

@@ -2,7 +2,7 @@
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
 // Cluster-wide throughput and latency charts. Each operation type has a row with two charts on a
-// shared time axis, next to the current values. Failed requests have a row of their own.
+// shared time axis, next to the current values. Failed requests have a separate row.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import uPlot from "uplot";
@@ -31,7 +31,7 @@ const MINUTES = [2, 10] as const;
 const SPAN_MIN_SECONDS = 30;
 const SYNC_KEY = "pontoon";
 
-/** What one chart shows. */
+/** The contents of one chart. */
 interface Plot {
   /** Name that identifies the chart, and describes it to a screen reader. */
   readonly label: string;

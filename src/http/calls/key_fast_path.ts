@@ -156,7 +156,7 @@ function toReadResult(
   if (typeof value !== "string" || value.length > FAST_PATH_VALUE_SIZE_BYTES_MAX) {
     return NEEDS_SEPARATE_REQUEST;
   }
-  // Only a request of its own can wait for memory without holding up the other calls.
+  // Only a separate request can wait for memory without blocking the other calls.
   if (!budget.hasRoomFor(value.length)) return NEEDS_SEPARATE_REQUEST;
   const build = () => ({ status: 200, applied: appliedIndex, text: recordJson(record, timeMs) });
   return value.length > FAST_PATH_IMMEDIATE_SIZE_BYTES_MAX

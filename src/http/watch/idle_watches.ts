@@ -2,10 +2,11 @@
 // in every partition, so 10,000 watches of 64 partitions would keep a gigabyte of small objects.
 //
 // One reader per partition follows all keys, and wakes the watches that a change matches. It
-// delivers nothing: a woken watch reads that partition by itself, with its own rights, until it is
-// idle again. At a local replica, the reader sees each change while it is applied, and so needs no
-// history. A reader that loses its history or cannot keep up with another node wakes all watches.
-// A reader without a replica wakes none, because their reads would fail too, and all at once.
+// delivers nothing: a woken watch reads that partition directly, with its own permissions, until it
+// is idle again. At a local replica, the reader sees each change while it is applied, and so needs
+// no history. A reader that loses its history or cannot keep up with another node wakes all
+// watches. A reader without a replica wakes none, because their reads would fail too, and all at
+// once.
 //
 // Invariant: no change up to a reader's position matches an idle watch after its own position.
 
@@ -28,7 +29,7 @@ export const SOURCELESS_MS_MAX = 10_000;
 export const SOURCE_FOUND_MS = SOURCELESS_MS_MAX / 2;
 /** Time within which a second full batch shows that a reader is behind, and was not waiting. */
 const LAGGING_MS_MAX = 250;
-/** Time for which watches read a partition by themselves after its reader has failed. */
+/** Time for which watches read a partition directly after its reader has failed. */
 const PAUSE_MS = 10_000;
 
 const ALL_KEYS: WatchFilter = { kind: "prefix", prefix: "" };
@@ -91,7 +92,7 @@ export class IdleWatches {
     return reader && findReached(reader);
   }
 
-  /** Tells the watches if their cursors are due for a refresh. Call it before their own ticks. */
+  /** Notifies the watches if their cursors are due for a refresh. Call it before their ticks. */
   tick(): void {
     let isDue = false;
     for (const reader of this.#readers.values()) {
@@ -136,7 +137,7 @@ export class IdleWatches {
     const observe = (event: WatchEvent) => {
       const position = findPositionBefore(event);
       for (const sleeper of this.#sleepers.find(event.key)) sleeper.wake(partition, position);
-      // A wait at a local replica can outlast the history of the position at which it began.
+      // A wait at a local replica can outlast the history of the position at which it started.
       if (isAfter(position, reader.position)) reader.position = position;
     };
     let [failingSinceMs, failedMs, fullMs] = [0, -Infinity, -Infinity];

@@ -93,8 +93,8 @@ export class Ticket {
   }
 
   /**
-   * Ends the claim of a request that has its response. With `keepsUpload`, an upload that has not
-   * been received goes on, as that of a transaction whose commands arrive one by one.
+   * Releases the claim of a request that has its response. With `keepsUpload`, an incomplete upload
+   * continues, such as the upload of a transaction whose commands arrive one by one.
    */
   finish(keepsUpload = false): void {
     if (this.#cohort !== undefined) {

@@ -1,17 +1,17 @@
 // Bounds the data that queues' workers add to a low disk (invariant: cleaning-always-fits). Such a
 // disk rejects producers and admits consumers, but a consumer may keep a result for each job.
 //
-// | Stage         | Begins when the disk is | or the data grows by | Net growth for each removal   |
-// | ------------- | ----------------------- | -------------------- | ----------------------------- |
-// | `results`     | low                     |                      | `RESULT_SIZE_BYTES_MAX`       |
-// | `bookkeeping` | short                   | the results' budget  | `BOOKKEEPING_SIZE_BYTES_MAX`  |
-// | `claims`      | critical                | half the claims'     | the same, or 0 if a job stays |
-// | `none`        |                         | the other half       | 0, as the leader measures     |
+// | Stage         | Begins if the disk is | or the data grows by | Net growth for each removal   |
+// | ------------- | --------------------- | -------------------- | ----------------------------- |
+// | `results`     | low                   |                      | `RESULT_SIZE_BYTES_MAX`       |
+// | `bookkeeping` | short                 | the results' budget  | `BOOKKEEPING_SIZE_BYTES_MAX`  |
+// | `claims`      | critical              | half the claims'     | the same, or 0 if a job stays |
+// | `none`        |                       | the other half       | 0, as the leader measures     |
 //
-// The budgets begin anew after a restart or a change of leader. The disk's state does not.
+// The budgets reset after a restart or a leader change. The disk's state does not.
 //
-// A worker that deletes its finished jobs adds nothing in sum, and goes on in the stage `claims`.
-// The last stage is a backstop for results that look like claims (`drain_detector.ts`).
+// A worker that deletes its finished jobs causes no net growth, and can continue in the stage
+// `claims`. The last stage is a backstop for results that look like claims (`drain_detector.ts`).
 //
 // Only the Redis frontend sees all partitions of a request, and it may run on any node. A node
 // therefore notifies all members of its stage (`memory_pressure.ts`).
@@ -131,7 +131,7 @@ export class QueueGrowth {
     return this.#deps.hosting.data(partition)?.replica.isLeader === true;
   }
 
-  /** Returns the sizes of the replicas, or nothing while they load or all disks have room. */
+  /** Returns the sizes of the replicas, or nothing while they load or no disk is short of space. */
   #listSizes(): PartitionSize[] {
     const { hosting, memberDisks, wal } = this.#deps;
     if (!hosting.isLoaded || !wal.diskLow && memberDisks.shortMembers.size === 0) return [];

@@ -1,13 +1,14 @@
-// Backpressure at a follower, which decides alone which entries it takes, so that it can recover by
-// itself (invariant: follower-keeps-room). Voters, learners and read replicas share these rules:
+// Backpressure at a follower, which decides alone which entries it takes, so that it can recover
+// without help (invariant: follower-keeps-room). Voters, learners and read replicas share these
+// rules:
 //
 // 1. A node that lacks room stops following the partitions that can do without it. To their groups,
 //    it is like a dead node.
 // 2. It keeps following the others, whose leaders reject growth. It catches up on them only until its
 //    spare space is critical. It stops earlier if it can, to keep the room for its snapshots.
 // 3. A paused replica would never see the deletions that make room. One partition at a time
-//    therefore follows if its leader has shrunk enough. It asks for the leader's snapshot before the
-//    entries take the space that this snapshot needs.
+//    therefore follows if its leader has shrunk enough. It requests the leader's snapshot before
+//    the entries take the space that this snapshot needs.
 //
 // A node lacks room if its disk is short. A read replica also does if its memory is full or its
 // disk has stopped, because no leader rejects writes for it (invariant: read-replicas-never-count).
@@ -69,7 +70,7 @@ export class ReplicationPause {
     this.#deps = deps;
   }
 
-  /** Why this node lacks room for further entries, or undefined if it has room. */
+  /** The reason why this node cannot store further entries, or undefined if it can. */
   get cause(): string | undefined {
     const { isReadReplica, memory, wal } = this.#deps;
     if (isReadReplica && memory.isFull) return "the memory is full";
@@ -81,7 +82,7 @@ export class ReplicationPause {
     return hasReached(this.#deps.wal.space.roomState, "short");
   }
 
-  /** Acts on a shortage that has begun since the last tick (invariant: space-counts-when-taken). */
+  /** Handles a shortage that arose since the last tick (invariant: space-counts-when-taken). */
   beforeAppend(): void {
     this.#deps.wal.space.measureIfDue();
     if (this.#isShort) this.tick();
@@ -214,7 +215,7 @@ export class ReplicationPause {
     return partition === undefined ? undefined : { partition, reservedBytes: 0 };
   }
 
-  /** Returns the partition that would free the most by catching up, among those that `qualifies`. */
+  /** Returns the partition that would free the most by catching up, filtered by `qualifies`. */
   #findMostShrunk(
     qualifies?: (leaderBytes: number, ownBytes: number, partition: PartitionId) => boolean,
   ): PartitionId | undefined {

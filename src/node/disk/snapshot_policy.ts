@@ -1,6 +1,6 @@
 // Decides which of a node's groups take a snapshot, so that the shared WAL stays short. It treats
-// images and checkpoints alike. A group also takes one by itself, at `--snapshot-log-bytes`
-// (`replica/snapshotting.ts`).
+// images and checkpoints alike. A group also takes a snapshot independently of this policy, at
+// `--snapshot-log-bytes` (`replica/snapshotting.ts`).
 //
 // The WAL's size limit grows with the snapshots, because otherwise all data would be rewritten for
 // every `LOG_SIZE_BYTES_MAX` of writes. It shrinks to what the disk has room for. Three rules
@@ -188,8 +188,8 @@ export class SnapshotPolicy {
   }
 
   /**
-   * Requests snapshots while a restart would replay too much, starting with those that save the
-   * most replay per byte written. Each group then takes one in every `roundBytes` of log.
+   * Requests snapshots while a restart would replay too much, starting with the groups that save
+   * the most replay per byte written. Each group then takes one in every `roundBytes` of log.
    */
   #stagger(groups: readonly Group[], able: readonly Group[], roundBytes: number): void {
     // Evenly staggered, n partitions are 1/n, 2/n, … n/n of a round past their snapshots.
@@ -232,8 +232,8 @@ export class SnapshotPolicy {
   }
 
   /**
-   * Requests the one snapshot that frees the most space at once, or else one that a segment waits
-   * for. With several at a time, those that do not fit together would fail.
+   * Requests the single snapshot that immediately frees the most space, or else a snapshot that a
+   * segment waits for. Concurrent snapshots would fail if they did not fit together.
    */
   #freeSpace(able: readonly Group[], pins: ReadonlySet<PartitionId>): void {
     const { wal } = this.#deps;

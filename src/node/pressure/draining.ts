@@ -22,9 +22,10 @@ import type { Key, RecordView, TxnCommand, TxnOperation } from "../../store/type
 import { payloadSizeBytes } from "../api/submission.ts";
 
 /**
- * Effects of a write, from the best to the worst. A write that `shrinks` lengthens no value. A write
- * that `drains` may need space now, and is a step towards freeing more. It `outgrows` if it also
- * stores a result, which the memory reserve admits and for which a low disk has no room.
+ * Effects of a write, from the best to the worst. A write that `shrinks` lengthens no value. A
+ * write that `drains` may need space now, and is a step towards freeing more. It `outgrows` if it
+ * also stores a result. The memory reserve admits such a write, but a disk in the state `low` does
+ * not.
  */
 const EFFECTS = ["shrinks", "drains", "outgrows", "grows"] as const;
 type WriteEffect = typeof EFFECTS[number];

@@ -1,10 +1,10 @@
-// Estimates a node's overhead: the memory that the process lastingly needs beside its stores and
-// the accounts of its ledger.
+// Estimates a node's overhead: the memory that the process permanently needs in addition to its
+// stores and the accounts of its ledger.
 //
-// Record pages are freed explicitly and counted by the stores. What else the process uses is
+// Record pages are freed explicitly and counted by the stores. All other memory of the process is
 // overhead, garbage, or buffers in flight. Only the overhead lasts, so:
 //
-// - The estimate falls at once to any lower measurement.
+// - The estimate falls immediately to any lower measurement.
 // - It rises only after a garbage collection, to the lowest measurement of the last seconds.
 //
 // Empty heap space, the allocator's free memory and the pages of the executable are not in use.
@@ -111,11 +111,11 @@ export class ProcessMemory {
   #leanHeapBytes = Infinity;
   #collectedMs = -Infinity;
   #collectionMs = 0;
-  /** Least memory in use beside the stores since the last collection. */
+  /** Minimum memory in use outside the stores since the last collection. */
   #survivedBytes = 0;
   /** Smallest size of the heap since then. */
   #survivedHeapBytes = Infinity;
-  /** Highest size of the accounts since then. What they give up becomes garbage. */
+  /** Peak size of the accounts since then. Memory that they release becomes garbage. */
   #peakAccountedBytes = 0;
   #shrunkMs = -Infinity;
   #shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
@@ -155,8 +155,8 @@ export class ProcessMemory {
 
   /**
    * Measures the process, whose stores take `dataBytes`, and frees memory if that is due. The
-   * ledger holds up to `accountedBytes`, and work in progress makes copies of `copiesBytes`. The
-   * node `isStuck` if it is full, or if writes have waited in vain for an excess to pass.
+   * ledger holds at most `accountedBytes`, and work in progress makes copies of `copiesBytes`. The
+   * node `isStuck` if it is full, or if writes have waited and the excess has persisted.
    */
   measure(dataBytes: number, accountedBytes: number, copiesBytes: number, isStuck: boolean): void {
     // A follower detects deletions only by the drop in data size.
@@ -181,7 +181,7 @@ export class ProcessMemory {
       this.#shrinkIntervalMs = Math.min(2 * this.#shrinkIntervalMs, SHRINK_INTERVAL_MS_MAX);
       this.#collect("thorough");
     } else if (this.#isCollectionDue(nowMs, heapBytes)) this.#collect("quick");
-    // A trim takes memory for a moment, so it must not coincide with large copies.
+    // A trim briefly needs extra memory, so it must not coincide with large copies.
     const isCopying = copiesBytes >= GAIN_SHARE * this.#maxBytes;
     if (isCopying || this.#pressingBytes < MEMORY_SHORT_SHARE * this.#maxBytes) return;
     // Writes wait during an excess, so any gain that ends it is worth a trim.
@@ -231,7 +231,7 @@ export class ProcessMemory {
     this.#shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
   }
 
-  /** Measures the overhead anew, after writes have paused. */
+  /** Measures the overhead again after writes have paused. */
   confirm(): void {
     this.#collect("quick");
     this.#confirmedBytes = this.#overheadBytes;
@@ -254,7 +254,7 @@ export class ProcessMemory {
     return Math.min(this.#lowestBytes, this.#earlierLowestBytes);
   }
 
-  /** Memory beside the stores up to which a collection has nothing to gain. */
+  /** Memory use outside the stores up to which a collection has nothing to gain. */
   get #knownBytes(): number {
     return this.#overheadBytes + GAIN_SHARE * this.#maxBytes;
   }
@@ -300,7 +300,7 @@ export class ProcessMemory {
     return Math.max(grownBytes, endedBytes) >= GAIN_SHARE * this.#maxBytes;
   }
 
-  /** What has survived the last collection is otherwise probably still in use. */
+  /** Limits repeated collections, because the last one's survivors are probably still in use. */
   #mayCollectAgain(intervalMs: number): boolean {
     const sinceMs = this.#clock.monotonicMs() - this.#collectedMs;
     const againMs = Math.max(
@@ -343,7 +343,7 @@ export class ProcessMemory {
   }
 
   /**
-   * Records a measurement of the memory beside the stores. The accounts include reservations, so
+   * Records a measurement of the memory outside the stores. The accounts include reservations, so
    * they keep the estimate from rising but never lower it.
    */
   #record(usedBytes: number, residentBytes: number): void {
@@ -359,7 +359,7 @@ export class ProcessMemory {
     this.#lowestBytes = Math.min(this.#lowestBytes, unaccountedBytes);
     this.#overheadBytes = Math.min(this.#overheadBytes, besideBytes);
     this.#confirmedBytes = Math.min(this.#confirmedBytes, besideBytes);
-    // Without collections, nothing tells garbage from overhead.
+    // Without collections, garbage cannot be distinguished from overhead.
     if (!this.canCollect) this.#overheadBytes = Math.max(this.#overheadBytes, unaccountedBytes);
   }
 
@@ -370,7 +370,7 @@ export class ProcessMemory {
   #trim(intervalMs: number, unusedBytesMin: number): void {
     const nowMs = this.#clock.monotonicMs();
     const sinceMs = nowMs - this.#trimmedMs;
-    // What the last trim has left is fragmented, so an early trim must have more to gain.
+    // The memory that the last trim left is fragmented, so an early trim must have more to gain.
     const keptBytes = sinceMs < TRIM_INTERVAL_MS ? this.#leastUnusedBytes : 0;
     if (sinceMs < intervalMs || this.#unusedBytes - keptBytes < unusedBytesMin) return;
     this.#leastUnusedBytes = this.#unusedBytes;

@@ -1,5 +1,6 @@
 // Remembers when the entries of one log were appended, for display. Like an exponential histogram,
-// it merges older samples into longer spans, so their number grows with the logarithm of the uptime.
+// it merges older samples into longer spans, so their number grows with the logarithm of the
+// uptime.
 
 import type { LogIndex } from "../../base/ids.ts";
 

@@ -1,5 +1,6 @@
 // A cluster-wide mutex for the largest uploads of nodes that have little free memory. A follower
-// cannot refuse an entry, so it would otherwise hold the copies of every node's upload at once.
+// cannot reject an entry, so it would otherwise hold the copies of every node's upload
+// simultaneously.
 //
 // The mutex is an advisory reservation of one key. It protects only memory, so an upload that cannot
 // get it runs without it.

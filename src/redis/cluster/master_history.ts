@@ -2,8 +2,9 @@
 //
 // A client sends a command without keys to the masters of the list that it last read. It reads the
 // list again only after MOVED, which such a command never gets. A node that has become a master
-// since then is therefore not asked, and neither is a node that has restarted, if the client drops
-// a master with its connection. The *common masters* are those that every client still asks.
+// since then therefore does not receive the command, and neither does a node that has restarted, if
+// the client drops a master with its connection. The *common masters* are the masters to which
+// every client still sends such commands.
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { REDIS_MASTER_LISTS_MAX } from "../../base/limits.ts";
@@ -11,7 +12,7 @@ import { REDIS_MASTER_LISTS_MAX } from "../../base/limits.ts";
 /** A value with a Lamport timestamp. */
 type Stamped<Value> = readonly [stamp: number, value: Value];
 
-/** The master that answers for each partition. */
+/** The master that is responsible for each partition. */
 export type Assignment = Readonly<Record<PartitionId, NodeId>>;
 
 /** Sent as JSON: do not rename the properties. */

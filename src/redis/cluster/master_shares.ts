@@ -113,8 +113,9 @@ export class MasterShares {
   }
 
   /**
-   * Returns the partitions that this node flushes. A partition may be flushed twice, so they also
-   * include those that the node leads, and those that a client without a common master would miss.
+   * Returns the partitions that this node flushes. Flushing a partition twice is allowed, so the
+   * result also includes the partitions that the node leads, and any that a client without a common
+   * master would miss.
    */
   async findFlushed(): Promise<PartitionId[]> {
     const share = new Set(await this.findPartitions());

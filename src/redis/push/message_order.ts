@@ -13,7 +13,7 @@
 // orders in two partitions, and would then wait for each other.
 //
 // A number never arrives if its sender has failed, so no group waits longer than
-// `MESSAGE_ORDER_WAIT_MS`. A group that arrives after its successors is delivered at once.
+// `MESSAGE_ORDER_WAIT_MS`. A group that arrives after its successors is delivered immediately.
 //
 // A node that has just started has missed the earlier numbers. It asks its peers which numbers have
 // already been broadcast, and does not wait for those.
@@ -27,7 +27,7 @@ import type { Clock, TimerHandle } from "../../platform/ports.ts";
 export interface Position {
   readonly partition: PartitionId;
   readonly number: number;
-  /** Whether the group with the previous number may still be on its way. */
+  /** Whether the group with the previous number may still be in flight. */
   readonly follows: boolean;
   /** Hashes of the keys that the commit has written in the partition. */
   readonly keyHashes: readonly number[];
@@ -119,7 +119,7 @@ export class MessageOrder {
     return Array.from(this.#sequences, ([partition, { next }]) => [partition, next]);
   }
 
-  /** Gives up the numbers that the peers have received, and that are not on their way here. */
+  /** Skips the numbers that the peers have received and that are not in flight to this node. */
   async #skipMissed(): Promise<void> {
     this.#hasNewGap = true;
     if (this.#isAsking || this.#askPeers === undefined) return;

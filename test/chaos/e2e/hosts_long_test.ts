@@ -8,7 +8,7 @@ import { ROOT } from "../../../scripts/support/bundle.ts";
 import { sleep, until } from "../../../scripts/support/wait.ts";
 import { lacksHosts, SshHosts } from "../ssh_hosts.ts";
 
-/** Number of cases that run at once. They mostly wait, and each has machines of its own. */
+/** Number of cases that run concurrently. They mostly wait, and they share no machines. */
 const LANES = 3;
 const CLEAN_UP_TIMEOUT_MS = 30_000;
 const FAULT_TIMEOUT_MS = 120_000;

@@ -175,7 +175,7 @@ Deno.test("a damaged object is a gap, and the objects after it are read", async 
   await using agent = startAgent(cluster, url);
   await agent.says(/is restorable from/);
   await put(cluster, "a", "lost-version");
-  // These values fill the object, so that it is uploaded at once.
+  // These values fill the object, so that it is uploaded immediately.
   for (const key of ["x", "y"]) await client.set(key, randomBytes(700_000));
   const victim = await until(
     "the version is stored",

@@ -7,7 +7,7 @@ import { LinearizableReader } from "../../../src/node/serving/linearizable_reade
 import { ReadPacer } from "../../../src/node/serving/read_pacer.ts";
 import { scopeKey } from "../../../src/node/serving/read_scope.ts";
 
-/** Starts reads of these sizes at once. `outcomes` lists those that have ended. */
+/** Starts concurrent reads of these sizes. `outcomes` lists the finished reads. */
 function startReads(sizesBytes) {
   const turns = [];
   const pacer = new ReadPacer({ defer: (next) => turns.push(next) }, new MemoryLedger());

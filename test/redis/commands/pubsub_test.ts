@@ -7,7 +7,7 @@ import { CommandError } from "../../../src/redis_data/command_error.ts";
 import { runTurns } from "../../support/virtual_clock.ts";
 import { createPrincipal, createRacingClock, handle } from "./calls.ts";
 
-/** Creates a client on a node of its own, with the pushes that it has received as text. */
+/** Creates a client on a separate node, and collects its pushes as strings. */
 function createSubscriber({ stepMs = 0 } = {}) {
   const pushes = [];
   const line = { push: ({ items }) => pushes.push(items.map(String).join(" ")) };

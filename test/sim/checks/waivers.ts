@@ -37,7 +37,7 @@ export const WAIVERS = {
     "**Strictly serializable** and atomic, with [a few exceptions]",
 } as const;
 
-/** The gaps that no guarantee allows, each with what is missing. They are to be closed. */
+/** The gaps that no guarantee allows, each with its cause. They should all be closed eventually. */
 export const GAPS = {
   "a history that the search has not decided": "The checker reaches its step limit.",
   "the gauges of retries beside a permanent fault": "Those gauges do not tell groups apart.",

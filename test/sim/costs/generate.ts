@@ -1,5 +1,5 @@
-// Rewrites the table of costs and the manual's round trips, and prints the figures that have moved:
-// `deno task build:costs`.
+// Rewrites the table of costs and the manual's round trips, and prints the values that have
+// changed: `deno task build:costs`.
 
 import { EDGE_PAGE, fillEdgePage } from "./edge_page.ts";
 import { measureCosts } from "./measure.ts";

@@ -26,7 +26,7 @@ export const RECOVERY_MS = 1500;
 const RECONNECT_MS = DIAL_TIMEOUT_MS + BACKOFF_MS_MAX + 200;
 /**
  * Time in which a node finds relays after a partition has healed in part. It links to the relay
- * first, and uses it only after a direct attempt that began later has failed.
+ * first, and uses it only after a direct attempt that started later has failed.
  */
 const RELAY_MS = RECONNECT_MS + 2 * DIAL_TIMEOUT_MS;
 /** Time after a fault in which elections may keep failing, for example through split votes. */
@@ -53,7 +53,7 @@ interface Failover {
   readonly untilMs: number;
 }
 
-/** What the samples have shown of one group. */
+/** The observations of one group, accumulated from the samples. */
 class Group {
   /** Time until which all requests for the group are affected. */
   untilMs = -Infinity;
@@ -83,7 +83,7 @@ export class Outages {
   #failoverUntilMs = -Infinity;
   /** Time until which a node may wait for a peer whose fault has closed no connection. */
   #silentUntilMs = -Infinity;
-  /** Last time that a fault began. */
+  /** Start time of the latest fault. */
   #struckMs = -Infinity;
   #sampledMs = 0;
   /** Time until which the clients of a node are affected, by its name. */

@@ -94,8 +94,8 @@ export class RedisConnection implements Disposable {
   }
 
   /**
-   * Returns undefined if the node has no Redis port, or cannot be reached. The client reads no reply
-   * until `reading` has resolved.
+   * Returns undefined if the node has no Redis port, or cannot be reached. The client reads no
+   * reply until `reading` has resolved.
    */
   static async open(
     env: Environment<SimNode>,

@@ -32,7 +32,7 @@ export class BusyClientWorkload implements BurstWorkload {
     ]);
   }
 
-  /** Writes over plain HTTP, so that the shared client knows nothing of the writes. */
+  /** Writes over plain HTTP, so that the shared client is unaware of the writes. */
   async #followWriter(node: SimNode, key: string): Promise<void> {
     const { env: { random }, http } = this.#host;
     const length = random.pick(READER_COUNTS);

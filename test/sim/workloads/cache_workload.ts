@@ -137,7 +137,7 @@ class CacheClient {
   #partitionOf: (key: string) => PartitionId = () => 0;
   /** Applied index reported by the cache's last poll, by partition. */
   #known = new Map<PartitionId, number>();
-  /** Whether the cache serves old contents beside a new load, whose poll must then be whole. */
+  /** Whether the cache serves old contents during a reload, whose poll must then be whole. */
   #isReloading = false;
   /** Timestamped samples of the indexes acknowledged to any client. */
   readonly #acknowledged: { readonly atMs: number; readonly positions: SessionPositions }[] = [];

@@ -1,6 +1,6 @@
 // Keys with relative and absolute deadlines, locks that are never renewed, and delayed messages. No
-// deadline may have passed just before its time, and each must have passed soon after it. Only reads
-// follow the write, so the partition may stay idle meanwhile, through any faults.
+// deadline may have passed just before its time, and each must have passed soon after it. Only
+// reads follow the write, so the partition may stay idle until the deadline, through any faults.
 
 import { coordinationPrefix } from "../../../src/base/lock_keys.ts";
 import { formatSortableTime } from "../../../src/client/coordination/delayed_messages.ts";
@@ -18,13 +18,13 @@ import {
 } from "./burst.ts";
 
 const TTL_SECONDS = [2, 5, 18];
-/** The documented error of a deadline, beside a clock that is wrong or drifts. */
+/** The documented error of a deadline, excluding the error of a wrong or drifting clock. */
 const EARLY_MS_MAX = 100;
 /** Time by which a deadline may be late in addition to the difference between the clocks. */
 const LATE_MS_MAX = 1500;
 /** Time before a deadline at which it is read. */
 const LEAD_MS = 300;
-/** Longest wait for a late deadline. A wrong clock may delay it by more than a run lasts. */
+/** Maximum wait for a late deadline. A wrong clock may delay it by more than a run lasts. */
 const WAIT_MS_MAX = 20_000;
 /** Time in which the nodes notice that their clocks have been corrected. */
 const NOTICE_MS = 1000;

@@ -11,8 +11,8 @@ const KEYS = Array.from({ length: 8 }, (_, i) => `spread${i}`);
 const STEPS_MAX = 4;
 const PAUSE_MS = 40;
 /**
- * Number of clients beside snapshot scans on slow links. More of them wait so long for each other's
- * locks that their timeout has no room for the documented pause of a cut.
+ * Maximum number of clients during snapshot scans on slow links. With more clients, lock waits use
+ * up the part of their timeout that the documented pause of a cut needs.
  */
 const SLOW_CLIENTS_MAX = 4;
 /** The timeout of a scan on slow links, which is the default of a real node. */

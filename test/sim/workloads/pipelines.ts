@@ -1,6 +1,7 @@
-// An asynchronous Redis client, which writes each command at once without waiting for replies. The
-// commands must take effect in order, whatever their partitions, and none may take effect behind
-// one that has failed in its partition. An MSET must take effect in all partitions at once.
+// An asynchronous Redis client, which writes each command immediately without waiting for replies.
+// The commands must take effect in order, whatever their partitions, and none may take effect
+// behind one that has failed in its partition. An MSET must take effect atomically in all
+// partitions.
 
 import {
   type Aim,

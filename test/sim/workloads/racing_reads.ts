@@ -1,5 +1,5 @@
-// A token moves through keys of several partitions, while other clients read all these keys at once.
-// Each read must find the token (invariants: one-round-reads, ordered-reads).
+// A token moves between keys in different partitions, while other clients read all these keys in
+// one request. Each read must find the token (invariants: one-round-reads, ordered-reads).
 
 import {
   type Aim,

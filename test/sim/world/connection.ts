@@ -1,5 +1,5 @@
-// Simulated TCP connection with delays, bandwidth, fragmentation, merged writes, backpressure, FIN and RST.
-// Bytes are never lost or reordered while the connection is open.
+// Simulated TCP connection with delays, bandwidth, fragmentation, merged writes, backpressure, FIN
+// and RST. Bytes are never lost or reordered while the connection is open.
 
 import { assert } from "../../../src/base/assert.ts";
 import { assertAttached } from "../../../src/base/bytes.ts";

@@ -15,7 +15,7 @@ const RETRANSMIT_MS = 200;
 
 /** One direction of a request's connection. It keeps the order of its writes. */
 interface Channel {
-  /** Sends `bytes`, which `arrive` in one or more pieces. `proceed` asks for the next write. */
+  /** Sends `bytes`, which `arrive` in one or more pieces. `proceed` requests the next write. */
   send(bytes: Uint8Array, arrive: (piece: Uint8Array) => void, proceed?: () => void): void;
   /** Discards the bytes that have not left yet. */
   drop(): void;
@@ -34,7 +34,7 @@ interface Path {
  * Returns a `fetch` for a client that the network's faults do not affect.
  *
  * @param lossChance returns the probability that a connection breaks before a chunk of a response
- * @param findDelayMs returns the one-way delay to a node. The client is beside all by default.
+ * @param findDelayMs returns the one-way delay to a node. By default, every node is local.
  */
 export function simulatedFetch(
   schedule: Schedule,
@@ -59,7 +59,7 @@ export function simulatedFetch(
   return createFetch(nodes, findPath, () => random.chance(lossChance()));
 }
 
-/** Returns a `fetch` for the process `client`, which meets the distances and faults of `network`. */
+/** Returns a `fetch` for the process `client`, subject to the delays and faults of `network`. */
 export function createSiteFetch(
   network: SimNetwork,
   client: Incarnation,
@@ -127,7 +127,7 @@ class Exchange {
   #stream: ReadableStreamDefaultController<Uint8Array> | undefined;
   /** Whether the client has its result. */
   #isOver = false;
-  /** Tells the node that the client has left. */
+  /** Notifies the node that the client has disconnected. */
   #hangUp = (): void => {};
 
   constructor(

@@ -1,11 +1,11 @@
 // Evicts cache entries through the log when a voter is short of memory (invariant:
 // only-caches-are-evicted).
 //
-// Every replica tells its leader which entries its clients have read, and which fraction of the
-// entries its node needs evicted. The leader chooses that fraction in a round, and proposes it. It
-// then ignores the replica's demands until the replica has applied the round, so a slow follower
-// cannot empty the cache. The demand also names the least age of a victim, which makes eviction go
-// by age across partitions (`eviction_demand.ts`).
+// Every replica reports to its leader which entries its clients have read, and which fraction of
+// the entries its node needs evicted. The leader chooses that fraction in a round, and proposes it.
+// It then ignores the replica's demands until the replica has applied the round, so a slow follower
+// cannot empty the cache. The demand also specifies the minimum age of a victim, which orders
+// eviction by age across partitions (`eviction_demand.ts`).
 
 import { areSameCacheRules, type CacheRule, listCacheRanges } from "../../../base/cache_rules.ts";
 import type { NodeId, PartitionId, Revision } from "../../../base/ids.ts";

@@ -89,7 +89,7 @@ export class Liveness {
     this.#gossip.setMembers(map.members.map(({ nodeId }) => nodeId), nowMs);
   }
 
-  /** Handles the news that a member is alive, although its link may hold up a probe. */
+  /** Records evidence that a member is alive, although its link may delay a probe. */
   onPeerDelayed(nodeId: NodeId): void {
     this.#gossip.noteAlive(nodeId);
   }

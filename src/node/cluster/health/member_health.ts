@@ -4,11 +4,11 @@
 // Every node runs it, so a new leader of the meta group continues with its own times. Time counts
 // only while this node is in touch with that leader, because a node that is cut off would condemn
 // everyone. The times are not stored, and a node that was out of touch for long forgets them,
-// because members may have returned meanwhile. Such a node, like one that starts, asks the voting
-// members whom they have declared dead.
+// because members may have returned since. Such a node, like one that starts, queries the voting
+// members for the members that they have declared dead.
 //
 // One verdict is stored (invariant: optional-steps-do-no-harm). A node that joins is new until it
-// finds itself proven, and says so when it is polled, so neither its restart nor an election
+// finds itself proven, and reports that when it is polled, so neither its restart nor an election
 // shortens the time. The founders are never new, because no machine is more proven.
 
 import type { NodeId } from "../../../base/ids.ts";
@@ -40,7 +40,7 @@ interface MemberHealthDeps extends NodeDeps {
   readonly deadAfterMs: number;
   readonly metadata: Pick<NodeMetadataStore, "record" | "save">;
   readonly liveness: { isReachable(nodeId: NodeId): boolean };
-  /** Asks another member for its condition, which arrives through `onCondition`. */
+  /** Polls another member for its condition, which arrives through `onCondition`. */
   readonly poll: (nodeId: NodeId) => void;
   readonly describeSelf: () => Condition;
   /** Returns the members that any other voting member has declared dead. */
@@ -259,7 +259,7 @@ export class MemberHealth {
     return this.measureDeadMs(nodeId) !== undefined;
   }
 
-  /** Returns whether the member is dead and has no voter, so that nothing misses it any more. */
+  /** Returns whether the member is dead and hosts no voter, so no group still depends on it. */
   isReplaced(nodeId: NodeId): boolean {
     const { topology } = this.#deps;
     return this.isDead(nodeId) && !listVotingNodes(topology.map).has(nodeId) &&

@@ -13,8 +13,8 @@ import type { DiskFault } from "../../hosting/peer_disks.ts";
 /** Time of unbroken work that rules out a crash loop, unless `--dead-after` is shorter. */
 const RECOVERY_MS = 10_000;
 /**
- * Number of outages that it takes at least to become unreliable. A longer outage adds only this
- * share of `--dead-after`, because its length says nothing about whether another will follow.
+ * Minimum number of outages that make a member unreliable. A longer outage adds only this share of
+ * `--dead-after`, because its length does not predict whether another will follow.
  */
 const OUTAGES_MIN = 4;
 
@@ -55,7 +55,7 @@ export class MemberHistory {
   #outage: Outage | undefined;
   /** Number of the member's own outages that have ended since it was last proven. */
   #outageCount = 0;
-  /** Sum of what those outages add towards unreliability. */
+  /** Total time that those outages count towards unreliability. */
   #badMs = 0;
   /** Times in the member's own outages and at work, since it last ruled out a crash loop. */
   readonly #loop = { downMs: 0, workedMs: 0 };
@@ -101,7 +101,7 @@ export class MemberHistory {
     if (outage.isAtFault) this.#loop.downMs += stepMs;
   }
 
-  /** What the outage in progress adds towards unreliability. */
+  /** Time that the current outage counts towards unreliability. */
   get #outageBadMs(): number {
     const outage = this.#outage;
     return outage?.isAtFault ? Math.min(outage.durationMs, this.#deadAfterMs / OUTAGES_MIN) : 0;

@@ -1,6 +1,7 @@
 // Polls the other members for their conditions, their distances and the partitions that they lead.
-// A node polls all members only while it needs their responses: to choose leaders, to judge a
-// lagging or short follower, to become ready, or to find a leader (`routing/leader_discovery.ts`).
+// A node polls all members only while it needs their responses: to choose leaders, to assess a
+// follower that lags or is short of resources, to become ready, or to find a leader
+// (`routing/leader_discovery.ts`).
 
 import type { NodeId, PartitionId } from "../../../base/ids.ts";
 import {

@@ -132,7 +132,7 @@ export class MemoryPressureTracker {
       this.#reported.keys().some((nodeId) => this.#needOf(nodeId) & ADMITS_ONLY_CLAIMS);
   }
 
-  /** Sets this node's room on disk while it lacks some. The start and the end are sent at once. */
+  /** Sets the free disk space during a shortage. Its start and end are announced immediately. */
   tellDiskRoom(roomBytes: number | undefined): void {
     this.#roomBytes = roomBytes;
     this.tick();

@@ -1,4 +1,4 @@
-// Tests of what a node gossips about itself, and of what it concludes about the other members.
+// Tests the state that a node gossips about itself, and its conclusions about the other members.
 
 import { assertEquals } from "@std/assert";
 import { LEADER_DISK_FREE_BYTES_MIN } from "../../../../src/base/limits.ts";

@@ -223,8 +223,8 @@ function tapReads(
   const { facts } = watched;
   const toLogIndex = (response: { readonly appliedIndex: number }) =>
     response.appliedIndex - data.store.revisionOffset;
-  // A read with a vote began on another node, so it may precede a later leader's commits.
-  // A follower's read began before its confirmation, when `follower_reads.ts` recorded its index.
+  // A read with a vote started on another node, so it may precede a later leader's commits. A
+  // follower's read started before its confirmation, when `follower_reads.ts` recorded its index.
   const neededIndex = (proof: ReadProof | undefined) => {
     if (proof === undefined) return facts.committedIndex;
     return proof === "confirmed"

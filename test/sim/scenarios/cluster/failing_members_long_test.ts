@@ -325,7 +325,7 @@ Deno.test("a node gets the newest map although the meta leader cannot send it", 
       await cluster.run(100);
     }
     await cluster.run(3000);
-    // The node asks one of these voters at its start, and nobody can take over without them.
+    // The node queries one of these voters at startup, and nobody can take over without them.
     for (const node of others.slice(0, 2)) node.crash();
     leader.breakDisk("hung");
     const { epoch } = nodeOf(leader).topology;

@@ -271,7 +271,7 @@ Deno.test("a distant read replica shows its round trip and the age of its copy, 
     connect();
     await cluster.settle();
     const { nodeId } = cluster.view(edge);
-    /** Returns the figures of `kv member list` and of a follower's dashboard. */
+    /** Returns the values shown by `kv member list` and by a follower's dashboard. */
     const read = () => {
       const running = listRunning(cluster);
       const views = running.map((node) => cluster.view(node));

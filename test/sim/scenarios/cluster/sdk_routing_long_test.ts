@@ -137,7 +137,7 @@ for (const options of [THREE, { nodes: 5, partitions: 8, gathersLeaders: false }
         list: (kv) => Array.fromAsync(kv.list({ prefix: "k" })),
         transact: (kv) => kv.transact(async (tx) => tx.set("t", (await tx.get("t") ?? 0) + 1)),
       };
-      // Each kind has its own client, which must notice the failure by itself.
+      // Each kind has its own client, which must notice the failure independently.
       const clients = await Promise.all(Object.keys(kinds).map(() => connect()));
       const run = () =>
         Object.fromEntries(

@@ -1,4 +1,4 @@
-// Tests what the SDK says while the majority hangs, and the one node that is up knows why.
+// Tests the SDK's errors while a majority hangs and the only live node knows the cause.
 
 import { assertMatch, assertRejects } from "@std/assert";
 import { PontoonError } from "../../../../src/client/mod.ts";

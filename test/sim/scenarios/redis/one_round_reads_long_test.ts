@@ -1,5 +1,5 @@
-// Tests that reads of several partitions take one round, and still see one state (invariant:
-// one-round-reads).
+// Tests that multi-partition reads take one round, and still see one state
+// (invariant: one-round-reads).
 
 import { assertEquals, assertLess, assertNotEquals } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
@@ -29,7 +29,7 @@ async function countTrips(run) {
   return Math.round((performance.now() - startMs) / TRIP_MS);
 }
 
-/** Runs a program with a client of a distant read replica, and a client beside the leaders. */
+/** Runs a program with a client of a distant read replica, and a client near the leaders. */
 function withDistantClient(program) {
   return withRedisCluster({ nodes: 3, partitions: 2, checksInvariants: false }, async (scene) => {
     const dialFar = await addDistantReplica(scene, TRIP_MS);
@@ -94,8 +94,8 @@ Deno.test("a node without replicas reads unchanged keys in one round trip", () =
   }));
 
 /**
- * Runs `race` for each way to read. The readers' node leads the partition of `near`, and its read of
- * `far` arrives much later. Each writer is at the leader of its key.
+ * Runs `race` for each way to read. The readers' node leads the partition of `near`, and its read
+ * of `far` arrives much later. Each writer is at the leader of its key.
  */
 function withRaces(race) {
   return withRedisCluster({ nodes: 3, partitions: 3, gathersLeaders: false }, async (scene) => {

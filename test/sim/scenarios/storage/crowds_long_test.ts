@@ -1,5 +1,5 @@
-// Crowds of clients on a simulated node: their memory stays within the budget, those that read get
-// everything, and those that stall delay nobody else.
+// Tests crowds of clients on a simulated node. Their memory stays within the budget, clients that
+// read receive everything, and stalled clients delay nobody else.
 
 import { assert, assertEquals } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";

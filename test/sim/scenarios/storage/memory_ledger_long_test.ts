@@ -1,5 +1,5 @@
-// The accounts of a simulated node's memory ledger: what its clients make them hold, and what the
-// node gives back.
+// Tests the accounts of a simulated node's memory ledger: how clients fill them, and how the node
+// frees them.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";

@@ -135,7 +135,7 @@ export class ClockWorkload {
     await this.#http.pause(NOTICE_MS);
     const [key, sentMs] = [`clock-stream${moveCount}`, this.#wallMs];
     const isExact = () => this.#moves.length === moveCount && this.#knowsTime() && this.#isPrompt();
-    // Beside a wrong clock, a leader may take seconds to believe a move.
+    // If one clock is wrong, a leader may take seconds to accept a clock jump.
     if (this.#skewMs > 0 || !isExact()) return;
     const id = await this.#call("XADD", key, "*", "f", "v");
     const errorMs = typeof id === "string" && isExact()
@@ -194,7 +194,7 @@ export class ClockWorkload {
     );
   }
 
-  /** Returns a text that changes with each event which may leave partition time behind. */
+  /** Returns a string that changes with each event which may leave partition time behind. */
   #describeDisturbances(): string {
     const gaps = this.#listClocks().map(({ restartCount, repayCount }) =>
       restartCount + repayCount
@@ -202,7 +202,7 @@ export class ClockWorkload {
     return `${this.#host.invariants.elections} ${this.#hastyMoveCount} ${gaps}`;
   }
 
-  /** Writes an item, and watches it until it has ended. */
+  /** Writes an item, and watches it until it expires. */
   async #follow(item: Item): Promise<void> {
     const { scheduler } = this.#host;
     const { kind, name, lifeMs } = item;
@@ -283,7 +283,7 @@ export class ClockWorkload {
     return (await this.#send("PUT", findPath(item) + query, "v"))?.status === 201;
   }
 
-  /** Returns whether the item has ended, or undefined if the request fails. */
+  /** Returns whether the item has expired, or undefined if the request fails. */
   async #hasEnded(item: Item): Promise<boolean | undefined> {
     const { kind, name, dueMs } = item;
     if (kind === "due") {

@@ -1,8 +1,8 @@
 // Draws the faults of the theme `general` as a sequence of events. Nothing waits for the cluster to
-// recover: gaps and durations are both shorter and longer than `--dead-after`, and some faults never
-// end. An event strikes one machine, two, a zone or all, and each of them meets its own fate. It may
-// wait until the cluster reacts to an earlier event, and then strikes in the middle of that reaction.
-// The last event may instead wait until the cluster is idle.
+// recover: gaps and durations are both shorter and longer than `--dead-after`, and some faults
+// never end. An event strikes one machine, two, a zone or all, and each machine's fault is drawn
+// separately. It may wait until the cluster reacts to an earlier event, and then strikes in the
+// middle of that reaction. The last event may instead wait until the cluster is idle.
 
 import { drawFault, drawLosingFault, type Fault, type Target } from "../../faults/faults.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -28,7 +28,7 @@ const LASTING_KINDS: readonly Kind[] = [
   ...["isolate", "isolate", "blackout", "blackout", "readdress", "readdress"] as const,
   ...["break-disk", "break-disk", "reinstall", "reinstall", "reinstall", "join"] as const,
 ];
-/** The fates of a machine when the power fails everywhere. */
+/** The possible faults of a machine when the power fails everywhere. */
 const BLACKOUT_KINDS: readonly Kind[] = ["power-cut", "destroy", "readdress", "reinstall"];
 /** The ways in which a new machine fails. */
 const EARLY_KINDS: readonly Kind[] = ["destroy", "crash", "crash-loop", "break-disk", "isolate"];
@@ -162,7 +162,7 @@ class Events {
     }
   }
 
-  /** Lets some new machines fail soon after their start, whatever else happens meanwhile. */
+  /** Lets some new machines fail soon after their start, regardless of other events. */
   addEarlyFailures(): void {
     const [random, endMs] = [this.#random, this.#nowMs];
     const chance = random.pick([0, 0.5, 0.8]);
@@ -175,7 +175,7 @@ class Events {
     this.#nowMs = endMs;
   }
 
-  /** Restarts one founder after the other with the new version, whatever else happens meanwhile. */
+  /** Restarts the founders one at a time with the new version, regardless of other events. */
   addRollingUpgrade(): void {
     const { nodes, spares } = this.#options;
     let atMs = this.#drawMs(1);

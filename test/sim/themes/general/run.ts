@@ -1,12 +1,12 @@
 // Runs a schedule of the theme `general`:
 // 1. Boot the founders, and connect the clients that last for the whole run. Before that, probe
 //    the costs, or at several sites (`sites.ts`) wait for the leaders to be near a majority.
-// 2. Inject the faults. Bursts of requests run around each fault, and now and then in between.
-// 3. Heal the network and restart the machines that are left. Permanent faults stay, and
-//    more bursts run beside them.
+// 2. Inject the faults. Bursts of requests run around each fault, and occasionally in between.
+// 3. Heal the network and restart the machines that are left. Permanent faults stay, and more
+//    bursts run while they are in effect.
 // 4. Require that the repaired cluster serves the lasting clients. Then apply the checks of every
 //    cluster (`checks/cluster_checks.ts`) and of the workloads, and probe the costs again.
-// 5. In some seeds, destroy most of what is left, and recover the rest (`disaster.ts`).
+// 5. In some seeds, destroy most of the remaining machines, and recover the rest (`disaster.ts`).
 
 import { META_PARTITION } from "../../../../src/base/ids.ts";
 import { load } from "../../../../src/cli/lazy_modules.ts";
@@ -45,7 +45,7 @@ const REACTION_POLL_MS = 10;
 /** Time after the healing at which a fault excuses little but the errors of lost groups. */
 const AFTERMATH_DELAY_MS = 3000;
 const WATCH_POLL_MS = 100;
-/** Probability that the lasting clients of one kind get an item beside some bursts. */
+/** Probability that the lasting clients of one kind get an item during some bursts. */
 const ITEM_CHANCE = 0.25;
 const DISASTER_CHANCE = 0.3;
 /** Probabilities that a workload has a burst just before a fault, or just after it. */
@@ -206,7 +206,7 @@ class Play {
     this.#stage.scheduler.schedule(WATCH_POLL_MS, () => this.#watch(members, leases));
   }
 
-  /** Starts bursts at random times, and asks for the cluster's tolerance. */
+  /** Starts bursts at random times, and queries the cluster's fault tolerance. */
   async #trickle(random: SeededRandom): Promise<void> {
     const { checks, env, pickNode } = this.#stage;
     const { burstIntervalMs } = this.#schedule.options.general!;
@@ -231,7 +231,8 @@ class Play {
       const awaits = event.find(({ awaits }) => awaits)?.awaits;
       if (awaits === "idleness") await this.#lull(random.stream(`lull ${atMs}`));
       else if (awaits !== undefined) await this.#awaitReaction(awaits);
-      // Each event has a stream of its own, so that its bursts stay if the shrinker drops another.
+      // Each event has a separate random stream, so that its bursts stay if the shrinker drops
+      // another.
       this.#spawn(() => this.#strike(event, random.stream(`event ${atMs}`)));
     }
     await sleep(Math.max(0, options.safetyMs - playedMs));

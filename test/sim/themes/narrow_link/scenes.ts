@@ -1,4 +1,4 @@
-// The scenes of the theme `narrow-link`. Each is judged against what plain TCP would need: the time
+// The scenes of the theme `narrow-link`. Each is compared with what plain TCP would need: the time
 // until the site has all data, the bytes that have crossed, and the latency of small requests.
 
 import { SNAPSHOT_CHUNK_BYTES } from "../../../../src/base/limits.ts";
@@ -11,7 +11,7 @@ import { playClientScene } from "./client_scene.ts";
 import type { Stage } from "./stage.ts";
 import type { Scene } from "./theme.ts";
 
-/** Time and bytes that a transfer may take, as multiples of what its values need. */
+/** Time and bytes that a transfer may take, as multiples of the minimum for its values. */
 const OVERHEAD = { time: 1.3, bytes: 1.2 };
 /** Time for the last commit, and for the window to open from its smallest size. */
 const START = { ms: 500, roundTrips: 8 };
@@ -86,11 +86,11 @@ export class Scenes {
     return durationMs * this.#stage.options.bytesPerSecond / 1000;
   }
 
-  /** Returns the time that a small request may take beside the scene's data. */
+  /** Returns the time that a small request may take while the scene's data is in transit. */
   #measureLatencyMsMax(scene: Scene, node: SimNode, method: string): number {
     const { member, options: { role, roundTripMs }, checks: { truth } } = this.#stage;
     const needsVoter = role === "needed-voter";
-    // A read asks for the read index, and goes to the leader if the replica turns out to lag.
+    // A read requests the read index, and goes to the leader if the replica turns out to lag.
     const tripCount = Number(needsVoter) + (node !== member ? 0 : method === "GET" ? 2 : 1);
     const tripMs = roundTripMs + QUEUE_MS_MAX + OVERHEAD.time * scene.valueBytes / this.#toBytes(1);
     // A write commits after the earlier entries of its own partition.
@@ -118,7 +118,7 @@ export class Scenes {
     this.#stage.note(describe());
     requireThat("a site catches up at the rate of its link", measureMs() <= allowedMs, describe);
     const chatterBytes = CHATTER_BYTES * (truth.groups.length + 1) * measureMs() / 1000;
-    // What was in flight when the link failed is sent again.
+    // Data that was in flight when the link failed is sent again.
     const lostBytes = scene.kind === "outage" ? scene.valueBytes + SNAPSHOT_CHUNK_BYTES : 0;
     const isOnce = crossedBytes <= OVERHEAD.bytes * sizeBytes + chatterBytes + lostBytes;
     requireThat("data crosses a link once", isOnce, describe);
@@ -151,7 +151,7 @@ export class Scenes {
     }));
   }
 
-  /** Repeats a small request through the node, from a client beside it. */
+  /** Repeats a small request through the node, from a client at the same site. */
   #probe(scene: Scene, node: SimNode, method: string, latencyMsMax: number): AsyncDisposable {
     const { checks: { prober, truth }, random } = this.#stage;
     const busy = scene.isOnePartition && prober.findPartition(BULK_TAG);

@@ -103,7 +103,7 @@ export class Stage {
     return this.nodes.at(-1)!;
   }
 
-  /** Takes the site's link down or brings it back. Nothing is refused or reset meanwhile. */
+  /** Takes the site's link down or restores it. A cut link drops traffic without sending resets. */
   setCut(isCut: boolean): void {
     for (const direction of [this.link.down, this.link.up]) direction.setCut(isCut);
     const others = this.nodes.slice(0, -1).map(({ name }) => name);

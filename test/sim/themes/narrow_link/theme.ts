@@ -1,5 +1,5 @@
-// The theme `narrow-link`: one member is at a distant site, behind a link with little bandwidth. Each
-// seed draws the link, the member's role, and a series of bursts and outages (`scenes.ts`).
+// The theme `narrow-link`: one member is at a distant site, behind a link with little bandwidth.
+// Each seed draws the link, the member's role, and a series of bursts and outages (`scenes.ts`).
 
 import type { SimOptions } from "../../schedule.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -11,7 +11,7 @@ export type SiteRole = "read-replica" | "spare-voter" | "needed-voter";
 /** A step of a run. Its data takes the link `seconds` to carry, in values of `valueBytes`. */
 export interface Scene {
   readonly kind: "import" | "outage" | "join" | "writers" | "client";
-  /** Whether all data goes to one partition, beside which the others are quiet. */
+  /** Whether all data goes to one partition, while the others are idle. */
   readonly isOnePartition: boolean;
   readonly seconds: number;
   readonly valueBytes: number;
@@ -38,8 +38,8 @@ export function narrowLinkTheme(random: SeededRandom, drawn: SimOptions): Plot {
     ? ["writers"]
     : ["import", "import", "outage"];
   const gathersLeaders = random.chance(0.7);
-  // One such value holds up the link for longer than any of its timeouts. Several leaders would
-  // send theirs side by side, for longer than a request waits.
+  // One such value blocks the link for longer than any of its timeouts. Several leaders would send
+  // theirs concurrently, for longer than a request waits.
   const largeBytes = gathersLeaders ? [128 * KiB, 1.25 * bytesPerSecond] : [];
   const drawScene = (kind: Scene["kind"]): Scene => ({
     kind,
@@ -51,7 +51,7 @@ export function narrowLinkTheme(random: SeededRandom, drawn: SimOptions): Plot {
     ...role === "read-replica" && random.chance(0.4) ? [drawScene("join")] : [],
     ...Array.from({ length: 1 + random.int(2) }, () => drawScene(random.pick(kinds))),
   ];
-  // A stream of its own keeps the other draws of a seed.
+  // A separate random stream leaves the seed's other draws unchanged.
   if (role !== "needed-voter" && random.stream("client").chance(0.4)) {
     scenes.push({ ...scenes.at(-1)!, kind: "client" });
   }

@@ -18,7 +18,7 @@ function withExcuses(body, limits = {}, partitions = 1) {
       const excuses = new Excuses({ network, nodes, injector }, limits);
       excuses.clear();
       scheduler.afterEvent = () => excuses.observe();
-      /** Returns the nodes whose clients have an excuse after `ms`, and "any" for all other clients. */
+      /** Returns the nodes whose clients have an excuse after `ms`, and "any" for other clients. */
       const listExcused = async (ms) => {
         await scheduler.runFor(ms);
         return [...nodes, undefined].filter((node) => excuses.explain(OVERLOADED, { node }))

@@ -42,7 +42,7 @@ export abstract class Listeners implements LastingWorkload {
   /** The partitions without which the clients cannot be served. */
   protected partitions: readonly PartitionId[];
   readonly #sessions = new Map<Session, AbortController>();
-  /** The clients that have hung up in order to reconnect at once. */
+  /** The clients that have hung up in order to reconnect immediately. */
   readonly #moving = new Set<number>();
   #isConcluding = false;
   #isStopped = false;
@@ -54,7 +54,7 @@ export abstract class Listeners implements LastingWorkload {
     this.key = host.checks.prober.findTag(this.partitions[0]) + name;
   }
 
-  /** Listens until the connection ends. Returns the cause, unless it has judged that cause. */
+  /** Listens until the connection ends. Returns the cause, unless it has already checked it. */
   protected abstract listen(session: Session): Promise<string | undefined>;
 
   /** Sends one item, and returns whether the node has acknowledged it. */
@@ -167,7 +167,7 @@ export abstract class Listeners implements LastingWorkload {
     return new TestClient(socket);
   }
 
-  /** Sends a command on the clients' key, over a connection of its own. */
+  /** Sends a command on the clients' key, over a separate connection. */
   protected async send(
     node: SimNode,
     command: Command,
@@ -177,7 +177,7 @@ export abstract class Listeners implements LastingWorkload {
   }
 }
 
-/** Returns the reply to a command, which is an error if the connection has ended. */
+/** Returns the reply to a command, which is an error if the connection has closed. */
 export async function call(redis: TestClient, command: Command): Promise<unknown> {
   const lost = redis.closed.then(() => [new Error("connection closed")]);
   return (await Promise.race([redis.pipeline([command]), lost]))[0];

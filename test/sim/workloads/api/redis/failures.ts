@@ -1,4 +1,5 @@
-// Tells the Redis errors that a fault or a limit causes from those that a command itself returns.
+// Distinguishes Redis errors caused by a fault or a limit from errors that a command itself
+// returns.
 
 /** Errors that come from the cluster or its limits, and guarantee that nothing was applied. */
 const REJECTED =

@@ -163,7 +163,7 @@ class LeaderPlan {
     }
   }
 
-  /** A partition that shares its nodes with no other needs no pin, and `even` applies the weights. */
+  /** Restricts the only partition of a replica set. `even` then applies the weights. */
   #restrictSingle({ movable, from }: Led): void {
     const steady = this.#dropBackedOff(movable.candidates, (node) => node === from);
     movable.candidates = this.#dropDistant(steady, movable.partition, from);

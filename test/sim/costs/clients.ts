@@ -44,3 +44,8 @@ export async function connectTo(context: SdkCluster, node: SimNode): Promise<Cli
     },
   };
 }
+
+/** Returns a hash tag of one of the first partitions. */
+export function findTag({ kv }: Clients, partition: number): string {
+  return [..."abcdefgh"].map((tag) => `{${tag}}`).find((tag) => kv.partitionOf(tag) === partition)!;
+}

@@ -6,7 +6,7 @@ import type { IdleOptions } from "../idle_cluster.ts";
 import { repeat, type SdkCluster, sleep, withSdkCluster } from "../drivers/sdk_cluster.ts";
 import { HOME } from "../world/geography.ts";
 import type { SimNode } from "../world/sim_node.ts";
-import { connectTo } from "./clients.ts";
+import { connectTo, findTag } from "./clients.ts";
 import { Meter } from "./meter.ts";
 import { type Clients, type Keys, multi, type Operation, redis, toPath } from "./operations.ts";
 import { ROUND_TRIPS, type Row } from "./table.ts";
@@ -78,14 +78,10 @@ const OPERATIONS: readonly Operation[] = [
 /** Returns each operation's round trips for the clients of `node`. Rivals write at `leader`. */
 async function countAt(context: SdkCluster, node: SimNode, leader: SimNode): Promise<number[]> {
   const [clients, rivals] = [await connectTo(context, node), await connectTo(context, leader)];
-  const findTag = (partition: number) =>
-    [..."abcdefgh"].map((tag) => `{${tag}}`).find((tag) =>
-      clients.kv.partitionOf(tag) === partition
-    );
   const counts: number[] = [];
   for (const [row, { rival, run }] of OPERATIONS.entries()) {
     const toKey = (partition: number, end: string) =>
-      `${findTag(partition)}${node.name}-${row}${end}`;
+      `${findTag(clients, partition)}${node.name}-${row}${end}`;
     const keys = { a: toKey(1, "a"), b: toKey(1, "b"), far: toKey(2, "c") };
     await rivals.redis([["MSET", ...Object.values(keys).flatMap((key) => [key, 1])]]);
     await using _ = rival &&

@@ -87,7 +87,8 @@ export class DeadlineTimer {
   #schedule(atMs: number): void {
     clearTimeout(this.#timer);
     const nowMs = performance.now();
-    const delayMs = Math.min(Math.max(0, atMs - nowMs), STEP_MS_MAX);
+    // Runtimes round a delay down, so a deadline that is one step away would need a second timer.
+    const delayMs = atMs - nowMs > STEP_MS_MAX - 1 ? STEP_MS_MAX : Math.max(0, atMs - nowMs);
     this.#timerAtMs = nowMs + delayMs;
     this.#timer = setTimeout(() => this.#step(), delayMs);
   }

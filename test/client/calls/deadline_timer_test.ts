@@ -34,6 +34,14 @@ Deno.test("each deadline rings once, at its time, from a single timer", async ()
   assertEquals([rung, runtime.timers], [[10, 10, 20, 30, 250], []]);
 });
 
+Deno.test("a deadline that is one step away needs one timer, although delays are truncated", () => {
+  using runtime = new FakeRuntime();
+  const { set } = setUp(runtime);
+  runtime.nowMs = 0.25;
+  set(100);
+  assertEquals(runtime.delays.map(Math.trunc), [100]);
+});
+
 Deno.test("a deadline in the past rings without delay, but not synchronously", async () => {
   using runtime = new FakeRuntime();
   const { rung, set } = setUp(runtime);

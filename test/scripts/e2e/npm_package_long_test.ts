@@ -2,7 +2,7 @@
 // so npm builds `pontoon` only once, from a git URL. A second project then installs tarballs of that
 // build: `pontoon` itself, and the two packages that it contains.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { cpSync } from "node:fs";
 import { arch, platform } from "node:process";
 import { pathToFileURL } from "node:url";
@@ -199,6 +199,11 @@ testInstalled("the command works when installed from a git URL and from a tarbal
   for (const command of ["cluster:add", "cluster:remove", "chaos:serve"]) {
     assertStringIncludes(await runCommand(command, "--help"), command);
   }
+});
+
+Deno.test("an unknown command is named above the usage", { ignore }, async () => {
+  const output = await run(ROOT, "sh", "-c", "node scripts/npm/pontoon.mjs test 2>&1; echo $?");
+  assertMatch(output, /^pontoon: unknown command "test"\n\nUsage: [^]*\n64\n$/);
 });
 
 Deno.test(

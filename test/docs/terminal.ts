@@ -97,7 +97,10 @@ export class Terminal implements AsyncDisposable {
       .replaceAll(/<([a-z]+)>/g, (text, name) => this.#values[name] ?? text)
       .replace(/^deno task chaos .*/, `$& --out '${this.#dir}/reports'`)
       .replace(/^deno task cluster:.*/, `$& --data '${this.#cluster?.dataDir}'`)
-      .replaceAll(/(?<=^|; |^exec )deno task /g, `deno task --quiet --config '${ROOT}deno.json' `)
+      .replaceAll(
+        /(?<=^|[;|] |^exec )deno task /g,
+        `deno task --quiet --config '${ROOT}deno.json' `,
+      )
       // On a terminal, redis-cli quotes its replies.
       .replace(/^redis-cli /, "redis-cli --no-raw ");
     assertNotMatch(script, FOREIGN_ADDRESS, "a test may use only loopback addresses");

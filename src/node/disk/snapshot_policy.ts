@@ -251,6 +251,8 @@ export class SnapshotPolicy {
   #isWorthReleasing(): boolean {
     const { sizeBytes, space } = this.#deps.wal;
     const { thresholds } = space;
+    // A small WAL is worth releasing too if that ends the rejection of writes.
+    if (space.recoversByCleaning && sizeBytes >= SNAPSHOT_COST_BYTES) return true;
     const isUrgent = space.recoversByCleaning || space.awaitsSnapshots;
     return sizeBytes >= thresholds.findMarginBytes(isUrgent ? 0 : space.dataBytes);
   }

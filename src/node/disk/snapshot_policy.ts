@@ -52,6 +52,7 @@ interface SnapshotPolicyDeps {
     Wal,
     | "space"
     | "sizeBytes"
+    | "emptySizeBytes"
     | "extraSegments"
     | "diskLow"
     | "oldestPins"
@@ -249,10 +250,12 @@ export class SnapshotPolicy {
 
   /** Returns whether a low disk gains enough from the snapshots that release the oldest segment. */
   #isWorthReleasing(): boolean {
-    const { sizeBytes, space } = this.#deps.wal;
+    const { diskLow, emptySizeBytes, sizeBytes, space } = this.#deps.wal;
     const { thresholds } = space;
-    // A small WAL is worth releasing too if that ends the rejection of writes.
-    if (space.recoversByCleaning && sizeBytes >= SNAPSHOT_COST_BYTES) return true;
+    // A small WAL is worth releasing too if that ends the rejection of writes. The space of an
+    // empty WAL is never freed. If it counted, consumers would cause useless snapshots forever.
+    const endsRejection = diskLow && space.recoversWithLog(emptySizeBytes);
+    if (endsRejection && sizeBytes >= SNAPSHOT_COST_BYTES) return true;
     const isUrgent = space.recoversByCleaning || space.awaitsSnapshots;
     return sizeBytes >= thresholds.findMarginBytes(isUrgent ? 0 : space.dataBytes);
   }

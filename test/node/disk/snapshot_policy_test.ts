@@ -2,7 +2,7 @@
 // size whose snapshots take time, and a disk.
 
 import { assert, assertEquals } from "@std/assert";
-import { WAL_SEGMENT_SIZE_BYTES } from "../../../src/base/limits.ts";
+import { WAL_SEGMENT_SIZE_BYTES, WAL_START_SEGMENT_BYTES } from "../../../src/base/limits.ts";
 import { SnapshotPolicy } from "../../../src/node/disk/snapshot_policy.ts";
 import { measureSpace } from "../../../src/node/hosting/hosted_replica.ts";
 import { FreeSpace } from "../../../src/wal/free_space.ts";
@@ -20,6 +20,7 @@ class NodeModel {
   snapshotBytes = 0;
   reloggedBytes = 0;
   extraSegments = 0;
+  segmentBytes = SEGMENT;
   memoryPerFileByte = 1;
   /** Partitions in the order in which their snapshots were requested. */
   requested = [];
@@ -82,11 +83,17 @@ class NodeModel {
   nowMs = 0;
 
   get #firstSegment() {
-    return Math.floor(Math.min(this.position, ...this.groups.map(({ pin }) => pin)) / SEGMENT);
+    return Math.floor(
+      Math.min(this.position, ...this.groups.map(({ pin }) => pin)) / this.segmentBytes,
+    );
   }
 
   get sizeBytes() {
-    return this.position - this.#firstSegment * SEGMENT;
+    return this.position - this.#firstSegment * this.segmentBytes;
+  }
+
+  get emptySizeBytes() {
+    return 2 * this.segmentBytes;
   }
 
   get fileBytes() {
@@ -102,13 +109,13 @@ class NodeModel {
 
   /** The current segment and the next one are preallocated. */
   measurePreallocatedBytes() {
-    return 2 * SEGMENT - this.sizeBytes % SEGMENT;
+    return 2 * this.segmentBytes - this.sizeBytes % this.segmentBytes;
   }
 
   releasePreallocated() {}
 
   rollEarly() {
-    this.position = Math.ceil(this.position / SEGMENT) * SEGMENT;
+    this.position = Math.ceil(this.position / this.segmentBytes) * this.segmentBytes;
   }
 
   get diskLow() {
@@ -121,7 +128,7 @@ class NodeModel {
   }
 
   oldestPins() {
-    const end = (this.#firstSegment + 1) * SEGMENT;
+    const end = (this.#firstSegment + 1) * this.segmentBytes;
     if (this.position < end && this.extraSegments === 0) return [];
     return this.groups.filter(({ pin }) => pin < end).map(({ partition }) => partition);
   }
@@ -130,7 +137,7 @@ class NodeModel {
     const group = this.groups[partition];
     const { logBytes } = group.replica;
     // A batch that does not fit its segment leaves the rest unused.
-    const restBytes = SEGMENT - this.position % SEGMENT;
+    const restBytes = this.segmentBytes - this.position % this.segmentBytes;
     if (logBytes > restBytes) this.position += restBytes;
     group.pin = this.position;
     this.position += logBytes;
@@ -279,6 +286,36 @@ Deno.test("a node that stays low on space takes no snapshot that frees nothing o
     node.tick(400);
     assertEquals([node.diskLow, node.requested], [true, []]);
   }
+});
+
+/** Returns a low node with the small segments of a low disk, and `freeMiB` beside an empty WAL. */
+function createLowNode(freeMiB) {
+  const node = new NodeModel([20, 20], 0);
+  node.segmentBytes = WAL_START_SEGMENT_BYTES;
+  assert(node.diskLow);
+  node.diskBytes = node.fileBytes + node.emptySizeBytes + freeMiB * MIB;
+  return node;
+}
+
+Deno.test("low disk space ends if only a small WAL is in the way", () => {
+  const node = createLowNode(266);
+  node.write(6 * MIB);
+  assert(node.diskLow);
+  node.tick(400);
+  assertEquals(node.diskLow, false);
+});
+
+Deno.test("consumers cause no more snapshots on a disk that almost recovers by cleaning", () => {
+  const [almost, far] = [260, 240].map((freeMiB) => {
+    const node = createLowNode(freeMiB);
+    for (let i = 0; i < 2000; i++) {
+      node.write(MIB / 64);
+      node.tick();
+    }
+    assert(node.diskLow);
+    return node.snapshotBytes;
+  });
+  assert(almost <= far, `${almost} bytes of snapshots, but ${far} on a fuller disk`);
 });
 
 Deno.test("the segments that many restarts have left are released, however small they are", () => {

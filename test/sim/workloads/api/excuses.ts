@@ -28,6 +28,8 @@ const WAITED = /\(504\)|^timeout \(503\)|^connection: (no answer|TimeoutError)/;
 const GOSSIP_MS = 2000;
 /** Errors that only a lack of memory or disk space causes. */
 const OUT_OF_SPACE = /^(OOM|MISCONF) /;
+/** Error of a request that waited for a transaction, and so for that transaction's partitions. */
+const LOCKED = /a cross-partition transaction has locked/;
 
 const isBusy = (message: string) => TRANSIENT.test(message) && !OUT_OF_SPACE.test(message);
 const hasTimedOut = (message: string) => TIMED_OUT.test(message);
@@ -156,7 +158,8 @@ export class Excuses {
   }
 
   #findCause(message: string, request: FailedRequest): string | undefined {
-    const { node, keys, elapsedMs, cursorAgeMs = 0 } = request;
+    const { node, elapsedMs, cursorAgeMs = 0 } = request;
+    const keys = LOCKED.test(message) ? undefined : request.keys;
     const sentMs = this.#nowMs - (elapsedMs ?? (hasTimedOut(message) ? TIMEOUT_MS_MAX : 0));
     // A node that is cut off must report that immediately.
     const hasWaited = WAITED.test(message) ||

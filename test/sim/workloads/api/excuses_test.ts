@@ -68,6 +68,27 @@ largeTest(
     ),
 );
 
+largeTest(
+  "the outage of a partition excuses a transaction's lock in another partition",
+  () =>
+    withExcuses(
+      async ({ excuses, injector, listExcused, nodes }) => {
+        const { api } = nodes[0].process.running.node;
+        const key = [..."abcdefghijklmnop"].find((key) => !api.leads(api.partitionOf(key)));
+        const locked = "busy (503): a cross-partition transaction has locked the key";
+        const explain = (message) => excuses.explain(message, { node: nodes[1], keys: [key] });
+        assertEquals(explain(locked), undefined);
+        injector.inject({ atMs: 0, kind: "crash", node: 0, downMs: 60_000 });
+        await listExcused(100);
+        assertEquals([explain(locked), explain(OVERLOADED)], ["a fault", undefined]);
+        await listExcused(3 * FAILOVER_MS);
+        assertEquals(explain(locked), undefined);
+      },
+      {},
+      8,
+    ),
+);
+
 Deno.test("a disturbance excuses only the errors that it can cause, until it has ended", () =>
   withExcuses(async ({ excuses, listExcused }) => {
     const explain = () =>

@@ -56,12 +56,14 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
       for (const node of limited) node.limitSpace(DISK_FREE_BYTES_MIN + 512 * KiB);
       const isFree = (node) => !tieringOn(node).reserve.isReached;
       // Leadership may move once, before gossip has told that every disk is almost low.
-      while (isFree(full.length < nodes ? limited[0] : partition.leader)) {
-        assert(count < 6000, "the reserve was not reached");
+      const hasRoom = () => isFree(full.length < nodes ? limited[0] : partition.leader);
+      while (hasRoom()) {
+        assert(count < 10_000, "the reserve was not reached");
         await partition.fill(range(count, count += 50));
         await cluster.run(500);
+        // The shortage ends by itself while the node still has a WAL to release.
+        if (!hasRoom()) await cluster.run(5000);
       }
-      await cluster.run(5000);
       const expected = full.length < nodes ? [201, 200] : ["disk-full", 404];
       for (const node of all) {
         const put = await request(partition, node, "PUT");

@@ -129,10 +129,20 @@ const ON_HOSTS = [
   { flags: "deno-kv --hosts a --nemesis kill-all", programs: [] },
 ];
 
+/**
+ * Caches the clients, because the runner's machine reaches no registry. A workload resolves them
+ * without the checkout's lock file, and so needs metadata that an import here would skip.
+ */
+async function cacheClients() {
+  const clients = ["pg", "mysql2/promise", "ioredis"].map((name) => IMPORT_MAP.imports[name]);
+  const args = ["cache", "--no-config", "--no-lock", ...clients];
+  const { success, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+  assert(success, new TextDecoder().decode(stderr));
+}
+
 for (const { flags, programs, workload, leadersMin = 0 } of ON_HOSTS) {
   Deno.test(`a workload holds on ${flags}`, { ignore: lacksHosts(...programs) }, async () => {
-    // The runner's machine reaches no registry, so the clients must be in the cache.
-    await Promise.all([import("pg"), import("mysql2/promise"), import("ioredis")]);
+    await cacheClients();
     await using net = await SshHosts.start();
     if (workload === undefined) writeWorkload("correct", net.work);
     else Deno.writeTextFileSync(`${net.work}/mine.js`, workload);

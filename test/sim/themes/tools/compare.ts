@@ -72,9 +72,9 @@ function isCopy(
     isSameType(original.contentType, copy.contentType);
   const { expiresAtMs } = original;
   if (expiresAtMs === undefined) return isSame && copy.expiresAtMs === undefined;
-  if (original.isAbsolute && !expectation.hasOnlyTtls) {
+  if (original.wallDeadlineMs !== undefined && !expectation.hasOnlyTtls) {
     if (!isLive(copy)) return expiresAtMs <= Date.now() + slackMs;
-    if (copy.isAbsolute && copy.expiresAtMs === expiresAtMs) return isSame;
+    if (copy.wallDeadlineMs === original.wallDeadlineMs) return isSame;
     // The checksums of `kv follow` do not tell close deadlines apart.
     if (expiry !== "deadline" || !hasShortHistory(scene)) return false;
   }

@@ -23,7 +23,8 @@ export interface Item {
   readonly contentType: string;
   readonly revision: number;
   readonly expiresAtMs?: number | undefined;
-  readonly isAbsolute?: boolean | undefined;
+  /** An absolute deadline as a Unix time. `expiresAtMs` is in the partition's own time. */
+  readonly wallDeadlineMs?: number | undefined;
   /** TTL at the time when `expiresAtMs` was set. */
   readonly ttlMs?: number | undefined;
 }
@@ -105,7 +106,8 @@ export function readItems(
     const writtenMs = writeTimesMs?.get(key) ?? timeMs;
     const ttlMs = hasSameExpiry ? old.ttlMs : expiresAtMs && expiresAtMs - writtenMs;
     const item = { value: render(store, record), contentType, revision, expiresAtMs, ttlMs };
-    (items ??= new Map(before)).set(key, { ...item, isAbsolute: record.isAbsolute });
+    const wallDeadlineMs = record.isAbsolute ? expiresAtMs! - store.wallOffsetMs : undefined;
+    (items ??= new Map(before)).set(key, { ...item, wallDeadlineMs });
   }
   for (const [key, { expiresAtMs = Infinity }] of before) {
     if (!live.has(key) && expiresAtMs > timeMs) (items ??= new Map(before)).delete(key);

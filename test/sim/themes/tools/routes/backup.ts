@@ -200,7 +200,7 @@ async function verifyCluster(scene: Scene, flags: readonly string[]): Promise<vo
   const args = ["verify", FILE, "--cluster", "-e", target.urls, ...flags];
   const expires = [...target.ledger.items().values()].some(({ ttlMs }) => ttlMs !== undefined) ||
     source.partitions.flatMap((id) => source.ledger.versions(id))
-      .some(({ items }) => items.values().some(({ isAbsolute }) => isAbsolute));
+      .some(({ items }) => items.values().some((item) => item.wallDeadlineMs !== undefined));
   await shell.retry(() => shell.run(args), ({ err }) => expires && /only in keys with/.test(err));
   const key = random.pick([...FIXED_KEYS, "own"]);
   await withClient(target, (kv) => kv.set(key, "changed"));

@@ -2,10 +2,11 @@
 // one store, through random steps, sleeps, elections and downtime. After every event, the remaining
 // life of each key is compared with the true time.
 
-import { assert } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { ClusterClock } from "../../src/time/cluster_clock.ts";
+import { chooseOriginMs } from "../../src/time/leader_clock.ts";
 import { PartitionTime } from "../../src/time/partition_time.ts";
 import { putOf, txn } from "../store/builders.ts";
 import { Driver, testSeed } from "../store/support.ts";
@@ -190,4 +191,19 @@ Deno.test("keys end within their bounds through steps, sleep, elections and down
     }
   });
   fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200), includeErrorInReport: true });
+});
+
+Deno.test("a new leader counts the idle time that its estimate lacks, after a correction backwards", () => {
+  // The replica got its state after an idle minute, and no clock has stepped forward since.
+  const [timeMs, idleMs, aheadMs] = [1e12, 60_000, 10_000];
+  const wallMs = timeMs + idleMs - aheadMs;
+  const wall = { aheadMs, behindMs: 0, queueAheadMs: 0, latestDeadlineMs: 0 };
+  const reading = {
+    timeMs,
+    bounds: { earliestMs: wallMs, latestMs: wallMs },
+    jumps: { isSettled: true, errorMsMax: ERROR_MS_MAX },
+    sleep: { claimedMs: 0, confirmedMs: 0 },
+    logged: { timeMs, clockLagMs: 0, wall, mayCatchUp: true },
+  };
+  assertEquals(chooseOriginMs(reading, 0), timeMs + idleMs);
 });

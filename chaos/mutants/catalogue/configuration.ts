@@ -76,6 +76,7 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
     breaks: "quorums of successive configurations overlap",
     seenIn: "Raft §6",
     theme: "moves-under-elections",
+    recipe: killedBy("test/raft/components_test.ts")("majorities"),
     file: "src/raft/quorum.ts",
     target: "if (incoming === outgoing) return incoming;",
     replacement: "if (incoming === outgoing || config.outgoing.length > 0) return incoming;",

@@ -4,7 +4,7 @@
 // leader's first append in a term overwrites a follower's divergent entries, so the cap on appends
 // matters only if that append is split at 1 MiB.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
 export const LOG_MUTANTS: readonly Mutant[] = [
   {
@@ -20,6 +20,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "no-prev-log-term-check",
     breaks: "log matching",
     seenIn: "Raft §5.3",
+    recipe: killedBy("test/raft/paper_replication_test.ts")("divergent"),
     file: "src/raft/log.ts",
     target: "if (!this.matchTerm(prevIndex, prevTerm)) return -1;",
     replacement: "if (prevIndex > this.lastIndex() || prevTerm < 0) return -1;",

@@ -59,6 +59,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "every pipelined command is executed and gets its reply",
     seenIn: "iterating over a list from which elements are being removed",
     theme: "whole-api",
+    recipe: killedBy("test/redis/pipeline/pipeline_test.ts")("planned"),
     file: "src/redis/pipeline/partition_order.ts",
     target: "this.#executeInSlices([...items])",
     replacement: "this.#executeInSlices(items)",

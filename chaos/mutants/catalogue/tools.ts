@@ -143,6 +143,7 @@ const BUGS: readonly Omit<Mutant, "theme">[] = [
   {
     name: "export-keeps-a-stale-checkpoint",
     breaks: "a resumed export continues the bytes that its checkpoint describes",
+    recipe: killedBy("test/cli/backup/export_test.ts")("checkpoint"),
     file: "src/cli/commands/export.ts",
     target: "      removeState(stateFile);\n      syncDirectoryOf",
     replacement: "      syncDirectoryOf",

@@ -1,6 +1,7 @@
 // Tests that `kv export` reads a consistent snapshot under concurrent writes, and warns if it
 // cannot.
 
+import { existsSync } from "node:fs";
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { largeTest } from "../../support/scale.ts";
 import { run } from "../terminal.ts";
@@ -114,4 +115,24 @@ Deno.test("a cluster without snapshot scans is exported with a warning and oneMo
   assertEquals(code, 0, err);
   assertStringIncludes(err, "the export is not a consistent snapshot");
   assertEquals(valuesIn(file).end.oneMoment, false);
+});
+
+largeTest("an export that restarts keeps no checkpoint of the bytes that it replaces", async () => {
+  using folder = new Folder();
+  await using cluster = await filled();
+  const file = folder.file("all.ndjson");
+  const { node } = cluster;
+  let losses = 0;
+  beforeSecondPage(cluster, () => losses++ === 0 && node.forgetPinnedViews());
+  // A crash during the new first page would leave these files to `--resume`.
+  let hasCheckpoint;
+  const read = node.scanPages;
+  node.scanPages = (partitions, queryFor, ...rest) => {
+    const { want, start } = queryFor(1);
+    if (want === "records" && start === "") hasCheckpoint = existsSync(`${file}.resume`);
+    return read(partitions, queryFor, ...rest);
+  };
+  const { code, err } = await run(["export", file, "-e", cluster.url]);
+  assertStringIncludes(err, "restarting the export");
+  assertEquals([code, hasCheckpoint], [0, false]);
 });

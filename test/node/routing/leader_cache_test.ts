@@ -10,23 +10,25 @@ function createCache(isSecure = false) {
   const up = new Set(["a", "b", "c"]);
   const replica = { leader: 0, isLeader: false, serving: true };
   const replicas = ["b", "c", "d"].map((nodeId) => ({ nodeId }));
+  const topology = {
+    epoch: 1,
+    map: { partitions: [0, 1, 2].map((partition) => ({ partition, replicas })) },
+    nodeOf: (_: number, replicaId: number) => " abcd"[replicaId],
+    member: (nodeId: string) => ({ http: `${nodeId}:1` }),
+  };
   const cache = new LeaderCache({
     clock,
     isSecure,
     nodeId: "a",
     transport: { isUp: (nodeId: string) => up.has(nodeId) },
     hosting: { following: (partition: number) => partition === 1 ? { replica } : undefined },
-    topology: {
-      map: { partitions: [0, 1, 2].map((partition) => ({ partition, replicas })) },
-      nodeOf: (_: number, replicaId: number) => " abcd"[replicaId],
-      member: (nodeId: string) => ({ http: `${nodeId}:1` }),
-    },
+    topology,
   } as never);
   const route = (partition: number) => {
     const found = cache.route(partition);
     return found.kind === "remote" ? found.http ?? `via ${found.nodeId}` : found.kind;
   };
-  return { cache, scheduler, up, replica, route };
+  return { cache, scheduler, up, replica, topology, route };
 }
 
 Deno.test("a node with a replica routes by that replica's view, and ignores hints", () => {
@@ -52,4 +54,14 @@ Deno.test("a node without a replica follows a hint, or asks the reachable replic
   cache.note(2, undefined);
   up.clear();
   assertEquals([route(2), cache.known()], ["unknown", new Map()]);
+});
+
+Deno.test("a hint lasts until a later map gives its node no replica", () => {
+  const { cache, topology, route } = createCache();
+  cache.note(2, "c");
+  topology.epoch++;
+  assertEquals(route(2), "c:1");
+  topology.map.partitions[2].replicas = [{ nodeId: "b" }];
+  topology.epoch++;
+  assertEquals(route(2), "via b");
 });

@@ -9,7 +9,9 @@ import {
 import { NOT_INTEGER, WRONG_TYPE } from "../../../src/redis/errors.ts";
 import {
   decodeRequests,
+  encodeRequest,
   encodeResponse,
+  NOT_EXECUTED,
   TOO_LARGE_TO_FORWARD,
 } from "../../../src/redis/forwarding/codec.ts";
 import { executeForwarded } from "../../../src/redis/forwarding/receiver.ts";
@@ -59,7 +61,7 @@ async function openForwarding(handlers = {}, ...faults) {
   const run = async (...rest) => show(await sender.run(toOutgoing(...rest), () => {}));
   const offload = async (...lines) =>
     (await sender.offload(lines.map((line) => toOutgoing(line)))).map(show);
-  return { ...opened, client, pushes, requests, faults, run, offload };
+  return { ...opened, client, pushes, requests, faults, sender, run, offload };
 }
 
 Deno.test("a forwarded command runs with its client's protocol, database and principal", async () => {
@@ -188,4 +190,14 @@ Deno.test("a stopping server finishes the commands of other nodes, and declines 
   assertEquals(await offload("rpush k a"), [DECLINED]);
   gate.resolve(writing());
   assertEquals([await running, await stopped], [["$2 OK"], true]);
+});
+
+Deno.test("an older leader declines a request to collect garbage, without an internal error", async () => {
+  const { sender, context, faults, requests } = await openForwarding();
+  faults.push(async () => {
+    const { head, ...rest } = decodeRequests(requests.at(-1).request);
+    const understood = encodeRequest({ head: { ...head, untidy: undefined }, ...rest });
+    return { ok: true, bytes: await executeForwarded(context, understood) };
+  });
+  assertEquals(await sender.requestCollection(1, "k"), respond({ failure: NOT_EXECUTED }));
 });

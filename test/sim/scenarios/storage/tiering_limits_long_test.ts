@@ -55,13 +55,13 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
       for (const node of limited) await partition.checkpoint(node);
       for (const node of limited) node.limitSpace(DISK_FREE_BYTES_MIN + 512 * KiB);
       const isFree = (node) => !tieringOn(node).reserve.isReached;
-      // Leadership may move once, before gossip has told that every disk is almost low.
+      // Leadership may move once, before gossip reports that every disk is almost low.
       const hasRoom = () => isFree(full.length < nodes ? limited[0] : partition.leader);
       while (hasRoom()) {
         assert(count < 10_000, "the reserve was not reached");
         await partition.fill(range(count, count += 50));
         await cluster.run(500);
-        // The shortage ends by itself while the node still has a WAL to release.
+        // The shortage is temporary if the node can still release its WAL.
         if (!hasRoom()) await cluster.run(5000);
       }
       const expected = full.length < nodes ? [201, 200] : ["disk-full", 404];
@@ -70,7 +70,7 @@ for (const [nodes, full] of [[1, [0]], [3, [0, 1, 2]], [3, [1]]] as const) {
         assertEquals([put, await request(partition, node, "DELETE")], expected);
       }
 
-      // The files stay below the compaction ratio, and none becomes empty by itself.
+      // The files stay below the compaction ratio, and the deletions alone empty none of them.
       await partition.delete(range(0, count, 4));
       await cluster.until("free space", 8000, () => limited.every(isFree));
       await cluster.run(1000);

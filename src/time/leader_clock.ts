@@ -144,7 +144,9 @@ export function chooseOriginMs(reading: ClockReading, riseMs: number): number {
   const aheadMs = measureAheadMs(reading, riseMs);
   const { earliestMs, latestMs } = findReference(reading, aheadMs);
   // Queue time must not follow a jump twice, so only a `clockLag` entry may make that jump up.
-  const lagMs = mayCatchUp && !wall?.queueAheadMs ? clockLagMs : findKnownLagMs(logged);
+  // While the log lacks a change of `aheadMs`, that entry would also count the lag a second time.
+  const mayStep = mayCatchUp && !wall?.queueAheadMs && aheadMs === (wall?.aheadMs ?? 0);
+  const lagMs = mayStep ? clockLagMs : findKnownLagMs(logged);
   const isCertain = lagMs === 0 && earliestMs === latestMs && !wall?.aheadMs;
   const reachedMs = wall === undefined || clockLagMs === 0
     ? -Infinity

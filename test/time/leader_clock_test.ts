@@ -176,21 +176,28 @@ const EVENTS = {
   },
 };
 
+function play(events) {
+  const world = new World();
+  for (const [name, sizeMs, machine] of events) {
+    EVENTS[name](world, sizeMs, machine);
+    world.pass(1400);
+    world.check();
+  }
+}
+
 Deno.test("keys end within their bounds through steps, sleep, elections and downtime", () => {
   const event = fc.tuple(
     fc.constantFrom(...Object.keys(EVENTS)),
     fc.constantFrom(15_300, 120_000, 3_600_700),
     fc.nat(IDS.length - 1),
   );
-  const property = fc.property(fc.array(event, { maxLength: 12 }), (events) => {
-    const world = new World();
-    for (const [name, sizeMs, machine] of events) {
-      EVENTS[name](world, sizeMs, machine);
-      world.pass(1400);
-      world.check();
-    }
-  });
+  const property = fc.property(fc.array(event, { maxLength: 12 }), play);
   fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200), includeErrorInReport: true });
+});
+
+Deno.test("a lag is made up once if the clocks' step back is reversed during a downtime", () => {
+  const names = ["stepBack", "slowClock", "downtime", "deadline", "sleep", "reversalWhileDown"];
+  play(names.map((name) => [name, 15_300, 0]));
 });
 
 Deno.test("a new leader counts the idle time that its estimate lacks, after a correction backwards", () => {

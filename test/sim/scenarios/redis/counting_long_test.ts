@@ -166,6 +166,24 @@ for (const [name, putBrief] of Object.entries(EXPIRING)) {
     }));
 }
 
+for (const [name, options] of Object.entries(CLUSTERS)) {
+  Deno.test(`DBSIZE in MULTI does not count a key that it reads as expired, on ${name}`, () =>
+    withClients(options, async ([reader, writer, mover]) => {
+      // A key that keeps moving makes the reader use a snapshot.
+      await mover.call("SET", "token:0", 1);
+      const move = (i) => exec(mover, ["DEL", `token:${i % 2}`], ["SET", `token:${1 - i % 2}`, 1]);
+      await repeatDuring(move, async () => {
+        for (let ttlMs = 1; ttlMs <= 80; ttlMs++) {
+          await writer.call("SET", "brief", 1, "PX", ttlMs);
+          for (let count, exists = 1; exists === 1;) {
+            [count, exists] = await exec(reader, ["DBSIZE"], ["EXISTS", "brief"]);
+            assertEquals(count, 1 + exists, `with a TTL of ${ttlMs} ms`);
+          }
+        }
+      });
+    }));
+}
+
 Deno.test("a transaction that counts and writes finishes while keys keep expiring", () =>
   withClients(CLUSTERS["three nodes"], async ([client]) => {
     await client.pipeline(times(1500, (i) => ["SET", `k${i}`, 1, "PX", 1000 + i]));

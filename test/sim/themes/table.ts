@@ -58,7 +58,13 @@ function preset(fixed: Preset, weight = 0): ThemeRow {
 }
 
 const ROWS = {
-  general: { weight: 55, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  general: { weight: 54, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  listings: preset({
+    kinds: ["slow-link", "transfer", "transfer", "pause", "crash", "snapshot"],
+    workloads: ["listings"],
+    founders: [3, 3, 5],
+    options: { partitions: 4, replication: 3 },
+  }, 1),
   "racing-reads": preset({
     kinds: ["slow-link", "slow-link", "transfer", "pause", "crash", "snapshot"],
     workloads: ["racing-reads"],

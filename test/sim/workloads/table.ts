@@ -16,6 +16,7 @@ import { Subscribers } from "./lasting/subscribers.ts";
 import { TrackingCaches } from "./lasting/tracking_caches.ts";
 import { Watches } from "./lasting/watches.ts";
 import { BulkWorkload, LedgerWorkload } from "./ledger.ts";
+import { ListingWorkload } from "./listings.ts";
 import { MessageWorkload } from "./messages.ts";
 import { PipelineWorkload } from "./pipelines.ts";
 import { RacingReadWorkload } from "./racing_reads.ts";
@@ -44,6 +45,7 @@ export const WORKLOADS = {
   workers: WorkerWorkload,
   "shared-connections": SharedConnectionWorkload,
   "racing-reads": RacingReadWorkload,
+  listings: ListingWorkload,
 } as const satisfies Readonly<Record<string, new (host: BurstHost) => BurstWorkload>>;
 
 export type WorkloadName = keyof typeof WORKLOADS;

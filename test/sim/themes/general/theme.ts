@@ -59,6 +59,7 @@ const PRESET_WORKLOADS: readonly WorkloadName[] = [
   "workers",
   "shared-connections",
   "racing-reads",
+  "listings",
 ];
 /** The workloads that write enough to fill a small disk. */
 const LARGE_WORKLOADS: readonly WorkloadName[] = ["bulk", "heavy-tail"];

@@ -51,6 +51,11 @@ const WORKING_SHARE = 1 / 5;
 const GAIN_SHARE = 1 / 32;
 /** Length of one of the two periods whose lowest measurement the estimate rises to. */
 const PERIOD_MS = 1500;
+/**
+ * Interval between collections that update the estimate, while even the garbage fits the limit.
+ * Each discards optimized code, which a node with modest traffic takes a minute to regain.
+ */
+const UPDATE_INTERVAL_MS = 300_000;
 /** Minimum interval between collections of garbage. Each pauses the node for milliseconds. */
 const COLLECT_INTERVAL_MS = 50;
 /** That interval as a multiple of the last collection's duration, while there is headroom. */
@@ -273,7 +278,9 @@ export class ProcessMemory {
     if (this.#pressingBytes < MEMORY_SHORT_SHARE * maxBytes) return false;
     const sinceMs = nowMs - this.#collectedMs;
     const knownBytes = this.#knownBytes;
-    if (this.#recentBytes >= knownBytes && sinceMs >= PERIOD_MS) return true;
+    const mayBeFull = this.#dataBytes + this.#recentBytes >= maxBytes;
+    const updateMs = mayBeFull ? PERIOD_MS : UPDATE_INTERVAL_MS;
+    if (this.#recentBytes >= knownBytes && sinceMs >= updateMs) return true;
     // So near to the end of its container, a node cannot count on the accounts to explain a growth.
     const isAtPeak = this.#residentBytes >= PEAK_SHARE * maxBytes;
     if (isAtPeak && this.#hasNewGarbage && sinceMs >= COLLECT_INTERVAL_MS) return true;

@@ -151,6 +151,16 @@ Deno.test("garbage is left alone while memory is ample", () => {
   assertEquals([node.guard.isShort, node.guard.dataBytesMax], [false, 900 * MIB]);
 });
 
+Deno.test("garbage is collected rarely while memory is short, but a lasting growth is noticed", () => {
+  const node = new NodeModel({ live: 780 });
+  assertEquals(node.run(600_000, () => node.garbage += 0.05), ["ok"]);
+  assert(node.collections.quick <= 7, `${node.collections.quick} collections`);
+  node.overhead += 60;
+  assertEquals([node.run(310_000), node.guard.isShort], [["ok"], true]);
+  node.overhead += 70;
+  assertEquals(node.run(5000).at(-1), "memory-full");
+});
+
 Deno.test("buffers that are always in flight delay writes, but never make a node full", () => {
   const node = Object.assign(new NodeModel(), { live: 850 });
   assertEquals(node.run(20_000, () => node.inFlight = 120), ["ok", "busy"]);

@@ -52,10 +52,10 @@ const GAIN_SHARE = 1 / 32;
 /** Length of one of the two periods whose lowest measurement the estimate rises to. */
 const PERIOD_MS = 1500;
 /**
- * Interval between collections that update the estimate, while even the garbage fits the limit.
- * Each discards optimized code, which a node with modest traffic takes a minute to regain.
+ * Longest interval between collections that update the estimate. It doubles while they find little
+ * but garbage, because each discards optimized code, which modest traffic is slow to regain.
  */
-const UPDATE_INTERVAL_MS = 300_000;
+const UPDATE_INTERVAL_MS_MAX = 180_000;
 /** Minimum interval between collections of garbage. Each pauses the node for milliseconds. */
 const COLLECT_INTERVAL_MS = 50;
 /** That interval as a multiple of the last collection's duration, while there is headroom. */
@@ -116,6 +116,7 @@ export class ProcessMemory {
   #leanHeapBytes = Infinity;
   #collectedMs = -Infinity;
   #collectionMs = 0;
+  #updateIntervalMs = PERIOD_MS;
   /** Minimum memory in use outside the stores since the last collection. */
   #survivedBytes = 0;
   /** Smallest size of the heap since then. */
@@ -245,6 +246,8 @@ export class ProcessMemory {
   /** Collects garbage, and updates the estimate in either direction. */
   #collect(effort: "quick" | "thorough"): void {
     const startMs = this.#clock.monotonicMs();
+    const estimateBytes = this.#overheadBytes;
+    const doubledMs = Math.min(2 * (startMs - this.#collectedMs), UPDATE_INTERVAL_MS_MAX);
     this.#process.releaseMemory?.(effort);
     this.#collectedMs = this.#clock.monotonicMs();
     this.#collectionMs = measureWorkMs(startMs, this.#collectedMs);
@@ -253,6 +256,9 @@ export class ProcessMemory {
     this.#survivedHeapBytes = Infinity;
     this.#peakAccountedBytes = this.#accountedBytes;
     this.#overheadBytes = Math.max(this.#overheadBytes, this.#recentBytes);
+    const hasMoved =
+      Math.abs(this.#overheadBytes - estimateBytes) >= GAIN_SHARE * this.#maxBytes / 2;
+    this.#updateIntervalMs = hasMoved ? PERIOD_MS : Math.max(PERIOD_MS, doubledMs);
   }
 
   get #recentBytes(): number {
@@ -279,7 +285,7 @@ export class ProcessMemory {
     const sinceMs = nowMs - this.#collectedMs;
     const knownBytes = this.#knownBytes;
     const mayBeFull = this.#dataBytes + this.#recentBytes >= maxBytes;
-    const updateMs = mayBeFull ? PERIOD_MS : UPDATE_INTERVAL_MS;
+    const updateMs = mayBeFull ? PERIOD_MS : this.#updateIntervalMs;
     if (this.#recentBytes >= knownBytes && sinceMs >= updateMs) return true;
     // So near to the end of its container, a node cannot count on the accounts to explain a growth.
     const isAtPeak = this.#residentBytes >= PEAK_SHARE * maxBytes;

@@ -161,6 +161,13 @@ Deno.test("garbage is collected rarely while memory is short, but a lasting grow
   assertEquals(node.run(5000).at(-1), "memory-full");
 });
 
+Deno.test("a node whose overhead keeps growing reports short memory long before it is full", () => {
+  const node = new NodeModel({ live: 700 });
+  const grow = () => (node.overhead += 0.025, node.garbage += 0.05);
+  while (!node.guard.isShort) node.run(TICK_MS, grow);
+  assertEquals(node.run(100_000, grow), ["ok"]);
+});
+
 Deno.test("buffers that are always in flight delay writes, but never make a node full", () => {
   const node = Object.assign(new NodeModel(), { live: 850 });
   assertEquals(node.run(20_000, () => node.inFlight = 120), ["ok", "busy"]);

@@ -14,6 +14,8 @@ import { scale } from "../support/scale.ts";
 
 const LIFE_MS = 1e10;
 const ERROR_MS_MAX = 100;
+/** A node whose own clock is wrong takes 5 s to believe a jump, and its baseline 5 s more. */
+const SETTLE_MS = 11_000;
 const IDS = ["a", "b", "c"];
 
 class World {
@@ -116,8 +118,7 @@ class World {
     const forwardMs = Math.max(0, byMs);
     this.forwardMs += forwardMs;
     for (const key of this.keys) if (key.kind === "wall") key.earliestMs -= forwardMs;
-    // A leader whose own clock is wrong takes 5 s to believe a step back, and its baseline 5 s more.
-    this.pass(11_000);
+    this.pass(SETTLE_MS);
   }
 
   sleep(durationMs) {
@@ -172,7 +173,7 @@ const EVENTS = {
     world.wrong.wallMs += sizeMs;
     world.wrong.uptimeMs += sizeMs;
     world.put("after");
-    world.pass(7000);
+    world.pass(SETTLE_MS);
   },
 };
 

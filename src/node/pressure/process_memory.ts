@@ -117,6 +117,8 @@ export class ProcessMemory {
   #collectedMs = -Infinity;
   #collectionMs = 0;
   #updateIntervalMs = PERIOD_MS;
+  /** Size of the stores at the last collection. */
+  #collectedDataBytes = 0;
   /** Minimum memory in use outside the stores since the last collection. */
   #survivedBytes = 0;
   /** Smallest size of the heap since then. */
@@ -254,6 +256,7 @@ export class ProcessMemory {
     this.#sample();
     this.#survivedBytes = this.#usedBytes - this.#dataBytes;
     this.#survivedHeapBytes = Infinity;
+    this.#collectedDataBytes = this.#dataBytes;
     this.#peakAccountedBytes = this.#accountedBytes;
     this.#overheadBytes = Math.max(this.#overheadBytes, this.#recentBytes);
     const hasMoved =
@@ -285,7 +288,8 @@ export class ProcessMemory {
     const sinceMs = nowMs - this.#collectedMs;
     const knownBytes = this.#knownBytes;
     const mayBeFull = this.#dataBytes + this.#recentBytes >= maxBytes;
-    const updateMs = mayBeFull ? PERIOD_MS : this.#updateIntervalMs;
+    const isFilling = this.#dataBytes - this.#collectedDataBytes >= GAIN_SHARE * maxBytes;
+    const updateMs = mayBeFull || isFilling ? PERIOD_MS : this.#updateIntervalMs;
     if (this.#recentBytes >= knownBytes && sinceMs >= updateMs) return true;
     // So near to the end of its container, a node cannot count on the accounts to explain a growth.
     const isAtPeak = this.#residentBytes >= PEAK_SHARE * maxBytes;

@@ -168,6 +168,14 @@ Deno.test("a node whose overhead keeps growing reports short memory long before 
   assertEquals(node.run(100_000, grow), ["ok"]);
 });
 
+Deno.test("a node that is being filled notices a grown overhead at once", () => {
+  const node = new NodeModel({ live: 700, garbage: 210 });
+  node.run(5000);
+  node.overhead += 120;
+  node.run(5000, () => node.live += 1);
+  assert(node.guard.isShort);
+});
+
 Deno.test("buffers that are always in flight delay writes, but never make a node full", () => {
   const node = Object.assign(new NodeModel(), { live: 850 });
   assertEquals(node.run(20_000, () => node.inFlight = 120), ["ok", "busy"]);

@@ -162,17 +162,18 @@ Deno.test("garbage is collected rarely while memory is short, but a lasting grow
 });
 
 Deno.test("a node whose overhead keeps growing reports short memory long before it is full", () => {
-  const node = new NodeModel({ live: 700 });
-  const grow = () => (node.overhead += 0.025, node.garbage += 0.05);
+  const node = new NodeModel({ live: 720, garbage: 210 });
+  node.run(5000);
+  const grow = () => node.overhead += 0.03;
   while (!node.guard.isShort) node.run(TICK_MS, grow);
   assertEquals(node.run(100_000, grow), ["ok"]);
 });
 
 Deno.test("a node that is being filled notices a grown overhead at once", () => {
-  const node = new NodeModel({ live: 700, garbage: 210 });
+  const node = Object.assign(new NodeModel({ live: 700 }), { garbage: 210 });
   node.run(5000);
   node.overhead += 120;
-  node.run(5000, () => node.live += 1);
+  node.run(5000, () => node.live += 0.6);
   assert(node.guard.isShort);
 });
 

@@ -3,6 +3,7 @@
 // that crash, and stops them on exit.
 
 import "../src/require_deno.ts";
+import { shellQuote } from "../src/base/shell_quote.ts";
 import { bypassProxy } from "../src/bypass_proxy.ts";
 import { formatAnnouncement, requiresTokens, shortPath } from "./cluster/announcement.ts";
 import { Cluster } from "./cluster/cluster.ts";
@@ -49,10 +50,6 @@ function print(text: string): void {
   } catch {
     // Standard output is closed.
   }
-}
-
-function quote(word: string): string {
-  return /^[\w./:=,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
 /** Supervises one cluster from start to stop. */
@@ -166,7 +163,9 @@ class Run {
         const { detail } = await response.json();
         if (!response.ok) throw new Error(detail);
       } catch (cause) {
-        return this.#fail(`Cannot declare the cache ${quote(prefix)}: ${(cause as Error).message}`);
+        return this.#fail(
+          `Cannot declare the cache ${shellQuote(prefix)}: ${(cause as Error).message}`,
+        );
       }
     }
   }
@@ -191,7 +190,7 @@ class Run {
       return;
     }
     const shape = { ...this.#options, nodes: this.#cluster.specs };
-    const flags = nodeFlags(node.spec, shape).map(quote).join(" ");
+    const flags = nodeFlags(node.spec, shape).map(shellQuote).join(" ");
     print(
       `${name} died: ${node.reason()} (${log})\n` +
         `  to restart it: deno task node ${flags}`,

@@ -1,5 +1,6 @@
 // Implements `cache`, which lists, sets and removes the rules that allow the eviction of keys.
 
+import { shellQuote } from "../../base/shell_quote.ts";
 import { Argument, type Command } from "commander";
 import { CACHE_POLICIES, type CachePolicy } from "../../base/cache_rules.ts";
 import { findCachePrefixDoubt } from "../../base/slips.ts";
@@ -50,7 +51,9 @@ async function cache(
     const quoted = JSON.stringify(prefix);
     throw usage(
       `Cannot make ${quoted} a cache: ${doubt}. The usage is kv cache PREFIX [POLICY]. To evict ` +
-        `the keys that start with ${quoted}, name the policy: kv cache ${quoted} allkeys-lru`,
+        `the keys that start with ${quoted}, name the policy: kv cache ${
+          shellQuote(prefix)
+        } allkeys-lru`,
     );
   }
   await set(context, prefix, (word ?? "allkeys-lru") as CachePolicy, options);

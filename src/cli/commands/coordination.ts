@@ -52,7 +52,11 @@ command was not found.
     .option("--ttl <duration>", "time after which a crashed leader loses its leadership [10s]")
     .addHelpText(
       "after",
-      "\n  kv elect cron            show the leader\n  kv elect cron $HOSTNAME  campaign",
+      `
+Without a value, the command shows the leader. With one, it campaigns.
+
+  kv elect cron
+  kv elect cron "$(hostname)"`,
     )
     .action(run(elect));
 }

@@ -4,20 +4,17 @@
 import { assert, assertEquals } from "@std/assert";
 import { readdirSync } from "node:fs";
 import { createProgram } from "../../src/cli/program.ts";
+import { codeBlocks, codeSpans, listPages } from "../support/pages.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const read = (path) => Deno.readTextFileSync(new URL(path, ROOT));
-const PAGES = readdirSync(new URL("docs", ROOT), { recursive: true })
-  .filter((name) => name.endsWith(".md")).map((name) => `docs/${name}`).concat("README.md");
+const PAGES = listPages();
 const PROGRAM = createProgram({});
 
 /** Returns the code spans and the lines of code blocks of a page. */
-function listCode(text) {
-  const [prose, blocks] = [0, 1].map((parity) =>
-    text.split(/^ *```.*$/m).filter((_, i) => i % 2 === parity).join("\n")
-  );
-  const spans = [...prose.matchAll(/`([^`]+)`/g)].map(([, span]) => span.replaceAll(/\s+/g, " "));
-  return [...spans, ...blocks.replaceAll("\\\n", "").split("\n")];
+function listCode(page) {
+  const blocks = codeBlocks(page).map(({ source }) => source.replaceAll("\\\n", ""));
+  return [...codeSpans(page), ...blocks.flatMap((source) => source.split("\n"))];
 }
 
 /** Returns the first word of a `kv` command line that the CLI does not know. */
@@ -51,7 +48,7 @@ Deno.test("an unknown command, subcommand or option is detected", () => {
 
 Deno.test("every kv command in the manual exists, with its options", () => {
   const lines = PAGES.flatMap((page) =>
-    listCode(read(page)).flatMap((code) => {
+    listCode(page).flatMap((code) => {
       const line = /(?:^\s*(?:\$ )?|task (?:-q )?|\| )kv (?!=)(.+)/.exec(code)?.[1];
       return line === undefined ? [] : [{ page, line }];
     })
@@ -65,7 +62,7 @@ Deno.test("every benchmark in the manual exists, and is spelled `bench NAME`", (
   const scripts = readdirSync(new URL("scripts/bench", ROOT));
   const exists = (name) =>
     `bench:${name}` in tasks || scripts.includes(`${name.replaceAll("-", "_")}.ts`);
-  const named = PAGES.flatMap((page) => listCode(read(page)))
+  const named = PAGES.flatMap((page) => listCode(page))
     .map((code) => /(?:^|task )bench([ :])([a-z][a-z-]*)/.exec(code)).filter(Boolean);
   assert(named.length > 20, `found only ${named.length} benchmarks`);
   const wrong = named.filter(([, separator, name]) => separator === ":" || !exists(name));

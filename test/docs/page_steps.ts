@@ -6,9 +6,11 @@
 //   output, `…` matches any text, and a number matches any number. `<name>` matches one value,
 //   which replaces `<name>` in later commands. A quoted argument may span lines.
 //
-// A command must exit with 0, unless it ends in the comment `# exit code N`. A command that
-// ends in `&` keeps running once it has printed its output. A command that ends in the comment
-// `# repeat until you see this` may fail or print something else at first.
+// A command that ends in `&` keeps running once it has printed its output. Any other command must
+// exit with 0. Two words on the opening fence change that for all commands of a block:
+//
+// - `exit-code=N` expects that exit code.
+// - `repeat` lets a command fail, or print something else, at first.
 
 import type { CodeBlock } from "../support/pages.ts";
 
@@ -22,23 +24,23 @@ export interface CommandStep {
   readonly exitCode: number;
   /** Expected standard output. Undefined if the page does not show it. */
   readonly output: string | undefined;
+  /** Whether the reader repeats the command until it gives the expected result. */
+  readonly isRepeated?: boolean;
 }
 
 export type Step = SaveStep | CommandStep;
 
-function parseCommand(line: string, output?: string): CommandStep {
-  const [command, exitCode = "0"] = line.split(/ # exit code (\d+)$/);
-  return { command, exitCode: Number(exitCode), output };
-}
-
-function parseBlock({ language, file, source }: CodeBlock): Step[] {
+function parseBlock({ language, file, info = "", source }: CodeBlock): Step[] {
   if (file !== undefined) return [{ file, source }];
+  const exitCode = Number(/\bexit-code=(\d+)/.exec(info)?.[1] ?? 0);
+  const isRepeated = /\brepeat\b/.test(info);
+  const toStep = (command: string, output?: string) => ({ command, exitCode, output, isRepeated });
   const text = source.replaceAll(/\\\n */g, "").trim();
-  if (language === "sh") return text.split(/\n+/).map((line) => parseCommand(line));
+  if (language === "sh") return text.split(/\n+/).map((line) => toStep(line));
   if (language === "console" && text.startsWith("$ ")) {
     return text.split(/^\$ /m).slice(1).map((part) => {
       const [, line, output] = /^((?:'[^']*'|[^\n])*)\n?([^]*)$/.exec(part)!;
-      return parseCommand(line, output);
+      return toStep(line, output);
     });
   }
   throw new Error(`Cannot test this block: it is not a command or a titled file:\n${source}`);

@@ -19,10 +19,11 @@ Deno.test("a block that would not run is rejected", () => {
   assertThrows(() => parseSteps(unused), Error, "no later command uses it");
 });
 
-Deno.test("a console block yields commands with their output and exit code", () => {
-  assertEquals(parseSteps([block("console", "$ a \\\n  b # exit code 1\nx\n$ c\n")]), [
-    { command: "a b", exitCode: 1, output: "x\n" },
-    { command: "c", exitCode: 0, output: "" },
+Deno.test("a console block yields commands with their output and its fence's expectations", () => {
+  const shown = block("console", "$ a \\\n  b\nx\n$ c\n");
+  assertEquals(parseSteps([{ ...shown, info: " exit-code=1 repeat" }]), [
+    { command: "a b", exitCode: 1, output: "x\n", isRepeated: true },
+    { command: "c", exitCode: 1, output: "", isRepeated: true },
   ]);
 });
 
@@ -36,7 +37,7 @@ Deno.test("expected output varies only in numbers, white space and ellipses", ()
 
 Deno.test("a quoted argument may span lines", () => {
   assertEquals(parseSteps([block("console", "$ a '{\n  1}'\nit's done\n")]), [
-    { command: "a '{\n  1}'", exitCode: 0, output: "it's done" },
+    { command: "a '{\n  1}'", exitCode: 0, output: "it's done", isRepeated: false },
   ]);
 });
 

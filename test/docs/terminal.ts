@@ -25,7 +25,6 @@ const DEPENDS_ON_LEADER = /^kill -9 |Pontoon-Forward: redirect/;
 const DEFAULT_ENDPOINTS = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003";
 const COMMAND_TIMEOUT_MS = 120_000;
 const STREAM_TIMEOUT_MS = 60_000;
-const REPEAT_COMMENT = " # repeat until you see this";
 const REPEAT_INTERVAL_MS = 1000;
 
 /** A reader's terminal: a working directory, and the servers that the page has started. */
@@ -63,7 +62,7 @@ export class Terminal implements AsyncDisposable {
     }
     const command = step.command.replace(`npx -y ${NPX_DENO} `, "deno ");
     if (/^deno task cluster( |$)/.test(command)) {
-      const flags = command.split(" #")[0].trim().split(" ").slice(3);
+      const flags = command.split(" ").slice(3);
       // A reader who has a cluster running keeps it for a page that needs no flags.
       if (this.#cluster !== undefined && flags.length === 0) return;
       return await this.#startCluster(flags);
@@ -71,7 +70,7 @@ export class Terminal implements AsyncDisposable {
     if (this.#cluster && DEPENDS_ON_LEADER.test(command)) this.#leader = await this.#findLeader();
     if (command.endsWith(" &")) return await this.#stream({ ...step, command });
     if (command === "deno task chaos:serve") return await this.#serveReports();
-    if (command.endsWith(REPEAT_COMMENT)) return await this.#repeat({ ...step, command });
+    if (step.isRepeated) return await this.#repeat({ ...step, command });
     if (command.startsWith("kill ")) return await this.#signalNodes(command);
     if (command === "deno task test") {
       // The test suite cannot run itself, so check that CI runs this command.

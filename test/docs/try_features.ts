@@ -36,11 +36,13 @@ const CHECKS: Record<string, (runs: Run[], terminal: Terminal) => Promise<void>>
   "History checker": ([run]) => run("…: linearizable …"),
 };
 
-/** Adapts a command so that it terminates, and tolerates a log that is being written. */
+/** Adapts a command so that it terminates. */
 function adapt(command: string): string {
-  return command.replace(/^kv /, "deno task kv ").replace(/.* watch .*/, "$& --limit 1")
-    .replace(/.* wal:inspect .*/, "$& # repeat until you see this");
+  return command.replace(/^kv /, "deno task kv ").replace(/.* watch .*/, "$& --limit 1");
 }
+
+/** Returns whether a command reads a log that is being written, and so may fail at first. */
+const isRepeated = (command: string) => command.includes(" wal:inspect ");
 
 const read = (page: string) => Deno.readTextFileSync(new URL(`../../${page}`, import.meta.url));
 
@@ -56,7 +58,12 @@ export async function tryFeatures(terminal: Terminal): Promise<void> {
   assertEquals(rows.map(([, feature]) => feature), Object.keys(CHECKS));
   for (const [, feature, cell] of rows) {
     const runs = [...cell.matchAll(/`(.+?)`/g)].map(([, command]): Run => (output, exitCode = 0) =>
-      terminal.perform({ command: adapt(command), exitCode, output })
+      terminal.perform({
+        command: adapt(command),
+        exitCode,
+        output,
+        isRepeated: isRepeated(command),
+      })
     );
     await CHECKS[feature](runs, terminal);
   }

@@ -1,8 +1,8 @@
 // Checks that the pages that name releases have kept up with the version.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { readdirSync } from "node:fs";
 import { PONTOON_VERSION } from "../../src/base/version.ts";
+import { listPages } from "../support/pages.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const read = (path) => Deno.readTextFileSync(new URL(path, ROOT));
@@ -25,10 +25,7 @@ Deno.test("every earlier release has upgrade steps, under its feature level", ()
 });
 
 Deno.test("no page names the package file of another version", () => {
-  const pages = readdirSync(new URL("docs", ROOT), { recursive: true })
-    .filter((name) => name.endsWith(".md")).map((name) => `docs/${name}`)
-    .concat("README.md", "checker/README.md");
-  const outdated = pages.filter((page) =>
+  const outdated = listPages().filter((page) =>
     read(page).matchAll(/-(\d+\.\d+\.\d+)\.tgz/g).some(([, version]) => version !== PONTOON_VERSION)
   );
   assertEquals(outdated, []);

@@ -28,6 +28,7 @@ const PROGRAMS = {
   sshd: { program: "sshd", apt: "openssh-server" },
   "systemd-analyze": { program: "systemd-analyze", apt: "systemd" },
   tc: { program: "tc", apt: "iproute2" },
+  zsh: { program: "zsh", apt: "zsh" },
 } as const;
 
 /** Debian's Python, which finds the modules that apt installs. */

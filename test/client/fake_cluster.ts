@@ -124,13 +124,13 @@ export class FakeCluster {
     this.seen.push(seen);
     this.insideMax = Math.max(this.insideMax, ++this.inside);
     try {
-      return await orAborted(this.#response(seen, url, init), init.signal);
+      return await orAborted(this.#respond(seen, url, init), init.signal);
     } finally {
       this.inside--;
     }
   };
 
-  async #response(seen: RecordedRequest, url: string, init: RequestInit): Promise<Response> {
+  async #respond(seen: RecordedRequest, url: string, init: RequestInit): Promise<Response> {
     const outcome = await this.fate(seen);
     if (outcome === "before") throw new TypeError("connection reset");
     if (outcome instanceof Response) return outcome;

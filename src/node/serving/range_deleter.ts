@@ -69,7 +69,7 @@ export class RangeDeleter {
    */
   tick(): void {
     const { clock, pacer, store, time } = this.#deps;
-    if (this.#waiters.length > 0) this.#response(clock.monotonicMs());
+    if (this.#waiters.length > 0) this.#respondToWaiters(clock.monotonicMs());
     if (this.#stepsInFlight > 0 || !store.isClearing || !time.isLeading || pacer.isPaused) return;
     this.#resumeOverdue();
     const pending = store.listPendingDeletions();
@@ -142,7 +142,7 @@ export class RangeDeleter {
    * Responds to the waiters whose deletion has completed, whose deadline has passed, whose leader
    * has changed, or whose deletion stands at a lock shortly before the deadline.
    */
-  #response(nowMs: number): void {
+  #respondToWaiters(nowMs: number): void {
     const { partition, store, time } = this.#deps;
     const waiting = this.#waiters;
     this.#waiters = [];

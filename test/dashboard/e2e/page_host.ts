@@ -76,7 +76,7 @@ export class FakeDashboard implements AsyncDisposable {
     this.#view = view;
     this.#server = Deno.serve(
       { hostname: "127.0.0.1", port: 0, onListen: () => {} },
-      (request) => this.#response(request),
+      (request) => this.#respond(request),
     );
     this.url = `http://127.0.0.1:${this.#server.addr.port}/`;
   }
@@ -106,7 +106,7 @@ export class FakeDashboard implements AsyncDisposable {
     stream.enqueue(new TextEncoder().encode(`event: view\ndata: ${data}\n\n`));
   }
 
-  async #response(request: Request): Promise<Response> {
+  async #respond(request: Request): Promise<Response> {
     const { pathname } = new URL(request.url);
     if (request.method === "POST") {
       const type = request.headers.get("content-type");

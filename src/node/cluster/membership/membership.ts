@@ -95,14 +95,14 @@ export class Membership {
     try {
       response = question === undefined
         ? { ok: false, reason: "malformed control request" }
-        : await this.#response(question, caller);
+        : await this.#respond(question, caller);
     } catch (cause) {
       response = { ok: false, reason: cause instanceof Error ? cause.message : String(cause) };
     }
     return encodeControl(response);
   }
 
-  async #response(question: ControlRequest, caller: Caller): Promise<ControlResponse> {
+  async #respond(question: ControlRequest, caller: Caller): Promise<ControlResponse> {
     const { nodeId, clusterId, genesis, bootNonce } = this.#deps.metadata.record;
     switch (question.ask) {
       case "identity": {

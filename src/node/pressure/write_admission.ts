@@ -1,14 +1,10 @@
 // Decides whether a leader may propose a write, from the state of the disks and of the memory.
 
-import type { PartitionId } from "../../base/ids.ts";
 import { decodeEnvelope } from "../../store/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { Failure } from "../api/api_types.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
+import type { WriteCheck } from "../serving/write_pipeline.ts";
 import type { MemoryGuard } from "./memory_guard.ts";
-
-/** Returns why an encoded command cannot be proposed to the partition, or undefined if it can. */
-export type WriteCheck = (partition: PartitionId, envelope: Uint8Array) => Failure | undefined;
 
 interface WriteAdmissionDeps {
   readonly wal: Pick<Wal, "isExhausted">;

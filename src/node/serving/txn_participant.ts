@@ -48,7 +48,7 @@ export interface TxnParticipantDeps {
   readonly queue: TxnLockQueue;
   readonly barrier: Pick<WriteBarrier, "isActive" | "ageMs">;
   /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
-  refusal(envelope: Uint8Array): Failure | undefined;
+  checkEntry(envelope: Uint8Array): Failure | undefined;
   propose(envelope: Uint8Array, deadlineMs: number, done: OnOutcome): void;
   toResponse(applied: Applied): WriteResponse | Failure;
 }
@@ -161,7 +161,7 @@ export class TxnParticipant {
 
   #checkAdmission(envelope: Uint8Array): Failure | undefined {
     const { barrier } = this.#deps;
-    if (!barrier.isActive) return this.#deps.refusal(envelope);
+    if (!barrier.isActive) return this.#deps.checkEntry(envelope);
     return { ...HELD_UP, barrierAgeMs: Math.round(barrier.ageMs) };
   }
 

@@ -51,7 +51,7 @@ import type { WriteBarrier } from "./write_barrier.ts";
  * Admission control for a write. Returns the reason to reject it, or undefined if it may be
  * proposed.
  */
-export type Admission = (partition: PartitionId, envelope: Uint8Array) => Failure | undefined;
+export type WriteCheck = (partition: PartitionId, envelope: Uint8Array) => Failure | undefined;
 
 interface WritePipelineDeps extends Pick<StoreMachine, "store" | "commitResults"> {
   readonly clock: Clock;
@@ -59,7 +59,7 @@ interface WritePipelineDeps extends Pick<StoreMachine, "store" | "commitResults"
   readonly reservations: Reservations;
   readonly verifier: WriteVerifier | undefined;
   readonly barrier: WriteBarrier;
-  readonly admission: Admission;
+  readonly checkWrite: WriteCheck;
   readonly gate: TxnLockGate;
   readonly queue: TxnLockQueue;
   readonly proposer: Proposer;
@@ -115,7 +115,7 @@ export class WritePipeline {
     this.#deps = deps;
     this.#participant = new TxnParticipant({
       ...deps,
-      refusal: (envelope) => this.#checkAdmission(envelope) ?? this.#checkPrepare(envelope),
+      checkEntry: (envelope) => this.#checkAdmission(envelope) ?? this.#checkPrepare(envelope),
       propose: (envelope, deadlineMs, done) => this.#propose(envelope, deadlineMs, done),
       toResponse: (applied) => this.#toResponse(applied),
     });
@@ -193,14 +193,14 @@ export class WritePipeline {
 
   /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
   #checkAdmission(envelope: Uint8Array): Failure | undefined {
-    const { replica, store, proposer, admission } = this.#deps;
+    const { replica, store, proposer, checkWrite } = this.#deps;
     if (!replica.isLeader) return NOT_LEADER;
     const needed = readEntryLevel(envelope);
     if (needed > store.level) {
       if (needed > proposer.level) return featureLevelError(needed, proposer.level);
       proposer.raise();
     }
-    return isResolutionEntry(envelope) ? undefined : admission(replica.group, envelope);
+    return isResolutionEntry(envelope) ? undefined : checkWrite(replica.group, envelope);
   }
 
   /** Returns the conflict of a prepare with the reservations of others. */

@@ -53,7 +53,7 @@ function rig() {
     clock,
     clusterClock: new ClusterClock(clock),
     levelAllowed: () => NEWEST_LEVEL,
-    admission: () => admission.refusal,
+    checkWrite: () => admission.refusal,
     pinnedViews: new PinnedViews(clock),
     values: NO_COLD_VALUES,
   });
@@ -161,7 +161,7 @@ function createPartition({ level = NEWEST_LEVEL, verifier } = {}) {
     clock,
     clusterClock: wall,
     levelAllowed: () => state.allowed,
-    admission: () => state.refusal,
+    checkWrite: () => state.refusal,
     pinnedViews: views,
     values: NO_COLD_VALUES,
     verifier,

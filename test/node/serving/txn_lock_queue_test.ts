@@ -46,7 +46,7 @@ function rig() {
     clock,
     clusterClock: new ClusterClock(clock),
     levelAllowed: () => NEWEST_LEVEL,
-    admission: () => {},
+    checkWrite: () => {},
     pinnedViews: views,
     values: NO_COLD_VALUES,
   });

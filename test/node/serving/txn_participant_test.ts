@@ -30,7 +30,7 @@ function rig() {
     store: driver.store,
     gate: new TxnLockGate(replica, driver.store),
     barrier,
-    refusal: () => undefined,
+    checkEntry: () => undefined,
     propose: (envelope, _, done) => {
       stampEnvelope(envelope, scheduler.nowMs);
       const result = driver.store.apply(++driver.index, envelope, driver.term);
@@ -154,7 +154,7 @@ Deno.test("a large prepare is indexed over several turns, and holds its keys whi
     store,
     gate,
     barrier: { isActive: false },
-    refusal: () => undefined,
+    checkEntry: () => undefined,
     propose: (_, __, done) => proposed.push(done),
   });
   const prepare = (ticket, keys) => {
@@ -192,7 +192,7 @@ function createParticipant() {
     gate,
     queue,
     barrier: { isActive: false },
-    refusal: () => state.refusal,
+    checkEntry: () => state.refusal,
     propose: (_, __, done) => proposal().then(done),
     toResponse: (applied) => applied,
   });

@@ -2,7 +2,7 @@
 
 import type { Platform } from "../platform/ports.ts";
 import { CacheEviction } from "./cluster/caches/cache_eviction.ts";
-import { MemoryPressureTracker } from "./cluster/health/memory_pressure.ts";
+import { PeerShortages } from "./cluster/health/peer_shortages.ts";
 import type { NodeConfig } from "./config.ts";
 import type { NodeDeps } from "./routing/node_deps.ts";
 import { HistoryTrimming } from "./pressure/history_trimming.ts";
@@ -13,7 +13,7 @@ import type { MemoryLedger } from "./memory_ledger.ts";
 export interface MemoryServices {
   readonly memory: MemoryGuard;
   /** Exchanges the state of the memory with the other nodes. */
-  readonly memoryUpdates: MemoryPressureTracker;
+  readonly peerShortages: PeerShortages;
   readonly historyTrimming: HistoryTrimming;
   readonly cacheEviction: CacheEviction;
   readonly idleMemoryReclaimer: IdleMemoryReclaimer;
@@ -33,23 +33,23 @@ export function createMemoryServices(
     ledger,
     hosting,
     tiering: config.tiering && hosting.tiering,
-    hasFullFollower: (partition) => memoryUpdates.hasFullFollower(partition),
+    hasFullFollower: (partition) => peerShortages.hasFullFollower(partition),
     caches: {
       isOn: () => cacheEviction.isOn(),
       measureBytes: () => cacheEviction.measureCacheBytes(),
-      hasWaitingFollower: (partition) => memoryUpdates.hasWaitingFollower(partition),
+      hasWaitingFollower: (partition) => peerShortages.hasWaitingFollower(partition),
     },
     makeRoom: () => historyTrimming.run(),
   });
-  const memoryUpdates = new MemoryPressureTracker({ ...deps, memory });
+  const peerShortages = new PeerShortages({ ...deps, memory });
   const historyTrimming = new HistoryTrimming({
     hosting,
     memory,
-    hasShortFollower: (partition) => memoryUpdates.hasShortFollower(partition),
-    hasFollowerAwaitingTrim: (partition) => memoryUpdates.hasFollowerAwaitingTrim(partition),
+    hasShortFollower: (partition) => peerShortages.hasShortFollower(partition),
+    hasFollowerAwaitingTrim: (partition) => peerShortages.hasFollowerAwaitingTrim(partition),
   });
   const isVoter = config.role === undefined;
   const cacheEviction = new CacheEviction({ ...deps, random, memory, isVoter });
   const idleMemoryReclaimer = new IdleMemoryReclaimer({ clock, process, hosting });
-  return { memory, memoryUpdates, historyTrimming, cacheEviction, idleMemoryReclaimer };
+  return { memory, peerShortages, historyTrimming, cacheEviction, idleMemoryReclaimer };
 }

@@ -82,7 +82,7 @@ function createNode() {
     leaders: { leaderOf: () => C },
     slowRequests: { isSlow: (ms) => ms >= 100, record: (request) => slow.push(request) },
     health: { reportDamaged: spy("reportDamaged") },
-    memoryUpdates: { heard: spy("heard") },
+    peerShortages: { onNotification: spy("onNotification") },
     transfers: { transferHere: spy("transferHere", OK) },
     metaProposals: { proposeHere: spy("proposeHere", OK) },
     hotKeys: { sample: spy("sample", Promise.resolve(OK)) },

@@ -238,7 +238,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "follower-garbage-trims-histories",
     breaks: "watch histories go last, also for a follower",
-    file: "src/node/cluster/health/memory_pressure.ts",
+    file: "src/node/cluster/health/peer_shortages.ts",
     target: "AWAITS_EVICTION, new Set(keeping));",
     replacement: "AWAITS_EVICTION, new Set(keeping.take(0)));",
     recipe: killedBy("test/node/cluster/health/cluster_health_test.ts")("trimmed"),

@@ -75,9 +75,9 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     breaks: "one full disk is no worse than one dead node",
     recipe: killedBy("test/sim/scenarios/storage/tiered_full_disk_long_test.ts")("tiered"),
     file: "src/node/disk/disk_admission.ts",
-    target: "pressure.hasFollowerAtReserve(partition, shortage.shortMembers)",
+    target: "peerShortages.hasFollowerAtReserve(partition, memberDisks.shortMembers)",
     replacement:
-      "(pressure.hasFollowerAtReserve(partition, new Set()) || shortage.shortMembers.size > 0)",
+      "(peerShortages.hasFollowerAtReserve(partition, new Set()) || memberDisks.shortMembers.size > 0)",
   },
   {
     name: "slow-node-is-never-noticed",

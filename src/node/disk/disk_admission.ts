@@ -31,11 +31,11 @@ const FOLLOWER_LOW = failure(
 interface DiskAdmissionDeps {
   readonly wal: Wal;
   readonly hosting: ReplicaManager;
-  readonly pressure: {
+  readonly peerShortages: {
     hasFollowerAtReserve(partition: PartitionId, except: ReadonlySet<NodeId>): boolean;
   };
   readonly queueGrowth: { findStage(partition: PartitionId): ResultStage };
-  readonly shortage: {
+  readonly memberDisks: {
     readonly shortMembers: ReadonlySet<NodeId>;
     findNeededState(partition: PartitionId): DiskState;
   };
@@ -63,20 +63,20 @@ function classify(
 
 /** Returns why an encoded command cannot be proposed to the partition, or undefined if it can. */
 export function checkDiskAdmission(
-  { wal, hosting, pressure, queueGrowth, shortage }: DiskAdmissionDeps,
+  { wal, hosting, peerShortages, queueGrowth, memberDisks }: DiskAdmissionDeps,
   partition: PartitionId,
   envelope: Uint8Array,
 ): Failure | undefined {
   const own = wal.space.state;
-  let needed = shortage.findNeededState(partition);
+  let needed = memberDisks.findNeededState(partition);
   // Before 0.6.0, a tiered follower at its reserve keeps following, and holds the values in memory.
-  if (needed === "ok" && pressure.hasFollowerAtReserve(partition, shortage.shortMembers)) {
+  if (needed === "ok" && peerShortages.hasFollowerAtReserve(partition, memberDisks.shortMembers)) {
     needed = "low";
   }
   if (own === "ok" && needed === "ok") return undefined;
   const { command } = decodeEnvelope(envelope);
   const store = hosting.data(partition)?.data.store;
-  const mayEvict = fitsEviction(wal.space) && shortage.findNeededState(partition) === "ok";
+  const mayEvict = fitsEviction(wal.space) && memberDisks.findNeededState(partition) === "ok";
   const kind = classify(
     command,
     envelope.length,

@@ -21,8 +21,8 @@ interface MemberDisksDeps extends NodeDeps {
   readonly wal: Pick<Wal, "space">;
   readonly liveness: { findDiskFreeBytes(nodeId: NodeId): number | undefined };
   readonly memberPolls: { isStalled(nodeId: NodeId): boolean };
-  readonly memoryUpdates: {
-    readonly heardCount: number;
+  readonly peerShortages: {
+    readonly receivedCount: number;
     findDiskRoomBytes(nodeId: NodeId): number | undefined;
   };
 }
@@ -39,7 +39,7 @@ export class MemberDisks {
   readonly #deps: MemberDisksDeps;
   #short: ReadonlySet<NodeId> = new Set();
   /** Number of notifications that `#short` reflects. */
-  #heardCount = 0;
+  #receivedCount = 0;
 
   constructor(deps: MemberDisksDeps) {
     this.#deps = deps;
@@ -48,7 +48,7 @@ export class MemberDisks {
   /** The members that are short of space, which may include this node. */
   get shortMembers(): ReadonlySet<NodeId> {
     // Refresh here, so that a notification affects the next proposal without waiting for a tick.
-    if (this.#heardCount !== this.#deps.memoryUpdates.heardCount) this.refresh();
+    if (this.#receivedCount !== this.#deps.peerShortages.receivedCount) this.refresh();
     return this.#short;
   }
 
@@ -63,8 +63,8 @@ export class MemberDisks {
 
   /** Recomputes the set of short members from their latest free space. */
   refresh(): void {
-    const { memoryUpdates, topology } = this.#deps;
-    this.#heardCount = memoryUpdates.heardCount;
+    const { peerShortages, topology } = this.#deps;
+    this.#receivedCount = peerShortages.receivedCount;
     const members = topology.map.members.map((member) => member.nodeId);
     this.#short = new Set(members.filter((id) => hasReached(this.#findState(id), "short")));
   }
@@ -143,10 +143,10 @@ export class MemberDisks {
   }
 
   #findRoomBytes(member: NodeId): number {
-    const { liveness, memoryUpdates, nodeId, wal } = this.#deps;
+    const { liveness, peerShortages, nodeId, wal } = this.#deps;
     if (member === nodeId) return wal.space.roomBytes;
     return Math.min(
-      memoryUpdates.findDiskRoomBytes(member) ?? Infinity,
+      peerShortages.findDiskRoomBytes(member) ?? Infinity,
       liveness.findDiskFreeBytes(member) ?? Infinity,
     );
   }

@@ -14,7 +14,7 @@
 // `claims`. The last stage is a backstop for results that look like claims (`drain_detector.ts`).
 //
 // Only the Redis frontend sees all partitions of a request, and it may run on any node. A node
-// therefore notifies all members of its stage (`memory_pressure.ts`).
+// therefore notifies all members of its stage (`peer_shortages.ts`).
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { hasReached, type Wal } from "../../wal/mod.ts";
@@ -33,7 +33,7 @@ const CLAIMS_SHARE_MIN = 1 / 32;
 interface QueueGrowthDeps extends Pick<NodeDeps, "hosting" | "topology"> {
   readonly wal: Pick<Wal, "space" | "diskLow">;
   readonly memberDisks: Pick<MemberDisks, "shortMembers" | "findNeededState">;
-  readonly memoryUpdates: {
+  readonly peerShortages: {
     admitsOnlyClaims: boolean;
     readonly hasMemberAdmittingOnlyClaims: boolean;
     findDiskRoomBytes(nodeId: NodeId): number | undefined;
@@ -88,11 +88,11 @@ export class QueueGrowth {
 
   /** The stage that the Redis frontend applies. Its verdict matters only where a disk is low. */
   get frontendStage(): ResultStage {
-    const { memberDisks, memoryUpdates, topology } = this.#deps;
-    if (memoryUpdates.hasMemberAdmittingOnlyClaims) return "claims";
+    const { memberDisks, peerShortages, topology } = this.#deps;
+    if (peerShortages.hasMemberAdmittingOnlyClaims) return "claims";
     const isRoomLacked = this.lacksRoom || memberDisks.shortMembers.size > 0 ||
       topology.map.members.some(({ nodeId }) =>
-        memoryUpdates.findDiskRoomBytes(nodeId) !== undefined
+        peerShortages.findDiskRoomBytes(nodeId) !== undefined
       );
     return isRoomLacked ? "bookkeeping" : "results";
   }
@@ -118,7 +118,7 @@ export class QueueGrowth {
     const spent = this.#claims.measureBytes(restricted) / this.#findBudgetBytes(CLAIMS_SHARE_MIN);
     const isTight = spent >= 1 / 2 || space.isDebtLost || hasReached(space.roomState, "critical");
     this.#laterStage = spent >= 1 ? "none" : isTight ? "claims" : "bookkeeping";
-    this.#deps.memoryUpdates.admitsOnlyClaims = this.#laterStage !== "bookkeeping";
+    this.#deps.peerShortages.admitsOnlyClaims = this.#laterStage !== "bookkeeping";
   }
 
   #findBudgetBytes(shareMin: number): number {

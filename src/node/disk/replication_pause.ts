@@ -40,7 +40,7 @@ interface ReplicationPauseDeps extends NodeDeps {
   readonly memory: Pick<MemoryGuard, "isFull">;
   readonly memberDisks: MemberDisks;
   readonly queueGrowth: { readonly lacksRoom: boolean };
-  readonly memoryUpdates: { tellDiskRoom(roomBytes: number | undefined): void };
+  readonly peerShortages: { announceDiskRoom(roomBytes: number | undefined): void };
   /** Source of the members' reports, which are current only while something follows them. */
   readonly reportCollector: {
     follow(onChange: () => void): () => void;
@@ -136,8 +136,8 @@ export class ReplicationPause {
 
   /** Notifies the members of a shortage, which can begin before this node pauses. */
   #tell(): void {
-    const { isReadReplica, memoryUpdates, queueGrowth: { lacksRoom }, wal: { space } } = this.#deps;
-    if (!isReadReplica) memoryUpdates.tellDiskRoom(lacksRoom ? space.roomBytes : undefined);
+    const { isReadReplica, peerShortages, queueGrowth: { lacksRoom }, wal: { space } } = this.#deps;
+    if (!isReadReplica) peerShortages.announceDiskRoom(lacksRoom ? space.roomBytes : undefined);
   }
 
   /**

@@ -31,9 +31,9 @@ function check(
       fitsFlush,
     },
     hosting: { data: () => ({ data: { store } }) },
-    pressure: { hasFollowerAtReserve: () => isAtReserve },
+    peerShortages: { hasFollowerAtReserve: () => isAtReserve },
     queueGrowth: { findStage: () => "results" },
-    shortage: { findNeededState: () => needed },
+    memberDisks: { findNeededState: () => needed },
   };
   return Object.entries(commands).map(([name, command]) => (
     { name, rejection: checkDiskAdmission(deps, 1, encodeEnvelope({ timeMs: 0, command })) }

@@ -19,7 +19,7 @@ function hasMajority(voters, votersOutgoing) {
     wal: { space: { roomState: "ok", thresholds: new DiskThresholds() } },
     liveness: { findDiskFreeBytes: (nodeId) => nodeId === "b" ? 0 : undefined },
     memberPolls: { isStalled: () => false },
-    memoryUpdates: { heardCount: 0, findDiskRoomBytes: () => undefined },
+    peerShortages: { receivedCount: 0, findDiskRoomBytes: () => undefined },
   });
   disks.refresh();
   return disks.hasMajority(entry);

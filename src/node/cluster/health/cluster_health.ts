@@ -10,7 +10,7 @@ import {
   lostVoters,
 } from "../../../partition/mod.ts";
 import type { MemberPolls } from "./member_polls.ts";
-import type { MemoryPressureTracker } from "./memory_pressure.ts";
+import type { PeerShortages } from "./peer_shortages.ts";
 import type { MemberHealth } from "./member_health.ts";
 import type { LinkCosts } from "./link_costs.ts";
 import type { Liveness } from "./liveness.ts";
@@ -32,7 +32,7 @@ interface ClusterHealthDeps extends NodeDeps {
   readonly liveness: Liveness;
   readonly memberPolls: MemberPolls;
   readonly linkCosts: LinkCosts;
-  readonly memoryUpdates: MemoryPressureTracker;
+  readonly peerShortages: PeerShortages;
   readonly memberHealth: MemberHealth;
 }
 
@@ -71,7 +71,7 @@ export class ClusterHealth {
   }
 
   status(): ClusterStatus {
-    const { hosting, topology, liveness, memoryUpdates, memberPolls, memberHealth } = this.#deps;
+    const { hosting, topology, liveness, peerShortages, memberPolls, memberHealth } = this.#deps;
     // A node has no peer connections until its replicas are loaded, so every member would seem
     // down.
     if (!hosting.isLoaded) return ALL_HEALTHY;
@@ -83,7 +83,7 @@ export class ClusterHealth {
       // A member's own notification arrives seconds before its gossip.
       full: new Set(
         members.filter((id) =>
-          liveness.isFull(id) || memoryUpdates.findDiskRoomBytes(id) !== undefined
+          liveness.isFull(id) || peerShortages.findDiskRoomBytes(id) !== undefined
         ),
       ),
       slow: new Set(
@@ -91,7 +91,7 @@ export class ClusterHealth {
       ),
       linkCosts: this.#deps.linkCosts.lasting(),
       roundTripsMs: memberPolls.roundTripsMs,
-      memoryFull: new Set(members.filter((nodeId) => memoryUpdates.isFull(nodeId))),
+      memoryFull: new Set(members.filter((nodeId) => peerShortages.isFull(nodeId))),
       damaged: this.#damaged,
     };
   }

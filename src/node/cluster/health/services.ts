@@ -13,7 +13,7 @@ import type { LinkCosts } from "./link_costs.ts";
 import type { Liveness } from "./liveness.ts";
 import { MemberHealth } from "./member_health.ts";
 import { MemberPolls, readCondition } from "./member_polls.ts";
-import type { MemoryPressureTracker } from "./memory_pressure.ts";
+import type { PeerShortages } from "./peer_shortages.ts";
 
 interface HealthInputs {
   readonly deadAfterMs: number;
@@ -22,7 +22,7 @@ interface HealthInputs {
   readonly liveness: Liveness;
   readonly linkCosts: LinkCosts;
   readonly cpuPressure: CpuPressure;
-  readonly memoryUpdates: MemoryPressureTracker;
+  readonly peerShortages: PeerShortages;
   readonly fetchReports: () => Promise<ReadonlyMap<NodeId, { readonly dead?: readonly NodeId[] }>>;
 }
 
@@ -34,7 +34,7 @@ export interface HealthServices {
 }
 
 export function createHealthServices(core: NodeDeps, inputs: HealthInputs): HealthServices {
-  const { cpuPressure, deadAfterMs, linkCosts, liveness, memoryUpdates, metadata, wal } = inputs;
+  const { cpuPressure, deadAfterMs, linkCosts, liveness, peerShortages, metadata, wal } = inputs;
   const memberHealth: MemberHealth = new MemberHealth({
     ...core,
     deadAfterMs,
@@ -55,14 +55,14 @@ export function createHealthServices(core: NodeDeps, inputs: HealthInputs): Heal
     sharesShortage: () => memberDisks.sharesShortage,
     onCondition: (nodeId, condition) => memberHealth.onCondition(nodeId, condition),
   });
-  const memberDisks = new MemberDisks({ ...core, wal, liveness, memberPolls, memoryUpdates });
+  const memberDisks = new MemberDisks({ ...core, wal, liveness, memberPolls, peerShortages });
   const health = new ClusterHealth({
     ...core,
     liveness,
     linkCosts,
     memberHealth,
     memberPolls,
-    memoryUpdates,
+    peerShortages,
   });
   return { memberPolls, memberDisks, memberHealth, health };
 }

@@ -6,8 +6,8 @@ import { ClusterHealth } from "../../../../src/node/cluster/health/cluster_healt
 import { MemberHealth } from "../../../../src/node/cluster/health/member_health.ts";
 import {
   MemoryPressure,
-  MemoryPressureTracker,
-} from "../../../../src/node/cluster/health/memory_pressure.ts";
+  PeerShortages,
+} from "../../../../src/node/cluster/health/peer_shortages.ts";
 import { ALL_HEALTHY } from "../../../../src/partition/mod.ts";
 import { createFieldLog } from "../../job_harness.ts";
 import { drainMicrotasks } from "../../../sim/world/clock.ts";
@@ -17,7 +17,7 @@ const members = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
 const replicas = members.map(({ nodeId }, i) => ({ nodeId, replicaId: i + 1 }));
 
 function createHealth(
-  memoryUpdates = { isFull: (id: string) => id === "c", findDiskRoomBytes: () => undefined },
+  peerShortages = { isFull: (id: string) => id === "c", findDiskRoomBytes: () => undefined },
 ) {
   const clock = new VirtualClock();
   const { log, lines } = createFieldLog();
@@ -51,7 +51,7 @@ function createHealth(
       isFull: (id: string) => id === "a",
     },
     memberPolls: { isSlow: (id: string) => id === "b" },
-    memoryUpdates,
+    peerShortages,
     linkCosts: { lasting: () => new Map() },
   };
   const memberHealth = new MemberHealth(deps);
@@ -122,7 +122,7 @@ function createTracker(level: number = NEWEST_LEVEL) {
   const reserve = { isReached: false };
   const sent: string[] = [];
   const down = new Set();
-  const tracker = new MemoryPressureTracker({
+  const tracker = new PeerShortages({
     clock,
     memory,
     nodeId: "a",
@@ -166,7 +166,7 @@ Deno.test("a node reports only the pressure that the feature level defines", () 
 
 Deno.test("the pressure of a member that has gone is forgotten", () => {
   const { tracker, clock } = createTracker();
-  tracker.heard("gone", 1);
+  tracker.onNotification("gone", 1);
   assertEquals(tracker.isSomeoneShort, true);
   clock.nowMs += 60_000;
   assertEquals(tracker.isSomeoneShort, false);
@@ -177,7 +177,7 @@ Deno.test("a follower that delays writes has histories trimmed only if its store
   const verdicts = rows.map(([level, isShort]) => {
     const [follower, leader] = [createTracker(level), createTracker(level).tracker];
     Object.assign(follower.memory, { delaysWrites: true, isShort });
-    leader.heard("b", parseInt(follower.sentAt(0).slice(1)));
+    leader.onNotification("b", parseInt(follower.sentAt(0).slice(1)));
     return [leader.hasWaitingFollower(1), leader.hasFollowerAwaitingTrim(1)];
   });
   assertEquals(verdicts, [[true, false], [true, true], [true, true]]);
@@ -186,7 +186,7 @@ Deno.test("a follower that delays writes has histories trimmed only if its store
 Deno.test("writes do not wait for a follower that has died while it was freeing memory", () => {
   const [follower, { tracker, down }] = [createTracker(), createTracker()];
   Object.assign(follower.memory, { delaysWrites: true });
-  tracker.heard("b", parseInt(follower.sentAt(0).slice(1)));
+  tracker.onNotification("b", parseInt(follower.sentAt(0).slice(1)));
   assertEquals(tracker.hasWaitingFollower(1), true);
   down.add("b");
   assertEquals(tracker.hasWaitingFollower(1), false);
@@ -197,14 +197,14 @@ Deno.test("a member is full from its own notification until that is withdrawn or
   const { health } = createHealth(tracker);
   const isFull = () => health.status().full.has("b");
   const shortOfDisk = 16;
-  tracker.heard("b", MemoryPressure.Short);
+  tracker.onNotification("b", MemoryPressure.Short);
   assertEquals(isFull(), false);
-  tracker.heard("b", shortOfDisk, 1000);
+  tracker.onNotification("b", shortOfDisk, 1000);
   assertEquals(isFull(), true);
-  tracker.heard("b", MemoryPressure.None);
+  tracker.onNotification("b", MemoryPressure.None);
   assertEquals(isFull(), false);
   // A member that restarts with room withdraws nothing.
-  tracker.heard("b", shortOfDisk, 1000);
+  tracker.onNotification("b", shortOfDisk, 1000);
   clock.nowMs += 10_000;
   assertEquals(isFull(), false);
 });

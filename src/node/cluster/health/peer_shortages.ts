@@ -52,16 +52,16 @@ interface Notification {
   readonly atMs: number;
 }
 
-interface MemoryNewsDeps extends NodeDeps {
+interface PeerShortagesDeps extends NodeDeps {
   readonly memory: MemoryGuard;
 }
 
-export class MemoryPressureTracker {
+export class PeerShortages {
   /** Number of notifications that have arrived. */
-  heardCount = 0;
+  receivedCount = 0;
   /** Whether this node's notification has the flag `ADMITS_ONLY_CLAIMS`. */
   admitsOnlyClaims = false;
-  readonly #deps: MemoryNewsDeps;
+  readonly #deps: PeerShortagesDeps;
   /**
    * The last notification of each member that is short of memory, with its monotonic arrival time.
    */
@@ -72,13 +72,13 @@ export class MemoryPressureTracker {
   /** The room on this node's disk, if that is too small for queues' results. */
   #roomBytes: number | undefined;
 
-  constructor(deps: MemoryNewsDeps) {
+  constructor(deps: PeerShortagesDeps) {
     this.#deps = deps;
   }
 
   /** Records a member's notification. */
-  heard(from: NodeId, need: number, roomBytes?: number): void {
-    this.heardCount++;
+  onNotification(from: NodeId, need: number, roomBytes?: number): void {
+    this.receivedCount++;
     // Version 0.6.0 sends only flags, and acts like a short node with either of them.
     const hasDiskFlag = (need & (SHORT_OF_DISK | AT_DISK_RESERVE)) !== 0;
     if (hasDiskFlag && this.#deps.topology.map.level >= Level.Progress) {
@@ -133,7 +133,7 @@ export class MemoryPressureTracker {
   }
 
   /** Sets the free disk space during a shortage. Its start and end are announced immediately. */
-  tellDiskRoom(roomBytes: number | undefined): void {
+  announceDiskRoom(roomBytes: number | undefined): void {
     this.#roomBytes = roomBytes;
     this.tick();
   }

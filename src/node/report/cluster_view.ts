@@ -63,7 +63,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
     copies: topology.map.replication,
     leaderPlacement: describePlacement(topology.map),
     members: topology.map.members.map((member) => {
-      const updates = liveness.gossipState(member.nodeId);
+      const gossip = liveness.gossipState(member.nodeId);
       return {
         nodeId: member.nodeId,
         name: member.name,
@@ -78,10 +78,10 @@ export function clusterView(deps: ViewDeps): ClusterView {
         reachable: member.nodeId === nodeId || transport.isUsable(member.nodeId),
         ...describeRoundTrip(member.nodeId, deps),
         ...(deps.memberHealth.isDead(member.nodeId) ? { dead: true } : {}),
-        ...(updates === undefined ? {} : {
-          gossip: updates.status,
-          gossipForMs: Math.max(0, Math.round(nowMs - updates.sinceMs)),
-          load: updates.load,
+        ...(gossip === undefined ? {} : {
+          gossip: gossip.status,
+          gossipForMs: Math.max(0, Math.round(nowMs - gossip.sinceMs)),
+          load: gossip.load,
         }),
       };
     }),

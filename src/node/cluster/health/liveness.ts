@@ -178,10 +178,10 @@ export class Liveness {
    */
   isReachable(nodeId: NodeId): boolean {
     if (this.#deps.transport.isConnected(nodeId)) return true;
-    const updates = this.gossipState(nodeId);
+    const gossip = this.gossipState(nodeId);
     // Incarnation 0 means that nobody has heard from it. A new member that never responds must
     // count as down.
-    return updates !== undefined && updates.status === "alive" && updates.incarnation > 0;
+    return gossip !== undefined && gossip.status === "alive" && gossip.incarnation > 0;
   }
 
   /**
@@ -195,8 +195,8 @@ export class Liveness {
 
   /** Returns the free disk space that another member last gossiped, if it has. */
   findDiskFreeBytes(nodeId: NodeId): number | undefined {
-    const updates = this.gossipState(nodeId);
-    return updates !== undefined && updates.version > 0 ? updates.load.diskFreeBytes : undefined;
+    const gossip = this.gossipState(nodeId);
+    return gossip !== undefined && gossip.version > 0 ? gossip.load.diskFreeBytes : undefined;
   }
 
   #onStatus(nodeId: NodeId, status: Status, before: Status): void {

@@ -15,7 +15,7 @@ const REST_MS = 15_000;
  */
 const COLLECTION_REST_MS = 300_000;
 
-interface MemoryRestDeps {
+interface IdleMemoryReclaimerDeps {
   readonly clock: Clock;
   readonly process: Process;
   readonly hosting: {
@@ -26,7 +26,7 @@ interface MemoryRestDeps {
 }
 
 export class IdleMemoryReclaimer {
-  readonly #deps: MemoryRestDeps;
+  readonly #deps: IdleMemoryReclaimerDeps;
   #checkedMs = -Infinity;
   #restsSinceMs: number | undefined;
   /**
@@ -40,7 +40,7 @@ export class IdleMemoryReclaimer {
   /** Smallest size of objects and buffers seen since the last garbage collection. */
   #leanBytes = Infinity;
 
-  constructor(deps: MemoryRestDeps) {
+  constructor(deps: IdleMemoryReclaimerDeps) {
     this.#deps = deps;
   }
 

@@ -10,7 +10,7 @@ import type { LogIndex } from "../../base/ids.ts";
 import { STALENESS_AWAITED_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 
-interface FreshnessDeps {
+interface StalenessTrackerDeps {
   readonly clock: Clock;
   readonly replica: { readonly appliedIndex: LogIndex };
   /** Returns the leader's applied index after a new ReadIndex, or undefined if the probe fails. */
@@ -23,7 +23,7 @@ const INTERVAL_MS_MIN = 20;
 const INTERVAL_MS_MAX = 1_000;
 
 export class StalenessTracker {
-  readonly #deps: FreshnessDeps;
+  readonly #deps: StalenessTrackerDeps;
   /** The replica has applied everything committed before this time. */
   #freshAtMs = -Infinity;
   /** Confirmed probes whose index is not applied yet, oldest first. */
@@ -33,7 +33,7 @@ export class StalenessTracker {
   #lastDemandMs = -Infinity;
   #intervalMs = INTERVAL_MS_MAX;
 
-  constructor(deps: FreshnessDeps) {
+  constructor(deps: StalenessTrackerDeps) {
     this.#deps = deps;
   }
 

@@ -16,7 +16,7 @@ interface Ended {
   readonly responseAt: (position: number) => WriteResponse | Failure;
 }
 
-export interface ChangesDeps {
+export interface BatchProposalDeps {
   readonly partition: PartitionId;
   /** The encoded writes, each prefixed with its length and stamped with the partition time. */
   readonly data: Uint8Array;
@@ -34,7 +34,7 @@ export class BatchProposal implements Changes<Applied | undefined>, BatchRespons
   readonly count: number;
   readonly shares: boolean;
   readonly deadlineMs: number;
-  readonly #deps: ChangesDeps;
+  readonly #deps: BatchProposalDeps;
   /** Completed runs, ordered by position in the batch. */
   readonly #ended: Ended[] = [];
   #left: number;
@@ -42,7 +42,7 @@ export class BatchProposal implements Changes<Applied | undefined>, BatchRespons
   #failure: Failure | undefined;
   #failedCount = 0;
 
-  constructor(deps: ChangesDeps) {
+  constructor(deps: BatchProposalDeps) {
     this.data = deps.data;
     this.count = deps.count;
     this.shares = deps.shares;

@@ -21,7 +21,7 @@ import type { RemovalPacer } from "./removal_pacer.ts";
 import type { TxnLockGate } from "./txn_lock_gate.ts";
 import type { TxnLockQueue } from "./txn_lock_queue.ts";
 
-interface RangeClearingDeps {
+interface RangeDeleterDeps {
   readonly clock: Clock;
   readonly partition: { readonly appliedIndex: number };
   readonly store: Store;
@@ -50,7 +50,7 @@ interface Waiter {
 }
 
 export class RangeDeleter {
-  readonly #deps: RangeClearingDeps;
+  readonly #deps: RangeDeleterDeps;
   #stepsInFlight = 0;
   /** The keys for which a step waits in the lock queue. */
   readonly #awaitedKeys = new Set<Key>();
@@ -58,7 +58,7 @@ export class RangeDeleter {
   /** For each held deletion, the time at which this leader resumes it. */
   #resumeAtMs = new Map<Revision, number>();
 
-  constructor(deps: RangeClearingDeps) {
+  constructor(deps: RangeDeleterDeps) {
     this.#deps = deps;
     registerGauges(deps.clock, { "waiters for range deletions": () => this.#waiters.length });
   }

@@ -19,19 +19,19 @@ const HELP_TIMEOUT_MS = 1000;
 /** Pause after a transfer of leadership while the disk is full. */
 const DISK_HANDOVER_INTERVAL_MS = 2000;
 
-interface HousekeepingDeps extends NodeDeps {
+interface MaintenanceDeps extends NodeDeps {
   readonly wal: Wal;
   readonly liveness: Liveness;
   readonly health: ClusterHealth;
 }
 
 export class Maintenance {
-  readonly #deps: HousekeepingDeps;
+  readonly #deps: MaintenanceDeps;
   readonly #snapshots: SnapshotPolicy;
   #ticks = 0;
   #nextHandoverMs = 0;
 
-  constructor(deps: HousekeepingDeps) {
+  constructor(deps: MaintenanceDeps) {
     this.#deps = deps;
     this.#snapshots = new SnapshotPolicy(deps);
   }

@@ -69,7 +69,7 @@ const CAPACITY_AGE_MS_MAX = 1500;
 /** Interval between such reports while nothing needs to move, to find nodes that are filling up. */
 const CAPACITY_INTERVAL_MS = 30_000;
 
-interface MoveStarterDeps extends NodeDeps {
+interface RebalancerDeps extends NodeDeps {
   readonly cpuPressure: Pick<CpuPressure, "mayTakeLeadership">;
   readonly health: ClusterHealth;
   readonly metaProposals: MetaProposals;
@@ -79,7 +79,7 @@ interface MoveStarterDeps extends NodeDeps {
 }
 
 export class Rebalancer {
-  readonly #deps: MoveStarterDeps;
+  readonly #deps: RebalancerDeps;
   #tickedMs = Infinity;
   #nextPlanMs = 0;
   #nextLeadersMs = 0;
@@ -101,7 +101,7 @@ export class Rebalancer {
   /** The leader placement at the last pass. */
   #placement: LeaderPlacement | undefined;
 
-  constructor(deps: MoveStarterDeps) {
+  constructor(deps: RebalancerDeps) {
     this.#deps = deps;
   }
 

@@ -25,7 +25,7 @@ const GROUP_INTERVAL_MS = 100;
 /** Timeout for a proposal to the meta group. A later pass retries it. */
 const PROPOSAL_TIMEOUT_MS = 2000;
 
-interface GroupStepsDeps extends NodeDeps {
+interface ReplicaReconcilerDeps extends NodeDeps {
   readonly memberDisks: Pick<MemberDisks, "isUnfitTarget">;
   readonly metaProposals: MetaProposals;
 }
@@ -47,7 +47,7 @@ interface Settled {
 }
 
 export class ReplicaReconciler {
-  readonly #deps: GroupStepsDeps;
+  readonly #deps: ReplicaReconcilerDeps;
   readonly #steps = new Map<PartitionId, StepInProgress>();
   /**
    * For each reconciled group, the map epoch and the configuration at which it needed no change.
@@ -61,7 +61,7 @@ export class ReplicaReconciler {
   /** The reason why each blocked move is waiting. */
   readonly #waitReasons = new Map<PartitionId, string>();
 
-  constructor(deps: GroupStepsDeps) {
+  constructor(deps: ReplicaReconcilerDeps) {
     this.#deps = deps;
   }
 

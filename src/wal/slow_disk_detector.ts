@@ -55,7 +55,7 @@ export class SlowDiskDetector {
   }
 
   /** Returns whether the disk has just shown that it responds at once. */
-  isPrompt(nowMs: number): boolean {
+  isQuick(nowMs: number): boolean {
     return nowMs < this.#promptUntilMs;
   }
 

@@ -92,7 +92,7 @@ export class RequestRounds {
     return timeoutMs >= TIMEOUT_MS_MIN && this.#linger.clients >= REQUEST_ROUND_CLIENTS_MIN &&
       !this.#linger.isBackingOff &&
       this.#stepClock.monotonicMs() - this.#answeredMs <= COMMIT_MS_MAX &&
-      this.#isPrompt(this.#findPace(partition));
+      this.#isQuick(this.#findPace(partition));
   }
 
   /**
@@ -107,7 +107,7 @@ export class RequestRounds {
       this.#held.push(member);
       this.#senders.add(send);
       this.#checkSoon();
-    } else if (this.#isPrompt(pace)) {
+    } else if (this.#isQuick(pace)) {
       this.#awaited.add(member);
       this.#linger.observe(this.#awaited.size);
       this.#linger.skip();
@@ -138,7 +138,7 @@ export class RequestRounds {
     return pace;
   }
 
-  #isPrompt({ durationMs }: Pace): boolean {
+  #isQuick({ durationMs }: Pace): boolean {
     return durationMs !== undefined && durationMs <= this.#promptMs;
   }
 

@@ -9,7 +9,7 @@ import { parseDurationMs } from "../base/duration.ts";
 import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
 import { Cost, estimateCost } from "../node/admission/cost.ts";
 import type { AdmissionGate, Urgency, Waiter } from "../node/admission/gate.ts";
-import type { Ticket } from "../node/admission/ticket.ts";
+import type { Permit } from "../node/admission/permit.ts";
 import type { Failure } from "../node/api/api_types.ts";
 import { type RequestClient, WAITING_CONNECTION_BYTES } from "../node/api/response_budget.ts";
 import { RequestError } from "./problem.ts";
@@ -88,7 +88,7 @@ export class SlowAdmission implements BodyAdmission {
   readonly #gate: AdmissionGate;
   readonly #route: Route;
   readonly #baseCost: number;
-  readonly #ticket: Ticket;
+  readonly #permit: Permit;
   readonly #client: RequestClient;
   readonly #timeoutMs: number | undefined;
 
@@ -97,13 +97,13 @@ export class SlowAdmission implements BodyAdmission {
     route: Route,
     request: Request,
     client: RequestClient,
-    ticket: Ticket,
+    permit: Permit,
     readonly isPaced = false,
   ) {
     this.#gate = gate;
     this.#route = route;
     this.#baseCost = findRouteCost(route)!;
-    this.#ticket = ticket;
+    this.#permit = permit;
     this.#client = client;
     // The route rejects an invalid timeout.
     const timeoutMs = Math.ceil(
@@ -119,11 +119,11 @@ export class SlowAdmission implements BodyAdmission {
   }
 
   isLarge(sizeBytes: number): boolean {
-    return !this.#ticket.tryHold(sizeBytes);
+    return !this.#permit.tryHold(sizeBytes);
   }
 
   recordProgress(receivedBytes: number, sizeBytes: number): Promise<void> | undefined {
-    return this.#ticket.recordProgress(receivedBytes, sizeBytes);
+    return this.#permit.recordProgress(receivedBytes, sizeBytes);
   }
 
   awaitMemory(uploadBytes: number): Promise<void> {
@@ -138,14 +138,14 @@ export class SlowAdmission implements BodyAdmission {
 
   /** Resolves when a request whose body has `sizeBytes` may be executed. */
   awaitTurn(sizeBytes: number, urgency?: Urgency): Promise<void> {
-    const ticket = this.#ticket;
-    ticket.receive(sizeBytes);
+    const permit = this.#permit;
+    permit.receive(sizeBytes);
     // The calls of a batch pass the gate one by one.
     const cost = this.#baseCost === 0 ? 0 : estimateCost(this.#baseCost, sizeBytes);
-    if (cost === 0 && !ticket.isUpload) return Promise.resolve(ticket.enter(cost));
-    if (this.#gate.tryEnterUrgently(ticket, cost, urgency)) return Promise.resolve();
+    if (cost === 0 && !permit.isUpload) return Promise.resolve(permit.enter(cost));
+    if (this.#gate.tryEnterUrgently(permit, cost, urgency)) return Promise.resolve();
     // A large body has had its turn for memory, and frees that memory soonest by running.
-    return this.#wait({ cost, isWrite: mayStore(this.#route) && !ticket.isUpload });
+    return this.#wait({ cost, isWrite: mayStore(this.#route) && !permit.isUpload });
   }
 
   #wait(demand: Pick<Waiter, "cost" | "isWrite" | "uploadBytes">): Promise<void> {
@@ -154,7 +154,7 @@ export class SlowAdmission implements BodyAdmission {
     return new Promise((start, reject) =>
       this.#gate.wait({
         ...demand,
-        ticket: this.#ticket,
+        permit: this.#permit,
         connectionBytes: WAITING_CONNECTION_BYTES,
         flow: client.name,
         timeoutMs: this.#timeoutMs,

@@ -20,7 +20,7 @@ export interface CallGate {
     request: Request,
     signal: AbortSignal,
     awaitRoom?: RequestClient["awaitRoom"],
-    ticket?: RequestClient["ticket"],
+    permit?: RequestClient["permit"],
   ): Response | Promise<Response>;
 }
 

@@ -377,7 +377,7 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     breaks: "rejections do not take the CPU time of the requests that could be served",
     recipe: gateTest("rounds"),
     file: "src/node/admission/gate.ts",
-    target: "ticket.rounds * ROUND_RESERVE_MS",
+    target: "permit.rounds * ROUND_RESERVE_MS",
     replacement: "2 * ROUND_RESERVE_MS",
   },
   {

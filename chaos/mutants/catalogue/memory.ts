@@ -199,8 +199,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     name: "idle-transaction-is-disconnected",
     breaks: "a client may pause in a transaction",
     file: "src/redis/admission.ts",
-    target: "this.#ticket.fillsShare && this.#gate.isShortOfMemory",
-    replacement: "this.#ticket.fillsShare",
+    target: "this.#permit.fillsShare && this.#gate.isShortOfMemory",
+    replacement: "this.#permit.fillsShare",
     recipe: byScenario("idle"),
   },
   {

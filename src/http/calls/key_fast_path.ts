@@ -68,14 +68,14 @@ export function beginKeyCall(
   sessionId: string,
   call: Call,
   forward: RequestOptions["forward"],
-  ticket?: RequestOptions["ticket"],
+  permit?: RequestOptions["permit"],
 ): KeyCall | undefined {
   const { service, digest } = host;
   const { method, place, headersGiven } = call;
   const heeded = method === "GET" ? READ_HEADERS : WRITE_HEADERS;
   for (const name in headersGiven) if (!heeded.has(name)) return undefined;
-  const timeoutMs = Math.max(1, call.timeoutMs - Math.floor(ticket?.waitedMs ?? 0));
-  const options = { forward, timeoutMs, client, ticket };
+  const timeoutMs = Math.max(1, call.timeoutMs - Math.floor(permit?.waitedMs ?? 0));
+  const options = { forward, timeoutMs, client, permit };
   if (method === "GET") return beginGet(host, gate, call, options);
   if (place === undefined || sessionId === "") return undefined;
   const command = method === "PUT"

@@ -2,13 +2,13 @@
 // its own queue, so a blocked request does not delay the requests that could proceed.
 
 import { FairQueue } from "./fair_queue.ts";
-import type { Ticket } from "./ticket.ts";
+import type { Permit } from "./permit.ts";
 import type { UploadBudget, UploadShare } from "./upload_budget.ts";
 
 /** The part of a waiting request that decides its queue. */
 interface Demand {
   readonly waiter: {
-    readonly ticket: Ticket;
+    readonly permit: Permit;
     readonly flow: unknown;
     readonly isWrite: boolean;
     readonly uploadBytes?: number;
@@ -65,11 +65,11 @@ export class MemoryQueues<Item extends Demand> {
     return true;
   }
 
-  #findLane({ waiter: { isWrite, ticket, uploadBytes = 0 } }: Item): Lane<Item> | undefined {
+  #findLane({ waiter: { isWrite, permit, uploadBytes = 0 } }: Item): Lane<Item> | undefined {
     if (uploadBytes > 0) {
-      return this.#toRead.get(this.#uploads.findShare(uploadBytes, ticket.isTransaction));
+      return this.#toRead.get(this.#uploads.findShare(uploadBytes, permit.isTransaction));
     }
-    const share = ticket.pendingShare;
+    const share = permit.pendingShare;
     if (share !== undefined) return this.#toRun.get(share);
     return isWrite && this.#isDelayingWrites() ? this.#toWrite : undefined;
   }

@@ -204,6 +204,6 @@ Deno.test("a handler that fails frees its slot", async () => {
 });
 
 Deno.test("a request with a token keeps its delivery and its place at the gate", () => {
-  const { delivery, ticket } = setUp({}).admit(READ, { delivery: "delivery", ticket: "ticket" });
-  assertEquals([delivery, ticket], ["delivery", "ticket"]);
+  const { delivery, permit } = setUp({}).admit(READ, { delivery: "delivery", permit: "permit" });
+  assertEquals([delivery, permit], ["delivery", "permit"]);
 });

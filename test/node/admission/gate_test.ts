@@ -22,7 +22,7 @@ function setUp(deps = {}) {
   const send = (fields = {}) => {
     const request = {
       ...{ flow: "heavy", cost: Cost.call, isWrite: true, state: "waits" },
-      ticket: gate.createTicket(Cost.call),
+      permit: gate.createPermit(Cost.call),
       start: () => request.state = "runs",
       reject: ({ code, outcome }) => request.state = `${code} ${outcome}`,
       ...fields,
@@ -41,7 +41,7 @@ function setUp(deps = {}) {
   const finish = async (requests) => {
     for (const request of running(requests)) {
       request.state = "done";
-      request.ticket.finish();
+      request.permit.finish();
     }
     await clock.advance();
   };
@@ -73,7 +73,7 @@ Deno.test("pipelines enter in smaller parts while they are very late", async () 
   const { gate, send, tick, finish } = setUp();
   const wholeSize = gate.partSize;
   const pipeline = send({ cost: wholeSize });
-  pipeline.ticket.isPipeline = true;
+  pipeline.permit.isPipeline = true;
   await tick(BUSY, 60);
   await finish([pipeline]);
   assert(gate.partSize < wholeSize);
@@ -124,8 +124,8 @@ Deno.test("a narrow window holds back large values, but lets small ones form a b
     const late = sendMany(200);
     await tick(BUSY, 20);
     await finish(late);
-    const createTicket = () => Object.assign(gate.createTicket(Cost.call), { isPipeline });
-    const requests = Array.from({ length: 1000 }, () => send({ cost, ticket: createTicket() }));
+    const createPermit = () => Object.assign(gate.createPermit(Cost.call), { isPipeline });
+    const requests = Array.from({ length: 1000 }, () => send({ cost, permit: createPermit() }));
     costs.push(cost * running(requests).length);
   }
   const [large, ...small] = costs;
@@ -193,7 +193,7 @@ largeTest("a request of fewer rounds may wait longer", async () => {
   const { gate, send, sendMany, tick } = setUp();
   sendMany(100_000);
   const [put, txn] = [Cost.call, Cost.document].map((baseCost) =>
-    send({ timeoutMs: 3000, ticket: gate.createTicket(baseCost) })
+    send({ timeoutMs: 3000, permit: gate.createPermit(baseCost) })
   );
   while (txn.state === "waits") await tick(BUSY);
   assertEquals([put.state, txn.state], ["waits", "overloaded none"]);
@@ -237,7 +237,7 @@ Deno.test("bodies that trickle count by their announced size, and all get their 
   const { ledger, sendMany, tick, finish } = setUp();
   const uploads = sendMany(64, LARGE);
   for (let step = 1; step <= 200; step++) {
-    for (const { ticket } of running(uploads)) ticket.recordProgress(step, 8 * MiB);
+    for (const { permit } of running(uploads)) permit.recordProgress(step, 8 * MiB);
     await tick(IDLE);
   }
   assert(ledger.read().uploads <= ledger.maxBytes / 8);
@@ -258,9 +258,9 @@ Deno.test("smaller bodies pass larger ones that wait", () => {
 
 Deno.test("bodies that arrive together are executed a few at a time", async () => {
   const { send, sendMany, tick, finish } = setUp();
-  const requests = running(sendMany(64, LARGE)).map(({ ticket }) => {
-    ticket.receive(8 * MiB);
-    return send({ ticket, isWrite: false });
+  const requests = running(sendMany(64, LARGE)).map(({ permit }) => {
+    permit.receive(8 * MiB);
+    return send({ permit, isWrite: false });
   });
   const count = running(requests).length;
   assert(count > 0 && count < requests.length / 2, `${count} of ${requests.length} run`);
@@ -275,9 +275,9 @@ Deno.test("a body whose copies do not fit waits for room, but not for ever", asy
   for (const isFreed of [true, false]) {
     let fits = false;
     ledger.onAnnounced = () => fits;
-    const { ticket } = send(LARGE);
-    ticket.receive(8 * MiB);
-    const request = send({ ticket, isWrite: false });
+    const { permit } = send(LARGE);
+    permit.receive(8 * MiB);
+    const request = send({ permit, isWrite: false });
     await tick(IDLE, 4);
     assertEquals(request.state, "waits");
     fits = isFreed;
@@ -296,7 +296,7 @@ Deno.test("stalled bodies make way, and go on within the bound", async () => {
   await finish([prompt]);
   for (const upload of stalled) {
     upload.state = "waits";
-    Promise.resolve(upload.ticket.recordProgress(1, 8 * MiB)).then(() => upload.state = "runs");
+    Promise.resolve(upload.permit.recordProgress(1, 8 * MiB)).then(() => upload.state = "runs");
   }
   await clock.advance();
   assert(running(stalled).length < 16 && ledger.read().uploads <= ledger.maxBytes / 8);
@@ -307,13 +307,13 @@ Deno.test("stalled bodies make way, and go on within the bound", async () => {
 Deno.test("requests that outgrow their announcement stay bounded, and all finish", async () => {
   const { ledger, sendMany, tick } = setUp();
   let [peakBytes, finished] = [0, 0];
-  for (const { ticket } of sendMany(64, { cost: 0, uploadBytes: 100_000 })) {
+  for (const { permit } of sendMany(64, { cost: 0, uploadBytes: 100_000 })) {
     void (async () => {
       for (let sizeBytes = MiB; sizeBytes <= 16 * MiB; sizeBytes += MiB) {
-        await ticket.recordProgress(sizeBytes - MiB, sizeBytes);
+        await permit.recordProgress(sizeBytes - MiB, sizeBytes);
         peakBytes = Math.max(peakBytes, ledger.read().uploads);
       }
-      ticket.finish();
+      permit.finish();
       finished++;
     })();
   }
@@ -332,7 +332,7 @@ Deno.test("renewals always pass, but few requests that claim a reservation do", 
   const { gate, tick } = setUp();
   const countPassing = (urgency) =>
     Array.from({ length: 100 }).filter(() =>
-      gate.tryEnterUrgently(gate.createTicket(Cost.document), Cost.document, urgency)
+      gate.tryEnterUrgently(gate.createPermit(Cost.document), Cost.document, urgency)
     ).length;
   const holders = countPassing("reservation");
   assert(holders > 0 && holders < 100);

@@ -40,7 +40,7 @@ const QUOTA_PERIOD_MS = 100;
 /** The methods that `meterRequests` charges, with the cost of one call. */
 const REQUEST_COSTS: readonly (readonly [prototype: object, name: string, costMs: Measure])[] = [
   // Reading a request, even if it is then rejected.
-  [AdmissionGate.prototype, "createTicket", () => 0.06],
+  [AdmissionGate.prototype, "createPermit", () => 0.06],
   [WriteService.prototype, "write", () => 0.25],
   [WriteService.prototype, "writeBatch", (changes: unknown[]) => 0.25 * changes.length],
   [TxnService.prototype, "transact", () => 5],

@@ -26,17 +26,17 @@ function open({ cluster, fetch }) {
     dialRedis: async () => new TestClient(await network.dial("n0:90", 1000)),
     /** Keeps the node busy and its window full for `durationMs`. */
     async saturate(durationMs) {
-      const tickets = [];
+      const permits = [];
       for (const endMs = performance.now() + durationMs; performance.now() < endMs;) {
         incarnation.charge(30);
         // The second one takes the headroom.
-        for (const ticket of [0, 1].map(() => gate.createTicket(Cost.call))) {
-          ticket.enter(1e6);
-          tickets.push(ticket);
+        for (const permit of [0, 1].map(() => gate.createPermit(Cost.call))) {
+          permit.enter(1e6);
+          permits.push(permit);
         }
         await sleep(31);
       }
-      for (const ticket of tickets) ticket.release();
+      for (const permit of permits) permit.release();
     },
   };
 }

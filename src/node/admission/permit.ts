@@ -11,8 +11,8 @@ export interface Resources {
   onRelease(): void;
 }
 
-/** A ticket must be ended with `finish` or `release`. Further calls of either have no effect. */
-export class Ticket {
+/** A permit must be ended with `finish` or `release`. Further calls of either have no effect. */
+export class Permit {
   /** Time for which the request has waited at the gate. It counts toward the timeout. */
   waitedMs = 0;
   /** Whether the request consists of several Redis commands. */

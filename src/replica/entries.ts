@@ -2,6 +2,7 @@
 // (`store/entries/batched_entry.ts`), and the result records which changes of each proposal are in
 // each entry.
 
+import { assert } from "../base/assert.ts";
 import { BatchedEntryBuilder, ChangeCursor } from "../store/mod.ts";
 
 interface ProposalBase {
@@ -44,15 +45,15 @@ export interface ProposedEntry<P> {
 /** Packs a queue of proposals into entries, preserving their order. */
 export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEntry<P>[] {
   const entries: ProposedEntry<P>[] = [];
-  let batcher = new BatchedEntryBuilder();
+  let builder = new BatchedEntryBuilder();
   let parts: Part<P>[] = [];
   const close = () => {
     if (parts.length === 0) return;
     const [{ proposal: { envelopes }, first, count }] = parts;
     // A single command needs no batch wrapper.
     const alone = parts.length === 1 && count === 1 ? envelopes?.[first] : undefined;
-    entries.push({ data: alone ?? batcher.take(), isShared: alone === undefined, parts });
-    batcher = new BatchedEntryBuilder();
+    entries.push({ data: alone ?? builder.take(), isShared: alone === undefined, parts });
+    builder = new BatchedEntryBuilder();
     parts = [];
   };
   for (const proposal of queue) {
@@ -65,13 +66,14 @@ export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEn
       const { envelopes } = proposal;
       for (let position = 0; position < count; position++) {
         const envelope = envelopes[position];
-        if (!batcher.admits(envelope, 0, envelope.length)) {
+        if (!builder.tryReserve(envelope, 0, envelope.length)) {
           if (position > first) parts.push({ proposal, first, count: position - first });
           close();
-          batcher.admits(envelope, 0, envelope.length);
+          const isReserved = builder.tryReserve(envelope, 0, envelope.length);
+          assert(isReserved, "an empty entry must accept any write");
           first = position;
         }
-        batcher.add(envelope, 0, envelope.length, true);
+        builder.add(envelope, 0, envelope.length, true);
       }
       parts.push({ proposal, first, count: count - first });
     } else {
@@ -81,17 +83,18 @@ export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEn
       for (let position = 0; position < count; position++) {
         const before = change.end;
         change.next();
-        if (batcher.admits(data, change.start, change.end)) continue;
+        if (builder.tryReserve(data, change.start, change.end)) continue;
         if (position > first) {
-          batcher.add(data, start, before, false);
+          builder.add(data, start, before, false);
           parts.push({ proposal, first, count: position - first });
         }
         close();
-        batcher.admits(data, change.start, change.end);
+        const isReserved = builder.tryReserve(data, change.start, change.end);
+        assert(isReserved, "an empty entry must accept any write");
         first = position;
         start = before;
       }
-      batcher.add(data, start, change.end, false);
+      builder.add(data, start, change.end, false);
       parts.push({ proposal, first, count: count - first });
     }
   }

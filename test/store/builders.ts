@@ -107,7 +107,7 @@ export const entryOf = (command, timeMs = 0, idempotency = undefined) =>
 export function batchOf(...writes) {
   const builder = new BatchedEntryBuilder();
   for (const write of writes) {
-    assert(builder.admits(write, 0, write.length));
+    assert(builder.tryReserve(write, 0, write.length));
     builder.add(write, 0, write.length, true);
   }
   return builder.take();

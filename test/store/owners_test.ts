@@ -115,7 +115,7 @@ Deno.test("writes with owners have the same results in batched entries as in sep
     const envelope = encodeEnvelope({ timeMs: 0, command, idempotency });
     assertEquals(decodeEnvelope(envelope).idempotency, idempotency);
     const batcher = new BatchedEntryBuilder();
-    assert(isBatchable(envelope) && batcher.admits(envelope, 0, envelope.length));
+    assert(isBatchable(envelope) && batcher.tryReserve(envelope, 0, envelope.length));
     batcher.add(envelope, 0, envelope.length, true);
     const results = shared.store.applyBatched(step, batcher.take(), true, 1);
     assertEquals(results.at(0), single.apply(command, 0, idempotency));

@@ -144,9 +144,9 @@ export class BatchedEntryBuilder {
   }
 
   /**
-   * Returns whether the envelope at [start, end) fits in this entry, and reserves its space if so.
+   * Reserves space for the envelope at [start, end). Returns false if this entry cannot take it.
    */
-  admits(bytes: Uint8Array, start: number, end: number): boolean {
+  tryReserve(bytes: Uint8Array, start: number, end: number): boolean {
     const sizeBytes = this.#sizeBytes + LENGTH_SIZE_BYTES + end - start;
     const isFull = this.#count === BATCHED_WRITES_MAX || sizeBytes > BATCHED_SIZE_BYTES_MAX;
     // The first write is admitted whatever its size.
@@ -157,7 +157,7 @@ export class BatchedEntryBuilder {
   }
 
   /**
-   * Adds admitted writes: a single envelope if `isBare`, and length-prefixed envelopes otherwise.
+   * Adds reserved writes: a single envelope if `isBare`, and length-prefixed envelopes otherwise.
    */
   add(bytes: Uint8Array, start: number, end: number, isBare: boolean): void {
     this.#pieces.push({ bytes, start, end, isBare });

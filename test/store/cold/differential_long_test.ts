@@ -178,7 +178,7 @@ class Workload {
     const builder = new BatchedEntryBuilder();
     for (let i = 0; i < 8; i++) {
       const write = this.#encode(this.#write());
-      if (builder.admits(write, 0, write.length)) builder.add(write, 0, write.length, true);
+      if (builder.tryReserve(write, 0, write.length)) builder.add(write, 0, write.length, true);
     }
     return { kind: "batched", data: builder.take() };
   }

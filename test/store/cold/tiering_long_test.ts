@@ -53,7 +53,7 @@ function batchOf(...commands) {
   const builder = new BatchedEntryBuilder();
   for (const command of commands) {
     const write = encodeEnvelope({ timeMs: 0, command });
-    assert(builder.admits(write, 0, write.length));
+    assert(builder.tryReserve(write, 0, write.length));
     builder.add(write, 0, write.length, true);
   }
   return builder.take();

@@ -192,8 +192,8 @@ Deno.test("a batched entry takes writes up to exactly its size limit, and any fi
   const write = entryOf(put("a"));
   const admitsAfter = (firstBytes) => {
     const builder = new BatchedEntryBuilder();
-    assert(builder.admits(entryOf(put("b")), 0, firstBytes));
-    return builder.admits(write, 0, write.length);
+    assert(builder.tryReserve(entryOf(put("b")), 0, firstBytes));
+    return builder.tryReserve(write, 0, write.length);
   };
   const roomBytes = BATCHED_SIZE_BYTES_MAX - 12 - write.length;
   const sizes = [roomBytes, roomBytes + 1, 2 * BATCHED_SIZE_BYTES_MAX];
@@ -241,6 +241,6 @@ Deno.test("a write that extends past the end of its entry is never read", () => 
 Deno.test("an entry cannot be built without the bytes of an admitted write", () => {
   const builder = new BatchedEntryBuilder();
   const write = entryOf(put("a"));
-  builder.admits(write, 0, write.length);
+  builder.tryReserve(write, 0, write.length);
   assertThrows(() => builder.take(), InvariantError);
 });

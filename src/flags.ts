@@ -1,5 +1,5 @@
-// The flags of a node, in the format of `parseArgs`. `main.ts` interprets them, and the launcher of
-// a local cluster passes them on.
+// The flags of a node, in the format of `parseArgs`. `startup/read_flags.ts` interprets them, and the
+// launcher of a local cluster passes them on.
 
 import { COMPRESSION_THRESHOLD_BYTES, SNAPSHOT_LOG_BYTES } from "./base/limits.ts";
 

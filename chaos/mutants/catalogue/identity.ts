@@ -9,9 +9,9 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "founder-discards-its-join-flag",
     breaks: "no-second-cluster",
     recipe: killedBy("test/e2e/membership_long_test.ts")("founder"),
-    file: "src/main.ts",
-    target: "      join: seeds,",
-    replacement: "      join: isInitial ? [] : seeds,",
+    file: "src/startup/read_flags.ts",
+    target: "    join: seeds,",
+    replacement: "    join: isInitial ? [] : seeds,",
   },
   {
     name: "wiped-founder-starts-a-second-cluster",

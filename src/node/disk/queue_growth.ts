@@ -34,7 +34,7 @@ interface QueueGrowthDeps extends Pick<NodeDeps, "hosting" | "topology"> {
   readonly wal: Pick<Wal, "space" | "diskLow">;
   readonly memberDisks: Pick<MemberDisks, "shortMembers" | "findNeededState">;
   readonly peerShortages: {
-    admitsOnlyClaims: boolean;
+    readonly announcer: { noteClaimsStage(admitsOnlyClaims: boolean): void };
     readonly hasMemberAdmittingOnlyClaims: boolean;
     findDiskRoomBytes(nodeId: NodeId): number | undefined;
   };
@@ -118,7 +118,7 @@ export class QueueGrowth {
     const spent = this.#claims.measureBytes(restricted) / this.#findBudgetBytes(CLAIMS_SHARE_MIN);
     const isTight = spent >= 1 / 2 || space.isDebtLost || hasReached(space.roomState, "critical");
     this.#laterStage = spent >= 1 ? "none" : isTight ? "claims" : "bookkeeping";
-    this.#deps.peerShortages.admitsOnlyClaims = this.#laterStage !== "bookkeeping";
+    this.#deps.peerShortages.announcer.noteClaimsStage(this.#laterStage !== "bookkeeping");
   }
 
   #findBudgetBytes(shareMin: number): number {

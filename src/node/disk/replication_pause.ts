@@ -40,7 +40,9 @@ interface ReplicationPauseDeps extends NodeDeps {
   readonly memory: Pick<MemoryGuard, "isFull">;
   readonly memberDisks: MemberDisks;
   readonly queueGrowth: { readonly lacksRoom: boolean };
-  readonly peerShortages: { announceDiskRoom(roomBytes: number | undefined): void };
+  readonly peerShortages: {
+    readonly announcer: { announceDiskRoom(roomBytes: number | undefined): void };
+  };
   /** Source of the members' reports, which are current only while something follows them. */
   readonly reportCollector: {
     follow(onChange: () => void): () => void;
@@ -137,7 +139,9 @@ export class ReplicationPause {
   /** Notifies the members of a shortage, which can begin before this node pauses. */
   #tell(): void {
     const { isReadReplica, peerShortages, queueGrowth: { lacksRoom }, wal: { space } } = this.#deps;
-    if (!isReadReplica) peerShortages.announceDiskRoom(lacksRoom ? space.roomBytes : undefined);
+    if (!isReadReplica) {
+      peerShortages.announcer.announceDiskRoom(lacksRoom ? space.roomBytes : undefined);
+    }
   }
 
   /**

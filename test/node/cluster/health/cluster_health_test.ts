@@ -4,10 +4,8 @@ import { assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { ClusterHealth } from "../../../../src/node/cluster/health/cluster_health.ts";
 import { MemberHealth } from "../../../../src/node/cluster/health/member_health.ts";
-import {
-  MemoryPressure,
-  PeerShortages,
-} from "../../../../src/node/cluster/health/peer_shortages.ts";
+import { PeerShortages } from "../../../../src/node/cluster/health/peer_shortages.ts";
+import { MemoryPressure } from "../../../../src/node/cluster/health/shortage_flags.ts";
 import { ALL_HEALTHY } from "../../../../src/partition/mod.ts";
 import { createFieldLog } from "../../job_harness.ts";
 import { drainMicrotasks } from "../../../sim/world/clock.ts";
@@ -142,7 +140,7 @@ function createTracker(level: number = NEWEST_LEVEL) {
   } as never);
   const sentAt = (nowMs: number) => {
     clock.nowMs = nowMs;
-    tracker.tick();
+    tracker.announcer.tick();
     return sent.splice(0).join();
   };
   return { tracker, clock, memory, reserve, down, sentAt };

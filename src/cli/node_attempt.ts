@@ -1,7 +1,7 @@
 // One request to one node, with its own timeout. A node may take long to prepare a cut or a dump,
 // so the timeout is generous. While the node is silent, health checks tell slow work from a hang.
 
-import type { PooledNode } from "../client/calls/node_pool.ts";
+import type { PooledNode } from "../client/calls/pooled_node.ts";
 import type { Context } from "./context.ts";
 import { queryNode } from "./endpoints.ts";
 import { IdleTimer } from "./idle_timer.ts";
@@ -49,7 +49,7 @@ export class NodeAttempt implements Disposable {
       if (this.#checkTimer !== timer) return;
       // A node that stops gracefully rejects new connections, and still completes the request.
       if (status !== 0 || durationMs < timeoutMs / 2) return this.#scheduleCheck(timeoutMs);
-      this.#node.suspect("silent", performance.now());
+      this.#node.health.suspect("silent", performance.now());
       this.#idle.abort(new DOMException(`${new URL(url).host} does not respond`, "TimeoutError"));
     }, CHECK_AFTER_MS);
   }

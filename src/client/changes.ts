@@ -2,7 +2,7 @@
 // discarded entirely (invariant: apply-complete-polls).
 
 import type { CallExecutor } from "./calls/call_executor.ts";
-import type { PooledNode } from "./calls/node_pool.ts";
+import type { PooledNode } from "./calls/pooled_node.ts";
 import { classifyResponse } from "./calls/retry_policy.ts";
 import { PontoonError } from "./error.ts";
 import { latin1OfBound, withQuery } from "./encoding/key.ts";

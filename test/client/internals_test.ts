@@ -7,7 +7,8 @@ import { DeadlineTimer } from "../../src/client/calls/deadline_timer.ts";
 import { assignRounds } from "../../src/client/batch_order.ts";
 import { HttpResponse } from "../../src/client/calls/attempt.ts";
 import { elementSlices, fieldSlices, fieldSource } from "../../src/client/encoding/json_slices.ts";
-import { NodePool, PooledNode } from "../../src/client/calls/node_pool.ts";
+import { NodePool } from "../../src/client/calls/node_pool.ts";
+import { PooledNode } from "../../src/client/calls/pooled_node.ts";
 import { hedge } from "../../src/client/calls/hedge.ts";
 import { Routing } from "../../src/client/calls/routing.ts";
 import { Session } from "../../src/client/calls/session.ts";
@@ -123,11 +124,11 @@ Deno.test("NodePool prefers the lowest latency and avoids failed nodes", () => {
   const none: ReadonlySet<PooledNode> = new Set();
   assertEquals(pool.nearest([a, b], 0, none), b);
   assertEquals(pool.nearest([a, b], 0, new Set([b])), a);
-  b.failed(0);
+  b.health.noteFailure(0);
   assertEquals(pool.nearest([a, b], 10, none), a);
   assertEquals(pool.nearest([a, b], 200, none), b, "a failed node is retried after its backoff");
-  a.failed(0, 5000);
-  b.failed(0, 1000);
+  a.health.noteFailure(0, 5000);
+  b.health.noteFailure(0, 1000);
   assertEquals(pool.nearest([a, b], 10, none), b, "if all nodes failed, the earliest backoff wins");
   assertEquals(pool.candidates(10).map(({ url }) => url), [
     "http://s:1",

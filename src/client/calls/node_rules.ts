@@ -14,11 +14,17 @@ import { BATCHED_BODY_LENGTH_MAX, UNSPREAD_CALLS_MAX } from "../limits.ts";
 import type { Attempt, Call } from "./call.ts";
 import type { ConcurrencyLimiter } from "./limiter.ts";
 import type { MapRefresher } from "./map_refresher.ts";
-import { NEAR_MS_MAX, type NodePool, type PooledNode } from "./node_pool.ts";
+import { NEAR_MS_MAX } from "./node_latency.ts";
+import type { NodePool } from "./node_pool.ts";
+import type { PooledNode } from "./pooled_node.ts";
 import type { Routing } from "./routing.ts";
 
 /** One in this many stale reads goes to a random replica of the region, to measure it. */
 const EXPLORE_ONE_IN = 64;
+/** Multiple of a distant leader's latency above which a follower's gets are no gain. */
+const FOLLOWER_LAG_FACTOR = 1.25;
+/** Multiple of a near leader's latency above which a follower is too busy to relieve it. */
+const FOLLOWER_LOAD_FACTOR = 2;
 /** Times for which a response and then a probe may be late, beyond twice the node's latency. */
 const OVERDUE_MS = 200;
 const PROBE_MS = 100;
@@ -71,7 +77,7 @@ export function chooseTarget(deps: NodeRulesDeps, call: Call, inFlight: number):
   if (leader === undefined || !pool.isUsable(leader, nowMs)) {
     return { node: pool.nearest(routing.replicasOf(partition), nowMs, tried), forward: true };
   }
-  const hasReason = leader.isDistant || inFlight > UNSPREAD_CALLS_MAX;
+  const hasReason = leader.latency.isDistant || inFlight > UNSPREAD_CALLS_MAX;
   const follower = hasReason && maySpread && call.attempts === 0 &&
     findFollower(deps, call, partition, leader);
   return follower ? { node: follower, forward: true } : { node: leader, forward };
@@ -87,15 +93,16 @@ export function chooseReplica(
 ): PooledNode {
   const nodes = pool.listForStaleRead(routing.replicasOf(partition), nowMs, tried);
   let best = nodes[0];
-  for (const node of nodes) if (node.isQuickerThan(best)) best = node;
+  for (const node of nodes) if (node.latency.isQuickerThan(best.latency)) best = node;
   const explores = mayExplore && !best.isReader && Math.random() * EXPLORE_ONE_IN < 1;
   const explored = explores ? nodes[Math.floor(Math.random() * nodes.length)] : undefined;
   let chosen = best;
   for (const node of nodes) {
     // A read measures a node only if that is unlikely to take the read out of the region.
-    if (node.latencyMs === 0 && node.zone === best.zone && !best.isReader) return node;
-    if (node.latencyMs === 0 || !node.isInRegionOf(best)) mapRefresher.remeasure(node, nowMs);
-    else if (node === explored && !node.isReader) chosen = node;
+    if (!node.latency.isMeasured && node.zone === best.zone && !best.isReader) return node;
+    if (!node.latency.isMeasured || !node.latency.isInRegionOf(best.latency)) {
+      mapRefresher.remeasure(node, nowMs);
+    } else if (node === explored && !node.isReader) chosen = node;
   }
   return chosen;
 }
@@ -111,21 +118,25 @@ function findFollower(
   leader: PooledNode,
 ): PooledNode | undefined {
   let node = routing.findReadTarget(partition);
-  if (leader.isDistant) {
+  if (leader.latency.isDistant) {
     node = leader;
     for (const replica of routing.replicasOf(partition)) {
       if (!pool.isUsable(replica, nowMs)) continue;
-      if (!replica.isNear) mapRefresher.remeasure(replica, nowMs);
-      if (replica.closestMs < Math.min(node.closestMs, leader.closestMs / 2)) node = replica;
+      if (!replica.latency.isNear) mapRefresher.remeasure(replica, nowMs);
+      if (
+        replica.latency.closestMs < Math.min(node.latency.closestMs, leader.latency.closestMs / 2)
+      ) node = replica;
     }
   }
   if (node === undefined || node === leader || !pool.isUsable(node, nowMs)) return undefined;
   // Only a get shows whether a follower reaches its leader quickly, so a get must also clear it.
-  const lags = leader.isDistant
-    ? node.getMs > 1.25 * leader.latencyMs + NEAR_MS_MAX
-    : node.getMs === Infinity;
-  const isSlow = !leader.isDistant &&
-    (!node.isNear || node.latencyMs > 2 * leader.latencyMs + NEAR_MS_MAX);
+  const { averageMs, isDistant } = leader.latency;
+  const lags = isDistant
+    ? node.latency.hasGetsSlowerThan(FOLLOWER_LAG_FACTOR * averageMs + NEAR_MS_MAX)
+    : node.latency.hasUnansweredGet;
+  const isSlow = !isDistant &&
+    (!node.latency.isNear ||
+      node.latency.averageMs > FOLLOWER_LOAD_FACTOR * averageMs + NEAR_MS_MAX);
   if (!lags && !isSlow) return node;
   mapRefresher.remeasure(node, nowMs, lags ? request.target : undefined);
   return undefined;
@@ -140,7 +151,9 @@ export function shouldLeave(deps: LeavingDeps, open: OpenRequest, nowMs: number)
   const patienceMs = measurePatienceMs(node);
   const needsLeader = partition !== undefined && kind !== "stale";
   const leader = needsLeader ? routing.leaderOf(partition) ?? node : undefined;
-  if (node.isStalling(nowMs) || leader?.isStalling(nowMs) || limiter.isOverloaded(nowMs)) {
+  if (
+    node.health.isStalling(nowMs) || leader?.health.isStalling(nowMs) || limiter.isOverloaded(nowMs)
+  ) {
     return false;
   }
   const isAtFollower = leader !== undefined && leader !== node;
@@ -148,9 +161,14 @@ export function shouldLeave(deps: LeavingDeps, open: OpenRequest, nowMs: number)
   const dueMs = sentMs + (isAtFollower && !attempt!.forward ? 0 : open.waitMs);
   const lateMs = nowMs - Math.max(dueMs, open.progressMs);
   if (lateMs > patienceMs) examine(deps, node, lateMs, nowMs);
-  if (node.isSilent && nowMs - node.heardMs > patienceMs) {
+  if (node.health.isSilent && nowMs - node.health.heardMs > patienceMs) {
     if (leader !== node && pool.hasBetterThan(node, nowMs)) return true;
-    mapRefresher.poll(node, routing.replicasOf(partition), nowMs - node.suspectSinceMs!, nowMs);
+    mapRefresher.poll(
+      node,
+      routing.replicasOf(partition),
+      nowMs - node.health.suspectSinceMs!,
+      nowMs,
+    );
   }
   if (!pool.isMember(node.url)) {
     return lateMs > patienceMs && isLostBehind(deps, open, lateMs, nowMs);
@@ -185,26 +203,30 @@ function isSilentToGets(
   nowMs: number,
 ): boolean {
   const patienceMs = measurePatienceMs(node);
-  const isReceiving = progressMs > node.respondedMs;
-  const quietMs = nowMs - Math.max(sentMs, node.gotMs, isReceiving ? progressMs : sentMs);
+  const isReceiving = progressMs > node.health.respondedMs;
+  const quietMs = nowMs -
+    Math.max(sentMs, node.latency.lastGetMs, isReceiving ? progressMs : sentMs);
   if (quietMs <= patienceMs || !deps.pool.isUsable(leader, nowMs)) return false;
   examine(deps, leader, quietMs, nowMs);
   if (quietMs <= patienceMs + measurePatienceMs(leader)) return false;
-  if (!leader.hasRespondedSince(sentMs + patienceMs)) return false;
-  node.getMs = Infinity;
+  if (!leader.health.hasRespondedSince(sentMs + patienceMs)) return false;
+  node.latency.noteUnansweredGet();
   return true;
 }
 
 function measurePatienceMs(node: PooledNode): number {
-  return OVERDUE_MS + 2 * node.latencyMs;
+  return OVERDUE_MS + 2 * node.latency.averageMs;
 }
 
 /** Probes a node from which nothing arrives, and suspects it if the probe is late too. */
 function examine(deps: NodeRulesDeps, node: PooledNode, lateMs: number, nowMs: number): void {
-  if (node.examinedMs > node.heardMs) {
-    if (nowMs - node.examinedMs >= PROBE_MS + 2 * node.latencyMs) node.suspect("silent", nowMs);
-  } else if (nowMs - node.heardMs > Math.max(measurePatienceMs(node), lateMs / 2)) {
-    node.examinedMs = nowMs;
+  const { examinedSinceMs } = node.health;
+  if (examinedSinceMs !== undefined) {
+    if (nowMs - examinedSinceMs >= PROBE_MS + 2 * node.latency.averageMs) {
+      node.health.suspect("silent", nowMs);
+    }
+  } else if (nowMs - node.health.heardMs > Math.max(measurePatienceMs(node), lateMs / 2)) {
+    node.health.noteExamination(nowMs);
     deps.mapRefresher.probe(node);
   }
 }

@@ -5,7 +5,8 @@ import { Level } from "../../base/levels.ts";
 import { isReplaced, listVoters } from "../../base/roles.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { ClusterView } from "../admin.ts";
-import type { NodePool, PooledNode } from "./node_pool.ts";
+import type { NodePool } from "./node_pool.ts";
+import type { PooledNode } from "./pooled_node.ts";
 import type { Member } from "../types.ts";
 
 /** Fields of `GET /cluster` that routing uses. */
@@ -128,7 +129,8 @@ export class Routing {
         if (route === undefined || leader === undefined) continue;
         // A redirect may be newer than a map, but transactions are never redirected.
         // A node without a replica may still name a leader that has failed.
-        const isNews = isCurrent && leader !== route.listedLeader && !nodeOf(leader)?.isSilent;
+        const isNews = isCurrent && leader !== route.listedLeader &&
+          !nodeOf(leader)?.health.isSilent;
         if (!isNews && route.leader !== undefined) continue;
         this.#noteLeader(partition, leader);
         route.listedLeader = leader;

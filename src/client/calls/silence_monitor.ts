@@ -56,7 +56,7 @@ export class SilenceMonitor {
     this.wake(
       requests.every(({ waitMs }) => waitMs > 0) ? IDLE_SWEEP_INTERVAL_MS : SWEEP_INTERVAL_MS,
     );
-    for (const { node, progressMs } of requests) node.hear(progressMs);
+    for (const { node, progressMs } of requests) node.health.hear(progressMs);
     for (const request of requests) {
       if (shouldLeave(this.#deps, request, nowMs)) request.fail(new NodeLeft());
     }

@@ -45,7 +45,7 @@ export class UploadMonitor {
     const length = call.request.body?.length ?? 0;
     if (length <= BATCHED_BODY_LENGTH_MAX || hardDeadlineMs <= deadlineMs) return undefined;
     const isMember = pool.isMember(node.url);
-    if (!isMember && node.closestMs <= NEAR_MS_MAX) return undefined;
+    if (!isMember && node.latency.closestMs <= NEAR_MS_MAX) return undefined;
     const lastMs = isMember ? hardDeadlineMs : (performance.now() + hardDeadlineMs) / 2;
     let sharedLength = this.#length += length;
     const probe = () => {
@@ -56,7 +56,7 @@ export class UploadMonitor {
     let timer = deadlines.set(deadlineMs - stallMs, probe);
     progress.findUploadMs = () => {
       const untilMs = Math.min(lastMs, deadlineMs + sharedLength / BYTES_PER_MS_MIN);
-      return Math.min(node.respondedMs, untilMs - stallMs);
+      return Math.min(node.health.respondedMs, untilMs - stallMs);
     };
     return () => {
       this.#length -= length;

@@ -8,7 +8,8 @@ import { explainNoResponse } from "../calls/connect_advice.ts";
 import { PontoonError, transientError } from "../error.ts";
 import { boundParameter, decodeKeyFields, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
 import type { MapRefresher } from "../calls/map_refresher.ts";
-import type { NodePool, PooledNode } from "../calls/node_pool.ts";
+import type { NodePool } from "../calls/node_pool.ts";
+import type { PooledNode } from "../calls/pooled_node.ts";
 import { chooseReplica } from "../calls/node_rules.ts";
 import { onAbort } from "../calls/on_abort.ts";
 import { readEntry, type RecordDocument } from "../encoding/records.ts";
@@ -160,9 +161,9 @@ export class ResumingWatch<T> implements KvWatch<T> {
           if (error instanceof PontoonError && !error.retryable) throw error;
           const endMs = performance.now();
           const isCutOff = error instanceof PontoonError && error.problem?.cutOff === true;
-          if (isCutOff) node.suspect("cut-off", endMs);
-          else if (!(error instanceof StreamEnd)) node.failed(endMs);
-          if (error instanceof AttemptTimeout) node.suspect("silent", endMs);
+          if (isCutOff) node.health.suspect("cut-off", endMs);
+          else if (!(error instanceof StreamEnd)) node.health.noteFailure(endMs);
+          if (error instanceof AttemptTimeout) node.health.suspect("silent", endMs);
           // A node that is cut off resumes a watch, only to end it within a second.
           if (hasStarted && !(isCutOff && endMs - nowMs < BACKOFF_MS_MAX)) {
             outage = this.#beginOutage();

@@ -6,7 +6,7 @@ import { isRequestScoped } from "../calls/request_scope.ts";
 import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
 import { AttemptTimeout, HttpResponse } from "../calls/attempt.ts";
 import { PontoonError } from "../error.ts";
-import type { PooledNode } from "../calls/node_pool.ts";
+import type { PooledNode } from "../calls/pooled_node.ts";
 import type { OpenRequest } from "../calls/node_rules.ts";
 import type { SilenceMonitor } from "../calls/silence_monitor.ts";
 import { WATCH_WAITING_EVENTS_MAX, WATCH_WAITING_LENGTH_MAX } from "../limits.ts";

@@ -116,7 +116,7 @@ Deno.test("a node that serves other calls stays up although one call got no resp
   const { caller, hosts, a } = setUp([new Error()]);
   a.onResponse(1, Infinity);
   await caller.call(READ);
-  assertEquals([hosts(), a.isUp(0)], ["a,b", true]);
+  assertEquals([hosts(), a.health.isUp(0)], ["a,b", true]);
 });
 
 Deno.test("a rejection decides where the retry goes and whether the node is avoided", async () => {
@@ -129,7 +129,7 @@ Deno.test("a rejection decides where the retry goes and whether the node is avoi
   for (const [response, expected, isUp] of cases) {
     const { caller, hosts, a } = setUp([response]);
     await caller.call(WRITE);
-    assertEquals([hosts(), a.isUp(999)], [expected, isUp]);
+    assertEquals([hosts(), a.health.isUp(999)], [expected, isUp]);
   }
 });
 
@@ -149,14 +149,16 @@ Deno.test("each kind of call goes to its preferred node", async () => {
   ];
   for (const [fields, host] of cases) {
     const { caller, pool, routing, hosts, a } = setUp();
-    const reader = Object.assign(pool.at("http://r"), { latencyMs: 1, clusterId: "one" });
+    const reader = Object.assign(pool.at("http://r"), { clusterId: "one" });
+    reader.latency.record(1);
     pool.setMembers(routing.members, "one", [reader]);
-    [a.latencyMs, pool.at("http://b").latencyMs] = [9, 5];
+    a.latency.record(9);
+    pool.at("http://b").latency.record(5);
     await caller.call({ ...READ, ...fields });
     assertEquals(hosts(), host);
   }
   const { caller, hosts, a } = setUp();
-  a.failed(0, Infinity);
+  a.health.noteFailure(0, Infinity);
   await caller.call(READ);
   assertEquals(hosts(), "b");
 });
@@ -277,7 +279,7 @@ Deno.test("an abort in flight blames no node, and makes only a write unknown", a
     const controller = new AbortController();
     const call = caller.call(request, { signal: controller.signal });
     controller.abort(reason);
-    assertEquals([await failureOf(call), a.isUp(0), routing.leaderOf(1) === a], [
+    assertEquals([await failureOf(call), a.health.isUp(0), routing.leaderOf(1) === a], [
       expected,
       true,
       true,
@@ -455,7 +457,7 @@ Deno.test("a hedged read asks one other usable replica after the delay", async (
   for (const [isSecondUp, expected] of [[true, "a,b"], [false, "a,c"]]) {
     using runtime = new FakeRuntime();
     const { caller, hosts, b } = setUpHedged([untilAborted, untilAborted]);
-    if (!isSecondUp) b.failed(0, Infinity);
+    if (!isSecondUp) b.health.noteFailure(0, Infinity);
     caller.call(STALE);
     await runtime.advanceTo(9);
     assertEquals(hosts(), "a");
@@ -483,7 +485,7 @@ Deno.test("an aborted hedged read ignores an earlier rejection", async () => {
   await flush();
   abort();
   await flush();
-  assertEquals([failure(call), a.isUp(0)], ["aborted, none", true]);
+  assertEquals([failure(call), a.health.isUp(0)], ["aborted, none", true]);
 });
 
 Deno.test("onCall gets the route and the duration, and only an error of the SDK", async () => {

@@ -42,9 +42,9 @@ const problem = (status: number, code: string) =>
 
 Deno.test("concurrent refreshes share a request, and hooks report only a new map", async () => {
   const { refresher, hosts, events, a } = setUp();
-  a.failed(0, Infinity);
+  a.health.noteFailure(0, Infinity);
   await Promise.all([refresher.refresh(), refresher.refresh()]);
-  assertEquals([hosts.length, a.clusterId, a.isUp(0)], [1, "one", true]);
+  assertEquals([hosts.length, a.clusterId, a.health.isUp(0)], [1, "one", true]);
   await refresher.refresh();
   assertEquals(hosts.length, 2);
   assertEquals(events, ["epoch 1 has 3", "info: cluster map updated"]);
@@ -64,7 +64,7 @@ Deno.test("a node that returns no map is avoided, and the error says why", async
     a.clusterId = "one";
     const { message } = await assertRejects(() => refresher.refresh(), Error);
     assert(message.startsWith(start), message);
-    assertEquals([a.isUp(0), a.clusterId], [false, undefined]);
+    assertEquals([a.health.isUp(0), a.clusterId], [false, undefined]);
   }
 });
 
@@ -77,7 +77,7 @@ Deno.test("a slow node that loses the race for the map is not marked as failed",
   await deadlines.ringNext();
   await refresh;
   await settle();
-  assertEquals([routing.epoch, a.isUp(0), deadlines.pending.size], [1, true, 0]);
+  assertEquals([routing.epoch, a.health.isUp(0), deadlines.pending.size], [1, true, 0]);
 });
 
 Deno.test("the first load retries only transient errors, and only until its deadline", async () => {

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { baseUrl } from "../../../src/client/calls/addresses.ts";
-import { NodePool, PooledNode } from "../../../src/client/calls/node_pool.ts";
+import { NodePool } from "../../../src/client/calls/node_pool.ts";
+import { PooledNode } from "../../../src/client/calls/pooled_node.ts";
 import { chooseReplica } from "../../../src/client/calls/node_rules.ts";
 import { Routing } from "../../../src/client/calls/routing.ts";
 import { routed } from "../stubs.ts";
@@ -33,9 +34,9 @@ Deno.test("an address may have a path prefix, but no user, query or fragment", (
 Deno.test("a server error other than 504 does not make a node healthy", () => {
   const healing = [200, 499, 500, 503, 504, 505].filter((status) => {
     const node = new PooledNode("http://a");
-    node.failed(0);
+    node.health.noteFailure(0);
     node.recordResponse(status, 0, { kind: "read" });
-    return node.isUp(0);
+    return node.health.isUp(0);
   });
   assertEquals(healing, [200, 499, 504]);
 });
@@ -62,8 +63,8 @@ Deno.test("behind a proxy, a member is used only after it has reported the same 
   assertEquals([pool.isUsable(a, 0), pool.isUsable(b, 0)], [false, true]);
   assertEquals(pool.nearest([a], 0, NONE).url, b.url);
   assertEquals(pool.nearest([a], 0, new Set([b])).url, proxy.url);
-  b.failed(0, 9000);
-  proxy.failed(0, 8000);
+  b.health.noteFailure(0, 9000);
+  proxy.health.noteFailure(0, 8000);
   assertEquals(pool.nearest([a], 0, NONE).url, proxy.url);
   pool.noteCluster(b, undefined);
   assertEquals(names(pool.unproven()), "a,b");
@@ -83,14 +84,14 @@ Deno.test("a seed counts as a proxy once it reports the cluster, unless it is a 
 Deno.test("a call prefers replicas, then other members, then nodes that it has tried", () => {
   const { pool } = routed();
   const [a, b, c] = nodesAt(pool, "a", "b", "c");
-  [a.latencyMs, b.latencyMs, c.latencyMs] = [3, 1, 2];
+  [3, 1, 2].forEach((durationMs, i) => [a, b, c][i].latency.record(durationMs));
   assertEquals(names(pool.candidates(0)), "b,c,a");
   const choose = (...tried: PooledNode[]) => names([pool.nearest([a], 0, new Set(tried))]);
   assertEquals([choose(), choose(a), choose(a, b), choose(a, b, c)], ["a", "b", "c", "b"]);
-  b.failed(0, 9000);
+  b.health.noteFailure(0, 9000);
   assertEquals([choose(a, c), names(pool.candidates(0))], ["c", "c,a,b"]);
-  c.failed(0, 7000);
-  a.failed(0, 8000);
+  c.health.noteFailure(0, 7000);
+  a.health.noteFailure(0, 8000);
   assertEquals(choose(), "c");
   assertEquals(new NodePool(["seed"]).nearest([], 0, NONE).url, "http://seed");
 });
@@ -98,10 +99,10 @@ Deno.test("a call prefers replicas, then other members, then nodes that it has t
 Deno.test("a request that cannot be retried prefers a node that has responded", () => {
   const { pool } = routed();
   const [a, b] = nodesAt(pool, "a", "b");
-  b.latencyMs = 5;
+  b.latency.record(5);
   assertEquals(pool.mostReliable(0, NONE).url, b.url);
   assertEquals(pool.mostReliable(0, new Set([b])).url, a.url);
-  b.failed(0);
+  b.health.noteFailure(0);
   assertEquals(pool.mostReliable(0, NONE).url, a.url);
 });
 
@@ -111,6 +112,9 @@ Deno.test("a read replica is chosen only if it is verified, measured, up and nea
   pool.setMembers(members("a"), "one", [reader]);
   const deps = { pool, routing: new Routing(pool), mapRefresher: { remeasure() {} } };
   const isChosen = (tried = NONE) => chooseReplica(deps, undefined, 0, tried) === reader;
+  pool.noteCluster(reader, "one");
+  assertEquals(isChosen(), false);
+  pool.noteCluster(reader, undefined);
   reader.onResponse(5, 10);
   assertEquals([isChosen(), names(pool.listUnmeasuredReaders(0))], [false, "r"]);
   pool.noteCluster(reader, "one");
@@ -119,12 +123,11 @@ Deno.test("a read replica is chosen only if it is verified, measured, up and nea
   assertEquals(isChosen(new Set([reader])), false);
   a.onResponse(6, 10);
   assert(isChosen());
-  a.latencyMs = 4;
+  a.latency.record(2);
   assertEquals(isChosen(), false);
-  reader.latencyMs = 0;
-  assertEquals(isChosen(), false);
-  reader.latencyMs = 1;
-  reader.failed(0);
+  reader.latency.record(1);
+  assert(isChosen());
+  reader.health.noteFailure(0);
   assertEquals(isChosen(), false);
 });
 

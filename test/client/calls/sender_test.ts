@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { DeadlineTimer } from "../../../src/client/calls/deadline_timer.ts";
 import { ConcurrencyLimiter } from "../../../src/client/calls/limiter.ts";
-import { PooledNode } from "../../../src/client/calls/node_pool.ts";
+import { PooledNode } from "../../../src/client/calls/pooled_node.ts";
 import { Progress } from "../../../src/client/calls/progress.ts";
 import { Sender } from "../../../src/client/calls/sender.ts";
 import { Session } from "../../../src/client/calls/session.ts";

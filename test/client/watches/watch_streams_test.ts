@@ -1,7 +1,7 @@
 // Tests how watches share an event stream: joins, buffer limits, silence and cleanup.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { PooledNode } from "../../../src/client/calls/node_pool.ts";
+import { PooledNode } from "../../../src/client/calls/pooled_node.ts";
 import { WATCH_WAITING_EVENTS_MAX, WATCH_WAITING_LENGTH_MAX } from "../../../src/client/limits.ts";
 import { StreamEnd, WatchStreams } from "../../../src/client/watches/watch_streams.ts";
 import { flush } from "../../support/virtual_clock.ts";

@@ -45,7 +45,7 @@ function watch(steps, options = {}, selector = { prefix: "" }) {
   const mapRefresher = { hint: () => seen.hints++, remeasure() {} };
   const deps = { pool, routing, deadlines, streams, hooks, mapRefresher };
   const events = new ResumingWatch(deps, selector, options, () => seen.ends++);
-  const isUp = (host) => pool.at(`http://${host}`).isUp(0);
+  const isUp = (host) => pool.at(`http://${host}`).health.isUp(0);
   return { events, seen, deadlines, queries, reasons, isUp };
 }
 

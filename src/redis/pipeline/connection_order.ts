@@ -1,6 +1,6 @@
 // Keeps a pipelined write from taking effect after its predecessor has failed (invariant:
 // connection-order). Every path on which a command reaches keys passes through here. The connection
-// forgets the failures once its client can know of them (`connection.ts`).
+// forgets the failures once its client can know of them (`failure_hold.ts`).
 //
 // A read can overtake nothing, so a failure does not stop it. Only the reads that have waited
 // behind a failed read share its failure, so that a pipeline waits for one timeout, not for many.

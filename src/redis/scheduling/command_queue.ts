@@ -59,7 +59,7 @@ export abstract class CommandQueue implements Queue, BatchHooks<QueuedCommand> {
   constructor(deps: QueueDeps, contention: Contention) {
     this.deps = deps;
     this.contention = contention;
-    this.committer = new BatchCommitter(deps.partition, deps, this);
+    this.committer = new BatchCommitter<QueuedCommand>(deps.partition, deps, this);
     registerGauges(deps.clock, {
       "queued Redis commands": () => this.waiting.length,
       "committing Redis commands": () => this.committingCount,

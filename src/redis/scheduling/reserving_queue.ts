@@ -1,7 +1,6 @@
 // The queue of the commands on some contended keys of one partition. Their other writers are out of
 // reach, such as HTTP clients, so its batches take turns with them by reservations.
 
-import { REDIS_RESERVED_BATCHES } from "../../base/limits.ts";
 import { CommandQueue } from "./command_queue.ts";
 import type { QueuedCommand } from "./queued_command.ts";
 
@@ -13,11 +12,11 @@ export class ReservingQueue extends CommandQueue {
   }
 
   get isTakingTurns(): boolean {
-    return this.isBusy && this.committer.reservingCount > 0;
+    return this.isBusy && this.committer.isReserving;
   }
 
   /** Makes the next batches reserve their keys before their first commit. */
   takeTurns(): void {
-    if (!this.isTakingTurns) this.committer.reservingCount = REDIS_RESERVED_BATCHES;
+    if (!this.isTakingTurns) this.committer.startReserving();
   }
 }

@@ -5,7 +5,6 @@ import { Level } from "../../../src/base/levels.ts";
 import {
   REDIS_CONFLICTS_MAX,
   REDIS_READ_ROUNDS_MAX,
-  REDIS_RESERVED_BATCHES,
   REDIS_TRY_MS_MAX,
   TXN_COMPARES_MAX,
 } from "../../../src/base/limits.ts";
@@ -196,7 +195,7 @@ Deno.test("a read of an expired key goes through the log unless it is stale, and
     });
     keyspace.script("commit", CONFLICT, CONFLICT, CONFLICT);
     const { committer, commit } = createCommitter(keyspace);
-    committer.reservingCount = 1;
+    committer.startReserving();
     assertEquals([await commit(reading()), keyspace.log, keyspace.load.countRead.calls.length], [
       [null],
       log,
@@ -244,18 +243,18 @@ Deno.test("a writer reserves its keys after repeated conflicts, and waits for th
     "1",
     "2 k",
   ], [undefined, undefined, 5]]);
-  assertEquals([committer.reservingCount, onDiscarded.calls.length, hooks.onAttempt.calls.length], [
-    REDIS_RESERVED_BATCHES,
+  assertEquals([committer.isReserving, onDiscarded.calls.length, hooks.onAttempt.calls.length], [
+    true,
     1,
     4,
   ]);
   committer.release();
   await commit(writing("next"));
-  assertEquals([keyspace.log, committer.reservingCount], [[
+  assertEquals([keyspace.log, committer.isReserving], [[
     "release",
     "reserve next",
     "commit next",
-  ], REDIS_RESERVED_BATCHES - 1]);
+  ], true]);
 });
 
 Deno.test("a batch that reserves in advance reserves again at its first conflict, and can fail there", async () => {
@@ -265,7 +264,7 @@ Deno.test("a batch that reserves in advance reserves again at its first conflict
     TIMEOUT,
   );
   const { committer, commit } = createCommitter(keyspace);
-  committer.reservingCount = 1;
+  committer.startReserving();
   assertEquals(await commit(writing()), {
     kind: "failed",
     count: 1,
@@ -290,7 +289,7 @@ Deno.test("a reservation covers only the leading commands that have run and shar
     ]
   ) {
     const { committer, commit } = createCommitter(keyspace);
-    committer.reservingCount = 1;
+    committer.startReserving();
     await commit(...group);
     assertEquals(keyspace.log.splice(0), [`reserve ${keys}`, `commit ${keys}`]);
   }

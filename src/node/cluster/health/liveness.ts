@@ -200,13 +200,16 @@ export class Liveness {
   }
 
   #onStatus(nodeId: NodeId, status: Status, before: Status): void {
-    this.#deps.platform.log.log(status === "dead" ? "warn" : "info", `member is ${status}`, {
+    const { hosting, platform: { log }, topology, transport } = this.#deps;
+    // A member that cannot dial this node answers no probe, but it is evidently running.
+    const isMute = status !== "alive" && transport.isUp(nodeId) && !transport.isInboundUp(nodeId);
+    const message = isMute ? "member does not connect to this node" : `member is ${status}`;
+    log.log(status === "dead" ? "warn" : "info", message, {
       event: "member.status_changed",
       member: nodeId,
       before,
     });
     // The member responded to neither direct nor indirect probes.
-    const { hosting, topology } = this.#deps;
     if (status === "suspect") onPeerSuspected(hosting, topology, nodeId);
     this.#events.onStatus(nodeId, status);
   }

@@ -52,6 +52,7 @@ function createLiveness(labels) {
     transport: {
       distanceMs: (nodeId) => distances[nodeId] ?? 0,
       isConnected: (nodeId) => connected.has(nodeId),
+      isUp: () => false,
       sendDatagram: (to, bytes) => sent.push({ to, ...decodeEnvelope(bytes) }),
     },
   }, { onStatus: spy("onStatus"), onNewerEpoch: spy("onNewerEpoch") });

@@ -77,8 +77,11 @@ Deno.test("status gives its verdict first at a terminal, and last in a pipe", as
   const status = async (terminal) => (await run(["status", "-e", node.url], { terminal })).out;
   assertMatch(await status(true), /^Cluster +healthy/);
   assertMatch(await status(false), /^Tolerates[^]*\nCluster +healthy.*\n$/);
+  view.silentReadReplicas = ["tokyo"];
+  assertMatch(await status(true), /^Cluster +healthy[^]*no response from tokyo \(read replica\)/);
   view.silent.push("n3");
-  assertMatch(await status(true), /^Cluster +degraded/);
+  view.pendingRebuilds = [{ from: "n3", to: ["n4"] }];
+  assertMatch(await status(true), /^Cluster +degraded[^]*n4 can take .*\n.*kv member remove n3/);
   margin.failures = -1;
   assertMatch(await status(true), /^Cluster +unavailable/);
 });

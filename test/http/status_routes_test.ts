@@ -66,11 +66,11 @@ Deno.test("the status names idle members only if there are any, and needs a map"
 Deno.test("the status names the node of gathered leaders, and calls no other node idle", async () => {
   const view = { members: MEMBERS, routing: [{ leader: "b" }, { leader: "b" }] };
   const { body } = await summarize(get(routes.status, {
-    tolerance: () => Promise.resolve({}),
+    tolerance: () => Promise.resolve({ silent: [] }),
     caches: () => [],
     cluster: () => ({ ...view, leaderPlacement: { placement: "gathered" } }),
   }));
-  assertEquals(body, { soleLeader: "n2" });
+  assertEquals(body, { silent: [], soleLeader: "n2" });
 });
 
 Deno.test("a token without the role read gets the routing, but no statistics", () => {

@@ -198,6 +198,11 @@ async function drain(
   const { admin } = await context.kv();
   await (undo ? admin.activate(node) : admin.drain(node));
   accepted(context, undo ? `${node} accepts replicas again` : `${node} is being drained`);
+  if (undo) return;
+  context.note(
+    `kv: the replicas of ${node} move to other members; kv drain --undo ${node} cancels that. ` +
+      `To only ask whether it may be stopped, use kv drain --check ${node}`,
+  );
 }
 
 /** Looks up a member's endpoint by name or node ID. Throws `Exit` if there is no such member. */

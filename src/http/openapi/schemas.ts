@@ -226,6 +226,11 @@ export const StatusSchema = z.object({
   ),
   silent: z.array(z.string()).describe("Members that did not respond."),
   dead: z.array(z.string()).optional().describe("The silent members that have been declared dead."),
+  silentReadReplicas: z.array(z.string()).optional().describe(
+    "Read replicas that this node does not reach. They affect no margin.",
+  ),
+  pendingRebuilds: z.array(z.object({ from: z.string(), to: z.array(z.string()) })).optional()
+    .describe("Silent members that are not dead yet, and the members that could replace them."),
   stalledMoves: z.array(
     z.object({ partition: z.int(), to: z.array(z.string()), isCancelled: z.boolean() }),
   )

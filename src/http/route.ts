@@ -89,6 +89,11 @@ interface Row {
   readonly keys?: KeySource;
   /** Whether the response may be a stream of unbounded duration. */
   readonly streams?: true;
+  /**
+   * Whether a request pins a snapshot or takes another scarce slot, although a browser would send
+   * it without a preflight. A function decides by the query. See `access/foreign_pages.ts`.
+   */
+  readonly pins?: true | ((query: string) => boolean);
   /** Whether the body carries calls, each of which is authorized and rate-limited individually. */
   readonly carries?: true;
   /** Whether HEAD is unsupported for this GET route, because it would be equally expensive. */

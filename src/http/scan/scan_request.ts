@@ -10,6 +10,7 @@ import type { Key } from "../../store/types.ts";
 import { bytesParameter, intersectRange, type KeyRange, RANGE_PARAMETERS } from "../key_range.ts";
 import { CursorWriter, type PartitionPosition, readCursor } from "../cursor_codec.ts";
 import { RequestError } from "../problem.ts";
+import { parseQuery } from "../request_key.ts";
 import { parseFlag, parseInteger } from "../scalar_parameters.ts";
 import { type Consistency, parseConsistency } from "../staleness.ts";
 
@@ -65,6 +66,16 @@ export function parseSnapshotParameter(
   const snapshotId = parameters.get(name);
   if (snapshotId === undefined || SNAPSHOT_NAME.test(snapshotId)) return snapshotId;
   throw new RequestError("invalid-parameter", `${name} must be "new" or the ${name} of a response`);
+}
+
+/** Reports whether a scan's query asks for a new snapshot. The scan rejects an invalid query. */
+export function createsSnapshot(query: string): boolean {
+  try {
+    return parseSnapshotParameter(parseQuery(query, SCAN_PARAMETERS)) === "new";
+  } catch (error) {
+    if (error instanceof RequestError) return false;
+    throw error;
+  }
 }
 
 const LIMIT = {

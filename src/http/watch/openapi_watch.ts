@@ -43,6 +43,9 @@ const watch: RouteDescription = {
           "from `applied` and keeps its position in the cursor. A response without `end` is incomplete: " +
           "retry with the same cursor.",
       ),
+      wait: optionalText(
+        "With `until`: seconds for which the poll waits if there is no change yet. It waits at most 40.",
+      ),
       keysOnly: z.enum(["true", "false"]).optional().describe(
         "With `until`: events contain only the key and its revision.",
       ),

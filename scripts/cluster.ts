@@ -26,6 +26,7 @@ import { listNodes, type Roster, withNodes, withoutNode } from "./cluster/roster
 import { type SiteNetwork, startSiteNetwork } from "./cluster/site_network.ts";
 import { isReady, statusLine } from "./cluster/status.ts";
 import { listenForStop } from "./cluster/shutdown_signals.ts";
+import { sleep } from "./support/wait.ts";
 
 const STATUS_INTERVAL_MS = 500;
 const EXIT_FAILED = 1;
@@ -144,7 +145,9 @@ class Run {
       if (!running && this.#restartsPending === 0 && this.#cluster.allEnded) {
         this.#fail("all nodes have exited");
       }
-      await this.#unlessStopping(new Promise((resolve) => setTimeout(resolve, STATUS_INTERVAL_MS)));
+      await this.#unlessStopping(
+        this.#ready ? sleep(STATUS_INTERVAL_MS) : this.#cluster.awaitReady(STATUS_INTERVAL_MS),
+      );
     }
     await this.#stopping;
     if (this.#failure !== undefined) throw new ClusterError(this.#failure);

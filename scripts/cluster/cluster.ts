@@ -1,10 +1,11 @@
 // Manages the node processes of a local cluster: starts them, polls their status and stops them. It
 // prints nothing.
 
+import { sleep } from "../support/wait.ts";
 import { requestLocal } from "./local_http.ts";
 import { type ClusterShape, NodeProcess } from "./node_process.ts";
 import type { NodeSpec } from "./options.ts";
-import { type Observation, observe } from "./poll_status.ts";
+import { type Observation, observe, reportsReady } from "./poll_status.ts";
 import { readProcesses } from "./process_table.ts";
 import type { NodeState, NodeStatus } from "./status.ts";
 
@@ -12,6 +13,8 @@ import type { NodeState, NodeStatus } from "./status.ts";
 const STOP_TIMEOUT_MS = 8000;
 /** Time after which a previously responsive node is considered hung and is killed. */
 const HUNG_AFTER_MS = 10_000;
+/** Interval between readiness probes while the cluster starts. */
+const PROBE_INTERVAL_MS = 20;
 
 export class Cluster {
   #nodes: readonly NodeProcess[];
@@ -79,6 +82,19 @@ export class Cluster {
 
   get allEnded(): boolean {
     return this.#nodes.every((node) => node.exit !== undefined);
+  }
+
+  /**
+   * Waits until every node has reported that it is ready, or for about `timeoutMs`. It probes one
+   * node at a time, to leave the CPU to the starting nodes.
+   */
+  async awaitReady(timeoutMs: number): Promise<void> {
+    const deadlineMs = performance.now() + timeoutMs;
+    const waiting = this.specs;
+    while (waiting.length > 0 && performance.now() < deadlineMs) {
+      await sleep(PROBE_INTERVAL_MS);
+      while (waiting.length > 0 && await reportsReady(waiting[0].http)) waiting.shift();
+    }
   }
 
   /** Polls every node's status and kills hung nodes. Takes at most about one second. */

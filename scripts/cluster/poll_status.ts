@@ -30,6 +30,11 @@ function listPartitions({ members, partitions }: ClusterView): PartitionStatus[]
   }));
 }
 
+/** Returns whether the node at `address` reports that it is ready. */
+export function reportsReady(address: string): Promise<boolean> {
+  return requestLocal(address, "/health/ready").then(({ status }) => status === 200, () => false);
+}
+
 /** Polls the node at `address` (host:port). */
 export async function observe(address: string): Promise<Observation> {
   try {

@@ -10,6 +10,8 @@ import { lacks } from "../../support/needs.ts";
 import { freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
 
 const SUPPORTED = [TLS_DENO_VERSION_MIN, "2.8.3", "2.9.0"];
+/** The oldest supported version that npm has. */
+const OLDEST = "2.7.1";
 const UNSUPPORTED = "2.6.8";
 const ignore = lacks("node");
 
@@ -42,6 +44,47 @@ async function install(version) {
   };
 }
 
+/** Calls `use` while a cluster runs, with a function that awaits a line. The cluster must stop cleanly. */
+async function withCluster(deno, options, use) {
+  const cluster = deno.command("task", "cluster", ...options).spawn();
+  let output = "";
+  const streams = [cluster.stdout, cluster.stderr].map(async (stream) => {
+    for await (const text of stream.pipeThrough(new TextDecoderStream())) output += text;
+  });
+  let hasEnded = false;
+  const ended = Promise.all([cluster.status, ...streams]).finally(() => hasEnded = true);
+  const prints = async (pattern) => {
+    await until(`the launcher prints ${pattern}`, 120_000, () => hasEnded || pattern.test(output));
+    assertMatch(output, pattern);
+  };
+  try {
+    await prints(/cluster ready/);
+    await use(prints);
+  } finally {
+    if (!hasEnded) cluster.kill("SIGTERM");
+    await ended;
+  }
+  assertMatch(output, /^stopped$/m);
+}
+
+Deno.test(
+  `a distant site survives the death of its node on Deno ${OLDEST}`,
+  { ignore },
+  async () => {
+    using deno = await install(OLDEST);
+    await deno.run("task", "node", "--version");
+    const port = freePortRange(2);
+    const options = ["--port", `${port}`, "--data", deno.data, "--no-redis", "--nodes", "1"];
+    await withCluster(deno, [...options, "--site", "asia=50"], async (prints) => {
+      await deno.run("task", "kv", "put", "greeting", "hello", "-e", `127.0.0.1:${port}`);
+      Deno.kill(processesWith(`${deno.data}/n2`)[0].pid, "SIGKILL");
+      await prints(/n2 died[^]*n2 ready/);
+      const read = await deno.run("task", "kv", "get", "greeting", "-e", `127.0.0.1:${port + 1}`);
+      assertEquals(read.trim(), "hello");
+    });
+  },
+);
+
 for (const version of SUPPORTED) {
   Deno.test(
     `a cluster, the CLI, openLocal() and the tour work on Deno ${version}`,
@@ -52,20 +95,7 @@ for (const version of SUPPORTED) {
       await deno.run("task", "node", "--version");
       const port = freePortRange(3);
       const options = ["--port", `${port}`, "--data", deno.data, "--no-redis", "--no-restart"];
-      const cluster = deno.command("task", "cluster", ...options).spawn();
-      let output = "";
-      const streams = [cluster.stdout, cluster.stderr].map(async (stream) => {
-        for await (const text of stream.pipeThrough(new TextDecoderStream())) output += text;
-      });
-      let hasEnded = false;
-      const ended = Promise.all([cluster.status, ...streams]).finally(() => hasEnded = true);
-      try {
-        await until(
-          "the cluster is ready",
-          120_000,
-          () => hasEnded || /cluster ready/.test(output),
-        );
-        assertMatch(output, /cluster ready/);
+      await withCluster(deno, options, async () => {
         // The value is long enough to be compressed.
         const body = "hello ".repeat(5000);
         const put = await fetch(`http://127.0.0.1:${port}/key/greeting`, { method: "PUT", body });
@@ -74,13 +104,7 @@ for (const version of SUPPORTED) {
         assertEquals(read.trim(), body.trim());
         const tour = ["test/client/e2e/tour_main.ts", `127.0.0.1:${port}`, deno.data];
         assertEquals(await deno.run("run", "--quiet", "-A", ...tour), "lost attempts: 0\n");
-      } finally {
-        if (!hasEnded) {
-          cluster.kill("SIGTERM");
-        }
-        await ended;
-      }
-      assertMatch(output, /^stopped$/m);
+      });
 
       const program = `
       import { openLocal } from "pontoon/local";

@@ -57,8 +57,8 @@ export function resolveTarget(
   if (taken !== undefined) {
     throw new UsageError(`${system} declares the fault ${taken}, but that nemesis already exists`);
   }
-  // Without namespaces, a module's series still has the faults that need no links.
-  const needsNamespaces = advertisesAddresses && !(ofModule && netnsUnavailableReason());
+  // Without namespaces, as on macOS, a system still gets the faults that need no links.
+  const needsNamespaces = advertisesAddresses && netnsUnavailableReason() === undefined;
   const net = hosts ? "hosts" as const : parseChoice(
     flags.net ?? (needsNamespaces ? "netns" : "proxy"),
     "net",

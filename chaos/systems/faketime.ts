@@ -12,11 +12,12 @@ const LIBRARIES = ["x86_64", "aarch64"].map((machine) =>
 const GO_MARKER = Buffer.from("\xff Go buildinf:", "latin1");
 
 export function findFaketime(): string | undefined {
-  return LIBRARIES.find((path) => existsSync(path));
+  return Deno.build.os === "linux" ? LIBRARIES.find((path) => existsSync(path)) : undefined;
 }
 
 /** Returns why libfaketime cannot skew the clock of the executable at `path`, if that is known. */
 export function faketimeObstacle(path?: string): string | undefined {
+  if (Deno.build.os !== "linux") return "libfaketime is used only on Linux";
   if (findFaketime() === undefined) return "libfaketime is not installed";
   try {
     if (path !== undefined && readFileSync(path).includes(GO_MARKER)) {

@@ -301,7 +301,7 @@ export async function createSystem(options: SystemOptions): Promise<System> {
   if (net === "proxy" && advertisesAddresses) {
     throw new Error(
       `Cannot proxy the links of ${options.name} because its nodes announce their own addresses: ` +
-        "use --net netns (as root) or --nemesis kill",
+        "use --net netns (as root on Linux) or --nemesis kill",
     );
   }
   if (net !== "netns") {

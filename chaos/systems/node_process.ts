@@ -3,9 +3,10 @@
 // The node exits when its stdin closes, so that it does not outlive the runner. A paused process
 // cannot notice that, so on Linux it also gets a parent-death signal.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { type Command, LoggedProcess } from "../../scripts/support/logged_process.ts";
 import { until } from "../../scripts/support/wait.ts";
+import { readProcess } from "./process_table.ts";
 
 export type { Command };
 
@@ -98,11 +99,11 @@ export class NodeProcess implements NodeControl {
     const process = this.#process;
     if (process === undefined) return;
     process.kill("SIGSTOP");
-    await until("the process is stopped", PAUSE_TIMEOUT_MS, () => {
-      if (process.exit !== undefined) return true;
-      const stat = readFileSync(`/proc/${process.pid}/stat`, "utf8");
-      return stat.slice(stat.lastIndexOf(")") + 2).startsWith("T");
-    });
+    await until(
+      "the process is stopped",
+      PAUSE_TIMEOUT_MS,
+      () => process.exit !== undefined || readProcess(process.pid)?.isStopped,
+    );
   }
 
   resume(): void {

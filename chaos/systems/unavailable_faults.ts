@@ -30,8 +30,8 @@ function explainLack(ability: Ability, { nodes, links }: System): string {
         ? "only the proxy can duplicate messages: use --net proxy"
         : `${ONLY_PONTOON}, whose messages the proxy can tell apart`;
     case "clocks":
-      return "clock faults need libfaketime (apt-get install faketime), and work neither on Go " +
-        "programs nor on modules";
+      return "clock faults need Linux with libfaketime (apt-get install faketime), and work " +
+        "neither on Go programs nor on modules";
     case "space":
       return "full disks need root on Linux, and work only on Pontoon, etcd, Redis and cmd: programs";
     case "power":

@@ -14,6 +14,7 @@ import {
   processesWith,
   ROOT,
 } from "../scripts/cluster_tool.ts";
+import { imitateMacos } from "../support/other_systems/mod.ts";
 import { type CommandStep, outputPattern, type Step } from "./page_steps.ts";
 
 /** An IP address, or the host of a URL, that is not on loopback. */
@@ -39,6 +40,13 @@ export class Terminal implements AsyncDisposable {
   #leader: number | undefined;
   /** Values that earlier outputs gave to `<name>` placeholders. */
   readonly #values: Record<string, string> = {};
+
+  /** Variables that make the commands behave as on another system. */
+  readonly #env: Record<string, string>;
+
+  constructor({ imitatesMacos = false } = {}) {
+    this.#env = imitatesMacos ? imitateMacos(`${this.#dir}/.bin`) : {};
+  }
 
   /** The HTTP address of the first node of this terminal's cluster. */
   get address(): string {
@@ -113,6 +121,7 @@ export class Terminal implements AsyncDisposable {
         INIT_CWD: this.#dir,
         NO_COLOR: "1",
         PONTOON_ENDPOINTS: endpoints,
+        ...this.#env,
       },
       stdin: "null",
       stdout: "piped",
@@ -177,11 +186,16 @@ export class Terminal implements AsyncDisposable {
     }
     this.#leader = undefined;
     // `freePortRange` has also checked the ports 1,000 above the range, where the peer ports are.
-    this.#cluster = new ClusterTool("task", [
-      ...args,
-      ...["--port", String(this.#httpPort), "--redis-port", String(this.#redisPort)],
-      ...["--redis-cluster-port", String(this.#redisPort + 1000)],
-    ], running?.dir);
+    this.#cluster = new ClusterTool(
+      "task",
+      [
+        ...args,
+        ...["--port", String(this.#httpPort), "--redis-port", String(this.#redisPort)],
+        ...["--redis-cluster-port", String(this.#redisPort + 1000)],
+      ],
+      running?.dir,
+      this.#env,
+    );
     await this.#cluster.prints("cluster ready");
   }
 

@@ -94,7 +94,7 @@ export class ClusterTool {
   #exited = false;
   readonly #collected: Promise<unknown>;
 
-  constructor(launcher: "npx" | "task", args: string[], dir = ClusterTool.tempDir()) {
+  constructor(launcher: "npx" | "task", args: string[], dir = ClusterTool.tempDir(), env = {}) {
     this.dir = dir;
     this.dataDir = `${dir}/data`;
     const command = launcher === "npx" ? ["npx", "-y", NPX_DENO] : [Deno.execPath()];
@@ -106,7 +106,7 @@ export class ClusterTool {
       stdout: "piped",
       stderr: "piped",
       detached: true,
-      env: { NO_COLOR: "1" },
+      env: { NO_COLOR: "1", ...env },
     }).spawn();
     this.child.status.then(() => this.#exited = true);
     this.#collected = Promise.all([

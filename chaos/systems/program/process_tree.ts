@@ -1,17 +1,17 @@
-// Tracks all processes of a third-party program by scanning `/proc`.
+// Tracks all processes of a third-party program by scanning the process table.
 //
 // A program may fork, leave its process group and overwrite its environment with a process title,
 // as PostgreSQL and Valkey do. A process therefore belongs to the program if it has the marker in
 // its environment, has a parent that belongs to the program, is in a root process's session, or
-// belonged at an earlier scan. Without `/proc`, only the root process groups are tracked.
+// belonged at an earlier scan. Without `/proc` the marker is invisible, so a daemon is lost if its
+// parent exits between two scans.
 
-import { existsSync, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
+import { HAS_PROC, listProcesses, type ProcessInfo } from "../process_table.ts";
 
 /** Name of the environment variable that marks a program's processes. */
 export const MARK = "PONTOON_CHAOS_MARK";
 
-const SHOWS_PROCESSES = existsSync("/proc/self/environ");
 /** Maximum number of kill rounds, in case a program forks faster than it is killed. */
 const ROUNDS_MAX = 100;
 const ROUND_MS = 20;
@@ -21,46 +21,11 @@ const ROUND_MS = 20;
  */
 const UNRELATED_SCANS = 2;
 
-interface ProcessInfo {
-  readonly pid: number;
-  readonly parent: number;
-  readonly session: number;
-  readonly state: string;
-  /** Start time since boot, which distinguishes processes that reuse a PID. */
-  readonly startedAt: string;
-  readonly environment: string;
-}
-
-function readProcess(pid: number): ProcessInfo | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    if (fields[0] === "Z") return undefined;
-    return {
-      pid,
-      parent: Number(fields[1]),
-      session: Number(fields[3]),
-      state: fields[0]!,
-      startedAt: fields[19]!,
-      environment: readFileSync(`/proc/${pid}/environ`, "latin1"),
-    };
-  } catch {
-    // The process has just exited.
-    return undefined;
-  }
-}
-
-function listPids(): number[] {
-  return readdirSync("/proc").filter((name) => /^\d+$/.test(name)).map(Number);
-}
-
-function signalled(pid: number, signal: NodeJS.Signals | 0): boolean {
+function send(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
-    return true;
   } catch {
     // The process has just exited.
-    return false;
   }
 }
 
@@ -86,24 +51,18 @@ export class ProcessTree {
   }
 
   /** Rescans and returns the program's live processes. */
-  scan(): readonly { readonly pid: number; readonly state: string }[] {
-    if (!SHOWS_PROCESSES) {
-      return [...this.#leaders].map((pid) => ({ pid: -pid, state: "" }))
-        .filter(({ pid }) => signalled(pid, 0));
-    }
-    const pids = listPids();
+  scan(): readonly ProcessInfo[] {
     const countScans = (pid: number) => this.#unrelated.get(pid) ?? 0;
-    const all = pids.filter((pid) => countScans(pid) < UNRELATED_SCANS)
-      .flatMap((pid) => readProcess(pid) ?? []);
+    const { pids, wanted } = listProcesses((pid) => !HAS_PROC || countScans(pid) < UNRELATED_SCANS);
     const own = new Map<number, ProcessInfo>();
     const isMarked = ({ environment }: ProcessInfo) =>
       environment.startsWith(this.#mark) || environment.includes(`\0${this.#mark}`);
     for (let before = -1; before !== own.size;) {
       before = own.size;
-      for (const one of all) {
+      for (const one of wanted) {
         if (own.has(one.pid)) continue;
         const belongs = this.#known.get(one.pid) === one.startedAt || own.has(one.parent) ||
-          this.#leaders.has(one.session) || isMarked(one);
+          this.#leaders.has(one.leader) || isMarked(one);
         if (belongs) own.set(one.pid, one);
       }
     }
@@ -124,7 +83,7 @@ export class ProcessTree {
   }
 
   signal(signal: NodeJS.Signals): void {
-    for (const { pid } of this.scan()) signalled(pid, signal);
+    for (const { pid } of this.scan()) send(pid, signal);
   }
 
   /**
@@ -142,6 +101,6 @@ export class ProcessTree {
 
   /** True if the kernel reports every process as stopped. */
   get stopped(): boolean {
-    return this.scan().every(({ pid, state }) => pid < 0 || "TtX".includes(state));
+    return this.scan().every(({ isStopped }) => isStopped);
   }
 }

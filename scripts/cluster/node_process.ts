@@ -98,10 +98,12 @@ export class NodeProcess extends LoggedProcess {
    * Requests a graceful stop: the node transfers leadership, finishes requests in flight and syncs.
    */
   stop(): void {
+    this.closeLifeline();
+    // On Windows, every signal ends a process at once.
+    if (Deno.build.os === "windows") return;
     this.kill("SIGTERM");
     // A paused node handles the signal only once it runs again.
     this.kill("SIGCONT");
-    this.closeLifeline();
   }
 
   /** Kills the process. If `reason` is given, it is reported instead of the reason in the log. */

@@ -44,6 +44,8 @@ export class StopRequests {
  * because `deno task` installs a handler.
  */
 function writesToFiles(): boolean {
+  // Windows has no `nohup`, and `fstat` fails there for `NUL`.
+  if (Deno.build.os === "windows") return false;
   const isFile = (descriptor: number) => {
     const stat = fstatSync(descriptor);
     return stat.isFile() || stat.isCharacterDevice();
@@ -75,5 +77,5 @@ export function listenForStop(onStop: (cause: string) => void, onForce: () => vo
     clearInterval(timer);
     orphaned("the parent process is gone");
   }, PARENT_POLL_INTERVAL_MS);
-  watchLauncher(parentPid, orphaned);
+  if (Deno.build.os !== "windows") watchLauncher(parentPid, orphaned);
 }

@@ -26,7 +26,10 @@ export interface Io {
   stdin(): ReadableStream<Uint8Array>;
   readonly stdinIsTerminal: boolean;
   env(name: string): string | undefined;
-  /** Replaces the default action of the signals. Returns a function that removes the handler. */
+  /**
+   * Replaces the default action of those of the signals that the system has. Returns a function
+   * that removes the handler.
+   */
   onSignal(signals: readonly Signal[], callback: (signal: Signal) => void): () => void;
   /** Reports key presses. Returns a function that stops this, or undefined without a terminal. */
   onKey(callback: (key: string) => void): (() => void) | undefined;
@@ -104,6 +107,10 @@ function consoleSize(): { columns: number; rows: number } {
   }
 }
 
+function existsHere(signal: Signal): boolean {
+  return Deno.build.os !== "windows" || !signal.startsWith("SIGUSR");
+}
+
 /** Returns the {@linkcode Io} of the current process. */
 export function processIo(): Io {
   return {
@@ -113,7 +120,9 @@ export function processIo(): Io {
     stdinIsTerminal: Deno.stdin.isTerminal(),
     env: (name) => Deno.env.get(name),
     onSignal: (signals, callback) => {
-      const listeners = signals.map((signal) => [signal, () => callback(signal)] as const);
+      const listeners = signals.filter(existsHere).map((signal) =>
+        [signal, () => callback(signal)] as const
+      );
       for (const [signal, listener] of listeners) Deno.addSignalListener(signal, listener);
       return () => {
         for (const [signal, listener] of listeners) Deno.removeSignalListener(signal, listener);

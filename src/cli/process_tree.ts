@@ -1,10 +1,13 @@
-// Runs a command for `kv lock` or `kv watch`, and signals and waits for it together with all its descendants.
+// Runs a command for `kv lock` or `kv watch`, and signals and waits for it together with all its
+// descendants. Windows has neither process groups nor `ps`. There, every signal ends the tree at
+// once, and only the command itself is awaited.
 
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { constants } from "node:os";
 import process from "node:process";
 import type { Signal } from "./io.ts";
 
+const IS_WINDOWS = Deno.build.os === "windows";
 const POLL_INTERVAL_MS = 50;
 /** Conventional shell exit codes. */
 const NOT_RUN = 126;
@@ -15,8 +18,8 @@ export interface TreeOptions {
   readonly env: Readonly<Record<string, string>>;
   /**
    * Whether to start a new process group, which identifies all descendants. This must be false on a
-   * terminal, which sends input and signals to one group only. Descendants are then found by parent
-   * PID, which works only while their parent is alive.
+   * terminal, which sends input and signals to one group only, and on Windows. Descendants are then
+   * found by parent PID, which works only while their parent is alive.
    */
   readonly isApart: boolean;
 }
@@ -55,8 +58,18 @@ export class ProcessTree {
   signal(signal: Signal | "SIGKILL"): void {
     const pid = this.#root.pid;
     if (pid === undefined) return;
-    if (this.#isApart) send(-pid, signal);
+    if (IS_WINDOWS) this.#endOnWindows(pid);
+    else if (this.#isApart) send(-pid, signal);
     else for (const member of this.#members() ?? [pid]) send(member, signal);
+  }
+
+  #endOnWindows(pid: number): void {
+    // Windows soon reuses the PID of a process that has exited.
+    if (this.#root.exitCode !== null || this.#root.signalCode !== null) return;
+    const { status } = spawnSync("taskkill", ["/pid", String(pid), "/t", "/f"], {
+      stdio: "ignore",
+    });
+    if (status !== 0) send(pid, "SIGKILL");
   }
 
   /** Returns the exit code once the whole tree has exited. Rejects with {@linkcode NotRun}. */
@@ -78,6 +91,7 @@ export class ProcessTree {
    * keep a process group alive indefinitely if nothing reaps them.
    */
   #members(): number[] | undefined {
+    if (IS_WINDOWS) return undefined;
     const { stdout } = spawnSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,stat="], {
       encoding: "utf8",
     });

@@ -1,6 +1,7 @@
 // Locates the Deno executable for the npm package, and prepares its environment.
 
 import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import process from "node:process";
@@ -21,6 +22,21 @@ export function denoEnvironment() {
 }
 
 /**
+ * Returns the command that runs npx. On Windows `npx` is a batch file, which only a shell can start,
+ * so Node runs its script. The script lies beside that of the calling npm, or in Node's folder.
+ */
+function findNpx() {
+  const { platform, execPath, env } = process;
+  if (platform !== "win32") return ["npx"];
+  const folders = [
+    dirname(env.npm_execpath ?? execPath),
+    join(dirname(execPath), "node_modules/npm/bin"),
+  ];
+  const script = folders.map((folder) => join(folder, "npx-cli.js")).find(existsSync);
+  return script === undefined ? ["npx"] : [execPath, script];
+}
+
+/**
  * Returns the command that runs Deno. Prefers the package's optional dependency, then
  * `PONTOON_DENO` or `deno` on the PATH if it has the required version, and falls back to npx.
  */
@@ -35,5 +51,5 @@ export function findDeno() {
   }
   const found = env.PONTOON_DENO ?? "deno";
   const { stdout } = spawnSync(found, ["--version"], { encoding: "utf8" });
-  return stdout?.startsWith(`deno ${VERSION} `) ? [found] : ["npx", "-y", `deno@${VERSION}`];
+  return stdout?.startsWith(`deno ${VERSION} `) ? [found] : [...findNpx(), "-y", `deno@${VERSION}`];
 }

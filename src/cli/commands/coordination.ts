@@ -103,7 +103,8 @@ async function runHolding(
 ): Promise<number> {
   const env = { ...Deno.env.toObject(), PONTOON_LOCK_TOKEN: String(lease.token) };
   const { stdinIsTerminal, out, err } = context.io;
-  const isApart = !(stdinIsTerminal || out.isTerminal || err.isTerminal);
+  const isApart = Deno.build.os !== "windows" &&
+    !(stdinIsTerminal || out.isTerminal || err.isTerminal);
   const tree = new ProcessTree(command, args, { env, isApart });
   // Install handlers only after spawning. The child then inherits ignored signals, as under nohup,
   // which a handler would have reset.

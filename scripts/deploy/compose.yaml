@@ -9,9 +9,7 @@ name: pontoon
 
 x-node: &node
   image: pontoon:latest
-  build:
-    context: ../..
-    dockerfile: scripts/deploy/Dockerfile
+  pull_policy: never
   restart: unless-stopped
   # Allow time to transfer leadership and finish the requests in flight.
   stop_grace_period: 30s
@@ -25,6 +23,10 @@ x-node: &node
 services:
   n1:
     <<: *node
+    # Only one service builds the image, because parallel builds of one tag can fail.
+    build:
+      context: ../..
+      dockerfile: scripts/deploy/Dockerfile
     volumes:
       - n1:/data
       - ./secrets:/etc/pontoon:ro

@@ -685,6 +685,12 @@ Deno.test("the Compose file defines three nodes of one cluster with correct adve
   assertEquals([...lists], ["n1=n1:8001,n2=n2:8001,n3=n3:8001"]);
 });
 
+Deno.test("the Compose file builds its image once, and never pulls it", () => {
+  const [shared, services] = compose.split(/^services:$/m);
+  assertMatch(shared, /^ {2}image: .*\n {2}pull_policy: never$/m);
+  assertEquals([shared, services].map((part) => part.match(/^ +build:/gm)?.length ?? 0), [0, 1]);
+});
+
 Deno.test("every option in the deployment files is a node option", () => {
   const help = read("src/main.ts");
   const files = [compose, read("scripts/deploy/node.env")].map((file) => joined(file).join("\n"));

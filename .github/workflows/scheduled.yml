@@ -1,5 +1,5 @@
 # The checks whose result does not depend on a change alone: new seeds, and data from the network.
-# The tests of the tests also run here.
+# The tests of the tests also run here, and a short trial of macOS and Windows.
 name: Scheduled
 
 on:
@@ -40,6 +40,22 @@ jobs:
           path: |
             out/test/*.log
             out/sim
+
+  system:
+    name: ${{ matrix.os }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 15
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: npx -y deno@2.9.6 test -A --no-check --lock=deno.lock test/scripts/e2e/any_system_long_test.ts
+      - run: npm pack
 
   suite:
     name: ${{ matrix.name }}

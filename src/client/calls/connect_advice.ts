@@ -1,6 +1,7 @@
 // Recognizes the failures of `fetch` that a wrong setup causes, by the messages of Node, Deno and
 // browsers, and names their remedies.
 
+import { PontoonError } from "../error.ts";
 import { rootCauseMessage } from "./connect_errors.ts";
 
 export const UNTRUSTED_CA =
@@ -23,4 +24,22 @@ export function explainNoResponse(error: unknown): string {
   const message = rootCauseMessage(error);
   const advice = ADVICE.find(([pattern]) => pattern.test(message))?.[1];
   return advice === undefined ? message : `${message.trim()}; ${advice}`;
+}
+
+/** The failures that last until someone changes a certificate, a CA or a scheme. */
+const SETUP_FAILURES = [UNTRUSTED_CA, /certificate/i, PORT_WITHOUT_TLS, REPLY_NOT_HTTP];
+
+function isSetupFailure(error: unknown): boolean {
+  const message = rootCauseMessage(error);
+  return !(error instanceof PontoonError) && SETUP_FAILURES.some((one) => one.test(message));
+}
+
+/**
+ * Returns which of two failed attempts to report. That is the later attempt, unless it got no
+ * response and would hide a wrong setup, as a stopped node would hide an untrusted certificate.
+ */
+export function chooseFailure(earlier: unknown, later: unknown): unknown {
+  const hides = earlier instanceof Error && !(later instanceof PontoonError) &&
+    isSetupFailure(earlier) && !isSetupFailure(later);
+  return hides ? earlier : later;
 }

@@ -1,12 +1,14 @@
 // Hedged requests. Sends a request to each candidate in turn, after a delay or as soon as the
 // previous one fails, and uses the first response. Only safe for reads.
 
+import { chooseFailure } from "./connect_advice.ts";
 import type { DeadlineTimer } from "./deadline_timer.ts";
 import { onAbort } from "./on_abort.ts";
 
 /**
  * Returns the first successful result of `ask(candidate, signal)` and aborts the other requests.
- * Aborting `signal` aborts all of them. Rejects with the last error if every candidate fails.
+ * Aborting `signal` aborts all of them. If every candidate fails, rejects with the error that
+ * `chooseFailure` prefers.
  */
 export function hedge<Candidate, Result>(
   candidates: readonly Candidate[],
@@ -19,6 +21,7 @@ export function hedge<Candidate, Result>(
     const controllers: AbortController[] = [];
     let next = 0;
     let failed = 0;
+    let failure: unknown;
     let deadline: ReturnType<DeadlineTimer["set"]> | undefined;
     const end = () => {
       if (deadline !== undefined) deadlines.cancel(deadline);
@@ -41,9 +44,10 @@ export function hedge<Candidate, Result>(
         for (const other of controllers) if (other !== controller) other.abort();
         resolve(response);
       }, (error) => {
+        failure = chooseFailure(failure, error);
         if (++failed === candidates.length) {
           end();
-          reject(error);
+          reject(failure);
         } else start();
       });
       if (next < candidates.length) deadline = deadlines.set(performance.now() + staggerMs, start);

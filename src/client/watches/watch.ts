@@ -4,7 +4,7 @@
 import { Level } from "../../base/levels.ts";
 import { AttemptTimeout } from "../calls/attempt.ts";
 import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
-import { explainNoResponse } from "../calls/connect_advice.ts";
+import { chooseFailure, explainNoResponse } from "../calls/connect_advice.ts";
 import { PontoonError, transientError } from "../error.ts";
 import { boundParameter, decodeKeyFields, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
 import type { MapRefresher } from "../calls/map_refresher.ts";
@@ -170,7 +170,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
           }
           if (alarm.isCancelled) alarm = undefined;
           hooks.log?.("info", "reconnecting watch", { url: node.url, error: String(error) });
-          outage.cause = error;
+          outage.cause = chooseFailure(outage.cause, error);
           outage.tried.add(node);
           mapRefresher.hint();
           const ceilingMs = Math.min(
@@ -196,6 +196,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
   /** Ends a watch that has a time limit. Any other watch warns once, and keeps trying. */
   #reportOutage(outage: Outage): void {
     const { cause } = outage;
+    const error = cause instanceof TypeError ? explainNoResponse(cause) : String(cause);
     const { hooks } = this.#deps;
     outage.reportAtMs = Infinity;
     const message = "watch is waiting for a node that reaches a majority";
@@ -207,8 +208,8 @@ export class ResumingWatch<T> implements KvWatch<T> {
         cause,
       );
       this.#stop.abort();
-    } else if (hooks.log !== undefined) hooks.log("warn", message, { error: String(cause) });
-    else console.warn(`Pontoon ${message}: ${cause}`);
+    } else if (hooks.log !== undefined) hooks.log("warn", message, { error });
+    else console.warn(`Pontoon ${message}: ${error}`);
   }
 
   /**

@@ -22,3 +22,13 @@ Deno.test("a failed connection names the remedy for a wrong setup, and only for 
     assert(message.endsWith(ending), message);
   }
 });
+
+Deno.test("a node that is down hides no other node's untrusted certificate", async () => {
+  const untrusted = inNode("unable to verify the first certificate");
+  const refused = inNode("connect ECONNREFUSED");
+  for (const down of ["a", "b", "c"]) {
+    const fail = (url) => Promise.reject(new URL(url).hostname === down ? refused : untrusted);
+    const urls = ["https://a", "https://b", "https://c"];
+    await assertRejects(() => connect(urls, { timeoutMs: 1, fetch: fail }), Error, "private CA");
+  }
+});

@@ -102,7 +102,8 @@ export async function applyCacheRuleEdits(
     try {
       await admin.setCache(prefix, policy, { ...bulkCallOptions(target), redisOnly });
     } catch (error) {
-      const isFinal = error instanceof PontoonError && !error.retryable && error.outcome === "none";
+      const isFinal = error instanceof PontoonError && !error.retryable &&
+        error.outcome === "none" && error.status !== 401;
       if (!isFinal || target.interrupted.aborted) throw error;
       // A general rule of the prefix must not evict keys that the Redis-only rule protects.
       const isSafe = redisOnly &&

@@ -10,6 +10,7 @@ import {
   type ReadOptions,
 } from "../client/mod.ts";
 import { withoutResends } from "../client/calls/connect_errors.ts";
+import { CaFile, TokenFile } from "./credential_files.ts";
 import { usage } from "./exit.ts";
 import {
   decodeBase64,
@@ -18,7 +19,6 @@ import {
   parseDuration,
   printableLines,
 } from "./format.ts";
-import { readTextFile } from "./input.ts";
 import type { Io, Signal } from "./io.ts";
 import { pause } from "./pause.ts";
 import { describeFailure, describeNoCluster } from "./unreachable.ts";
@@ -53,35 +53,35 @@ export function readOptions({ consistency, maxStaleness }: ConsistencyOptions): 
   return { consistency, maxStalenessMs };
 }
 
-/** Reads a file of CAs. Throws `Exit` if it has no certificate, which Deno would ignore. */
-export function readAuthorities(path: string): string {
-  const text = readTextFile(path);
-  if (text.includes("-----BEGIN CERTIFICATE-----")) return text;
-  throw usage(`Cannot use the CA: ${path} contains no certificate in PEM format`);
-}
-
 export class Context implements AsyncDisposable {
   readonly io: Io;
   readonly options: GlobalOptions;
   readonly timeoutMs: number;
   readonly #interrupt = new AbortController();
   readonly #listening: (() => void)[] = [];
-  /** HTTP client that trusts the certificate authority of `--ca`, if one is given. */
-  readonly #client: Deno.HttpClient | undefined;
+  readonly #caFile: CaFile | undefined;
+  readonly #tokenFile: TokenFile | undefined;
+  readonly #parent: Context | undefined;
   #kv: Promise<Kv> | undefined;
 
-  constructor(io: Io, options: GlobalOptions) {
+  /** A context with a `parent` uses the parent's CA file and token file, and must end before it. */
+  constructor(io: Io, options: GlobalOptions, parent?: Context) {
     this.io = io;
     this.options = options;
     this.timeoutMs = parseDuration(options.timeout ?? TIMEOUT_DEFAULT);
     const ca = options.ca ?? io.env("PONTOON_CA");
-    this.#client = ca ? Deno.createHttpClient({ caCerts: [readAuthorities(ca)] }) : undefined;
+    const { tokenFile } = options;
+    this.#parent = parent;
+    if (parent !== undefined) [this.#caFile, this.#tokenFile] = [parent.#caFile, parent.#tokenFile];
+    else {
+      this.#caFile = ca ? new CaFile(ca) : undefined;
+      this.#tokenFile = tokenFile === undefined ? undefined : new TokenFile(tokenFile);
+    }
     this.onSignal(["SIGINT"], () => this.interrupt());
   }
 
   /** The `fetch` for all requests to nodes. */
-  readonly fetch: typeof fetch = (input, init) =>
-    fetch(input, this.#client === undefined ? init : { ...init, client: this.#client });
+  readonly fetch: typeof fetch = (input, init) => (this.#caFile?.fetch ?? fetch)(input, init);
 
   /** Handles the given signals until the command finishes. */
   onSignal(signals: readonly Signal[], callback: (signal: Signal) => void): void {
@@ -110,11 +110,9 @@ export class Context implements AsyncDisposable {
     return endpoints;
   }
 
-  /** The bearer token, or undefined if none is configured. */
+  /** The bearer token, or undefined if none is configured. Each use reads the token file again. */
   get token(): string | undefined {
-    const { tokenFile } = this.options;
-    if (tokenFile === undefined) return this.io.env("PONTOON_TOKEN") || undefined;
-    return readTextFile(tokenFile).trim();
+    return this.#tokenFile?.read() ?? (this.io.env("PONTOON_TOKEN") || undefined);
   }
 
   /** Returns the requested output format, or the command's default `suitable`. */
@@ -140,11 +138,15 @@ export class Context implements AsyncDisposable {
           if (level === "warn") this.note(`${message}: ${error}`);
         },
       };
-    return this.#kv ??= connect(this.endpoints, {
+    if (this.#kv !== undefined) return this.#kv;
+    const { token } = this;
+    const tokenFile = this.#tokenFile;
+    return this.#kv = connect(this.endpoints, {
       timeoutMs: this.timeoutMs,
-      token: this.token,
+      // The SDK sends too many requests to read the file for each.
+      token: tokenFile === undefined ? token : () => tokenFile.last,
       hooks,
-      ...this.#client && { fetch: withoutResends(this.fetch), fetchMayResend: false },
+      ...this.#caFile && { fetch: withoutResends(this.fetch), fetchMayResend: false },
     }).catch((cause) => {
       if (!(cause instanceof PontoonError) || cause.code !== "connection") throw cause;
       throw new PontoonError(describeNoCluster(this.endpoints, describeFailure(cause)), cause);
@@ -187,7 +189,7 @@ export class Context implements AsyncDisposable {
     for (const stop of this.#listening) stop();
     const kv = await this.#kv?.catch(() => undefined);
     await kv?.close();
-    this.#client?.close();
+    if (this.#parent === undefined) this.#caFile?.[Symbol.dispose]();
   }
 }
 

@@ -4,6 +4,7 @@
 import { isReplaced } from "../base/roles.ts";
 import type { ClusterView } from "../client/mod.ts";
 import { completeAddress } from "../client/calls/addresses.ts";
+import { chooseFailure } from "../client/calls/connect_advice.ts";
 import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
 import type { Context } from "./context.ts";
 import { parseFields } from "./format.ts";
@@ -28,6 +29,8 @@ export interface NodeResponse<T> {
   readonly body?: T;
   readonly status: number;
   readonly error?: string;
+  /** The error of a request that got no response. */
+  readonly cause?: unknown;
   readonly durationMs: number;
 }
 
@@ -74,7 +77,7 @@ async function queryUrl<T>(
     const error = `status ${status}${typeof detail === "string" ? `: ${detail}` : ""}`;
     return { endpoint, status, error, durationMs: took() };
   } catch (error) {
-    return { endpoint, status: 0, error: describeFailure(error), durationMs: took() };
+    return { endpoint, status: 0, error: describeFailure(error), cause: error, durationMs: took() };
   }
 }
 
@@ -95,6 +98,14 @@ export async function queryCluster<T>(
   timeoutMs?: number,
 ): Promise<NodeResponse<T>[]> {
   return await queryAllNodes(context, await discoverEndpoints(context), path, timeoutMs);
+}
+
+/** Returns the response that best explains why no node has served a request. */
+export function chooseRejection<T>(responses: readonly NodeResponse<T>[]): NodeResponse<T> {
+  return responses.find(({ status }) => status !== 0) ??
+    responses.reduceRight((kept, one) =>
+      chooseFailure(kept.cause, one.cause) === one.cause ? one : kept
+    );
 }
 
 /** Returns the cluster view with the highest epoch, from a node that is not cut off if possible. */

@@ -28,6 +28,12 @@ export function describeFailure(error: unknown): string {
   return NO_RESPONSE + reason;
 }
 
+/** Words why a request to the node at `url` got no response, and keeps the error's type. */
+export function explainFetchError(url: string, error: unknown): unknown {
+  if (!(error instanceof TypeError)) return error;
+  return new TypeError(`${new URL(url).host}: ${describeFailure(error)}`, { cause: error });
+}
+
 /** Words the failure of a command that reached no node. `failure` is from `describeFailure`. */
 export function describeNoCluster(endpoints: readonly string[], failure: string): string {
   const addresses = endpoints.map((address) => completeAddress(address).replace("http://", ""))

@@ -73,6 +73,9 @@ export async function follow(
     }),
     openCluster(targetContext),
   ]);
+  for (const { api, context } of [source, target]) {
+    api.waitsForToken = !finish && context.options.tokenFile !== undefined;
+  }
   source.api.keepsRedisMark = target.map.knowsRedisMark;
   source.api.keepsDeadlines = target.map.takesDeadlines;
   const state = await chooseStart(stored, { file, from, to, finish, force, source, target });
@@ -229,7 +232,7 @@ class Migration implements AsyncDisposable {
         return await work();
       } catch (error) {
         if (signal.aborted) return;
-        if (!mayPass(error)) throw error;
+        if (!mayPass(error) && !this.#awaitsToken(error)) throw error;
         this.#display.note(`kv: ${errorMessage(error)}; retrying`);
       }
       await this.#context.pause(pauseMs, signal);
@@ -237,7 +240,16 @@ class Migration implements AsyncDisposable {
     }
   }
 
-  /** Learns of moved replicas. Throws `Exit` if another cluster has taken over an address. */
+  /** Returns whether the target has rejected the SDK's token, and its file may get a new token. */
+  #awaitsToken(error: unknown): boolean {
+    return error instanceof PontoonError && error.status === 401 &&
+      this.#deps.target.api.waitsForToken;
+  }
+
+  /**
+   * Learns of moved replicas, and reads the token files again. Throws `Exit` if another cluster has
+   * taken over an address.
+   */
   async #refreshMaps(): Promise<void> {
     await Promise.all([this.#deps.source, this.#deps.target].map(async ({ api, map, context }) => {
       const { clusterId } = await api.map().catch(() => map);

@@ -32,9 +32,11 @@ export interface Credentials {
 
 /** The fields of a source's response. They are secret, so no error may quote the response. */
 type Fields = Readonly<Record<string, string | undefined>>;
-type Source = (init: RequestInit & { signal: AbortSignal }) => Promise<Fields>;
+type Source = (init: FetchInit) => Promise<Fields>;
+/** The options of a request for credentials, and the function that sends it. */
+type FetchInit = RequestInit & { readonly signal: AbortSignal; readonly fetch: typeof fetch };
 
-async function fetchText(url: string | URL, init: RequestInit): Promise<string> {
+async function fetchText(url: string | URL, { fetch, ...init }: FetchInit): Promise<string> {
   const response = await fetch(url, { ...init, redirect: "manual" });
   const text = await response.text();
   if (response.ok) return text;
@@ -100,14 +102,14 @@ function findProcess(env: Io["env"]): Source | undefined {
 export class CredentialProvider {
   /** The source of temporary credentials, or undefined if the environment has the keys. */
   readonly #source: Source | undefined;
-  readonly #init: RequestInit & { signal: AbortSignal };
+  readonly #init: FetchInit;
   #current: Credentials | undefined;
   #expiresMs = Infinity;
   #renewMs = Infinity;
   #renewal: Promise<Credentials> | undefined;
 
   /** Throws `Exit` if no source is configured. `init` applies to the requests for credentials. */
-  constructor(env: Io["env"], region: string, init: RequestInit & { signal: AbortSignal }) {
+  constructor(env: Io["env"], region: string, init: FetchInit) {
     this.#init = init;
     const [accessKeyId, secretAccessKey] = [env("AWS_ACCESS_KEY_ID"), env("AWS_SECRET_ACCESS_KEY")];
     if (accessKeyId && secretAccessKey) {

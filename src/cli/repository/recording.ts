@@ -54,7 +54,7 @@ export class Recording {
   #isFull = false;
 
   constructor(parent: Context, repository: Repository, options: RecordingOptions) {
-    this.#context = new Context(parent.io, parent.options);
+    this.#context = new Context(parent.io, parent.options, parent);
     this.#repository = repository;
     this.#options = options;
     this.ended = this.#run().catch((error) => void (this.failure ??= error))
@@ -76,6 +76,7 @@ export class Recording {
 
   async #run(): Promise<void> {
     const source = new BackupSource(this.#context);
+    source.waitsForToken = this.#options.isContinuous;
     const map = await source.map();
     await this.#publish({
       ...createGenerationId(map.clusterId),

@@ -6,7 +6,7 @@ import { AwsV4Signer } from "aws4fetch";
 import { concatBytes, NO_BYTES } from "../../base/bytes.ts";
 import { REPOSITORY_RESPONSE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { rootCauseMessage } from "../../client/calls/connect_errors.ts";
-import { readAuthorities } from "../context.ts";
+import { CaFile } from "../credential_files.ts";
 import { usage } from "../exit.ts";
 import { IdleTimer } from "../idle_timer.ts";
 import type { Io } from "../io.ts";
@@ -77,7 +77,7 @@ export class S3Store implements ObjectStore {
   readonly #prefix: string;
   readonly #region: string;
   readonly #credentials: CredentialProvider;
-  readonly #client: Deno.HttpClient | undefined;
+  readonly #caFile: CaFile | undefined;
   readonly #signal: AbortSignal;
   /**
    * Whether the server evaluates the conditions of a write. Otherwise a read precedes the write.
@@ -103,11 +103,12 @@ export class S3Store implements ObjectStore {
     this.#bucketUrl = locateBucket(bucket, region, endpoint);
     this.#prefix = folders.map((name) => `${name}/`).join("");
     this.#region = region;
-    this.#client = ca ? Deno.createHttpClient({ caCerts: [readAuthorities(ca)] }) : undefined;
+    this.#caFile = ca ? new CaFile(ca) : undefined;
     this.#signal = signal;
-    const init = { signal, ...this.#client && { client: this.#client } };
-    this.#credentials = new CredentialProvider(env, region, init);
+    this.#credentials = new CredentialProvider(env, region, { signal, fetch: this.#fetch });
   }
+
+  readonly #fetch: typeof fetch = (input, init) => (this.#caFile?.fetch ?? fetch)(input, init);
 
   async read(name: string): Promise<Version | undefined> {
     const response = await this.#send({ method: "GET", name }, [404]);
@@ -225,14 +226,13 @@ export class S3Store implements ObjectStore {
     signed.headers.set("accept-encoding", "identity");
     const uploadMs = Math.floor((body?.length ?? 0) / UPLOAD_BYTES_PER_MS_MIN);
     using silence = new IdleTimer(IDLE_MS_MAX + uploadMs, this.#signal);
-    const response = await fetch(url, {
+    const response = await this.#fetch(url, {
       method,
       headers: signed.headers,
       body,
       // A signature is valid for one host, and the session token must not reach another.
       redirect: "manual",
       signal: silence.signal,
-      ...this.#client && { client: this.#client },
     });
     const parts: Uint8Array[] = [];
     const declaredBytes = Number(response.headers.get("content-length")) || 0;
@@ -249,6 +249,6 @@ export class S3Store implements ObjectStore {
   }
 
   [Symbol.dispose](): void {
-    this.#client?.close();
+    this.#caFile?.[Symbol.dispose]();
   }
 }

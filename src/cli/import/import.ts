@@ -9,6 +9,7 @@ import { keyText } from "../format.ts";
 import { bulkCallOptions, BulkWriter, type Change } from "../transfer/bulk_writer.ts";
 import { readDocument, sniffNdjson } from "./formats.ts";
 import { adviseOnLine } from "./foreign_formats.ts";
+import { isSuspectTtl, SUSPECT_TTLS } from "./suspect_ttl.ts";
 import { KeyTally, type SavedTally } from "./key_tally.ts";
 import type { DocumentOptions, ImportRecord, ValidDocument } from "./records.ts";
 import { detectEncoding, HEAD_BYTES, type Line, readLines } from "../input.ts";
@@ -169,8 +170,10 @@ async function importDocument(
   const writer = new BulkWriter(await context.kv(), context);
   const libraries = new LibraryMerger(await context.kv(), context);
   using progress = new Progress(context.io.err, "imported", count);
+  const suspects = new KeyTally();
   let done = 0;
   for (const { key, value, contentType, ttlMs } of records()) {
+    if (isSuspectTtl(ttlMs)) suspects.add(SUSPECT_TTLS, key);
     const ifRevision = ifAbsent ? 0 : undefined;
     const change = { op: "put", key, value, contentType, ttlMs, ifRevision } as const;
     if (!libraries.take(change)) writer.add(change, key.length + value.length);
@@ -183,7 +186,7 @@ async function importDocument(
   libraries.report();
   const skipped = writer.skipped + libraries.skippedCount;
   if (skipped > 0) context.note(`${skipped} keys already existed and were skipped`);
-  for (const warning of warnings) context.note(warning);
+  for (const warning of [...warnings, ...suspects.lines()]) context.note(warning);
 }
 
 /** Returns the size of a regular file, or undefined for a pipe or terminal. */
@@ -232,6 +235,8 @@ class Import {
   /** Number of keys since the last end line or the start of the input. */
   #countOfExport: number;
   #ended: boolean;
+  /** Whether the last line has no revision. */
+  #isHandWritten = false;
   /** Number of string values that were read as the JSON text of a number, boolean or null. */
   #guesses = 0;
   #firstGuess = "";
@@ -286,6 +291,7 @@ class Import {
       const document = parseDocument(text);
       if (this.#isEnd(document)) return false;
       const { revision } = document.members;
+      this.#isHandWritten = revision === undefined;
       if (Number.isSafeInteger(revision)) {
         this.#revision = Math.max(this.#revision, Number(revision));
       }
@@ -345,12 +351,15 @@ class Import {
       this.#options.jsonStrings ?? "text",
     );
     if (isGuess && this.#guesses++ === 0) this.#firstGuess = `Line ${number}: "value":"${value}"`;
+    const ttlMs = parseTtlMs(document);
+    // The TTLs of an export are durations.
+    if (isSuspectTtl(ttlMs) && !("revision" in members)) this.#warnings.add(SUSPECT_TTLS, key);
     return {
       op: "put",
       key,
       value,
       contentType,
-      ttlMs: parseTtlMs(document),
+      ttlMs,
       ifRevision: this.#options.ifAbsent ? 0 : undefined,
     };
   }
@@ -423,7 +432,10 @@ class Import {
 
   #reportMissingEnd(): void {
     const context = this.#context;
-    context.note("The input has no end line: if it is an export, it is truncated");
+    // Every line of an export has a revision, and other files have no end line.
+    if (!this.#isHandWritten) {
+      context.note("The input has no end line: if it is an export, it is truncated");
+    }
     if (this.#guesses === 0) return;
     const more = this.#guesses === 1 ? "" : `, and ${this.#guesses - 1} like it`;
     context.note(

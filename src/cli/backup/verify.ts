@@ -10,7 +10,7 @@ import { checkOlder, type Download, type DownloadOptions } from "../repository/d
 import { isRepository } from "../repository/location.ts";
 import { formatIntervals, formatRestorable, formatTime } from "./restore_point.ts";
 import { noteOverdue, requireUndamaged } from "./damage.ts";
-import { withBackup } from "./input.ts";
+import { pinRestorePoint, withBackup } from "./input.ts";
 import { RestoredKeys } from "./restored_keys.ts";
 import { BackupSource } from "./source.ts";
 import type { TargetState } from "./target_state.ts";
@@ -24,8 +24,9 @@ export async function verify(
   name: string,
   options: VerifyOptions,
 ): Promise<void> {
+  const at = pinRestorePoint(context, options.at);
   const check = (from: string | undefined) =>
-    withBackup(context, name, { ...options, from }, (targetState, origin) => {
+    withBackup(context, name, { ...options, at, from }, (targetState, origin) => {
       return verifyFile(context, targetState, options, origin);
     });
   if (!isRepository(name) || options.at !== "end") return await check(options.from);

@@ -378,3 +378,44 @@ Deno.test("a merge that cannot list the leased keys keeps only the keys with a T
   assertEquals(valuesOf(cluster), { ...before, timed: "live" });
   assertEquals((await client.get("list")).value.length, 3000);
 });
+
+Deno.test("an interrupted restore names --resume, which keeps the instant of an age", async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  await using target = new LoopbackCluster("target");
+  const file = folder.file("a.kvb");
+  await good(source, "put", "a", "v");
+  await good(source, "backup", file);
+  const { restorable: [{ toMs }] } = JSON.parse(
+    (await good(source, "verify", file, "-o", "json")).out,
+  );
+  const restore = (...flags) => kv(target, "restore", file, ...flags);
+  assertMatch((await restore("--at", "14:02")).err, /index 2 of partition 14.* --at 14:02:00/);
+  target.cut = (path) => /^\/(key\/|txn|calls)/.test(path) ? "refuse" : undefined;
+  const { now } = Date;
+  const nowMs = now();
+  const at = ["--at", `${nowMs - toMs}ms`];
+  // The first run must understand a time that the backup covers, however slow it is.
+  Date.now = () => nowMs;
+  const first = await restore(...at).finally(() => Date.now = now);
+  const [understood] = /^kv: --at \S+ is \S+$/m.exec(first.err);
+  assertMatch(
+    first.err,
+    /continue with --resume:\n {2}kv restore \S+ --at \d{4}-\S+Z .*--resume$/m,
+  );
+  target.cut = () => undefined;
+  await good(target, "put", "a", "v");
+  assertMatch((await restore()).err, /interrupted, so continue with --resume/);
+  const resumed = await restore(...at, "--resume");
+  assertEquals([resumed.code, resumed.err.includes(understood)], [0, true], resumed.err);
+});
+
+Deno.test("an import warns of TTLs that look like Unix times, and not of a missing end line", async () => {
+  await using target = new LoopbackCluster("target");
+  const time = Math.floor(Date.now() / 1000);
+  const warn = async (stdin) => (await run(["import", "-e", target.url], { stdin })).err;
+  for (const input of [`key,value,ttl\na,v,${time}`, `{"key":"a","value":"v","ttl":${time}}`]) {
+    assertMatch(await warn(input), /1 keys have a TTL that looks like a Unix time.*: a$/m);
+  }
+  assertMatch(await warn('{"key":"a","value":"v","ttl":315360000}'), /^imported [^\n]*\n$/);
+});

@@ -11,8 +11,10 @@ export function addHistoryCommand(program: Command, run: Run): void {
     .argument("[backup]", "a directory, s3://BUCKET/PREFIX, or a file")
     .argument("[key]")
     .usage("[options] <backup> [key]")
-    .summary("list a key's earlier values, or put one back")
-    .description("Lists the versions of a key that a backup holds, and puts one back.")
+    .summary("list a key's earlier values, or undo an accident")
+    .description(
+      "Lists the versions of a key that a backup holds, puts one back, or undoes a mass change.",
+    )
     .option("--prefix <prefix>", "instead of a key: list the changes of all keys with this prefix")
     .option("--since <time>", "start of the listing: an age, 14:00, or a date and time [24h]")
     .option("--limit <count>", "list only the latest rows [100, or all as JSON]", parsePositive)
@@ -21,6 +23,9 @@ export function addHistoryCommand(program: Command, run: Run): void {
     .option("--if-revision <n>", "the key's present revision; 0 means absent", parseCount)
     .option("--ttl <duration>", "with --revert: let the key expire after this", parseDurationOption)
     .option("--no-ttl", "with --revert: do not let the key expire")
+    .option("--expires-at <time>", "with --revert: let the key expire at this date and time")
+    .option("--undo <time>", "with --prefix: undo the mass change that began at this listed time")
+    .option("--dry-run", "with --undo: list what would change, and write nothing")
     .option("--from <name>", FROM)
     .option("--key-file <file>", KEY_FILES, collect)
     .addHelpText(
@@ -31,8 +36,14 @@ from a full copy, which may be much older, and ~ one that no restorable time hol
 the backup has not recorded is a row "gap". Exit code 1 if the backup is damaged.
 
 The listing ends with the command that undoes the last change. Exit code 4 if the key has changed
-since. A revert keeps the key's present TTL. If only one of the two versions expires, it needs --ttl
-or --no-ttl. It writes to another cluster than the backup's only with --from CLUSTER-ID.
+since. Without --expires-at, --ttl or --no-ttl, a revert keeps the key's present TTL, and fails if
+only one of the two versions expires. It writes to another cluster than the backup's only with
+--from CLUSTER-ID.
+
+With --prefix, many changes at once are one row "mass", and the listing ends with the commands that
+preview and undo them. The undo keeps every key that has been written since.
+
+Listed times are UTC. A time that you type without a zone is local.
 
   kv history s3://bucket/prod config/app --key-file backup.key
   kv history s3://bucket/prod --prefix config/ --since 14:00

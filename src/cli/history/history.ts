@@ -1,23 +1,26 @@
-// Implements `kv history`: lists the versions of keys that backups hold, prints one, or puts one
-// back.
+// Implements `kv history`: lists the versions of keys that backups hold, prints one, puts one back,
+// or undoes a mass change.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { latin1OfBound, latin1OfKey } from "../../client/encoding/key.ts";
-import type { Lists } from "../../store/collections/edits.ts";
 import { itemsAfter } from "../../store/collections/layouts.ts";
 import { isCollectionMarker, plainValue } from "../../store/value.ts";
+import { noteTime } from "../backup/time_argument.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
-import { formatKey } from "../format.ts";
+import { decodeLatin1, formatKey, printableLines } from "../format.ts";
 import { rejectFlags } from "../repository/location.ts";
-import { rebuildCollection } from "./large_collection.ts";
+import { rebuildCollections } from "./large_collection.ts";
 import { listVersions } from "./list_versions.ts";
-import { type HistoryOptions, parseSinceMs } from "./options.ts";
+import { LOOKBACK_MS } from "./mass_changes.ts";
+import { undoMassChange } from "./mass_undo.ts";
+import { type HistoryOptions, parseDeadlineMs, parseSinceMs, parseTimeOption } from "./options.ts";
+import { resolvePastedKey } from "./pasted_keys.ts";
 import { checkCluster, type FoundVersion, revert } from "./revert.ts";
 import { Scan } from "./scan.ts";
 import { Selection } from "./selection.ts";
 import { type Backup, explainNoBackup, openSource, type Source } from "./source.ts";
-import type { Version } from "./version_queue.ts";
+import { hasRevision, type Version } from "./version_queue.ts";
 import { VersionReader } from "./version_reader.ts";
 
 export async function history(
@@ -25,33 +28,48 @@ export async function history(
   [name, key]: readonly (string | undefined)[],
   options: HistoryOptions,
 ): Promise<void> {
-  const { prefix, revision, ifRevision } = options;
+  const { prefix, since, revision, ifRevision, ttl, expiresAt, undo } = options;
   if (name === undefined || key === undefined && prefix === undefined) {
     throw usage(explainNoBackup("Specify a backup, and then a key or --prefix"));
   }
   checkFlags(key, options);
-  const selection = key === undefined
+  const typed = key === undefined
     ? new Selection(latin1OfBound(context.key(prefix!)), true)
     : new Selection(latin1OfKey(context.key(key)));
-  const sinceMs = parseSinceMs(options.since);
+  const expiresAtMs = expiresAt === undefined ? undefined : parseDeadlineMs(expiresAt);
+  const undoMs = undo === undefined ? undefined : parseTimeOption("--undo", undo);
+  const sinceMs = undoMs === undefined ? parseSinceMs(since) : undoMs - LOOKBACK_MS;
+  if (since !== undefined) noteTime(context, "--since", since, sinceMs);
   using source = await openSource(context, name, sinceMs, options);
-  if (revision === undefined) {
-    return await listVersions(context, { name, source, selection, sinceMs, options });
-  }
-  if (ifRevision !== undefined) await checkCluster(context, source.clusterId, options.from);
+  const selection = await resolvePastedKey(context, source, typed);
+  const request = { name, source, selection, sinceMs, options };
+  if (undoMs !== undefined) return await undoMassChange(context, request, undoMs);
+  if (revision === undefined) return await listVersions(context, request);
+  const { clusterId } = source;
+  if (ifRevision !== undefined) await checkCluster(context, clusterId, options.from);
   const found = await findVersion(context, source, selection, revision);
   if (ifRevision === undefined) return printValue(context, found);
-  await revert(context, found, { ifRevision, ttl: options.ttl, clusterId: source.clusterId });
+  await revert(context, found, { ifRevision, ttl, expiresAtMs, clusterId });
 }
 
 function checkFlags(key: string | undefined, options: HistoryOptions): void {
-  const { prefix, revision, revert, ifRevision, ttl } = options;
-  if (key !== undefined) rejectFlags({ "--prefix": prefix }, "cannot be combined with a key");
-  else rejectFlags({ "--revert": revert, "--revision": revision }, "takes one key, not --prefix");
-  if (!revert) {
-    const ttlFlags = ttl === false ? { "--no-ttl": true } : { "--ttl": ttl };
-    return rejectFlags({ "--if-revision": ifRevision, ...ttlFlags }, "needs --revert");
+  const { prefix, since, revision, revert, ifRevision, ttl, expiresAt, undo, dryRun } = options;
+  if (key !== undefined) {
+    rejectFlags({ "--prefix": prefix, "--undo": undo }, "cannot be combined with a key");
+  } else {
+    rejectFlags(
+      { "--revert": revert, "--revision": revision },
+      "takes one key, not --prefix. Without it, kv history prints the undo of a mass change",
+    );
   }
+  if (undo === undefined) rejectFlags({ "--dry-run": dryRun }, "needs --undo");
+  else rejectFlags({ "--since": since }, "cannot be combined with --undo");
+  const ttlFlags = ttl === false ? { "--no-ttl": true } : { "--ttl": ttl };
+  if (!revert) {
+    const flags = { "--if-revision": ifRevision, ...ttlFlags, "--expires-at": expiresAt };
+    return rejectFlags(flags, "needs --revert");
+  }
+  if (expiresAt !== undefined) rejectFlags(ttlFlags, "cannot be combined with --expires-at");
   if (revision !== undefined && ifRevision !== undefined) return;
   throw usage(
     "--revert needs --revision and --if-revision. Without these three options, kv history prints " +
@@ -72,7 +90,7 @@ async function findVersion(
     const version = await search(scan, backup, selection, revision);
     if (version === undefined) continue;
     if (!isCollectionMarker(version.value)) return { version };
-    const lists: Lists | undefined = await rebuildCollection(() => scan.read(backup), version);
+    const lists = (await rebuildCollections(scan, [backup], [version])).get(version);
     if (lists !== undefined) return { version, lists };
     lacksItems = true;
   }
@@ -92,10 +110,12 @@ async function search(
 ): Promise<Version | undefined> {
   let found: Version | undefined;
   let isPassed = false;
-  const reader = new VersionReader(selection, (version) => {
-    if (!["put", "delete", "expire"].includes(version.type)) return;
-    if (version.revision === revision) found = version;
-    isPassed ||= version.revision >= revision;
+  const reader = new VersionReader(selection, {
+    add(version) {
+      if (!hasRevision(version)) return;
+      if (version.revision === revision) found = version;
+      isPassed ||= version.revision >= revision;
+    },
   });
   for await (const block of scan.read(backup)) {
     if ("problem" in block) reader.skipDamage();
@@ -116,5 +136,15 @@ function printValue(context: Context, { version, lists }: FoundVersion): void {
       ?.document
     : plainValue(value);
   if (text === undefined) throw new Exit(EXIT.error, `Cannot print ${contentType}: upgrade kv`);
-  context.io.out.write(bytesFromLatin1(text));
+  const { out } = context.io;
+  if (!out.isTerminal || context.options.output === "raw") return out.write(bytesFromLatin1(text));
+  const shown = decodeLatin1(text);
+  if (typeof shown !== "string" || shown.includes("\0")) {
+    throw new Exit(
+      EXIT.error,
+      `Revision ${revision} of ${formatKey(key)} holds ${text.length} bytes of binary data: use ` +
+        "-o raw to print them, or redirect to a file",
+    );
+  }
+  out.write(printableLines(shown.endsWith("\n") ? shown : `${shown}\n`));
 }

@@ -1,5 +1,6 @@
-// Rebuilds one version of a large collection. A backup has its items as of a full copy, and only
-// the edits after that. The collection may have had other keys, each of which takes another pass.
+// Rebuilds versions of large collections, or only counts their items. A backup has the items as of
+// a full copy, and only the edits after that. A collection may have had other keys, each of which
+// takes another pass.
 
 import {
   type Block,
@@ -7,6 +8,7 @@ import {
   decodeBegin,
   decodePieces,
   decodeRecords,
+  lastWholeRevision,
   openChanges,
 } from "../../backup/mod.ts";
 import { decodeListsChange } from "../../store/collections/change.ts";
@@ -15,63 +17,141 @@ import type { Lists } from "../../store/collections/edits.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { isCollectionMarker } from "../../store/value.ts";
 import { isAfter, type WatchPosition, WHOLE_REVISION } from "../../store/watch_position.ts";
+import { readEdits } from "./item_edits.ts";
+import type { Scan } from "./scan.ts";
 import { Selection } from "./selection.ts";
-import type { Damage } from "./source.ts";
+import type { Backup } from "./source.ts";
 import type { Version } from "./version_queue.ts";
 
-/** Returns the items of a version, or undefined if the backup that `read` yields lacks some. */
-export async function rebuildCollection(
-  read: () => AsyncIterable<Block | Damage>,
-  version: Version,
-): Promise<Lists | undefined> {
-  for (const keys = new Set([version.key]);;) {
-    let replay: Replay | undefined;
-    for await (const block of read()) {
-      if ("problem" in block) replay?.skipDamage();
-      else if (block.partition !== version.partition) continue;
-      else if (block.type !== BlockType.Begin) replay?.take(block);
-      else replay = new Replay(keys, version, decodeBegin(block.payload).applied);
-      if (replay?.isDone) break;
+/** Number of keys above which decoding a block is faster than searching it for each key. */
+const SEARCHES_MAX = 8;
+
+/** The operations of a `CollectionTable` that a replay needs. */
+interface Table<Result> {
+  get(key: string): unknown;
+  begin(key: string): void;
+  edit(key: string, edits: Uint8Array): void;
+  move(from: string, to: string): void;
+  delete(key: string): void;
+  freeze(key: string): Result;
+}
+
+/** Returns the items of the versions, except those of which the backups lack some items. */
+export function rebuildCollections(
+  scan: Scan,
+  backups: readonly Backup[],
+  versions: readonly Version[],
+): Promise<Map<Version, Lists>> {
+  return replayAll(scan, backups, versions, () => new CollectionTable());
+}
+
+/** Works like `rebuildCollections`, but keeps only the number of items. */
+export function countItems(
+  scan: Scan,
+  backups: readonly Backup[],
+  versions: readonly Version[],
+): Promise<Map<Version, number>> {
+  return replayAll(scan, backups, versions, () => new SizeTable());
+}
+
+/** Tracks the size of list 0, which holds the members, fields or entries of every type. */
+class SizeTable extends Map<string, number> implements Table<number> {
+  begin(key: string): void {
+    this.set(key, 0);
+  }
+
+  edit(key: string, edits: Uint8Array): void {
+    for (const { list, inserted, removed } of readEdits(edits)) {
+      if (list === 0) this.set(key, this.freeze(key) + inserted - removed);
     }
-    if (!replay?.isDone) return undefined;
-    const formerKey = replay.formerKeys.get(version.key);
-    if (formerKey === undefined) return replay.lists;
-    keys.add(formerKey);
+  }
+
+  move(from: string, to: string): void {
+    this.set(to, this.freeze(from)).delete(from);
+  }
+
+  freeze(key: string): number {
+    return this.get(key)!;
   }
 }
 
+/** Replays the backups, starting with the newest, until it has a result for each version. */
+async function replayAll<Result>(
+  scan: Scan,
+  backups: readonly Backup[],
+  versions: readonly Version[],
+  createTable: () => Table<Result>,
+): Promise<Map<Version, Result>> {
+  const results = new Map<Version, Result>();
+  const listMissing = () => versions.filter((version) => !results.has(version));
+  for (const backup of backups.toReversed()) {
+    const keys = new Set(listMissing().map(({ key }) => key));
+    for (let keyCount = 0; keyCount < keys.size;) {
+      keyCount = keys.size;
+      const missing = Map.groupBy(listMissing(), ({ partition }) => partition);
+      const replays = new Map<number, Replay<Result>>();
+      for await (const block of scan.read(backup)) {
+        if ("problem" in block) {
+          for (const replay of replays.values()) replay.skipDamage();
+          continue;
+        }
+        const { type, partition, payload } = block;
+        const wanted = missing.get(partition);
+        if (wanted === undefined) continue;
+        if (type === BlockType.Begin) {
+          const { applied } = decodeBegin(payload);
+          replays.set(partition, new Replay(keys, wanted, applied, createTable(), results));
+        } else replays.get(partition)?.take(block);
+        if (replays.get(partition)?.isDone) missing.delete(partition);
+        if (missing.size === 0) break;
+      }
+      for (const replay of replays.values()) for (const key of replay.neededKeys) keys.add(key);
+    }
+  }
+  return results;
+}
+
 /** Applies one copy of a partition and its later changes to the collections of some keys. */
-class Replay {
+class Replay<Result> {
+  /** The keys outside the selection from which wanted versions were renamed. */
+  readonly neededKeys = new Set<string>();
   /** For a collection that was renamed from a key outside the selection, that key. */
-  readonly formerKeys = new Map<string, string>();
+  readonly #formerKeys = new Map<string, string>();
   readonly #keys: ReadonlySet<string>;
   readonly #selections: readonly Selection[];
-  readonly #version: Version;
-  readonly #table = new CollectionTable();
+  readonly #table: Table<Result>;
+  readonly #results: Map<Version, Result>;
+  /** The versions that have not been reached, the earliest last. */
+  readonly #pending: Version[];
+  /** The revision of each collection in the copy. */
+  readonly #copied = new Map<string, number>();
+  readonly #applied: number;
   #position: WatchPosition;
   /** The changes that were recorded during the copy, or undefined after the copy. */
   #early: WatchEvent[] | undefined = [];
-  #hasCopiedVersion = false;
   #isBroken = false;
-  readonly #applied: number;
+  #hasMissed = false;
 
-  constructor(keys: ReadonlySet<string>, version: Version, applied: number) {
+  constructor(
+    keys: ReadonlySet<string>,
+    versions: readonly Version[],
+    applied: number,
+    table: Table<Result>,
+    results: Map<Version, Result>,
+  ) {
     this.#keys = keys;
-    this.#selections = [...keys].map((key) => new Selection(key));
-    this.#version = version;
+    this.#selections = (keys.size > SEARCHES_MAX ? [""] : [...keys])
+      .map((key) => new Selection(key));
+    this.#pending = versions.toSorted((a, b) => b.revision - a.revision);
     this.#applied = applied;
+    this.#table = table;
+    this.#results = results;
     this.#position = { revision: applied, subIndex: WHOLE_REVISION };
   }
 
+  /** Whether a later copy of the partition has nothing to add. */
   get isDone(): boolean {
-    const { revision } = this.#version;
-    if (this.#isBroken || this.#early !== undefined) return false;
-    if (revision <= this.#applied) return this.#hasCopiedVersion;
-    return !isAfter({ revision, subIndex: WHOLE_REVISION }, this.#position);
-  }
-
-  get lists(): Lists | undefined {
-    return this.#table.get(this.#version.key);
+    return this.#pending.length === 0 && !this.#hasMissed;
   }
 
   skipDamage(): void {
@@ -95,8 +175,11 @@ class Replay {
         if (!this.#keys.has(key) || !isCollectionMarker(value)) continue;
         // A copy has no items of an empty collection.
         if (this.#table.get(key) === undefined) this.#table.begin(key);
-        this.#hasCopiedVersion ||= key === this.#version.key && revision === this.#version.revision;
+        this.#copied.set(key, revision);
       }
+    }
+    if (!this.#isBroken && this.#early === undefined) {
+      this.#reach(lastWholeRevision(this.#position));
     }
   }
 
@@ -105,21 +188,34 @@ class Replay {
     this.#isBroken ||= isAfter(from, this.#position);
     this.#position = to;
     for (const event of isRelevant && !this.#isBroken ? events : []) {
-      if (!this.#keys.has(event.key) || event.revision > this.#version.revision) continue;
+      if (!this.#keys.has(event.key) || this.#pending.length === 0) continue;
       if (this.#early === undefined) this.#apply(event);
       else this.#early.push(event);
     }
   }
 
-  #apply({ key, value }: WatchEvent): void {
+  /** Records the results of the versions up to `revision`, which the table has reached. */
+  #reach(revision: number): void {
+    while ((this.#pending.at(-1)?.revision ?? Infinity) <= revision) {
+      const version = this.#pending.pop()!;
+      const { key } = version;
+      const isHeld = version.revision > this.#applied || this.#copied.get(key) === version.revision;
+      if (isHeld && this.#formerKeys.has(key)) this.neededKeys.add(this.#formerKeys.get(key)!);
+      else if (!isHeld || this.#table.get(key) === undefined) this.#hasMissed = true;
+      else this.#results.set(version, this.#table.freeze(key));
+    }
+  }
+
+  #apply({ key, revision, value }: WatchEvent): void {
+    this.#reach(revision - 1);
     if (!isCollectionMarker(value)) return this.#forget(key);
     const change = decodeListsChange(value);
     if (change === undefined) return;
     if (change.kind === "edit") return this.#edit(key, change.isNew, change.edits);
     const { from } = change;
-    const formerKey = this.#keys.has(from) ? this.formerKeys.get(from) : from;
+    const formerKey = this.#keys.has(from) ? this.#formerKeys.get(from) : from;
     this.#forget(key);
-    if (formerKey !== undefined) this.formerKeys.set(key, formerKey);
+    if (formerKey !== undefined) this.#formerKeys.set(key, formerKey);
     else if (this.#table.get(from) !== undefined) this.#table.move(from, key);
   }
 
@@ -133,6 +229,6 @@ class Replay {
 
   #forget(key: string): void {
     this.#table.delete(key);
-    this.formerKeys.delete(key);
+    this.#formerKeys.delete(key);
   }
 }

@@ -1,52 +1,33 @@
-// Prints the listing of `kv history`, and the command that would undo a key's last change.
+// Prints the listing of `kv history`. JSON has a row for every version. A table is for reading, so
+// it has one row for a mass change, and none for a cleanup or for a key that stays absent.
 
-import { bytesFromLatin1, utf8TextOrUndefined } from "../../base/bytes.ts";
-import { isCollectionMarker, plainValue } from "../../store/value.ts";
-import { formatTime } from "../backup/restore_point.ts";
+import { isCollectionMarker } from "../../store/value.ts";
+import { formatTime } from "../backup/time_argument.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
-import {
-  base64Url,
-  decodeLatin1,
-  entryDocument,
-  formatCount,
-  formatKey,
-  jsonLine,
-  keyDocument,
-  printable,
-  tableLines,
-  truncate,
-  valueText,
-} from "../format.ts";
-import type { HistoryOptions } from "./options.ts";
-import { findRefusal } from "./revert.ts";
+import { formatCount } from "../format.ts";
+import { adviseOnMassChange, type Coverage, isOngoing, KeyAdvice } from "./advice.ts";
+import { countItems } from "./large_collection.ts";
+import { type MassChange, MassChangeDetector } from "./mass_changes.ts";
+import { LIMIT_DEFAULT, type Request } from "./options.ts";
+import { type Cells, formatTable, toCells, toJsonLine, toMassCells } from "./rows.ts";
 import { Scan } from "./scan.ts";
-import type { Selection } from "./selection.ts";
-import type { Source } from "./source.ts";
 import type { Version } from "./version_queue.ts";
 import { VersionReader } from "./version_reader.ts";
 
-/** Number of versions in a table, unless `--limit` sets another. */
-const LIMIT_DEFAULT = 100;
-const VALUE_COLUMNS_MAX = 100;
-
-interface Request {
-  /** The backup's location, as the user typed it. */
-  readonly name: string;
-  readonly source: Source;
-  readonly selection: Selection;
-  readonly sinceMs: number;
-  readonly options: HistoryOptions;
-}
+/** Number of the latest mass changes whose commands are printed. */
+const ADVISED_CHANGES_MAX = 3;
 
 export async function listVersions(context: Context, request: Request): Promise<void> {
   const { source, selection, sinceMs } = request;
   using scan = new Scan(context, source.recent);
   const listing = new Listing(context, request, () => scan.clear());
-  const reader = new VersionReader(selection, (version) => {
+  const add = (version: Version, change?: MassChange) => {
     addLeadingGap();
-    listing.add(version);
-  });
+    listing.add(version, change);
+  };
+  const detector = selection.isPrefix ? new MassChangeDetector(selection.text, add) : undefined;
+  const reader = new VersionReader(selection, detector ?? { add });
   let lacksLeadingGap = selection.isPrefix;
   // A key's first row is its value before the backups, but a prefix has only changes.
   const addLeadingGap = () => {
@@ -54,30 +35,21 @@ export async function listVersions(context: Context, request: Request): Promise<
     if (lacksLeadingGap && startMs > sinceMs) listing.add(createGap(sinceMs, startMs));
     lacksLeadingGap = false;
   };
-  let isLive = false;
-  for (const backup of source.recent) {
-    let isWhole = true;
-    for await (const block of scan.read(backup)) {
-      if (!("problem" in block)) reader.take(block, backup.restores);
-      else {
-        isWhole = false;
-        reader.skipDamage();
-      }
-      if (context.io.out.isClosed) return;
-    }
-    if (isWhole && backup.endMs !== undefined) reader.extendTo(backup.endMs);
-    isLive ||= isWhole && backup.isLive;
-  }
-  reader.finish();
+  const isLive = await scan.feed(reader, source.recent);
+  if (context.io.out.isClosed) return;
+  detector?.flush();
   addLeadingGap();
   const { startMs, knownMs } = reader;
   if (!isLive) listing.add(createGap(knownMs, Math.max(Date.now(), knownMs ?? 0)));
+  const coverage = { knownMs, isLive, isDamaged: scan.problems.size > 0 || source.hasUnreadable };
+  const lines = await listing.finish(scan, coverage);
   scan.clear();
   if (startMs !== undefined && knownMs !== undefined) {
     context.note(`kv: read the backups from ${formatTime(startMs)} to ${formatTime(knownMs)}`);
   }
-  listing.finish();
-  if (scan.problems.size > 0 || source.hasUnreadable) {
+  for (const line of lines) context.print(line);
+  for (const note of listing.listNotes(coverage)) context.note(`kv: ${note}`);
+  if (coverage.isDamaged) {
     throw new Exit(EXIT.error, "The backup is damaged. What it lacks is listed as a gap");
   }
 }
@@ -87,7 +59,36 @@ function createGap(fromMs: number | undefined, wallMs: number): Version {
 }
 
 /** A formatted version, which no longer holds its whole value. */
-type Row = string | Readonly<Record<string, unknown>>;
+interface Row {
+  /** Position in the listing. */
+  readonly number: number;
+  readonly isGap: boolean;
+  readonly content: string | Cells;
+  /** The version, if it is a large collection, whose items are yet to be counted. */
+  collection: Version | undefined;
+}
+
+/** Keeps the latest rows, and counts all. */
+class LatestRows {
+  count = 0;
+  gapCount = 0;
+  #rows: Row[] = [];
+  readonly #limit: number;
+
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  get rows(): Row[] {
+    return this.#rows.slice(-this.#limit);
+  }
+
+  add(row: Row): void {
+    this.count++;
+    if (row.isGap) this.gapCount++;
+    if (this.#rows.push(row) >= 2 * this.#limit) this.#rows = this.rows;
+  }
+}
 
 class Listing {
   readonly #context: Context;
@@ -95,22 +96,24 @@ class Listing {
   readonly #clearProgress: () => void;
   readonly #isJson: boolean;
   readonly #limit: number;
-  /** The latest rows. It is trimmed to the limit whenever it has twice as many. */
-  #rows: Row[] = [];
+  readonly #rows: LatestRows;
   #rowCount = 0;
-  /** Number of gaps that the limit has dropped. */
-  #gapCount = 0;
-  /** The indexes of the gaps in `#rows`. */
-  #gapIndexes: number[] = [];
+  /** The latest mass changes, each with its position in the listing. */
+  readonly #massChanges = new Map<MassChange, number>();
+  #hiddenMassCount = 0;
+  /** The rows of the last mass change, which are listed if it turns out to be lasting traffic. */
+  #memberRows: LatestRows;
   /** A gap that waits for the same gap of other partitions. */
   #gap: Version | undefined;
   /** A key's last state before `--since`, which is listed as its first row. */
   #before: Version | undefined;
+  /** Whether the key exists after the rows so far. */
+  #exists = false;
+  #hasVersions = false;
   #hasHiddenVersions = false;
   #hasUnrestorable = false;
-  /** A key's last state, and its last value before that state. */
-  #current: Version | undefined;
-  #previous: Version | undefined;
+  #hiddenNote: string | undefined;
+  readonly #advice = new KeyAdvice();
 
   constructor(context: Context, request: Request, clearProgress: () => void) {
     this.#context = context;
@@ -118,15 +121,14 @@ class Listing {
     this.#clearProgress = clearProgress;
     this.#isJson = context.form() === "json";
     this.#limit = request.options.limit ?? (this.#isJson ? Infinity : LIMIT_DEFAULT);
+    this.#rows = new LatestRows(this.#limit);
+    this.#memberRows = new LatestRows(this.#limit);
   }
 
-  add(version: Version): void {
+  add(version: Version, change?: MassChange): void {
     const { selection: { isPrefix }, sinceMs, options } = this.#request;
     const isGap = version.type === "gap";
-    if (!isGap && !isPrefix) {
-      if (this.#current?.type === "put") this.#previous = this.#current;
-      this.#current = version;
-    }
+    if (!isPrefix) this.#advice.add(version);
     // Without --since, a key's listing has whatever the generations that were read have.
     if (version.wallMs < sinceMs && (isPrefix || options.since !== undefined)) {
       if (isPrefix || isGap) return;
@@ -136,6 +138,7 @@ class Listing {
     }
     if (this.#before !== undefined) this.#append(this.#before);
     this.#before = undefined;
+    if (!this.#isJson && version.type === "absent" && !this.#exists) return;
     const gap = this.#gap;
     if (isGap && gap !== undefined && (version.fromMs ?? 0) <= gap.wallMs) {
       const fromMs = gap.fromMs && version.fromMs && Math.min(gap.fromMs, version.fromMs);
@@ -144,139 +147,100 @@ class Listing {
     }
     if (gap !== undefined) this.#append(gap);
     this.#gap = isGap ? version : undefined;
-    if (!isGap) this.#append(version);
+    if (!isGap) this.#append(version, change);
   }
 
-  finish(): void {
-    for (const version of [this.#before, this.#gap]) if (version) this.#append(version);
-    this.#trim();
-    const lines = this.#isJson ? this.#rows : tableLines(this.#rows as Exclude<Row, string>[]);
-    if (this.#rows.length > 0) { for (const line of lines) this.#context.print(line as string); }
-    for (const note of this.#listNotes()) this.#context.note(`kv: ${note}`);
-  }
-
-  #append(version: Version): void {
-    const { isPrefix } = this.#request.selection;
-    this.#hasUnrestorable ||= version.type !== "gap" && !version.isRestorable;
-    const row = this.#isJson ? jsonLine(toDocument(version)) : toTableRow(version, isPrefix);
-    this.#rowCount++;
+  #append(version: Version, change?: MassChange): void {
+    const { type, value, isCleanup } = version;
+    const isGap = type === "gap";
+    if (!isGap) this.#exists = type === "put" || type === "damaged";
+    this.#hasVersions ||= !isGap && type !== "absent";
+    if (change !== undefined) this.#noteMassChange(change);
+    if (isCleanup && !this.#isJson && this.#mergeCleanup(version)) return;
+    const content = this.#isJson ? toJsonLine(version) : toCells(version);
+    const number = this.#rowCount++;
     if (this.#limit === Infinity) {
       this.#clearProgress();
-      return this.#context.print(row as string);
+      return this.#context.print(content as string);
     }
-    if (version.type === "gap") this.#gapIndexes.push(this.#rows.length);
-    if (this.#rows.push(row) >= 2 * this.#limit) this.#trim();
+    const collection = isCollectionMarker(value) && !this.#isJson ? version : undefined;
+    const rows = change === undefined || this.#isJson ? this.#rows : this.#memberRows;
+    rows.add({ number, isGap, content, collection });
   }
 
-  /** Drops the rows beyond the limit, and counts the gaps among them. */
-  #trim(): void {
-    const count = Math.max(0, this.#rows.length - this.#limit);
-    this.#rows = this.#rows.slice(count);
-    this.#gapCount += this.#gapIndexes.filter((index) => index < count).length;
-    this.#gapIndexes = this.#gapIndexes.map((index) => index - count).filter((index) => index >= 0);
+  #noteMassChange(change: MassChange): void {
+    if (this.#massChanges.has(change)) return;
+    this.#massChanges.set(change, this.#rowCount++);
+    this.#memberRows = new LatestRows(this.#limit);
+    if (this.#massChanges.size <= Math.min(this.#limit, LIMIT_DEFAULT)) return;
+    this.#massChanges.delete(this.#massChanges.keys().next().value!);
+    this.#hiddenMassCount++;
   }
 
-  *#listNotes(): Generator<string> {
+  /** Lets a cleanup update the row of the command that caused it. Returns false if it needs a row. */
+  #mergeCleanup(cleanup: Version): boolean {
+    const row = this.#rows.rows.findLast(({ collection }) => collection?.key === cleanup.key);
+    if (row === undefined) return this.#request.selection.isPrefix;
+    const { wallMs, isRestorable } = row.collection!.isRestorable ? row.collection! : cleanup;
+    row.collection = { ...cleanup, wallMs, isRestorable };
+    return true;
+  }
+
+  /** Returns the lines that have not been printed yet. */
+  async finish(scan: Scan, coverage: Coverage): Promise<string[]> {
     const { selection, source } = this.#request;
-    if (this.#rowCount === 0) yield "nothing has changed";
-    if (this.#rowCount > this.#limit) {
-      const gaps = this.#gapCount === 0 ? "" : ` (gaps among them: ${formatCount(this.#gapCount)})`;
-      yield `--limit hides ${formatCount(this.#rowCount - this.#limit)} earlier rows${gaps}`;
+    for (const version of [this.#before, this.#gap]) if (version) this.#append(version);
+    const massChanges = this.#isJson ? [] : [...this.#massChanges];
+    const parts = [this.#rows];
+    if (massChanges.length > 0 && isOngoing(massChanges.at(-1)![0], coverage)) {
+      massChanges.pop();
+      parts.push(this.#memberRows);
     }
+    const byNumber = (a: { number: number }, b: { number: number }) => a.number - b.number;
+    const rows = parts.flatMap(({ rows }) => rows).sort(byNumber).slice(-this.#limit);
+    const hiddenCount = parts.reduce((sum, { count }) => sum + count, 0) - rows.length;
+    const gapCount = this.#rows.gapCount - rows.filter(({ isGap }) => isGap).length;
+    if (hiddenCount > 0) {
+      const gaps = gapCount === 0 ? "" : ` (gaps among them: ${formatCount(gapCount)})`;
+      this.#hiddenNote = `--limit hides ${formatCount(hiddenCount)} earlier rows${gaps}`;
+    }
+    if (this.#isJson) return rows.map(({ content }) => content as string);
+    const collections = rows.flatMap(({ collection }) => collection ?? []);
+    const counts = await countItems(scan, source.recent, collections);
+    const table = [
+      ...rows.map(({ number, content, collection }) => ({
+        number,
+        cells: collection ? toCells(collection, counts.get(collection)) : content as Cells,
+      })),
+      ...massChanges.map(([change, number]) => ({ number, cells: toMassCells(change) })),
+    ].sort(byNumber).map(({ cells }) => cells);
+    this.#hasUnrestorable = table.some(({ time }) => time!.includes("~"));
+    return table.length === 0 ? [] : formatTable(table, selection.isPrefix);
+  }
+
+  *listNotes(coverage: Coverage): Generator<string> {
+    const { selection, source } = this.#request;
+    if (!this.#hasVersions) {
+      yield selection.isPrefix ? "no change is recorded" : "no version of this key is recorded";
+    }
+    if (this.#hiddenNote !== undefined) yield this.#hiddenNote;
     if (source.older.length > 0) {
       yield `older generations may have earlier versions: read them with an earlier --since`;
     } else if (this.#hasHiddenVersions) yield "--since hides earlier versions";
-    if (this.#hasUnrestorable && !this.#isJson) {
+    if (this.#hasUnrestorable) {
       yield "~ marks a version that no restorable time holds. --revision has its value";
     }
-    const [current, previous] = [this.#current, this.#previous];
-    if (selection.isPrefix || !current || !previous || current.type === "damaged") return;
-    if (findRefusal(previous) !== undefined) return;
-    yield `to put back revision ${previous.revision}, unless the key has changed again:\n  ${
-      formatRevertCommand(this.#context, this.#request, previous, current)
-    }`;
+    yield* this.#advice.listNotes(this.#context, this.#request);
+    const massChanges = [...this.#massChanges.keys()];
+    const earlierCount = this.#hiddenMassCount + massChanges.length - ADVISED_CHANGES_MAX;
+    if (earlierCount > 0) {
+      yield `to undo one of the ${formatCount(earlierCount)} earlier mass changes, add --undo TIME`;
+    }
+    for (const change of massChanges.slice(-ADVISED_CHANGES_MAX)) {
+      yield* adviseOnMassChange(this.#context, this.#request, change, coverage);
+    }
+    if (selection.isPrefix && this.#hasVersions && massChanges.length === 0) {
+      yield "to undo a change, list the history of its key in place of --prefix";
+    }
   }
-}
-
-function toDocument(version: Version): Record<string, unknown> {
-  const { type, key, revision, wallMs, fromMs, value, contentType } = version;
-  if (type === "gap") return { type, fromMs, wallMs };
-  const { isCopied, isRestorable = false, expiresAtMs, isLeased } = version;
-  const entry = !hasRevision(version) ? keyDocument(decodeLatin1(key)) : entryDocument({
-    key: decodeLatin1(key),
-    value: value === undefined || isCollectionMarker(value)
-      ? undefined
-      : decodeLatin1(plainValue(value)),
-    revision,
-    contentType,
-  });
-  const long = isCollectionMarker(value) || undefined;
-  return { type, ...entry, long, wallMs, isCopied, isRestorable, expiresAtMs, isLeased };
-}
-
-function hasRevision({ type }: Version): boolean {
-  return type === "put" || type === "delete" || type === "expire";
-}
-
-function toTableRow(version: Version, hasKey: boolean): Row {
-  const { type, key, revision, wallMs, isCopied, isRestorable, expiresAtMs, isLeased } = version;
-  const mark = type === "gap" || isRestorable ? "" : "~";
-  return {
-    time: `${isCopied ? "before " : ""}${mark}${formatTime(wallMs)}`,
-    ...hasKey && { key: type === "gap" ? undefined : formatKey(key) },
-    revision: hasRevision(version) ? revision : undefined,
-    change: type,
-    expires: isLeased ? "lease" : expiresAtMs && formatTime(expiresAtMs),
-    value: describeValue(version),
-  };
-}
-
-function describeValue({ type, value, fromMs }: Version): string {
-  if (type === "gap") return `(not recorded${fromMs ? ` since ${formatTime(fromMs)}` : ""})`;
-  if (value === undefined) return "";
-  if (isCollectionMarker(value)) return "(a large collection)";
-  const text = valueText(decodeLatin1(plainValue(value)));
-  // The copy keeps a slice from retaining the whole value.
-  return truncate([...text.slice(0, 4 * VALUE_COLUMNS_MAX)].join(""), VALUE_COLUMNS_MAX);
-}
-
-function formatRevertCommand(
-  { options: global }: Context,
-  { name, selection, options }: Request,
-  wanted: Version,
-  current: Version,
-): string {
-  const bytes = bytesFromLatin1(selection.text);
-  const text = utf8TextOrUndefined(bytes);
-  // A terminal would not show every character of the key.
-  const isPlain = text !== undefined && printable(text) === text;
-  const key = isPlain ? text : base64Url(bytes);
-  const option = (flag: string, value: string | undefined) =>
-    value === undefined ? [] : [flag, value];
-  const flags = [
-    ...option("-e", global.endpoints),
-    ...option("--token-file", global.tokenFile),
-    ...option("--ca", global.ca),
-    ...(options.keyFile ?? []).flatMap((path) => ["--key-file", path]),
-    ...option("--from", options.from),
-    ...option("--since", options.from === undefined ? options.since : undefined),
-    ...isPlain ? [] : ["--key64"],
-    ...["--revision", String(wanted.revision), "--revert"],
-    ...["--if-revision", String(current.type === "put" ? current.revision : 0)],
-    ...suggestTtlFlags(wanted, current),
-  ];
-  const words = key.startsWith("-") ? [...flags, "--", name, key] : [name, key, ...flags];
-  return ["kv", "history", ...words].map(quote).join(" ");
-}
-
-/** Returns the flags that bring back a version's own expiry, if the revert needs them. */
-function suggestTtlFlags({ expiresAtMs, wallMs }: Version, current: Version): string[] {
-  const expiresNow = current.expiresAtMs !== undefined || current.isLeased === true;
-  if (expiresAtMs === undefined) return expiresNow ? ["--no-ttl"] : [];
-  return expiresNow ? [] : ["--ttl", `${Math.max(1, Math.ceil((expiresAtMs - wallMs) / 1000))}s`];
-}
-
-/** Quotes a word for a POSIX shell. */
-function quote(word: string): string {
-  return /^[\w./:=,@+-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

@@ -1,17 +1,21 @@
 // Implements `kv history --revert`: writes an earlier version of a key, as one compare-and-swap.
 
 import { bytesFromLatin1, hexFromBytes } from "../../base/bytes.ts";
+import { Feature, Level } from "../../base/levels.ts";
 import { KEY_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import { hashSlot } from "../../base/slot.ts";
 import { encodeKeyFields, keyOfLatin1 } from "../../client/encoding/key.ts";
-import { type Key, type Kv, PontoonError } from "../../client/mod.ts";
+import { type Key, type Kv, PontoonError, type SetOptions } from "../../client/mod.ts";
 import type { Lists } from "../../store/collections/edits.ts";
 import { isCollectionMarker, plainValue } from "../../store/value.ts";
+import { formatTime } from "../backup/time_argument.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { formatKey, keyDocument } from "../format.ts";
+import { clampTtlMs } from "../transfer/bulk_writer.ts";
 import { CollectionWriter, renderPages } from "../transfer/collection_writer.ts";
+import { runTimedBatch } from "../transfer/shared_puts.ts";
 import type { Version } from "./version_queue.ts";
 
 /** TTL of the key in which a large collection is assembled, in case the command is killed. */
@@ -28,6 +32,8 @@ export interface FoundVersion {
 interface RevertOptions {
   readonly ifRevision: number;
   readonly ttl: number | false | undefined;
+  /** The deadline of `--expires-at`, which excludes `ttl`. */
+  readonly expiresAtMs: number | undefined;
   /** The cluster that the backup is from. */
   readonly clusterId: string;
 }
@@ -36,6 +42,24 @@ interface RevertOptions {
 interface Written {
   readonly ok: boolean;
   readonly revision: number;
+}
+
+/** The expiry of a write. A deadline takes precedence. */
+interface Expiry {
+  readonly ttlMs?: number | undefined;
+  readonly wallDeadlineMs?: number | undefined;
+}
+
+/** Returns whether the cluster accepts absolute deadlines. */
+export async function takesDeadlines(kv: Kv): Promise<boolean> {
+  return ((await kv.admin.view()).featureLevel?.level ?? Level.First) >= Feature.copiedDeadlines;
+}
+
+/** Returns the expiry that ends at a Unix time, as a TTL if the cluster takes no deadlines. */
+export function toExpiry(expiresAtMs: number | undefined, takesDeadlines: boolean): Expiry {
+  if (expiresAtMs === undefined) return {};
+  if (takesDeadlines) return { wallDeadlineMs: expiresAtMs };
+  return { ttlMs: clampTtlMs(expiresAtMs - Date.now()) };
 }
 
 /** Throws `Exit` if the endpoints belong to another cluster, unless `--from` names the backup's. */
@@ -57,13 +81,20 @@ export function findRefusal({ key, isLeased }: Version): string | undefined {
 export async function revert(
   context: Context,
   { version, lists }: FoundVersion,
-  { ifRevision, ttl, clusterId }: RevertOptions,
+  { ifRevision, ttl, expiresAtMs, clusterId }: RevertOptions,
 ): Promise<void> {
   const { value, contentType } = version;
   const [key, name] = [keyOfLatin1(version.key), formatKey(version.key)];
   const refusal = findRefusal(version);
   if (refusal !== undefined) {
     throw new Exit(EXIT.error, `Cannot put back revision ${version.revision}: ${refusal}`);
+  }
+  if (expiresAtMs !== undefined && expiresAtMs <= Date.now()) {
+    throw new Exit(
+      EXIT.error,
+      `Cannot put back revision ${version.revision}: its deadline ${formatTime(expiresAtMs)} has ` +
+        "passed. To write it anyway, replace --expires-at with --ttl DURATION or --no-ttl",
+    );
   }
   const kv = await context.kv();
   const signal = context.interrupted;
@@ -83,18 +114,18 @@ export async function revert(
       ? { ok: true, revision: 0 }
       : await kv.delete(key, { ifRevision, signal });
   } else {
-    const keepTtl = chooseKeepTtl(version, current.ttlMs !== undefined, ttl);
-    const ttlMs = ttl === false ? undefined : ttl;
+    const keepTtl = expiresAtMs === undefined &&
+      chooseKeepTtl(version, current.ttlMs !== undefined, ttl);
+    const expiry = expiresAtMs === undefined
+      ? { ttlMs: keepTtl ? current.ttlMs : ttl === false ? undefined : ttl }
+      : toExpiry(expiresAtMs, await takesDeadlines(kv));
     written = isCollectionMarker(value)
-      ? await replaceCollection(context, kv, version, lists!, {
-        ifRevision,
-        ttlMs: keepTtl ? current.ttlMs : ttlMs,
-      })
-      : await kv.set(key, bytesFromLatin1(plainValue(value)), {
+      ? await replaceCollection(context, kv, version, lists!, { ifRevision, ...expiry })
+      : await replaceValue(kv, key, plainValue(value), {
         contentType,
         ifRevision,
         signal,
-        ...keepTtl ? { keepTtl } : { ttlMs },
+        ...keepTtl ? { keepTtl } : expiry,
       });
   }
   if (!written.ok) throw await explainConflict(written.revision);
@@ -133,13 +164,28 @@ function chooseKeepTtl(version: Version, expiresNow: boolean, ttl: RevertOptions
   );
 }
 
+async function replaceValue(
+  kv: Kv,
+  key: Key,
+  latin1: string,
+  { wallDeadlineMs, ...options }: SetOptions & Expiry & { readonly ifRevision: number },
+): Promise<Written> {
+  const value = bytesFromLatin1(latin1);
+  if (wallDeadlineMs === undefined) return await kv.set(key, value, options);
+  const { contentType, ifRevision, signal } = options;
+  const put = { op: "put", key, value, contentType, ifRevision, wallDeadlineMs } as const;
+  const [done] = await runTimedBatch(kv, [put], { signal });
+  if (done.op === "error") throw done.error;
+  return (done as { readonly result: Written }).result;
+}
+
 /** Builds a large collection under a staging key and renames it, so readers never see a part. */
-async function replaceCollection(
+export async function replaceCollection(
   context: Context,
   kv: Kv,
   { key, contentType = "" }: Version,
   lists: Lists,
-  { ifRevision, ttlMs }: { readonly ifRevision: number; readonly ttlMs: number | undefined },
+  { ifRevision, ttlMs, wallDeadlineMs }: Expiry & { readonly ifRevision: number },
 ): Promise<Written> {
   const staging = createStagingKey(key);
   const [target, source] = [encodeKeyFields(key), encodeKeyFields(staging)];
@@ -151,11 +197,14 @@ async function replaceCollection(
       if (await writer.add({ ...common, ...page, part: ++part }, true) === "written") continue;
       throw new Exit(EXIT.unavailable, `${formatKey(staging)} was removed while it was written`);
     }
+    const expiry = wallDeadlineMs === undefined
+      ? { ttl: ttlMs === undefined ? null : ttlMs / 1000 }
+      : { expiresAt: wallDeadlineMs };
     const { succeeded, revision, results } = await kv.txn({
       if: [{ ...target, revision: ifRevision }, { ...source, exists: true }],
       then: [
         { op: "move", ...target, from: source.key, from64: source.key64 },
-        { op: "touch", ...target, ttl: ttlMs === undefined ? null : ttlMs / 1000 },
+        { op: "touch", ...target, ...expiry },
       ],
       else: [{ op: "get", ...target }],
     }, { signal: context.interrupted });

@@ -5,6 +5,7 @@ import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { Progress } from "../progress.ts";
 import type { Backup, Damage } from "./source.ts";
+import type { VersionReader } from "./version_reader.ts";
 
 export class Scan implements Disposable {
   /** The descriptions of the damage that has been met. */
@@ -40,6 +41,29 @@ export class Scan implements Disposable {
       if (!context.interrupted.aborted) throw error;
     }
     if (context.interrupted.aborted) throw new Exit(EXIT.error, "interrupted");
+  }
+
+  /**
+   * Passes the blocks of backups to a reader, unless standard output is closed meanwhile. Returns
+   * whether one of them is intact and still being written.
+   */
+  async feed(reader: VersionReader, backups: readonly Backup[]): Promise<boolean> {
+    let isLive = false;
+    for (const backup of backups) {
+      let isWhole = true;
+      for await (const block of this.read(backup)) {
+        if (!("problem" in block)) reader.take(block, backup.restores);
+        else {
+          isWhole = false;
+          reader.skipDamage();
+        }
+        if (this.#context.io.out.isClosed) return false;
+      }
+      if (isWhole && backup.endMs !== undefined) reader.extendTo(backup.endMs);
+      isLive ||= isWhole && backup.isLive;
+    }
+    reader.finish();
+    return isLive;
   }
 
   /** Erases the progress line so that other output can be printed. */

@@ -19,6 +19,7 @@ import { readSelection } from "../repository/listing.ts";
 import { isRepository, NEEDS_REPOSITORY, rejectFlags } from "../repository/location.ts";
 import { findLastRestorableMs } from "../repository/manifest.ts";
 import { type Generation, ObjectError, Repository } from "../repository/repository.ts";
+import { formatCommand } from "../shell_command.ts";
 import { statFile } from "../transfer/replacement.ts";
 
 /** Age of an open generation's last restorable time from which its writer counts as stopped. */
@@ -54,12 +55,14 @@ export interface Source extends Disposable {
   readonly older: readonly Backup[];
   /** Whether a generation of that period has been left out, because its manifest is damaged. */
   readonly hasUnreadable: boolean;
+  /** Whether it is a file whose trailer has not been read, so that a restore needs `--unfinished`. */
+  readonly isUnfinished?: boolean;
 }
 
 /** Returns the error for a missing backup, which explains how to start one. */
 export function explainNoBackup(problem: string, name = "s3://BUCKET/PREFIX"): string {
   return `${problem}. kv history reads a continuous backup, which records changes from its ` +
-    `start:\n  kv backup ${name} --continuous --keep 14d`;
+    `start:\n  ${formatCommand("backup", [name], { "--continuous": true, "--keep": "14d" })}`;
 }
 
 /** Finds the backups that reach into the period from `sinceMs`. Throws `Exit`. */
@@ -154,9 +157,22 @@ function openFile(context: Context, path: string, { from = "", keyFile }: Source
     endMs: undefined,
     isLive: false,
     restores: () => true,
-    read: () => readFile(context, path),
+    async *read() {
+      for await (const block of readFile(context, path)) {
+        if (!("problem" in block) && block.type === BlockType.Trailer) source.isUnfinished = false;
+        yield block;
+      }
+    },
   };
-  return { clusterId, recent: [backup], older: [], hasUnreadable: false, [Symbol.dispose]() {} };
+  const source = {
+    clusterId,
+    recent: [backup],
+    older: [],
+    hasUnreadable: false,
+    isUnfinished: true,
+    [Symbol.dispose]() {},
+  };
+  return source;
 }
 
 function readClusterId(path: string): string {

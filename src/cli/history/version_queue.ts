@@ -19,6 +19,10 @@ export interface Version {
   readonly revision: number;
   /** Time by which the key had this state, or at which the gap ended, by the backup's clock. */
   wallMs: number;
+  /** Time at which the backup read a change, which is finer than the time of its cut. */
+  recordedMs?: number;
+  /** Whether the change leaves a large collection's items and expiry as they were. */
+  isCleanup?: boolean;
   /** Start of a gap, if it is known. */
   readonly fromMs?: number | undefined;
   /** Whether it comes from a full copy, and so may be much older than `wallMs`. */
@@ -30,6 +34,16 @@ export interface Version {
   /** Unix time of the expiry. A leased key has none. */
   readonly expiresAtMs?: number | undefined;
   readonly isLeased?: true;
+}
+
+/** Returns whether a version is the result of a write, and so has a revision of its own. */
+export function hasRevision({ type }: Version): boolean {
+  return type === "put" || type === "delete" || type === "expire";
+}
+
+/** Returns whether a version is a value that has not expired by now. */
+export function isLive({ type, expiresAtMs = Infinity }: Version): boolean {
+  return type === "put" && expiresAtMs > Date.now();
 }
 
 export class VersionQueue {
@@ -59,7 +73,9 @@ export class VersionQueue {
     if (latest?.revision !== revision) {
       this.#latest.set(partition, latest = { revision, changes: new Map() });
     }
-    this.#remove(latest.changes.get(key));
+    const earlier = latest.changes.get(key);
+    if (earlier?.isCleanup === false) change.isCleanup = false;
+    this.#remove(earlier);
     latest.changes.set(key, change);
     this.add(change);
   }

@@ -23,6 +23,7 @@ import { hashSlot } from "../../base/slot.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { COLLECTION_MARKER, isCollectionMarker } from "../../store/value.ts";
 import { isAfter, type WatchPosition, WHOLE_REVISION } from "../../store/watch_position.ts";
+import { changesItems } from "./item_edits.ts";
 import type { Selection } from "./selection.ts";
 import { type Version, VersionQueue } from "./version_queue.ts";
 
@@ -54,10 +55,20 @@ interface PartitionState {
   wallOffsetMs: number;
   /** Revision of the last change of a selected key. */
   changedRevision: number;
+  /** The expiry of each selected large collection, as of its last change since the last gap. */
+  readonly expiries: Map<string, number | "lease" | "none">;
+}
+
+export interface VersionSink {
+  /** Receives the versions in the order of their times. */
+  add(version: Version): void;
+  /** Follows the versions of a cut, or those that were released without a cut. */
+  endBatch?(cutMs: number | undefined): void;
 }
 
 export class VersionReader {
   readonly #selection: Selection;
+  readonly #sink: VersionSink;
   readonly #queue: VersionQueue;
   readonly #partitions = new Map<number, PartitionState>();
   /** The only partition that matters. It is unknown for a prefix, and without a file header. */
@@ -66,10 +77,10 @@ export class VersionReader {
   /** First time by which every partition that matters had been read. */
   startMs: number | undefined;
 
-  /** `onVersion` gets the versions in the order of their times. */
-  constructor(selection: Selection, onVersion: (version: Version) => void) {
+  constructor(selection: Selection, sink: VersionSink) {
     this.#selection = selection;
-    this.#queue = new VersionQueue(onVersion);
+    this.#sink = sink;
+    this.#queue = new VersionQueue((version) => sink.add(version));
   }
 
   /** Time up to which the changes have been read, if any have. */
@@ -113,6 +124,7 @@ export class VersionReader {
       const { position } = this.#findState(partition);
       return position === undefined ? Infinity : lastWholeRevision(position);
     });
+    this.#sink.endBatch?.(undefined);
   }
 
   #findState(partition: number): PartitionState {
@@ -124,6 +136,7 @@ export class VersionReader {
       copy: undefined,
       wallOffsetMs: 0,
       changedRevision: -1,
+      expiries: new Map(),
     }));
   }
 
@@ -150,7 +163,9 @@ export class VersionReader {
       const state = this.#findState(partition);
       state.knownMs = Math.max(state.knownMs ?? 0, cut.wallMs);
     }
-    if (restores(cut.wallMs)) this.#queue.releaseAt({ ...cut, partitions });
+    if (!restores(cut.wallMs)) return;
+    this.#queue.releaseAt({ ...cut, partitions });
+    this.#sink.endBatch?.(cut.wallMs);
   }
 
   /** Moves the position forward to `start`. The revisions that it passes are a gap. */
@@ -168,6 +183,7 @@ export class VersionReader {
       this.#queue.add({ type: "gap", key: "", partition, revision, wallMs, fromMs: knownMs });
     }
     state.position = start;
+    state.expiries.clear();
     state.knownMs = wallMs;
   }
 
@@ -229,15 +245,34 @@ export class VersionReader {
     for (const event of this.#selection.mayOccurIn(payload) ? events : []) {
       if (!this.#selection.has(event.key) || !isAfter(event, position)) continue;
       state.changedRevision = event.revision;
-      this.#queue.addChange(toVersion(state, event.kind, event, wallMs));
+      const change = toVersion(state, event.kind, event, wallMs);
+      change.recordedMs = wallMs;
+      change.isCleanup = trackCleanup(state, event);
+      this.#queue.addChange(change);
     }
     state.position = to;
     state.knownMs = Math.max(state.knownMs!, wallMs);
   }
 }
 
-function toVersion(
-  { partition, wallOffsetMs }: PartitionState,
+/**
+ * Returns whether a change keeps the content of a large collection, as the steps do that tidy a
+ * sorted set after a command (invariant: sorted-set-indexes).
+ */
+function trackCleanup({ expiries }: PartitionState, event: WatchEvent): boolean {
+  const { key, value, contentType = "", expiresAtMs = "none", leaseTtlMs } = event;
+  if (!isCollectionMarker(value)) {
+    expiries.delete(key);
+    return false;
+  }
+  const before = expiries.get(key);
+  const expiry = leaseTtlMs === undefined ? expiresAtMs : "lease";
+  expiries.set(key, expiry);
+  return before === expiry && !changesItems(value, contentType);
+}
+
+export function toVersion(
+  { partition, wallOffsetMs }: Pick<PartitionState, "partition" | "wallOffsetMs">,
   type: WatchEvent["kind"],
   write: BackupRecord | WatchEvent,
   wallMs: number,

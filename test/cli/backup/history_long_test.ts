@@ -62,6 +62,7 @@ Deno.test("each listed time restores its version, across overlapping generations
 Deno.test("the printed command undoes the last change, unless the key has changed again", async () => {
   using folder = new Folder();
   await using cluster = new LoopbackCluster("source");
+  cluster.node.timeMs = Date.now();
   const [path, key] = [folder.file("a.kvb"), "-my setting"];
   const set = (value, ...flags) => run(["put", "-e", cluster.url, ...flags, "--", key, value]);
   await set('{"n": 12345678901234567890}', "--json");
@@ -212,7 +213,9 @@ Deno.test("a version of a large collection is rebuilt through renames, and put b
   });
   const printed = await run(["history", path, "list", "--revision", `${wanted}`]);
   assertEquals(JSON.parse(printed.out), items);
-  const end = await runPrinted(await kv(cluster, "history", path, "list"));
+  const listing = await kv(cluster, "history", path, "list");
+  assertEquals(listing.out.match(/[\d,]+(?= items)/g), ["20,000", "30,000", "30,001"]);
+  const end = await runPrinted(listing);
   assertEquals(end.code, 0, end.err);
   assertEquals((await Array.fromAsync(client.items("list"))).flatMap(({ value }) => value), items);
   assertEquals([...seen(cluster)].map(([key, { ttlMs }]) => [key, ttlMs]), [["list", undefined]]);
@@ -236,4 +239,91 @@ Deno.test("--since takes an age, a date, or the latest such time of day", () => 
       Date.UTC(2026, 2, 1, 12),
     ],
   );
+});
+
+Deno.test("the undo skips equal versions, and does not revive a key past its deadline", async () => {
+  using folder = new Folder();
+  await using cluster = new LoopbackCluster("source");
+  const path = folder.file("a.kvb");
+  cluster.node.timeMs = Date.now();
+  const wanted = await put(cluster, "a", "good");
+  await put(cluster, "coupon", "valid", "--ttl", "1h");
+  await record(cluster, path, async () => {
+    for (const key of ["a", "a", "coupon"]) await put(cluster, key, "bad");
+  });
+  assertMatch((await kv(cluster, "history", path, "a")).err, new RegExp(`revision ${wanted},`));
+  const listing = await kv(cluster, "history", path, "coupon");
+  assertMatch(listing.err, /--expires-at \d{4}-\S+Z$/m);
+  const { now } = Date;
+  try {
+    Date.now = () => now() + 7_200_000;
+    const late = await runPrinted(listing);
+    assertEquals([late.code, /deadline \S+ has passed/.test(late.err)], [1, true]);
+    const { err } = await kv(cluster, "history", path, "coupon");
+    assertEquals([/deadline of revision \d+ has passed/.test(err), /^ {2}kv/m.test(err)], [
+      true,
+      false,
+    ]);
+  } finally {
+    Date.now = now;
+  }
+  assertEquals(seen(cluster).get("coupon").value, "bad");
+});
+
+Deno.test("a listed key can be pasted back, and a terminal gets its value escaped", async () => {
+  using folder = new Folder();
+  await using cluster = new LoopbackCluster("source");
+  await using client = await connect(`http://${cluster.url}`);
+  const [path, value] = [folder.file("a.kvb"), "\x1b[2J"];
+  await record(cluster, path, async () => {
+    for (const key of [Uint8Array.of(255, 0), "\x02deno", "-v", "64:text"]) {
+      await client.set(key, value);
+    }
+  });
+  const { out } = await run(["history", path, "--prefix", ""]);
+  const rows = [...out.matchAll(/^\S+ +(\S+) +\S+ +(\d+) {2}put/gm)];
+  assertEquals(rows.length, 4, out);
+  for (const [, key, revision] of rows) {
+    const print = async (terminal, ...flags) =>
+      (await run(["history", path, key, "--revision", revision, ...flags], { terminal })).out;
+    assertEquals(
+      [await print(false), await print(true), await print(true, "-o", "raw")],
+      [value, "\\x1b[2J\n", value],
+    );
+  }
+});
+
+Deno.test("a table does not list a new key as absent in each earlier generation", async () => {
+  using folder = new Folder();
+  await using cluster = new LoopbackCluster("source");
+  const url = folder.file("backups/");
+  for (const key of ["x", "y", "new"]) {
+    await put(cluster, key, "v");
+    await good(cluster, "backup", url);
+  }
+  assertEquals(describe(await readRows(url, "new")).includes("absent"), true);
+  const { out } = await run(["history", url, "new"]);
+  assertEquals(out.match(/absent|put/g), ["put"]);
+});
+
+Deno.test("without a safe undo, the listing prints a copy that changes no key", async () => {
+  using folder = new Folder();
+  await using cluster = new LoopbackCluster("source");
+  await using client = await connect(`http://${cluster.url}`);
+  const url = folder.file("backups/");
+  const keys = Array.from({ length: 20 }, (_, i) => `t/${i}`);
+  const setAll = (value) => Promise.all(keys.map((key) => client.set(key, value)));
+  await setAll("old");
+  await using agent = startAgent(cluster, url);
+  await agent.says(/is restorable from/);
+  for (const value of ["a", "b", "c", "d", "e", "f"]) await setAll(value);
+  await agent.stop();
+  const listing = await kv(cluster, "history", url, "--prefix", "t/");
+  const [, began] = /mass change from (\S+)/.exec(listing.err);
+  assertMatch(listing.err, /no safe undo: most of its keys changed several times/);
+  const refused = await kv(cluster, "history", url, "--prefix", "t/", "--undo", began);
+  assertEquals([refused.code, /Cannot undo safely/.test(refused.err)], [1, true]);
+  assertEquals((await runPrinted(listing)).code, 0);
+  const values = Object.groupBy(seen(cluster), ([, { value }]) => value);
+  assertEquals([values.f.length, values.old.length], [20, 20]);
 });

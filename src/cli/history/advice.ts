@@ -1,0 +1,176 @@
+// Words the end of a listing: the commands that undo a key's last change or a mass change, or the
+// reason why there is no such command.
+
+import { isCollectionMarker, plainValue } from "../../store/value.ts";
+import { formatTime } from "../backup/time_argument.ts";
+import type { Context } from "../context.ts";
+import { formatCount } from "../format.ts";
+import {
+  encodeKeyWords,
+  type Flags,
+  formatCommand,
+  listConnectionFlags,
+} from "../shell_command.ts";
+import { hasEnded, type MassChange } from "./mass_changes.ts";
+import { formatDeadline, type Request } from "./options.ts";
+import { formatPasteableKey } from "./pasted_keys.ts";
+import { findRefusal } from "./revert.ts";
+import { isLive, type Version } from "./version_queue.ts";
+
+/** What a pass over the backups has found out about them. */
+export interface Coverage {
+  /** Time up to which the changes have been read. */
+  readonly knownMs: number | undefined;
+  /** Whether a backup is still being written. */
+  readonly isLive: boolean;
+  readonly isDamaged: boolean;
+}
+
+function listSourceFlags(context: Context, { options }: Request): Flags {
+  const connection = listConnectionFlags(context.options);
+  return { ...connection, "--key-file": options.keyFile, "--from": options.from };
+}
+
+/** Returns whether two versions are known to have the same value, type and expiry. */
+function hasSameContent(a: Version, b: Version): boolean {
+  if (a.value === undefined || b.value === undefined) return false;
+  if (isCollectionMarker(a.value) || isCollectionMarker(b.value)) return b.isCleanup === true;
+  return a.contentType === b.contentType && a.expiresAtMs === b.expiresAtMs &&
+    a.isLeased === b.isLeased && plainValue(a.value) === plainValue(b.value);
+}
+
+/**
+ * Follows the versions of one key, to find what it held before its last change. A version with the
+ * same content is no change. Nor is an expiry, which only follows from the write that set the TTL.
+ */
+export class KeyAdvice {
+  #current: Version | undefined;
+  /** The first version with the present content, or with the content that has expired. */
+  #changed: Version | undefined;
+  /** The last value before that change. */
+  #previous: Version | undefined;
+  /** Whether the key was absent just before that change. */
+  #wasAbsent = false;
+
+  add(version: Version): void {
+    const { type, wallMs } = version;
+    const current = this.#current;
+    if (type === "gap") return;
+    this.#current = version;
+    if (current !== undefined && hasSameContent(current, version)) return;
+    const hasExpired = (current?.expiresAtMs ?? Infinity) <= wallMs;
+    if (type === "expire" || type === "absent" && (hasExpired || current?.type !== "put")) {
+      // If the expiry ends the only known value, that value is all there is to put back.
+      if (current?.type === "put" && (this.#wasAbsent || !this.#previous)) this.#previous = current;
+      return;
+    }
+    if (current?.type === "put") this.#previous = current;
+    this.#changed = version;
+    this.#wasAbsent = current !== undefined && current.type !== "put" && current.type !== "damaged";
+  }
+
+  *listNotes(context: Context, request: Request): Generator<string> {
+    const [current, changed, previous] = [this.#current, this.#changed, this.#previous];
+    if (current === undefined || current.type === "damaged") return;
+    const { words: [key], key64 } = encodeKeyWords([request.selection.text]);
+    const ifRevision = isLive(current) ? current.revision : 0;
+    if (previous !== undefined && findRefusal(previous) === undefined) {
+      const { revision, expiresAtMs } = previous;
+      const { from, since } = request.options;
+      const expiresNow = current.expiresAtMs !== undefined || current.isLeased === true;
+      const command = formatCommand("history", [request.name, key], {
+        ...listSourceFlags(context, request),
+        "--since": from === undefined && since !== undefined && formatTime(request.sinceMs),
+        "--key64": key64,
+        "--revision": revision,
+        "--revert": true,
+        "--if-revision": ifRevision,
+        "--expires-at": expiresAtMs !== undefined && formatDeadline(expiresAtMs),
+        "--no-ttl": expiresAtMs === undefined && expiresNow,
+      });
+      yield isLive(previous)
+        ? `to put back revision ${revision}, unless the key has changed again:\n  ${command}`
+        : `the deadline of revision ${revision} has passed, so it would have expired at ` +
+          `${formatTime(expiresAtMs!)} anyway. To write it again, add --revision ${revision} ` +
+          `--revert --if-revision ${ifRevision}, and --ttl DURATION or --no-ttl`;
+    }
+    const isCreated = this.#wasAbsent && !changed?.isCopied && isLive(current);
+    if (!isCreated || findRefusal(current) !== undefined) return;
+    const command = formatCommand("del", [key], {
+      ...listConnectionFlags(context.options),
+      "--key64": key64,
+      "--if-revision": ifRevision,
+    });
+    yield `the last change created the key. To remove it, unless it has changed again:\n  ${command}`;
+  }
+}
+
+export function describeCounts({ setCount, deletedCount }: MassChange): string {
+  return `set ${formatCount(setCount)} keys and deleted ${formatCount(deletedCount)}`;
+}
+
+/** Returns whether a running backup has yet to show the end of a mass change. */
+export function isOngoing(change: MassChange, { isLive, knownMs }: Coverage): boolean {
+  return isLive && !hasEnded(change, knownMs);
+}
+
+/** Returns why a mass change has no safe undo, if it has none. */
+export function findDoubt(change: MassChange, coverage: Coverage): string | undefined {
+  if (coverage.isDamaged) return "the backup is damaged, so it may lack later writes";
+  if (change.hasGap) return "the backup has a gap at that time, so it may lack a part";
+  if (change.isAmidTraffic) {
+    return "similar writes were going on before, and the backup does not record whose they are. " +
+      "If they were to other keys, list a longer --prefix";
+  }
+  if (change.repeatCount * 2 > change.setCount + change.deletedCount) {
+    return "most of its keys changed several times, and any of those changes may be a repair";
+  }
+  if (!isOngoing(change, coverage)) return undefined;
+  return "the backup has not recorded its end. Stop its writer, and list again in ten seconds";
+}
+
+/** Returns the advice to copy the keys as they were before a mass change. */
+export function adviseCopy(context: Context, request: Request, change: MassChange): string {
+  const { beforeMs, prefix } = change;
+  if (beforeMs === undefined) return "The backup has no restorable time before it";
+  const copyPrefix = `before-${formatTime(change.beganMs).replace(/[-:]|\.\d+/g, "")}/`;
+  const { words, key64 } = encodeKeyWords([prefix, copyPrefix + prefix]);
+  const command = formatCommand("restore", [request.name], {
+    ...listSourceFlags(context, request),
+    "--at": formatTime(beforeMs),
+    "--unfinished": request.source.isUnfinished,
+    "--key64": key64,
+    "--prefix": words[0],
+    "--to-prefix": words[1],
+  });
+  return `To copy the earlier values to ${copyPrefix}, which changes no other key:\n  ${command}`;
+}
+
+export function* adviseOnMassChange(
+  context: Context,
+  request: Request,
+  change: MassChange,
+  coverage: Coverage,
+): Generator<string> {
+  const { beganMs, endedMs, prefix } = change;
+  const where = prefix === "" ? "" : ` under ${formatPasteableKey(prefix)}`;
+  const isCutOff = !coverage.isLive && !hasEnded(change, coverage.knownMs);
+  yield `a mass change from ${formatTime(beganMs)} to ${formatTime(endedMs)} ` +
+    `${describeCounts(change)}${where}` +
+    (isCutOff ? ". The backup ends there, so it may lack a later part" : "");
+  const doubt = findDoubt(change, coverage);
+  if (doubt !== undefined) {
+    return yield `it has no safe undo: ${doubt}. ${adviseCopy(context, request, change)}`;
+  }
+  const { words, key64 } = encodeKeyWords([request.selection.text]);
+  const format = (isDryRun: boolean) =>
+    formatCommand("history", [request.name], {
+      ...listSourceFlags(context, request),
+      "--key64": key64,
+      "--prefix": words[0],
+      "--undo": formatTime(beganMs),
+      "--dry-run": isDryRun,
+    });
+  yield `to preview its undo:\n  ${format(true)}`;
+  yield `to undo it, except in keys that have been written since:\n  ${format(false)}`;
+}

@@ -95,7 +95,7 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
     await run(terminal, "deno task kv put tenant/7/name ada");
     await run(terminal, "deno task kv backup repository/ --key-file backup.key");
     const [history, from, restore] = listCommands("disaster-recovery")
-      .map((line) => line.replace("s3://bucket/prod", "repository/").replace(/ --at [^"]*/, ""));
+      .map((line) => line.replace("s3://bucket/prod", "repository/").replace(/ --at [^)]*/, ""));
     await run(terminal, history);
     await run(terminal, `${from}; ${restore}`);
   },

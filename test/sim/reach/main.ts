@@ -4,7 +4,6 @@ import { SIZE_LIMITS } from "../limits/names.ts";
 import { UNREACHABLE } from "../limits/unshrunk.ts";
 import { listAddedLines, selectAdded } from "./added_lines.ts";
 import { listUnreached, sumByFolder } from "./coverage.ts";
-import { GATE_THEMES, gateCampaign, recordFloors } from "./floors.ts";
 import { measureReach, type Reach } from "./measure.ts";
 import { BUG_PROBES } from "./probes.ts";
 
@@ -16,11 +15,11 @@ reached each limit and each fixed bug. The exit code is that of the campaign.
   --unreached FOLDER  Also list the lines of this folder that no seed ran
   --since COMMIT      Also list the lines of the data paths that are new since this commit, and
                       that no seed ran
-  --record            Run the seeds of reach_long_test.ts instead, and rewrite their floors; with
-                      --theme tools, those of that theme instead of whole-api`;
+  --record            The same as --theme whole-api --seeds 1..30 --stop-after 30`;
 
 /** Flags of `deno task sim` that do not start a new campaign on the unmodified source. */
 const UNSUPPORTED = /^--(help|seed|schedule|resume|mutant)(=|$)/;
+const SAMPLE = ["--theme", "whole-api", "--seeds", "1..30", "--stop-after", "30"];
 const EXIT_USAGE = 64;
 
 /** Removes the option `name` from `args` and returns its value. */
@@ -66,18 +65,8 @@ const unreached = takeOption(args, "--unreached");
 const since = takeOption(args, "--since");
 const added = since === undefined ? undefined : listAddedLines(since);
 const out = takeOption(args, "--out") ?? "out/sim";
-const records = args.includes("--record");
-const wanted = records ? takeOption(args, "--theme") ?? "whole-api" : undefined;
-const theme = GATE_THEMES.find((name) => name === wanted);
-if (records && theme === undefined) {
-  console.error(`Cannot record --theme ${wanted}: only ${GATE_THEMES.join(" and ")} have floors`);
-  Deno.exit(EXIT_USAGE);
-}
 const others = args.filter((arg) => arg !== "--record");
-const reach = await measureReach(
-  theme ? [...gateCampaign(theme), ...others] : others,
-  out,
-);
+const reach = await measureReach(args.includes("--record") ? [...SAMPLE, ...others] : others, out);
 printReach(reach);
 if (unreached !== undefined) console.log(listUnreached(reach.lines, unreached).join("\n"));
 if (added !== undefined) {
@@ -86,5 +75,4 @@ if (added !== undefined) {
   console.log(`\n${total - reached} of the ${total} lines added since ${since} did not run:`);
   console.log(listUnreached(lines, "src/").join("\n"));
 }
-if (theme && reach.code === 0) recordFloors(theme, reach);
 Deno.exit(reach.code);

@@ -26,7 +26,13 @@ export interface Attempt {
 }
 
 export type Outcome =
-  | { readonly kind: "killed"; readonly kill: Kill; readonly message: string }
+  | {
+    readonly kind: "killed";
+    readonly kill: Kill;
+    readonly message: string;
+    /** Whether one of the given schedules killed, rather than a new seed. */
+    readonly isReplay: boolean;
+  }
   | { readonly kind: "survived"; readonly seeds: number; readonly operations: number };
 
 const SHRINK_MS_MAX = 8000;
@@ -47,7 +53,7 @@ function* inOrder(input: Attempt): Generator<SimSchedule> {
 }
 
 async function attempt(input: Attempt): Promise<Outcome> {
-  const { schedules, minutes, shrinkRuns } = input;
+  const { schedules, replays = REPLAYS_DEFAULT, minutes, shrinkRuns } = input;
   const endMs = performance.now() + minutes * 60_000;
   let operations = 0;
   let count = 0;
@@ -73,6 +79,7 @@ async function attempt(input: Attempt): Promise<Outcome> {
       kind: "killed",
       kill: { ...kill, schedule: smallest },
       message: (failure ?? result.failure).message,
+      isReplay: count <= schedules.length * replays,
     };
   }
   return { kind: "survived", seeds: count, operations };

@@ -17,7 +17,8 @@ const HELP = `Usage: deno task mutants [options]
 
 Applies each mutant in the catalogue to a copy of the source tree and runs the simulator until a
 property is violated: first with the stored kill under 40 seeds, then with seeds 1, 2, and so on.
-The failing schedule must then pass on unmutated code, and is stored in test/mutants/kills.json.
+The failing schedule must then pass on unmutated code. It is stored in test/mutants/kills.json,
+unless the stored kill still kills.
 
   --only NAME       run only this mutant; can be repeated
   --seeds N         seeds to try                                          [2000]
@@ -139,12 +140,12 @@ async function tryMutant(
         const alarm = `seed ${kill.seed}: ${failure.invariant}: ${failure.message}`;
         return verdict("alarm", "ALARM", `unmutated code also fails: ${alarm}`);
       }
-      // A kill by the stored schedule does not measure difficulty, so keep the old seed count.
-      const isKnown = known !== undefined && kill.seeds === 1;
-      const stored = isKnown ? { ...kill, seeds: known.seeds, seed: known.seed } : kill;
-      if (!random) storeKill(mutant.name, stored);
+      const isKnown = known !== undefined && outcome.isReplay;
+      if (!random && !isKnown) storeKill(mutant.name, kill);
+      // A kill by the stored schedule does not measure difficulty, so report the old seed count.
+      const { seeds, seed } = isKnown ? known : kill;
       const size = `${kill.events} events, ${kill.simulatedMs} ms`;
-      const words = `${kill.by}; ${stored.seeds} seeds; seed ${stored.seed}; ${size}`;
+      const words = `${kill.by}; ${seeds} seeds; seed ${seed}; ${size}`;
       return verdict("killed", "killed", words);
     }
     case "survived": {

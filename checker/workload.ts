@@ -18,22 +18,13 @@ import { listViolations } from "./transactions/violations.ts";
 import type { Problem } from "./user_model/as_register.ts";
 import { checkUserModel } from "./user_model/check.ts";
 import { completeModel } from "./user_model/guard.ts";
-import { discountOpenCalls, type OpenCall, rejectGuesses } from "./user_model/open_calls.ts";
+import { discountOpenCalls, rejectGuesses } from "./user_model/open_calls.ts";
 import { judgeWithConvertedTypes, rejectComparisonWithText } from "./user_model/output_types.ts";
+import type { CounterexampleCalls, HistoryEntry, WorkloadVerdict } from "./user_model/types.ts";
 import { summarizeAnomalies } from "./verdict/anomalies.ts";
-import type { Verdict, VerdictKind } from "./verdict/types.ts";
+import type { Verdict } from "./verdict/types.ts";
 
-/** One operation of a workload's history. Only an `ok` operation has `return` and `output`. */
-export interface HistoryEntry<Input = unknown, Output = unknown> extends Operation<Input, Output> {
-  /** The outcome, as in Jepsen. `ok`: it took effect. `fail`: it did not. `info`: unknown. */
-  readonly type: "ok" | "fail" | "info";
-  /** The same as `input.f`, where Jepsen has it. */
-  readonly f?: string;
-  /** True for a final read. */
-  readonly isFinal: boolean;
-  /** A call that the workload did not wait for, which puts `output` and `return` in doubt. */
-  readonly openCall?: OpenCall;
-}
+export type { CounterexampleCalls, HistoryEntry, WorkloadVerdict };
 
 /** A violation that a check function has found. */
 export interface WorkloadViolation {
@@ -67,25 +58,6 @@ export interface WorkloadChecks<Input = unknown, Output = unknown> {
   check?(
     history: readonly HistoryEntry<Input, Output>[],
   ): readonly (WorkloadViolation | string)[] | Promise<readonly (WorkloadViolation | string)[]>;
-}
-
-/** A counterexample whose operations are named by the positions of their calls. */
-export interface CounterexampleCalls {
-  readonly calls: readonly number[];
-  /** The call that cannot be linearized. */
-  readonly blocked: number;
-}
-
-export interface WorkloadVerdict {
-  readonly violations: readonly { anomaly?: string; message: string; calls: number[] }[];
-  /** The property that the history has, if there is no violation. */
-  readonly holds: string;
-  /** Why the history proves nothing, if that is so. */
-  readonly undecided?: string | undefined;
-  /** For a workload with a model, the checker's own verdict and its HTML page. */
-  readonly modelVerdict?: VerdictKind | undefined;
-  readonly page?: string | undefined;
-  readonly counterexample?: CounterexampleCalls | undefined;
 }
 
 const INCOMPLETE = "the final reads did not complete";

@@ -1,5 +1,5 @@
-// Limits the size of import cycles in each folder of `src/`, and forbids them in `chaos/`. Type
-// imports count, because they couple modules for a reader as much as run-time imports do.
+// Limits the size of import cycles in each folder of `src/`, and forbids them in `chaos/` and
+// `checker/`. Type imports count, because they couple modules for a reader as much as others do.
 
 import { assertEquals } from "@std/assert";
 
@@ -43,6 +43,10 @@ function findCyclesIn(folder: URL): string[] {
 
 Deno.test("the chaos runner has no import cycle", () => {
   assertEquals(findCyclesIn(new URL("../chaos/", import.meta.url)), []);
+});
+
+Deno.test("the checker has no import cycle", () => {
+  assertEquals(findCyclesIn(new URL("../checker/", import.meta.url)), []);
 });
 
 Deno.test("the import cycles of each source folder stay within their limit", () => {

@@ -9,7 +9,7 @@ import type {
   Json,
   Operation,
 } from "../../checker/mod.ts";
-import type { OpenCall } from "../../checker/user_model/open_calls.ts";
+import type { OpenCall } from "../../checker/user_model/types.ts";
 import type { Fault, Random, Statistic, SystemNode, TtlBehaviour, Workload } from "../types.ts";
 import type { Routes } from "../links/reroute.ts";
 import type { MaelstromOptions } from "../maelstrom/options.ts";

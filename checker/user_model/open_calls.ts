@@ -3,18 +3,8 @@
 // tell which, so a verdict stands only if it does not rest on such an operation.
 
 import { groupBy } from "../verdict/register_accesses.ts";
-import type { HistoryEntry, WorkloadVerdict } from "../workload.ts";
+import type { HistoryEntry, WorkloadVerdict } from "./types.ts";
 import { findKind } from "./guard.ts";
-
-/** A call that has outlived its operation. */
-export interface OpenCall {
-  /** The mistake, if it is one, as in "perform returned while GET /a was in flight". */
-  readonly message: string;
-  /** True if the operation had an output before it had any response. */
-  readonly isGuess?: boolean;
-  /** True if calls ran out of order, which can also falsify operations that have no open call. */
-  readonly isUnordered?: boolean;
-}
 
 export const OPEN_CALL_ADVICE =
   "await the call, or put .catch() on the call itself if it belongs in the background";

@@ -2,7 +2,7 @@
 // number as a string, and a condition's result as 1 or 0. If a history is illegal as recorded but
 // legal once such outputs are converted, the mistake is in the workload and not in the store.
 
-import type { HistoryEntry, WorkloadVerdict } from "../workload.ts";
+import type { HistoryEntry, WorkloadVerdict } from "./types.ts";
 import { findKind } from "./guard.ts";
 
 type History = readonly HistoryEntry[];

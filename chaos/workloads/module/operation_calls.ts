@@ -4,10 +4,10 @@
 // - If it runs in the background, or has lost a race against the same call, the output does not
 //   depend on it. The operation only waits briefly for it, in case it writes.
 // - Any other call may lack an `await`. The history notes it, and the checker then bases no verdict
-//   on the operation (`checker/user_model/open_calls.ts`).
+//   on the operation (`checker/user_model/types.ts`).
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { OpenCall } from "../../../checker/user_model/open_calls.ts";
+import type { OpenCall } from "../../../checker/user_model/types.ts";
 import { CallPromise } from "./call_promise.ts";
 import { MistakeError, withClientTimeout } from "./errors.ts";
 import type { Target } from "./node.ts";

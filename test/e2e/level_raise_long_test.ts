@@ -11,7 +11,7 @@ import { clusterView, TestCluster, type TestNode } from "../../scripts/support/c
 import { buildRelease, commitNamed, RELEASES } from "../support/earlier_version.ts";
 
 const WAIT_MS_MAX = 60_000;
-const [RELEASE] = RELEASES;
+const [{ commit: RELEASE }] = RELEASES;
 
 /** Writes a key and returns its ETag, a scan cursor and a watch cursor. */
 async function placesAfter({ http }: TestNode, key: string) {

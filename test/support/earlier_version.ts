@@ -5,18 +5,19 @@ import { fileURLToPath } from "node:url";
 import { buildArguments, builtFile } from "../../scripts/support/node_script.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
-/** The commits of all releases, oldest first. */
+/** All releases, oldest first. The first three report the same version. */
 export const RELEASES = [
-  "711650c6",
-  "a7bf8a5f",
-  "02ef80b9",
-  "11f1accb",
-  "29d6421d",
-  "2b2d2866",
-  "e241b58c",
-  "904f76e9",
-  "059d2d42",
-  "aa71d6fe",
+  { version: "0.1.0", commit: "711650c6" },
+  { version: "0.1.0", commit: "a7bf8a5f" },
+  { version: "0.1.0", commit: "02ef80b9" },
+  { version: "0.2.0", commit: "11f1accb" },
+  { version: "0.3.0", commit: "29d6421d" },
+  { version: "0.4.0", commit: "2b2d2866" },
+  { version: "0.5.0", commit: "e241b58c" },
+  { version: "0.6.0", commit: "904f76e9" },
+  { version: "0.7.0", commit: "059d2d42" },
+  { version: "0.8.0", commit: "aa71d6fe" },
+  { version: "0.9.0", commit: "d0ef3d43" },
 ];
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */
@@ -44,7 +45,7 @@ export function commitNamed(name: string): string | undefined {
  * Returns undefined if the history does not contain it, or if this copy is not a clone.
  */
 export function earlierCommit(): string | undefined {
-  return commitNamed(Deno.env.get("PONTOON_EARLIER") || RELEASES.at(-1)!);
+  return commitNamed(Deno.env.get("PONTOON_EARLIER") || RELEASES.at(-1)!.commit);
 }
 
 /** Writes the files of `commit` into `dir`, except the tests, which `deno test` would find. */

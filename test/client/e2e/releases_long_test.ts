@@ -71,11 +71,11 @@ async function passLock(holder: Kv, waiter: Kv): Promise<void> {
 let now: TestCluster | undefined;
 Deno.test.afterAll(() => now?.[Symbol.asyncDispose]());
 
-for (const name of RELEASES) {
+for (const { version, commit: name } of RELEASES) {
   const commit = commitNamed(name);
   if (commit === undefined) console.log(`skipped: commit ${name} is not in this clone's history`);
   Deno.test({
-    name: `release ${name} interoperates with the current SDK and the current cluster`,
+    name: `${version} (${name}) interoperates with the current SDK and the current cluster`,
     ignore: commit === undefined,
     async fn() {
       const dir = buildRelease(commit!);

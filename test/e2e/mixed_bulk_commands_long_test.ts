@@ -7,12 +7,11 @@ import { until } from "../../scripts/support/wait.ts";
 import { connect } from "../../src/client/mod.ts";
 import { buildRelease, commitNamed } from "../support/earlier_version.ts";
 import { compareStates } from "./state_hashes.ts";
+import { times } from "../support/arrays.ts";
 
 const WAIT_MS_MAX = 60_000;
 const PARTITIONS = 2;
 const commit = commitNamed("2b2d2866");
-
-const times = (length, one) => Array.from({ length }, (_, i) => one(i));
 
 async function runAll(redis, commands) {
   for (const [error] of await redis.pipeline(commands).exec()) if (error) throw error;

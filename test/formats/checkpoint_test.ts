@@ -3,8 +3,9 @@
 import { assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
 import { withCluster } from "../sim/idle_cluster.ts";
-import { hostedOn, keyAt, range, TieredPartition } from "../sim/drivers/tiered_partition.ts";
+import { hostedOn, keyAt, TieredPartition } from "../sim/drivers/tiered_partition.ts";
 import { unpackFiles } from "./archive.ts";
+import { range } from "../support/arrays.ts";
 
 const ARCHIVE = Deno.readFileSync(new URL("checkpoint_v23.zst", import.meta.url));
 const DIGEST = "88d8e00249d8045577f4ac4d06c573d2819d75542cf197edf3da70f905d654b6";

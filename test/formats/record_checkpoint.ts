@@ -4,8 +4,9 @@
 //   deno run -A test/formats/record_checkpoint.ts test/formats/checkpoint_v23.zst
 
 import { withIdleCluster } from "../sim/idle_cluster.ts";
-import { range, TieredPartition } from "../sim/drivers/tiered_partition.ts";
+import { TieredPartition } from "../sim/drivers/tiered_partition.ts";
 import { packFiles } from "./archive.ts";
+import { range } from "../support/arrays.ts";
 
 await withIdleCluster({ nodes: 1, partitions: 1, budgetBytesOf: { n0: 1 } }, async (cluster) => {
   const partition = new TieredPartition(cluster);

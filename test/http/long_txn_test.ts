@@ -12,9 +12,9 @@ import { RequestError } from "../../src/http/problem.ts";
 import { buildTxnCommand } from "../../src/http/txn/txn_command.ts";
 import { parseLongTxn, TxnSchema } from "../../src/http/txn/txn_schema.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
+import { times } from "../support/arrays.ts";
 
 const NO_PAUSES = { isOver: false };
-const times = (length, make) => Array.from({ length }, (_, i) => make(i));
 
 Deno.test("the largest transaction with the most comparisons fits into a log entry", async () => {
   const contentType = `a/${"b".repeat(253)}`;

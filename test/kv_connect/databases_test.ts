@@ -26,7 +26,7 @@ const mutation = (type, fields) => ({
   ...fields,
 });
 const atomic = (mutations, checks = []) => ({ checks, mutations, enqueueCount: 0 });
-const times = (count, item) => new Array(count).fill(item);
+const repeat = (count, item) => new Array(count).fill(item);
 
 function setUp() {
   const node = new ScriptedNode();
@@ -57,7 +57,7 @@ Deno.test("the node itself creates the generation of a new or restored database"
     const view = databases.through(scoped, true);
     assertEquals(
       [await view.open(DB), await view.open(DB)],
-      times(2, { generation, clusterId: "c" }),
+      repeat(2, { generation, clusterId: "c" }),
     );
     const key = GENERATION_KEY;
     assertEquals([scoped.writes, node.writes.map(({ command }) => command)], [[], [{
@@ -124,7 +124,7 @@ Deno.test("a read of a restored database already uses the next generation", asyn
 Deno.test("a read is accepted at each limit, and rejected beyond it", async () => {
   const { databases } = setUp();
   const rows = [
-    [(extra) => databases.read(DB, times(10 + extra, range("a", "b"))), "Too many ranges"],
+    [(extra) => databases.read(DB, repeat(10 + extra, range("a", "b"))), "Too many ranges"],
     [(extra) => databases.read(DB, [range("a".repeat(2049 + extra), "b")]), "too long"],
     [(extra) => databases.read(DB, [range("a", "b".repeat(2049 + extra))]), "too long"],
     [(extra) => databases.read(DB, [range("a", "b", 1 - extra)]), "must be positive"],
@@ -132,7 +132,7 @@ Deno.test("a read is accepted at each limit, and rejected beyond it", async () =
       (extra) => databases.read(DB, [range("a", "b", 999), range("a", "b", 1 + extra)]),
       "Too many entries",
     ],
-    [(extra) => databases.readKeys(DB, times(10 + extra, "k")), "Too many keys"],
+    [(extra) => databases.readKeys(DB, repeat(10 + extra, "k")), "Too many keys"],
   ];
   for (const [read, message] of rows) {
     await read(0);
@@ -162,8 +162,8 @@ Deno.test("a write is accepted at each limit, and rejected beyond it", async () 
   const set = (fields) => atomic([mutation(MutationType.Set, fields)]);
   const rows = [
     [(extra) => ({ ...atomic([]), enqueueCount: extra }), "Queues are not supported"],
-    [(extra) => atomic([], times(100 + extra, { key: "k", versionstamp: [] })), "Too many checks"],
-    [(extra) => atomic(times(1000 + extra, mutation(MutationType.Delete))), "Too many mutations"],
+    [(extra) => atomic([], repeat(100 + extra, { key: "k", versionstamp: [] })), "Too many checks"],
+    [(extra) => atomic(repeat(1000 + extra, mutation(MutationType.Delete))), "Too many mutations"],
     [(extra) => set({ key: "k".repeat(1 - extra) }), "cannot be empty"],
     [(extra) => set({ key: "k".repeat(2048 + extra) }), "Key too large"],
     [(extra) => set({ data: new Uint8Array(65_536 + extra) }), "Value too large"],
@@ -250,7 +250,7 @@ Deno.test("a plain sum is conditional on the revision that it read, and retried 
 
 Deno.test("a write gives up after its limit of attempts", async () => {
   const { node, databases } = setUp();
-  node.results = times(KV_CONNECT_ATTEMPTS_MAX, unmet({}));
+  node.results = repeat(KV_CONNECT_ATTEMPTS_MAX, unmet({}));
   await assertFails(databases.write(DB, atomic([])), 503, "too many conflicts");
   assertEquals(node.writes.length, KV_CONNECT_ATTEMPTS_MAX);
 });

@@ -12,10 +12,7 @@ import { CollectionEditBuilder } from "../../src/store/mod.ts";
 import { largeTest } from "../support/scale.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
-
-function range<T>(count: number, make: (i: number) => T): T[] {
-  return Array.from({ length: count }, (_, i) => make(i));
-}
+import { times } from "../support/arrays.ts";
 
 largeTest("a transaction reads and sets hundreds of bits of a large bitmap", async () => {
   await using test = await TestRedisServer.open();
@@ -23,8 +20,8 @@ largeTest("a transaction reads and sets hundreds of bits of a large bitmap", asy
   await client.call("SETBIT", "seen", 8_000_000, 1);
   await client.call("EXPIRE", "seen", 100);
   const exec = async (lines: string[]) => (await replies(client, "MULTI", ...lines, "EXEC")).at(-1);
-  const offsets = range(200, (i) => i * 30_001);
-  assertEquals(await exec(offsets.map((at) => `GETBIT seen ${at}`)), range(200, () => 0));
+  const offsets = times(200, (i) => i * 30_001);
+  assertEquals(await exec(offsets.map((at) => `GETBIT seen ${at}`)), times(200, () => 0));
   const changes = offsets.flatMap((at) => [
     `SETBIT seen ${at} 1`,
     `GETBIT seen ${at}`,
@@ -73,16 +70,16 @@ Deno.test("repeated reads of a compressed value decompress it once", () => {
 largeTest("a transaction rewrites a thousand hashes with one long field each", async () => {
   await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
   const client = await test.client();
-  await client.pipeline(range(1000, (i) => ["HSET", `{q}${i}`, "data", "x".repeat(6000)]));
-  const all = await replies(client, "MULTI", ...range(1000, (i) => `HSET {q}${i} delay 0`), "EXEC");
-  assertEquals(all.at(-1), range(1000, () => 1));
+  await client.pipeline(times(1000, (i) => ["HSET", `{q}${i}`, "data", "x".repeat(6000)]));
+  const all = await replies(client, "MULTI", ...times(1000, (i) => `HSET {q}${i} delay 0`), "EXEC");
+  assertEquals(all.at(-1), times(1000, () => 1));
 });
 
 largeTest("trimming a small share of a large sorted set changes its key once", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   for (let at = 0; at < 10_000; at += 2000) {
-    await client.call("ZADD", "z", ...range(2000, (i) => [at + i, `member-${at + i}`]).flat());
+    await client.call("ZADD", "z", ...times(2000, (i) => [at + i, `member-${at + i}`]).flat());
   }
   assertEquals(await client.call("ZREMRANGEBYRANK", "z", 0, 1100), 1101);
   await client.call("WATCH", "z");

@@ -4,10 +4,7 @@ import { assertEquals } from "@std/assert";
 import { finish, sortInSteps } from "../../src/redis_data/steps.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
-
-function range<T>(count: number, make: (i: number) => T): T[] {
-  return Array.from({ length: count }, (_, i) => make(i));
-}
+import { times } from "../support/arrays.ts";
 
 const OPTIONS = { requestTimeoutMs: 60_000 };
 
@@ -15,7 +12,7 @@ Deno.test("one command adds, combines, sorts and removes tens of thousands of me
   await using test = await TestRedisServer.open(OPTIONS);
   const client = await test.client();
   const count = 20_000;
-  const pairs = (from: number) => range(count, (i) => [i * 7919 % count, `m${from + i}`]).flat();
+  const pairs = (from: number) => times(count, (i) => [i * 7919 % count, `m${from + i}`]).flat();
   // The repeated member is moved after all others have been added.
   assertEquals(await client.call("ZADD", "{a}1", ...pairs(0), -1, "m7"), count);
   assertEquals(await client.call("ZADD", "{a}2", ...pairs(count / 2)), count);
@@ -29,15 +26,15 @@ Deno.test("one command adds, combines, sorts and removes tens of thousands of me
     ),
     [count * 1.5, ["m7", "-1", "m0", "0"], count / 2, ["m9999", "m9998"]],
   );
-  assertEquals(await client.call("ZREM", "{a}all", ...range(count, (i) => `m${i}`)), count);
+  assertEquals(await client.call("ZREM", "{a}all", ...times(count, (i) => `m${i}`)), count);
   assertEquals(await client.call("ZCARD", "{a}all"), count / 2);
 });
 
 Deno.test("a read combines hundreds of inline sets", async () => {
   await using test = await TestRedisServer.open(OPTIONS);
   const client = await test.client();
-  const keys = range(300, (i) => `{a}${i}`);
-  await client.pipeline(keys.map((key, at) => ["SADD", key, ...range(1000, (i) => at + i)]));
+  const keys = times(300, (i) => `{a}${i}`);
+  await client.pipeline(keys.map((key, at) => ["SADD", key, ...times(1000, (i) => at + i)]));
   assertEquals((await client.call("SUNION", ...keys) as string[]).length, 1299);
 });
 
@@ -45,8 +42,8 @@ Deno.test("a transaction reads parts of one large string hundreds of times", asy
   await using test = await TestRedisServer.open(OPTIONS);
   const client = await test.client();
   await client.call("SETRANGE", "text", 1_000_000, "x");
-  const all = await replies(client, "MULTI", ...range(200, () => "GETRANGE text -1 -1"), "EXEC");
-  assertEquals(all.at(-1), range(200, () => "x"));
+  const all = await replies(client, "MULTI", ...times(200, () => "GETRANGE text -1 -1"), "EXEC");
+  assertEquals(all.at(-1), times(200, () => "x"));
 });
 
 Deno.test("a script deletes tens of thousands of keys of which few exist", async () => {
@@ -61,7 +58,7 @@ Deno.test("a script deletes tens of thousands of keys of which few exist", async
 });
 
 Deno.test("a sort in steps is stable, and agrees with the built-in sort", () => {
-  const items = range(5000, (i) => ({ i, weight: i * 7919 % 101 }));
+  const items = times(5000, (i) => ({ i, weight: i * 7919 % 101 }));
   const compare = (a: { weight: number }, b: { weight: number }) => a.weight - b.weight;
   assertEquals(finish(sortInSteps(items, compare)), items.toSorted(compare));
 });

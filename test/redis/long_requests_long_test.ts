@@ -15,14 +15,12 @@ import { replies, type TestClient } from "./client.ts";
 import { codes, waitFor } from "./contention_harness.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
 import { MemoryLedger } from "../../src/node/memory_ledger.ts";
+import { times } from "../support/arrays.ts";
 
 /** Lua code that needs more than one time slice. */
 const LINGER = "for i = 1, 2500 do redis.call('PING') end";
 /** Lua code that runs until the wall clock shows zero. */
 const ENDLESS = "while redis.call('TIME')[1] ~= '0' do end";
-
-const times = <T>(count: number, one: (i: number) => T) =>
-  Array.from({ length: count }, (_, i) => one(i));
 
 /** Clock that stands still, whose wall time a test can set to zero to end `ENDLESS`. */
 class SwitchClock extends ManualClock {

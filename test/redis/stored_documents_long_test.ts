@@ -6,10 +6,7 @@ import { bytesFromLatin1 } from "../../src/base/bytes.ts";
 import { CONTENT_TYPES, type Kind } from "../../src/redis_data/codec.ts";
 import { encodeRequest, replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
-
-function range<T>(count: number, make: (i: number) => T): T[] {
-  return Array.from({ length: count }, (_, i) => make(i));
-}
+import { times } from "../support/arrays.ts";
 
 async function store(test: TestRedisServer, key: string, kind: Kind, document: unknown) {
   const value = bytesFromLatin1(JSON.stringify(document));
@@ -20,7 +17,7 @@ async function store(test: TestRedisServer, key: string, kind: Kind, document: u
 
 function stream(count: number, field: string) {
   return {
-    entries: range(count, (i) => [`1-${i + 1}`, 0, "v"]),
+    entries: times(count, (i) => [`1-${i + 1}`, 0, "v"]),
     fields: [[field]],
     last: `1-${count}`,
     added: count,
@@ -34,10 +31,10 @@ function stream(count: number, field: string) {
 Deno.test("a collection of every type that is stored as one large document can be changed", async () => {
   await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
   const client = await test.client();
-  await store(test, "list", "list", range(100_000, String));
-  await store(test, "set", "set", range(90_000, String));
-  await store(test, "hash", "hash", Object.fromEntries(range(70_000, (i) => [`f${i}`, "v"])));
-  await store(test, "zset", "zset", range(50_000, (i) => [String(i), i]));
+  await store(test, "list", "list", times(100_000, String));
+  await store(test, "set", "set", times(90_000, String));
+  await store(test, "hash", "hash", Object.fromEntries(times(70_000, (i) => [`f${i}`, "v"])));
+  await store(test, "zset", "zset", times(50_000, (i) => [String(i), i]));
   await store(test, "stream", "stream", stream(50_000, "f"));
   const writes = ["LPOP list", "SREM set 7", "HSET hash new v", "ZADD zset 0.5 new"];
   assertEquals(await replies(client, ...writes, "XDEL stream 1-2"), ["0", 1, 1, 1, 1]);
@@ -51,7 +48,7 @@ Deno.test("a collection of every type that is stored as one large document can b
 Deno.test("a transaction changes a large document, its TTL and its name", async () => {
   await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
   const client = await test.client();
-  await store(test, "{a}from", "zset", range(40_000, (i) => [String(i), i]));
+  await store(test, "{a}from", "zset", times(40_000, (i) => [String(i), i]));
   const changes = ["ZREM {a}from 0", "EXPIRE {a}from 100", "RENAME {a}from {a}to", "ZREM {a}to 1"];
   assertEquals((await replies(client, "MULTI", ...changes, "EXEC")).at(-1), [1, 1, "OK", 1]);
   assertEquals(await replies(client, "ZRANGE {a}to 0 0", "TTL {a}to"), [["2"], 100]);

@@ -14,6 +14,7 @@ import { LogCacheStorage } from "../../src/replica/log_cache.ts";
 import type { SnapshotFile } from "../../src/replica/storage_interfaces.ts";
 import type { EntryRequest } from "../../src/wal/mod.ts";
 import { largeTest } from "../support/scale.ts";
+import { range } from "../support/arrays.ts";
 
 const FOLLOWER = 2;
 const ENTRY_BYTES = 840;
@@ -145,8 +146,7 @@ class Leader {
 
 const sentIndexes = (messages: Message[]) =>
   messages.flatMap(({ entries }) => entries.map(({ index }) => index));
-const range = (first: number, last: number) =>
-  Array.from({ length: last - first + 1 }, (_, i) => first + i);
+const inclusiveRange = (first: number, last: number) => range(first, last + 1);
 
 Deno.test("trim() keeps the cache within bytesMax when no follower needs a snapshot", () => {
   const leader = new Leader();
@@ -171,7 +171,7 @@ Deno.test("the entries after a snapshot stay on disk until its recipient has cau
   leader.snapshotAt(190);
   leader.core.reportSnapshot(FOLLOWER, true);
   const appends = await leader.receive(MessageType.AppendResponse, { index: 50 });
-  assertEquals(sentIndexes(appends), range(51, 200));
+  assertEquals(sentIndexes(appends), inclusiveRange(51, 200));
   assert(appends.every(({ type, logTerm }) => type === MessageType.Append && logTerm === 2));
   await leader.receive(MessageType.AppendResponse, { index: 120 });
   assertEquals(leader.log.held, 120);
@@ -261,7 +261,7 @@ Deno.test("read-ahead stops at its limit until the follower acknowledges entries
   leader.growTo(400);
   await leader.receive(MessageType.HeartbeatResponse);
   const first = sentIndexes(await leader.receive(MessageType.AppendResponse, { index: 5 }));
-  assertEquals(first, range(6, first.at(-1)!));
+  assertEquals(first, inclusiveRange(6, first.at(-1)!));
   assert(first.length > 50 && first.length < 160, `${first.length} entries`);
   const next = sentIndexes(await leader.receive(MessageType.AppendResponse, { index: 90 }));
   assertEquals(next[0], first.at(-1)! + 1);

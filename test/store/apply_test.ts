@@ -7,19 +7,11 @@ import { TXN_READ_SIZE_BYTES_MAX, TXN_WORK_SIZE_BYTES_MAX } from "../../src/base
 import { txnLimits } from "../../src/store/commands/limits.ts";
 import { Store } from "../../src/store/store.ts";
 import { joinMembers } from "../../src/store/txn/batch.ts";
-import {
-  ALLOWANCE,
-  batchOf,
-  deleteOf,
-  entryOf,
-  prepareOf,
-  times,
-  touchOf,
-  txn,
-} from "./builders.ts";
+import { ALLOWANCE, batchOf, deleteOf, entryOf, prepareOf, touchOf, txn } from "./builders.ts";
 import { FILED, spilled } from "./cold/fixtures.ts";
 import { bareKey, Driver, put } from "./support.ts";
 import { eventsAfter } from "./events.ts";
+import { times } from "../support/arrays.ts";
 
 const resultsOf = (results) => times(results.length, (i) => results.at(i).result);
 const created = (revision) => ({ kind: "put", created: true, revision });

@@ -25,12 +25,12 @@ import {
   putOf,
   rangeIs,
   SET,
-  times,
   touchOf,
   txn,
   valueIs,
 } from "./builders.ts";
 import { eventsAfter } from "./events.ts";
+import { times } from "../support/arrays.ts";
 
 const newDriver = () => new Driver(Level.BatchedTransactions);
 const attempt = (number) => ({ node: "n", boot: 1, number });

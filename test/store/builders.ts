@@ -19,7 +19,6 @@ export const STREAM_TYPE = "application/x-redis-stream+json";
 
 export const bytes = bytesFromLatin1;
 export const keysOf = (records) => Array.from(records, ({ key }) => key);
-export const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
 export const numbered = (i) => `k${String(i).padStart(6, "0")}`;
 
 // ------------------------------------------------------------------------------------- encodings

@@ -5,8 +5,9 @@ import { Level } from "../../src/base/levels.ts";
 import { READ_DOCUMENTS_WORK_BYTES_MAX, SCAN_EXAMINED_MAX } from "../../src/base/limits.ts";
 import { readMultiPartitionPage } from "../../src/store/multi_partition_page.ts";
 import { largeTest } from "../support/scale.ts";
-import { keysOf, pageQuery, prepareOf, putOf, times, txn } from "./builders.ts";
+import { keysOf, pageQuery, prepareOf, putOf, txn } from "./builders.ts";
 import { Driver } from "./support.ts";
+import { times } from "../support/arrays.ts";
 
 /** Returns a store with the `keys`, in which the key `locked` is locked for reading. */
 function storeOf(keys, locked?) {

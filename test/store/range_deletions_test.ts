@@ -12,7 +12,8 @@ import { LockTable } from "../../src/store/txn/lock_table.ts";
 import { scale } from "../support/scale.ts";
 import { bareKey, Driver, testSeed } from "./support.ts";
 import { scanStore } from "./scan.ts";
-import { recordOf, times } from "./builders.ts";
+import { recordOf } from "./builders.ts";
+import { times } from "../support/arrays.ts";
 
 const key = fc.tuple(fc.nat(3), fc.nat(3)).map(([a, b]) => `${a}${b}`);
 

@@ -4,7 +4,8 @@ import { assertEquals } from "@std/assert";
 import { SCAN_EXAMINED_MAX } from "../../src/base/limits.ts";
 import { Records } from "../../src/store/records/records.ts";
 import { readPage } from "../../src/store/scan_page.ts";
-import { pageQuery, recordOf, times } from "./builders.ts";
+import { pageQuery, recordOf } from "./builders.ts";
+import { times } from "../support/arrays.ts";
 
 /** Reads a page at time 10 of the keys "a" to "d", of which "b" has expired and "c" will. */
 function read(fields, locked?) {

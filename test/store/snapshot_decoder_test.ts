@@ -23,12 +23,12 @@ import {
   SET,
   settleOf,
   TEXT,
-  times,
   txn,
 } from "./builders.ts";
 import { StrictValueLog } from "./cold/support.ts";
 import { coldIndexOf, FILED } from "./cold/fixtures.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put } from "./support.ts";
+import { times } from "../support/arrays.ts";
 
 /** Returns the state of a partition that has one item of every type. */
 function fullState() {

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { countedItems, isCounted } from "../../src/store/snapshot_format.ts";
-import { times } from "./builders.ts";
+import { times } from "../support/arrays.ts";
 
 Deno.test("item types are counted from exactly the level that introduced them", () => {
   const upTo = (last) => times(last - 1, (i) => i + 2).filter((item) => item !== 8);

@@ -17,7 +17,7 @@ import { createDeps, FAST, found, GENERAL, jsonResponse } from "./support.ts";
 
 const GREETING = '{"line":0,"answers":[]}\n';
 const lineOf = (...calls) => `${JSON.stringify({ calls })}\n`;
-const times = (count, call) => new Array(count).fill(call);
+const repeat = (count, call) => new Array(count).fill(call);
 
 function post(deps, fields, headers = {}, query = "") {
   const request = {
@@ -182,7 +182,7 @@ Deno.test("a large batch continues as its calls end, unless its client is behind
   for (const [interfere, ...expected] of rows) {
     const stream = await open();
     const { seen, clock, send, read } = stream;
-    await send(lineOf(GENERAL) + lineOf(...times(CALLS_IN_FLIGHT_MAX + 1, FAST)));
+    await send(lineOf(GENERAL) + lineOf(...repeat(CALLS_IN_FLIGHT_MAX + 1, FAST)));
     assertEquals(seen.reads.length, CALLS_IN_FLIGHT_MAX);
     await interfere(stream);
     seen.reads[0].resolve(found("v"));

@@ -8,16 +8,13 @@ import { ServerError } from "../../../src/redis_data/resp/reply_parser.ts";
 import { run } from "../../cli/terminal.ts";
 import { TestCluster, type TestNode } from "../../../scripts/support/cluster.ts";
 import { TestClient } from "../client.ts";
+import { range } from "../../support/arrays.ts";
 
 const JOBS = 10_000;
 const ADDED_AT_ONCE = 500;
 const TAKEN_AT_ONCE = 10;
 
 const job = (i: number) => `job ${i} ${"x".repeat(120)}`;
-
-function range(from: number, to: number): number[] {
-  return Array.from({ length: to - from }, (_, i) => from + i);
-}
 
 Deno.test("large collections survive a leader crash, and no job is popped twice", async () => {
   await using cluster = TestCluster.start({

@@ -2,6 +2,7 @@
 // main HTTP and SDK calls.
 
 import type { Kv } from "../../../src/client/mod.ts";
+import { range } from "../../support/arrays.ts";
 
 export type Command = readonly (string | number)[];
 
@@ -32,7 +33,6 @@ export interface Operation {
 }
 
 const SMALL = "v".repeat(100);
-const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
 /** Returns text that compresses by no more than a third. */
 export function createNoise(length: number): string {

@@ -13,10 +13,6 @@ export function keyAt(number: number): string {
   return `key${String(number).padStart(5, "0")}`;
 }
 
-export function range(from: number, to: number, step = 1): number[] {
-  return Array.from({ length: Math.ceil((to - from) / step) }, (_, i) => from + i * step);
-}
-
 export function hostedOn(node: SimNode) {
   return node.process?.running?.node.hosting.data(PARTITION);
 }

@@ -6,8 +6,9 @@ import { COLD_LEAF_SIZE_BYTES } from "../../../src/base/limits.ts";
 import { ColdIndex } from "../../../src/store/cold/cold_index.ts";
 import { FILE_SPAN_BYTES } from "../../../src/store/cold/value_log.ts";
 import { COLLECTION_MARKER } from "../../../src/store/value.ts";
-import { keysOf, numbered, recordOf, times, viewOf } from "../builders.ts";
+import { keysOf, numbered, recordOf, viewOf } from "../builders.ts";
 import { addCold, coldIndexOf, FILED } from "./fixtures.ts";
+import { times } from "../../support/arrays.ts";
 
 /** Keys so long that 32 entries fill a leaf exactly, and that differ in their first byte. */
 const wideKey = (i) => String.fromCharCode(i).padEnd(122, ".");

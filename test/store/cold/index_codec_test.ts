@@ -5,9 +5,10 @@ import { CodecError } from "../../../src/base/codec.ts";
 import { ColdIndex } from "../../../src/store/cold/cold_index.ts";
 import { ColdIndexDecoder, encodeColdIndex } from "../../../src/store/cold/index_codec.ts";
 import { FILE_SPAN_BYTES } from "../../../src/store/cold/value_log.ts";
-import { ascii, f64, keysOf, numbered, recordOf, TEXT, times } from "../builders.ts";
+import { ascii, f64, keysOf, numbered, recordOf, TEXT } from "../builders.ts";
 import { StrictValueLog } from "./support.ts";
 import { coldIndexOf, FILED } from "./fixtures.ts";
+import { times } from "../../support/arrays.ts";
 
 const MAX = Number.MAX_SAFE_INTEGER;
 

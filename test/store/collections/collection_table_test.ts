@@ -4,8 +4,8 @@ import { assertEquals } from "@std/assert";
 import { COLLECTION_LEAF_SIZE_BYTES_MIN } from "../../../src/base/limits.ts";
 import { CollectionTable } from "../../../src/store/collections/collection_table.ts";
 import { PrecomputedEdit } from "../../../src/store/collections/precomputed_edit.ts";
-import { times } from "../builders.ts";
 import { joined, spliceOf, textsOf } from "./items.ts";
+import { times } from "../../support/arrays.ts";
 
 const PAGE_BYTES = COLLECTION_LEAF_SIZE_BYTES_MIN;
 const COLLECTION_BYTES = 512 + PAGE_BYTES;

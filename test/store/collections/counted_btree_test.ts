@@ -14,7 +14,8 @@ import { scale } from "../../support/scale.ts";
 import { generator } from "../random.ts";
 import { testSeed } from "../support.ts";
 import { itemOf } from "../collections/support.ts";
-import { numbered, times } from "../builders.ts";
+import { numbered } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 type Random = (below: number) => number;
 

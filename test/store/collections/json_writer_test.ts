@@ -2,7 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { JsonWriter } from "../../../src/store/collections/json_writer.ts";
-import { bytes, times } from "../builders.ts";
+import { bytes } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 Deno.test("the JSON fits up to exactly its limit", () => {
   const out = new JsonWriter(4).raw("123");

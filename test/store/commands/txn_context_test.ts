@@ -4,7 +4,8 @@ import { assertEquals } from "@std/assert";
 import { Overlay } from "../../../src/store/commands/overlay.ts";
 import { TxnContext } from "../../../src/store/commands/txn_context.ts";
 import { COLLECTION_MARKER } from "../../../src/store/value.ts";
-import { limited, recordOf, TEXT, times } from "../builders.ts";
+import { limited, recordOf, TEXT } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 const record = recordOf("k", "value");
 const RECORD_BYTES = 256 + 6 * ("k".length + TEXT.length) + "value".length;

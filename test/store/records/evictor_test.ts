@@ -2,8 +2,8 @@
 
 import { assertEquals } from "@std/assert";
 import { Evictor } from "../../../src/store/records/evictor.ts";
-import { times } from "../builders.ts";
 import { PER_PAGE, RECORD_BYTES, SlottedHeap } from "./support.ts";
+import { times } from "../../support/arrays.ts";
 
 /** Returns a heap with `count` records, and a step that spills those that `isSpilled` selects. */
 function setUp(count, isSpilled = (_slot) => true) {

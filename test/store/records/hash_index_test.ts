@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { HashIndex } from "../../../src/store/records/hash_index.ts";
-import { times } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 /** Slot whose key is being looked up. */
 let wanted = 0;

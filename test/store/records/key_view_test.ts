@@ -3,7 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { KeyView } from "../../../src/store/records/key_view.ts";
 import { RecordPage } from "../../../src/store/records/record_page.ts";
-import { bytes, times, viewOf } from "../builders.ts";
+import { bytes, viewOf } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 /** Returns a view of `key` in the middle of other bytes. */
 function inside(key) {

@@ -6,8 +6,9 @@ import { HEAP_WASTE_BYTES_MIN } from "../../../src/base/limits.ts";
 import { SEGMENT_WORDS } from "../../../src/store/records/cow_uint32_array.ts";
 import { Records } from "../../../src/store/records/records.ts";
 import { COLLECTION_MARKER } from "../../../src/store/value.ts";
-import { bytes, editOf, keysOf, numbered, recordOf, SET, TEXT, times } from "../builders.ts";
+import { bytes, editOf, keysOf, numbered, recordOf, SET, TEXT } from "../builders.ts";
 import { StrictValueLog } from "../cold/support.ts";
+import { times } from "../../support/arrays.ts";
 
 const expiring = (key, expiresAtMs) => recordOf(key, "v", 1, { expiresAtMs });
 

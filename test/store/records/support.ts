@@ -5,7 +5,7 @@ import { CowUint32Array } from "../../../src/store/records/cow_uint32_array.ts";
 import { RecordHeap } from "../../../src/store/records/record_heap.ts";
 import { headSize } from "../../../src/store/records/record_page.ts";
 import { writeEncodedValue } from "../../../src/store/value.ts";
-import { times } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 export const RECORD_BYTES = 1024;
 export const PER_PAGE = HEAP_PAGE_SIZE_BYTES_MIN / RECORD_BYTES;

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Claims } from "../../../src/store/txn/claims.ts";
-import { readOf, spanOf, times, writeOf } from "../builders.ts";
+import { readOf, spanOf, writeOf } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 Deno.test("two accesses conflict if they overlap and either writes", () => {
   const rows = [

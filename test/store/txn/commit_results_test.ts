@@ -3,7 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { COMMIT_RESULTS_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { CommitResults, CommitResultsBudget } from "../../../src/store/txn/commit_results.ts";
-import { attemptOf, recordOf, settleOf, TEXT, times } from "../builders.ts";
+import { attemptOf, recordOf, settleOf, TEXT } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 const OVERHEAD_BYTES = 5 * 96 + 64 + "k".length + TEXT.length;
 const HALF_BYTES = COMMIT_RESULTS_SIZE_BYTES_MAX / 2;

@@ -3,7 +3,8 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { InvariantError } from "../../../src/base/assert.ts";
 import { conflictsWith, LockTable } from "../../../src/store/txn/lock_table.ts";
-import { readOf, spanOf, times, writeOf } from "../builders.ts";
+import { readOf, spanOf, writeOf } from "../builders.ts";
+import { times } from "../../support/arrays.ts";
 
 const RANGE = { start: "c", end: "f" };
 

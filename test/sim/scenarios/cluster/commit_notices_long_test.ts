@@ -2,7 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../drivers/sdk_cluster.ts";
-import { range, withRedisCluster } from "../redis/placement.ts";
+import { withRedisCluster } from "../redis/placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 Deno.test("a follower that nobody has read for long serves reads and blocked clients promptly", () =>
   withRedisCluster({ nodes: 3, partitions: 1 }, async ({ locate, dial }) => {

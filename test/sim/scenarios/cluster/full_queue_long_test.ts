@@ -15,10 +15,6 @@ const PAYLOAD = Array.from({ length: 60_000 }, () => String.fromCharCode(40 + ra
   "",
 );
 
-function range<T>(count: number, make: (i: number) => T): T[] {
-  return Array.from({ length: count }, (_, i) => make(i));
-}
-
 async function connect(cluster: IdleCluster): Promise<RedisUser> {
   const { api } = cluster.nodes[0].process!.running!.node;
   const isRaised = () =>
@@ -47,13 +43,13 @@ Deno.test("a full cluster serves pops, trims, removals and workers, but no addit
   await withIdleCluster(OPTIONS, async (cluster) => {
     const user = await connect(cluster);
     await user.pipeline([
-      ["RPUSH", "wait", ...range(400, (i) => `job-${i}`)],
+      ["RPUSH", "wait", ...times(400, (i) => `job-${i}`)],
       ["SET", "meta", 1],
       ["SADD", "set", "a", "b"],
       ["HSET", "hash", "a", 1, "b", 2],
       ["ZADD", "zset", 1, "a", 2, "b", 3, "c"],
-      ...range(2, (i) => ["XADD", "short", `1-${i + 1}`, "f", "v"]),
-      ...range(2, (i) => ["XADD", "long", `1-${i + 1}`, "f", PAYLOAD]),
+      ...times(2, (i) => ["XADD", "short", `1-${i + 1}`, "f", "v"]),
+      ...times(2, (i) => ["XADD", "long", `1-${i + 1}`, "f", PAYLOAD]),
       ...["short", "long"].map((key) => ["XGROUP", "CREATE", key, "g", 0]),
     ]);
     await fill(cluster, user);
@@ -103,7 +99,7 @@ Deno.test("a full cluster serves pops, trims, removals and workers, but no addit
 Deno.test("requests that remove a little and add a lot stop at the reserve, before workers do", async () => {
   await withIdleCluster({ ...OPTIONS, partitions: 1 }, async (cluster) => {
     const user = await connect(cluster);
-    await user.call("RPUSH", "wait", ...range(400, String));
+    await user.call("RPUSH", "wait", ...times(400, String));
     await fill(cluster, user);
     let count = 0;
     const swap = () => user.transaction([["LPOP", "wait"], ["SET", `more:${count}`, PAYLOAD]]);

@@ -3,6 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
+import { times } from "../../../support/arrays.ts";
 
 const CLUSTER = { nodes: 1, partitions: 1 };
 
@@ -11,7 +12,6 @@ function delayed(fetch, delayMs) {
 }
 
 const countCalls = ({ body }) => JSON.parse(body).calls.length;
-const times = (length, make) => Array.from({ length }, (_, i) => make(i));
 
 Deno.test("a client keeps its lock while its own puts queue for longer than the TTL", () =>
   withSdkCluster(CLUSTER, async ({ connect, fetch }) => {

@@ -4,9 +4,9 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { DROPPED_PREFIX_LENGTH_MAX, HISTORY_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
+import { range } from "../../../support/arrays.ts";
 
 const FIVE_NODES = { nodes: 5, partitions: 2 };
-const range = (length) => Array.from({ length }, (_, i) => i);
 
 /** A prefix so long that the summary of dropped keys cannot tell its keys apart. */
 const SIMILAR = "x".repeat(DROPPED_PREFIX_LENGTH_MAX);

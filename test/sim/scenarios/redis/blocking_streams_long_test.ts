@@ -2,7 +2,8 @@
 
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { sleep } from "../../drivers/sdk_cluster.ts";
-import { range, settle, withRedisCluster } from "./placement.ts";
+import { settle, withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const readGroup = (client, keys, blockMs, ...options) =>
   client.call(

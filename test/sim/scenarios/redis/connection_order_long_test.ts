@@ -3,7 +3,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { range, withRedisCluster } from "./placement.ts";
+import { withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const CLUSTER = { nodes: 3, partitions: 8 };
 

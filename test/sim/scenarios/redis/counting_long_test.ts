@@ -7,8 +7,8 @@ import { Meter } from "../../costs/meter.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { Incarnation } from "../../world/clock.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
+import { times } from "../../../support/arrays.ts";
 
-const times = (count, one) => Array.from({ length: count }, (_, i) => one(i));
 const exec = async (client, ...commands) =>
   (await client.pipeline([["MULTI"], ...commands, ["EXEC"]])).at(-1);
 

@@ -6,7 +6,8 @@ import { encodeRequest } from "../../../redis/client.ts";
 import { codes } from "../../../redis/contention_harness.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { Incarnation } from "../../world/clock.ts";
-import { range, withRedisCluster } from "./placement.ts";
+import { withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const ANNOUNCE = "redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', ARGV[1])";
 

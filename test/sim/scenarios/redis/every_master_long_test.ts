@@ -3,7 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { hashSlot, SLOT_COUNT } from "../../../../src/base/slot.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
-import { range, settle, withRedisCluster } from "./placement.ts";
+import { settle, withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const KEYS = range(100).map((i) => `key:${i}`).sort();
 const REBALANCE_MS = 20_000;

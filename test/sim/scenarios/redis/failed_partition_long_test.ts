@@ -3,7 +3,8 @@
 import { assertEquals, assertLess, assertNotEquals } from "@std/assert";
 import { encodeRequest } from "../../../redis/client.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
-import { range, settle, withRedisCluster } from "./placement.ts";
+import { settle, withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const FAULTS = {
   crashed: (_, node) => node.crash(),

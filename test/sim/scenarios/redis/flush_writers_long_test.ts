@@ -3,7 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { fill, range, settle, withRedisCluster } from "./placement.ts";
+import { fill, settle, withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const FILLER_KEYS = 6000;
 const OLD_COUNT = 1_000_000;

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { addDistantReplica, range, settle, withRedisCluster } from "./placement.ts";
+import { addDistantReplica, settle, withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const findMedian = (values) => values.toSorted((a, b) => a - b)[values.length >> 1];
 const nameKeys = (stem) => range(6).map((i) => stem + i);

@@ -3,7 +3,8 @@
 import { assertEquals, assertLess } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { LIBRARIES_KEY } from "../../../../src/base/library_keys.ts";
-import { range, settle, withRedisCluster } from "./placement.ts";
+import { settle, withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const toCode = (library, name = library) =>
   `#!lua name=${library}\nredis.register_function('${name}', function() return '${library}' end)`;

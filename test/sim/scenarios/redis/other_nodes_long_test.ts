@@ -4,7 +4,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { ignoringProcessExit } from "../../idle_cluster.ts";
-import { fill, range, withRedisCluster } from "./placement.ts";
+import { fill, withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const ENDINGS = {
   "a power cut": (node) => node.powerCut(true),

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../drivers/sdk_cluster.ts";
-import { range, withRedisCluster } from "./placement.ts";
+import { withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 Deno.test("a read of an overdue key delays no other client's read while the disks hang", () =>
   withRedisCluster({ nodes: 3, partitions: 1, seed: 1 }, async ({ cluster, dial, locate }) => {

@@ -5,8 +5,7 @@ import { Incarnation } from "../../world/clock.ts";
 import { HOME } from "../../world/geography.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
-
-export const range = (count) => Array.from({ length: count }, (_, i) => i);
+import { range } from "../../../support/arrays.ts";
 
 export function withRedisCluster(options, program) {
   return withSdkCluster({ redis: true, ...options }, async (context) => {

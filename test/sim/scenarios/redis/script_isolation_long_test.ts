@@ -13,9 +13,7 @@ import { Incarnation } from "../../world/clock.ts";
 import { meterCpu } from "../../world/cpu_meter.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster, withSdkCluster } from "../checked_cluster.ts";
-
-const times = <T>(count: number, one: (i: number) => T) =>
-  Array.from({ length: count }, (_, i) => one(i));
+import { times } from "../../../support/arrays.ts";
 
 interface Scene {
   readonly cluster: IdleCluster;

@@ -2,7 +2,8 @@
 
 import { assert } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { range, withRedisCluster } from "./placement.ts";
+import { withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const INCREMENT_ALL = "for _, key in ipairs(KEYS) do redis.call('INCR', key) end";
 

@@ -3,7 +3,8 @@
 
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { fill, range, settle, withRedisCluster } from "./placement.ts";
+import { fill, settle, withRedisCluster } from "./placement.ts";
+import { range } from "../../../support/arrays.ts";
 
 const CLUSTER = { nodes: 5, partitions: 2 };
 const pad = (i, length) => String(i).padStart(length, "0");

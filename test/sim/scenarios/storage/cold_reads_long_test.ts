@@ -17,7 +17,8 @@ import { MessageWriter } from "../../../../src/kv_connect/protobuf.ts";
 import { listFields } from "../../workloads/api/http_user.ts";
 import { type ColdCluster, READ_DELAY_MS, withColdCluster } from "../../drivers/cold_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
-import { keyAt, range } from "../../drivers/tiered_partition.ts";
+import { keyAt } from "../../drivers/tiered_partition.ts";
+import { range } from "../../../support/arrays.ts";
 
 const KEYS = range(0, 48).map(keyAt);
 const valueOf = (key: string) => `${key} `.padEnd(300, key.at(-1));

@@ -7,10 +7,11 @@ import { encodeRequest, TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
+import { times } from "../../../support/arrays.ts";
 
 const LIMIT_BYTES = 16 * MiB;
 const VALUE = "x".repeat(400 * KiB);
-const times = (length, make) => Promise.all(Array.from({ length }, (_, i) => make(i)));
+const inParallel = (length, make) => Promise.all(times(length, make));
 
 /** Runs `body` on one node, and checks what its responses have held and still hold. */
 function withNode(body) {
@@ -76,10 +77,10 @@ Deno.test("a crowd of readers waits for memory, and each command takes effect on
         ["EVAL", script, 2, "s", "{s}count"],
       ]
     ) {
-      const readers = await times(24, () => send(command, command));
+      const readers = await inParallel(24, () => send(command, command));
       await sleep(1000);
       assertEquals(await client.call("HLEN", "h"), 1);
-      await times(24, async (i) => {
+      await inParallel(24, async (i) => {
         const reader = readers[i]();
         for (let n = 0; n < 2; n++) assert([await reader.reply()].flat(5).includes(VALUE));
       });
@@ -110,7 +111,10 @@ Deno.test("medium HTTP responses of every kind wait for a crowd to read the earl
       await sleep(2000);
       assert(builtCount * value.length <= LIMIT_BYTES / 2, `${path}: ${builtCount}`);
       assertEquals((await request("/key/absent")).status, 404);
-      await times(100, async (i) => assert((await (await responses[i]).text()).includes(value)));
+      await inParallel(
+        100,
+        async (i) => assert((await (await responses[i]).text()).includes(value)),
+      );
     }
     assertEquals(await client.call("GET", "{k}count"), "100");
   }));
@@ -120,16 +124,19 @@ Deno.test("hundreds of blocked and waiting readers all get a large value", () =>
     const value = VALUE.slice(0, 5 * KiB);
     const read = ["XREAD", "BLOCK", 0, "STREAMS", "x"];
     await client.call("XADD", "x", "1-1", "f", value);
-    const readers = await times(600, async () => (await send([...read, 0], [...read, "1-1"]))());
+    const readers = await inParallel(
+      600,
+      async () => (await send([...read, 0], [...read, "1-1"]))(),
+    );
     const expectValue = async (i) => assert((await readers[i].reply()).flat(5).includes(value));
-    await times(600, expectValue);
+    await inParallel(600, expectValue);
     await client.call("XADD", "x", "1-2", "f", value);
-    await times(600, expectValue);
+    await inParallel(600, expectValue);
   }));
 
 Deno.test("subscribers share a message, and only the one that stalls is disconnected", () =>
   withNode(async ({ client, send }) => {
-    const [, ...late] = await times(16, () => send(["SUBSCRIBE", "c"]));
+    const [, ...late] = await inParallel(16, () => send(["SUBSCRIBE", "c"]));
     await sleep(100);
     for (let i = 0; i < 4; i++) assertEquals(await client.call("PUBLISH", "c", i + VALUE), 16);
     await sleep(1000);
@@ -143,7 +150,7 @@ Deno.test("subscribers share a message, and only the one that stalls is disconne
 
 Deno.test("watchers share an event, also on one stream", () =>
   withNode(async ({ client, request }) => {
-    const streams = await times(24, async () => {
+    const streams = await inParallel(24, async () => {
       const { headers, body } = await request("/watch?key=k&name=a");
       const stream = headers.get("pontoon-stream");
       await request(`/watch?prefix=k&name=b&stream=${stream}`, { method: "POST" });
@@ -158,7 +165,7 @@ Deno.test("watchers share an event, also on one stream", () =>
 Deno.test("stalled watches make way for one that reads, and resume from their cursors", () =>
   withNode(async ({ client, request }) => {
     const open = async (query) => (await request(`/watch?${query}`)).body.getReader();
-    const cursors = await times(14, async (i) => {
+    const cursors = await inParallel(14, async (i) => {
       const { value } = await (await open(`key=k${i}`)).read();
       return /^id: (.*)/m.exec(new TextDecoder().decode(value))[1];
     });
@@ -175,7 +182,7 @@ Deno.test("stalled watches make way for one that reads, and resume from their cu
 
 Deno.test("open transactions do not delay a write of their size", () =>
   withNode(async ({ client, send }) => {
-    const open = await times(4, async () => (await send(["MULTI"]))());
+    const open = await inParallel(4, async () => (await send(["MULTI"]))());
     for (const one of open) await one.reply();
     for (const one of open) await one.call("SET", "k", VALUE);
     assertEquals(`${await client.call("SET", "own", VALUE)}`, "OK");

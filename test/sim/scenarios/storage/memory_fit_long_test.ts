@@ -3,7 +3,8 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
-import { hostedOn, range, TieredPartition } from "../../drivers/tiered_partition.ts";
+import { hostedOn, TieredPartition } from "../../drivers/tiered_partition.ts";
+import { range } from "../../../support/arrays.ts";
 
 Deno.test("a tiered node applies its memory limit while it replays its log", async () => {
   await withIdleCluster({ nodes: 1, partitions: 1 }, async (cluster) => {

@@ -6,13 +6,8 @@ import { WAL_REPLAY_PIECE_BYTES } from "../../../../src/base/limits.ts";
 import { type IdleOptions, ignoringProcessExit } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
-import {
-  hostedOn,
-  PARTITION,
-  pathsOn,
-  range,
-  TieredPartition,
-} from "../../drivers/tiered_partition.ts";
+import { hostedOn, PARTITION, pathsOn, TieredPartition } from "../../drivers/tiered_partition.ts";
+import { range } from "../../../support/arrays.ts";
 
 function withPartition(
   options: Partial<IdleOptions>,

@@ -7,13 +7,8 @@ import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import type { IdleOptions } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
-import {
-  hostedOn,
-  keyAt,
-  range,
-  TieredPartition,
-  valueStats,
-} from "../../drivers/tiered_partition.ts";
+import { hostedOn, keyAt, TieredPartition, valueStats } from "../../drivers/tiered_partition.ts";
+import { range } from "../../../support/arrays.ts";
 
 const ALL_TIERED = { n0: 16 * KiB, n1: 16 * KiB, n2: 16 * KiB };
 

@@ -13,10 +13,10 @@ import {
   hostedOn,
   keyAt,
   pathsOn,
-  range,
   TieredPartition,
   valueStats,
 } from "../../drivers/tiered_partition.ts";
+import { range } from "../../../support/arrays.ts";
 
 const BUDGET_BYTES = 16 * 1024;
 const ALL_TIERED = { n0: BUDGET_BYTES, n1: BUDGET_BYTES, n2: BUDGET_BYTES, n3: BUDGET_BYTES };

@@ -5,7 +5,8 @@ import { Level } from "../../../../src/base/levels.ts";
 // prom-client reads the clock when it is loaded, which a running simulation forbids.
 import "../../../../src/http/metrics.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
-import { keyAt, range, TieredPartition } from "../../drivers/tiered_partition.ts";
+import { keyAt, TieredPartition } from "../../drivers/tiered_partition.ts";
+import { range } from "../../../support/arrays.ts";
 
 const BUDGET_BYTES = 16 * 1024;
 const KEYS = 100;

@@ -5,8 +5,8 @@ import { GuardError, PontoonError } from "../../../../src/client/mod.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { findKey } from "../../drivers/transfer_load.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
+import { times } from "../../../support/arrays.ts";
 
-const times = (length, make) => Array.from({ length }, (_, i) => make(i));
 const put = (key, value = "v") => ({ op: "put", key, value });
 const CLEAR = { op: "deleteRange", start: "tree/", end: "tree0" };
 

@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { bareKey } from "../../../store/support.ts";
 import { ignoringProcessExit } from "../../idle_cluster.ts";
 import { add, OPTIONS, put, txn, withServices } from "../../drivers/service_calls.ts";
+import { range } from "../../../support/arrays.ts";
 
 const PARTITIONS = 4;
 const exists = (key, value = true) => ({ target: "exists", key, exists: value });
@@ -41,8 +42,6 @@ function withGathered(body) {
     })
   );
 }
-
-const range = (length) => Array.from({ length }, (_, i) => i);
 
 Deno.test("unrelated transactions from all nodes share entries, and keep their own results", () =>
   withGathered(async ({ apis, pair, countEntries }) => {

@@ -6,9 +6,9 @@ import { RESERVATION_LEASE_MS } from "../../../../src/base/limits.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
+import { range } from "../../../support/arrays.ts";
 
 const SHAPE = { nodes: 3, partitions: 4 };
-const range = (length) => Array.from({ length }, (_, i) => i);
 const sum = (values) => values.reduce((a, b) => a + Number(b ?? 0), 0);
 const addOne = async (tx, key) => tx.set(key, `${Number(await tx.get(key) ?? 0) + 1}`);
 

@@ -6,6 +6,7 @@ import { TestClient } from "../../../redis/client.ts";
 import type { Network } from "../../../../src/platform/ports.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { LoadKind } from "./theme.ts";
+import { times } from "../../../support/arrays.ts";
 
 const SDK_CLIENTS = 3;
 /** Size of the pool of plain HTTP. A request that finds it empty is not sent. */
@@ -49,8 +50,8 @@ function toOutcome(call: Promise<unknown>): Promise<Outcome> {
 
 async function createSend(clients: Clients, kind: LoadKind, timeoutMs: number): Promise<Send> {
   const { names, fetch, network } = clients;
-  const times = <T>(length: number, make: (i: number) => Promise<T>) =>
-    Promise.all(Array.from({ length }, (_, i) => make(i)));
+  const inParallel = <T>(length: number, make: (i: number) => Promise<T>) =>
+    Promise.all(times(length, make));
   if (kind === "http") {
     const init = { method: "PUT", body: "v", headers: { "pontoon-timeout-ms": `${timeoutMs}` } };
     let openCount = 0;
@@ -64,7 +65,7 @@ async function createSend(clients: Clients, kind: LoadKind, timeoutMs: number): 
     };
   }
   if (kind === "redis") {
-    const connections = await times(
+    const connections = await inParallel(
       REDIS_CONNECTIONS,
       async (i) => new TestClient(await network.dial(`${names[i % names.length]}:90`, 1000)),
     );
@@ -75,7 +76,7 @@ async function createSend(clients: Clients, kind: LoadKind, timeoutMs: number): 
   }
   const isLarge = kind === "large-put";
   const options = { timeoutMs, ...isLarge && { maxInFlight: LARGE_IN_FLIGHT_MAX } };
-  const kvs = await times(SDK_CLIENTS, () => connectSdk(clients, options));
+  const kvs = await inParallel(SDK_CLIENTS, () => connectSdk(clients, options));
   return (keys, turn) => {
     const kv = kvs[turn % kvs.length];
     const then = keys.map((key) => ({ op: "put", key, value: "v" } as const));

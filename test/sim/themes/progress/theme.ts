@@ -8,6 +8,7 @@ import type { SimOptions } from "../../schedule.ts";
 import type { Plot } from "../plot.ts";
 import type { BystanderKind, RequestKind } from "./requests.ts";
 import type { SceneName } from "./scenes.ts";
+import { times } from "../../../support/arrays.ts";
 
 export interface ProgressOptions {
   readonly scene: SceneName;
@@ -34,10 +35,6 @@ const CONTENDERS: readonly RequestKind[] = [
 const FAULT_KINDS = ["crash", "pause", "isolate", "reset", "transfer", "slow-sync"] as const;
 /** Time in which the scene `faults` injects them. */
 const FAULTY_MS = 300;
-
-function times<T>(count: number, draw: () => T): T[] {
-  return Array.from({ length: count }, draw);
-}
 
 function drawClients(
   random: SeededRandom,

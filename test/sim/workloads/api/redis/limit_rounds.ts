@@ -3,6 +3,7 @@
 
 import { COLLECTION_JSON_SIZE_BYTES_MAX } from "../../../../../src/base/limits.ts";
 import type { Round } from "./round.ts";
+import { times } from "../../../../support/arrays.ts";
 
 /** Number of keys that exceeds each small value of `READ_RECORDS_MAX`. */
 const READ_KEYS = 26;
@@ -11,9 +12,6 @@ const CHAIN_LINKS = 5;
 const SET_MEMBERS = 12;
 const FOLLOW_CHAIN = "local key = KEYS[1] " +
   "for i = 1, tonumber(ARGV[1]) do key = redis.call('GET', key) end return key";
-
-const times = <T>(count: number, one: (i: number) => T) =>
-  Array.from({ length: count }, (_, i) => one(i));
 
 /** Reads many keys of one partition in a pipeline, in one command and in a transaction. */
 export async function checkManyReads(round: Round): Promise<void> {

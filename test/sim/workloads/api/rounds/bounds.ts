@@ -15,6 +15,7 @@ import {
   transact,
 } from "./capacities.ts";
 import { NodeClient, type Round } from "./round.ts";
+import { times } from "../../../../support/arrays.ts";
 
 /** One HTTP request, a Redis pipeline, or a program. */
 type Request = HttpRequest | string[][] | Program;
@@ -28,8 +29,6 @@ type Bound = readonly [
 ];
 
 const text = (length: number) => "x".repeat(length);
-const times = <T>(count: number, one: (i: number) => T) =>
-  Array.from({ length: count }, (_, i) => one(i));
 const post = (path: string, body: string | Uint8Array<ArrayBuffer>, headers = {}): HttpRequest => {
   return { method: "POST", path, headers: { ...JSON_BODY, ...headers }, body };
 };

@@ -66,11 +66,11 @@ export class ColdCluster {
   }
 
   get partitions(): readonly number[] {
-    return this.nodes[0].process!.running!.node.api.dataPartitions();
+    return this.nodes[0].api.dataPartitions();
   }
 
   leaderOf(partition: number): SimNode {
-    return this.nodes.find((node) => this.hosted(node, partition)?.replica.isLeader)!;
+    return this.cluster.findLeader(partition)!;
   }
 
   replicasOf(partition: number): SimNode[] {

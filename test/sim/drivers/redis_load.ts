@@ -1,7 +1,6 @@
 // Contended Redis requests in a simulated cluster. `redis_contention_test.ts` checks the results, and
 // `scripts/bench/contention.ts` reports the rates.
 
-import { TestClient } from "../../redis/client.ts";
 import { Incarnation } from "../world/clock.ts";
 import { type IdleCluster, withIdleCluster } from "../idle_cluster.ts";
 import type { ContentionOptions, ContentionResult } from "./transfer_load.ts";
@@ -31,14 +30,14 @@ export async function produce(
   build: (id: string, producer: number) => string[][],
   depth = 1,
 ): Promise<Push[]> {
-  const { scheduler, network } = cluster;
+  const { scheduler } = cluster;
   const process = new Incarnation(scheduler, "producers");
   const endMs = scheduler.nowMs + durationMs;
   const pushes: Push[] = [];
   let running = nodes.length;
   nodes.forEach((node, producer) =>
     process.run(async () => {
-      const client = new TestClient(await network.forNode(process).dial(`n${node}:90`, 1000));
+      const client = await cluster.dialRedis(cluster.nodes[node], 90, process);
       for (let round = 0; scheduler.nowMs < endMs; round++) {
         const ids = Array.from({ length: depth }, (_, i) => `${producer}:${round * depth + i}`);
         const startMs = scheduler.nowMs;

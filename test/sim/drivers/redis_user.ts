@@ -1,7 +1,7 @@
 // Redis client for a simulated cluster. Each call advances simulated time until its reply arrives.
 
 import { type ParsedReply, ServerError } from "../../../src/redis_data/resp/reply_parser.ts";
-import { TestClient } from "../../redis/client.ts";
+import type { TestClient } from "../../redis/client.ts";
 import { Incarnation } from "../world/clock.ts";
 import type { IdleCluster } from "../idle_cluster.ts";
 import type { SimNode } from "../world/sim_node.ts";
@@ -25,8 +25,7 @@ export class RedisUser {
 
   static async connect(cluster: IdleCluster, node: SimNode, port = 90): Promise<RedisUser> {
     const user = new RedisUser(cluster, `user of ${node.name}`);
-    const dial = () => cluster.network.forNode(user.#process).dial(`${node.name}:${port}`, 1000);
-    user.#client = await user.#await(async () => new TestClient(await dial()));
+    user.#client = await user.#await(() => cluster.dialRedis(node, port, user.#process));
     return user;
   }
 

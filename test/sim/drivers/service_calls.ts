@@ -1,7 +1,6 @@
 // Runs a test as one async function against the services of an idle cluster, in virtual time.
 
 import { type IdleCluster, type IdleOptions, withIdleCluster } from "../idle_cluster.ts";
-import { findKey } from "./transfer_load.ts";
 
 export const OPTIONS = { forward: "forward", timeoutMs: 5000 } as const;
 
@@ -24,13 +23,13 @@ export const txn = (then, compares = []) => ({ kind: "txn", compares, then, else
 
 function createRig(cluster: IdleCluster) {
   const { scheduler, nodes } = cluster;
-  const apis = nodes.map(({ process }) => process.running.node.api);
+  const apis = nodes.map(({ api }) => api);
   return {
     cluster,
     apis,
     sleep: (ms: number) => new Promise((resolve) => scheduler.schedule(ms, resolve)),
     /** Returns a key of the partition that starts with `stem`. */
-    key: (stem: string, partition: number) => findKey(cluster, stem, partition),
+    key: (stem: string, partition: number) => cluster.findKey(partition, stem),
     /** Returns the index of the node that leads the partition. */
     leaderOf: (partition: number) => apis.findIndex((api) => api.leads(partition)),
     /** Returns the response with the virtual time that it took, as `ms`. */

@@ -52,12 +52,6 @@ export interface ContentionResult {
 const PARTITIONS = 8;
 const BYSTANDER_PAUSE_MS = 20;
 
-/** Returns a key with the given prefix that belongs to the partition. */
-export function findKey(cluster: IdleCluster, prefix: string, partition: number): string {
-  const { api } = cluster.nodes[0].process!.running!.node;
-  for (let i = 0;; i++) if (api.partitionOf(prefix + i) === partition) return prefix + i;
-}
-
 export async function runContention(options: ContentionOptions): Promise<ContentionResult> {
   const { nodes = 3, seed = 1, level } = options;
   const protocol = level === undefined ? undefined : { oldest: 1, newest: level };
@@ -77,8 +71,8 @@ async function runClients(
   const { scheduler } = cluster;
   const random = new SeededRandom(seed);
   const http = new HttpClient(scheduler, random);
-  const { api } = cluster.nodes[0].process!.running!.node;
-  const keys = api.dataPartitions().map((partition, i) => findKey(cluster, `h/${i}-`, partition));
+  const { api } = cluster.nodes[0];
+  const keys = api.dataPartitions().map((partition, i) => cluster.findKey(partition, `h/${i}-`));
   const balance = mode === "scarce" ? 3 : 100_000;
   for (const key of keys) {
     const then = [{ op: "put", key, value: `${balance}` }];
@@ -90,7 +84,7 @@ async function runClients(
   /** Sends a request to the leader of `key`, as the SDK does. Returns undefined on an error. */
   const send = async (key: string, path: string, document?: unknown, writes = false) => {
     const partition = api.partitionOf(key);
-    const node = cluster.nodes.find((one) => one.process!.running!.node.api.leads(partition));
+    const node = cluster.nodes.find((one) => one.api.leads(partition));
     const body = document === undefined ? undefined : JSON.stringify(document);
     const headers: Record<string, string> = body === undefined
       ? {}

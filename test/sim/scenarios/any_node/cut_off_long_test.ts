@@ -6,12 +6,10 @@ import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { until } from "./scene.ts";
 
-const api = (node: SimNode) => node.process!.running!.node.api;
-
 /** Returns the list to which every node's changes of the state are appended. */
 function recordChanges(nodes: readonly SimNode[]): string[] {
   const changes: string[] = [];
-  for (const node of nodes) api(node).onCutOffChange((is) => changes.push(`${node.name} ${is}`));
+  for (const node of nodes) node.api.onCutOffChange((is) => changes.push(`${node.name} ${is}`));
   return changes;
 }
 
@@ -86,10 +84,7 @@ Deno.test("a minority serves the partitions whose majority it has, and sends oth
     const victim = cluster.nodes.find(({ name }) =>
       minority.includes(name) && listHosts(lost).includes(name)
     )!;
-    const keyOf = ({ partition }) =>
-      Array.from({ length: 99 }, (_, i) => `k${i}`).find((key) =>
-        api(victim).partitionOf(key) === partition
-      )!;
+    const keyOf = ({ partition }) => cluster.findKey(partition);
     const url = `http://${victim.name}:80`;
     const watch = (query: string) =>
       fetch(`${url}/watch?${query}`).then(({ body }) =>
@@ -111,7 +106,7 @@ Deno.test("a minority serves the partitions whose majority it has, and sends oth
     const cache = await nearMinority.cache({ prefix: "k" });
     cluster.network.partition(minority, majority);
     await sleep(5000);
-    assert(!api(victim).isCutOff);
+    assert(!victim.api.isCutOff);
     assertEquals(ended.sort(), [`key=${keyOf(lost)} true`, "prefix= true"]);
     const put = (key: string) => fetch(`${url}/key/${key}`, { method: "PUT", body: "1" });
     assertEquals((await put(keyOf(routing[0]))).status, 201);
@@ -178,7 +173,7 @@ Deno.test("a node that wakes from a hang does not remove the lock that its waite
     const held = await first.lock("job", { ttlMs: 60_000 });
     const waiting = second.lock("job", { ttlMs: 60_000 });
     await sleep(500);
-    const { incarnation } = cluster.nodes.find((node) => api(node).leads(1))!.process!;
+    const { incarnation } = cluster.findLeader(1)!.process!;
     incarnation.pause();
     await held.release();
     const won = await waiting;

@@ -3,8 +3,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Cost } from "../../../../src/node/admission/cost.ts";
-import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../world/clock.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 
@@ -12,7 +10,6 @@ const CLUSTER = { nodes: 1, partitions: 1, redis: true, memoryMaxBytes: 256 << 2
 
 function open({ cluster, fetch }) {
   const { incarnation, running: { node: { admission: gate } } } = cluster.nodes[0].process;
-  const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "redis"));
   const post = (path, document, headers = {}) =>
     fetch(`http://n0:80${path}`, {
       method: "POST",
@@ -23,7 +20,7 @@ function open({ cluster, fetch }) {
     gate,
     post,
     put: (key, body, headers) => fetch(`http://n0:80/key/${key}`, { method: "PUT", body, headers }),
-    dialRedis: async () => new TestClient(await network.dial("n0:90", 1000)),
+    dialRedis: () => cluster.dialRedis(cluster.nodes[0]),
     /** Keeps the node busy and its window full for `durationMs`. */
     async saturate(durationMs) {
       const permits = [];

@@ -10,8 +10,6 @@ const findTerm = (cluster) =>
   Math.max(...findReplicas(cluster).map(({ replica }) => replica.core.status().term));
 const listLed = (cluster, node) =>
   cluster.replicas([node]).filter(({ replica }) => replica.isLeader);
-const findLeader = (cluster) =>
-  cluster.nodes.find((node) => listLed(cluster, node).some(({ partition }) => partition === 1));
 
 /** Leaves the nodes that `select` returns almost no CPU time for `durationMs`. */
 async function starve(select, durationMs, stepMs = 120) {
@@ -36,7 +34,7 @@ async function pause(cluster, paused, durationMs) {
 Deno.test("overloaded nodes may pause for over a second without losing a link or a leadership", () =>
   withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster, connect }) => {
     const kv = await connect();
-    const [leader, term] = [findLeader(cluster), findTerm(cluster)];
+    const [leader, term] = [cluster.findLeader(1), findTerm(cluster)];
     for (const paused of [[leader], cluster.nodes.filter((node) => node !== leader)]) {
       await starve(() => cluster.nodes, 2000);
       // Writes keep the group awake.
@@ -51,7 +49,7 @@ Deno.test("overloaded nodes may pause for over a second without losing a link or
 Deno.test("two short stalls of a leader do not add up to an election timeout", () =>
   withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster, connect }) => {
     const kv = await connect();
-    const { incarnation } = findLeader(cluster).process;
+    const { incarnation } = cluster.findLeader(1).process;
     const term = findTerm(cluster);
     for (let phaseMs = 0; phaseMs < 100; phaseMs += 10) {
       await sleep(7000);
@@ -67,7 +65,7 @@ Deno.test("two short stalls of a leader do not add up to an election timeout", (
 
 Deno.test("a leader that is behind proposes nothing, and hands over although its ticks are prompt", () =>
   withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster, fetch }) => {
-    const leader = findLeader(cluster);
+    const leader = cluster.findLeader(1);
     const { replica } = listLed(cluster, leader).find(({ partition }) => partition === 1);
     Object.defineProperty(replica, "isBehind", { value: true });
     const init = { method: "PUT", body: "v", headers: { "pontoon-timeout-ms": "500" } };
@@ -79,10 +77,10 @@ Deno.test("a leader that is behind proposes nothing, and hands over although its
 
 Deno.test("a node with little CPU time gives up its leaderships, and soon gets some back", () =>
   withSdkCluster({ nodes: 3, partitions: 3, gathersLeaders: false }, async ({ cluster }) => {
-    const slow = findLeader(cluster);
+    const slow = cluster.findLeader(1);
     await starve(() => [slow], 6000);
     assertEquals(listLed(cluster, slow).length, 0);
-    const { slowCpus } = await cluster.nodes[0].process.running.node.api.tolerance();
+    const { slowCpus } = await cluster.nodes[0].api.tolerance();
     assertEquals(slowCpus, [slow.name]);
     await sleep(30_000);
     assert(listLed(cluster, slow).length > 0);
@@ -91,6 +89,6 @@ Deno.test("a node with little CPU time gives up its leaderships, and soon gets s
 Deno.test("a hot partition is handed over once, and not passed around", () =>
   withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster }) => {
     const term = findTerm(cluster);
-    await starve(() => [findLeader(cluster)], 60_000);
+    await starve(() => [cluster.findLeader(1)], 60_000);
     assertEquals(findTerm(cluster), term + 1);
   }));

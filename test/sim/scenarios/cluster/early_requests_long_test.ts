@@ -1,7 +1,6 @@
 // Tests requests that reach a node before it has the cluster map and can map keys to partitions.
 
 import { assert, assertEquals } from "@std/assert";
-import { TestClient } from "../../../redis/client.ts";
 import { testSeed } from "../../../support/seed.ts";
 import { Incarnation } from "../../world/clock.ts";
 import type { IdleCluster } from "../../idle_cluster.ts";
@@ -49,12 +48,12 @@ Deno.test("increments sent to a starting node are all counted", async () => {
   for (let seed = first; seed < first + SEEDS; seed++) {
     await withIdleCluster({ nodes: 3, partitions: 4, redis: true, seed }, async (cluster) => {
       const node = await restarted(cluster);
-      const { scheduler, network } = cluster;
+      const { scheduler } = cluster;
       const user = new Incarnation(scheduler, "user");
       const responded = Array(COUNTERS).fill(0);
       let open = 0;
       const count = async (i: number) => {
-        const client = new TestClient(await network.forNode(user).dial(`${node.name}:90`, 1000));
+        const client = await cluster.dialRedis(node, 90, user);
         for (let round = 0; round < ROUNDS; round++) {
           await client.call("INCR", `counter${i}`).then(() => responded[i]++, () => {});
         }

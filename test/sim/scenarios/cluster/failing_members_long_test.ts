@@ -11,7 +11,7 @@ import { SnapshotTransfers } from "../../../../src/node/hosting/snapshot_transfe
 import { MemberPolls } from "../../../../src/node/cluster/health/member_polls.ts";
 import { SnapshotStore } from "../../../../src/snapshot/mod.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
-import { fetchJson, findKey, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
+import { fetchJson, listUnwritable, listVoters, replaceMethod } from "./machines.ts";
 
 const DEAD_AFTER_MS = 10_000;
 const OPTIONS = { nodes: 4, partitions: 2, deadAfterMs: DEAD_AFTER_MS };
@@ -178,7 +178,7 @@ Deno.test("a leader that is low on space pauses no deletes for a follower whose 
     await cluster.run(6000);
     for (let i = 0; i < 100; i++) {
       const sentMs = cluster.scheduler.nowMs;
-      const path = `/key/${findKey(cluster, 1)}`;
+      const path = `/key/${cluster.findTag(1)}`;
       assertEquals((await cluster.fetch(low[1], path, { method: "DELETE" })).status, 404);
       assert(cluster.scheduler.nowMs - sentMs < 200, `delete ${i} waited for a transfer`);
       await cluster.run(100);
@@ -290,9 +290,7 @@ Deno.test("a former meta leader whose own network keeps failing blames no other 
   const events = new Set();
   const onLog = (_node, _message, { event }) => events.add(event);
   await withIdleCluster({ ...OPTIONS, nodes: 3, onLog }, async (cluster) => {
-    const flaky = cluster.nodes.find(({ process }) =>
-      process.running.node.hosting.meta().replica.isLeader
-    );
+    const flaky = cluster.findLeader(0);
     const others = cluster.nodes.filter((node) => node !== flaky);
     for (let i = 0; i < 6; i++) {
       cluster.network.partition([flaky.name], others.map(({ name }) => name));
@@ -313,7 +311,7 @@ Deno.test("a former meta leader whose own network keeps failing blames no other 
 Deno.test("a node gets the newest map although the meta leader cannot send it", async () => {
   await withIdleCluster({ nodes: 5, partitions: 1, logWindowBytes: 1 }, async (cluster) => {
     const nodeOf = ({ process }) => process.running.node;
-    const leader = cluster.nodes.find((one) => nodeOf(one).hosting.meta()?.replica.isLeader);
+    const leader = cluster.findLeader(0);
     const [late, ...others] = cluster.nodes.filter((one) =>
       one !== leader && nodeOf(one).hosting.meta()
     );

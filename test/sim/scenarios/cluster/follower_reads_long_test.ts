@@ -12,9 +12,9 @@ const LARGE = new Uint8Array(20_000).map((_, i) => (i * i * 2654435761) % 251 + 
 const nodeOf = (host) => host.process?.running?.node;
 const replicaOf = (host) => nodeOf(host)?.hosting.data(1)?.replica;
 
-function findRoles({ nodes }: IdleCluster) {
-  const [follower, other] = nodes.filter((host) => replicaOf(host)?.isLeader === false);
-  return { leader: nodes.find((host) => replicaOf(host)?.isLeader)!, follower, other };
+function findRoles(cluster: IdleCluster) {
+  const [follower, other] = cluster.nodes.filter((host) => replicaOf(host)?.isLeader === false);
+  return { leader: cluster.findLeader(1)!, follower, other };
 }
 
 async function put(cluster: IdleCluster, host, path: string, body: BodyInit) {

@@ -7,7 +7,7 @@ import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
-import { fetchJson, findKey, launch, listUnwritable, listVoters } from "./machines.ts";
+import { fetchJson, launch, listUnwritable, listVoters } from "./machines.ts";
 
 const PARTITIONS = 8;
 const OPTIONS = { nodes: 3, partitions: PARTITIONS };
@@ -23,7 +23,7 @@ const countReplicas = (cluster, name) =>
 async function grow(cluster, countMax = Infinity, prefix = "") {
   const keys = [];
   for (let failures = 0; failures < 4 && keys.length < countMax;) {
-    const key = findKey(cluster, 1 + keys.length % PARTITIONS, `${prefix}${keys.length}`);
+    const key = cluster.findTag(1 + keys.length % PARTITIONS) + `${prefix}${keys.length}`;
     const init = { method: "PUT", body: VALUE };
     const { ok } = await cluster.fetch(cluster.nodes[0], `/key/${key}`, init);
     failures = ok ? 0 : failures + 1;

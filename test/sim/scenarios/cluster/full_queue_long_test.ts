@@ -6,6 +6,7 @@ import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
+import { times } from "../../../support/arrays.ts";
 
 const MiB = 1024 * 1024;
 const OPTIONS = { nodes: 3, partitions: 4, redis: true, memoryMaxBytes: 8 * MiB };
@@ -16,7 +17,7 @@ const PAYLOAD = Array.from({ length: 60_000 }, () => String.fromCharCode(40 + ra
 );
 
 async function connect(cluster: IdleCluster): Promise<RedisUser> {
-  const { api } = cluster.nodes[0].process!.running!.node;
+  const { api } = cluster.nodes[0];
   const isRaised = () =>
     api.dataPartitions().every((one) => api.levelOf(one) >= Level.Reservations);
   await cluster.until("the newest feature level", 30_000, isRaised);

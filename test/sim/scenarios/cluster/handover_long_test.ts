@@ -2,9 +2,7 @@
 // commit that releases the lock.
 
 import { assert } from "@std/assert";
-import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
-import type { SimNode } from "../../world/sim_node.ts";
 
 const CLIENTS = 5;
 const PUTS = 300;
@@ -15,15 +13,10 @@ const HANDOVERS = 300;
  */
 const PUTS_MAX = 1.5;
 
-function leaderOf(cluster: IdleCluster): SimNode {
-  const counts = cluster.leaderCounts();
-  return cluster.nodes.find(({ name }) => counts[name] > 0)!;
-}
-
 Deno.test("a lock passes to the next waiter in the commit that releases it", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { scheduler } = cluster;
-    const { process, config } = leaderOf(cluster);
+    const { process, config } = cluster.findLeader(1)!;
     const send = (method: string, path: string, document: unknown) =>
       new Promise<{ token: number }>((resolve) =>
         process!.incarnation.run(async () => {

@@ -7,9 +7,7 @@ import { withIdleCluster } from "../checked_cluster.ts";
 
 Deno.test("a malformed forwarded write is rejected without crashing any node", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
-    const leader = cluster.nodes.find((node) =>
-      cluster.replicas([node]).some(({ kind, replica }) => kind === "data" && replica.isLeader)
-    )!;
+    const leader = cluster.findLeader(1)!;
     const peer = cluster.nodes.find((node) => node !== leader)!;
     const { transport } = peer.process!.running!.node;
     const to = leader.process!.running!.node.nodeId;

@@ -42,7 +42,7 @@ for (const partitions of [1, 4]) {
 Deno.test("a preferred zone keeps its leaders, however distant it is", () =>
   withIdleCluster({ ...TIE_BREAKER, partitions: 2, zones: ["w", "e", "m"] }, async (cluster) => {
     await awaitLeaders(cluster, "n1", "n2");
-    const { administration } = cluster.nodes[1].process.running.node.api;
+    const { administration } = cluster.nodes[1].api;
     cluster.nodes[1].process.incarnation.run(() => {
       for (const partition of [1, 2]) administration.preferZone(partition, "w", 1000);
     });

@@ -4,21 +4,14 @@
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { sumLoads } from "../../../../src/base/load_view.ts";
 import { KeySummary } from "../../../../src/node/report/hot_keys.ts";
-import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../world/clock.ts";
 import { SeededRandom } from "../../world/random.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 
 const OPTIONS = { nodes: 3, partitions: 2, redis: true };
 
-async function dialRedis({ scheduler, network }, node) {
-  const user = new Incarnation(scheduler, `user of ${node.name}`);
-  return new TestClient(await network.forNode(user).dial(`${node.name}:90`, 1000));
-}
-
 function readLoad(nodes) {
-  const replicas = nodes.flatMap(({ process }) => process.running.node.api.stats().partitions);
+  const replicas = nodes.flatMap(({ api }) => api.stats().partitions);
   return sumLoads(replicas.map(({ load }) => load));
 }
 
@@ -65,7 +58,7 @@ Deno.test("every operation counts once, whichever node and frontend receives it"
       await expectLoad("two-phase commit", 0, 2, () => post("/txn", { then: puts }));
       await expectLoad("validated read", 2, 0, () => post("/txn", { then: gets }));
 
-      const redis = await dialRedis(cluster, node);
+      const redis = await cluster.dialRedis(node);
       const repeat = (...words) => () => redis.pipeline(new Array(5).fill(words));
       await expectLoad("SET", 0, 5, repeat("SET", "a", "1"));
       await expectLoad("GET", 5, 0, repeat("GET", "a"));
@@ -90,7 +83,7 @@ Deno.test("hot keys rank a key with 30% of the reads first, over HTTP, the SDK a
   await withSdkCluster(OPTIONS, async ({ cluster, fetch, connect }) => {
     const kv = await connect();
     const random = new SeededRandom(1);
-    const redis = await Promise.all(cluster.nodes.map((node) => dialRedis(cluster, node)));
+    const redis = await Promise.all(cluster.nodes.map((node) => cluster.dialRedis(node)));
     const readers = {
       http: (keys, i) =>
         Promise.all(
@@ -139,7 +132,7 @@ Deno.test("hot keys include every kind of write, and name the members that are m
       ]]),
     );
 
-    const { api } = cluster.nodes[0].process.running.node;
+    const { api } = cluster.nodes[0];
     cluster.nodes[2].crash();
     const responses = await Promise.all(Array.from({ length: 5 }, () => api.findHotKeys(100, 1)));
     assertEquals(responses[0].unknown, [cluster.nodes[2].name]);

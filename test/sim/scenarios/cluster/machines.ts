@@ -19,18 +19,12 @@ export function listVoters(cluster) {
   return partitions.map(({ replicas }) => replicas.map(({ nodeId }) => nameOf(nodeId)).sort());
 }
 
-/** Returns a key of the partition. */
-export function findKey(cluster, partition, suffix = "") {
-  const { topology } = listRunning(cluster)[0].process.running.node;
-  for (let n = 0;; n++) if (topology.partitionOf(`{${n}}`) === partition) return `{${n}}${suffix}`;
-}
-
 /** Writes to every data partition through `node`, and returns those that fail. */
 export async function listUnwritable(cluster, node) {
   const failed = [];
   for (let partition = 1; partition < listVoters(cluster).length; partition++) {
     const init = { method: "PUT", body: "x" };
-    const response = await cluster.fetch(node, `/key/${findKey(cluster, partition)}`, init);
+    const response = await cluster.fetch(node, `/key/${cluster.findTag(partition)}`, init);
     if (!response.ok) failed.push(partition);
   }
   return failed;

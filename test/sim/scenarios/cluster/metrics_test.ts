@@ -18,7 +18,7 @@ Deno.test("metrics count reads, applies, elections and cached idempotent results
         assertEquals((await cluster.fetch(node, `/key/k${i}`)).status, 200);
       }
     }
-    const apis = cluster.nodes.map(({ process }) => process!.running!.node.api);
+    const apis = cluster.nodes.map(({ api }) => api);
     for (const { meters } of apis) {
       assert(meters.apply.count > 0);
       assert(meters.election.count >= 2, "each partition's first election must be counted");

@@ -9,7 +9,7 @@ const KEYS = 8000;
 for (const via of ["leader", "follower"]) {
   Deno.test(`a range deletion through the ${via} completes after a leadership transfer`, () =>
     withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster, connect, fetch }) => {
-      const leader = cluster.nodes.find(({ process }) => process.running.node.api.leads(1));
+      const leader = cluster.findLeader(1);
       const follower = cluster.nodes.find((node) => node !== leader);
       const { store } = follower.process.running.node.hosting.data(1).data;
       const kv = await connect();

@@ -15,7 +15,6 @@ const LOCAL_MS = ONE_WAY_MS;
 const MiB = 1024 * 1024;
 const OPTIONS = { nodes: 3, partitions: 2 };
 
-const api = (node: SimNode) => node.process!.running!.node.api;
 const isReady = (node: SimNode) => node.process?.running?.node.api.ready().ready ?? false;
 
 /** Restores all links, with the read replicas far from every other node. */
@@ -165,7 +164,7 @@ Deno.test("a stalled, slow or full read replica delays no write", async () => {
     e0.process!.incarnation.pause();
     e1.limitSpace(0);
     await writeInCore(cluster, 40, value);
-    assertMatch(api(e1).ready().reason, /disk is full/);
+    assertMatch(e1.api.ready().reason, /disk is full/);
     e0.process!.incarnation.resume();
     e0.slowSyncs(400, 3000);
     e1.freeSpace();
@@ -181,7 +180,7 @@ Deno.test("a read replica with a short disk keeps its room, and returns after a 
     edge.limitSpace(100 * MiB);
     await cluster.run(2000);
     await writeInCore(cluster, 12, value, 200);
-    assertMatch(api(edge).ready().reason, /disk is full/);
+    assertMatch(edge.api.ready().reason, /disk is full/);
     assert(edge.disk.freeBytes() > 99 * MiB, `${edge.disk.freeBytes()} bytes are free`);
     await send(cluster, cluster.nodes[0], "/keys?prefix=k", { method: "DELETE" });
     const [{ machine }] = cluster.replicas([edge]).filter(({ kind }) => kind === "data");
@@ -194,9 +193,9 @@ Deno.test("a read replica without memory pauses, forwards reads, and resumes aft
   await withEdges(options, async (cluster, [edge]) => {
     const count = 40;
     await writeInCore(cluster, count, "v".repeat(MiB - 1024), 200);
-    assertEquals(api(edge).ready().reason, "replication is paused: the memory is full");
-    assert(api(edge).ready(true).ready, "stale reads are still served");
-    assert(api(edge).stats().memory.fill < 1.2);
+    assertEquals(edge.api.ready().reason, "replication is paused: the memory is full");
+    assert(edge.api.ready(true).ready, "stale reads are still served");
+    assert(edge.api.stats().memory.fill < 1.2);
     await send(cluster, edge, "/key/new", { method: "PUT", body: "v" });
     assertEquals((await send(cluster, edge, "/key/new?consistency=stale")).status, 200);
     for (let i = 0; i < count; i++) {

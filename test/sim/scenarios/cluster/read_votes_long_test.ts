@@ -20,7 +20,7 @@ async function prepare(cluster: IdleCluster) {
   await cluster.settle();
   const nodeOf = (host) => host.process.running.node;
   const replicaOf = (host) => nodeOf(host).hosting.data(1)?.replica;
-  const leader = cluster.nodes.find((host) => replicaOf(host)?.isLeader)!;
+  const leader = cluster.findLeader(1)!;
   const follower = cluster.nodes.find((host) => replicaOf(host)?.isLeader === false)!;
   const seen = { rounds: 0, kinds: [] as number[], tags: [] as number[] };
   const { core } = replicaOf(leader);

@@ -14,7 +14,7 @@ import { sleep } from "../../drivers/sdk_cluster.ts";
 
 Deno.test("a node forwards writes while its long polls are at their limit", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
-    const leader = cluster.nodes.find(({ name }) => cluster.leaderCounts()[name] === 1)!;
+    const leader = cluster.findLeader(1)!;
     const other = cluster.nodes.find((node) => node !== leader)!;
     const { hosting, nodeId } = leader.process!.running!.node;
     const body = encodeEventsRequest(1, {

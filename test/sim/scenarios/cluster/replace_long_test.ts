@@ -77,7 +77,7 @@ Deno.test("a node stays ready while replicas move to and from it", async () => {
       let moved = false;
       await cluster.until("the replicas have moved", LIMIT_MS, () => {
         for (const node of cluster.nodes) {
-          const { ready, reason } = node.process!.running!.node.api.ready();
+          const { ready, reason } = node.api.ready();
           assert(ready, `${node.name}: ${reason}`);
         }
         moved ||= cluster.view(requested).moves.length > 0;

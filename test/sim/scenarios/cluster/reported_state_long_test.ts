@@ -27,7 +27,7 @@ function withObservedCluster(options, body) {
   };
   const all = { nodes: 3, partitions: PARTITIONS, gathersLeaders: true, onLog, ...options };
   return withIdleCluster(all, async (cluster) => {
-    for (const node of cluster.nodes) findApi(node).reportCollector.follow(() => {});
+    for (const node of cluster.nodes) node.api.reportCollector.follow(() => {});
     await write(cluster, cluster.nodes[0], 200);
     await cluster.run(5000);
     lines.length = 0;
@@ -35,7 +35,6 @@ function withObservedCluster(options, body) {
   });
 }
 
-const findApi = (node) => node.process.running.node.api;
 const listRunning = (cluster) => cluster.nodes.filter((node) => node.process?.running);
 const findLeader = (cluster) =>
   listRunning(cluster).find(({ name }) => cluster.leaderCounts()[name] === PARTITIONS);
@@ -47,7 +46,7 @@ async function write(cluster, node, count) {
 }
 
 function readDashboard(node) {
-  const api = findApi(node);
+  const api = node.api;
   const { reportCollector } = api;
   return composeView({
     cluster: api.cluster(),
@@ -147,7 +146,7 @@ Deno.test("a killed leader has its true lag, and its failover is one event and o
     assert(await assertLag() >= lag + 50);
     lost.start();
     await cluster.settle();
-    findApi(lost).reportCollector.follow(() => {});
+    lost.api.reportCollector.follow(() => {});
     await assertTruthful(cluster, 200, "healthy");
     const { members } = readDashboard(leader);
     assert(members.every(({ lag, isLagMinimum }) => lag === 0 && !isLagMinimum));
@@ -231,7 +230,7 @@ Deno.test("the views stay true through a join and a removal, and events keep the
       const [first] = cluster.nodes;
       const joined = cluster.join("n3");
       await cluster.until("n3 has its share", 60_000, () => cluster.replicaCounts(first).n3 === 6);
-      findApi(joined).reportCollector.follow(() => {});
+      joined.api.reportCollector.follow(() => {});
       await cluster.waitForMoves(20_000);
       await cluster.run(30_000);
       await assertTruthful(cluster, 200, "healthy");
@@ -252,7 +251,7 @@ Deno.test("a cluster that has only ever had one node is healthy", () =>
     await assertTruthful(cluster, 200, "healthy");
     const { sentence } = summarizeHealth(readDashboard(cluster.nodes[0]));
     assertEquals(sentence, "The cluster is healthy, with one copy of the data.");
-    findApi(await joinReady(cluster)).reportCollector.follow(() => {});
+    await joinReady(cluster).api.reportCollector.follow(() => {});
     await cluster.run(60_000);
     await assertTruthful(cluster, 200, "degraded");
   }));

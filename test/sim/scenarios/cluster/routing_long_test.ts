@@ -8,17 +8,6 @@ import type { SimNode } from "../../world/sim_node.ts";
 
 const KEYS = 24;
 
-function leaderOf(cluster: IdleCluster, partition: number): SimNode | undefined {
-  return cluster.nodes.find((node) =>
-    node.process !== undefined &&
-    cluster.replicas([node]).some((one) => one.partition === partition && one.replica.isLeader)
-  );
-}
-
-function partitionOf(cluster: IdleCluster, key: string): number {
-  return cluster.nodes[0].process!.running!.node.api.partitionOf(key);
-}
-
 function put(cluster: IdleCluster, node: SimNode, key: string, headers: HeadersInit = {}) {
   return cluster.fetch(node, `/key/${key}`, { method: "PUT", body: key, headers });
 }
@@ -47,7 +36,7 @@ Deno.test("with forwarding disabled, a non-leader returns the leader's address a
     await cluster.run(25_000);
     for (let i = 0; i < KEYS; i++) {
       const key = `k${i}`;
-      const leader = leaderOf(cluster, partitionOf(cluster, key))!;
+      const leader = cluster.findLeader(cluster.partitionOf(key))!;
       for (const node of cluster.nodes) {
         if (node === leader) continue;
         const response = await put(cluster, node, key, { "pontoon-forward": "never" });
@@ -72,10 +61,9 @@ Deno.test("a write forwarded to the previous leader reaches the new leader", asy
   await withIdleCluster({ nodes: 5, partitions: 10 }, async (cluster) => {
     await cluster.run(5000);
     for (const { partition, replicas } of cluster.view(cluster.nodes[0]).routing) {
-      const key = Array.from({ length: 2000 }, (_, i) => `m${i}`)
-        .find((name) => partitionOf(cluster, name) === partition)!;
+      const key = cluster.findKey(partition, "m");
       const stranger = cluster.nodes.find((node) => !replicas.includes(cluster.view(node).nodeId))!;
-      const before = leaderOf(cluster, partition)!;
+      const before = cluster.findLeader(partition)!;
       const transferee = cluster.nodes.find((node) =>
         node !== before && replicas.includes(cluster.view(node).nodeId)
       )!;
@@ -84,7 +72,7 @@ Deno.test("a write forwarded to the previous leader reaches the new leader", asy
       await cluster.until(
         "the new leader is elected",
         2000,
-        () => leaderOf(cluster, partition) === transferee,
+        () => cluster.findLeader(partition) === transferee,
       );
       assertEquals((await put(cluster, stranger, key)).status, 201, `partition ${partition}`);
     }
@@ -101,9 +89,8 @@ Deno.test("every write succeeds and is applied once while replicas move", async 
       const { replicas } = cluster.view(requested).routing[partition - 1];
       const holders = replicas.map((nodeId) => names.get(nodeId)!);
       const free = [...names.values()].find((name) => !holders.includes(name))!;
-      const from = leaderOf(cluster, partition)!.name;
-      const key = Array.from({ length: 2000 }, (_, i) => `w${i}`)
-        .find((name) => partitionOf(cluster, name) === partition)!;
+      const from = cluster.findLeader(partition)!.name;
+      const key = cluster.findKey(partition, "w");
       const first = await json(cluster, await put(cluster, requested, key));
       const moved = await cluster.post(requested, `/cluster/partitions/${partition}/move`, {
         from,

@@ -104,7 +104,7 @@ Deno.test("the log is limited to ten lines per second and reports the number sup
   await withLines(async (cluster, lines) => {
     const [leader, ...followers] = rolesIn(cluster);
     for (const { name } of followers) cluster.network.slow(leader.name, name, DELAY_MS);
-    const { slowRequests } = leader.process!.running!.node.api;
+    const { slowRequests } = leader.api;
     const request = { operation: "put", partition: 1, index: undefined, startedMs: 0 };
     for (let i = 0; i < 25; i++) slowRequests.record(request);
     assertEquals(lines.length, 10);

@@ -46,13 +46,9 @@ async function put(cluster: IdleCluster, node: SimNode, value: string): Promise<
   return Number(response.headers.get("pontoon-applied"));
 }
 
-function isLeader(node: SimNode): boolean {
-  return node.process!.running!.node.hosting!.data(PARTITION)!.replica.isLeader;
-}
-
 Deno.test("a partitioned replica serves unbounded stale reads but rejects bounded ones", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
-    const leader = cluster.nodes.find(isLeader)!;
+    const leader = cluster.findLeader(PARTITION)!;
     const [cut, other] = cluster.nodes.filter((node) => node !== leader);
     await put(cluster, leader, "1");
     // The first read falls back to the leader and starts the replica's freshness probes.
@@ -74,10 +70,7 @@ Deno.test("a partitioned replica serves unbounded stale reads but rejects bounde
 
 Deno.test("a deposed leader in a minority rejects bounded stale reads", async () => {
   await withIdleCluster({ nodes: 5, partitions: 1 }, async (cluster) => {
-    const replicas = cluster.nodes.filter((node) =>
-      node.process!.running!.node.hosting!.data(PARTITION) !== undefined
-    );
-    const leader = replicas.find(isLeader)!;
+    const leader = cluster.findLeader(PARTITION)!;
     const others = cluster.nodes.filter((node) => node !== leader).map(({ name }) => name);
     await put(cluster, leader, "1");
     await read(cluster, leader, "&maxStaleness=300");

@@ -1,19 +1,15 @@
 // Tests that a cluster keeps serving behind a broken link or a stalled disk.
 
 import { assertEquals } from "@std/assert";
-import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 import { changeMap, findUnserved, keysOf, nodeOf, writeFor } from "./requests.ts";
-
-const metaLeader = (cluster: IdleCluster) =>
-  cluster.nodes.find((node) => nodeOf(node).hosting.meta()!.replica.isLeader)!;
 
 Deno.test("leaders gather on the node that has all its links, and spread again after healing", async () => {
   await withIdleCluster({ nodes: 3, partitions: 6, gathersLeaders: false }, async (cluster) => {
     await cluster.post(cluster.nodes[0], "/cluster/partitions/0/transfer", { to: "n0" });
     await cluster.run(15_000);
-    assertEquals(metaLeader(cluster).name, "n0");
+    assertEquals(cluster.findLeader(0)!.name, "n0");
     cluster.network.partition(["n0"], ["n1"]);
     await writeFor(cluster, 3000);
     for (const node of cluster.nodes) {
@@ -24,7 +20,7 @@ Deno.test("leaders gather on the node that has all its links, and spread again a
     const before = elections();
     await writeFor(cluster, 20_000);
     assertEquals([cluster.leaderCounts(), elections()], [{ n0: 0, n1: 0, n2: 6 }, before]);
-    assertEquals(metaLeader(cluster).name, "n2");
+    assertEquals(cluster.findLeader(0)!.name, "n2");
     cluster.network.healAll();
     await cluster.run(15_000);
     assertEquals(cluster.leaderCounts(), { n0: 2, n1: 2, n2: 2 });
@@ -69,11 +65,14 @@ Deno.test("leaders stay where they are when an unrelated node fails", async () =
 
 Deno.test("a meta leader with a stalled disk hands over, and is unready until the disk recovers", async () => {
   await withIdleCluster({ nodes: 3, partitions: 6, redis: true }, async (cluster) => {
-    const victim = metaLeader(cluster);
+    const victim = cluster.findLeader(0)!;
     const other = cluster.nodes.find((node) => node !== victim)!;
     victim.slowSyncs(20_000, 1000);
     await writeFor(cluster, 8000);
-    assertEquals([cluster.leaderCounts()[victim.name], metaLeader(cluster) === victim], [0, false]);
+    assertEquals([cluster.leaderCounts()[victim.name], cluster.findLeader(0)! === victim], [
+      0,
+      false,
+    ]);
     assertEquals(await changeMap(cluster, other), 200);
     const { ready, reason } = nodeOf(victim).api.ready();
     assertEquals([ready, reason], [false, "the disk is stalled"]);

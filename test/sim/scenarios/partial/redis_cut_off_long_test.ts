@@ -43,7 +43,7 @@ Deno.test("READONLY reads its own writes while the read replica's disk stalls", 
     await user.pipeline([["READONLY"], ["MSET", "a", "old", "b", "old"]]);
     edge.slowSyncs(8000, 1000);
     await user.call("SET", "a", "old");
-    await cluster.until("the stall", 10_000, () => !edge.process!.running!.node.api.ready().ready);
+    await cluster.until("the stall", 10_000, () => !edge.api.ready().ready);
     await user.call("MSET", "a", "new", "b", "new");
     for (let i = 0; i < 200; i++) {
       assertEquals(await user.pipeline([["GET", "a"], ["GET", "b"]]), ["new", "new"]);
@@ -60,7 +60,7 @@ Deno.test("a client that starts tracking at a lagging read replica caches no old
     const user = await RedisUser.connect(cluster, edge);
     edge.slowSyncs(8000, 1000);
     await writer.call("SET", "a", "old");
-    await cluster.until("the stall", 10_000, () => !edge.process!.running!.node.api.ready().ready);
+    await cluster.until("the stall", 10_000, () => !edge.api.ready().ready);
     await writer.call("SET", "a", "new");
     await user.pipeline([["HELLO", 3], ["READONLY"], ["CLIENT", "TRACKING", "ON"]]);
     assertEquals(await user.call("GET", "a"), "new");

@@ -271,7 +271,7 @@ Deno.test("a node that knows no leader of a slot redirects to a node that does",
     const users = await connectToAll(cluster, 91);
     let at = cluster.nodes.findIndex((node) => cluster.replicaCounts(node)[node.name] === 0);
     // A node that has just started knows no leader, but only for a moment.
-    const { api } = cluster.nodes[at].process.running.node;
+    const { api } = cluster.nodes[at];
     const view = api.cluster();
     const routing = view.routing.map((entry) => ({ ...entry, leader: undefined }));
     api.cluster = () => ({ ...view, routing });

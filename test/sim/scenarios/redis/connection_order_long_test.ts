@@ -9,8 +9,8 @@ import { range } from "../../../support/arrays.ts";
 const CLUSTER = { nodes: 3, partitions: 8 };
 
 /** Returns keys of `count` different partitions. */
-const spread = ({ findKey, partitionOf }, count, stem = "k") =>
-  range(count).map((i) => findKey(stem, (key) => partitionOf(key) === i + 1));
+const spread = ({ cluster }, count, stem = "k") =>
+  range(count).map((i) => cluster.findKey(i + 1, stem));
 
 const isDescending = (values) => values.every((one, i) => i === 0 || +values[i - 1] >= +one);
 

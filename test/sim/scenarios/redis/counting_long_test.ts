@@ -2,10 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
-import { TestClient } from "../../../redis/client.ts";
 import { Meter } from "../../costs/meter.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
-import { Incarnation } from "../../world/clock.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 import { times } from "../../../support/arrays.ts";
 
@@ -21,9 +19,8 @@ function withClients(options, body) {
   return withSdkCluster(
     { partitions: 4, redis: true, ...options },
     async ({ cluster, connect }) => {
-      const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "clients"));
       const clients = await Promise.all(
-        times(5, async (i) => new TestClient(await network.dial(`n${i % options.nodes}:90`, 1000))),
+        times(5, (i) => cluster.dialRedis(cluster.nodes[i % options.nodes])),
       );
       await body(clients, cluster, connect);
     },
@@ -115,11 +112,9 @@ for (const [name, options] of Object.entries({ ...CLUSTERS, "an old level": OLD 
 }
 
 Deno.test("a count that no instant had is not returned, although every partition repeats it", () =>
-  withClients(CLUSTERS["three nodes"], async ([client, mover], { nodes }) => {
-    const { api } = nodes[0].process.running.node;
-    const [first, second] = [1, 2].map((partition) =>
-      times(99, (i) => `k${i}`).find((key) => api.partitionOf(key) === partition)
-    );
+  withClients(CLUSTERS["three nodes"], async ([client, mover], cluster) => {
+    const { api } = cluster.nodes[0];
+    const [first, second] = [1, 2].map((partition) => cluster.findKey(partition));
     await client.call("SET", first, 1);
     // The only key moves to each of the two partitions just before that is counted.
     const scanPage = api.scanPage.bind(api);
@@ -154,7 +149,7 @@ for (const [name, putBrief] of Object.entries(EXPIRING)) {
       await client.pipeline(times(50, (i) => ["SET", `k${i}`, 1, "EX", 900]));
       await putBrief(await connect());
       // The commit follows a reader that has found neither the key nor the transaction's write.
-      const { api } = cluster.nodes[0].process.running.node;
+      const { api } = cluster.nodes[0];
       const scanPage = api.scanPage.bind(api);
       let seen;
       const read = () =>

@@ -75,11 +75,10 @@ function countBytes({ nodes, network }: IdleCluster): { logged: number; sent: nu
 }
 
 /** Returns two hash tags whose partitions share as few nodes as possible. */
-function chooseTags({ nodes }: IdleCluster): { tags: string[]; sharedCount: number } {
-  const { api } = nodes[0].process!.running!.node;
-  const tags = Array.from({ length: 200 }, (_, i) => `{${i}}`);
+function chooseTags(cluster: IdleCluster): { tags: string[]; sharedCount: number } {
+  const { api } = cluster.nodes[0];
   const homes = api.cluster().routing.map(({ partition, replicas }) => (
-    { tag: tags.find((tag) => api.partitionOf(tag) === partition), replicas }
+    { tag: cluster.findTag(partition), replicas }
   ));
   const pairs = homes.flatMap((a, i) =>
     homes.slice(0, i).map((b) => ({

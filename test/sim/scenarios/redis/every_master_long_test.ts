@@ -89,7 +89,7 @@ Deno.test("a scan of every master returns each key once while leaders move", () 
     const masters = await (await readMasters(context, context.cluster.nodes[0]))();
     const moveLeader = async (_master, [key = KEYS[0]]) => {
       const { leader, followers: [next] } = context.locate(key);
-      const [from, to] = [leader, next].map(({ process }) => process.running.node.api);
+      const [from, to] = [leader, next].map(({ api }) => api);
       await from.transfers.transfer(context.partitionOf(key), to.cluster().nodeId, 1000);
       await sleep(200);
       assertEquals(context.locate(key).leader.name, next.name);

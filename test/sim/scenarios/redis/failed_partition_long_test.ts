@@ -53,7 +53,7 @@ const SUCCESSORS = {
 Deno.test("no successor of a failed command takes effect, however its bytes arrive", () =>
   withRedisCluster({ nodes: 3, partitions: 2 }, async ({ dial, findKey, locate, partitionOf }) => {
     const node = locate("log").followers[0];
-    const { api } = node.process.running.node;
+    const { api } = node;
     const client = await dial(node);
     const other = findKey("k", (key) => partitionOf(key) !== partitionOf("log"));
     await client.pipeline([["RPUSH", "log", "first"], ["RPUSH", "{log}spare", "third"]]);
@@ -84,7 +84,7 @@ Deno.test("no successor of a failed command takes effect, however its bytes arri
 Deno.test("a connection that is never quiet recovers from a failure", () =>
   withRedisCluster({ nodes: 3, partitions: 1 }, async ({ dial, locate }) => {
     const node = locate("log").followers[0];
-    const { api } = node.process.running.node;
+    const { api } = node;
     const client = await dial(node);
     const { write } = api;
     api.write = () => {
@@ -104,7 +104,7 @@ Deno.test("a connection that is never quiet recovers from a failure", () =>
 Deno.test("callers that share a connection are each rejected once for one failure", () =>
   withRedisCluster({ nodes: 3, partitions: 1 }, async ({ dial, locate }) => {
     const node = locate("log").followers[0];
-    const { api } = node.process.running.node;
+    const { api } = node;
     const client = await dial(node);
     const { write } = api;
     api.write = () => {

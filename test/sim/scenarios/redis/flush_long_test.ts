@@ -1,8 +1,6 @@
 // Tests that a flush outlasts its request timeout and the loss of a leader.
 
 import { assert, assertEquals } from "@std/assert";
-import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../world/clock.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 
@@ -11,10 +9,9 @@ const KEYS = 8000;
 Deno.test("FLUSHALL finishes through a failover, and spares what is written after its reply", () =>
   withSdkCluster({ nodes: 3, partitions: 1, redis: true }, async ({ cluster }) => {
     const findStore = ({ process }) => process.running.node.hosting.data(1).data.store;
-    const leader = cluster.nodes.find(({ process }) => process.running.node.api.leads(1));
+    const leader = cluster.findLeader(1);
     const follower = cluster.nodes.find((node) => node !== leader);
-    const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "redis"));
-    const redis = new TestClient(await network.dial(`${follower.name}:90`, 1000));
+    const redis = await cluster.dialRedis(follower);
     for (let at = 0; at < KEYS; at += 1000) {
       await redis.call("MSET", ...Array.from({ length: 1000 }, (_, i) => [at + i, 1]).flat());
     }

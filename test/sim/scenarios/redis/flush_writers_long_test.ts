@@ -101,7 +101,7 @@ for (const level of [Level.Unattended, Level.Progress]) {
 
 Deno.test("the leaders finish a flush whose node fails after it has started", () =>
   withRedisCluster({ nodes: 3, partitions: 2 }, async ({ cluster, dial }) => {
-    const leads = ({ process }) => [1, 2].some((one) => process.running.node.api.leads(one));
+    const leads = ({ api }) => [1, 2].some((one) => api.leads(one));
     const [own, other] = cluster.nodes.toSorted((a, b) => leads(a) - leads(b));
     const [admin, client] = [await dial(own), await dial(other)];
     await admin.call("MSET", ...range(20).flatMap((i) => [i, "old"]));

@@ -35,8 +35,8 @@ async function startCounting({ dial }, nodes, keys) {
 
 Deno.test("conflicting pipelines share their commits, and run once if the lane's node crashes", () =>
   withRedisCluster({ nodes: 5, partitions: 4 }, async (scene) => {
-    const { cluster, findKey, locate, partitionOf } = scene;
-    const { leader } = locate(findKey("k", (key) => partitionOf(key) === 1));
+    const { cluster } = scene;
+    const leader = cluster.findLeader(1);
     const others = cluster.nodes.filter((node) => node !== leader);
     const alone = await startCounting(scene, [others[0]], nameKeys("a"));
     const aloneCount = (await alone.measure(500)).length;
@@ -61,7 +61,7 @@ Deno.test("neither a long reservation nor a bulk load holds up the other users o
     const usualMs = findMedian(await others.measure(300));
 
     // A slow script reserves its keys in this way.
-    const { api } = nodes[0].process.running.node;
+    const { api } = nodes[0];
     const accesses = [{ start: "a0", isRange: false, writes: true }];
     const reservation = await api.reserve({ accesses }, { forward: "forward", timeoutMs: 1000 });
     const renewals = repeat(() => api.renewReservation(reservation).then(() => sleep(100)));

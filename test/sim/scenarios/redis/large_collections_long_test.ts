@@ -9,10 +9,9 @@ import { RedisUser } from "../../drivers/redis_user.ts";
 
 /** Returns a key for each partition, with the nodes that have a replica of it. */
 function keysByPartition(cluster: IdleCluster): { key: string; replicas: readonly string[] }[] {
-  const { api } = cluster.nodes[0].process!.running!.node;
-  const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
+  const { api } = cluster.nodes[0];
   return api.cluster().routing.map(({ partition, replicas }) => ({
-    key: keys.find((key) => api.partitionOf(key) === partition)!,
+    key: cluster.findKey(partition),
     replicas,
   }));
 }
@@ -121,10 +120,10 @@ Deno.test("every node runs all parts of an EXEC that changes a large collection 
 for (const end of ["CLIENT KILL", "a disconnect"]) {
   Deno.test(`${end} ends a long script that was forwarded to another node`, async () => {
     await withIdleCluster({ nodes: 4, partitions: 1, redis: true, seed: 1 }, async (cluster) => {
-      const { api } = cluster.nodes[0].process!.running!.node;
+      const { api } = cluster.nodes[0];
       await cluster.until("the newest level", 30_000, () => api.levelOf(0) >= Level.OneCluster);
-      const node = cluster.nodes.find(({ process }) =>
-        process!.running!.node.api.applied(api.partitionOf("list")) === undefined
+      const node = cluster.nodes.find((node) =>
+        node.api.applied(api.partitionOf("list")) === undefined
       )!;
       const runner = await RedisUser.connect(cluster, node);
       const admin = await RedisUser.connect(cluster, node);

@@ -20,9 +20,6 @@ const READS = {
 const readBoth = async (client, form, a, b) =>
   (await client.pipeline(READS[form](a, b))).flat().slice(-2);
 
-const findKeyIn = ({ findKey, partitionOf }, partition, stem) =>
-  findKey(stem, (key) => partitionOf(key) === partition);
-
 async function countTrips(run) {
   const startMs = performance.now();
   await run();
@@ -33,7 +30,7 @@ async function countTrips(run) {
 function withDistantClient(program) {
   return withRedisCluster({ nodes: 3, partitions: 2, checksInvariants: false }, async (scene) => {
     const dialFar = await addDistantReplica(scene, TRIP_MS);
-    const keys = (stem) => [1, 2].map((partition) => findKeyIn(scene, partition, stem));
+    const keys = (stem) => [1, 2].map((partition) => scene.cluster.findKey(partition, stem));
     const near = await scene.dial(scene.cluster.nodes[0]);
     await program({ far: await dialFar(), near, keys });
   });
@@ -100,13 +97,13 @@ Deno.test("a node without replicas reads unchanged keys in one round trip", () =
 function withRaces(race) {
   return withRedisCluster({ nodes: 3, partitions: 3, gathersLeaders: false }, async (scene) => {
     const { cluster: { network }, dial, locate } = scene;
-    const findLeaders = () => [1, 2].map((one) => locate(findKeyIn(scene, one, "k")).leader);
+    const findLeaders = () => [1, 2].map((one) => locate(scene.cluster.findKey(one, "k")).leader);
     while (new Set(findLeaders().filter(Boolean)).size < 2) await sleep(1000);
     const [own, other] = findLeaders();
     network.slow(own.name, other.name, TRIP_MS);
     const [nearWriter, farWriter] = [await dial(own), await dial(other)];
     for (const form of Object.keys(READS)) {
-      const [near, far] = [1, 2].map((partition) => findKeyIn(scene, partition, form));
+      const [near, far] = [1, 2].map((partition) => scene.cluster.findKey(partition, form));
       const read = async () => await readBoth(await dial(own), form, far, near);
       await race({ form, near, far, nearWriter, farWriter, read });
     }

@@ -1,17 +1,14 @@
 // Tests that pipelined writes to several partitions wait for a new leader, as a single one does.
 
 import { assertEquals } from "@std/assert";
-import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../world/clock.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 
 Deno.test("pipelined DELs across partitions outwait a second without a leader", () =>
   withSdkCluster({ nodes: 3, partitions: 2, redis: true }, async ({ cluster }) => {
-    const leads = ({ process }) => [1, 2].some((one) => process.running.node.api.leads(one));
+    const leads = ({ api }) => [1, 2].some((one) => api.leads(one));
     const [own, ...others] = cluster.nodes.toSorted((a, b) => leads(a) - leads(b));
-    const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "redis"));
-    const redis = new TestClient(await network.dial(`${own.name}:90`, 1000));
+    const redis = await cluster.dialRedis(own);
     assertEquals(await redis.call("MSET", "a", 0, "b", 0, "c", 0, "d", 0), "OK");
     for (const node of others) node.crash();
     await sleep(100);

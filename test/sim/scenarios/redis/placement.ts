@@ -1,6 +1,5 @@
 // Runs a Redis scenario on a simulated cluster, and finds nodes by what they hold of a key.
 
-import { TestClient } from "../../../redis/client.ts";
 import { Incarnation } from "../../world/clock.ts";
 import { HOME } from "../../world/geography.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
@@ -9,15 +8,13 @@ import { range } from "../../../support/arrays.ts";
 
 export function withRedisCluster(options, program) {
   return withSdkCluster({ redis: true, ...options }, async (context) => {
-    const { nodes, network, scheduler } = context.cluster;
-    const clients = network.forNode(new Incarnation(scheduler, "redis"));
-    const findApi = ({ process }) => process?.running?.node.api;
-    const partitionOf = (key) => nodes.map(findApi).find(Boolean).partitionOf(key);
+    const { cluster, cluster: { nodes, network } } = context;
+    const partitionOf = (key) => cluster.partitionOf(key);
     const locate = (key) => {
       const partition = partitionOf(key);
-      const running = nodes.filter(findApi);
-      const leader = running.find((node) => findApi(node).leads(partition));
-      const stores = (node) => findApi(node).applied(partition) !== undefined;
+      const running = nodes.filter(({ process }) => process?.running);
+      const leader = cluster.findLeader(partition);
+      const stores = ({ api }) => api.applied(partition) !== undefined;
       const followers = running.filter((node) => node !== leader && stores(node));
       return { leader, followers, outsiders: running.filter((node) => !stores(node)) };
     };
@@ -26,8 +23,7 @@ export function withRedisCluster(options, program) {
       partitionOf,
       locate,
       findKey: (stem, accepts) => range(500).map((i) => stem + i).find(accepts),
-      dial: async ({ name }, port = 90) =>
-        new TestClient(await clients.dial(`${name}:${port}`, 1000)),
+      dial: (node, port) => cluster.dialRedis(node, port),
       countPeerBytes: () =>
         nodes.flatMap((from) => nodes.map((to) => network.link(from.name, to.name)))
           .reduce((sum, link) => sum + link.forwardBytes + link.backwardBytes, 0),
@@ -52,8 +48,8 @@ export async function addDistantReplica({ cluster }, roundTripMs) {
   const replica = cluster.join("far", "read-replica");
   while (!replica.process?.running?.node.api.ready().ready) await sleep(100);
   await sleep(2000);
-  const clients = network.forNode(new Incarnation(scheduler, "far clients"));
-  return async () => new TestClient(await clients.dial("far:90", 1000));
+  const clients = new Incarnation(scheduler, "far clients");
+  return () => cluster.dialRedis(replica, 90, clients);
 }
 
 /** Sends `command key …` with the arguments of `count` members, a thousand at a time. */

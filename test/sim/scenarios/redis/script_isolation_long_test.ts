@@ -26,14 +26,13 @@ interface Scene {
 /** Runs `body` as a client process of a cluster of three nodes. */
 async function simulate(partitions: number, body: (scene: Scene) => Promise<void>): Promise<void> {
   await withIdleCluster({ nodes: 3, partitions, redis: true }, async (cluster) => {
-    const { scheduler, network, nodes } = cluster;
-    const { api } = nodes[0].process!.running!.node;
+    const { scheduler, nodes } = cluster;
+    const { api } = nodes[0];
     const isRaised = () => api.dataPartitions().every((i) => api.levelOf(i) >= NEWEST_LEVEL);
     await cluster.until("the newest feature level", 30_000, isRaised);
     const process = new Incarnation(scheduler, "clients");
     const sleep = (delayMs: number) => new Promise<void>((go) => process.schedule(delayMs, go));
-    const connect = async (node: number) =>
-      new TestClient(await network.forNode(process).dial(`n${node}:90`, 1000));
+    const connect = (node: number) => cluster.dialRedis(cluster.nodes[node], 90, process);
     const repeat: Scene["repeat"] = (pauseMs, step) => {
       let [isOver, longestMs] = [false, 0];
       const loop = (async () => {
@@ -89,7 +88,7 @@ Deno.test("slow scripts that list too many keys to compare are atomic, and hold 
 
 /** Runs `step` once, just before the first node sends a commit that has a reservation. */
 function interceptReservedCommit({ nodes }: IdleCluster, step: () => Promise<unknown>): void {
-  const { api } = nodes[0].process!.running!.node;
+  const { api } = nodes[0];
   let isFirst = true;
   for (const name of ["write", "transact"]) {
     const send = api[name].bind(api);
@@ -154,8 +153,7 @@ Deno.test("a script deletes a listed key that has a lease", () =>
     await using kv = await connect();
     await using lease = await kv.lease("owner{a}", { ttlMs: 60_000 });
     await kv.set("service:{a}", "x", { lease });
-    const process = new Incarnation(cluster.scheduler, "user");
-    const client = new TestClient(await cluster.network.forNode(process).dial("n0:90", 1000));
+    const client = await cluster.dialRedis(cluster.nodes[0]);
     const script = "return redis.call('DEL', unpack(redis.call('KEYS', 'service:*')))";
     assertEquals([await client.call("EVAL", script, 0), await client.call("KEYS", "s*")], [1, []]);
   }));

@@ -119,7 +119,7 @@ Deno.test("commands and garbage collection need no Redis port on the nodes with 
     assertEquals(await client.call("ZREMRANGEBYSCORE", "z", "-inf", 5999), 6000);
     await sleep(3000);
     assertLess(countPeerBytes() - before, 1e6);
-    const { api } = locate("z").leader.process.running.node;
+    const { api } = locate("z").leader;
     const lists = api.applied(api.partitionOf("z")).lists("z");
     assertEquals(lists.map(({ size }) => size), [6000, 6000]);
   }));

@@ -235,7 +235,7 @@ Deno.test("a full read replica causes no eviction", () =>
         const keys = names("c/", 2 * FULL);
         await fill(keys);
         await sleep(5000);
-        assert(replica.process.running.node.api.stats().memory.isFull);
+        assert(replica.api.stats().memory.isFull);
         assertEquals(count(keys), keys.length);
       },
     )
@@ -251,7 +251,7 @@ Deno.test("a small read replica stops at its own limit while the voters evict", 
         const replica = cluster.join("r", "read-replica");
         await sleep(3000);
         await fill(names("c/more", 1.5 * FULL), {}, () => sleep(100));
-        assert(replica.process.running.node.api.stats().memory.isFull);
+        assert(replica.api.stats().memory.isFull);
       },
     )
   ));

@@ -5,8 +5,6 @@ import { findCachePolicy } from "../../../../src/base/cache_rules.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../../../../src/base/content_type.ts";
 import { Level } from "../../../../src/base/levels.ts";
 import { applyCommand } from "../../../../src/partition/meta_machine.ts";
-import { TestClient } from "../../../redis/client.ts";
-import { Incarnation } from "../../world/clock.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 import { OPTIONS, put, withServices } from "../../drivers/service_calls.ts";
@@ -16,11 +14,6 @@ const value = crypto.getRandomValues(new Uint8Array(32 * 1024));
 /** Number of values that fill the limit. */
 const FULL = LIMIT_BYTES / value.length;
 const names = (stem, count) => Array.from({ length: count }, (_, i) => `${stem}${i}`);
-
-async function connectRedis(cluster) {
-  const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "redis"));
-  return new TestClient(await network.dial("n0:90", 1000));
-}
 
 const CHANGES = [["removal", "cart/", undefined], ["exception", "cart/a", "noeviction"]];
 for (const [name, prefix, policy] of CHANGES) {
@@ -33,7 +26,7 @@ for (const [name, prefix, policy] of CHANGES) {
       const holders = cluster.nodes.filter((_, i) => apis[i].applied(1)).slice(0, 2);
       const others = cluster.nodes.filter((node) => !holders.includes(node));
       const sides = [holders, others].map((side) => side.map((node) => node.name));
-      const [stale, current] = [holders, others].map((side) => side[0].process.running.node.api);
+      const [stale, current] = [holders, others].map((side) => side[0].api);
       await sleep(1000);
       cluster.network.partition(...sides);
       await sleep(5000);
@@ -69,7 +62,7 @@ Deno.test("CONFIG SET in database 0 evicts what Redis clients wrote, and nothing
   const options = { nodes: 1, partitions: 1, memoryMaxBytes: LIMIT_BYTES, redis: true };
   return withSdkCluster(options, async ({ cluster, connect, fetch }) => {
     await using kv = await connect();
-    const redis = await connectRedis(cluster);
+    const redis = await cluster.dialRedis(cluster.nodes[0]);
     const durable = { text: "v", bytes: Uint8Array.of(255), json: { paid: true }, count: "1" };
     for (const [key, one] of Object.entries(durable)) await kv.set(`sdk/${key}`, one);
     await redis.call("SET", "sdk/replaced", "v");
@@ -107,7 +100,7 @@ Deno.test("CONFIG SET in database 0 evicts what Redis clients wrote, and nothing
 Deno.test("CONFIG SET may narrow the policy of an operator's rule, and never widens it for other clients", () =>
   withSdkCluster({ nodes: 1, partitions: 1, redis: true }, async ({ cluster, connect }) => {
     await using kv = await connect();
-    const redis = await connectRedis(cluster);
+    const redis = await cluster.dialRedis(cluster.nodes[0]);
     const configure = async (policy) => {
       assertEquals(await redis.call("CONFIG", "SET", "maxmemory-policy", policy), "OK");
       return (await kv.admin.view()).caches;
@@ -128,7 +121,7 @@ Deno.test("below its feature level, CONFIG SET in database 0 takes effect at the
   const protocol = { oldest: 1, newest: Level.OneCluster };
   return withSdkCluster({ nodes: 1, partitions: 1, redis: true, protocol }, async (rig) => {
     await using kv = await rig.connect();
-    const redis = await connectRedis(rig.cluster);
+    const redis = await rig.cluster.dialRedis(rig.cluster.nodes[0]);
     for (const policy of ["volatile-lru", "noeviction", "allkeys-lru"]) {
       assertEquals(await redis.call("CONFIG", "SET", "maxmemory-policy", policy), "OK");
       assertEquals((await redis.call("CONFIG", "GET", "maxmemory-policy"))[1], policy);

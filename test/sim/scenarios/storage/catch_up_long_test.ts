@@ -41,7 +41,7 @@ function write(cluster: IdleCluster, node: SimNode, isOver: () => boolean): void
 Deno.test("a lagging replica catches up even when writes outpace snapshot transfers", async () => {
   const options = { nodes: 3, partitions: 1, logWindowBytes: LOG_WINDOW_BYTES };
   await withIdleCluster(options, async (cluster) => {
-    const leader = cluster.nodes.find((node) => dataReplica(cluster, node)?.replica.isLeader)!;
+    const leader = cluster.findLeader(1)!;
     const behind = cluster.nodes.find((node) => node !== leader)!;
     let isOver = false;
     write(cluster, leader, () => isOver);
@@ -85,7 +85,7 @@ function withLoadedCluster(
     let isOver = false;
     const next = (count: number) => {
       if (isOver) return;
-      const process = findLeader(cluster)?.process;
+      const process = cluster.findLeader(1)?.process;
       const init = { method: "PUT", body: random.bytes(5000) };
       process?.incarnation.run(() => {
         process.handler!(new Request(`http://localhost/key/k${count % KEYS}`, init));
@@ -101,10 +101,6 @@ function withLoadedCluster(
     );
     assertEquals(hashes, [hashes[0], hashes[0], hashes[0]]);
   });
-}
-
-function findLeader(cluster: IdleCluster): SimNode | undefined {
-  return cluster.nodes.find((node) => dataReplica(cluster, node)?.replica.isLeader);
 }
 
 function waitForCatchUp(cluster: IdleCluster, node: SimNode): Promise<void> {
@@ -140,14 +136,14 @@ Deno.test("a rolling restart under steady writes needs no snapshot", async () =>
 
 Deno.test("a leader that has just restarted serves entries from before its snapshot", async () => {
   await withLoadedCluster(async (cluster, sent) => {
-    const behind = cluster.nodes.find((node) => node !== findLeader(cluster))!;
+    const behind = cluster.nodes.find((node) => node !== cluster.findLeader(1))!;
     const others = cluster.nodes.filter((node) => node !== behind);
     behind.crash();
     await cluster.run(2500);
     await releaseSegments(cluster);
     for (const node of others) node.powerCut(false);
     for (const node of others) node.start();
-    await cluster.until("a leader is elected", 5000, () => findLeader(cluster) !== undefined);
+    await cluster.until("a leader is elected", 5000, () => cluster.findLeader(1) !== undefined);
     behind.start();
     await waitForCatchUp(cluster, behind);
     assertEquals(sent, []);
@@ -156,7 +152,7 @@ Deno.test("a leader that has just restarted serves entries from before its snaps
 
 Deno.test("a follower gets one snapshot if the entries that it needs are damaged", async () => {
   await withLoadedCluster(async (cluster, sent) => {
-    const leader = findLeader(cluster)!;
+    const leader = cluster.findLeader(1)!;
     const behind = cluster.nodes.find((node) => node !== leader)!;
     behind.crash();
     await cluster.run(2500);
@@ -172,7 +168,7 @@ Deno.test("a follower gets one snapshot if the entries that it needs are damaged
 
 Deno.test("a follower gets one snapshot if it is smaller than the missing entries", async () => {
   await withLoadedCluster(async (cluster, sent) => {
-    const behind = cluster.nodes.find((node) => node !== findLeader(cluster))!;
+    const behind = cluster.nodes.find((node) => node !== cluster.findLeader(1))!;
     behind.crash();
     await cluster.run(12_000);
     // Later snapshots release the entries after the transferred one while it is being installed.

@@ -6,7 +6,7 @@ import { KiB, MiB } from "../../../../src/base/limits/units.ts";
 import { RedisUser } from "../../drivers/redis_user.ts";
 import { withIdleCluster } from "../../idle_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
-import { findKey, listUnwritable } from "../cluster/machines.ts";
+import { listUnwritable } from "../cluster/machines.ts";
 
 const random = new SeededRandom(1);
 const createList = (length, create) => Array.from({ length }, (_, i) => create(i));
@@ -86,7 +86,7 @@ async function prepareConsumers(user, a, b, admitsResults) {
 Deno.test("just before a snapshot no longer fits, only results stop a consumer", async () => {
   await withIdleCluster({ nodes: 1, partitions: 2, redis: true }, async (cluster) => {
     const [node] = cluster.nodes;
-    const [a, b] = [1, 2].map((partition) => findKey(cluster, partition));
+    const [a, b] = [1, 2].map((partition) => cluster.findTag(partition));
     const check = await prepareConsumers(await RedisUser.connect(cluster, node), a, b, false);
     for (let i = 0; i < 120; i++) {
       await cluster.fetch(node, `/key/${a}${i}`, { method: "PUT", body: new Uint8Array(MiB) });
@@ -102,7 +102,7 @@ Deno.test("just before a snapshot no longer fits, only results stop a consumer",
 
 Deno.test("a node without a queue's replica tells its moves from large results", async () => {
   await withIdleCluster({ nodes: 5, partitions: 2, redis: true }, async (cluster) => {
-    const [a, b] = [1, 2].map((partition) => findKey(cluster, partition));
+    const [a, b] = [1, 2].map((partition) => cluster.findTag(partition));
     const checks = [];
     for (const partition of [1, 2]) {
       const node = cluster.nodes.find((one) => !one.process.running.node.hosting.data(partition));
@@ -120,7 +120,7 @@ class Queue {
   resultCount = 0;
 
   constructor(readonly cluster, readonly user) {
-    [this.a, this.b] = [1, 2].map((partition) => findKey(cluster, partition));
+    [this.a, this.b] = [1, 2].map((partition) => cluster.findTag(partition));
   }
 
   static async fill(cluster, node, jobCount) {
@@ -183,7 +183,7 @@ async function limitSpace(cluster, nodes, ...steps) {
 }
 
 const GATHERED = { nodes: 3, partitions: 2, redis: true, gathersLeaders: true };
-const leads = ({ process }, partition) => process.running.node.api.leads(partition);
+const leads = ({ api }, partition) => api.leads(partition);
 
 Deno.test("after workers' results have been stopped, deleting a fifth restores writes", async () => {
   await withIdleCluster(GATHERED, async (cluster) => {

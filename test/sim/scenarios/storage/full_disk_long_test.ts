@@ -62,7 +62,7 @@ Deno.test("leadership moves from nodes with full disks to nodes with free space"
     await cluster.until(
       "n0 rejects writes",
       10_000,
-      () => n0.process!.running!.node.api.stats().diskLow,
+      () => n0.api.stats().diskLow,
     );
     await assertCalm(cluster, "all disks are full");
     assertEquals(await statuses(cluster, "PUT"), [503]);
@@ -150,7 +150,7 @@ Deno.test("FLUSHALL works while another program has taken every free byte", asyn
 Deno.test("a write that is held for space in a quiesced group times out, or goes on", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { holdsEntries } = SpaceLedger.prototype;
-    const leader = cluster.nodes.find(({ name }) => cluster.leaderCounts()[name] === 1);
+    const leader = cluster.findLeader(1);
     const isAsleep = () => cluster.replicas([leader]).every(({ replica }) => replica.asleep);
     try {
       for (const [heldMs, status] of [[Infinity, 503], [500, 201]]) {

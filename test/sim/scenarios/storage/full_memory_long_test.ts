@@ -47,7 +47,7 @@ async function fill(cluster: IdleCluster, prefix: string): Promise<number> {
 Deno.test("a cluster at its memory limit rejects puts and accepts them again after deletes", async () => {
   const options = { nodes: 3, partitions: 1, memoryMaxBytes: MEMORY_MAX_BYTES };
   await withIdleCluster(options, async (cluster) => {
-    const apis = cluster.nodes.map(({ process }) => process!.running!.node.api);
+    const apis = cluster.nodes.map(({ api }) => api);
     assertEquals(apis.map((api) => api.stats().memory.isFull), [false, false, false]);
     const count = await fill(cluster, "a");
     // A few values are accepted between two measurements.
@@ -90,7 +90,7 @@ Deno.test("the leader rejects puts when a follower with less memory is full", as
     memoryMaxBytesOf: { n2: MEMORY_MAX_BYTES },
   };
   await withIdleCluster(options, async (cluster) => {
-    const apis = cluster.nodes.map(({ process }) => process!.running!.node.api);
+    const apis = cluster.nodes.map(({ api }) => api);
     const [small] = apis.slice(2);
     // Nodes exchange memory reports only above the first feature level.
     const { topology } = cluster.nodes[2].process!.running!.node;
@@ -120,7 +120,7 @@ Deno.test("the leader rejects puts when a follower with less memory is full", as
 Deno.test("overwriting a few keys never fills memory, because the watch history is trimmed", async () => {
   const options = { nodes: 3, partitions: 4, memoryMaxBytes: MEMORY_MAX_BYTES };
   await withIdleCluster(options, async (cluster) => {
-    const apis = cluster.nodes.map(({ process }) => process!.running!.node.api);
+    const apis = cluster.nodes.map(({ api }) => api);
     // Write three times the limit. Untrimmed, the four watch histories could use twice the limit.
     for (let i = 0; i < 500; i++) {
       const response = await ask(cluster, i % 3, "PUT", `/key/k${i % 8}`, VALUE);

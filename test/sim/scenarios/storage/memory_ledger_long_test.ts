@@ -169,10 +169,9 @@ Deno.test("nodes with little memory take turns with large uploads, also without 
   withSdkCluster(
     { nodes: 3, partitions: 3, redis: true, memoryMaxBytes: 24 * MiB },
     async ({ cluster }) => {
-      const network = cluster.network.forNode(new Incarnation(cluster.scheduler, "redis"));
-      const upload = async ({ name }) => {
-        const client = new TestClient(await network.dial(`${name}:90`, 1000));
-        const pairs = Array.from("abc", (key) => [`{${name}}${key}`, "x".repeat(MiB)]);
+      const upload = async (node) => {
+        const client = await cluster.dialRedis(node);
+        const pairs = Array.from("abc", (key) => [`{${node.name}}${key}`, "x".repeat(MiB)]);
         assertEquals(`${await client.call("MSET", ...pairs.flat())}`, "OK");
       };
       const countRunning = () =>

@@ -9,9 +9,7 @@ Deno.test("salvage returns a survivor's full log, including entries not known to
       const put = { method: "PUT", body: key };
       assertEquals((await cluster.fetch(cluster.nodes[0], `/key/${key}`, put)).status, 201);
     }
-    const leader = cluster.nodes.find((node) =>
-      cluster.replicas([node]).some(({ partition, replica }) => partition === 1 && replica.isLeader)
-    )!;
+    const leader = cluster.findLeader(1)!;
     const [survivor, other] = cluster.nodes.filter((node) => node !== leader);
     const { api, hosting } = survivor.process!.running!.node;
     const rejected = await api.salvagePartition(1);

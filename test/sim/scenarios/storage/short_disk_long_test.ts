@@ -59,19 +59,19 @@ Deno.test("a partition without a leader does not keep the WAL of the others", as
   await withIdleCluster({ nodes: 5, partitions: 12 }, async (cluster) => {
     const { nodes } = cluster;
     const { topology } = nodes[0].process!.running!.node;
-    const keyIn = (partition) =>
-      Array.from({ length: 999 }, (_, i) => `k${i}`)
-        .find((key) => topology.partitionOf(key) === partition)!;
     const hostsOf = (partition) =>
       nodes.filter((node) => cluster.replicas([node]).some((one) => one.partition === partition));
     const partitions = topology.index.dataPartitions;
     for (const partition of partitions) {
-      await cluster.fetch(nodes[0], `/key/${keyIn(partition)}`, { method: "PUT", body: "v" });
+      await cluster.fetch(nodes[0], `/key/${cluster.findKey(partition)}`, {
+        method: "PUT",
+        body: "v",
+      });
     }
     const keepsOneReplica = (hosts) => (other) =>
       hostsOf(other).filter((node) => hosts.includes(node)).length === 1;
     const busy = partitions.find((one) => partitions.some(keepsOneReplica(hostsOf(one))))!;
-    const [hosts, key] = [hostsOf(busy), keyIn(busy)];
+    const [hosts, key] = [hostsOf(busy), cluster.findKey(busy)];
     for (const node of nodes) node.crash();
     for (const node of hosts) node.start();
     await cluster.run(10_000);

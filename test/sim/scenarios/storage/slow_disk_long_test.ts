@@ -58,10 +58,10 @@ Deno.test("a node with a slow disk reports it and leads nothing until it has bee
 
 Deno.test("a write is acknowledged once a majority has synced it, even if the leader's sync is late", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
-    const leader = cluster.nodes.findIndex(({ name }) => cluster.leaderCounts()[name] === 1);
-    cluster.nodes[leader].slowSyncs(3000, 3000);
+    const leader = cluster.findLeader(1)!;
+    leader.slowSyncs(3000, 3000);
     const startedMs = cluster.scheduler.nowMs;
-    const response = await cluster.fetch(cluster.nodes[leader], "/key/k", {
+    const response = await cluster.fetch(leader, "/key/k", {
       method: "PUT",
       body: "v",
     });
@@ -89,7 +89,7 @@ Deno.test("leadership does not move when all disks are slow", async () => {
 Deno.test("watches receive changes while a follower's disk is stalled", async () => {
   await withSdkCluster({ nodes: 4, partitions: 1 }, async ({ cluster, fetch }) => {
     const voters = cluster.nodes.filter((node) => cluster.replicaCounts(node)[node.name] === 1);
-    const leader = voters.find(({ name }) => cluster.leaderCounts()[name] === 1)!;
+    const leader = cluster.findLeader(1)!;
     const slow = voters.find((node) => node !== leader)!;
     const put = (key: string) =>
       fetch(`http://${leader.name}:80/key/${key}`, { method: "PUT", body: "v" });
@@ -113,7 +113,7 @@ Deno.test("watches receive changes while a follower's disk is stalled", async ()
 
 Deno.test("a follower whose disk cannot keep up fails no write, and does not count until it has caught up", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1, logWindowBytes: 4096 }, async (cluster) => {
-    const leader = cluster.nodes.find(({ name }) => cluster.leaderCounts()[name] === 1)!;
+    const leader = cluster.findLeader(1)!;
     const slow = cluster.nodes.findLast((node) => node !== leader)!;
     const readStatus = async () => {
       const status = await (await cluster.fetch(leader, "/cluster/status")).json();

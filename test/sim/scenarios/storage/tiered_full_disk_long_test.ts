@@ -11,7 +11,7 @@ const OPTIONS = {
 
 Deno.test("a partition accepts writes while the disk of a tiered follower is full", () =>
   withIdleCluster(OPTIONS, async (cluster) => {
-    const leader = cluster.nodes.find(({ name }) => cluster.leaderCounts()[name] === 1);
+    const leader = cluster.findLeader(1);
     cluster.nodes.find((node) => node !== leader).breakDisk("full");
     await cluster.run(4000);
     const response = await cluster.fetch(leader, "/key/a", { method: "PUT", body: "v" });

@@ -408,7 +408,7 @@ Deno.test("salvage applies uncommitted entries to cold data, and releases its cl
     );
     for (const node of [leader, other]) node.crash();
     await cluster.until("no leader", 5000, () => replica.leader === 0);
-    const { api } = survivor.process!.running!.node;
+    const { api } = survivor;
     const left = await partition.on(survivor, () => api.salvagePartition(PARTITION));
     assert(left.ok);
     assertEquals(valueStats(survivor).blockingReads, 0);

@@ -247,7 +247,7 @@ Deno.test("a sole replica recovers although the values that its log has read are
 Deno.test("a damaged value fails only its own write of a batch, and health shows it", async () => {
   await withColdKeys({ nodes: 1 }, async (partition, [node]) => {
     flipValue(node, 7);
-    const { api } = node.process!.running!.node;
+    const { api } = node;
     const changes = [6, 7, 8].map((number) => ({ command: partition.touch(number) }));
     const options = { forward: "forward", timeoutMs: 5000 } as const;
     const results = await partition.on(node, () => api.writeBatch(changes, options));

@@ -12,7 +12,7 @@ const BUDGET_BYTES = 16 * 1024;
 const KEYS = 100;
 
 function viewOf(node) {
-  return node.process.running.node.api.cluster().tiering;
+  return node.api.cluster().tiering;
 }
 
 Deno.test("metrics and the status count hot data, cold data and cold reads", async () => {

@@ -170,7 +170,7 @@ Deno.test("Unix deadlines are accepted and kept while the level is raised", () =
       const atMs = scene.wallMs + 6000;
       const users = [];
       for (const node of scene.live) users.push(await scene.connect(node));
-      const isRaised = ({ process }) => process.running.node.api.levelOf(1) >= Level.Progress;
+      const isRaised = ({ api }) => api.levelOf(1) >= Level.Progress;
       assert(!scene.live.some(isRaised));
       const keys = [];
       for (let roundsLeft = 5; roundsLeft > 0; roundsLeft -= Number(scene.live.some(isRaised))) {
@@ -304,7 +304,7 @@ for (const byMs of [-HOUR_MS, HOUR_MS]) {
         assertAlmostEquals(idleMs, MINUTE_MS, 100);
         assert((await user.call("XINFO", "STREAM", key, "FULL")).flat(9).includes(claimedMs));
       }
-      const [{ wallOffsetMs }] = scene.leader.process.running.node.api.stats().partitions;
+      const [{ wallOffsetMs }] = scene.leader.api.stats().partitions;
       assertAlmostEquals(wallOffsetMs, -byMs, 100);
     }));
 
@@ -359,7 +359,7 @@ Deno.test("a follower's stream ID follows a step that no entry shows yet", () =>
     scene.leader.powerCut(true);
     await scene.moveClocks(HOUR_MS);
     await scene.run(3000);
-    const follower = followers.find(({ process }) => !process.running.node.api.leads(1));
+    const follower = followers.find(({ api }) => !api.leads(1));
     const id = await users.get(follower).call("XADD", "events", "*", "f", 1);
     assertAlmostEquals(parseInt(id), scene.wallMs, 500);
   }));

@@ -5,19 +5,12 @@
 import { assertEquals } from "@std/assert";
 import type { IdleCluster } from "../../idle_cluster.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
-import type { SimNode } from "../../world/sim_node.ts";
 
 const BEHIND_MS = 10 * 60_000;
 
-function leaderOf(cluster: IdleCluster): SimNode {
-  return cluster.nodes.find((node) =>
-    cluster.replicas([node]).some(({ kind, replica }) => kind === "data" && replica.isLeader)
-  )!;
-}
-
 /** Crashes the leader, restarts it after 2 s and waits for the cluster to settle. */
 async function killLeader(cluster: IdleCluster): Promise<void> {
-  const leader = leaderOf(cluster);
+  const leader = cluster.findLeader(1)!;
   leader.crash();
   await cluster.run(2000);
   leader.start();

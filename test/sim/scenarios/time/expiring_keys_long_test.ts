@@ -18,7 +18,7 @@ const INTERVAL_MS = 60;
 for (const [partitions, nodeIndex] of [[1, 0], [1, 1], [3, 2]]) {
   Deno.test(`a script over expiring keys of ${partitions} partitions commits at node ${nodeIndex}`, async () => {
     await withIdleCluster({ nodes: 3, partitions, redis: true }, async (cluster) => {
-      const { api } = cluster.nodes[0].process!.running!.node;
+      const { api } = cluster.nodes[0];
       const isRaised = () => api.dataPartitions().every((i) => api.levelOf(i) >= Level.OneCluster);
       await cluster.until("the newest feature level", 30_000, isRaised);
       const user = await RedisUser.connect(cluster, cluster.nodes[nodeIndex]);

@@ -53,17 +53,8 @@ class Keys {
   }
 }
 
-function findLeader(cluster: IdleCluster): SimNode {
-  const leader = cluster.nodes.find((node) =>
-    node.process!.running!.node.hosting!.get(PARTITION)?.kind === "data" &&
-    node.process!.running!.node.hosting!.data(PARTITION)!.replica.isLeader
-  );
-  assert(leader !== undefined, "the partition has no leader");
-  return leader;
-}
-
 async function transferLeadership(cluster: IdleCluster, to: SimNode): Promise<void> {
-  await cluster.fetch(findLeader(cluster), "/cluster/transfer", {
+  await cluster.fetch(cluster.findLeader(PARTITION)!, "/cluster/transfer", {
     method: "POST",
     body: JSON.stringify({ partition: PARTITION, to: to.name }),
     headers: { "content-type": "application/json" },
@@ -79,7 +70,7 @@ Deno.test("a key expires at its deadline rather than at the next tick", async ()
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { scheduler } = cluster;
     const keys = new Keys(cluster);
-    const leader = findLeader(cluster);
+    const leader = cluster.findLeader(PARTITION)!;
     const { store } = leader.process!.running!.node.hosting!.data(PARTITION)!.data;
     for (let ttlMs = 100; ttlMs < 150; ttlMs += 7) {
       const putMs = await keys.put(leader, "k", ttlMs);
@@ -95,7 +86,7 @@ for (const offsetMs of [DAY_MS, -DAY_MS]) {
   Deno.test(`TTLs are honoured across leader changes when one wall clock is ${skew}`, async () => {
     await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
       const keys = new Keys(cluster);
-      const first = findLeader(cluster);
+      const first = cluster.findLeader(PARTITION)!;
       const skewed = cluster.nodes.find((node) => node !== first)!;
       skewed.jumpWall(offsetMs);
       await keys.put(first, "steady", 3_600_000);
@@ -148,7 +139,7 @@ Deno.test("the reported TTL counts down in an idle partition", async () => {
 Deno.test("keys do not expire early after a leader was elected with a slow disk", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const keys = new Keys(cluster);
-    const slow = cluster.nodes.find((node) => node !== findLeader(cluster))!;
+    const slow = cluster.nodes.find((node) => node !== cluster.findLeader(PARTITION)!)!;
     const other = cluster.nodes.find((node) => node !== slow)!;
     // The other votes arrive long before the candidate's own vote is durable.
     slow.slowSyncs(400, 1000);
@@ -163,7 +154,7 @@ Deno.test("keys do not expire early after a leader was elected with a slow disk"
 
 Deno.test("a busy leader whose own disk hangs serves no expired key", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
-    const leader = findLeader(cluster);
+    const leader = cluster.findLeader(PARTITION)!;
     const { process, config } = cluster.nodes.find((node) => node !== leader)!;
     const send = (key: string, init: RequestInit) =>
       new Promise<Response>((resolve) => {

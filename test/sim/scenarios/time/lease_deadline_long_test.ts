@@ -8,7 +8,7 @@ import { withSdkCluster } from "../checked_cluster.ts";
 Deno.test("a disturbance does not end a lease early", () =>
   withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster, connect }) => {
     await using kv = await connect();
-    const follower = cluster.nodes.find(({ process }) => !process.running.node.api.leads(1));
+    const follower = cluster.nodes.find(({ api }) => !api.leads(1));
     // This environment waives every check that a disturbance can excuse.
     const env = { random: { chance: () => false }, sleep, waives: () => true };
     await Promise.all([

@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { GuardError, PontoonError } from "../../../../src/client/mod.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { findKey } from "../../drivers/transfer_load.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 import { times } from "../../../support/arrays.ts";
 
@@ -22,7 +21,7 @@ function simulate(body, partitions = 3) {
     };
     await using kv = await connect({ strict: true, fetch: lossy });
     await using other = await connect();
-    const key = (stem, partition) => findKey(cluster, stem, partition);
+    const key = (stem, partition) => cluster.findKey(partition, stem);
     await body({ kv, other, link, key, fetch });
   });
 }

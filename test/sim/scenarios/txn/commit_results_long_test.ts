@@ -33,11 +33,7 @@ for (const { pauseMs, hasKey } of CASES) {
       withServices({ partitions: 6, gathersLeaders: false }, async (rig) => {
         const { cluster, apis, key, leaderOf, sleep } = rig;
         // Any other node would pass concurrent transactions on to the meta group's leader.
-        const at = cluster.nodes.findIndex((node) =>
-          cluster.replicas([node]).some(({ partition, replica }) =>
-            partition === META_PARTITION && replica.isLeader
-          )
-        );
+        const at = cluster.nodes.indexOf(cluster.findLeader(META_PARTITION));
         // A node that led both partitions would coordinate instead.
         const findLed = (node) => [1, 2, 3, 4, 5, 6].find((one) => leaderOf(one) === node);
         const others = [0, 1, 2].filter((node) => node !== at);

@@ -6,7 +6,7 @@ import { Level, NEWEST_LEVEL } from "../../../../src/base/levels.ts";
 import { HttpClient } from "../../workloads/http_client.ts";
 import { withIdleCluster } from "../checked_cluster.ts";
 import { SeededRandom } from "../../world/random.ts";
-import { findKey, runContention } from "../../drivers/transfer_load.ts";
+import { runContention } from "../../drivers/transfer_load.ts";
 
 for (const mode of ["hot", "scarce", "cas"] as const) {
   Deno.test(`all transfers and bystanders of the ${mode} workload get correct results`, async () => {
@@ -39,9 +39,9 @@ for (const [level, delayMs] of CASES) {
       const http = new HttpClient(scheduler, new SeededRandom(1));
       // Each narrow client runs at the node that leads both of its keys, and has them to itself.
       const narrow = [0, 0, 1, 1].map((at, i) => {
-        const { api } = nodes[at].process.running.node;
+        const { api } = nodes[at];
         const led = api.dataPartitions().filter((partition) => api.leads(partition)).slice(0, 2);
-        return { node: nodes[at], keys: led.map((one) => findKey(cluster, `k${i}-`, one)) };
+        return { node: nodes[at], keys: led.map((one) => cluster.findKey(one, `k${i}-`)) };
       });
       for (const other of ["n0", "n1"]) {
         network.slow("n2", other, delayMs);

@@ -53,7 +53,7 @@ Deno.test("a local run does not return the old value of a key that a commit has 
     const [writer, kv] = [await connect(), await connect()];
     const [a, b] = findKeys(kv);
     await writer.atomic().set(a, 10).set(b, 10).commit();
-    const { router } = cluster.nodes[0].process.running.node.api;
+    const { router } = cluster.nodes[0].api;
     const write = router.write.bind(router);
     router.write = async (partition, envelope, ...rest) => {
       const { kind } = isBatchedEntry(envelope) ? {} : decodeEnvelope(envelope).command;

@@ -9,7 +9,7 @@ const SHAPE = { nodes: 3, partitions: 4 };
 const OPTIONS = { forward: "forward", timeoutMs: 20_000 };
 const KEYS = Array.from({ length: 8 }, (_, i) => `k${i}`);
 
-const apiOf = ({ nodes }, i = 0) => nodes[i].process.running.node.api;
+const apiOf = ({ nodes }, i = 0) => nodes[i].api;
 const listPinned = ({ nodes }) =>
   nodes.flatMap(({ process }) => process.running.node.hosting.pinnedViews.pinned);
 const pin = (api, owner) => api.pinSnapshot(api.dataPartitions(), OPTIONS, owner);

@@ -20,7 +20,7 @@ async function read(
   let response: ReadManyResponse | Failure | undefined;
   node.process!.incarnation.run(async () => {
     const options = { forward: "forward", timeoutMs: 5000 } as const;
-    response = await node.process!.running!.node.api.readMany(1, query, options);
+    response = await node.api.readMany(1, query, options);
   });
   await cluster.until(`${node.name} has responded`, 6000, () => response !== undefined);
   return response!;

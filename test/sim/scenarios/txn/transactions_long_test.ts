@@ -8,7 +8,7 @@ import type { SimNode } from "../../world/sim_node.ts";
 
 /** Returns `count` keys, each in a different partition. */
 function spreadKeys(cluster: IdleCluster, count: number): string[] {
-  const { api } = cluster.nodes[0].process!.running!.node;
+  const { api } = cluster.nodes[0];
   const keys = new Map<number, string>();
   for (let i = 0; keys.size < count; i++) {
     const partition = api.partitionOf(`k${i}`);
@@ -18,10 +18,7 @@ function spreadKeys(cluster: IdleCluster, count: number): string[] {
 }
 
 function leaderOf(cluster: IdleCluster, key: string): SimNode {
-  const partition = cluster.nodes[0].process!.running!.node.api.partitionOf(key);
-  return cluster.nodes.find((node) =>
-    cluster.replicas([node]).some((one) => one.partition === partition && one.replica.isLeader)
-  )!;
+  return cluster.findLeader(cluster.partitionOf(key))!;
 }
 
 /** Yields the transaction state of every running data replica. */

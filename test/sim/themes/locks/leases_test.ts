@@ -4,7 +4,6 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
 import { withSdkCluster } from "../../scenarios/checked_cluster.ts";
-import { findKey } from "../../drivers/transfer_load.ts";
 
 const OLD = { protocol: { oldest: 1, newest: Level.OneCluster } };
 
@@ -12,7 +11,7 @@ const OLD = { protocol: { oldest: 1, newest: Level.OneCluster } };
 function withTwins(options, body) {
   return withSdkCluster({ nodes: 4, partitions: 2, ...options }, async (context) => {
     const kv = await context.connect();
-    const key = (stem, partition) => findKey(context.cluster, stem, partition);
+    const key = (stem, partition) => context.cluster.findKey(partition, stem);
     const grant = (partition) => kv.lease(key("lease", partition), { ttlMs: 60_000 });
     const leases = [await grant(1), await grant(2)];
     while (leases[0].id !== leases[1].id) {

@@ -11,7 +11,7 @@ const QUIET = { hooks: { log() {} } };
 
 function createScene({ cluster, fetch, connect }: SdkCluster) {
   const { nodes } = cluster;
-  const leader = nodes.find(({ process }) => process.running.node.api.leads(1));
+  const leader = nodes.find(({ api }) => api.leads(1));
   const follower = nodes.find((node) => node !== leader);
   const gateway = new Gateway(fetch, () => follower.name);
   return {

@@ -102,7 +102,7 @@ function countLed({ cluster, victim }: Stage): number {
 const hotPartition: Scene = async (stage, capacity, checkLight) => {
   const { cluster: { nodes }, load, note } = stage;
   load.prefix = "{hot}";
-  const hot = nodes[0].process!.running!.node.api.partitionOf(load.prefix);
+  const hot = nodes[0].api.partitionOf(load.prefix);
   const findTerm = () =>
     Math.max(
       ...replicasOf(nodes).map(({ partition, replica }) =>
@@ -126,7 +126,7 @@ const importAtOneNode: Scene = async (stage, _, checkLight) => {
     await stage.load.runClosedLoop(2000, SPIKE_MS);
 
     await sleep(IMPORT_PAUSE_MS);
-    const { api } = stage.cluster.nodes[0].process!.running!.node;
+    const { api } = stage.cluster.nodes[0];
     const { slowCpus = [] } = (await api.tolerance(false))!;
     const detail = `after import ${i}, its node leads ${countLed(stage)} partitions, ` +
       `and ${slowCpus.length} nodes count as slow`;

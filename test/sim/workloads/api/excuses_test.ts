@@ -52,7 +52,7 @@ largeTest(
   () =>
     withExcuses(
       async ({ excuses, injector, listExcused, nodes }) => {
-        const { api } = nodes[0].process.running.node;
+        const { api } = nodes[0];
         const keys = [..."abcdefghijklmnop"];
         const led = keys.filter((key) => api.leads(api.partitionOf(key)));
         const isExcused = (keys) =>
@@ -73,7 +73,7 @@ largeTest(
   () =>
     withExcuses(
       async ({ excuses, injector, listExcused, nodes }) => {
-        const { api } = nodes[0].process.running.node;
+        const { api } = nodes[0];
         const key = [..."abcdefghijklmnop"].find((key) => !api.leads(api.partitionOf(key)));
         const locked = "busy (503): a cross-partition transaction has locked the key";
         const explain = (message) => excuses.explain(message, { node: nodes[1], keys: [key] });

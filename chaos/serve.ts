@@ -2,7 +2,8 @@
 // serves the reports in one directory.
 
 import { parseArgs } from "node:util";
-import { type CampaignPlan, campaignVerdict, loadPlan, loadResults } from "./campaign/campaign.ts";
+import { type Campaign, decideCampaign, isFinished } from "./campaign/campaign.ts";
+import { loadCampaign } from "./campaign/folder.ts";
 import { nemesesText } from "./options.ts";
 import type { Valid } from "./check/verdict.ts";
 import { escapeHtml, htmlPage, LOGO, sign } from "./report/html.ts";
@@ -33,20 +34,17 @@ interface CampaignSummary {
 
 /** Summarizes the campaign in `dir`. Returns undefined if there is none. */
 function campaignIn(dir: string): CampaignSummary | undefined {
-  let plan: CampaignPlan;
+  let campaign: Campaign;
   try {
-    plan = loadPlan(dir);
+    campaign = loadCampaign(dir);
   } catch {
     return undefined;
   }
-  const finished = plan.runs.flatMap((planned) => {
-    const results = loadResults(dir, planned);
-    return results === undefined ? [] : [{ planned, results }];
-  });
+  const finished = campaign.runs.filter(isFinished);
   return {
-    valid: campaignVerdict(finished, plan.runs.length),
+    valid: decideCampaign(campaign),
     done: finished.length,
-    planned: plan.runs.length,
+    planned: campaign.runs.filter(({ skipped }) => skipped === undefined).length,
     ok: finished.reduce((sum, { results }) => sum + results.counts.ok, 0),
   };
 }

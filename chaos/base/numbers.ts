@@ -17,3 +17,10 @@ export function seconds(durationMs: number): string {
 export function quantile(sorted: readonly number[], share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? NaN;
 }
+
+/** Formats a duration coarsely: "45 s", "12 min" or "2 h 5 min". */
+export function formatDuration(durationMs: number): string {
+  const minutes = Math.round(durationMs / 60_000);
+  if (durationMs < 99_500) return `${Math.round(durationMs / 1000)} s`;
+  return minutes < 100 ? `${minutes} min` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+}

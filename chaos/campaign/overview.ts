@@ -1,92 +1,74 @@
-// Renders a campaign's overview as a self-contained HTML page: a one-sentence verdict, a
-// workload-by-nemesis matrix, and a filterable table of runs that links to their reports.
+// Renders a campaign's overview as a self-contained HTML page: a one-sentence verdict, the findings,
+// a workload-by-nemesis matrix, and a filterable table of runs that links to their reports.
 
-import { runName } from "../options.ts";
-import { nemesesText } from "../options.ts";
-import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "../report/html.ts";
-import { counted, number, seconds } from "../base/numbers.ts";
+import { formatDuration, number, seconds } from "../base/numbers.ts";
 import { hidePasswords, hideVariables } from "../base/secrets.ts";
-import { listed, systemTitle, verdictWord } from "../report/format.ts";
-import type { Valid } from "../check/verdict.ts";
-import {
-  type CampaignPlan,
-  campaignVerdict,
-  type FinishedRun,
-  hadExpectedResult,
-} from "./campaign.ts";
+import { nemesesText, runName } from "../options.ts";
+import { verdictWord } from "../report/format.ts";
+import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "../report/html.ts";
+import { type Campaign, isFinished, type PlannedRun } from "./campaign.ts";
+import { formatReportLink, renderFindings } from "./overview_findings.ts";
 import { type OverviewRun, startOverview } from "./overview_script.ts";
 import { OVERVIEW_STYLE } from "./overview_style.ts";
+import { describeUnsupportedFaults } from "./series.ts";
+import { type CampaignSummary, summarizeCampaign } from "./summary.ts";
 
 /** Number of matrix columns that fit the page width. */
 const COLUMNS_MAX = 14;
 
 const TONES: Readonly<Record<string, string>> = { caught: "held", missed: "violation" };
 
-function formatState({ planned, results }: FinishedRun): string {
-  if (planned.isCanary) return results.valid === false ? "caught" : "missed";
-  return verdictWord(results.valid).toLowerCase();
+/** The states of a run that has no report. */
+const UNREPORTED: readonly string[] = ["planned", "skipped"];
+
+function formatState(run: PlannedRun): string {
+  if (!isFinished(run)) return run.skipped === undefined ? "planned" : "skipped";
+  if (run.isCanary) return run.results.valid === false ? "caught" : "missed";
+  return verdictWord(run.results.valid).toLowerCase();
 }
 
-export function overviewRuns(plan: CampaignPlan, finished: readonly FinishedRun[]): OverviewRun[] {
-  return plan.runs.map((planned) => {
-    const { options } = planned;
-    const done = finished.find((one) => one.planned === planned);
-    return {
-      name: runName(options),
-      href: `${runName(options)}/index.html`,
-      system: hidePasswords(hideVariables(options.system)),
-      workload: options.workload,
-      nemesis: nemesesText(options.nemeses),
-      seed: options.seed,
-      state: done === undefined ? "planned" : formatState(done),
-      reason: done?.results.reason ?? "",
-      ok: done?.results.counts.ok ?? 0,
-      fail: done?.results.counts.fail ?? 0,
-      info: done?.results.counts.info ?? 0,
-      faults: done?.results.faults.length ?? 0,
-      elections: done?.results.elections.length ?? 0,
-      elapsedMs: done?.results.elapsedMs ?? 0,
-    };
+function describeRun(run: PlannedRun): OverviewRun {
+  const results = isFinished(run) ? run.results : undefined;
+  const { options } = run;
+  const name = results?.name ?? runName(options);
+  return {
+    name,
+    href: formatReportLink(run.path ?? name),
+    system: hidePasswords(hideVariables(options.system)),
+    workload: options.workload,
+    nemesis: nemesesText(options.nemeses),
+    seed: options.seed,
+    state: formatState(run),
+    reason: results?.reason ?? run.skipped ?? "",
+    ok: results?.counts.ok ?? 0,
+    fail: results?.counts.fail ?? 0,
+    info: results?.counts.info ?? 0,
+    faults: results?.faults.length ?? 0,
+    elections: results?.elections.length ?? 0,
+    elapsedMs: results?.elapsedMs ?? 0,
+  };
+}
+
+/** Renders the steps of a series or a budget as rows, because each may have many runs. */
+function renderSteps(campaign: Campaign): string {
+  const steps = Map.groupBy(campaign.runs.filter(({ isCanary }) => !isCanary), ({ step }) => step);
+  const rows = [...steps.values()].map((attempts) => {
+    const runs = attempts.map(describeRun);
+    const breakable = (names: string) => escapeHtml(names).replaceAll("+", "+<wbr>");
+    return `<tr><td>${breakable(runs[0]!.nemesis)}</td><td>${breakable(runs[0]!.workload)}</td>` +
+      `<td>${runs.map(renderCell).join("")}</td></tr>`;
   });
+  return `<h2>Steps of the plan</h2>
+<p class="lead">Each cell is a run, and links to its report.</p>
+<div class="card scroll"><table class="steps"><thead><tr><th>Nemesis</th><th>Workload</th><th>Runs</th></tr>
+</thead><tbody>${rows.join("\n")}</tbody></table></div>`;
 }
 
-function formatVerdict(plan: CampaignPlan, finished: readonly FinishedRun[], valid: Valid): string {
-  const real = finished.filter(({ planned }) => !planned.isCanary);
-  const systems = [...new Set(real.map(({ results }) => systemTitle(results.options.system)))];
-  const operations = real.reduce((sum, { results }) => {
-    return sum + results.counts.ok + results.counts.fail + results.counts.info;
-  }, 0);
-  const faults = real.reduce((sum, { results }) => sum + results.faults.length, 0);
-  const left = plan.runs.length - finished.length;
-  const rest = left === 0 ? "" : ` ${counted(left, "run")} of ${plan.runs.length} remaining.`;
-  const scale = `${counted(real.length, "run")}, ${number(operations)} operations and ` +
-    `${counted(faults, "fault")}`;
-  const who = listed(systems) || "Nothing";
-  const bad = real.filter(({ results }) => results.valid === false).length;
-  if (bad > 0) {
-    return `${who} violated its guarantees in ${counted(bad, "run")} of ${real.length}.${rest}`;
+function renderMatrix(campaign: Campaign): string {
+  if (campaign.series !== undefined || campaign.budgetMs !== undefined) {
+    return renderSteps(campaign);
   }
-  const canary = finished.find(({ planned }) => planned.isCanary);
-  if (canary !== undefined && !hadExpectedResult(canary)) {
-    return `The canary was missed: ${canary.results.options.system} is deliberately buggy, but its ` +
-      `verdict was ${String(canary.results.valid)}. These results are not reliable.${rest}`;
-  }
-  const unknown = real.filter(({ results }) => results.valid === "unknown").length;
-  if (unknown > 0) {
-    return `${who} showed no violation in ${scale}, but ${
-      counted(unknown, "run is", "runs are")
-    } inconclusive.${rest}`;
-  }
-  const caught = canary === undefined
-    ? ""
-    : " The canary, a deliberately buggy system, was caught.";
-  return valid === true || left > 0
-    ? `${who} held in ${scale}.${caught}${rest}`
-    : `Nothing was checked.${rest}`;
-}
-
-function renderMatrix(runs: readonly OverviewRun[]): string {
-  const real = runs.filter(({ state }) => state !== "caught" && state !== "missed");
+  const real = campaign.runs.filter(({ isCanary }) => !isCanary).map(describeRun);
   const workloads = [...new Set(real.map(({ workload }) => workload))];
   const nemeses = [...new Set(real.map(({ nemesis }) => nemesis))];
   if (workloads.length * nemeses.length < 2) return "";
@@ -130,6 +112,9 @@ function renderGrid(
 
 function renderCell({ href, state, ok, reason, name }: OverviewRun): string {
   if (state === "planned") return `<i class="cell planned" title="not run yet"></i>`;
+  if (state === "skipped") {
+    return `<i class="cell skipped" title="skipped: ${escapeHtml(reason)}">skipped</i>`;
+  }
   const title = `${name}: ${state}${state === "held" ? "" : `; ${reason}`}`;
   return `<a class="cell ${state}" href="${escapeHtml(href)}" title="${escapeHtml(title)}">${
     sign(state)
@@ -138,14 +123,14 @@ function renderCell({ href, state, ok, reason, name }: OverviewRun): string {
 
 function renderRow(run: OverviewRun): string {
   const tone = TONES[run.state] ?? run.state;
-  const name = run.state === "planned"
+  const planned = UNREPORTED.includes(run.state);
+  const name = planned
     ? escapeHtml(run.name)
     : `<a href="${escapeHtml(run.href)}">${escapeHtml(run.name)}</a>`;
-  const planned = run.state === "planned";
   return `<tr data-name="${escapeHtml(run.name)}"><td><span class="mark ${tone}">${
     planned ? "" : sign(tone)
   }${run.state}</span></td><td>${name}${
-    run.state === "held" || run.state === "caught" || planned
+    run.state === "held" || run.state === "caught" || run.reason === ""
       ? ""
       : `<div class="reason">${escapeHtml(run.reason.slice(0, 300))}</div>`
   }</td><td>${escapeHtml(run.workload)}</td><td>${escapeHtml(run.nemesis)}</td>${
@@ -154,25 +139,55 @@ function renderRow(run: OverviewRun): string {
   }<td class="num">${planned ? "" : seconds(run.elapsedMs)}</td></tr>`;
 }
 
-/** Returns the HTML of the overview page. */
-export function overviewPage(plan: CampaignPlan, finished: readonly FinishedRun[]): string {
-  const valid = campaignVerdict(finished, plan.runs.length);
+function renderList(title: string, lines: readonly string[], tone: string): string {
+  const items = lines.map((line) => `<li>${escapeHtml(line)}</li>`).join("");
+  return lines.length === 0
+    ? ""
+    : `<div class="why ${tone}"><b>${title}</b><ul>${items}</ul></div>`;
+}
+
+/** Renders the date, the duration, the versions and the command. */
+function renderContext(summary: CampaignSummary): string {
+  const { startedAt, elapsedMs, budgetMs, versions, command } = summary;
+  const budget = budgetMs === undefined ? "" : ` of a budget of ${formatDuration(budgetMs)}`;
+  const facts = [
+    ...startedAt ? [`${startedAt.slice(0, 16).replace("T", " ")} UTC`] : [],
+    `${formatDuration(elapsedMs)}${budget}`,
+    ...Object.entries(versions).map(([name, version]) => `${name} ${version}`),
+  ];
+  return `<p class="sub">${escapeHtml(facts.join(" · "))}</p>` +
+    (command === undefined
+      ? ""
+      : `\n<pre class="command"><code>${escapeHtml(command)}</code></pre>`);
+}
+
+/** Returns the HTML of the overview page in the folder `dir`. */
+export function overviewPage(
+  campaign: Campaign,
+  dir: string,
+  summary: CampaignSummary = summarizeCampaign(campaign),
+): string {
+  const { valid, doubts, notes, sentence } = summary;
+  const { seed, series } = campaign;
   const tone = verdictWord(valid).toLowerCase();
-  const word = finished.length < plan.runs.length && valid !== false
-    ? "In progress"
-    : verdictWord(valid);
-  const runs = overviewRuns(plan, finished);
+  const word = campaign.isFinished || valid === false ? verdictWord(valid) : "In progress";
+  const runs = campaign.runs.map(describeRun);
+  const omissions = [...series ? describeUnsupportedFaults(series) : [], ...notes];
   const options = (values: readonly string[]) =>
     [...new Set(values)].map((value) => `<option>${escapeHtml(value)}</option>`).join("");
   return htmlPage(
-    `${word}: campaign ${plan.seed}`,
+    `${word}: campaign ${seed}`,
     `<style>${OVERVIEW_STYLE}</style>
 <header>
-<div class="over">${LOGO}<span>Pontoon chaos runner</span><span class="right">campaign ${plan.seed}</span></div>
+<div class="over">${LOGO}<span>Pontoon chaos runner</span><span class="right">campaign ${seed}</span></div>
 <div class="verdict ${tone}">${sign(tone)}${word}</div>
-<h1>${escapeHtml(formatVerdict(plan, finished, valid))}</h1>
+<h1>${escapeHtml(sentence)}</h1>
+${renderContext(summary)}
+${renderList("Why the campaign does not hold", doubts, "unknown")}
 </header>
-${renderMatrix(runs)}
+${renderFindings(campaign, summary, dir)}
+${renderMatrix(campaign)}
+${renderList("Not tested", omissions, "skipped")}
 <h2>All runs</h2>
 <div class="card">
 <div class="bar">
@@ -197,12 +212,4 @@ ${runs.map(renderRow).join("\n")}
 <script>${startOverview.toString()}
 startOverview();</script>`,
   );
-}
-
-export function writeOverview(
-  dir: string,
-  plan: CampaignPlan,
-  finished: readonly FinishedRun[],
-): void {
-  Deno.writeTextFileSync(`${dir}/index.html`, overviewPage(plan, finished));
 }

@@ -13,7 +13,17 @@ export const OVERVIEW_STYLE = `
   font-weight: 450; } .cell.planned { --tone: var(--faint); background: none; border-style: dashed; }
 .wall { display: flex; flex-wrap: wrap; gap: 16px 12px; padding: 20px; } .field { min-width: 92px; text-align: center;
   font-size: 13px; } .field .cell { margin: 0 2px 5px; }
-.mark.planned { --tone: var(--faint); font-weight: 450; }
+.skipped, .mark.planned { --tone: var(--faint); } .mark.planned, .mark.skipped { font-weight: 450; }
+.cell.skipped { background: none; font-style: normal; font-weight: 450; } .cell { vertical-align: middle; }
+.steps td { vertical-align: middle; } .steps td:last-child { width: 45%; } .steps .cell { width: 24px; height: 24px;
+  border-radius: 6px; margin: 2px 4px 2px 0; } .steps .cell span { display: none; } .steps .cell.skipped { width: 58px; }
+.command { margin: 10px 0 0; padding: 8px 12px; border-radius: 8px; background: var(--track); white-space: pre-wrap;
+  overflow-wrap: anywhere; user-select: all; }
+.finding { margin-top: 12px; padding: 16px 20px; border-left: 4px solid var(--tone); overflow-wrap: anywhere; }
+.finding h3 { margin: 0; font-size: 17px; font-weight: 620; } .finding p { margin: 6px 0 0; max-width: 110ch; }
+.finding .chip { cursor: default; margin-left: 10px; font-weight: 560; color: var(--tone); white-space: nowrap; }
+.finding dl { display: grid; grid-template-columns: max-content minmax(0, 1fr); gap: 4px 18px; margin: 12px 0 0; font-size: 14px; }
+.finding dt { color: var(--dim); } .finding dd { margin: 0; } .finding .command { margin: 0; padding: 3px 8px; }
 .bar select, .bar input { background: var(--panel); border: 1px solid var(--line); border-radius: 8px; padding: 3px 8px;
   max-width: 24ch; } .reason { color: var(--dim); font-size: 13px; max-width: 72ch; overflow-wrap: anywhere; }
 `;

@@ -1,5 +1,5 @@
 // Plans the default series: the short runs that test a user's program or an external system when
-// the command line names no nemesis. The series stops at the first violation.
+// the command line names no nemesis. Without a budget, it stops at the first violation.
 //
 // Many runs combine all supported workloads in one cluster, so that each fault tests every feature.
 // The faults that expose the most common bugs come first. Next are the sequences that are each aimed
@@ -10,7 +10,8 @@ import { FAILOVER_TIMEOUT_MS } from "../nemeses/failover.ts";
 import { NEMESES } from "../nemeses/mod.ts";
 import { PARTITION_SITE } from "../nemeses/sites.ts";
 import type { RunOptions } from "../options.ts";
-import type { Ability, Site } from "../types.ts";
+import type { Ability, Feature, Site } from "../types.ts";
+import { rankWorkloads } from "../workloads/mod.ts";
 
 interface Step
   extends
@@ -214,36 +215,46 @@ function planDeclaredFaults(names: readonly string[]): Step[] {
   }];
 }
 
-/** Returns the nemeses that a series leaves out for lack of `abilities`. */
-export function listUnsupportedFaults(
-  abilities: readonly Ability[],
-  { system, nodes }: Pick<RunOptions, "system" | "nodes">,
-): string[] {
-  const steps = (nodes === 1 ? SINGLE_NODE_STEPS : STEPS).filter((step) => !step.isForPontoon);
-  return [...new Set(steps.flatMap(({ nemeses }) => nemeses))]
-    .filter((name) => name !== PARTITION_SITE.name || system === "pontoon")
-    .filter((name) => !isSupported(name, abilities));
-}
-
-export interface SeriesSettings {
+/** What a series is planned from. It is planned again once a run has probed the system. */
+export interface SeriesPlan {
   /** Options that all runs share. */
-  readonly base: RunOptions;
+  base: RunOptions;
   /** Options from the command line, which override those of the plan. */
   readonly given: Partial<RunOptions>;
-  readonly abilities: readonly Ability[];
+  /** The workloads that the command line names. Default: all that suit the system's features. */
+  readonly workloads?: readonly string[];
+  abilities: readonly Ability[];
+  /** The abilities with `--net netns`, if the series may switch to it. */
+  readonly namespaceAbilities?: readonly Ability[];
   /** Number of runs of each step. */
   readonly repeats: number;
   /** Names of the faults that the system declares. */
-  readonly declared?: readonly string[];
+  readonly declared: readonly string[];
   /** Nemeses to leave out, with all their variants. */
-  readonly omitted?: readonly string[];
+  readonly omitted: readonly string[];
+  /** The reason for each group of optional faults that has proved impossible. */
+  obstacles?: Partial<Record<string, string>>;
 }
 
-/** Returns the runs for `workloads`. Only the workload and rate of the first run depend on them. */
-export function planSeries(
-  { base, given, abilities, repeats, declared = [], omitted = [] }: SeriesSettings,
-  workloads: readonly string[],
-): RunOptions[] {
+/** Returns a sentence about the nemeses that a series has no ability for, if there are any. */
+export function describeUnsupportedFaults({ abilities, base }: SeriesPlan): string[] {
+  const { system, nodes, net } = base;
+  const steps = (nodes === 1 ? SINGLE_NODE_STEPS : STEPS).filter((step) => !step.isForPontoon);
+  const missing = [...new Set(steps.flatMap(({ nemeses }) => nemeses))]
+    .filter((name) => name !== PARTITION_SITE.name || system === "pontoon")
+    .filter((name) => !isSupported(name, abilities));
+  const flag = net === "hosts" ? "--hosts" : `--net ${net}`;
+  return missing.length === 0 ? [] : [
+    `Faults left out, because this system with ${flag} does not support them: ${
+      missing.join(", ")
+    }`,
+  ];
+}
+
+/** Returns the runs for `features`. Only the workload and rate of the first run depend on them. */
+export function planSeries(series: SeriesPlan, features: readonly Feature[]): RunOptions[] {
+  const { base, given, abilities, repeats, declared, omitted } = series;
+  const workloads = series.workloads ?? rankWorkloads(features, base.consistency);
   const plan = (
     { only, isSpecific, isForPontoon, needsFirst, ...step }: Step,
     names: readonly string[],

@@ -26,13 +26,23 @@ export interface AnomalySummary {
   readonly examples?: readonly string[];
   /** The transaction checker's account of the headline, with a transaction for each of `calls`. */
   readonly evidence?: Anomaly;
+  /** Each anomaly of each workload, with the main one first. Reports of earlier releases lack it. */
+  readonly kinds?: readonly AnomalyKind[];
+}
+
+export interface AnomalyKind {
+  readonly anomaly: string;
+  /** The workload's name, if the run has several. */
+  readonly workload?: string | undefined;
+  /** A description of one occurrence. */
+  readonly example: string;
 }
 
 const EXAMPLES_MAX = 8;
 /** Errors after which a request cannot have taken effect, because no node received it. */
 const NEVER_SENT = /connection refused|not-connected/;
 
-const UNNAMED = "consistency violation";
+export const UNNAMED = "consistency violation";
 
 /**
  * The anomalies that head a report before all others, most telling first. One bug shows in several
@@ -277,7 +287,9 @@ export function summarizeAnomalies(
 ): AnomalySummary | undefined {
   if (!isViolation(judgement)) return undefined;
   const byPlace = new Map(calls.map((call) => [call.call, call]));
-  const all = [judgement, ...judgement.others ?? []].flatMap((one) => listAnomalies(one, calls));
+  const parts = [judgement, ...judgement.others ?? []]
+    .map((one) => ({ workload: one.workload, found: listAnomalies(one, calls) }));
+  const all = parts.flatMap(({ found }) => found);
   const counts: Record<string, number> = {};
   for (const { anomaly = UNNAMED, count = 1 } of all) {
     counts[anomaly] = (counts[anomaly] ?? 0) + count;
@@ -290,6 +302,11 @@ export function summarizeAnomalies(
     calls: places,
     examples: listExamples(all, byPlace),
     ...evidence && { evidence },
+    kinds: parts.flatMap(({ workload, found }) =>
+      [...Map.groupBy(found, ({ anomaly = UNNAMED }) => anomaly)].map(([anomaly, [first]]) => (
+        { anomaly, workload, example: `${formatAnomaly(first!)}.` }
+      ))
+    ),
   };
 }
 

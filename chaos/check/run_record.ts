@@ -65,7 +65,7 @@ export interface RunRecord {
   readonly reason: string;
   /** In a run with a user's workload, the verdict if that workload's checks find nothing. */
   readonly runnerVerdict?: { readonly valid: Valid; readonly reason: string };
-  /** The failure of a user's workload, which leaves the run without a verdict. */
+  /** The failure of a user's workload, which leaves that workload without a verdict. */
   readonly workloadError?: WorkloadError | undefined;
 }
 
@@ -85,6 +85,8 @@ export interface RunResults {
   readonly sentence: string;
   readonly reason: string;
   readonly problem?: string;
+  /** True if a user's workload or the runner itself failed. */
+  readonly crashed?: boolean;
   readonly interrupted: boolean;
   readonly command: string;
   readonly options: RunRecord["options"];

@@ -66,8 +66,8 @@ Usage: deno task chaos [options]
   --availability A   total, or the share of requests that must succeed; for
                      pontoon, at each node that reaches a majority      [any]
   --partitions N     number of pontoon's partitions                     [${PARTITIONS}]
-  --jobs N           clusters that a series runs side by side
-                                            [by cores; 1 for your own program]
+  --jobs N           clusters that run side by side
+                            [1; by cores in a series, unless the program is yours]
   --schedule S       concurrent, or sequential: one fault at a time, in the
                      order of --nemesis, until each has had a turn      [concurrent]
   --lead-in-turn     at the end, make each node the leader and read everything
@@ -77,8 +77,14 @@ Usage: deno task chaos [options]
   --out DIR          report directory                                   [reports]
   --include-source   put the source of your workload into the report
   --junit FILE       write the verdicts as JUnit XML
+  --budget 2h        repeat the plan with new seeds for this long, also after a
+                     violation; without --nemesis, the plan is the series
+  --against DIR      compare the findings with those of an earlier campaign
+  --shrink REPORT    find the fewest faults that repeat a run's violation; give its
+                     --system, --workload, --hosts, --fault and --set again
   --resume DIR       resume an interrupted campaign
-  --canary S         buggy system that a campaign must catch, or "none" [chosen by seed]
+  --canary S         buggy system that a campaign must catch, or "none"
+                                              [chosen by seed; none in a series]
 
 Systems:   ${SYSTEM_NAMES.join(", ")}
 Workloads: ${WORKLOAD_NAMES.join(", ")};
@@ -90,6 +96,6 @@ Nemeses:   ${NEMESIS_NAMES.join(", ")};
 
 ${MAELSTROM_HELP}
 
-Multiple runs form a campaign, which has an overview page and starts with a canary.
+Multiple runs form a campaign, whose overview page lists its findings.
 Exit codes: 0 all runs passed, 1 violation, 2 unknown, 64 usage error.
 `;

@@ -2,13 +2,13 @@
 
 import { parseChoice, parseInteger, UsageError } from "../base/flag_values.ts";
 import { commandNemesis } from "../nemeses/custom_command.ts";
-import { CAMPAIGN_NEMESES, NEMESIS_NAMES } from "../nemeses/mod.ts";
+import { CAMPAIGN_NEMESES, NEMESES, NEMESIS_NAMES, partitionBySupport } from "../nemeses/mod.ts";
 import { PARTITION_SITE } from "../nemeses/sites.ts";
 import { type RunOptions, shortWorkloadName } from "../options.ts";
 import { powerObstacle } from "../systems/mod.ts";
 import { CommandLineError } from "../systems/program/shell_split.ts";
 import { type Capabilities, isModulePath } from "../systems/capabilities.ts";
-import type { Ability } from "../types.ts";
+import type { Ability, Nemesis } from "../types.ts";
 import { findWorkload, isRunnable, rankWorkloads, WORKLOADS } from "../workloads/mod.ts";
 import { validateConsistencyModel } from "../workloads/weak_consistency.ts";
 import {
@@ -45,6 +45,8 @@ export interface Plan {
   readonly isOpen: boolean;
   /** Whether each run has all workloads that apply to the system. */
   readonly runsAll: boolean;
+  /** Sentences about the faults that the runs leave out. */
+  readonly notes: readonly string[];
 }
 
 export function parseFaultSelection(flags: Flags, target: Target): FaultSelection {
@@ -54,7 +56,8 @@ export function parseFaultSelection(flags: Flags, target: Target): FaultSelectio
   if (flags.series && (wanted !== undefined || protocol === MESSAGES)) {
     throw new UsageError("--series cannot be used with --nemesis, --fault or a Maelstrom system");
   }
-  const isSeries = wanted === undefined && (isForeign || flags.series === true);
+  const asksForSeries = flags.series === true || flags.budget !== undefined && protocol === HTTP;
+  const isSeries = wanted === undefined && (isForeign || asksForSeries);
   if (flags.omit !== undefined && !isSeries) {
     throw new UsageError("--omit applies only to a series, and so excludes --nemesis");
   }
@@ -99,7 +102,20 @@ export function planRuns(
       }
     }
   }
-  return { runs, workloads, repeats, isOpen, runsAll };
+  const notes = nemesis === EACH ? describeOmittedFaults(abilities) : [];
+  return { runs, workloads, repeats, isOpen, runsAll, notes };
+}
+
+/** Names the nemeses that `--nemesis each` has no run for. */
+function describeOmittedFaults(abilities: readonly Ability[]): string[] {
+  const { can, cannot } = partitionBySupport(NEMESES, new Set(abilities));
+  const list = (some: readonly Nemesis[]) => some.map(({ name }) => name).join(", ");
+  const unplanned = can.filter((nemesis) => !CAMPAIGN_NEMESES.includes(nemesis));
+  return [
+    `--nemesis each leaves out these variants and aimed faults: ${list(unplanned)}. ` +
+    "Name them, or run the series with --series.",
+    ...cannot.length === 0 ? [] : [`It also leaves out what is unsupported here: ${list(cannot)}.`],
+  ];
 }
 
 function listUsableAbilities(

@@ -108,7 +108,7 @@ function parseRate(text: string): number {
   throw new UsageError(`--rate must be a non-negative number: got ${text}`);
 }
 
-function parseDuration(text: string, flag: string, leastMs = 0): number {
+export function parseDuration(text: string, flag: string, leastMs = 0): number {
   const durationMs = parseDurationMs(text, "s") ?? -1;
   if (durationMs < leastMs) {
     const least = leastMs === 0 ? "" : ` of at least ${leastMs}ms`;

@@ -1,12 +1,9 @@
-// Describes the default series for a command line. The series is planned again once the runner has
-// probed the system's features and links.
+// Describes the default series for a command line.
 
-import { parseInteger } from "../base/flag_values.ts";
+import { planSeries, type SeriesPlan } from "../campaign/series.ts";
 import type { RunOptions } from "../options.ts";
 import { isModulePath } from "../systems/capabilities.ts";
-import { listUnsupportedFaults, planSeries } from "../campaign/series.ts";
 import type { Feature } from "../types.ts";
-import { rankWorkloads } from "../workloads/mod.ts";
 import { EACH, type Flags } from "./flags.ts";
 import type { FaultSelection, Plan } from "./plan_runs.ts";
 import { parsePacing } from "./run_options.ts";
@@ -17,16 +14,9 @@ const JOBS_MAX = 4;
 export interface SeriesDescription {
   /** The runs, before any probe. */
   readonly runs: readonly RunOptions[];
-  /** Plans the series again for the detected features, or for another link mechanism. */
-  readonly replan: (offers: readonly Feature[], net?: RunOptions["net"]) => RunOptions[];
+  readonly series: SeriesPlan;
   /** Features of the system, if a series chooses its workloads and needs no probes. */
   readonly offers?: readonly Feature[];
-  /** If true, a series may switch to network namespaces if the nodes bypass the proxy. */
-  readonly mayUseNetns: boolean;
-  /** Number of runs of a series that may be in progress. */
-  readonly jobs: number;
-  /** Faults of the series that the system does not support with `net`. */
-  readonly unsupportedFaults: (net: RunOptions["net"]) => string[];
 }
 
 export function describeSeries(
@@ -39,27 +29,22 @@ export function describeSeries(
   const { runs: [first], workloads, repeats, isOpen, runsAll } = plan;
   const base = first!;
   const choosesWorkloads = flags.workload === EACH || isOpen;
-  const given = listGivenOptions(flags, base);
-  const replan = (offers: readonly Feature[], used = net) =>
-    planSeries(
-      {
-        base: { ...base, net: used },
-        given,
-        abilities: listAbilities(used),
-        repeats,
-        declared,
-        omitted,
-      },
-      choosesWorkloads ? rankWorkloads(offers, flags.consistency) : workloads,
-    );
+  const mayUseNetns = flags.net === undefined && !hosts &&
+    (system.includes("{host}") || isModulePath(system));
+  const series: SeriesPlan = {
+    base,
+    given: listGivenOptions(flags, base),
+    ...!choosesWorkloads && { workloads },
+    abilities: listAbilities(net),
+    ...mayUseNetns && { namespaceAbilities: listAbilities("netns") },
+    repeats,
+    declared,
+    omitted,
+  };
   return {
-    runs: replan(isProgram && !runsAll ? ["kv"] : capabilities.features),
-    replan,
+    runs: planSeries(series, isProgram && !runsAll ? ["kv"] : capabilities.features),
+    series,
     ...(choosesWorkloads && !isProgram && { offers: capabilities.features }),
-    jobs: flags.jobs === undefined ? chooseJobs(target) : parseInteger(flags.jobs, "jobs"),
-    unsupportedFaults: (used) => listUnsupportedFaults(listAbilities(used), base),
-    mayUseNetns: flags.net === undefined && !hosts &&
-      (system.includes("{host}") || isModulePath(system)),
   };
 }
 
@@ -75,7 +60,8 @@ function listGivenOptions(flags: Flags, base: RunOptions): Partial<RunOptions> {
   };
 }
 
-function chooseJobs({ isProgram, nodes }: Target): number {
+/** Returns the default of `--jobs` for a series. */
+export function chooseJobs({ isProgram, nodes }: Target): number {
   // A user's program may use fixed ports or shared files.
   if (isProgram) return 1;
   return Math.min(JOBS_MAX, Math.floor(navigator.hardwareConcurrency / (nodes + 1)) || 1);

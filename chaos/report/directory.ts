@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 
-function isViolationReport(dir: string): boolean {
+export function isViolationReport(dir: string): boolean {
   try {
     return JSON.parse(Deno.readTextFileSync(`${dir}/results.json`)).valid === false;
   } catch {

@@ -4,7 +4,12 @@
 import { seededRandom } from "../base/random.ts";
 import { type CheckResult, checkRunInWorker } from "../check/check.ts";
 import { listGoodputFigures } from "../check/goodput.ts";
-import { judgeRun, judgeWithoutModules, type Observations } from "../check/judge.ts";
+import {
+  judgeAfterWorkloadError,
+  judgeRun,
+  judgeWithoutModules,
+  type Observations,
+} from "../check/judge.ts";
 import { readNodeLogs, snapshotsSent } from "../check/node_logs.ts";
 import type { RunRecord } from "../check/run_record.ts";
 import { listCalled } from "../check/service_history.ts";
@@ -124,12 +129,14 @@ export async function conclude(
       recovered?.waived,
     ].filter((waivers) => waivers !== undefined),
   };
-  const verdict = judgeRun(observed);
+  const verdict = workloadError === undefined
+    ? judgeRun(observed)
+    : judgeAfterWorkloadError(observed, workloadError.message);
   const wrongMs = findViolationTimeMs(verdict.judgement, calls);
   return {
     ...{ options, elapsedMs, nodes, calls, faults, elections, interrupted },
     ...verdict,
-    ...workloadError && { workloadError, valid: "unknown", reason: workloadError.message },
+    ...workloadError && { workloadError },
     ...workloadError?.isOfCheck !== false && { runnerVerdict: judgeWithoutModules(observed) },
     name: log.name,
     command: formatCommand(options),

@@ -28,6 +28,8 @@ export interface RunHooks extends ProbeHooks {
   readonly out: string;
   /** Ends the run early. Faults are still healed, processes stopped and the report written. */
   readonly signal?: AbortSignal;
+  /** The start of the run, as its report states it. Default: now. */
+  readonly startedAt?: string;
   /** Called once, before the system is started. */
   readonly onStart?: (view: RunView) => void;
 }
@@ -108,7 +110,7 @@ async function execute(log: RunLog, hooks: RunHooks): Promise<Execution> {
  */
 export async function run(options: RunOptions, hooks: RunHooks): Promise<RunRecord> {
   resetDirectory(hooks.out);
-  const log = new RunLog(options, hooks.out, hooks.signal);
+  const log = new RunLog(options, hooks.out, hooks.signal, hooks.startedAt);
   hooks.onStart?.(log);
   const execution = await execute(log, hooks);
   log.phase = "checking";

@@ -35,7 +35,7 @@ function listLossFaults(loss: HostLoss | undefined): Fault[] {
 
 export class RunLog implements RunView {
   readonly name: string;
-  readonly startedAt: string = new Date().toISOString();
+  readonly startedAt: string;
   readonly history: HistoryFile;
   readonly checkThread: CheckThread = new CheckThread();
   readonly recorder: Recorder;
@@ -63,7 +63,13 @@ export class RunLog implements RunView {
   #originMs = performance.now();
   #observer: LeaderObserver | undefined;
 
-  constructor(options: RunOptions, out: string, signal: AbortSignal | undefined) {
+  constructor(
+    options: RunOptions,
+    out: string,
+    signal: AbortSignal | undefined,
+    startedAt: string = new Date().toISOString(),
+  ) {
+    this.startedAt = startedAt;
     this.options = options;
     this.name = runName(options);
     this.cancelled = () => signal?.aborted === true;

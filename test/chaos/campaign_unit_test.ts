@@ -1,107 +1,324 @@
-// Tests of campaign planning, resumption, verdicts and the overview page, without executing runs.
+// Tests of campaigns with made-up runs: verdicts, resumption, budgets, findings and shrinking.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { existsSync } from "node:fs";
+import { estimateTimeLeftMs } from "../../chaos/campaign/budget.ts";
+import { listTestCases } from "../../chaos/campaign/ci_cases.ts";
 import {
-  campaignVerdict,
-  loadPlan,
-  loadResults,
-  planCampaign,
-  type PlannedRun,
-  savePlan,
-  timeLeftMs,
-} from "../../chaos/campaign/campaign.ts";
+  loadBaseline,
+  loadCampaign,
+  saveCampaign,
+  vacateFolder,
+} from "../../chaos/campaign/folder.ts";
 import { overviewPage } from "../../chaos/campaign/overview.ts";
-import { parseCommand } from "../../chaos/cli/cli_options.ts";
-import { runName } from "../../chaos/options.ts";
-import type { RunResults } from "../../chaos/check/run_record.ts";
+import { UsageError } from "../../chaos/cli/cli_options.ts";
+import { runName, stepName } from "../../chaos/options.ts";
+import { chooseBySeed } from "../../chaos/run/prepare.ts";
+import { execute, OVERHEAD_MS, plan, violation } from "./fake_campaign.ts";
 
-function planned() {
-  const command = parseCommand(
-    ["--workload", "register,bank", "--nemesis", "kill,pause", "--seed", "3"],
-    () => 3,
-  );
-  if (command.kind !== "runs") throw new Error("not a campaign");
-  return planCampaign(command.runs, command.seed, command.canary);
+const MATRIX = ["--workload", "register,bank", "--nemesis", "kill,pause", "--seed", "3"];
+const STORE = ["--system", "cmd:DB_KEY=hunter2 ./store {port}"];
+const isCanary = ({ system }) => system.startsWith("wrong-");
+const ifReal = (resultOf) => (options) => isCanary(options) ? {} : resultOf(options);
+const listCases = ({ campaign, summary }) => listTestCases(campaign, summary, "out");
+
+function testInFolder(name: string, test: (dir: string) => Promise<void>): void {
+  Deno.test(name, async () => {
+    const out = Deno.makeTempDirSync();
+    try {
+      await test(`${out}/campaign-1`);
+    } finally {
+      Deno.removeSync(out, { recursive: true });
+    }
+  });
 }
 
-function results(
-  { options }: PlannedRun,
-  valid: RunResults["valid"],
-  interrupted = false,
-): RunResults {
-  return {
-    name: runName(options),
-    valid,
-    sentence: "",
-    reason: valid === true ? "linearizable" : "a <stale> read",
-    interrupted,
-    command: "",
-    options,
-    startedAt: "2026-01-01T00:00:00.000Z",
-    elapsedMs: 1000,
-    versions: {},
-    counts: { ok: 100, fail: 2, info: 1 },
-    succeeded: {},
-    faults: [],
-    elections: [],
-    snapshotsSent: 0,
-    gates: [],
-    violations: [],
-  };
+async function executeAndSave(dir, campaign, resultOf?, more = {}) {
+  const done = await execute(campaign, resultOf, { dir, ...more });
+  saveCampaign(campaign, dir);
+  return done;
 }
 
-Deno.test("a campaign starts with a canary and passes only if the canary is caught", () => {
-  const { runs } = planned();
-  assertEquals(runs.map(({ isCanary }) => isCanary), [true, false, false, false, false]);
-  const finish = (canary: RunResults["valid"], rest: RunResults["valid"]) =>
-    runs.map((one) => ({ planned: one, results: results(one, one.isCanary ? canary : rest) }));
-  assertEquals(campaignVerdict(finish(false, true), 5), true);
-  assertEquals(campaignVerdict(finish(true, true), 5), "unknown");
-  assertEquals(campaignVerdict(finish(false, "unknown"), 5), "unknown");
-  assertEquals(campaignVerdict(finish(false, false), 5), false);
-  assertEquals(campaignVerdict(finish(false, true).slice(0, 4), 5), "unknown");
+function readFiles(dir: string): string {
+  return ["campaign.json", "findings.json", "index.html"]
+    .map((name) => Deno.readTextFileSync(`${dir}/${name}`)).join();
+}
+
+Deno.test("a campaign starts with a canary and passes only if the canary is caught", async () => {
+  const held = await execute(plan(...MATRIX));
+  assertEquals([held.valid, held.runs.map(isCanary)], [true, [true, false, false, false, false]]);
+  const missed = await execute(plan(...MATRIX), () => ({ valid: true }));
+  assertEquals([missed.valid, listCases(missed).at(-1).valid], ["unknown", "unknown"]);
+  const unknown = await execute(plan(...MATRIX), ({ seed }) => seed === 5 && { valid: "unknown" });
+  assertEquals(unknown.valid, "unknown");
 });
 
-Deno.test("a resumed campaign repeats an interrupted run, unless it has found a violation", () => {
-  const dir = Deno.makeTempDirSync();
-  try {
-    const plan = planned();
-    savePlan(plan, dir);
-    assertEquals(loadPlan(dir), plan);
-    const [canary, first, second] = plan.runs;
-    for (const [one, valid] of [[canary!, false], [first!, "unknown"]] as const) {
-      Deno.mkdirSync(`${dir}/${runName(one.options)}`);
-      Deno.writeTextFileSync(
-        `${dir}/${runName(one.options)}/results.json`,
-        JSON.stringify(results(one, valid, true)),
-      );
-    }
-    assertEquals(loadResults(dir, canary!)?.valid, false);
-    assertEquals(loadResults(dir, first!), undefined);
-    assertEquals(loadResults(dir, second!), undefined);
-    const path = `${dir}/${runName(first!.options)}/results.json`;
-    Deno.writeTextFileSync(path, JSON.stringify(results(first!, true, false)));
-    assertEquals(loadResults(dir, first!)?.valid, true);
-  } finally {
-    Deno.removeSync(dir, { recursive: true });
+Deno.test("a series has a canary only if it is asked for", async () => {
+  assert(!(await execute(plan(...STORE))).runs.some(isCanary));
+  const { valid, runs } = await execute(plan(...STORE, "--canary", "wrong-lww"));
+  assertEquals([valid, runs.filter(isCanary)], [true, [runs[0]]]);
+});
+
+Deno.test("a campaign goes on after a crash, and a violation decides", async () => {
+  const crash = { valid: "unknown", crashed: true };
+  for (const args of [MATRIX, [...STORE, "--seed", "3"]]) {
+    const crashed = await execute(plan(...args), ({ seed }) => seed === 4 && crash);
+    assertEquals([crashed.valid, crashed.summary.runs.left], ["unknown", 0]);
+    const both = await execute(
+      plan(...args),
+      ({ seed }) => ({ 4: crash, 6: violation("x") })[seed],
+    );
+    assertEquals(both.valid, false);
   }
 });
 
-Deno.test("timeLeftMs() adds the mean overhead of completed runs to the time limits", () => {
-  const { runs } = planned();
-  const left = runs.slice(1);
-  assertEquals(timeLeftMs(left, [{ timeLimitMs: 10_000, tookMs: 13_000 }]), 4 * 13_000);
-  assertEquals(timeLeftMs([], []), 0);
+Deno.test("--jobs applies to every plan, and a list of runs has one job by default", async () => {
+  assertEquals((await execute(plan(...MATRIX))).activeMax, 1);
+  assertEquals((await execute(plan(...MATRIX, "--jobs", "3"))).activeMax, 3);
 });
 
-Deno.test("overviewPage() states the verdict, escapes quoted text and links each report", () => {
-  const plan = planned();
-  const finished = plan.runs.map((one, i) => ({
-    planned: one,
-    results: results(one, one.isCanary ? false : i !== 2),
-  }));
-  const html = overviewPage(plan, finished);
-  assertStringIncludes(html, "Pontoon violated its guarantees in 1 run of 4.");
-  assertStringIncludes(html, "a &lt;stale> read");
-  for (const { options } of plan.runs) assertStringIncludes(html, `${runName(options)}/index.html`);
+Deno.test("runs that the system has no features for show as skipped", async () => {
+  const args = [...STORE, "--workload", "each", "--nemesis", "none"];
+  const done = await execute(plan(...args), undefined, { offers: ["kv"] });
+  assertEquals([done.valid, done.summary.runs.left], [true, 0]);
+  const skipped = listCases(done).filter(({ valid }) => valid === "skipped");
+  assert(skipped.some(({ name }) => name.includes("-bank-")));
+  assertStringIncludes(overviewPage(done.campaign, "out"), "<title>Held");
+});
+
+Deno.test("--nemesis each names the faults that it leaves out", () => {
+  const { notes, runs } = plan("--nemesis", "each");
+  for (const name of ["torn-write", "clients-lost-replies", "kill-all"]) {
+    assert(!runs.slice(1).some(({ options }) => options.nemeses.includes(name)));
+    assertStringIncludes(notes.join(), name);
+  }
+});
+
+for (const args of [MATRIX, [...STORE, "--workload", "each", "--nemesis", "kill"], STORE]) {
+  testInFolder(`a resumed campaign has the runs of an unbroken one: ${args}`, async (dir) => {
+    const whole = await execute(plan(...args));
+    const first = await executeAndSave(dir, plan(...args), undefined, { interruptAt: 3 });
+    assertEquals(first.valid, "unknown");
+    assertStringIncludes(first.output, "remaining: --resume");
+    const second = await executeAndSave(dir, loadCampaign(dir));
+    assertEquals([second.valid, listCases(second)], [true, listCases(whole)]);
+    assertEquals(second.runs.map(runName), whole.runs.slice(2).map(runName));
+    assertEquals((await execute(loadCampaign(dir))).runs, []);
+  });
+}
+
+testInFolder("the plan of an earlier release can be resumed", async (dir) => {
+  const { campaign } = await execute(plan(...MATRIX), ({ seed }) => seed === 4 && violation("x"), {
+    dir,
+    interruptAt: 4,
+  });
+  const runs = campaign.runs.map(({ options, isCanary }) => ({ options, isCanary }));
+  Deno.writeTextFileSync(`${dir}/campaign.json`, JSON.stringify({ version: 1, seed: 3, runs }));
+  const resumed = await execute(loadCampaign(dir));
+  assertEquals([resumed.valid, resumed.runs.map(({ seed }) => seed)], [false, [5, 6]]);
+  assertEquals(listCases(resumed).map(({ valid }) => valid), [true, false, true, true]);
+});
+
+testInFolder("a resumed campaign takes no foreign results, and loses no violation", async (dir) => {
+  const { runs } = await executeAndSave(
+    dir,
+    plan(...MATRIX),
+    ({ seed }) => seed === 4 && violation("x"),
+  );
+  for (const options of runs.slice(1, 3)) {
+    const foreign = JSON.stringify({ valid: true, startedAt: "another time" });
+    Deno.writeTextFileSync(`${dir}/${runName(options)}/results.json`, foreign);
+  }
+  const resumed = await execute(loadCampaign(dir));
+  assertEquals([resumed.valid, resumed.runs.map(({ seed }) => seed)], [false, [3]]);
+});
+
+testInFolder("only an interrupted plan keeps secrets", async (dir) => {
+  await executeAndSave(dir, plan(...STORE), undefined, { interruptAt: 2 });
+  assertStringIncludes(Deno.readTextFileSync(`${dir}/campaign.json`), "hunter2");
+  Deno.removeSync(`${dir}/campaign.json`);
+  Deno.writeTextFileSync(`${dir}/campaign.json`, "");
+  assert(!readFiles(dir).includes("hunter2"));
+  for (const more of [[], ["--budget", "10s"], ["--budget", "5m"]]) {
+    await executeAndSave(dir, plan(...STORE, ...more), () => violation("x"));
+    assert(!readFiles(dir).includes("hunter2"), `${more}`);
+  }
+});
+
+testInFolder(
+  "a repeated campaign replaces its folder, and moves a violation aside",
+  async (dir) => {
+    const repeat = async (resultOf) => {
+      const moved = vacateFolder(dir);
+      assert(!existsSync(dir));
+      await executeAndSave(dir, plan(...MATRIX), resultOf);
+      return moved?.slice(dir.length);
+    };
+    const fails = () => violation("x");
+    const moves = [];
+    for (const resultOf of [undefined, fails, fails, undefined, undefined]) {
+      moves.push(await repeat(resultOf));
+    }
+    assertEquals(moves, [undefined, undefined, ".2", ".3", undefined]);
+    assertEquals((await execute(loadCampaign(`${dir}.2`))).valid, false);
+  },
+);
+
+Deno.test("the time left counts the overhead of the finished runs", async () => {
+  const { campaign } = await execute(plan(...MATRIX), undefined, { interruptAt: 3 });
+  assertEquals(estimateTimeLeftMs(campaign), 3 * (10_000 + OVERHEAD_MS));
+});
+
+Deno.test("a budget repeats the series with new seeds, past violations, and ends in time", async () => {
+  const done = await execute(
+    plan("--budget", "1h", "--jobs", "1"),
+    ({ seed }) => seed === 2 && violation("x"),
+  );
+  assertEquals(done.valid, false);
+  assert(done.nowMs <= 3_600_000 && done.nowMs > 3_590_000, `${done.nowMs}`);
+  assertEquals(new Set(done.runs.map(({ seed }) => seed)).size, done.runs.length);
+  const steps = Map.groupBy(done.runs, stepName);
+  assertEquals([...steps.keys()], (await execute(plan("--series"))).runs.map(stepName));
+  for (const runs of steps.values()) {
+    assertEquals(new Set(runs.map(({ seed }) => JSON.stringify(chooseBySeed(seed)))).size, 4);
+  }
+  const cases = listCases(done).filter(({ valid }) => valid !== "skipped");
+  assertEquals(cases.map(({ name }) => name), [...steps.keys()]);
+  assertEquals(cases.filter(({ valid }) => valid !== true).length, 1);
+});
+
+Deno.test("a budget holds only if each step has held once, and no run had a symptom", async () => {
+  const decide = async (budget, resultOf?) =>
+    (await execute(plan(...MATRIX, "--budget", budget), resultOf && ifReal(resultOf))).valid;
+  const once = (results) => ({ seed }) => seed === 4 && { valid: "unknown", ...results };
+  assertEquals(await decide("5m", once({})), true);
+  assertEquals(await decide("5m", once({ crashed: true })), "unknown");
+  assertEquals(await decide("5m", once({ problem: "n1 did not start" })), "unknown");
+  assertEquals(await decide("5m", once({ gates: [{ isSymptom: true }] })), "unknown");
+  assertEquals(
+    await decide("5m", (run) => run.workload === "bank" && { valid: "unknown" }),
+    "unknown",
+  );
+  assertEquals(await decide("40s"), "unknown");
+  assertEquals(await decide("1s"), "unknown");
+});
+
+Deno.test("a budget does not repeat impossible steps, or a system that never serves", async () => {
+  const tears = ({ nemeses }) => nemeses.includes("torn-write");
+  const { valid, runs } = await execute(
+    plan(...STORE, "--budget", "1h"),
+    (run) => tears(run) && { valid: "unknown" },
+  );
+  assertEquals([valid, runs.filter(tears).length], [true, 2]);
+  const dead = ifReal(() => ({ valid: "unknown", problem: "no program", counts: { ok: 0 } }));
+  assertEquals((await execute(plan(...MATRIX, "--budget", "1h"), dead)).runs.length, 5);
+});
+
+testInFolder("a resumed budget uses only the rest of its time", async (dir) => {
+  const first = await executeAndSave(dir, plan(...MATRIX, "--budget", "5m"), undefined, {
+    interruptAt: 10,
+  });
+  const second = await execute(loadCampaign(dir));
+  assertEquals([first.valid, second.valid], ["unknown", true]);
+  const totalMs = first.nowMs + second.nowMs;
+  assert(totalMs <= 300_000 && totalMs > 280_000, `${totalMs}`);
+  assertEquals(second.summary.runs.held, first.summary.runs.held + second.runs.length);
+});
+
+Deno.test("the overview opens with one finding for each anomaly and workload", async () => {
+  const { campaign, summary } = await execute(
+    plan(...MATRIX, "--runs", "2"),
+    ifReal(({ workload, nemeses, seed }) =>
+      workload === "bank" ? seed === 10 && violation("lost write") : nemeses[0] === "kill" &&
+        { ...violation("lost write", "stale read"), faults: Array(9 - seed).fill({}) }
+    ),
+  );
+  assertEquals(
+    summary.findings.map(({ anomaly, workload, runs, of }) => [anomaly, workload, runs, of]),
+    [
+      ["lost write", "register", 2, 4],
+      ["lost write", "bank", 1, 4],
+      ["stale read", "register", 2, 4],
+    ],
+  );
+  assertEquals(summary.findings[0].faults, [{ nemeses: "kill", runs: 2, of: 2 }]);
+  assertEquals(summary.findings[0].report, "pontoon-register-kill-4");
+  const html = overviewPage(campaign, "out");
+  assertStringIncludes(html, "<h1>Lost write, in 2 of 4 runs, and 2 other findings.</h1>");
+  assertStringIncludes(html, "lost write: &lt;example>.");
+  assertStringIncludes(html, "chaos --workload register,bank --nemesis kill,pause");
+  for (const { path } of campaign.runs) assertStringIncludes(html, `href="${path}/index.html"`);
+});
+
+testInFolder("a comparison marks findings as new, seen again or not seen", async (dir) => {
+  const find = (...anomalies) =>
+    ifReal(({ workload, nemeses }) =>
+      workload === "bank" && nemeses[0] === "kill" && violation(...anomalies)
+    );
+  await executeAndSave(dir, plan(...MATRIX), find("a", "b"));
+  assertEquals(loadBaseline(`${dir}/missing`), undefined);
+  assertEquals(loadBaseline(`${dir}/..`).findings, loadBaseline(dir).findings);
+  const compare = (resultOf) =>
+    execute({ ...plan(...MATRIX), baseline: loadBaseline(dir) }, resultOf);
+  const { summary } = await compare(find("b", "c"));
+  assertEquals(
+    [...summary.findings, ...summary.notSeen].map(({ anomaly, status }) => [anomaly, status]),
+    [["b", "seen again"], ["c", "new"], ["a", "not seen"]],
+  );
+  const clean = await compare(undefined);
+  assertEquals(clean.valid, true);
+  assertStringIncludes(clean.output, "A, not seen in 2 runs, 1 of them with its faults");
+  const crashed = await compare(ifReal(() => ({ valid: "unknown" })));
+  assertStringIncludes(crashed.output, "A, not seen in 0 runs");
+});
+
+const FAULTS = ["partition", "kill-leader", "pause", "kill-all"];
+
+/** Writes the report of a stale read, and returns the arguments that shrink it. */
+function writeReport(dir: string, changes = {}): string[] {
+  const [{ options }] = plan("--nemesis", [...FAULTS, "lag"].join("+"), "--rate", "77").runs;
+  const faults = FAULTS.map((kind) => ({ kind }));
+  const results = { ...violation("stale read"), faults, options: { ...options, ...changes } };
+  Deno.mkdirSync(dir, { recursive: true });
+  Deno.writeTextFileSync(`${dir}/results.json`, JSON.stringify(results));
+  return ["--shrink", dir, "--budget", "1h"];
+}
+
+testInFolder("shrinking finds the fewest faults that repeat the anomaly", async (dir) => {
+  for (const cause of [[], ["kill-all"], ["partition", "pause"], FAULTS]) {
+    const { valid, summary, runs } = await execute(
+      plan(...writeReport(dir)),
+      ({ nemeses }) =>
+        cause.every((name) => nemeses.includes(name))
+          ? violation("stale read")
+          : violation("lost write"),
+    );
+    assertEquals([valid, summary.shrunk.runs, summary.shrunk.of], [false, 3, 3]);
+    assertStringIncludes(summary.shrunk.command, `--nemesis ${cause.join("+") || "none"} `);
+    assert(runs.every(({ rate, nemeses }) => rate === 77 && !nemeses.includes("lag")));
+  }
+});
+
+testInFolder(
+  "shrinking is unknown if only other anomalies occur within its budget",
+  async (dir) => {
+    const { valid, nowMs, output } = await execute(plan(...writeReport(dir)), () => violation("x"));
+    assertEquals([valid, nowMs], ["unknown", 3_600_000]);
+    assertStringIncludes(output, "Stale read did not recur in 300 runs");
+  },
+);
+
+testInFolder("shrinking takes no command or code from the report", async (dir) => {
+  const theirs = {
+    ...{ system: "cmd:./theirs {port}", workload: "./theirs.ts", faults: ["f: theirs / theirs"] },
+    ...{ net: "hosts", hosts: ["theirs"], settings: { theirs: "1" }, mutant: "theirs" },
+  };
+  const args = writeReport(dir, theirs);
+  assertThrows(() => plan(...args), UsageError, "give --system again");
+  assertThrows(() => plan(...args, "--system", "etcd"), UsageError, "give --workload again");
+  const own = ["--system", "pontoon", "--workload", "register"];
+  assert(!JSON.stringify((await execute(plan(...args, ...own))).runs).includes("theirs"));
+  for (const changes of [{ rate: "1 --system cmd:x" }, { nemeses: 5 }, { expect: null }]) {
+    assertThrows(() => plan(...writeReport(dir, changes)), UsageError);
+  }
 });

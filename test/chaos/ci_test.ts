@@ -1,20 +1,10 @@
 // Tests of the JUnit report and the GitHub job summary.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { junitXml, summaryTable } from "../../chaos/report/ci.ts";
 
 const runs = [[true, ""], [false, "a <b> & \0 | c"], ["unknown", "nothing\nbit"]].map(
-  ([valid, reason], i) => ({
-    dir: `reports/${i}`,
-    results: {
-      name: `run ${i}`,
-      valid,
-      reason,
-      elapsedMs: 1500,
-      command: "deno task chaos",
-      options: { workload: "register" },
-    },
-  }),
+  ([valid, reason], i) => ({ name: `run ${i}`, valid, reason, elapsedMs: 1500, command: "chaos" }),
 );
 
 Deno.test("JUnit XML distinguishes violations from inconclusive runs and escapes system output", () => {
@@ -32,10 +22,21 @@ Deno.test("the summary has one row per run", () => {
 
 Deno.test("the summary shows a system's Markdown and control characters as text", () => {
   const reason = "`![x](http://example.test/x) @team\x9b \\| <img>\n# heading";
-  const results = { name: "*run*", valid: false, reason, command: "chaos\n| forged |" };
-  const rows = summaryTable([{ dir: "d", results }] as never).trimEnd().split("\n").slice(2);
-  assertEquals(rows, [
-    "| `*run*` | violation | `'![x](http://example.test/x) @team\\u009b \\ \\| <img> # heading` | " +
-    "`chaos \\| forged \\|` |",
+  const rows = summaryTable([{ name: "*run*", valid: false, reason }]).trimEnd().split("\n");
+  assertEquals(rows.slice(2), [
+    "| `*run*` | violation | `` `![x](http://example.test/x) @team\\u009b \\ \\| <img> # heading `` |  |",
   ]);
+});
+
+Deno.test("the summary shows a command unchanged, or not at all", () => {
+  const show = (command) => summaryTable([{ name: "run", valid: true, reason: "", command }]);
+  assertStringIncludes(show("chaos 'a `b` | c'"), "| `` chaos 'a `b` \\| c' `` |");
+  for (const command of ["chaos 'a  b'", "chaos 'a\\|b'", "chaos 'a\n```\n| forged |'"]) {
+    const fence = command.includes("```") ? "````" : "```";
+    assertStringIncludes(
+      show(command),
+      `| below |\n\n\`run\`\n\n${fence}sh\n${command}\n${fence}\n`,
+    );
+  }
+  assert(!show("chaos '\x1b[2J'").includes("chaos"));
 });

@@ -26,19 +26,19 @@ Deno.test("parseCommand() plans one run by default", () => {
 Deno.test("Pontoon gets the series only with --series", () => {
   assertEquals(runsOf("--system pontoon --seed 1"), runsOf("--seed 1"));
   const campaign = runsOf("--system pontoon --runs 3");
-  assertEquals([campaign.runs.length, campaign.untilFound], [3, false]);
-  const { runs, untilFound } = runsOf("--series");
-  assert(untilFound && runs.some(({ workload }) => workload === "api"));
+  assertEquals([campaign.runs.length, campaign.series], [3, undefined]);
+  const { runs, series } = runsOf("--series");
+  assert(series && runs.some(({ workload }) => workload === "api"));
 });
 
 Deno.test("a cmd: program defaults to a series of short runs that stops at the first violation", () => {
-  const { runs, untilFound, byOffers } = parseCommand(
+  const { runs, series, byOffers } = parseCommand(
     ["--system", "cmd:./store {port}"],
     () => 1,
   ) as
     & Command
     & { kind: "runs" };
-  assert(untilFound && byOffers);
+  assert(series && byOffers);
   const nemeses = new Set(runs.flatMap((run) => run.nemeses));
   for (const name of ["lag", "kill-all", "partition-leader", "pause", "flaky"]) {
     assert(nemeses.has(name), name);

@@ -3,15 +3,12 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { bypassCheck, findCrossing } from "../../chaos/check/bypass.ts";
 import { SERVICE_CHECK } from "../../chaos/check/coverage_checks.ts";
-import { type Command, parseCommand } from "../../chaos/cli/cli_options.ts";
+import { parseCommand } from "../../chaos/cli/cli_options.ts";
 import type { RunOptions } from "../../chaos/options.ts";
 import { seededRandom } from "../../chaos/base/random.ts";
 import { chooseBySeed } from "../../chaos/run/prepare.ts";
 import { Cluster } from "../../chaos/systems/cluster.ts";
 import { RunClock } from "../../chaos/run/run_clock.ts";
-import type { RunResults } from "../../chaos/check/run_record.ts";
-import { runSeries } from "../../chaos/campaign/series_runner.ts";
-import { CAPABILITIES } from "../../chaos/systems/capabilities.ts";
 import { loopbackLayout } from "../../chaos/systems/network_layout.ts";
 import {
   parseProgramCommand,
@@ -21,33 +18,10 @@ import {
 import { bankWorkload } from "../../chaos/workloads/bank.ts";
 import { WORKLOADS } from "../../chaos/workloads/mod.ts";
 import type { RecordedCall } from "../../chaos/workloads/types.ts";
+import { execute, plan } from "./fake_campaign.ts";
 
-async function series(resultOf: (options: RunOptions) => object, ...flags: string[]) {
-  const command = parseCommand(
-    ["--system", "cmd:./store {port}", "--jobs", "1", ...flags],
-    () => 1,
-  );
-  const runs: RunOptions[] = [];
-  const lines: string[] = [];
-  const valid = await runSeries(command as Command & { kind: "runs" }, {
-    run(planned, _, onOffers) {
-      const options = { ...planned, ...onOffers?.(CAPABILITIES.program.features) ?? {} };
-      runs.push(options);
-      const results = {
-        options,
-        valid: true,
-        gates: [],
-        faults: [],
-        counts: { ok: 9 },
-        ...resultOf(options),
-      };
-      return Promise.resolve(results as unknown as RunResults);
-    },
-    print: (line) => lines.push(line),
-    clockObstacle: (system) => system.includes("go-store") ? "it is a Go program" : undefined,
-    powerObstacle: (system) => system.includes("rootless") ? "they need root" : undefined,
-  });
-  return { valid, runs, output: lines.join("\n") };
+function series(resultOf: (options: RunOptions) => object, ...flags: string[]) {
+  return execute(plan("--system", "cmd:./store {port}", "--jobs", "1", ...flags), resultOf);
 }
 
 Deno.test("a series runs every supported workload and lists the others", async () => {

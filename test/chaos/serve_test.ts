@@ -1,7 +1,6 @@
 // Tests of the report server.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { savePlan } from "../../chaos/campaign/campaign.ts";
 import { handleRequest } from "../../chaos/serve.ts";
 
 Deno.test("reports are listed and served, but hidden files and files outside the root are not", async () => {
@@ -13,7 +12,7 @@ Deno.test("reports are listed and served, but hidden files and files outside the
     assertStringIncludes(await (await get("/")).text(), "No reports yet");
     Deno.mkdirSync(`${root}/a-campaign/a-run`, { recursive: true });
     Deno.writeTextFileSync(`${root}/a-campaign/index.html`, "<p>overview");
-    savePlan({ version: 1, seed: 1, runs: [] }, `${root}/a-campaign`);
+    Deno.writeTextFileSync(`${root}/a-campaign/campaign.json`, '{"version":1,"seed":1,"runs":[]}');
     Deno.writeTextFileSync(`${root}/a-campaign/a-run/history.edn`, "{}");
     Deno.writeTextFileSync(`${root}/.hidden`, "no");
     Deno.writeTextFileSync(`${dir}/secret`, "no");

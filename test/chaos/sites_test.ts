@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { seededRandom } from "../../chaos/base/random.ts";
 import { planCampaign } from "../../chaos/campaign/campaign.ts";
+import { describeUnsupportedFaults } from "../../chaos/campaign/series.ts";
 import { parseCommand, UsageError } from "../../chaos/cli/cli_options.ts";
 import { ReadReplicaLoad } from "../../chaos/loads/read_replicas.ts";
 import { SiteClients } from "../../chaos/loads/site_clients.ts";
@@ -26,7 +27,7 @@ Deno.test("a run's command repeats its sites, and its canary has none", () => {
   ]);
   const flags = formatCommand(runs[0]).replace(/^.* chaos /, "").replaceAll("'", "");
   assertEquals(parse(flags).runs, runs);
-  assertEquals(planCampaign(runs, 1, "wrong-lww", false).runs[0].options.sites, undefined);
+  assertEquals(planCampaign(runs, 1, "wrong-lww").runs[0].options.sites, undefined);
 });
 
 Deno.test("--site is rejected where it cannot work, with the reason", () => {
@@ -52,9 +53,13 @@ Deno.test("one run of Pontoon's series cuts off a site, or the series says that 
   assertEquals(runs.filter(({ sites }) => sites).map(cutsSite), [true]);
   assertEquals(parse("--series --site eu=80").runs.find(cutsSite).sites[0].name, "eu");
   for (const [line, isListed] of [["--series --net netns", true], ["--system etcd", false]]) {
-    const { runs, unsupportedFaults } = parse(line);
+    const { runs, series } = parse(line);
     assert(!runs.some((run) => run.sites || cutsSite(run)), line);
-    assertEquals(unsupportedFaults(runs[0].net).includes("partition-site"), isListed, line);
+    assertEquals(
+      describeUnsupportedFaults(series).join().includes("partition-site"),
+      isListed,
+      line,
+    );
   }
 });
 

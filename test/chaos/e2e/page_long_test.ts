@@ -281,11 +281,8 @@ Deno.test({
     const runs = ["kill", "pause"].map((nemesis) => ({ ...OPTIONS, nemeses: [nemesis] }));
     const plan = planCampaign(runs, 1, "wrong-stale");
     const results = buildResults(await recordOf(false));
-    const finished = plan.runs.slice(0, 2).map((planned) => ({
-      planned,
-      results: { ...results, valid: !planned.isCanary },
-    }));
-    await withPage(overviewPage(plan, finished), async (page) => {
+    for (const run of plan.runs.slice(0, 2)) run.results = { ...results, valid: !run.isCanary };
+    await withPage(overviewPage(plan, "reports"), async (page) => {
       assertEquals(await page.textContent("#shown"), "3 of 3");
       await page.selectOption("#state", "held");
       assertEquals(await page.textContent("#shown"), "1 of 3");

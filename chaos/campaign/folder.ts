@@ -1,0 +1,162 @@
+// Stores a campaign in its folder: `campaign.json` to resume it, `findings.json` and the overview.
+
+import { existsSync, statSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { hidePasswords } from "../base/secrets.ts";
+import type { RunResults } from "../check/run_record.ts";
+import { formatCommand, runName, type RunOptions } from "../options.ts";
+import { isViolationReport } from "../report/directory.ts";
+import { type Campaign, hideSecrets, isFinished, isPending, type PlannedRun } from "./campaign.ts";
+import { type Baseline, type Finding, listFindings } from "./findings.ts";
+import { overviewPage } from "./overview.ts";
+import { summarizeCampaign } from "./summary.ts";
+
+const PLAN_FILE = "campaign.json";
+const FINDINGS_FILE = "findings.json";
+
+/** A run in `campaign.json`. Its verdict is kept there too, in case its report gets lost. */
+type SavedRun = Omit<PlannedRun, "results"> & { verdict?: Pick<RunResults, "valid" | "reason"> };
+
+/** Returns the results of a run that has left no report. */
+export function describeUnreportedRun(
+  options: RunOptions,
+  startedAt: string,
+  { valid, reason }: Pick<RunResults, "valid" | "reason">,
+): RunResults {
+  return {
+    ...{ name: runName(options), valid, sentence: reason, reason, options, startedAt },
+    ...{ crashed: valid === "unknown", interrupted: false, command: formatCommand(options) },
+    ...{ elapsedMs: 0, versions: {}, counts: { ok: 0, fail: 0, info: 0 }, succeeded: {} },
+    ...{ faults: [], elections: [], snapshotsSent: 0, gates: [], flaws: [] },
+  };
+}
+
+/** Returns the results in a run's directory, unless another run has written them. */
+export function readResults(dir: string, { path, startedAt }: SavedRun): RunResults | undefined {
+  if (path === undefined) return undefined;
+  try {
+    const results: RunResults = JSON.parse(Deno.readTextFileSync(join(dir, path, "results.json")));
+    return startedAt === undefined || results.startedAt === startedAt ? results : undefined;
+  } catch (cause) {
+    if (cause instanceof Deno.errors.NotFound || cause instanceof SyntaxError) return undefined;
+    throw cause;
+  }
+}
+
+/** Replaces a file in one step, so that a runner which is killed leaves the old or the new text. */
+function replaceFile(path: string, text: string): void {
+  Deno.writeTextFileSync(`${path}.tmp`, text);
+  Deno.renameSync(`${path}.tmp`, path);
+}
+
+/** Writes the campaign's files. Only an unfinished plan keeps its secrets, for `--resume`. */
+export function saveCampaign(campaign: Campaign, dir: string): void {
+  const runs = campaign.runs.map((run): SavedRun => {
+    const { results: _, ...saved } = run;
+    if (!isFinished(run)) return saved;
+    return { ...saved, verdict: { valid: run.results.valid, reason: run.results.reason } };
+  });
+  const plan = campaign.isFinished ? hideSecrets({ ...campaign, runs }) : { ...campaign, runs };
+  const format = (value: unknown) => JSON.stringify(value, undefined, 2) + "\n";
+  const summary = summarizeCampaign(campaign);
+  Deno.mkdirSync(dir, { recursive: true });
+  replaceFile(`${dir}/${PLAN_FILE}`, format(plan));
+  replaceFile(`${dir}/${FINDINGS_FILE}`, hidePasswords(format(summary)));
+  replaceFile(`${dir}/index.html`, hidePasswords(overviewPage(campaign, dir, summary)));
+}
+
+function loadRun(dir: string, { verdict, ...run }: SavedRun): PlannedRun {
+  if (run.skipped !== undefined) return run;
+  // A run that held can be repeated if its report is gone, but any other verdict must stay.
+  const lost = verdict === undefined || verdict.valid === true
+    ? undefined
+    : describeUnreportedRun(run.options, run.startedAt ?? "", verdict);
+  const results = readResults(dir, run) ?? lost;
+  return results === undefined ? run : { ...run, results };
+}
+
+/** Reads the campaign in `dir` with its results. Throws if its plan is unreadable. */
+export function loadCampaign(dir: string): Campaign {
+  const path = `${dir}/${PLAN_FILE}`;
+  let saved: Campaign;
+  try {
+    saved = JSON.parse(Deno.readTextFileSync(path));
+  } catch (cause) {
+    throw new Error(`Cannot resume: ${path} is missing or unreadable`, { cause });
+  }
+  if (saved.version !== 1) {
+    throw new Error(`Cannot resume ${path}: unsupported version ${saved.version}`);
+  }
+  // The plans of 0.9.0 and earlier have only the options of each run.
+  const runs = saved.runs.map((run, step) =>
+    loadRun(dir, run.step === undefined ? { ...run, step, path: runName(run.options) } : run)
+  );
+  const isComplete = !runs.some(isPending) && (saved.isFinished ?? saved.budgetMs === undefined);
+  return { ...saved, runs, isFinished: isComplete };
+}
+
+function listFolders(dir: string): string[] {
+  return [...Deno.readDirSync(dir)].filter((entry) => entry.isDirectory).map(({ name }) => name);
+}
+
+/** Returns whether a campaign's folder has a violation, or something other than a campaign. */
+function isWorthKeeping(dir: string): boolean {
+  try {
+    const { runs } = loadCampaign(dir);
+    const canary = runs.find(({ isCanary }) => isCanary)?.path;
+    return runs.some(({ isCanary, results }) => !isCanary && results?.valid === false) ||
+      listFolders(dir).some((name) => name !== canary && isViolationReport(`${dir}/${name}`));
+  } catch {
+    return true;
+  }
+}
+
+/**
+ * Makes room for a new campaign in `dir`. A violation may not recur, so a folder that has one is
+ * moved to the first free name of `dir.2`, `dir.3` and so on, which is returned.
+ */
+export function vacateFolder(dir: string): string | undefined {
+  if (!existsSync(dir)) return undefined;
+  if (!isWorthKeeping(dir)) return void Deno.removeSync(dir, { recursive: true });
+  let attempt = 2;
+  while (existsSync(`${dir}.${attempt}`)) attempt++;
+  Deno.renameSync(dir, `${dir}.${attempt}`);
+  return `${dir}.${attempt}`;
+}
+
+/** Returns the start and the findings of the campaign in `dir`, or undefined if it has none. */
+function readFindings(dir: string): (Baseline & { startedAt: string }) | undefined {
+  try {
+    const { findings, startedAt = "" }: { findings: Finding[]; startedAt?: string } =
+      existsSync(`${dir}/${FINDINGS_FILE}`)
+        ? JSON.parse(Deno.readTextFileSync(`${dir}/${FINDINGS_FILE}`))
+        : { findings: listFindings(loadCampaign(dir)) };
+    return {
+      dir,
+      startedAt: String(startedAt),
+      findings: findings.map(({ anomaly, workload, faults }) => ({
+        anomaly: String(anomaly),
+        workload: String(workload),
+        nemeses: faults.map(({ nemeses }) => String(nemeses)),
+      })),
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Reads the findings of the campaign in `dir`, or else of the latest campaign directly below `dir`.
+ *
+ * @param resumed the folder of the campaign that is being resumed, which is not its own baseline
+ */
+export function loadBaseline(dir: string, resumed?: string): Baseline | undefined {
+  const isOther = (path: string) => resumed === undefined || resolve(path) !== resolve(resumed);
+  const below = statSync(dir, { throwIfNoEntry: false })?.isDirectory() ? listFolders(dir) : [];
+  return [
+    dir,
+    ...below.filter((name) => name.startsWith("campaign-")).map((name) => join(dir, name)),
+  ]
+    .filter(isOther).flatMap((path) => readFindings(path) ?? [])
+    .sort((a, b) => b.startedAt.localeCompare(a.startedAt))[0];
+}

@@ -1,0 +1,83 @@
+// End-to-end tests of what a campaign leaves behind, on a small store that serves stale reads.
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { existsSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { shellQuote } from "../../../chaos/options.ts";
+import { ChaosProcess } from "../chaos_process.ts";
+
+const STORE = fileURLToPath(new URL("../matrix/store.ts", import.meta.url));
+const PROGRAM = [Deno.execPath(), "run", "-A", "--no-config", STORE].map(shellQuote).join(" ");
+const SYSTEM = ["--system", `cmd:KEY=hunter2 ${PROGRAM} {port} {name} {data} single stale-read`];
+const SHORT = "--nodes 1 --time-limit 3s --rate 80 --seed 4".split(" ");
+const THROWS = `export default {
+  kinds: ["pay"],
+  *generate() { for (let id = 1;; id++) yield { f: "pay", id }; },
+  perform({ id }) { if (id === 60) throw new Error("Insufficient funds"); },
+  check: () => [],
+};`;
+
+const readJson = (path) => JSON.parse(Deno.readTextFileSync(path));
+
+/** Runs the command. The last `--out` wins, so that all commands of a test share `out`. */
+async function chaos(out: string, ...args: string[]) {
+  const tool = new ChaosProcess([...args, "--out", out, "--junit", `${out}/junit.xml`]);
+  try {
+    return { ...await tool.ended(), junit: Deno.readTextFileSync(`${out}/junit.xml`) };
+  } finally {
+    await tool.dispose();
+  }
+}
+
+function testInFolder(name: string, test: (out: string) => Promise<void>): void {
+  Deno.test(name, async () => {
+    const out = Deno.makeTempDirSync();
+    try {
+      await test(out);
+    } finally {
+      Deno.removeSync(out, { recursive: true });
+    }
+  });
+}
+
+testInFolder(
+  "a series keeps its runs in --out, and is repeated beside its violation",
+  async (out) => {
+    const args = [...SYSTEM, ...SHORT, "--workload", "register", "--omit", "power-cut"];
+    for (const status of [undefined, "seen again"]) {
+      const { code, output, junit } = await chaos(out, ...args, "--against", `${out}/campaign-4`);
+      assertEquals(code, 1, output);
+      assertStringIncludes(junit, 'failures="1" errors="0" skipped="1"');
+      const { findings } = readJson(`${out}/campaign-4/findings.json`);
+      assertEquals(findings.find(({ anomaly }) => anomaly === "stale read").status, status);
+      assertEquals(readJson(`${out}/${findings[0].report.slice(3)}/results.json`).valid, false);
+      assert(!Deno.readTextFileSync(`${out}/campaign-4/campaign.json`).includes("hunter2"));
+    }
+    assertEquals((await chaos(out, "--resume", `${out}/campaign-4.2`)).code, 1);
+  },
+);
+
+testInFolder("a workload's error ends only its run, and hides no violation", async (out) => {
+  Deno.writeTextFileSync(`${out}/pay.js`, THROWS);
+  const workloads = ["--workload", `${out}/pay.js,register+${out}/pay.js`, "--nemesis", "none"];
+  const args = [...SYSTEM, ...SHORT, ...workloads, "--time-limit", "20s", "--canary", "none"];
+  const { code, output, junit } = await chaos(out, ...args);
+  assertEquals(code, 1, output);
+  assertStringIncludes(junit, 'tests="2" failures="1" errors="1"');
+  assertStringIncludes(junit, "Insufficient funds");
+});
+
+testInFolder("shrinking needs no fault for a stale cache, and keeps the data once", async (out) => {
+  const first = await chaos(out, ...SYSTEM, ...SHORT, "--nemesis", "kill");
+  assertEquals([first.code, existsSync(`${out}/campaign-4`)], [1, false], first.output);
+  const [, report] = /^ {2}(\S+)\/index\.html/m.exec(first.output);
+  const { code, output } = await chaos(out, "--shrink", report, ...SYSTEM);
+  assertEquals(code, 1, output);
+  const { shrunk, findings } = readJson(`${out}/shrink-4/findings.json`);
+  assertStringIncludes(shrunk.command, "--nemesis none ");
+  assertStringIncludes(output, shrunk.command);
+  const firsts = findings.map(({ reports }) => reports[0]);
+  for (const path of findings[0].reports) {
+    assertEquals(existsSync(`${out}/shrink-4/${path}/nodes/n1`), firsts.includes(path), path);
+  }
+});

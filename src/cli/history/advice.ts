@@ -109,6 +109,15 @@ export function describeCounts({ setCount, deletedCount }: MassChange): string {
   return `set ${formatCount(setCount)} keys and deleted ${formatCount(deletedCount)}`;
 }
 
+/** Yields a warning if writes that were taken for another client's may belong to a mass change. */
+export function* warnOfBystanders({ bystanderCount }: MassChange): Generator<string> {
+  if (bystanderCount === 0) return;
+  yield `the undo leaves out ${
+    formatCount(bystanderCount)
+  } single changes of that time, which may ` +
+    "be another client's. The listing has their rows, and each key's history has its own undo";
+}
+
 /** Returns whether a running backup has yet to show the end of a mass change. */
 export function isOngoing(change: MassChange, { isLive, knownMs }: Coverage): boolean {
   return isLive && !hasEnded(change, knownMs);
@@ -119,7 +128,7 @@ export function findDoubt(change: MassChange, coverage: Coverage): string | unde
   if (coverage.isDamaged) return "the backup is damaged, so it may lack later writes";
   if (change.hasGap) return "the backup has a gap at that time, so it may lack a part";
   if (change.isAmidTraffic) {
-    return "similar writes were going on before, and the backup does not record whose they are. " +
+    return "similar writes went on around it, and the backup does not record whose they are. " +
       "If they were to other keys, list a longer --prefix";
   }
   if (change.repeatCount * 2 > change.setCount + change.deletedCount) {
@@ -171,6 +180,7 @@ export function* adviseOnMassChange(
       "--undo": formatTime(beganMs),
       "--dry-run": isDryRun,
     });
+  yield* warnOfBystanders(change);
   yield `to preview its undo:\n  ${format(true)}`;
   yield `to undo it, except in keys that have been written since:\n  ${format(false)}`;
 }

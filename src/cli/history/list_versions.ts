@@ -15,6 +15,8 @@ import { Scan } from "./scan.ts";
 import type { Version } from "./version_queue.ts";
 import { VersionReader } from "./version_reader.ts";
 
+/** Number of the latest mass changes that are listed, whatever `--limit` is. */
+const LISTED_CHANGES_MAX = 100;
 /** Number of the latest mass changes whose commands are printed. */
 const ADVISED_CHANGES_MAX = 3;
 
@@ -98,11 +100,11 @@ class Listing {
   readonly #limit: number;
   readonly #rows: LatestRows;
   #rowCount = 0;
-  /** The latest mass changes, each with its position in the listing. */
-  readonly #massChanges = new Map<MassChange, number>();
+  /** The latest mass changes, with their positions and the rows that they stand for. */
+  readonly #massChanges = new Map<MassChange, { number: number; members: LatestRows }>();
+  /** The mass changes that have been seen, including those that the limit has dropped. */
+  readonly #seenChanges = new WeakSet<MassChange>();
   #hiddenMassCount = 0;
-  /** The rows of the last mass change, which are listed if it turns out to be lasting traffic. */
-  #memberRows: LatestRows;
   /** A gap that waits for the same gap of other partitions. */
   #gap: Version | undefined;
   /** A key's last state before `--since`, which is listed as its first row. */
@@ -122,7 +124,6 @@ class Listing {
     this.#isJson = context.form() === "json";
     this.#limit = request.options.limit ?? (this.#isJson ? Infinity : LIMIT_DEFAULT);
     this.#rows = new LatestRows(this.#limit);
-    this.#memberRows = new LatestRows(this.#limit);
   }
 
   add(version: Version, change?: MassChange): void {
@@ -164,15 +165,20 @@ class Listing {
       return this.#context.print(content as string);
     }
     const collection = isCollectionMarker(value) && !this.#isJson ? version : undefined;
-    const rows = change === undefined || this.#isJson ? this.#rows : this.#memberRows;
-    rows.add({ number, isGap, content, collection });
+    const rows = change === undefined || this.#isJson
+      ? this.#rows
+      : this.#massChanges.get(change)?.members;
+    rows?.add({ number, isGap, content, collection });
   }
 
   #noteMassChange(change: MassChange): void {
-    if (this.#massChanges.has(change)) return;
-    this.#massChanges.set(change, this.#rowCount++);
-    this.#memberRows = new LatestRows(this.#limit);
-    if (this.#massChanges.size <= Math.min(this.#limit, LIMIT_DEFAULT)) return;
+    if (this.#seenChanges.has(change)) return;
+    this.#seenChanges.add(change);
+    this.#massChanges.set(change, {
+      number: this.#rowCount++,
+      members: new LatestRows(this.#limit),
+    });
+    if (this.#massChanges.size <= LISTED_CHANGES_MAX) return;
     this.#massChanges.delete(this.#massChanges.keys().next().value!);
     this.#hiddenMassCount++;
   }
@@ -190,12 +196,13 @@ class Listing {
   async finish(scan: Scan, coverage: Coverage): Promise<string[]> {
     const { selection, source } = this.#request;
     for (const version of [this.#before, this.#gap]) if (version) this.#append(version);
-    const massChanges = this.#isJson ? [] : [...this.#massChanges];
-    const parts = [this.#rows];
-    if (massChanges.length > 0 && isOngoing(massChanges.at(-1)![0], coverage)) {
-      massChanges.pop();
-      parts.push(this.#memberRows);
-    }
+    const all = this.#isJson ? [] : [...this.#massChanges];
+    // A change without an end may be lasting traffic, so it keeps its rows.
+    const { ongoing = [], ended = [] } = Object.groupBy(
+      all,
+      ([change]) => isOngoing(change, coverage) ? "ongoing" : "ended",
+    );
+    const parts = [this.#rows, ...ongoing.map(([, { members }]) => members)];
     const byNumber = (a: { number: number }, b: { number: number }) => a.number - b.number;
     const rows = parts.flatMap(({ rows }) => rows).sort(byNumber).slice(-this.#limit);
     const hiddenCount = parts.reduce((sum, { count }) => sum + count, 0) - rows.length;
@@ -212,7 +219,7 @@ class Listing {
         number,
         cells: collection ? toCells(collection, counts.get(collection)) : content as Cells,
       })),
-      ...massChanges.map(([change, number]) => ({ number, cells: toMassCells(change) })),
+      ...ended.map(([change, { number }]) => ({ number, cells: toMassCells(change) })),
     ].sort(byNumber).map(({ cells }) => cells);
     this.#hasUnrestorable = table.some(({ time }) => time!.includes("~"));
     return table.length === 0 ? [] : formatTable(table, selection.isPrefix);
@@ -234,7 +241,9 @@ class Listing {
     const massChanges = [...this.#massChanges.keys()];
     const earlierCount = this.#hiddenMassCount + massChanges.length - ADVISED_CHANGES_MAX;
     if (earlierCount > 0) {
-      yield `to undo one of the ${formatCount(earlierCount)} earlier mass changes, add --undo TIME`;
+      yield `to undo one of the ${
+        formatCount(earlierCount)
+      } earlier mass changes, add --undo with its time`;
     }
     for (const change of massChanges.slice(-ADVISED_CHANGES_MAX)) {
       yield* adviseOnMassChange(this.#context, this.#request, change, coverage);

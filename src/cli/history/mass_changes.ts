@@ -5,15 +5,21 @@
 //
 // 1. A mass change begins with a batch that sets or deletes many more keys than the batches before
 //    it. It continues until the changes pause or thin out.
-// 2. In a *bulk* change, such as a range deletion or an import, a revision has many keys. Changes of
-//    single keys are then by other clients, and so are changes outside its common prefix.
-// 3. Otherwise, a script has written key by key, and all changes of its kind count as its own.
+// 2. If a bulk command has made it, `bulk_writes.ts` tells its members from other writes.
+// 3. Otherwise, a script has written key by key, and all changes of its kind are members.
 // 4. Only the first change of a key is a member. A second one may be a repair.
 //
-// If changes that would pass for members were going on before, the members are in doubt, and the
-// mass change has no safe undo.
+// If changes that would pass for members were going on before, or never stop, the members are in
+// doubt, and the mass change has no safe undo.
 
 import { isWaiterKey } from "../../base/lock_keys.ts";
+import {
+  countPerRevision,
+  findCommonPrefix,
+  findPrefix,
+  selectBulk,
+  SPREAD_FACTOR,
+} from "./bulk_writes.ts";
 import type { Version } from "./version_queue.ts";
 import type { VersionSink } from "./version_reader.ts";
 
@@ -21,13 +27,14 @@ import type { VersionSink } from "./version_reader.ts";
 const KEYS_MIN = 10;
 /** Factor by which a mass change exceeds the usual number of changes. */
 const BURST_FACTOR = 5;
-/** Factor by which a part of a mass change, such as a revision, can be smaller than another. */
-const SPREAD_FACTOR = 10;
 /** Share of the unusual changes that a bulk change makes in revisions with several keys. */
 const BULK_SHARE_MIN = 0.9;
-/** Period before a batch that shows the usual traffic. Its seconds are counted in `USUAL_SECONDS`. */
+/** Period before a mass change in which similar writes put it in doubt. */
 export const LOOKBACK_MS = 10_000;
+/** Number of seconds whose median is the usual number of changes. */
 const USUAL_SECONDS = 5;
+/** Number of batches after which continuing writes count as traffic. */
+const LASTING_BATCHES = 3;
 /** Longest pause within a mass change. A range deletion can also wait for an election. */
 const PAUSE_MS_MAX = 1500;
 const RANGE_PAUSE_MS_MAX = 10_000;
@@ -52,23 +59,31 @@ export interface MassChange {
   deletedCount: number;
   /** Number of further changes of its keys while it went on. */
   repeatCount: number;
-  /** Whether similar changes were going on before it. */
+  /** Number of similar changes under its prefix while it went on, which were taken for others'. */
+  bystanderCount: number;
+  /** Whether similar changes were going on before it, or went on after it. */
   isAmidTraffic: boolean;
   /** Whether the backup has a gap at its time. */
   hasGap: boolean;
 }
 
-/** The mass change that later batches can still join. */
+/** A mass change that later batches can still join. */
 interface Burst {
   readonly change: MassChange;
   readonly kinds: readonly Kind[];
   readonly isBulk: boolean;
-  /** Number of changes from which a batch continues it. */
+  /** Number of changes from which a batch continues it. Such a batch is *dense*. */
   readonly countMin: number;
-  /** Recording time of the last change of such a batch. */
+  /** Recording time of the last change of a dense batch. */
   denseMs: number;
+  denseCount: number;
+  /** Number of changes in its largest batch. */
+  peakCount: number;
+  /** Number of batches with similar writes that have followed the last dense one without a pause. */
+  tailCount: number;
+  tailMs: number;
   readonly keys: Set<string>;
-  /** The last key that it has deleted in each partition. */
+  /** The last key that it has changed in each partition. */
   readonly cursors: Map<number, string>;
 }
 
@@ -78,6 +93,8 @@ interface Batch {
   readonly writes: readonly Version[];
   readonly beforeMs: number | undefined;
   readonly members: Map<Version, MassChange>;
+  /** The members, and the further changes of their keys. */
+  readonly claimed: Set<Version>;
 }
 
 /** What remains of a batch as evidence of the usual traffic. */
@@ -104,8 +121,9 @@ export class MassChangeDetector implements VersionSink {
   /** The last batch, which is held back because it may hold the start of a mass change. */
   #held: Batch | undefined;
   #samples: Sample[] = [];
-  #burst: Burst | undefined;
-  #last: MassChange | undefined;
+  /** The open bursts, the latest first. */
+  #bursts: Burst[] = [];
+  #beganMs = 0;
   /** End of the last gap. */
   #gapMs = -Infinity;
 
@@ -124,13 +142,13 @@ export class MassChangeDetector implements VersionSink {
     this.#cutMs = cutMs ?? beforeMs;
     if (versions.length === 0) return;
     this.#versions = [];
-    const batch = { versions, writes: versions.filter(isWrite), beforeMs, members: new Map() };
+    const writes = versions.filter(isWrite);
+    const batch: Batch = { versions, writes, beforeMs, members: new Map(), claimed: new Set() };
     const gaps = versions.filter(({ type }) => type === "gap");
     for (const { wallMs } of gaps) this.#gapMs = Math.max(this.#gapMs, wallMs);
-    const earlier = this.#last;
+    const earlier = this.#bursts;
     if (batch.writes.length > 0) this.#classify(batch);
-    for (const change of [earlier, this.#last]) {
-      if (change === undefined) continue;
+    for (const change of new Set([...earlier, ...this.#bursts].map(({ change }) => change))) {
       change.hasGap ||= gaps.some(({ fromMs = 0 }) => fromMs < change.endedMs + PAUSE_MS_MAX);
     }
     this.flush();
@@ -147,12 +165,13 @@ export class MassChangeDetector implements VersionSink {
   #classify(batch: Batch): void {
     const timeMs = findFirstMs(batch.writes);
     this.#samples = this.#samples.filter((sample) => sample.timeMs > timeMs - LOOKBACK_MS);
-    const burst = this.#burst;
-    // A mass change can hide among lasting traffic, whose start has looked like a mass change too.
-    const isSurge = burst !== undefined &&
-      burst.kinds.some((kind) => this.#findUsual(kind, timeMs) > 0 && this.#isDense(batch, kind));
-    const isContinued = burst !== undefined && !isSurge && this.#continue(burst, batch);
-    if (!isContinued) this.#open(batch, isSurge ? burst.change : undefined);
+    let traffic: MassChange | undefined;
+    this.#bursts = this.#bursts.filter((burst) => {
+      const outcome = this.#continue(burst, batch);
+      if (outcome === "surge") traffic = burst.change;
+      return outcome === "open";
+    });
+    this.#open(batch, traffic);
     const sizes = countPerRevision(batch.writes);
     const step = Math.ceil(batch.writes.length / SAMPLE_WRITES_MAX);
     this.#samples.push({
@@ -175,50 +194,59 @@ export class MassChangeDetector implements VersionSink {
     return counts.sort((a, b) => a - b)[USUAL_SECONDS >> 1];
   }
 
-  #findCountMin(kind: Kind, { writes }: Batch): number {
-    return Math.max(KEYS_MIN, BURST_FACTOR * this.#findUsual(kind, findFirstMs(writes)));
+  #findCountMin(kind: Kind, timeMs: number): number {
+    return Math.max(KEYS_MIN, BURST_FACTOR * this.#findUsual(kind, timeMs));
   }
 
-  #isDense(batch: Batch, kind: Kind): boolean {
-    return countKeys(batch.writes, kind) >= this.#findCountMin(kind, batch);
-  }
-
-  /** Adds a batch's members to a burst. Returns false if the batch may begin another burst. */
-  #continue(burst: Burst, batch: Batch): boolean {
+  /** Adds a batch's members to a burst, unless the batch shows that the burst is over. */
+  #continue(burst: Burst, batch: Batch): "open" | "over" | "surge" {
     const { change, kinds, isBulk } = burst;
-    const own = batch.writes.filter(({ type }) => kinds.includes(type as Kind));
-    if (own.length === 0) return false;
-    const prefix = this.#findPrefix(own, isBulk);
+    const mayStall = isBulk && !kinds.includes("put");
+    const quietMs = findFirstMs(batch.writes) - Math.max(burst.denseMs, burst.tailMs);
+    if (quietMs > (mayStall ? RANGE_PAUSE_MS_MAX : PAUSE_MS_MAX)) return "over";
+    const own = listUnclaimed(batch, kinds);
+    const prefix = findPrefix(own, isBulk, this.#prefix.length);
     const wider = findCommonPrefix(prefix ?? change.prefix, change.prefix);
     const found = selectMembers(burst, own, wider);
     const pauseMs = findFirstMs(found) - burst.denseMs;
-    const isRange = isBulk && !kinds.includes("put") && wider === change.prefix;
-    const isRewrite = isBulk &&
-      found.filter(({ key }) => burst.keys.has(key)).length * 2 > found.length;
-    if (isRewrite) return false;
-    if (
-      found.length >= burst.countMin && pauseMs <= (isRange ? RANGE_PAUSE_MS_MAX : PAUSE_MS_MAX)
-    ) {
-      change.prefix = wider;
-      join(burst, batch, found);
-      burst.denseMs = findLastMs(found);
-    } else if (pauseMs <= PAUSE_MS_MAX) {
-      const isNear = ({ recordedMs }: Version) => recordedMs! <= change.endedMs + EDGE_PAUSE_MS_MAX;
-      for (const write of selectMembers(burst, own, change.prefix)) {
-        if (isBulk || isNear(write)) join(burst, batch, [write]);
-      }
+    const isRange = mayStall && wider === change.prefix;
+    if (isBulk && found.filter(({ key }) => burst.keys.has(key)).length * 2 > found.length) {
+      return "over";
     }
-    return batch.members.size * 2 > batch.writes.length;
+    // The start of lasting traffic looks like a mass change, and must not hide a real one.
+    const isLasting = !isRange && burst.denseCount >= LASTING_BATCHES;
+    if (isLasting && found.length >= BURST_FACTOR * burst.peakCount) {
+      change.isAmidTraffic = true;
+      return "surge";
+    }
+    const pauseMsMax = isRange ? RANGE_PAUSE_MS_MAX : PAUSE_MS_MAX;
+    if (found.length >= burst.countMin && pauseMs <= pauseMsMax) {
+      change.prefix = wider;
+      joinDense(burst, batch, found);
+      return "open";
+    }
+    const rest = selectMembers(burst, own, change.prefix);
+    if (rest.length === 0) return "open";
+    for (const write of pauseMs <= PAUSE_MS_MAX ? rest : []) {
+      const isNear = write.recordedMs! <= change.endedMs + EDGE_PAUSE_MS_MAX;
+      if (isBulk || isNear) join(burst, batch, [write]);
+    }
+    countBystanders(burst, batch);
+    if (isBulk) return "open";
+    burst.tailMs = findLastMs(rest);
+    change.isAmidTraffic ||= ++burst.tailCount >= LASTING_BATCHES;
+    return burst.tailCount < LASTING_BATCHES ? "open" : "over";
   }
 
   /** Begins a burst if the batch has one. `traffic` is a mass change that it interrupts. */
-  #open(whole: Batch, traffic: MassChange | undefined): void {
-    const batch = { ...whole, writes: whole.writes.filter((write) => !whole.members.has(write)) };
-    const shapes = KINDS.filter((kind) => this.#isDense(batch, kind)).map((kind) => {
-      const writes = batch.writes.filter(({ type }) => type === kind);
-      const unusual = writes.length - 2 * this.#findUsual(kind, findFirstMs(writes));
-      const isBulk = this.#findPrefix(writes, true) !== undefined &&
-        selectBulk(writes).length >= BULK_SHARE_MIN * unusual;
+  #open(batch: Batch, traffic: MassChange | undefined): void {
+    const timeMs = findFirstMs(batch.writes);
+    const shapes = KINDS.flatMap((kind) => {
+      const writes = listUnclaimed(batch, [kind]);
+      if (countKeys(writes, kind) < this.#findCountMin(kind, timeMs)) return [];
+      const unusualCount = writes.length - 2 * this.#findUsual(kind, timeMs);
+      const isBulk = findPrefix(writes, true, 0) !== undefined &&
+        selectBulk(writes).length >= BULK_SHARE_MIN * unusualCount;
       return { kind, count: writes.length, isBulk };
     }).sort((a, b) => b.count - a.count);
     if (shapes.length === 0) return;
@@ -226,54 +254,48 @@ export class MassChangeDetector implements VersionSink {
     const kinds = shapes
       .filter((shape) => shape.isBulk === isBulk && shape.count * SPREAD_FACTOR >= count)
       .map(({ kind }) => kind);
-    const isOwn = ({ type }: Pick<Version, "type">) => kinds.includes(type as Kind);
-    const prefix = this.#findPrefix(batch.writes.filter(isOwn), isBulk)!;
-    const shape = { isBulk, cursors: new Map<number, string>() };
-    const found = selectMembers(shape, batch.writes.filter(isOwn), prefix);
-    if (found.length === 0) return;
+    const own = listUnclaimed(batch, kinds);
+    const prefix = findPrefix(own, isBulk, this.#prefix.length)!;
+    const shape = { kinds, isBulk, cursors: new Map<number, string>() };
+    const found = selectMembers(shape, own, prefix);
+    const edgeMs = findFirstMs(found) - EDGE_PAUSE_MS_MAX;
     const held = this.#held;
-    const isLeading = (write: Version) =>
-      isOwn(write) && !held!.members.has(write) &&
-      write.recordedMs! >= findFirstMs(found) - EDGE_PAUSE_MS_MAX;
-    const leading = selectMembers(shape, held?.writes.filter(isLeading) ?? [], prefix);
+    const near = held ? listUnclaimed(held, kinds).filter((one) => one.recordedMs! >= edgeMs) : [];
+    const leading = selectMembers(shape, near, prefix);
     const firstMs = [...leading, ...found]
       .reduce((least, one) => Math.min(least, one.recordedMs!, one.wallMs), Infinity);
-    const beganMs = Math.max(firstMs, (this.#last?.beganMs ?? 0) + 1);
+    const beganMs = this.#beganMs = Math.max(firstMs, this.#beganMs + 1);
     const similar = this.#samples.filter(({ writes }) =>
       writes.some((write) =>
-        isOwn(write) && (write.change ?? traffic) === traffic && write.key.startsWith(prefix) &&
-        (write.isBulk || !isBulk)
+        kinds.includes(write.type as Kind) && (write.change ?? traffic) === traffic &&
+        write.key.startsWith(prefix) && (write.isBulk || !isBulk)
       )
     );
-    const change = this.#last = {
-      beganMs,
-      endedMs: beganMs,
-      beforeMs: leading.length > 0 ? held!.beforeMs : batch.beforeMs,
-      prefix,
-      setCount: 0,
-      deletedCount: 0,
-      repeatCount: 0,
-      isAmidTraffic: similar.length > 1,
-      hasGap: this.#gapMs > beganMs - PAUSE_MS_MAX,
+    const burst: Burst = {
+      ...shape,
+      change: {
+        beganMs,
+        endedMs: beganMs,
+        beforeMs: leading.length > 0 ? held!.beforeMs : batch.beforeMs,
+        prefix,
+        setCount: 0,
+        deletedCount: 0,
+        repeatCount: 0,
+        bystanderCount: 0,
+        isAmidTraffic: similar.length > 1,
+        hasGap: this.#gapMs > beganMs - PAUSE_MS_MAX,
+      },
+      countMin: this.#findCountMin(mainKind, timeMs),
+      denseMs: 0,
+      denseCount: 0,
+      peakCount: 0,
+      tailCount: 0,
+      tailMs: 0,
+      keys: new Set(),
     };
-    const countMin = this.#findCountMin(mainKind, batch);
-    const denseMs = findLastMs(found);
-    this.#burst = { ...shape, change, kinds, countMin, denseMs, keys: new Set() };
-    if (leading.length > 0) join(this.#burst, held!, leading);
-    join(this.#burst, batch, found);
-  }
-
-  /** Returns the common prefix of writes, or in a bulk change that of its large revisions. */
-  #findPrefix(writes: readonly Version[], isBulk: boolean): string | undefined {
-    const sizes = countPerRevision(writes);
-    const largest = writes.reduce((most, write) => Math.max(most, sizes(write)), 0);
-    const sizeMin = isBulk ? Math.max(2, largest / SPREAD_FACTOR) : 1;
-    const keys = writes.filter((write) => sizes(write) >= sizeMin).map(({ key }) => key);
-    if (keys.length === 0) return undefined;
-    const common = keys.reduce(findCommonPrefix);
-    // Keys that are numbered in order share more than their prefix.
-    const end = common.split("").findLastIndex((char) => /[^a-z\d]/i.test(char)) + 1;
-    return common.slice(0, Math.max(end, this.#prefix.length));
+    this.#bursts = [burst, ...this.#bursts];
+    if (leading.length > 0) join(burst, held!, leading);
+    joinDense(burst, batch, found);
   }
 }
 
@@ -300,48 +322,8 @@ function countKeys(writes: readonly Version[], kind: Kind): number {
   return new Set(writes.filter(({ type }) => type === kind).map(({ key }) => key)).size;
 }
 
-function findCommonPrefix(a: string, b: string): string {
-  if (b.startsWith(a)) return a;
-  let length = 0;
-  while (a[length] === b[length]) length++;
-  return a.slice(0, length);
-}
-
-/** Returns a function that tells how many of the writes have the revision of a write. */
-function countPerRevision(writes: readonly Version[]): (write: Version) => number {
-  const counts = new Map<number, Map<number, number>>();
-  for (const { partition, revision } of writes) {
-    const own = counts.getOrInsertComputed(partition, () => new Map());
-    own.set(revision, (own.get(revision) ?? 0) + 1);
-  }
-  return ({ partition, revision }) => counts.get(partition)!.get(revision)!;
-}
-
-/**
- * Returns the writes that look like those of a bulk command. Such a command writes a key alone only
- * if it is its only key in that partition, or as a step of a range deletion, which follows the order
- * of the keys. `cursors` has the keys at which earlier batches have left each partition.
- */
-function selectBulk(
-  writes: readonly Version[],
-  cursors: ReadonlyMap<number, string> = new Map(),
-): Version[] {
-  const sizes = countPerRevision(writes);
-  const isBulk = (write: Version) => sizes(write) > 1;
-  return [...Map.groupBy(writes, ({ partition }) => partition)].flatMap(([partition, own]) => {
-    let cursor = cursors.get(partition);
-    if (!own.some(isBulk) && cursor === undefined) return own.length === 1 ? own : [];
-    let next = 0;
-    return own.sort((a, b) => a.revision - b.revision).filter((write, i) => {
-      if (!isBulk(write)) {
-        while (next < own.length && (next <= i || !isBulk(own[next]))) next++;
-        const isInOrder = write.key > (cursor ?? "") && (own[next]?.key ?? "\u0100") > write.key;
-        if (write.type !== "delete" || !isInOrder) return false;
-      }
-      cursor = write.key;
-      return true;
-    });
-  });
+function listUnclaimed({ writes, claimed }: Batch, kinds: readonly Kind[]): Version[] {
+  return writes.filter((write) => kinds.includes(write.type as Kind) && !claimed.has(write));
 }
 
 function selectMembers(
@@ -358,6 +340,7 @@ function join({ change, keys, cursors }: Burst, batch: Batch, writes: readonly V
     const { type, key, partition, recordedMs } = write;
     change.endedMs = Math.max(change.endedMs, recordedMs!);
     cursors.set(partition, key);
+    batch.claimed.add(write);
     if (keys.has(key)) {
       change.repeatCount++;
       continue;
@@ -366,4 +349,21 @@ function join({ change, keys, cursors }: Burst, batch: Batch, writes: readonly V
     change[type === "put" ? "setCount" : "deletedCount"]++;
     batch.members.set(write, change);
   }
+}
+
+function joinDense(burst: Burst, batch: Batch, writes: readonly Version[]): void {
+  join(burst, batch, writes);
+  countBystanders(burst, batch);
+  burst.denseMs = findLastMs(writes);
+  burst.denseCount++;
+  burst.peakCount = Math.max(burst.peakCount, writes.length);
+  burst.tailCount = 0;
+}
+
+function countBystanders({ change, kinds, keys }: Burst, batch: Batch): void {
+  change.bystanderCount +=
+    listUnclaimed(batch, kinds).filter(({ key, recordedMs }) =>
+      key.startsWith(change.prefix) && !keys.has(key) &&
+      recordedMs! <= change.endedMs + EDGE_PAUSE_MS_MAX
+    ).length;
 }

@@ -13,7 +13,7 @@ import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { decodeLatin1, formatCount } from "../format.ts";
 import { bulkCallOptions, BulkWriter } from "../transfer/bulk_writer.ts";
-import { adviseCopy, findDoubt } from "./advice.ts";
+import { adviseCopy, findDoubt, warnOfBystanders } from "./advice.ts";
 import { rebuildCollections } from "./large_collection.ts";
 import { LIMIT_DEFAULT, type Request } from "./options.ts";
 import { formatPasteableKey } from "./pasted_keys.ts";
@@ -106,7 +106,9 @@ export async function undoMassChange(
   scan.clear();
   const { putBack, deleted, kept, unknown } = tally.counts;
   if (preview !== undefined && context.form() === "table") preview.print(context);
-  for (const omission of tally.listOmissions()) context.note(`kv: ${omission}`);
+  for (const note of [...warnOfBystanders(plan.change), ...tally.listOmissions()]) {
+    context.note(`kv: ${note}`);
+  }
   if (kept + unknown > 0) context.note(`kv: not every key gets its earlier value. ${copyAdvice}`);
   const [put, removed, others] = [putBack, deleted, kept].map(formatCount);
   context.printResult(

@@ -78,6 +78,27 @@ Deno.test("a script amid other writers has no safe undo", () => {
   assertMatch(found.doubt, /similar writes/);
 });
 
+Deno.test("a long deletion stays one change beside traffic, and through a change of its pace", () => {
+  const keys = names("t/7/", 9000);
+  const traffic = (
+    i,
+  ) => [...singly("delete", names("t/8/", 3, 3 * i)), ...singly("put", names("t/9/", 20, 20 * i))];
+  const ends = [0, 100, 200, 300, 400, 9000];
+  const found = detect([
+    ...quiet(3).map((_, i) => traffic(i)),
+    ...ends.slice(1).map((
+      end,
+      i,
+    ) => [...bulk("delete", keys.slice(ends[i], end)), ...traffic(3 + i)]),
+  ]).filter(({ change }) => change.deletedCount > 0);
+  assertEquals(found.map(({ keys, doubt }) => [keys, doubt]), [[keys, undefined]]);
+});
+
+Deno.test("the start of lasting traffic has no undo", () => {
+  const traffic = [20, 20, 5, 5, 5, 5].map((count, i) => singly("put", names("t/", count, 20 * i)));
+  assertMatch(detect(traffic)[0].doubt, /similar writes/);
+});
+
 Deno.test("a second import of the same keys, and the deletion of another prefix, are separate", () => {
   const found = detect([
     bulk("put", names("a/", 100)),

@@ -10,6 +10,7 @@ import { leavingTarget, maybe, require, type Scene } from "../scene.ts";
 import type { Result } from "../shell.ts";
 import { sleep } from "../workload.ts";
 import { checkHistories } from "./history.ts";
+import { undoAccident } from "./undo.ts";
 import { restoreIntoLiveCluster } from "./live_restore.ts";
 
 /** Limits that make a recording pause or end, which leaves gaps without a fault. */
@@ -162,4 +163,5 @@ export async function backUpToBucket(scene: Scene): Promise<void> {
     await restoreAndCheck(scene, listing, key, startMs);
   }
   await checkHistories(scene, key, completeMs);
+  if (random.chance(0.5)) await undoAccident(scene, key);
 }

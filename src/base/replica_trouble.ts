@@ -1,4 +1,7 @@
-// The text by which reports and `/cluster` say that a replica has lost acknowledged data.
+// The texts by which reports and `/cluster` say that a replica has lost data.
+
+/** The cause for which a replica cannot lead or serve until it gets a snapshot. */
+export const LOST_STATE = "a snapshot or value file is missing or damaged";
 
 const DAMAGE_PREFIX = "corrupt: ";
 

@@ -3,7 +3,7 @@
 
 export { Semaphore } from "./semaphore.ts";
 export * from "./types.ts";
-export { SnapshotStore } from "./store.ts";
+export { findSnapshotFile, SnapshotStore } from "./store.ts";
 export { SnapshotStream } from "./stream.ts";
 export { type OfferVerdict, SnapshotReceiver } from "./receiver.ts";
 export type { ChunkConsumer } from "./sinks.ts";

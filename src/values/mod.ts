@@ -5,4 +5,4 @@ export { FetchScope } from "./fetch_scope.ts";
 export { ReplayCopies } from "./replay_copies.ts";
 export { ReplicaValues } from "./replica_values.ts";
 export * from "./types.ts";
-export { ValueStore } from "./value_store.ts";
+export { findValueFile, ValueStore } from "./value_store.ts";

@@ -4,8 +4,9 @@
 import { assert } from "../base/assert.ts";
 import type { PartitionId, ReplicaId } from "../base/ids.ts";
 import { VALUE_REFETCHES_MAX } from "../base/limits.ts";
+import type { Disk } from "../platform/ports.ts";
 import { FetchScope } from "./fetch_scope.ts";
-import { formatFolder, parseFolderName, VALUES_FOLDER } from "./format.ts";
+import { formatFolder, parseFileName, parseFolderName, VALUES_FOLDER } from "./format.ts";
 import { removeOrphanedCopies, ReplayCopies } from "./replay_copies.ts";
 import { emptyUsage, ReplicaValues } from "./replica_values.ts";
 import { Resources } from "./resources.ts";
@@ -19,6 +20,17 @@ import {
 } from "./types.ts";
 
 const NO_OWNER: ValueOwner = { cold: () => undefined };
+
+/** Returns the path of any value file in the data directory. */
+export function findValueFile(disk: Disk): string | undefined {
+  for (const name of disk.list(VALUES_FOLDER)) {
+    if (parseFolderName(name) === undefined) continue;
+    const folder = `${VALUES_FOLDER}/${name}`;
+    const file = disk.list(folder).find((file) => parseFileName(file) !== undefined);
+    if (file !== undefined) return `${folder}/${file}`;
+  }
+  return undefined;
+}
 
 export class ValueStore {
   readonly #resources: Resources;

@@ -2,6 +2,7 @@
 
 export * from "./types.ts";
 export * from "./disk_state.ts";
+export { hasLog } from "./open_log.ts";
 export type { ReplicaSpace } from "./space_count.ts";
 export type { SpaceLedger } from "./space_ledger.ts";
 export { fitsCatchUp, fitsCompactions, fitsEviction, holdsBacklog } from "./space_rules.ts";

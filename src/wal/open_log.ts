@@ -22,9 +22,10 @@ import { LogWriter, type OpenSegment } from "./log_writer.ts";
 import { makeRoom } from "./make_room.ts";
 import { MarkFile } from "./durable_mark.ts";
 import { DurableMarkUpdater } from "./durable_mark_updater.ts";
-import { type PendingBatch, type Scan, scanLog } from "./recovery.ts";
+import { listSequences, type PendingBatch, type Scan, scanLog } from "./recovery.ts";
 import { planReplay, Replay } from "./replay.ts";
 import { createSegmentSync, type SegmentIdentity } from "./segment_preallocator.ts";
+import { removeSupersededLog } from "./superseded_log.ts";
 import type {
   EntryVisitor,
   Recovered,
@@ -33,6 +34,7 @@ import type {
   SegmentEntry,
 } from "./types.ts";
 
+const FOLDER = "wal";
 const TEMPORARY_NAME = "new.tmp";
 /**
  * Node record kind that, if non-empty, indicates that entire groups may have been lost. Kinds not
@@ -63,6 +65,11 @@ export interface OpenedLog {
   recovered(clock: Clock, onReplayed: () => void): Recovered;
 }
 
+/** Returns whether the data directory has any segment of a log. */
+export function hasLog(disk: Disk): boolean {
+  return listSequences(disk, FOLDER).next().done !== true;
+}
+
 /**
  * Recovers or creates the log and prepares it for writing.
  *
@@ -70,7 +77,7 @@ export interface OpenedLog {
  * the call can be retried.
  */
 export function openLog(options: OpenLogOptions): OpenedLog {
-  const { disk, random, log, folder = "wal" } = options;
+  const { disk, random, log, folder = FOLDER } = options;
   disk.mkdir(folder);
   disk.syncDirectorySync("");
   // Free the space used by an earlier attempt's temporary file.
@@ -78,6 +85,7 @@ export function openLog(options: OpenLogOptions): OpenedLog {
   // An earlier attempt may have ended right after it renamed its segment. The scan trusts that
   // segment, so a power loss must not undo the renaming.
   disk.syncDirectorySync(folder);
+  removeSupersededLog(disk, folder, log);
   if (options.isShortOfRoom) makeRoom(disk, folder);
   const scan = scanLog(disk, folder);
   try {

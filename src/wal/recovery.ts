@@ -86,7 +86,8 @@ interface ScanObserver {
   onBatch?(segment: number, reader: SegmentReader, batch: Batch): void;
 }
 
-function* listSequences(disk: Disk, folder: string): Generator<number> {
+/** Yields the sequence numbers of the segment files in `folder`. */
+export function* listSequences(disk: Disk, folder: string): Generator<number> {
   for (const name of disk.list(folder)) {
     const sequence = segmentSequence(name);
     if (sequence !== undefined && sequence > 0) yield sequence;
@@ -388,13 +389,19 @@ function verifyNodeId(segments: readonly ScannedSegment[]): NodeId {
 }
 
 /**
- * Scans the log in `folder`. The caller must close the returned segment readers.
+ * Scans the log in `folder`, or only the segments in `sequences`. The caller must close the
+ * returned segment readers.
  *
  * @throws `WalError` if the log is unusable, or `DiskError`.
  */
-export function scanLog(disk: Disk, folder: string, observer: ScanObserver = {}): Scan {
+export function scanLog(
+  disk: Disk,
+  folder: string,
+  observer: ScanObserver = {},
+  sequences: Iterable<number> = listSequences(disk, folder),
+): Scan {
   const mark = readMark(disk, folder);
-  const sequences = [...listSequences(disk, folder)].sort((a, b) => a - b);
-  const segments = sequences.map((sequence) => openSegment(disk, folder, sequence));
+  const segments = [...sequences].sort((a, b) => a - b)
+    .map((sequence) => openSegment(disk, folder, sequence));
   return new Scanner(segments, mark, observer).run();
 }

@@ -52,6 +52,7 @@ Deno.test("the status names idle members only if there are any, and needs a map"
   assertRows(async (view, leaders) => {
     const service = {
       tolerance: (isFresh) => isFresh && view,
+      ready: () => ({ reason: "not in a cluster yet" }),
       caches: () => [],
       cluster: () => ({ members: MEMBERS, routing: leaders.map((leader) => ({ leader })) }),
     };

@@ -19,6 +19,7 @@
 // - A node that crashes resumes from its stored record, because every step is idempotent.
 // - A node whose data directory was wiped has a new ID, which the record does not list. It must not
 //   vote in place of its former self, so it joins the existing cluster as a new member.
+// - A node that has lost only its WAL takes no part in this protocol (`hosting/lost_wal.ts`).
 // - A node that finds a peer in a cluster, but no record, also joins: members that were added later
 //   do not store the record.
 // - A silent address outside `--initial` does not prevent the record, because at the first start it

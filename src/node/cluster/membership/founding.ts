@@ -30,9 +30,11 @@ export class Founding {
    * - `searching`: an address outside `--initial` may still lead to a cluster.
    * - `founding`: no address has led to a cluster. Only now does the node state its identity to the
    *   initial node that creates the genesis record.
-   * - `joining`: an initial node has found a cluster. This stage is final.
+   * - `joining`: an initial node has found a cluster, or has the files of one. This stage is final.
    */
   stage: "searching" | "founding" | "joining";
+  /** The reason why the node must found no cluster, whatever its seeds respond. */
+  obstacle: string | undefined;
   readonly #config: Addresses;
   /** Number of consecutive join requests that reached a node without a cluster. */
   #denials = 0;
@@ -40,6 +42,12 @@ export class Founding {
   constructor(config: Addresses) {
     this.#config = config;
     this.stage = listOtherSeeds(config).length > 0 ? "searching" : "founding";
+  }
+
+  /** Leaves the node only the choice of joining a cluster. Call it before the node listens. */
+  forbid(obstacle: string): void {
+    this.obstacle = obstacle;
+    this.stage = "joining";
   }
 
   /**

@@ -108,7 +108,9 @@ export class Membership {
       case "identity": {
         // A caller without a cluster is an initial node, which would found one with this identity.
         if (clusterId === "" && caller.clusterId === "" && this.founding.stage !== "founding") {
-          return { ok: false, reason: "the node is still looking for a cluster to join" };
+          const reason = this.founding.obstacle ??
+            "the node is still looking for a cluster to join";
+          return { ok: false, reason };
         }
         const identity = { nodeId, details: this.#deps.details, clusterId, genesis, bootNonce };
         return { ok: true, identity };

@@ -381,7 +381,8 @@ function verifyNodeId(segments: readonly ScannedSegment[]): NodeId {
     if (nodeId !== found) {
       throw new WalError(
         "foreign-segment",
-        `Cannot recover: ${path} belongs to node ${found}, but the other segments belong to node ${nodeId}`,
+        `Cannot recover: ${path} belongs to node ${found}, but the other segments belong to node ${nodeId}. ` +
+          "To put a WAL back, replace the whole folder",
       );
     }
   }

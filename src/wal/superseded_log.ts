@@ -49,11 +49,14 @@ function readNodeId(disk: Disk, path: string): NodeId | undefined {
 function inspect(disk: Disk, folder: string, sequences: readonly number[]) {
   let hasGroups = false;
   try {
-    const { segments, state, damages } = scanLog(disk, folder, {
+    const { segments, state, damages, mark } = scanLog(disk, folder, {
       onBatch: (_segment, _reader, { commit }) => hasGroups ||= commit.groups.size > 0,
     }, sequences);
     for (const { reader } of segments) reader.close();
-    return { sequences, hasGroups: hasGroups || state.groups.size > 0, isWhole: !damages.length };
+    // A copy that overwrites no file leaves the other log's mark, and may lack the first segments.
+    const ownsMark = mark.kind === "ok" && sequences.includes(mark.mark.segment);
+    const isWhole = ownsMark && damages.length === 0;
+    return { sequences, hasGroups: hasGroups || state.groups.size > 0, isWhole };
   } catch (error) {
     // Only preallocated segments are left, and the mark belongs to the other log.
     if (!(error instanceof WalError) || error.code !== "identity-lost") throw error;

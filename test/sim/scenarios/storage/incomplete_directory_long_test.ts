@@ -98,6 +98,28 @@ for (const count of [2, 3]) {
   });
 }
 
+Deno.test("a WAL that is copied back without overwriting is rejected, and nothing changes", async () => {
+  await withData(3, async ({ cluster, partition }, nodes) => {
+    // Each start adds a segment.
+    for (let starts = 0; starts < 3; starts++) {
+      for (const node of nodes) node.crash();
+      await start(cluster, nodes, 2000);
+    }
+    const [node] = nodes;
+    const wals = nodes.map((one) => takeAway(one, "wal/"));
+    await start(cluster, [node], 2000);
+    node.crash();
+    node.addFiles(wals[0].filter(([path]) => !node.files().has(path)));
+    const before = node.files();
+    await start(cluster, [node], 2000);
+    assertStringIncludes(cluster.failures.pop(), "replace the whole folder");
+    assertEquals(node.files(), before);
+    nodes.forEach((one, i) => putBack(one, wals[i]));
+    await start(cluster, nodes);
+    await partition.assertWhole();
+  });
+});
+
 Deno.test("empty initial nodes found no cluster beside one that has lost only its WAL", async () => {
   await withData(3, async ({ cluster, findLines }, nodes) => {
     for (const node of nodes.slice(0, 2)) node.wipe();

@@ -3,8 +3,13 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 
-/** Whether a read is cheap and shows environments. Without `/proc`, each read starts a program. */
-export const HAS_PROC = existsSync("/proc/self/environ");
+/**
+ * Returns whether a read is cheap and shows environments. Without `/proc`, each read starts a program.
+ * The question needs all permissions, which the report server lacks, so it is not asked at load time.
+ */
+export function hasProc(): boolean {
+  return existsSync("/proc/self/environ");
+}
 
 export interface ProcessInfo {
   readonly pid: number;
@@ -54,14 +59,14 @@ function listWithPs(): ProcessInfo[] {
 
 /** Returns a process, or undefined if it has exited. */
 export function readProcess(pid: number): ProcessInfo | undefined {
-  return HAS_PROC ? readFromProc(pid) : listWithPs().find((one) => one.pid === pid);
+  return hasProc() ? readFromProc(pid) : listWithPs().find((one) => one.pid === pid);
 }
 
 /** Lists the IDs of all processes, and the details of those for which `isWanted` holds. */
 export function listProcesses(
   isWanted: (pid: number) => boolean,
 ): { readonly pids: number[]; readonly wanted: ProcessInfo[] } {
-  if (!HAS_PROC) {
+  if (!hasProc()) {
     const all = listWithPs();
     return { pids: all.map(({ pid }) => pid), wanted: all.filter(({ pid }) => isWanted(pid)) };
   }

@@ -5,7 +5,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import process from "node:process";
 import { until } from "../../base/sleep.ts";
 import type { Command, NodeControl } from "../node_process.ts";
-import { HAS_PROC } from "../process_table.ts";
+import { hasProc } from "../process_table.ts";
 import { BoundedLog } from "./log.ts";
 import { MARK, ProcessTree } from "./process_tree.ts";
 
@@ -87,7 +87,7 @@ export class ProgramProcess implements NodeControl {
       this.#onStart(child.pid);
     }
     // Running `ps` that often would stall the clients.
-    if (HAS_PROC) this.#scanTimer ??= setInterval(() => this.#tree.scan(), SCAN_INTERVAL_MS);
+    if (hasProc()) this.#scanTimer ??= setInterval(() => this.#tree.scan(), SCAN_INTERVAL_MS);
     this.#ended = new Promise((resolve) => {
       let hasCrashed = false;
       const settle = (code: number) => {

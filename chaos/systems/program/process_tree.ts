@@ -7,7 +7,7 @@
 // parent exits between two scans.
 
 import process from "node:process";
-import { HAS_PROC, listProcesses, type ProcessInfo } from "../process_table.ts";
+import { hasProc, listProcesses, type ProcessInfo } from "../process_table.ts";
 
 /** Name of the environment variable that marks a program's processes. */
 export const MARK = "PONTOON_CHAOS_MARK";
@@ -53,7 +53,9 @@ export class ProcessTree {
   /** Rescans and returns the program's live processes. */
   scan(): readonly ProcessInfo[] {
     const countScans = (pid: number) => this.#unrelated.get(pid) ?? 0;
-    const { pids, wanted } = listProcesses((pid) => !HAS_PROC || countScans(pid) < UNRELATED_SCANS);
+    // `ps` lists every process anyway, and scans are too rare there to notice a reused PID.
+    const scansMax = hasProc() ? UNRELATED_SCANS : Infinity;
+    const { pids, wanted } = listProcesses((pid) => countScans(pid) < scansMax);
     const own = new Map<number, ProcessInfo>();
     const isMarked = ({ environment }: ProcessInfo) =>
       environment.startsWith(this.#mark) || environment.includes(`\0${this.#mark}`);

@@ -30,6 +30,8 @@ const BOUND_SHARE_MIN = 1 / 4;
 const USE_SHARE_MIN = 1 / 2;
 /** Fraction of the bound that may be allocated before the guard looks for garbage. */
 const CHURN_SHARE = 1 / 7;
+/** Bytes handled between checks for young garbage. Handling them creates several times as much. */
+const YOUNG_CHECK_BYTES = 128 * 1024;
 
 /** Memory for one response, or for the replies of one connection. Only the budget changes it. */
 export class Allotment {
@@ -47,6 +49,8 @@ interface Waiter {
 }
 
 export class BufferBudget {
+  /** The memory guard's frequent check, which `countHandled` calls. */
+  onHandled: (() => void) | undefined;
   #sizeBytes: number;
   #headroomBytes = Infinity;
   /** The budget, or what responses still hold of an earlier, larger one. */
@@ -64,6 +68,7 @@ export class BufferBudget {
   /** A lower bound of the sizes that they wait for. */
   #wantedBytesMin = Infinity;
   #churnBytes = 0;
+  #handledBytes = 0;
 
   /** `announce` asks the memory guard to make room for further allocations. */
   constructor(boundBytes: number, announce: (sizeBytes: number) => void = () => {}) {
@@ -143,6 +148,21 @@ export class BufferBudget {
   count(use: "uploads" | "pushes", changeBytes: number): void {
     this.#heldBytes[use] += changeBytes;
     if (changeBytes < -CONNECTION_ALLOWANCE_BYTES) this.#grantWaiting();
+    if (use !== "pushes" || changeBytes <= 0) return;
+    // Behind a blocked write, nothing else tells the guard that messages pile up.
+    this.countHandled(changeBytes);
+    this.countChurn(changeBytes);
+  }
+
+  /**
+   * Records a request, a log entry or a message. Between two ticks, the garbage of any of them can
+   * grow V8's young generation beyond a small limit. Responses report only through `countChurn`,
+   * because more frequent collections would copy the pages that they still hold.
+   */
+  countHandled(sizeBytes: number): void {
+    if ((this.#handledBytes += sizeBytes) < YOUNG_CHECK_BYTES) return;
+    this.#handledBytes = 0;
+    this.onHandled?.();
   }
 
   /** Records an allocation that will soon be garbage. A crowd makes it faster than V8 collects it. */

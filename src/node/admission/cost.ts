@@ -13,7 +13,7 @@ export const Cost = {
 } as const;
 
 /** Size of a value that costs one unit to copy, checksum and log. */
-const UNIT_BYTES = 2048;
+export const UNIT_BYTES = 2048;
 /** Size of a typical operation in a document, which costs another unit. */
 const OPERATION_BYTES = 256;
 /** Size beyond which a document consists of large values instead of more operations. */

@@ -7,6 +7,8 @@ import type { Upload, UploadBudget, UploadShare } from "./upload_budget.ts";
 export interface Resources {
   readonly window: CpuWindow;
   readonly uploads: UploadBudget;
+  /** Callback for when a request starts. */
+  onEnter(cost: number): void;
   /** Callback for when a request may have made room for others. */
   onRelease(): void;
 }
@@ -84,6 +86,7 @@ export class Permit {
   enter(cost: number): void {
     this.#cost = cost;
     this.#cohort = this.#resources.window.enter(cost, this.isBatched(cost), this.isPipeline);
+    this.#resources.onEnter(cost);
     this.startUpload();
   }
 

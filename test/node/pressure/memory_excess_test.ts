@@ -5,6 +5,9 @@ import { assert, assertEquals } from "@std/assert";
 import { MEMORY_RESUME_SHARE } from "../../../src/base/limits.ts";
 import { MemoryGuard } from "../../../src/node/pressure/memory_guard.ts";
 import { encodeEnvelope } from "../../../src/store/mod.ts";
+import { Cost, estimateCost } from "../../../src/node/admission/cost.ts";
+import { AdmissionGate } from "../../../src/node/admission/gate.ts";
+import { NodeMetrics } from "../../../src/node/metrics.ts";
 import { MemoryLedger } from "../../../src/node/memory_ledger.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 import { createLog } from "../doubles.ts";
@@ -394,4 +397,36 @@ Deno.test("writes do not keep waiting for empty heap space", () => {
   node.unused.emptyHeap = 110;
   node.run(2000);
   assertEquals(node.run(10_000), ["ok"]);
+});
+
+Deno.test("young garbage is collected between two ticks, whatever work creates it", () => {
+  const SIZE = 6000;
+  const works = {
+    "queued messages": ({ ledger }) => ledger.buffers.count("pushes", SIZE),
+    "writes": ({ guard }) => guard.checkAdmission(1, new Uint8Array(SIZE)),
+    "requests that store nothing": ({ gate }) => {
+      const permit = gate.createPermit(Cost.call);
+      permit.enter(estimateCost(Cost.call, SIZE));
+      permit.finish();
+    },
+  };
+  for (const [name, work] of Object.entries(works)) {
+    let [heapBytes, peakBytes] = [0, 0];
+    const process = { heapBytes: () => heapBytes, releaseYoungMemory: () => heapBytes = 0 };
+    const [clock, ledger] = [new VirtualClock(), new MemoryLedger(200 * MIB)];
+    const hosting = { stores: () => [] };
+    const guard = new MemoryGuard({
+      clock,
+      process,
+      hosting,
+      ledger,
+      hasFullFollower: () => false,
+    });
+    const gate = new AdmissionGate({ clock, ledger, meters: new NodeMetrics() });
+    for (let i = 0; i < 2000; i++) {
+      peakBytes = Math.max(peakBytes, heapBytes += 4 * SIZE);
+      work({ gate, guard, ledger });
+    }
+    assert(peakBytes < 10 * MIB, `${name}: ${peakBytes}`);
+  }
 });

@@ -47,6 +47,8 @@ export class LeaderObserver {
   readonly #system: System;
   readonly #now: () => number;
   readonly #last = new Map<string, LeaderSpan>();
+  /** The nodes that responded to their last poll. */
+  readonly #responding = new Set<string>();
   /** Below 0, because that is the term of Sentinel's first master. */
   #highestTerm = -1;
   #partition: string | undefined;
@@ -85,12 +87,15 @@ export class LeaderObserver {
   }
 
   async #poll(node: SystemNode): Promise<void> {
+    const wasResponding = this.#responding.delete(node.name);
     if (!node.running || node.down) return;
+    const askedMs = this.#now();
     const partitions = await this.#system.status(node);
     // A system reports first the partition that matters most to clients.
     const status = partitions?.[0];
     if (status === undefined) return;
     const atMs = this.#now();
+    this.#responding.add(node.name);
     if (partitions!.length > 1) this.#partition = status.partition;
     for (const { partition, term, leader } of partitions ?? []) {
       if (leader === undefined || term <= (this.#terms.get(partition) ?? 0)) continue;
@@ -99,12 +104,11 @@ export class LeaderObserver {
     }
     const { term, leader } = status;
     const last = this.#last.get(node.name);
-    const goesOn = last !== undefined && last.term === term && last.leader === leader &&
-      atMs - last.toMs < SILENCE_MS;
-    if (goesOn) last.toMs = atMs;
-    else {
-      // Unless there was a gap, extend the previous span to the time when the change was observed.
-      if (last !== undefined && atMs - last.toMs < SILENCE_MS) last.toMs = atMs;
+    // A node is not silent while the observer waits for another node instead of asking it.
+    const hasGap = last === undefined || atMs - (wasResponding ? askedMs : last.toMs) >= SILENCE_MS;
+    // Without a gap, the previous span lasts until a change is observed.
+    if (!hasGap) last.toMs = atMs;
+    if (hasGap || last.term !== term || last.leader !== leader) {
       const span = {
         node: node.name,
         term,

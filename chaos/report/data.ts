@@ -11,7 +11,7 @@ import { buildCounterexampleTable, type CounterexampleTable } from "./counterexa
 import { shortInput, shortOutput } from "./format_call.ts";
 import { counted } from "../base/numbers.ts";
 import { computeFigures, labelPauses } from "./figures.ts";
-import { describeSystem, formatTitle, verdictWord } from "./format.ts";
+import { describeSystem, formatTitle, formatVerdict, verdictWord } from "./format.ts";
 
 /** Number of calls above which their descriptions are omitted, to limit the page size. */
 const TEXTS_MAX = 40_000;
@@ -54,6 +54,7 @@ export interface PageSpan {
 
 export interface ReportData {
   readonly title: string;
+  readonly headline: string;
   readonly word: string;
   readonly results: RunResults;
   readonly figures: readonly Statistic[];
@@ -128,6 +129,8 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
   const pauses = labelPauses(record);
   return {
     title: formatTitle(record),
+    // The figures below the headline have the faults and the leader changes.
+    headline: record.valid === true ? formatVerdict(record, { isBrief: true }) : results.sentence,
     word: verdictWord(record.valid),
     results,
     figures: [...computeFigures(record, pauses), ...record.figures ?? []],

@@ -64,8 +64,11 @@ const CHECKED_PROPERTIES: Readonly<Record<string, string>> = {
   watch: "correct",
 };
 
-/** Returns the verdict and its basis as one sentence. */
-export function formatVerdict(record: RunRecord): string {
+/**
+ * Returns the verdict and its basis as one sentence. With `isBrief`, a run that held leaves out its
+ * faults and leader changes.
+ */
+export function formatVerdict(record: RunRecord, { isBrief = false } = {}): string {
   const { valid, calls, options, elections, leadersOf, elapsedMs, judgement } = record;
   const system = describeSystem(options);
   if (valid === "unknown") return `This run of ${system} is inconclusive.`;
@@ -95,7 +98,7 @@ export function formatVerdict(record: RunRecord): string {
     : verdict?.verdict === "unknown" && holds !== undefined
     ? ` are ${holds}`
     : ` are ${property === "correct" ? "linearizable" : property}`;
-  return `${system} held: ${what}${shown}, ${faultsText(record)}${led}.`;
+  return `${system} held: ${what}${shown}${isBrief ? "" : `, ${faultsText(record)}${led}`}.`;
 }
 
 export function formatTitle({ options }: Pick<RunRecord, "options">): string {

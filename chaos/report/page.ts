@@ -9,7 +9,7 @@ import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "./html.ts";
 import { drawLatency, quantilesOf } from "./script/latency.ts";
 import { drawCalls, drawFaults, drawLeaders } from "./script/timeline.ts";
 import { drawThroughput } from "./script/throughput.ts";
-import { drawLine, makeFrame, niceStep, timeText } from "./script/frame.ts";
+import { drawLine, findLeftEdge, makeFrame, niceStep, timeText } from "./script/frame.ts";
 import { callNear, describeAt } from "./script/tooltips.ts";
 import { startReport } from "./script/start.ts";
 import { seconds } from "../base/numbers.ts";
@@ -19,6 +19,7 @@ const SCRIPTS = [
   niceStep,
   timeText,
   drawLine,
+  findLeftEdge,
   makeFrame,
   drawFaults,
   drawLeaders,
@@ -240,7 +241,7 @@ export function reportPage(
       escapeHtml(data.results.startedAt.slice(0, 16).replace("T", " "))
     } UTC</span></div>
 <div class="verdict ${tone}">${sign(tone)}${data.word}</div>
-<h1>${escapeHtml(data.results.sentence).replaceAll(" × ", "&nbsp;×&nbsp;")}</h1>
+<h1>${escapeHtml(data.headline).replaceAll(" × ", "&nbsp;×&nbsp;")}</h1>
 <p class="sub">${escapeHtml(data.subtitle)}</p>
 </header>
 ${transactions}

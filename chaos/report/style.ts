@@ -26,7 +26,7 @@ code, .mono { font-family: ui-monospace, "SF Mono", "JetBrains Mono", "DejaVu Sa
 .over { display: flex; align-items: center; gap: 10px; color: var(--dim); font-size: 13px; letter-spacing: .01em; }
 .over svg { display: block; color: var(--text); } .over .right { margin-left: auto; }
 h1 { font-size: clamp(22px, 2.5vw, 30px); line-height: 1.28; font-weight: 620; letter-spacing: -.017em; margin: 18px 0 8px;
-  max-width: 46ch; text-wrap: balance; }
+  max-width: 64ch; text-wrap: balance; }
 h2 { font-size: 17px; font-weight: 620; letter-spacing: -.01em; margin: 44px 0 4px; }
 h2 + .lead { color: var(--dim); margin: 0 0 14px; max-width: 88ch; }
 .verdict { display: inline-flex; align-items: center; gap: 8px; font-weight: 640; font-size: 14px; color: #fff;

@@ -89,6 +89,22 @@ Deno.test("the count, the sentence and the chart show the same leader changes", 
   assertEquals(report["leader changes"], "1; of partition 1, highest term 2");
   assertEquals(report.elections.map(({ leader }) => leader), ["n2"]);
   assertStringIncludes(report.results.sentence, "the leader of partition 1 changed once");
+  assertEquals(report.headline.includes("leader"), false);
+});
+
+Deno.test("a node's lane has a gap only while that node does not respond", async () => {
+  let nowMs = 0;
+  let isHung = false;
+  const status = async ({ name }) => {
+    if (name === "n1" || !isHung) return [{ partition: "1", term: 1, leader: "n1" }];
+    await new Promise((resolve) => setTimeout(resolve));
+    nowMs += 1000;
+  };
+  const nodes = ["n1", "n2"].map((name) => ({ name, running: true }));
+  const observer = new LeaderObserver({ nodes, status }, () => nowMs);
+  for (isHung of [false, true, true, false]) await observer.watch(() => true);
+  const lanes = observer.spans.map(({ node, fromMs, toMs }) => `${node} ${fromMs}-${toMs}`);
+  assertEquals(lanes, ["n1 0-2000", "n2 0-0", "n2 2000-2000"]);
 });
 
 Deno.test("a run warns if most of the time in which it sent calls passed without a success", () => {

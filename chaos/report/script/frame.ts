@@ -55,6 +55,13 @@ export function timeText(timeMs: number, stepMs: number): string {
   return `${(timeMs / 1000).toFixed(digits)} s`;
 }
 
+/** Returns the left edge of every chart. A wide page leaves room for the name of each fault. */
+export function findLeftEdge(width: number, { faults }: Shown["data"]): number {
+  if (width < 560) return 54;
+  const nameLength = faults.reduce((longest, { kind }) => Math.max(longest, kind.length), 0);
+  return Math.min(width / 4, Math.max(104, 22 + 7 * nameLength));
+}
+
 /** Resizes and clears a canvas, then draws the grid, faults, pauses, elections and violations. */
 export function makeFrame(
   canvas: HTMLCanvasElement,
@@ -72,7 +79,7 @@ export function makeFrame(
   context.clearRect(0, 0, width, height);
   context.font = "12px system-ui, sans-serif";
   context.textBaseline = "middle";
-  const left = width < 560 ? 54 : 104;
+  const left = findLeftEdge(width, data);
   const right = width - 18;
   const scale = (right - left) / (view.to - view.from);
   const x = (timeMs: number) => left + (timeMs - view.from) * scale;

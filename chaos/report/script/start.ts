@@ -7,7 +7,7 @@ import { drawCalls, drawFaults, drawLeaders } from "./timeline.ts";
 import { drawLatency } from "./latency.ts";
 import { drawThroughput } from "./throughput.ts";
 import { describeAt, type Drawn } from "./tooltips.ts";
-import { drawLine, type PageReport, type Shown, type View } from "./frame.ts";
+import { drawLine, findLeftEdge, type PageReport, type Shown, type View } from "./frame.ts";
 
 export function startReport(): void {
   const page = globalThis as typeof globalThis & { pontoonReport: unknown };
@@ -66,7 +66,7 @@ export function startReport(): void {
 
   const edges = () => {
     const width = overlay.clientWidth;
-    return { left: width < 560 ? 54 : 104, right: width - 18 };
+    return { left: findLeftEdge(width, data), right: width - 18 };
   };
   const timeAt = (x: number) => {
     const { left, right } = edges();

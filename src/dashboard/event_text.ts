@@ -2,7 +2,7 @@
 
 import type { EventRow } from "./view.ts";
 import { capitalize } from "./finding.ts";
-import { counted, describeMove, duration, list, partitionsText } from "./format.ts";
+import { counted, describeMove, duration, isCopy, list, partitionsText } from "./format.ts";
 
 /** Severity of an event, which determines its colour. */
 type EventTone = "bad" | "change" | "good" | "plain";
@@ -12,18 +12,22 @@ interface EventText {
   readonly text: string;
 }
 
+function describePartitions({ hasAllPartitions, partitionCount, partitions }: EventRow): string {
+  if (hasAllPartitions) return "all partitions";
+  return partitionCount === undefined
+    ? partitionsText(partitions.toSorted((a, b) => a - b), 6)
+    : counted(partitionCount, "partition");
+}
+
 function elected(event: EventRow): string {
   const { member, count, partitions, partitionCount, lost, durationMs = 0, term } = event;
   // A leader that keeps losing and winning the same groups has more elections than groups.
   const isRepeated =
     count > (partitionCount === undefined ? partitions.length : partitionCount + 1);
-  const what = event.hasAllPartitions
-    ? "all partitions"
-    : partitionCount !== undefined
-    ? counted(partitionCount, "partition")
-    : partitionsText(partitions.toSorted((a, b) => a - b), 6);
   return [
-    `${event.winners ? `${list(event.winners)} now lead` : `${member} now leads`} ${what}`,
+    `${event.members ? `${list(event.members)} now lead` : `${member} now leads`} ${
+      describePartitions(event)
+    }`,
     ...count === 1 ? [`term ${term}`] : [],
     ...lost === undefined ? [] : [`${duration(durationMs)} after losing ${list(lost)}`],
     ...isRepeated ? [`in ${count} elections`] : [],
@@ -36,6 +40,20 @@ export function describeEvent(event: EventRow): EventText {
   switch (kind) {
     case "elected":
       return { tone: "change", text: elected(event) };
+    case "outage-began":
+      return {
+        tone: "bad",
+        text: `${capitalize(describePartitions(event))} became unavailable: no leader for ${
+          duration(durationMs)
+        }, as seen from ${list(event.members ?? [member])}`,
+      };
+    case "outage-ended":
+      return {
+        tone: "good",
+        text: `Available again after an outage of ${duration(durationMs)}, as seen from ${
+          list(event.members ?? [member])
+        }`,
+      };
     case "started":
       return { tone: "good", text: `${member} started` };
     case "suspect":
@@ -58,17 +76,23 @@ export function describeEvent(event: EventRow): EventText {
     case "move-began":
       return {
         tone: "plain",
-        text: `${capitalize(partitionsText(partitions))} started moving ${describeMove(event)}`,
+        text: `${capitalize(partitionsText(partitions))} ${
+          isCopy(event) ? "is being copied" : "started moving"
+        } ${describeMove(event)}`,
       };
     case "move-done":
       return {
         tone: "good",
-        text: `${capitalize(partitionsText(partitions))} moved ${describeMove(event)}`,
+        text: `${capitalize(partitionsText(partitions))} ${
+          isCopy(event) ? "was copied" : "moved"
+        } ${describeMove(event)}`,
       };
     case "move-cancelled":
       return {
         tone: "change",
-        text: `The move of ${partitionsText(partitions)} ${describeMove(event)} was cancelled`,
+        text: `The ${isCopy(event) ? "copy" : "move"} of ${partitionsText(partitions)} ${
+          describeMove(event)
+        } was cancelled`,
       };
     case "disk-low":
       return { tone: "bad", text: `${member}’s disk is full: it rejects writes` };

@@ -5,9 +5,9 @@ export function counted(count: number, noun: string, plural = `${noun}s`): strin
   return `${number(count)} ${count === 1 ? noun : plural}`;
 }
 
-/** Rounds to an integer and separates thousands with narrow spaces. */
+/** Rounds to an integer and separates thousands with commas. */
 export function number(value: number): string {
-  return String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, "\u202f");
+  return String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ",");
 }
 
 /** Abbreviates a rate or a count: 7, 12.3k, 4.5M. */
@@ -81,10 +81,19 @@ export function partitionsText(partitions: readonly number[], most = 5): string 
   return `${partitions.length === 1 ? "partition" : "partitions"} ${list(named, most)}`;
 }
 
+/** The members that gain and lose a replica. */
+interface MoveEnds {
+  readonly to?: readonly string[];
+  readonly from?: readonly string[];
+}
+
+/** Returns whether a move only adds replicas, so that it is called a copy. */
+export function isCopy({ from = [] }: MoveEnds): boolean {
+  return from.length === 0;
+}
+
 /** Describes the source and destination of a move. */
-export function describeMove(
-  { to = [], from = [] }: { readonly to?: readonly string[]; readonly from?: readonly string[] },
-): string {
+export function describeMove({ to = [], from = [] }: MoveEnds): string {
   if (from.length === 0) return `to ${list(to)}`;
   return to.length === 0 ? `off ${list(from)}` : `from ${list(from)} to ${list(to)}`;
 }

@@ -5,7 +5,7 @@ import { MORE_PARTITIONS_ADVICE } from "../base/load_view.ts";
 import { describeOverload } from "../base/overload_view.ts";
 import { type Finding, sinceLast } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
-import { bytes, counted, describeMove, duration, list } from "./format.ts";
+import { bytes, counted, describeMove, duration, isCopy, list } from "./format.ts";
 
 /** Clock offset at which a notice is shown. */
 const CLOCK_ERROR_MS = 1_000;
@@ -70,7 +70,9 @@ export function movesInProgress(view: DashboardView): Finding[] {
   return [{
     tone: "busy",
     what: moves.length === 1
-      ? `Partition ${partition} is moving ${describeMove({ to, from })}.`
+      ? `Partition ${partition} is ${isCopy({ from }) ? "being copied" : "moving"} ${
+        describeMove({ to, from })
+      }.`
       : `${counted(moves.length, "partition")} are moving.`,
     doing: [
       moves.length === 1 ? progress : "",

@@ -146,7 +146,7 @@ progress::-moz-progress-bar { background: var(--adding); } progress:indeterminat
 
 .work { padding: 3px 16px; } .work-row { display: grid; grid-template-columns: 148px 104px minmax(0, 1fr) 96px minmax(0, 1fr); gap: 10px; align-items: center; padding: 7px 0; }
 .work-row + .work-row { border-top: 1px solid var(--line); } .work-row .what small, .figure small { display: block; color: var(--dim); line-height: 1.3; }
-.figure { text-align: right; } .figure b { font-size: 16px; letter-spacing: -.01em; } .chart { min-width: 0; height: 72px; overflow: hidden; }
+.figure b small { display: inline; font-weight: 400; font-size: 12px; } .figure { text-align: right; } .figure b { font-size: 16px; letter-spacing: -.01em; } .chart { min-width: 0; height: 72px; overflow: hidden; }
 .uplot, .u-wrap { position: relative; user-select: none; } .uplot { width: min-content; line-height: 1.5; } .u-over, .u-under { position: absolute; }
 .uplot canvas { display: block; position: relative; width: 100%; height: 100%; } .u-axis { position: absolute; } .u-legend, .u-off, .u-select { display: none; }
 .u-cursor-x, .u-cursor-y { position: absolute; left: 0; top: 0; pointer-events: none; will-change: transform; } .u-cursor-y { display: none; }

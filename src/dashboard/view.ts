@@ -166,8 +166,8 @@ export interface EventRow {
   readonly hasAllPartitions?: true;
   /** For elections, the names of the leaders that were lost. */
   readonly lost?: readonly string[];
-  /** The names of their successors, if there are several. */
-  readonly winners?: readonly string[];
+  /** The names of all members, if the row merges the events of several. */
+  readonly members?: readonly string[];
   readonly term?: number;
   readonly durationMs?: number;
   readonly to?: readonly string[];

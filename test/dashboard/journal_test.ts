@@ -129,7 +129,7 @@ Deno.test("happeningWords() describes known events and falls back to the name of
     "n1 now leads partitions 1 and 2, in 40 elections",
   );
   assertEquals(text("move-began"), "Partition 3 started moving from n2 to n4");
-  assertEquals(text("move-done", { from: [] }), "Partition 3 moved to n4");
+  assertEquals(text("move-done", { from: [] }), "Partition 3 was copied to n4");
   assertEquals(
     text("disk-slow", { durationMs: 1500, count: 3 }),
     "n1’s disk was slow: a sync took 2\u00a0s, the worst of 3",

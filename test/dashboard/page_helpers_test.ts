@@ -9,6 +9,9 @@ import { detectFormat, hexDump, keyTarget, prettyJson } from "../../src/dashboar
 import { tabulateCollection } from "../../src/dashboard/page/collection_table.ts";
 import { MetricsHistory, quantileMs } from "../../src/dashboard/page/metrics_history.ts";
 import { bytes, duration, latency, list, short } from "../../src/dashboard/format.ts";
+import { parseRecord } from "../../src/dashboard/page/read_key.ts";
+import { latin1FromBytes, utf8Bytes } from "../../src/base/bytes.ts";
+import { recordJson } from "../../src/http/value_format.ts";
 import { member, workOf } from "./views.ts";
 import { testSeed } from "../support/seed.ts";
 
@@ -130,4 +133,22 @@ Deno.test("numbers, sizes, durations and lists are formatted compactly", () => {
   ]);
   assertEquals([0.0504, 12.3, 1234].map(latency), ["0.05\u00a0ms", "12\u00a0ms", "1.2\u00a0s"]);
   assertEquals(list(["a", "b", "c", "d", "e", "f"]), "a, b, c and 3 more");
+});
+
+Deno.test("the viewer recovers a value's exact bytes from its record", () => {
+  const tricky = ',"value":1,"revision":2';
+  const values = [
+    ["application/json", ' {"id": 12345678901234567890,"value":1.0,"revision":"é"}\n'],
+    ["application/ld+json; a=b", '"text"'],
+    [`text/plain; a=${tricky}`, `\ufeffgrüß ${tricky}`],
+    ["text/plain", ""],
+    ["application/json-seq", "\x1e1"],
+    ["application/octet-stream", "\0\x01"],
+  ];
+  for (const [contentType, text] of values) {
+    const value = latin1FromBytes(utf8Bytes(text));
+    const json = recordJson({ key: tricky, value, contentType, revision: 7, createRevision: 3 });
+    const { bytes, record } = parseRecord(json, false);
+    assertEquals([bytes, record.revision, record.key], [utf8Bytes(text), 7, tricky]);
+  }
 });

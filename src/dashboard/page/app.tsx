@@ -232,8 +232,7 @@ function Figures({ live, view }: { live: Live; view: DashboardView }) {
     [
       "Partitions",
       `${led.length}`,
-      (led.length === data.length ? "with leaders" : `of ${data.length} with leaders`) +
-      (view.copies === undefined ? "" : `, ${view.copies} replicas`),
+      led.length === data.length ? "all have a leader" : `of ${data.length} have a leader`,
     ],
     [
       "Keys",

@@ -232,8 +232,10 @@ export function Charts({ live }: { live: Live }) {
                 onPoint={setPoint}
               />
               <div class="figure">
-                <b>{orDash(now?.p99Ms, latency)}</b>
-                <small>p50 {orDash(now?.p50Ms, latency)}</small>
+                <b>
+                  {orDash(now?.p99Ms, latency)} <small>p99</small>
+                </b>
+                <small>{orDash(now?.p50Ms, latency)} p50</small>
               </div>
               <Chart
                 live={live}

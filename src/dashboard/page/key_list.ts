@@ -1,13 +1,19 @@
 /// <reference lib="dom" />
-// Model for the key browser: one page of a prefix scan and a total count, both kept current by a
-// watch. New keys that belong on other pages are only counted.
+// Model for the key browser: one page of a prefix scan and a total count. It polls for the names of
+// the keys that have changed, and scans the page again if any belongs on it. New keys that belong on
+// other pages are only counted. A streamed watch would send every value, at the writers' pace.
 
-import { latin1OfMembers } from "../../client/encoding/key.ts";
-import { callJson, errorText, events } from "./client.ts";
+import { type KeyFields, latin1OfMembers } from "../../client/encoding/key.ts";
+import { EventParser } from "../../client/watches/sse.ts";
+import { ApiError, call, callJson, errorText, waitUntilVisible } from "./client.ts";
+import { pause, REFRESH_MS } from "./pacing.ts";
 import { type KeyRecord, sameKey } from "./values.ts";
 
 const PAGE_KEYS = 50;
-const RETRY_MS = 1_500;
+/** Size of a poll's response, about 2,000 changes. The list skips any further ones. */
+const POLL_BYTES_MAX = 200_000;
+/** Pause between two counts, as a multiple of the duration of one. A count visits every key. */
+const RECOUNT_DURATIONS = 50;
 /** How long a changed row stays highlighted. */
 export const FRESH_MS = 1_500;
 
@@ -26,33 +32,64 @@ interface CountResponse {
 /** A record and the local time at which it was received. Its TTL counts down from that time. */
 export interface ListedKey extends KeyRecord {
   readonly seenMs: number;
-  /** Local time of the last change seen by the watch. */
+  /** Local time of the last change seen by a poll. */
   readonly changedMs?: number;
 }
 
-export interface KeyChange {
-  readonly kind: "put" | "delete" | "expire";
-  readonly record: KeyRecord & { readonly partition: number };
+interface KeyChange extends KeyFields {
+  readonly partition: number;
+  readonly revision: number;
+  /** The effect on the number of keys. */
+  readonly added: -1 | 0 | 1;
 }
 
-/** Returns the effect of a change on the key count. */
-function addedBy({ kind, record }: KeyChange): number {
-  if (kind !== "put") return -1;
-  return record.createRevision === record.revision ? 1 : 0;
+interface Poll {
+  readonly changes: readonly KeyChange[];
+  readonly cursor: string;
+  /** Whether changes before the cursor were left out. */
+  readonly hasGap: boolean;
+}
+
+/** Returns the changes after a cursor. If they are too many or too old, it skips to the present. */
+async function pollChanges(prefix: string, after: string, signal: AbortSignal): Promise<Poll> {
+  const fetchEvents = async (start: { after?: string }) => {
+    const query = new URLSearchParams({ prefix, until: "now", keysOnly: "true", ...start });
+    const headers = { accept: `text/event-stream; max-bytes=${POLL_BYTES_MAX}` };
+    const response = await call(`/watch?${query}`, { headers, signal });
+    const events = new EventParser().push(await response.text());
+    const end = events.pop();
+    if (end?.event !== "end") throw new ApiError(0, JSON.parse(end?.data ?? "{}"));
+    return { events, cursor: end.id!, isPartial: "partial" in JSON.parse(end.data) };
+  };
+  const found = await fetchEvents({ after }).catch((error) => {
+    if (error instanceof ApiError && error.code === "history-gone") return undefined;
+    throw error;
+  });
+  const changes = (found?.events ?? []).map(({ event, data }): KeyChange => {
+    const { created, ...change } = JSON.parse(data);
+    return { ...change, added: event !== "put" ? -1 : created ? 1 : 0 };
+  });
+  const hasGap = found?.isPartial ?? true;
+  return { changes, hasGap, cursor: hasGap ? (await fetchEvents({})).cursor : found!.cursor };
 }
 
 /** Keys created since the page was loaded that belong on other pages. */
 interface Beyond {
   readonly count: number;
-  readonly last: KeyRecord;
+  readonly last: KeyFields;
+  /** Whether changes were skipped, so that there may be more. */
+  readonly isMinimum: boolean;
 }
+
+/** Callback for a poll that has found changes. Its argument tests a key. */
+type ChangeListener = (mayHaveChanged: (name: KeyFields) => boolean) => void;
 
 export class KeyList {
   keys: readonly ListedKey[] = [];
   prefix = "";
   error = "";
   loading = false;
-  /** Whether the watch is connected. */
+  /** Whether the last poll succeeded. */
   watching = false;
   /** Whether the order is descending. */
   isLastFirst = false;
@@ -60,17 +97,19 @@ export class KeyList {
   count: number | undefined;
   beyond: Beyond | undefined;
   #counted: CountResponse["applied"] = {};
-  /** Changes received before the count. */
-  #uncounted: KeyChange[] = [];
-  /** Cursors of the preceding pages. The first page's cursor is undefined. */
-  #before: (string | undefined)[] = [];
+  /** Whether the count is missing, or lacks changes that were skipped. */
+  #isCountDue = true;
+  /** Time from which the keys may be counted again. */
+  #recountMs = 0;
+  /** The preceding pages, with their last keys. The first page's cursor is undefined. */
+  #before: { readonly cursor: string | undefined; readonly last: KeyFields | undefined }[] = [];
   #cursor: string | undefined;
   #next: string | null = null;
   #run: AbortController | undefined;
   readonly #onChange: () => void;
-  readonly #onEvent: (change: KeyChange) => void;
+  readonly #onEvent: ChangeListener;
 
-  constructor(onChange: () => void, onEvent: (change: KeyChange) => void) {
+  constructor(onChange: () => void, onEvent: ChangeListener) {
     this.#onChange = onChange;
     this.#onEvent = onEvent;
   }
@@ -93,13 +132,13 @@ export class KeyList {
 
   next(): Promise<void> {
     if (this.#next === null) return Promise.resolve();
-    this.#before.push(this.#cursor);
+    this.#before.push({ cursor: this.#cursor, last: this.keys.at(-1) });
     return this.#load(this.#next);
   }
 
   previous(): Promise<void> {
     if (this.#before.length === 0) return Promise.resolve();
-    return this.#load(this.#before.pop());
+    return this.#load(this.#before.pop()!.cursor);
   }
 
   close(): void {
@@ -112,23 +151,13 @@ export class KeyList {
     this.loading = true;
     this.watching = false;
     this.#onChange();
-    const query = new URLSearchParams({
-      prefix: this.prefix,
-      limit: String(PAGE_KEYS),
-      keysOnly: "true",
-      ...(this.isLastFirst ? { reverse: "true" } : {}),
-      ...(cursor === undefined ? {} : { cursor }),
-    });
     try {
-      const response = await callJson<KeysResponse>(`/keys?${query}`, { signal: run.signal });
-      const seenMs = Date.now();
-      this.keys = response.keys.map((record) => ({ ...record, seenMs }));
-      this.#cursor = cursor;
-      this.#next = response.cursor;
+      const watchCursor = await this.#scan(cursor, run.signal);
       this.error = "";
-      this.beyond = undefined;
-      this.#watch(response.watchCursor, run.signal);
-      this.#countAll(run.signal);
+      this.beyond = this.count = undefined;
+      this.#isCountDue = true;
+      this.#recountMs = 0;
+      this.#follow(watchCursor, run.signal);
     } catch (error) {
       if (run.signal.aborted) return;
       this.keys = [];
@@ -139,81 +168,96 @@ export class KeyList {
     this.#onChange();
   }
 
-  async #countAll(signal: AbortSignal): Promise<void> {
-    this.count = undefined;
-    this.#uncounted = [];
-    const query = new URLSearchParams({ prefix: this.prefix, countOnly: "true" });
-    try {
-      const { count, applied } = await callJson<CountResponse>(`/keys?${query}`, { signal });
-      if (signal.aborted) return;
-      this.count = count;
-      this.#counted = applied;
-      for (const change of this.#uncounted.splice(0)) this.#recount(change);
-      this.#onChange();
-    } catch {
-      // The count is optional, and the list reports its own errors.
-    }
+  /** Reads the page at `cursor`, and returns the position from which to poll. */
+  async #scan(cursor: string | undefined, signal: AbortSignal): Promise<string> {
+    const query = new URLSearchParams({
+      prefix: this.prefix,
+      limit: String(PAGE_KEYS),
+      keysOnly: "true",
+      ...(this.isLastFirst ? { reverse: "true" } : {}),
+      ...(cursor === undefined ? {} : { cursor }),
+    });
+    const response = await callJson<KeysResponse>(`/keys?${query}`, { signal });
+    signal.throwIfAborted();
+    const seenMs = Date.now();
+    this.keys = response.keys.map((record) => ({ ...record, seenMs }));
+    this.#cursor = cursor;
+    this.#next = response.cursor;
+    return response.watchCursor;
   }
 
-  #recount(change: KeyChange): void {
-    const { partition, revision } = change.record;
-    if (this.count === undefined) this.#uncounted.push(change);
-    else if (revision > (this.#counted[partition] ?? 0)) this.count += addedBy(change);
-  }
-
-  async #watch(after: string, signal: AbortSignal): Promise<void> {
-    let position = after;
-    while (!signal.aborted) {
+  /** Keeps the page and the count current until `signal` is aborted. */
+  async #follow(after: string, signal: AbortSignal): Promise<void> {
+    for (let position = after; !signal.aborted; await pause(REFRESH_MS)) {
+      await waitUntilVisible(signal);
+      await this.#countIfDue(signal);
+      let isLive = true;
       try {
-        const query = new URLSearchParams({ prefix: this.prefix, after: position });
-        for await (const { event, id, data } of events(`/watch?${query}`, signal)) {
-          if (event === "bye" || event === "error") break;
-          position = id || position;
-          if (event === "progress") this.#setWatching(true);
-          else this.#take({ kind: event as KeyChange["kind"], record: JSON.parse(data) });
-        }
+        const poll = await pollChanges(this.prefix, position, signal);
+        await this.#apply(poll, signal);
+        position = poll.cursor;
       } catch {
-        // Retry below. If the position has been trimmed from the history, only a reload helps.
+        isLive = false;
       }
       if (signal.aborted) return;
-      this.#setWatching(false);
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      this.watching = isLive;
+      this.#onChange();
     }
   }
 
-  #setWatching(watching: boolean): void {
-    if (watching === this.watching) return;
-    this.watching = watching;
-    this.#onChange();
+  async #countIfDue(signal: AbortSignal): Promise<void> {
+    const startMs = performance.now();
+    if (!this.#isCountDue || startMs < this.#recountMs) return;
+    const query = new URLSearchParams({ prefix: this.prefix, countOnly: "true" });
+    // The count is optional, and the list reports its own errors.
+    const response = await callJson<CountResponse>(`/keys?${query}`, { signal }).catch(() => {});
+    if (signal.aborted) return;
+    this.#recountMs = startMs + RECOUNT_DURATIONS * (performance.now() - startMs);
+    if (response === undefined) return;
+    this.count = response.count;
+    this.#counted = response.applied;
+    this.#isCountDue = false;
   }
 
-  #take(change: KeyChange): void {
-    const { kind, record } = change;
-    const nowMs = Date.now();
-    this.#recount(change);
-    const at = this.keys.findIndex((listed) => sameKey(listed, record));
-    if (kind !== "put") {
-      if (at >= 0) this.keys = this.keys.toSpliced(at, 1);
-    } else {
-      const listed: ListedKey = { ...record, seenMs: nowMs, changedMs: nowMs };
-      if (at >= 0) this.keys = this.keys.with(at, listed);
-      else if (!this.#insert(listed) && addedBy(change) > 0) {
-        this.beyond = { count: (this.beyond?.count ?? 0) + 1, last: record };
+  /** Applies a poll. If that fails, nothing has been counted, and the poll can be repeated. */
+  async #apply({ changes, hasGap }: Poll, signal: AbortSignal): Promise<void> {
+    if (hasGap || changes.some((change) => this.#mayBeOnPage(change))) await this.#rescan(signal);
+    signal.throwIfAborted();
+    for (const change of changes) {
+      const { partition, revision, added } = change;
+      const isCounted = revision <= (this.#counted[partition] ?? 0);
+      if (this.count !== undefined && !isCounted) this.count += added;
+      if (added > 0 && !this.keys.some((listed) => sameKey(listed, change))) {
+        if (this.#mayBeOnPage(change)) continue; // It has been deleted since.
+        const { count = 0, isMinimum = false } = this.beyond ?? {};
+        this.beyond = { count: count + 1, last: change, isMinimum };
       }
     }
-    this.#onEvent(change);
-    this.#onChange();
+    if (hasGap) {
+      this.#isCountDue = true;
+      this.beyond &&= { ...this.beyond, isMinimum: true };
+    }
+    this.#onEvent((name) => hasGap || changes.some((change) => sameKey(change, name)));
   }
 
-  /** Inserts a key in order. Returns false if it belongs on another page. */
-  #insert(listed: ListedKey): boolean {
-    const order = latin1OfMembers(listed);
-    const at = this.keys.findIndex((listed) =>
-      this.isLastFirst ? latin1OfMembers(listed) < order : latin1OfMembers(listed) > order
-    );
-    // A key beyond either end belongs on the neighbouring page, if there is one.
-    if (at === 0 && this.#before.length > 0 || at < 0 && this.#next !== null) return false;
-    this.keys = this.keys.toSpliced(at < 0 ? this.keys.length : at, 0, listed);
-    return true;
+  /** Reads the page again, and highlights the keys that have changed. */
+  async #rescan(signal: AbortSignal): Promise<void> {
+    const before = this.keys;
+    await this.#scan(this.#cursor, signal);
+    this.keys = this.keys.map((listed) => {
+      const old = before.find((one) => sameKey(one, listed));
+      const changedMs = old?.revision === listed.revision ? old.changedMs : listed.seenMs;
+      return { ...listed, changedMs };
+    });
+  }
+
+  /** Returns false for a key that belongs on a neighbouring page. */
+  #mayBeOnPage(name: KeyFields): boolean {
+    const order = latin1OfMembers(name);
+    const follows = (listed: KeyFields) =>
+      this.isLastFirst ? order < latin1OfMembers(listed) : order > latin1OfMembers(listed);
+    const [previous, last] = [this.#before.at(-1)?.last, this.keys.at(-1)];
+    if (previous !== undefined && !follows(previous)) return false;
+    return this.#next === null || last === undefined || !follows(last);
   }
 }

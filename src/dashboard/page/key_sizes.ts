@@ -3,12 +3,13 @@
 // scan with values could transfer 16 MiB per page.
 
 import { ApiError, call } from "./client.ts";
+import { findPauseMs, REFRESH_MS } from "./pacing.ts";
 import { type KeyRecord, keyTarget } from "./values.ts";
 
-/** Concurrent requests. The page's two streams take two of a browser's six connections. */
+/** Concurrent requests. The page's stream and its polls take two of a browser's six connections. */
 const REQUESTS_MAX = 2;
-/** Minimum time between rounds of requests, so that keys which keep changing cause few of them. */
-const ROUND_GAP_MS = 1_000;
+/** Size of a document from which a collection is large, unless the node has another limit. */
+const LARGE_BYTES = 1024 * 1024;
 
 /** A size in bytes. `large` is a collection that is too large for one document. */
 export type KeySize = number | "large";
@@ -17,7 +18,9 @@ export class KeySizes {
   readonly #known = new Map<string, { readonly revision: number; readonly size?: KeySize }>();
   readonly #onChange: () => void;
   #isBusy = false;
+  /** Times from which the sizes of new keys, and of changed keys, may be requested. */
   #nextMs = 0;
+  #refreshMs = 0;
 
   constructor(onChange: () => void) {
     this.#onChange = onChange;
@@ -34,19 +37,26 @@ export class KeySizes {
     const listed = new Map(records.map((record) => [keyTarget(record), record.revision]));
     for (const target of this.#known.keys()) if (!listed.has(target)) this.#known.delete(target);
     const isNewPage = this.#known.size === 0;
-    const due = [...listed].filter(([target, revision]) =>
-      this.#known.get(target)?.revision !== revision
-    );
+    const mayRefresh = performance.now() >= this.#refreshMs;
+    const due = [...listed].filter(([target, revision]) => {
+      const known = this.#known.get(target);
+      return known === undefined || mayRefresh && known.revision !== revision;
+    });
     if (due.length === 0 || !isNewPage && performance.now() < this.#nextMs) return;
     this.#isBusy = true;
+    // The node has to build a collection's document to tell its size.
+    let refreshedBytes = 0;
     await Promise.all(Array.from({ length: REQUESTS_MAX }, async () => {
       for (let next; (next = due.shift()) !== undefined;) {
         const [target, revision] = next;
-        this.#known.set(target, { revision, size: await fetchSize(target) });
+        const size = await fetchSize(target);
+        if (this.#known.has(target)) refreshedBytes += size === "large" ? LARGE_BYTES : size ?? 0;
+        this.#known.set(target, { revision, size });
       }
     }));
     this.#isBusy = false;
-    this.#nextMs = performance.now() + ROUND_GAP_MS;
+    this.#nextMs = performance.now() + REFRESH_MS;
+    if (isNewPage || mayRefresh) this.#refreshMs = performance.now() + findPauseMs(refreshedBytes);
     this.#onChange();
   }
 }

@@ -8,92 +8,15 @@ import { useEffect, useRef, useState } from "hono/jsx/dom";
 import { formatDenoKvValue } from "../../deno_kv_data/v8_value.ts";
 import type { KeyFields } from "../../client/encoding/key.ts";
 import type { TxnResult } from "../../client/txn.ts";
-import { parseEntityTag } from "../../base/entity_tags.ts";
 import { bytes as bytesText, counted, duration, number } from "../format.ts";
 import { ApiError, call, callJson, errorText } from "./client.ts";
-import {
-  type CollectionTable,
-  parseCollectionType,
-  tabulateCollection,
-} from "./collection_table.ts";
-import type { KeyChange } from "./key_list.ts";
+import { type CollectionTable, parseCollectionType } from "./collection_table.ts";
+import { findPauseMs, pause } from "./pacing.ts";
 import { Fact } from "./partition_map.tsx";
-import {
-  detectFormat,
-  HEX_SHOWN_BYTES,
-  hexDump,
-  keyLabel,
-  type KeyRecord,
-  keyTarget,
-  nameType,
-  prettyJson,
-  sameKey,
-  textOrUndefined,
-  type ValueForm,
-} from "./values.ts";
+import { ITEMS_SHOWN, readKey, type Shown } from "./read_key.ts";
+import { HEX_SHOWN_BYTES, hexDump, keyLabel, keyTarget, nameType, prettyJson } from "./values.ts";
 
 const TYPES: readonly string[] = ["text/plain; charset=utf-8", "application/json"];
-/** Maximum number of a collection's items that are displayed. */
-const ITEMS_SHOWN = 1000;
-/** Maximum attempts to read the value and its metadata at the same revision. */
-const READS_MAX = 4;
-
-interface Shown {
-  readonly record: KeyRecord;
-  readonly bytes: Uint8Array;
-  readonly text: string | undefined;
-  readonly form: ValueForm;
-  readonly seenMs: number;
-  /** Whether only the first items of a large collection were loaded. */
-  readonly isPart?: boolean;
-  /** The items of a Redis collection. */
-  readonly table?: CollectionTable;
-}
-
-/** Reads a key's metadata and bytes. Returns undefined if the key does not exist. */
-async function readKey(name: KeyFields): Promise<Shown | undefined> {
-  try {
-    for (let i = 0; i < READS_MAX; i++) {
-      const record = await callJson<KeyRecord>(keyTarget(name));
-      const seenMs = Date.now();
-      // Fetch the raw bytes, because parsing JSON can alter a value.
-      const raw = await call(keyTarget(name, { raw: "" }));
-      const bytes = new Uint8Array(await raw.arrayBuffer());
-      // Some proxies remove the tag of a response that they compress.
-      const revision = parseEntityTag(raw.headers.get("etag") ?? "")?.revision ??
-        (await callJson<KeyRecord>(keyTarget(name))).revision;
-      if (revision !== record.revision) continue;
-      const text = textOrUndefined(bytes);
-      const form = detectFormat(record.contentType, text);
-      const table = form === "json"
-        ? tabulateCollection(record.contentType, parseJson(text!))
-        : undefined;
-      return { record, bytes, text, form, table, seenMs };
-    }
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return undefined;
-    if (error instanceof ApiError && error.code === "long-value") return await readItems(name);
-    throw error;
-  }
-  throw new Error("The key changes too quickly to be shown");
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
-
-async function readItems(name: KeyFields): Promise<Shown> {
-  const target = keyTarget(name, { limit: String(ITEMS_SHOWN) });
-  const record = await callJson<KeyRecord & { readonly value: unknown }>(target);
-  const text = JSON.stringify(record.value);
-  const bytes = new TextEncoder().encode(text);
-  const table = tabulateCollection(record.contentType, record.value);
-  return { record, bytes, text, form: "json", table, seenMs: Date.now(), isPart: true };
-}
 
 function editable({ form, text }: Shown): string {
   if (text === undefined) return "";
@@ -140,15 +63,15 @@ async function saveKey(name: KeyFields, form: Form, revision: number): Promise<v
 interface Props {
   /** The key to display, or undefined to create one. */
   readonly name: KeyFields | undefined;
-  /** The latest watch event, which may be for any key. */
-  readonly lastChange: KeyChange | undefined;
+  /** A number that grows whenever the key may have changed. */
+  readonly changeCount: number;
   readonly onCreated: (name: KeyFields) => void;
   readonly onGone: () => void;
 }
 
 const NEW: Form = { key: "", text: "", contentType: TYPES[0], ttl: "", revision: 0 };
 
-export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
+export function KeyViewer({ name, changeCount, onCreated, onGone }: Props) {
   const [shown, setShown] = useState<Shown | undefined>(undefined);
   const [form, setForm] = useState<Form | undefined>(name === undefined ? NEW : undefined);
   const [failure, setFailure] = useState("");
@@ -157,11 +80,15 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
   const [gone, setGone] = useState(false);
   const [asking, setAsking] = useState(false);
   const [busy, setBusy] = useState(false);
-  const handled = useRef(lastChange);
+  const reads = useRef({ begun: 0, sizeBytes: 0, isDue: false, isRunning: false }).current!;
   const load = async () => {
     if (name === undefined) return;
+    const turn = ++reads.begun;
     try {
       const found = await readKey(name);
+      // The read that follows a save can overtake an earlier one.
+      if (turn !== reads.begun) return;
+      reads.sizeBytes = found?.bytes.length ?? 0;
       setFailure("");
       setGone(found === undefined);
       if (found !== undefined) setShown(found);
@@ -169,14 +96,18 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
       setFailure(errorText(error));
     }
   };
-  useEffect(() => void load(), []);
-  useEffect(() => {
-    if (lastChange === handled.current || lastChange === undefined || name === undefined) return;
-    handled.current = lastChange;
-    if (!sameKey(lastChange.record, name)) return;
-    if (lastChange.kind === "put") load();
-    else setGone(true);
-  }, [lastChange]);
+  /** Loads the key. All changes during a load and the pause after it cause one more load. */
+  const refresh = async () => {
+    reads.isDue = true;
+    if (reads.isRunning) return;
+    for (reads.isRunning = true; reads.isDue; await pause(findPauseMs(reads.sizeBytes))) {
+      reads.isDue = false;
+      await load();
+    }
+    reads.isRunning = false;
+  };
+  useEffect(() => void refresh(), [changeCount]);
+  useEffect(() => () => void (reads.isDue = false), []);
 
   /** Runs a write and displays a failed condition as a conflict. */
   const write = async (send: () => Promise<unknown>, done: () => void) => {
@@ -382,7 +313,7 @@ function Value({ shown }: { shown: Shown | undefined }) {
   const { form, bytes, text } = shown;
   if (bytes.length === 0) return <p class="empty">The value is empty.</p>;
   if (shown.table !== undefined) {
-    return <Items table={shown.table} isPart={shown.isPart === true} />;
+    return <Items table={shown.table} isPart={shown.isPart} />;
   }
   const denoKv = formatDenoKvValue(shown.record.contentType, bytes);
   if (denoKv !== undefined) return <pre class="value text">{denoKv}</pre>;

@@ -6,7 +6,7 @@
 import { useEffect, useRef, useState } from "hono/jsx/dom";
 import type { KeyFields } from "../../client/encoding/key.ts";
 import { bytes, counted, duration, number } from "../format.ts";
-import { FRESH_MS, type KeyChange, KeyList } from "./key_list.ts";
+import { FRESH_MS, KeyList } from "./key_list.ts";
 import { formatKeysLocation, type KeysLocation, parseKeysLocation } from "./keys_url.ts";
 import { type KeySize, KeySizes } from "./key_sizes.ts";
 import { orDash } from "./node_table.tsx";
@@ -25,12 +25,15 @@ export function Keys() {
   const [place, setPlace] = useState(parseKeysLocation(location.hash)!);
   const { prefix, isLastFirst, name: selected } = place;
   const [creating, setCreating] = useState(false);
-  const change = useRef<KeyChange | undefined>(undefined);
+  const viewed = useRef({ name: selected, changeCount: 0 }).current!;
+  viewed.name = selected;
   const list = useRef<KeyList | null>(null);
   const typing = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
   if (list.current === null) {
     const again = () => redraw((count: number) => count + 1);
-    list.current = new KeyList(again, (next) => change.current = next);
+    list.current = new KeyList(again, (mayHaveChanged) => {
+      if (viewed.name !== undefined && mayHaveChanged(viewed.name)) viewed.changeCount++;
+    });
   }
   const keys = list.current;
   const [sizes] = useState(() => new KeySizes(() => redraw((count: number) => count + 1)));
@@ -157,6 +160,7 @@ export function Keys() {
           </ul>
           {beyond === undefined ? null : (
             <p class="beyond" role="status">
+              {beyond.isMinimum ? "≥" : ""}
               {number(beyond.count)} new on other pages, last{" "}
               <button
                 type="button"
@@ -186,7 +190,7 @@ export function Keys() {
               <KeyViewer
                 key={creating ? "new" : `view ${keyLabel(selected!)}`}
                 name={creating ? undefined : selected}
-                lastChange={change.current}
+                changeCount={viewed.changeCount}
                 onCreated={select}
                 onGone={() => setSelected(undefined)}
               />

@@ -32,7 +32,7 @@ function Legend({ view }: { view: DashboardView }) {
   const legend: Readonly<Record<CellKind, string>> = {
     leader: "leader",
     voter: "follower",
-    learner: "learner",
+    learner: "non-voter",
     behind: "lagging",
     "no-leader": "no leader",
     candidate: "candidate",
@@ -63,7 +63,9 @@ export function PartitionMap({ live, view }: { live: Live; view: DashboardView }
     <Section
       id="partitions"
       title="Partitions"
-      note={`${counted(dataPartitions(view).length, "partition")}, each a separate Raft group`}
+      note={`${counted(dataPartitions(view).length, "Raft group")}${
+        view.copies === undefined ? "" : `, replication factor ${view.copies}`
+      }`}
       side={<Legend view={view} />}
     >
       <div class="card">
@@ -88,7 +90,7 @@ function cellText(kind: CellKind, { behind, unapplied }: ReplicaCell): string {
   if (kind === "leader") return "leader";
   if (kind === "adding") return behind !== undefined && behind > 0 ? `−${short(behind)}` : "new";
   if (kind === "removing") return "leaving";
-  if (kind === "learner") return "learner";
+  if (kind === "learner") return "non-voter";
   if (kind === "broken") return "damaged";
   if (kind === "no-leader") return "no leader";
   if (kind === "candidate") return "candidate";

@@ -35,7 +35,7 @@ export function cellKind(member: MemberRow, cell: ReplicaCell): CellKind {
 }
 
 export function describeCell(member: MemberRow, row: PartitionRow, cell: ReplicaCell): string {
-  const role = cell.role === "voter" ? "follower" : cell.role;
+  const role = { leader: "leader", voter: "follower", learner: "non-voter" }[cell.role];
   const parts: string[] = [cell.election === "candidate" ? "candidate" : role];
   if (cell.election !== undefined) parts.push("no leader");
   if (cell.change === "adding") parts.push("being added");

@@ -60,11 +60,16 @@ export function nameType(contentType: string): string {
   return TYPE_NAMES.get(name) ?? name;
 }
 
+/** Returns whether the node embeds values of this type in a record as JSON. */
+export function isJsonType(contentType: string): boolean {
+  return /^application\/(?:json|[\w!#$&^.+-]+\+json) *(?:;|$)/i.test(contentType);
+}
+
 /** Chooses the display format of a value. `text` is undefined if the bytes are not UTF-8. */
 export function detectFormat(contentType: string, text: string | undefined): ValueForm {
   // Deno KV values are decoded for display and must not be edited as text.
   if (text === undefined || contentType.startsWith("application/vnd.deno.kv.")) return "bytes";
-  if (/^application\/(?:json|[\w.-]+\+json)\b/i.test(contentType)) return "json";
+  if (isJsonType(contentType)) return "json";
   if (/^text\//i.test(contentType)) return "text";
   // Control characters other than whitespace indicate binary data.
   return /[^\t-\r -\uffff]/.test(text) ? "bytes" : "text";

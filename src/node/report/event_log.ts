@@ -6,7 +6,15 @@ import { CLUSTER_EVENTS_KEPT_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 
 /** Events that only the affected node observes. Other nodes receive them in its reports. */
-const OWN_KINDS = ["started", "elected", "disk-low", "disk-room", "disk-slow"] as const;
+const OWN_KINDS = [
+  "started",
+  "elected",
+  "outage-began",
+  "outage-ended",
+  "disk-low",
+  "disk-room",
+  "disk-slow",
+] as const;
 /** Events that every node observes through the cluster map or gossip. */
 const SHARED_KINDS = [
   "suspect",
@@ -51,7 +59,7 @@ export interface ClusterEvent {
   readonly lost?: readonly NodeId[];
   /** Term of the last election. */
   readonly term?: Term;
-  /** Duration of the slowest sync or failover. */
+  /** Duration of the slowest sync or failover, or of an outage. */
   readonly durationMs?: number;
   /** For a move, the nodes that gain (`to`) and lose (`from`) a replica. */
   readonly to?: readonly NodeId[];
@@ -60,7 +68,7 @@ export interface ClusterEvent {
 
 /** The optional fields of an event. */
 type HappeningDetails =
-  & { readonly partition?: PartitionId }
+  & { readonly partition?: PartitionId; readonly partitions?: readonly PartitionId[] }
   & Pick<ClusterEvent, "name" | "lost" | "term" | "durationMs" | "to" | "from">;
 
 const PARTITIONS_NAMED_MAX = 8;
@@ -99,7 +107,7 @@ export class EventLog {
 
   note(kind: HappeningKind, nodeId: NodeId, details: HappeningDetails = {}): void {
     const nowMs = this.#clock.monotonicMs();
-    const { partition, ...more } = details;
+    const { partition, partitions: affected = [], ...more } = details;
     const change = ++this.#changes;
     // The transfers that follow a failover are not a part of it.
     const last = this.#entries.findLast(({ happening }) =>
@@ -122,7 +130,7 @@ export class EventLog {
       };
       return;
     }
-    const partitions = new Set(partition === undefined ? [] : [partition]);
+    const partitions = new Set(partition === undefined ? affected : [partition]);
     this.#entries.push({
       partitions,
       beganMs: nowMs,

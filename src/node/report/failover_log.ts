@@ -1,9 +1,10 @@
 // Writes changes of leadership to the node's log. The groups of a node fail over together, so their
-// elections are collected into one line.
+// elections are collected into one line. An outage also goes to the dashboard's events.
 
 import { META_PARTITION, type NodeId, type PartitionId, type Term } from "../../base/ids.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 import type { Topology } from "../topology.ts";
+import type { EventLog } from "./event_log.ts";
 
 /** Time without a further election after which a line is written. It covers their timeouts. */
 const QUIET_MS = 1_000;
@@ -37,6 +38,7 @@ interface PendingLine {
 interface FailoverLogDeps {
   readonly clock: Clock;
   readonly log: Log;
+  readonly eventLog: EventLog;
   readonly nodeId: NodeId;
   readonly topology: Topology;
 }
@@ -99,21 +101,22 @@ export class FailoverLog {
   }
 
   #reportMissing(leaderless: ReadonlyMap<PartitionId, LostLeader>, nowMs: number): void {
-    const { log } = this.#deps;
+    const { eventLog, log, nodeId } = this.#deps;
     const stuck = [...leaderless].filter(([, { sinceMs }]) => nowMs - sinceMs >= MISSING_MS);
     if (this.#missingSinceMs === undefined && stuck.length > 0) {
       this.#missingSinceMs = Math.min(...stuck.map(([, { sinceMs }]) => sinceMs));
       const partitions = [...leaderless.keys()];
+      const durationMs = Math.round(nowMs - this.#missingSinceMs);
+      eventLog.note("outage-began", nodeId, { partitions, durationMs });
       log.log("warn", `this node knows no leader of ${this.#describe(partitions)}`, {
         event: "leader.missing",
         partitions: formatRanges(partitions),
         lastLeaders: this.#listNames([...leaderless.values()].map(({ nodeId }) => nodeId)),
       });
     } else if (this.#missingSinceMs !== undefined && stuck.length === 0) {
-      log.log("info", "this node knows the leaders again", {
-        event: "leader.found",
-        durationMs: Math.round(nowMs - this.#missingSinceMs),
-      });
+      const durationMs = Math.round(nowMs - this.#missingSinceMs);
+      eventLog.note("outage-ended", nodeId, { durationMs });
+      log.log("info", "this node knows the leaders again", { event: "leader.found", durationMs });
       this.#missingSinceMs = undefined;
     }
   }

@@ -254,3 +254,54 @@ Deno.test({
     }
   },
 });
+
+Deno.test({
+  name: "a busy key stays on display, and is not downloaded for each write",
+  ...browserTest,
+  async fn() {
+    const padding = "x".repeat(100_000);
+    const write = (i) => put(other, "busy/key", `version ${i}. ${padding}`, "text/plain");
+    await write(0);
+    await withPage(`http://${http}/#keys?prefix=busy/&key=busy/key`, async (page) => {
+      await page.waitForSelector(".value >> text=version 0.");
+      const devtools = await page.context().newCDPSession(page);
+      await devtools.send("Network.enable");
+      let receivedBytes = 0;
+      devtools.on("Network.dataReceived", ({ dataLength }) => receivedBytes += dataLength);
+      const startMs = performance.now();
+      for (let i = 1; i <= 200; i++) {
+        await write(i);
+        // The viewer must notice its key's change even if another key's follows at once.
+        await put(other, "busy/other", "x", "text/plain");
+      }
+      await page.waitForSelector(".value >> text=version 200.");
+      await page.waitForSelector(".foot >> text=2 keys");
+      const seconds = (performance.now() - startMs) / 1000;
+      assert(receivedBytes < 300_000 * (seconds + 1), `${receivedBytes} bytes in ${seconds} s`);
+    });
+  },
+});
+
+Deno.test({
+  name: "the list and its count are right after more changes than a poll returns",
+  ...browserTest,
+  async fn() {
+    await using kv = await connect(http);
+    const name = (i) => `flood/${String(i).padStart(4, "0")}/${"x".repeat(400)}`;
+    await withPage(`http://${http}/#keys?prefix=flood/`, async (page) => {
+      await page.waitForSelector(".watch.on");
+      const setHidden = (isHidden) =>
+        page.evaluate(`
+          Object.defineProperty(document, "hidden", { value: ${isHidden}, configurable: true });
+          document.dispatchEvent(new Event("visibilitychange"));
+        `);
+      await setHidden(true);
+      await Promise.all(Array.from({ length: 1200 }, (_, i) => kv.set(name(i), i)));
+      await kv.delete(name(0));
+      await setHidden(false);
+      await page.waitForSelector(".foot >> text=1,199 keys");
+      await row(page, "flood/0050").waitFor();
+      assertEquals(await page.locator(".key-list li button").count(), 50);
+    });
+  },
+});

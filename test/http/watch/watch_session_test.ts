@@ -145,6 +145,7 @@ Deno.test("only a put has a record, on one line and with its remaining TTL", () 
     [put, false, full],
     [{ ...put, expiresAtMs: 150 }, false, { ...full, ttlMs: 50 }],
     [put, true, head],
+    [{ ...put, createRevision: put.revision }, true, { ...head, created: true }],
     [{ ...put, kind: "expire" }, false, head],
   ];
   for (const [event, keysOnly, expected] of rows) {

@@ -222,6 +222,15 @@ Deno.test("without a majority, lag is unknown, replicas are candidates, and requ
     );
     assertEquals(told.map(({ event }) => event), ["leader.missing", "leader.found"]);
     assertEquals([told[0].lastLeaders, told[0].partitions], [leader.name, "0-8"]);
+    // The node that was down has the survivor's events too.
+    follower.api.reportCollector.follow(() => {});
+    await cluster.run(2000);
+    for (const node of [survivor, follower]) {
+      const [began, ended, ...more] = listEvents(node).filter((text) => /available/i.test(text));
+      assertMatch(began, /^All partitions became unavailable/);
+      assertMatch(ended, /^Available again after an outage of \d+\ss/);
+      assertEquals(more, []);
+    }
   }));
 
 Deno.test("the views stay true through a join and a removal, and events keep the member's name", () =>
@@ -251,7 +260,7 @@ Deno.test("a cluster that has only ever had one node is healthy", () =>
     await assertTruthful(cluster, 200, "healthy");
     const { sentence } = summarizeHealth(readDashboard(cluster.nodes[0]));
     assertEquals(sentence, "The cluster is healthy, with one copy of the data.");
-    await joinReady(cluster).api.reportCollector.follow(() => {});
+    (await joinReady(cluster)).api.reportCollector.follow(() => {});
     await cluster.run(60_000);
     await assertTruthful(cluster, 200, "degraded");
   }));
@@ -310,3 +319,17 @@ async function joinReady(cluster) {
   await cluster.until("n1 is ready", 60_000, () => node.process?.running?.node.api.ready().ready);
   return node;
 }
+
+Deno.test("stale reads and scans count as requests, once each", () =>
+  withObservedCluster({}, async (cluster) => {
+    const edge = cluster.join("edge", "read-replica");
+    await cluster.settle();
+    const { meters } = edge.api;
+    for (const path of ["/key/k1?", "/key/absent?", "/keys?limit=1&"]) {
+      for (const consistency of ["stale", "linearizable"]) {
+        const before = meters.requestsBegun;
+        await cluster.fetch(edge, `${path}consistency=${consistency}`);
+        assertEquals(meters.requestsBegun - before, 1, `${path} ${consistency}`);
+      }
+    }
+  }));

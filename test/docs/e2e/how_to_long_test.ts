@@ -111,7 +111,7 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
   },
   "monitor": async (terminal) => {
     await run(terminal, "deno task cluster --nodes 1");
-    const command = `${first("monitor").replace(/ +#.*/, "")} &`;
+    const command = `${first("monitor")} &`;
     await terminal.perform({ command, exitCode: 0, output: "… writes/s …" });
   },
   "caches": (terminal) => run(terminal, first("caches")),

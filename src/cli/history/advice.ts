@@ -138,11 +138,14 @@ export function findDoubt(change: MassChange, coverage: Coverage): string | unde
   return "the backup has not recorded its end. Stop its writer, and list again in ten seconds";
 }
 
-/** Returns the advice to copy the keys as they were before a mass change. */
-export function adviseCopy(context: Context, request: Request, change: MassChange): string {
-  const { beforeMs, prefix } = change;
+/** Returns the advice to copy the keys as they were before a mass change or a gap. */
+export function adviseCopy(
+  context: Context,
+  request: Request,
+  { beforeMs, prefix }: Pick<MassChange, "beforeMs" | "prefix">,
+): string {
   if (beforeMs === undefined) return "The backup has no restorable time before it";
-  const copyPrefix = `before-${formatTime(change.beganMs).replace(/[-:]|\.\d+/g, "")}/`;
+  const copyPrefix = `before-${formatTime(beforeMs).replace(/[-:]|\.\d+/g, "")}/`;
   const { words, key64 } = encodeKeyWords([prefix, copyPrefix + prefix]);
   const command = formatCommand("restore", [request.name], {
     ...listSourceFlags(context, request),

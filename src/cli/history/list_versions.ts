@@ -6,9 +6,9 @@ import { formatTime } from "../backup/time_argument.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { formatCount } from "../format.ts";
-import { adviseOnMassChange, type Coverage, isOngoing, KeyAdvice } from "./advice.ts";
+import { adviseCopy, adviseOnMassChange, type Coverage, isOngoing, KeyAdvice } from "./advice.ts";
 import { countItems } from "./large_collection.ts";
-import { type MassChange, MassChangeDetector } from "./mass_changes.ts";
+import { type Gap, type MassChange, MassChangeDetector } from "./mass_changes.ts";
 import { LIMIT_DEFAULT, type Request } from "./options.ts";
 import { type Cells, formatTable, toCells, toJsonLine, toMassCells } from "./rows.ts";
 import { Scan } from "./scan.ts";
@@ -50,7 +50,7 @@ export async function listVersions(context: Context, request: Request): Promise<
     context.note(`kv: read the backups from ${formatTime(startMs)} to ${formatTime(knownMs)}`);
   }
   for (const line of lines) context.print(line);
-  for (const note of listing.listNotes(coverage)) context.note(`kv: ${note}`);
+  for (const note of listing.listNotes(coverage, detector?.gap)) context.note(`kv: ${note}`);
   if (coverage.isDamaged) {
     throw new Exit(EXIT.error, "The backup is damaged. What it lacks is listed as a gap");
   }
@@ -225,7 +225,7 @@ class Listing {
     return table.length === 0 ? [] : formatTable(table, selection.isPrefix);
   }
 
-  *listNotes(coverage: Coverage): Generator<string> {
+  *listNotes(coverage: Coverage, gap: Gap | undefined): Generator<string> {
     const { selection, source } = this.#request;
     if (!this.#hasVersions) {
       yield selection.isPrefix ? "no change is recorded" : "no version of this key is recorded";
@@ -248,8 +248,14 @@ class Listing {
     for (const change of massChanges.slice(-ADVISED_CHANGES_MAX)) {
       yield* adviseOnMassChange(this.#context, this.#request, change, coverage);
     }
-    if (selection.isPrefix && this.#hasVersions && massChanges.length === 0) {
+    if (!selection.isPrefix || massChanges.length > 0) return;
+    if (this.#hasVersions) {
       yield "to undo a change, list the history of its key in place of --prefix";
     }
+    if (gap?.beforeMs === undefined || gap.toMs < this.#request.sinceMs) return;
+    yield `a change in the gap that ends at ${formatTime(gap.toMs)} has no safe undo, and a ` +
+      `deletion there is not listed. ${
+        adviseCopy(this.#context, this.#request, { beforeMs: gap.beforeMs, prefix: selection.text })
+      }`;
   }
 }

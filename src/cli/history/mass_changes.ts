@@ -67,6 +67,12 @@ export interface MassChange {
   hasGap: boolean;
 }
 
+export interface Gap {
+  /** Time of the last cut before it, if there is one. */
+  readonly beforeMs: number | undefined;
+  readonly toMs: number;
+}
+
 /** A mass change that later batches can still join. */
 interface Burst {
   readonly change: MassChange;
@@ -124,8 +130,8 @@ export class MassChangeDetector implements VersionSink {
   /** The open bursts, the latest first. */
   #bursts: Burst[] = [];
   #beganMs = 0;
-  /** End of the last gap. */
-  #gapMs = -Infinity;
+  /** The last gap, joined with the gaps and mass changes that lead into it. */
+  gap: Gap | undefined;
 
   /** `emit` gets every version in order, with the mass change of which it is a member. */
   constructor(prefix: string, emit: (version: Version, change: MassChange | undefined) => void) {
@@ -144,13 +150,8 @@ export class MassChangeDetector implements VersionSink {
     this.#versions = [];
     const writes = versions.filter(isWrite);
     const batch: Batch = { versions, writes, beforeMs, members: new Map(), claimed: new Set() };
-    const gaps = versions.filter(({ type }) => type === "gap");
-    for (const { wallMs } of gaps) this.#gapMs = Math.max(this.#gapMs, wallMs);
-    const earlier = this.#bursts;
-    if (batch.writes.length > 0) this.#classify(batch);
-    for (const change of new Set([...earlier, ...this.#bursts].map(({ change }) => change))) {
-      change.hasGap ||= gaps.some(({ fromMs = 0 }) => fromMs < change.endedMs + PAUSE_MS_MAX);
-    }
+    for (const version of versions) if (version.type === "gap") this.#takeGap(version, beforeMs);
+    if (writes.length > 0) this.#classify(batch);
     this.flush();
     this.#held = batch;
   }
@@ -160,6 +161,17 @@ export class MassChangeDetector implements VersionSink {
     const held = this.#held;
     this.#held = undefined;
     for (const version of held?.versions ?? []) this.#emit(version, held!.members.get(version));
+  }
+
+  /** Notes a gap. A mass change can cause gaps, by outrunning the backup. */
+  #takeGap({ fromMs = 0, wallMs }: Version, cutMs: number | undefined): void {
+    const isNear = (endMs: number) => fromMs < endMs + PAUSE_MS_MAX;
+    const changes = this.#bursts.map(({ change }) => change).filter((one) => isNear(one.endedMs));
+    for (const change of changes) change.hasGap = true;
+    const earlier = this.gap !== undefined && isNear(this.gap.toMs) ? this.gap : undefined;
+    const beforeMs = [...changes, ...earlier ? [earlier] : []]
+      .reduce((least, one) => Math.min(least, one.beforeMs ?? 0), cutMs ?? 0);
+    this.gap = { beforeMs: beforeMs || undefined, toMs: Math.max(wallMs, earlier?.toMs ?? 0) };
   }
 
   #classify(batch: Batch): void {
@@ -271,19 +283,20 @@ export class MassChangeDetector implements VersionSink {
         write.key.startsWith(prefix) && (write.isBulk || !isBulk)
       )
     );
+    const gap = this.gap && this.gap.toMs > beganMs - PAUSE_MS_MAX ? this.gap : undefined;
     const burst: Burst = {
       ...shape,
       change: {
         beganMs,
         endedMs: beganMs,
-        beforeMs: leading.length > 0 ? held!.beforeMs : batch.beforeMs,
+        beforeMs: (gap ?? (leading.length > 0 ? held! : batch)).beforeMs,
         prefix,
         setCount: 0,
         deletedCount: 0,
         repeatCount: 0,
         bystanderCount: 0,
         isAmidTraffic: similar.length > 1,
-        hasGap: this.#gapMs > beganMs - PAUSE_MS_MAX,
+        hasGap: gap !== undefined,
       },
       countMin: this.#findCountMin(mainKind, timeMs),
       denseMs: 0,

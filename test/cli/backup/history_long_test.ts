@@ -138,6 +138,8 @@ Deno.test("a prefix lists its changes, a limit keeps the latest, and gaps are ro
   await good(cluster, "backup", url);
   const changed = (await readRows(url, "--prefix", "app/")).filter(({ type }) => type !== "gap");
   assertEquals(changed.map(({ key, value }) => [key, value]), [["app/changed", "new"]]);
+  const hidden = await kv(cluster, "history", url, "--prefix", "app/g");
+  assertMatch((await runPrinted(hidden)).out, /restored 1 keys/);
   assertEquals(describe(await readRows(url, "app/gone")), ["old", "gap", "absent", "gap"]);
   const [{ revision }] = await readRows(url, "app/changed");
   const limited = await run(["history", url, "app/changed", "--limit", "2", "-o", "json"]);

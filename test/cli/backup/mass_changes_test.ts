@@ -123,6 +123,16 @@ Deno.test("a change that both sets and deletes keys is one, and a busy key is no
   assertEquals(detect([singly("put", new Array(500).fill("counter"))]), []);
 });
 
+Deno.test("the time before a deletion that gaps interrupt precedes all its parts", () => {
+  const [gap, keys] = [bulk("gap", [""]), names("t/", 200)];
+  const parts = [bulk("put", ["x"]), gap, bulk("delete", keys.slice(0, 100)), gap, gap, gap];
+  const found = detect([...parts, bulk("delete", names("u/", 100))]);
+  assertEquals(found.map(({ change }) => [change.hasGap, change.beforeMs]), [[true, 1e6], [
+    true,
+    1e6,
+  ]]);
+});
+
 Deno.test("a gap at its time, repeated writes and a missing end leave a change in doubt", () => {
   const keys = names("t/", 100);
   assertMatch(detect([bulk("delete", keys), bulk("gap", [""])])[0].doubt, /gap/);

@@ -250,30 +250,40 @@ export class MassChangeDetector implements VersionSink {
     return burst.tailCount < LASTING_BATCHES ? "open" : "over";
   }
 
+  /** Returns the unclaimed writes of the last batch that closely precede `writes`. */
+  #listLeading(kinds: readonly Kind[], writes: readonly Version[]): Version[] {
+    const edgeMs = findFirstMs(writes) - EDGE_PAUSE_MS_MAX;
+    const unclaimed = this.#held ? listUnclaimed(this.#held, kinds) : [];
+    return unclaimed.filter(({ recordedMs }) => recordedMs! >= edgeMs);
+  }
+
   /** Begins a burst if the batch has one. `traffic` is a mass change that it interrupts. */
   #open(batch: Batch, traffic: MassChange | undefined): void {
     const timeMs = findFirstMs(batch.writes);
     const shapes = KINDS.flatMap((kind) => {
-      const writes = listUnclaimed(batch, [kind]);
-      if (countKeys(writes, kind) < this.#findCountMin(kind, timeMs)) return [];
+      const isDense = (some: Version[]) =>
+        countKeys(some, kind) >= this.#findCountMin(kind, timeMs);
+      const own = listUnclaimed(batch, [kind]);
+      // A cut can divide a small mass change.
+      const writes = isDense(own) ? own : [...this.#listLeading([kind], own), ...own];
+      if (!isDense(writes)) return [];
       const unusualCount = writes.length - 2 * this.#findUsual(kind, timeMs);
       const isBulk = findPrefix(writes, true, 0) !== undefined &&
         selectBulk(writes).length >= BULK_SHARE_MIN * unusualCount;
-      return { kind, count: writes.length, isBulk };
+      return { kind, writes, count: writes.length, isBulk };
     }).sort((a, b) => b.count - a.count);
     if (shapes.length === 0) return;
     const [{ kind: mainKind, count, isBulk }] = shapes;
     const kinds = shapes
       .filter((shape) => shape.isBulk === isBulk && shape.count * SPREAD_FACTOR >= count)
       .map(({ kind }) => kind);
-    const own = listUnclaimed(batch, kinds);
-    const prefix = findPrefix(own, isBulk, this.#prefix.length)!;
+    const evidence = shapes.flatMap(({ kind, writes }) => kinds.includes(kind) ? writes : []);
+    const prefix = findPrefix(evidence, isBulk, this.#prefix.length)!;
     const shape = { kinds, isBulk, cursors: new Map<number, string>() };
-    const found = selectMembers(shape, own, prefix);
-    const edgeMs = findFirstMs(found) - EDGE_PAUSE_MS_MAX;
+    const found = selectMembers(shape, listUnclaimed(batch, kinds), prefix);
+    if (found.length === 0) return;
     const held = this.#held;
-    const near = held ? listUnclaimed(held, kinds).filter((one) => one.recordedMs! >= edgeMs) : [];
-    const leading = selectMembers(shape, near, prefix);
+    const leading = selectMembers(shape, this.#listLeading(kinds, found), prefix);
     const firstMs = [...leading, ...found]
       .reduce((least, one) => Math.min(least, one.recordedMs!, one.wallMs), Infinity);
     const beganMs = this.#beganMs = Math.max(firstMs, this.#beganMs + 1);

@@ -72,6 +72,12 @@ Deno.test("a script's change includes its first and last few keys, but no later 
   assertEquals([found.keys, found.doubt], [keys, undefined]);
 });
 
+Deno.test("a small change is found although a cut divides it", () => {
+  const keys = names("t/", 12);
+  const first = singly("put", keys.slice(0, 8)).map((one) => ({ ...one, recordedMs: 1e6 }));
+  assertEquals(detect([first, singly("put", keys.slice(8))]).map((one) => one.keys), [keys]);
+});
+
 Deno.test("a script amid other writers has no safe undo", () => {
   const traffic = quiet(8).map((_, i) => singly("put", names("t/8/", 2, 2 * i)));
   const [found] = detect([...traffic, singly("put", names("t/", 300))]);

@@ -4,10 +4,10 @@
 import * as sdk from "../drivers/sdk_cluster.ts";
 import * as idle from "../idle_cluster.ts";
 
-function addInvariants<Body>(
-  run: (options: idle.IdleOptions, body: Body) => Promise<void>,
+function addInvariants<Rest extends unknown[]>(
+  run: (options: idle.IdleOptions, ...rest: Rest) => Promise<void>,
 ): typeof run {
-  return (options, body) => run({ checksInvariants: true, ...options }, body);
+  return (options, ...rest) => run({ checksInvariants: true, ...options }, ...rest);
 }
 
 export const withCluster = addInvariants(idle.withCluster);

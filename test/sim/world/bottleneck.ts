@@ -21,7 +21,7 @@ export class Bottleneck {
   /** Total size of the segments that have crossed, without headers. */
   crossedBytes = 0;
   readonly #scheduler: Scheduler;
-  readonly #bytesPerMs: number;
+  #bytesPerMs: number;
   /** The backlog of each flow, in the order of their turns. */
   readonly #flows = new Map<object, Write[]>();
   #isBusy = false;
@@ -36,6 +36,16 @@ export class Bottleneck {
   send(flow: object, sizeBytes: number, onSegment: OnSegment): void {
     this.#flows.getOrInsert(flow, []).push({ sizeBytes, onSegment, sentBytes: 0 });
     this.#next();
+  }
+
+  /** Returns whether some of the flow's bytes have not crossed yet. */
+  holds(flow: object): boolean {
+    return this.#flows.has(flow);
+  }
+
+  /** Changes the bandwidth from the next segment on. */
+  setRate(bytesPerSecond: number): void {
+    this.#bytesPerMs = bytesPerSecond / 1000;
   }
 
   /** Discards the flow's backlog, as a reset of its connection does. */

@@ -80,8 +80,8 @@ export class SimConnection implements Connection {
   /** The owner's open connections, including this one. */
   readonly #siblings: Set<SimConnection>;
   readonly #isDialler: boolean;
-  /** The link that limits the bytes that this end writes, if any. */
-  readonly #bottleneck: Bottleneck | undefined;
+  /** The link that has limited this end's latest write, if any. */
+  #bottleneck: Bottleneck | undefined;
   #peer: SimConnection | null = null;
   /** Chunks in flight to this end, in order. */
   readonly #coming: Chunk[] = [];
@@ -116,8 +116,6 @@ export class SimConnection implements Connection {
     this.#owner = owner;
     this.#siblings = siblings;
     this.#isDialler = isDialler;
-    const [own, other] = isDialler ? [link.from, link.to] : [link.to, link.from];
-    this.#bottleneck = wire.geography.findBottleneck(own, other);
     this.remote = remote;
     link.connections.add(this);
     siblings.add(this);
@@ -276,12 +274,22 @@ export class SimConnection implements Connection {
     const peer = this.#peer;
     assert(peer !== null, "the connection must have a peer");
     if (piece !== "end") peer.#pendingBytes += piece.end - piece.start;
+    // Bytes that took another path could overtake the backlog.
+    if (!this.#bottleneck?.holds(this)) this.#bottleneck = this.#findBottleneck();
     if (this.#bottleneck === undefined) return this.#transmit(peer, piece);
     if (piece === "end") return this.#bottleneck.send(this, 0, () => this.#transmit(peer, piece));
     const { bytes, start: offset } = piece;
     this.#bottleneck.send(this, piece.end - offset, (start, end) => {
       this.#transmit(peer, { bytes, start: offset + start, end: offset + end });
     });
+  }
+
+  #findBottleneck(): Bottleneck | undefined {
+    const { from, to } = this.#link;
+    const { geography } = this.#wire;
+    return this.#isDialler
+      ? geography.findBottleneck(from, to)
+      : geography.findBottleneck(to, from);
   }
 
   #transmit(peer: SimConnection, piece: Piece | "end"): void {

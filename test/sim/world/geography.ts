@@ -45,11 +45,19 @@ export class Geography {
     this.#roundTripsMs.set(`${site} ${other}`, roundTripMs).set(`${other} ${site}`, roundTripMs);
   }
 
-  /** Gives the site's link a bandwidth in each direction. */
+  /** Gives the site's link a bandwidth in each direction, also for the open connections. */
   limit(site: string, bytesPerSecond: number): AccessLink {
     const [down, up] = [0, 1].map(() => new Bottleneck(this.#scheduler, bytesPerSecond));
     this.#accessLinks.set(site, { down, up });
     return { down, up };
+  }
+
+  /** Removes the limit of the site's link. The backlog crosses at once. */
+  widen(site: string): void {
+    for (const direction of Object.values(this.#accessLinks.get(site) ?? {})) {
+      direction.setRate(Infinity);
+    }
+    this.#accessLinks.delete(site);
   }
 
   /** Returns the one-way delay between two hosts. Other sites meet through home by default. */

@@ -37,6 +37,8 @@ export interface ToleranceView {
   /** The margins. `host` and `zone` are present if a member has such a label. */
   readonly tolerates: { readonly node: Margin; readonly host?: Margin; readonly zone?: Margin };
   readonly brokenLinks: readonly BrokenLinkView[];
+  /** Members that have given up the lead, because their links `to` others were too narrow. */
+  readonly narrowLinks?: readonly { readonly name: string; readonly to: readonly string[] }[];
   readonly stalledDisks: readonly string[];
   /** Members that lack the disk space for a write, and do not count. Absent if none does. */
   readonly fullDisks?: readonly string[];
@@ -79,6 +81,7 @@ export function judgeHealth(view: ToleranceView): "healthy" | "degraded" | "unav
     // A dead member whose replicas have been replaced is no longer a fault.
     view.silent.filter((name) => !view.dead?.includes(name)),
     view.brokenLinks,
+    view.narrowLinks,
     view.stalledDisks,
     view.fullDisks,
     view.slowFollowers,

@@ -28,6 +28,7 @@ import {
   brokenLinks,
   describeTolerance,
   lostZones,
+  narrowLinks,
   reducedRedundancy,
   saturatedLinks,
   stalledDisks,
@@ -63,6 +64,7 @@ export function summarizeHealth(whole: DashboardView): Health {
   const findings = [
     ...lostZones(view, outages.every(({ tone }) => tone !== "broken")),
     ...brokenLinks(view),
+    ...narrowLinks(view),
     ...stalledDisks(view),
     ...outages,
     ...lockedKeys(view),

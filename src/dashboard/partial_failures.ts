@@ -63,6 +63,15 @@ export function brokenLinks(view: DashboardView): Finding[] {
   }];
 }
 
+export function narrowLinks({ tolerance }: DashboardView): Finding[] {
+  return (tolerance?.narrowLinks ?? []).map(({ name, to }) => ({
+    tone: "degraded",
+    what: `The link from ${name} to ${list(to)} was too narrow for the writes.`,
+    doing: `${name} has given up the lead for ten minutes. Check its network, or write less.`,
+    members: [name],
+  }));
+}
+
 export function saturatedLinks({ members }: DashboardView): Finding[] {
   const limited = members.filter((member) => member.isLinkLimited && !isUnreachable(member));
   const names = limited.map(({ name }) => name);

@@ -75,6 +75,8 @@ export class Raft {
   isTransferee = false;
   /** Election timeout in [electionTicks, 2 * electionTicks). Redrawn by each `reset`. */
   randomizedElectionTicks = 0;
+  /** Ticks by which a campaign follows the election timeout, so that other voters go first. */
+  campaignDelayTicks = 0;
 
   /** Messages that can be sent immediately. They are never addressed to this replica. */
   messages: Message[] = [];
@@ -216,7 +218,8 @@ export class Raft {
     assert(!this.quiescent, "cannot tick a quiesced replica");
     this.electionElapsed++;
     if (this.role !== Role.Leader) {
-      if (this.promotable() && this.electionElapsed >= this.randomizedElectionTicks) {
+      const timeoutTicks = this.randomizedElectionTicks + this.campaignDelayTicks;
+      if (this.promotable() && this.electionElapsed >= timeoutTicks) {
         this.electionElapsed = 0;
         this.#stepLocal(MessageType.Hup);
       }

@@ -58,6 +58,8 @@ Deno.test("status shows the margins, and fails if a required one is missing", as
   const reason = "n2 has no disk space for a replica of 90 MiB, and needs 41 MiB more";
   Object.assign(view, { unfitMoves: [{ partition: 3, reason, missingBytes: 42_000_000 }] });
   assertMatch((await status("-o", "table")).out, /\nMoves +partition 3 does not fit: n2 .* 41 MiB/);
+  Object.assign(view, { narrowLinks: [{ name: "n1", to: ["n2", "n3"] }] });
+  assertMatch((await status("-o", "table")).out, /\n +the link from n1 to n2, n3 was too narrow/);
   const overloaded = [{ name: "n2", waiting: 840, delayMs: 1200, rejected: 7 }];
   Object.assign(view, { overloaded, slowCpus: ["n3"] });
   assertMatch(

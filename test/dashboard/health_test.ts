@@ -270,6 +270,22 @@ const CASES: readonly {
     doing: "add bandwidth",
   },
   {
+    name: "a leader has resigned behind a narrow link",
+    view: {
+      ...HEALTHY,
+      tolerance: {
+        tolerates: { node: { failures: 1, limit: "" } },
+        brokenLinks: [],
+        narrowLinks: [{ name: "n1", to: ["n2", "n3"] }],
+        stalledDisks: [],
+        silent: [],
+      },
+    },
+    tone: "degraded",
+    sentence: "The link from n1 to n2 and n3 was too narrow for the writes.",
+    doing: "n1 has given up the lead",
+  },
+  {
     name: "a node is overloaded",
     view: {
       ...HEALTHY,

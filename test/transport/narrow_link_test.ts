@@ -115,3 +115,56 @@ Deno.test("a peer that has moved from this data centre to a distant site is pace
   const result = await scheduler.settle(a.transport.request("b", new Uint8Array(1), 600));
   assertEquals(result.kind, "responded");
 });
+
+/** Links two nodes of one data centre, and then narrows the link. */
+async function narrowLocalLink(bytesPerSecond) {
+  const options = { delayMsMean: 0.1, splitChance: 0, mergesWrites: true, bufferBytes: 2 ** 18 };
+  const bench = new TestBench(1, options);
+  const [a, b] = await bench.cluster("a", "b");
+  await bench.scheduler.runFor(1000);
+  bench.network.geography.place("b", "site");
+  bench.network.geography.limit("site", bytesPerSecond);
+  return { scheduler: bench.scheduler, a, b };
+}
+
+/** Offers twice the link's rate for `durationMs`. */
+async function overload(scheduler, node, bytesPerSecond, durationMs) {
+  for (let ms = 0; ms < durationMs; ms += 50) {
+    stream(node, 1, bytesPerSecond / 10, 1);
+    await scheduler.runFor(50);
+  }
+}
+
+Deno.test("a link within a data centre is paced once a backlog has stood on it", async () => {
+  const { scheduler, a } = await narrowLocalLink(250_000);
+  await overload(scheduler, a, 250_000, 10_000);
+  assert(a.transport.isSaturated("b"));
+  const result = await scheduler.settle(a.transport.request("b", new Uint8Array(1), 1000));
+  assertEquals(result.kind, "responded");
+});
+
+Deno.test("a backlog that a lack of CPU time explains does not saturate a local link", async () => {
+  const { scheduler, a } = await narrowLocalLink(250_000);
+  a.environment.lacksCpu = () => true;
+  await overload(scheduler, a, 250_000, 5000);
+  assertEquals(a.transport.isSaturated("b"), false);
+});
+
+Deno.test("a narrow link is announced past its backlog, and paced in both directions", async () => {
+  const { scheduler, a, b } = await narrowLocalLink(250_000);
+  stream(a, 1, 16 * KIB, 200);
+  a.transport.declareNarrow("b", 10_000);
+  await scheduler.runFor(1000);
+  assertEquals(b.transport.brokenLinksOf("a"), [{
+    nodeId: "b",
+    outbound: "direct",
+    isUsable: true,
+  }]);
+  for (const [from, to] of [[a, "b"], [b, "a"]]) {
+    const sender = { waitingSinceMs: 0, isQuiet: false, resume() {} };
+    const admitted = [0, 1].map(() => from.transport.admitBulk(to, sender, 1024 * KIB));
+    assertEquals(admitted, [true, false]);
+  }
+  await scheduler.runFor(10_000);
+  assertEquals(b.transport.brokenLinksOf("a"), []);
+});

@@ -211,6 +211,8 @@ export const StatusSchema = z.object({
   brokenLinks: z.array(
     z.object({ between: z.array(z.string()), isRelayed: z.boolean(), forMs: z.number() }),
   ),
+  narrowLinks: z.array(z.object({ name: z.string(), to: z.array(z.string()) })).optional()
+    .describe("Members that have given up the lead, because their links were too narrow."),
   stalledDisks: z.array(z.string()),
   fullDisks: z.array(z.string()).optional().describe(
     "Members that lack the disk space for a write.",

@@ -407,6 +407,7 @@ export interface WireReportResponse {
     forMs: number;
   }[];
   saturatedLinks?: string[];
+  narrowLinks?: { from: string; to: string }[];
   requestsInFlight: number;
   overload?: { waiting: number; delayMs: number; rejected: number } | undefined;
   cpuSlow?: boolean;

@@ -35,7 +35,7 @@ function reportOf(hosted, options = {}) {
     watchdog: { listStalledMoves: () => [] },
     rebalancer: { listUnfitMoves: () => [] },
     memberHealth: { listDead: () => [] },
-    linkCosts: { listOwn: () => [] },
+    linkCosts: { listOwn: () => [], listNarrow: () => [] },
     transport: { status: () => [] },
     router: {},
     admission: { describe: () => undefined },

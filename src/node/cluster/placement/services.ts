@@ -18,6 +18,7 @@ import { LeaderHandover } from "./leader_handover.ts";
 import { LeaderTransfers } from "./leader_transfers.ts";
 import { Maintenance } from "./maintenance.ts";
 import { MoveWatchdog, type ProgressReport } from "./move_watchdog.ts";
+import { NarrowLinks } from "./narrow_links.ts";
 import { Rebalancer } from "./rebalancer.ts";
 import { ReplicaReconciler } from "./replica_reconciler.ts";
 
@@ -40,6 +41,7 @@ interface PlacementInputs {
 export interface PlacementServices {
   readonly transfers: LeaderTransfers;
   readonly handover: LeaderHandover;
+  readonly narrowLinks: NarrowLinks;
   readonly reconciler: ReplicaReconciler;
   readonly watchdog: MoveWatchdog;
   readonly rebalancer: Rebalancer;
@@ -60,6 +62,7 @@ export function createPlacementServices(
     transfers,
     watchdog,
     handover: new LeaderHandover({ ...core, wal, cpuPressure, memberPolls, linkCosts, liveness }),
+    narrowLinks: new NarrowLinks({ ...core, cpuPressure, linkCosts, memberPolls }),
     reconciler: new ReplicaReconciler({ ...core, memberDisks, metaProposals }),
     rebalancer: new Rebalancer({ ...planning, cpuPressure, transfers, watchdog }),
     administration: new Administration({ ...planning, membership, router }),

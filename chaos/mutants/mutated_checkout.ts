@@ -9,7 +9,7 @@ const ROOT = new URL("../../", import.meta.url);
 const COPIED = [
   ...["src", "checker", "chaos", "test/sim", "test/mutants", "scripts/types", "scripts/support"],
   ...["test/cli/backup/fake_s3.ts", "test/redis/client.ts", "test/redis/comparable_replies.ts"],
-  ...["deno.json", "deno.lock"],
+  ...["test/support/arrays.ts", "deno.json", "deno.lock"],
 ];
 /** Names that are not copied: dependencies, outputs, hidden files and tests. */
 const SKIPPED = /^(node_modules|out|testdata|\..*)$|_test\.ts$/;

@@ -2,6 +2,7 @@
 // discarded entirely (invariant: apply-complete-polls).
 
 import type { CallExecutor } from "./calls/call_executor.ts";
+import { listNoAccesses } from "./calls/key_access.ts";
 import type { PooledNode } from "./calls/pooled_node.ts";
 import { classifyResponse } from "./calls/retry_policy.ts";
 import { PontoonError } from "./error.ts";
@@ -29,6 +30,8 @@ interface PollOptions extends CallOptions {
   readonly keysOnly?: boolean;
   /** Whether the poll may end at the size that its link carries in time. */
   readonly isPaged?: boolean;
+  /** Whether a cache sends the poll by itself. */
+  readonly isBackground?: boolean;
 }
 
 /**
@@ -39,7 +42,7 @@ export async function poll(
   caller: CallExecutor,
   selector: WatchSelector,
   after: string | undefined,
-  { keysOnly = false, isPaged = false, timeoutMs, signal }: PollOptions = {},
+  { keysOnly = false, isPaged = false, isBackground, timeoutMs, signal }: PollOptions = {},
 ): Promise<Poll> {
   const keys = watchParameter(selector);
   const prefix = "prefix" in selector ? latin1OfBound(selector.prefix) : undefined;
@@ -58,6 +61,8 @@ export async function poll(
     partition,
     forward: true,
     kind: "read",
+    isBackground,
+    listAccesses: listNoAccesses,
     pageType: isPaged ? "text/event-stream" : undefined,
     avoided: partialNodes,
     judge: (response, node) => {

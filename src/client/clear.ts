@@ -3,6 +3,7 @@
 
 import type { CallExecutor } from "./calls/call_executor.ts";
 import { TIMEOUT_MS_MAX } from "./calls/failures.ts";
+import { toSelectedRange } from "./calls/key_access.ts";
 import { normalizeSelector } from "./validate_options.ts";
 import { type Key, withQuery } from "./encoding/key.ts";
 import { selectorParameters } from "./list.ts";
@@ -27,7 +28,8 @@ export async function clearRange(
   options: WriteOptions,
 ): Promise<ClearResult> {
   const { signal, timeoutMs = TIMEOUT_MS_MAX, idempotencyKey } = options;
-  const bounds = selectorParameters(normalizeSelector(selector));
+  const range = normalizeSelector(selector);
+  const bounds = selectorParameters(range);
   if (bounds.length === 0) {
     throw new TypeError('Cannot clear: specify prefix, start or end (prefix "" selects all keys)');
   }
@@ -41,6 +43,6 @@ export async function clearRange(
     kind: "keyed",
   }, call);
   const { deletedCount, applied = {} } = response.document as ClearDocument;
-  caller.noteAllApplied(applied);
+  caller.noteAllApplied(applied, () => [toSelectedRange(range)]);
   return { deletedCount };
 }

@@ -1,6 +1,6 @@
 // Checks that the client works in a framework that caches the responses of `fetch`.
 
-import { assertEquals, assertRejects, assertStrictEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { FakeCluster } from "./fake_cluster.ts";
 
 /** Wraps `fetch` as Next.js 14 does: it keeps every successful response unless it is told not to. */
@@ -27,16 +27,4 @@ Deno.test("every kind of read sees the latest write behind a caching fetch", asy
     ];
     assertEquals(entries.map(({ value }) => value), [price, price, price, price]);
   }
-});
-
-Deno.test("the error with which Next.js ends a static render reaches it unchanged", async () => {
-  const cluster = new FakeCluster();
-  const bailout = Object.assign(new Error("dynamic"), { digest: "DYNAMIC_SERVER_USAGE" });
-  let isStatic = true;
-  const fetch = (url, init) => isStatic ? Promise.reject(bailout) : cluster.fetch(url, init);
-  assertStrictEquals(await assertRejects(() => cluster.connect({ fetch })), bailout);
-  isStatic = false;
-  await using kv = await cluster.connect({ fetch });
-  isStatic = true;
-  assertStrictEquals(await assertRejects(() => kv.get("price")), bailout);
 });

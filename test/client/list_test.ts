@@ -104,7 +104,7 @@ Deno.test("an older node's page that lacks the client's writes is read again fro
       page("a", null, { applied: { 1: 9, 2: index } }),
       page("b", null),
     );
-    caller.appliedAt = () => 5;
+    caller.seen.findMinApplied = () => 5;
     caller.routing = { partitions: [1, 2] };
     const keys = await keysOf(new PagedList(caller, {}, { consistency }));
     assertEquals([sent.map(({ kind }) => kind), keys], [kinds, kinds.length === 2 ? "b" : "a"]);

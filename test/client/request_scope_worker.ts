@@ -2,6 +2,7 @@
 // the first failure, or null.
 
 import { assert, assertEquals } from "@std/assert";
+import { SeenIndexes } from "../../src/client/calls/seen_indexes.ts";
 import { PrefixCache } from "../../src/client/cache/prefix_cache.ts";
 import { AgeClock } from "../../src/client/cache/cache_state.ts";
 import { CacheRegistry } from "../../src/client/cache/registry.ts";
@@ -104,6 +105,7 @@ async function checkRefreshInterval(): Promise<void> {
   };
   const refresher = new MapRefresher({
     ...routed(),
+    seen: new SeenIndexes(routed().routing),
     deadlines: new ManualTimer(),
     fetch,
     hooks: {},
@@ -123,7 +125,9 @@ async function checkCache(): Promise<void> {
     polls++;
     return callResponse('event: end\nid: 1\ndata: {"applied":{"1":1}}\n\n');
   };
-  const caller = { routing: routed().routing, call, appliedAt: () => 0, noteAllApplied() {} };
+  const { routing } = routed();
+  const seen = new SeenIndexes(routing);
+  const caller = { routing, seen, call, appliedAt: () => 0, noteAllApplied() {} };
   const deps = { ages: new AgeClock(), deadlines: new ManualTimer(), caller, hooks: {} } as never;
   const cache = await PrefixCache.make(deps, "", {}, () => {});
   const registry = new CacheRegistry();

@@ -10,6 +10,7 @@ export function scripted(...responses) {
   const applied = [];
   const call = (request, given) => {
     sent.push(request);
+    request.encodeMinApplied?.({});
     options.push(given);
     const response = responses.shift();
     return response instanceof Error ? Promise.reject(response) : Promise.resolve(response);
@@ -17,6 +18,7 @@ export function scripted(...responses) {
   const caller = {
     routing: { partitions: [1, 2, 3], partitionOf: (key) => key.length },
     partialNodes: new Set(),
+    seen: { findMinApplied: () => 0 },
     call,
     execute: (make, given) => call(make(), given),
     runRounds: (send) => send(),

@@ -69,8 +69,8 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     breaks: "a client reads its own writes",
     recipe: "deno test -A --no-check --filter reflects test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
-    target: "if (known.appliedIndex < this.#deps.caller.appliedAt(partition)) return false;",
-    replacement: "",
+    target: "if (known.appliedIndex < required) return false;",
+    replacement: "void required;",
   },
   {
     name: "copied-keys-outlive-their-end",
@@ -95,9 +95,9 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     breaks: "a cache serves reads without a staleness bound even while disconnected",
     recipe: "deno test -A --no-check --filter contents test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
-    target: "this.#contents = await this.#load(signal);",
+    target: "this.#replaceContents(await this.#load(signal));",
     replacement:
-      "this.#contents = new CacheState();\n      this.#contents = await this.#load(signal);",
+      "this.#contents = new CacheState();\n      this.#replaceContents(await this.#load(signal));",
   },
   {
     name: "joint-page-of-a-leader-that-may-be-deposed",

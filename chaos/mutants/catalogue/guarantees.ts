@@ -58,8 +58,8 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     breaks: "a client reads its own writes",
     theme,
     file: "src/client/clear.ts",
-    target: "caller.noteAllApplied(applied);",
-    replacement: "void applied;",
+    target: "caller.noteAllApplied(applied, () => [toSelectedRange(range)]);",
+    replacement: "void [applied, toSelectedRange];",
   },
   {
     name: "batch-reorders-reads",

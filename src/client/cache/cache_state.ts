@@ -42,10 +42,10 @@ export class AgeClock {
 /** Cached state of one key. */
 export interface CachedEntry {
   /**
-   * The entry, or undefined for a large collection, which is not cached. JSON values are stored as
-   * strings, so that callers never share an object.
+   * The entry, which has no value if it is a large collection. JSON values are stored as strings,
+   * so that callers never share an object.
    */
-  readonly entry: Entry | undefined;
+  readonly entry: Entry;
   /** Start time of the request that returned the entry. Its TTL is counted from this time. */
   readonly since: Timestamp;
   readonly sizeBytes: number;
@@ -70,9 +70,9 @@ export class CacheState {
   /** Sorted keys, or undefined if a key was added or removed since the last sort. */
   #keys: readonly string[] | undefined;
 
-  set(latin1: string, entry: Entry | undefined, since: Timestamp): void {
+  set(latin1: string, entry: Entry, since: Timestamp): void {
     const before = this.held.get(latin1);
-    const value = entry?.value;
+    const { value } = entry;
     const length = typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
     const sizeBytes = ENTRY_SIZE_BYTES + latin1.length + length;
     this.held.set(latin1, { entry, since, sizeBytes });
@@ -104,8 +104,8 @@ export class CacheState {
 }
 
 /**
- * Returns a private copy of a cached entry with its remaining TTL. Returns undefined if the value
- * is not cached or may have expired, which only the cluster can decide (invariant:
+ * Returns a private copy of a cached entry with its remaining TTL. Returns undefined if the entry
+ * is overdue: it may have expired, which only the cluster can decide (invariant:
  * cache-rechecks-expiry).
  */
 export function entryAt<T>(
@@ -114,7 +114,6 @@ export function entryAt<T>(
   { json }: JsonOptions,
   key?: Key,
 ): Entry<T> | undefined {
-  if (entry === undefined) return undefined;
   const { ttlMs } = entry;
   const leftMs = ttlMs === undefined ? undefined : ttlMs - ages.since(since);
   if (leftMs !== undefined && leftMs <= 0) return undefined;

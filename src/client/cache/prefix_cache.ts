@@ -5,8 +5,14 @@
 // cache-age). A read goes to the cluster if the cache is too old, or is behind an index that this
 // client has already seen (invariant: cache-reads-own-writes). On a narrow link, a backlog of
 // changes takes several polls, and only the last of them resets a partition's age.
+//
+// During an outage, `offline_reads.ts` asks again with weaker rules: only the client's knowledge of
+// the prefix counts, and overdue keys are hidden.
 
 import { CACHE_SIZE_BYTES_MAX_DEFAULT } from "../limits.ts";
+import type { KeyRange } from "../../base/key_ranges.ts";
+import { isSingleKey } from "../calls/key_access.ts";
+import type { PrefixIndexes } from "../calls/seen_indexes.ts";
 import { isRequestScoped } from "../calls/request_scope.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
@@ -62,6 +68,9 @@ export interface CachedPage<T> {
   readonly cursor: string | undefined;
 }
 
+/** Whether the cluster could serve a read that the cache passes on. */
+export type Connectivity = "online" | "offline";
+
 function isHistoryGone(error: unknown): boolean {
   return error instanceof PontoonError && error.code === "history-gone";
 }
@@ -84,6 +93,8 @@ export class PrefixCache implements KvCache {
   #refreshStartedMs = 0;
   #refreshEndedMs = 0;
   readonly #onEnd: () => void;
+  /** The indexes that the cache needs during an outage. */
+  readonly #required: PrefixIndexes;
   #contents = new CacheState();
   #polling: Promise<void> = Promise.resolve();
   #error: PontoonError | undefined;
@@ -100,6 +111,7 @@ export class PrefixCache implements KvCache {
     this.#sizeBytesMax = maxBytes;
     this.#keepsReads = options.keep === "read";
     this.#onEnd = onEnd;
+    this.#required = deps.caller.seen.track(this.#prefix, (range) => this.#listHeld(range));
   }
 
   /**
@@ -112,7 +124,12 @@ export class PrefixCache implements KvCache {
     onEnd: () => void,
   ): Promise<PrefixCache> {
     const copy = new PrefixCache(deps, prefix, options, onEnd);
-    copy.#contents = await copy.#load(options.signal);
+    try {
+      copy.#replaceContents(await copy.#load(options.signal));
+    } catch (error) {
+      deps.caller.seen.untrack(copy.#required);
+      throw error;
+    }
     if (copy.#stop !== undefined) copy.#polling = copy.#poll(copy.#stop.signal);
     else copy.#refreshStartedMs = copy.#refreshEndedMs = performance.now();
     return copy;
@@ -144,28 +161,53 @@ export class PrefixCache implements KvCache {
 
   // Serving reads
 
+  /** Returns whether the cache has the key, or knows that it is absent. */
+  covers(key: Key): boolean {
+    const latin1 = latin1OfKey(key);
+    return this.#keepsReads ? this.#contents.held.has(latin1) : latin1.startsWith(this.#prefix);
+  }
+
+  /** Returns whether the cache has every key that the selector may match. */
+  lists({ prefix = "" }: ListSelector): boolean {
+    return !this.#isOver && !this.#keepsReads && latin1OfBound(prefix).startsWith(this.#prefix);
+  }
+
   /** Returns the cached entry, or undefined if the read must go to the cluster. */
-  get<T>(key: Key, options: ReadOptions): EntryMaybe<T> | undefined {
+  get<T>(
+    key: Key,
+    options: ReadOptions,
+    connectivity: Connectivity = "online",
+  ): EntryMaybe<T> | undefined {
     const latin1 = latin1OfKey(key);
     if (this.#isOver || !latin1.startsWith(this.#prefix)) return undefined;
-    if (!this.#isFresh(this.#deps.caller.routing.partitionOf(latin1), options)) return undefined;
+    const partition = this.#deps.caller.routing.partitionOf(latin1);
+    if (!this.#isFresh(partition, options, connectivity)) return undefined;
     const cached = this.#contents.held.get(latin1);
     if (cached === undefined) {
       return this.#keepsReads ? undefined : { key, value: null, revision: 0 };
     }
-    return entryAt<T>(cached, this.#deps.ages, options, key);
+    if (cached.entry.long) return undefined;
+    const entry = entryAt<T>(cached, this.#deps.ages, options, key);
+    return entry ?? (connectivity === "offline" ? { key, value: null, revision: 0 } : undefined);
   }
 
   /**
    * Returns the cached entries of a range in order, or undefined if the list must go to the
    * cluster.
    */
-  list<T>(selector: ListSelector, options: ListOptions): CachedPage<T> | undefined {
+  list<T>(
+    selector: ListSelector,
+    options: ListOptions,
+    connectivity: Connectivity = "online",
+  ): CachedPage<T> | undefined {
+    if (!this.lists(selector)) return undefined;
     const { prefix = "", start = "", end } = selector;
     const within = latin1OfBound(prefix);
-    if (this.#isOver || this.#keepsReads || !within.startsWith(this.#prefix)) return undefined;
+    const isOnline = connectivity === "online";
     // A list cannot wait for a refresh, so it goes to the cluster if one is due.
-    if (this.#stop === undefined && performance.now() - this.#refreshEndedMs > this.#waitMs) {
+    const isDue = this.#stop === undefined &&
+      performance.now() - this.#refreshEndedMs > this.#waitMs;
+    if (isOnline && isDue) {
       this.refreshIfDue();
       return undefined;
     }
@@ -173,21 +215,24 @@ export class PrefixCache implements KvCache {
     // Use the routing table, as `known` lacks partitions that have had no leader since the cache
     // was loaded.
     const partitions = only === undefined ? this.#deps.caller.routing.partitions : [only];
-    for (const partition of partitions) if (!this.#isFresh(partition, options)) return undefined;
+    if (!partitions.every((id) => this.#isFresh(id, options, connectivity))) return undefined;
     const until = end === undefined ? undefined : latin1OfBound(end);
     const keys = this.#contents.keysWithin(within, latin1OfBound(start), until);
     const { limit = Infinity, reverse = false, keysOnly = false } = options;
-    const chosen = reverse
-      ? keys.slice(Math.max(0, keys.length - limit)).reverse()
-      : keys.slice(0, limit);
     const entries: Entry<T>[] = [];
-    for (const latin1 of chosen) {
-      const entry = entryAt<T>(this.#contents.held.get(latin1)!, this.#deps.ages, options);
-      if (entry === undefined) return undefined;
-      entries.push(keysOnly ? { ...entry, value: undefined as T } : entry);
+    let last: string | undefined;
+    let visited = 0;
+    while (visited < keys.length && entries.length + 1 <= limit) {
+      last = keys[reverse ? keys.length - ++visited : visited++];
+      const entry = entryAt<T>(this.#contents.held.get(last)!, this.#deps.ages, options);
+      if (isOnline && (entry === undefined || entry.long)) return undefined;
+      if (entry !== undefined) entries.push(keysOnly ? { ...entry, value: undefined as T } : entry);
     }
-    const last = chosen.length < keys.length ? chosen.at(-1) : undefined;
-    return { entries, last, cursor: this.#contents.cursor };
+    return {
+      entries,
+      last: visited < keys.length ? last : undefined,
+      cursor: this.#contents.cursor,
+    };
   }
 
   /**
@@ -196,26 +241,48 @@ export class PrefixCache implements KvCache {
   note(key: Key, entryOf: () => Entry, appliedIndex: number, since: Timestamp): void {
     const latin1 = latin1OfKey(key);
     if (!this.#keepsReads || this.#isOver || !latin1.startsWith(this.#prefix)) return;
-    const known = this.#contents.known.get(this.#deps.caller.routing.partitionOf(latin1));
+    const partition = this.#deps.caller.routing.partitionOf(latin1);
+    const known = this.#contents.known.get(partition);
     // An older response may predate a change that a poll has already delivered (invariant:
     // cache-fill-order).
     if (known === undefined || appliedIndex < known.appliedIndex) return;
     this.#contents.set(latin1, entryOf(), since);
+    this.#required.noteStored(partition, appliedIndex);
     for (const oldest of this.#contents.held.keys()) {
       if (this.#contents.sizeBytes <= this.#sizeBytesMax) break;
       this.#contents.delete(oldest);
     }
   }
 
-  #isFresh(partition: number, { maxStalenessMs }: ReadOptions): boolean {
+  #isFresh(
+    partition: number,
+    { maxStalenessMs }: ReadOptions,
+    connectivity: Connectivity,
+  ): boolean {
     const known = this.#contents.known.get(partition);
     if (known === undefined) return false;
     // The cache must include everything that this client has written or read.
-    if (known.appliedIndex < this.#deps.caller.appliedAt(partition)) return false;
+    const seen = this.#deps.caller.appliedAt(partition);
+    const required = connectivity === "online"
+      ? seen
+      : Math.min(seen, this.#required.at(partition));
+    if (known.appliedIndex < required) return false;
     return maxStalenessMs === undefined || this.#deps.ages.since(known.since) <= maxStalenessMs;
   }
 
+  /** Returns the cached keys of a range, unless a read-through cache would have to sort for it. */
+  #listHeld(range: KeyRange): readonly string[] | undefined {
+    const { start, end } = range;
+    if (isSingleKey(range)) return this.#contents.held.has(start) ? [start] : [];
+    return this.#keepsReads ? undefined : this.#contents.keysWithin(this.#prefix, start, end);
+  }
+
   // Loading and refreshing
+
+  #replaceContents(contents: CacheState): void {
+    this.#contents = contents;
+    for (const partition of contents.known.keys()) this.#required.noteStored(partition, 0);
+  }
 
   async #load(signal?: AbortSignal): Promise<CacheState> {
     const contents = new CacheState();
@@ -225,9 +292,9 @@ export class PrefixCache implements KvCache {
         consistency: "stale",
         json: "text",
         signal,
-      });
+      }, { isBackground: true });
       for await (const entry of list) {
-        contents.set(latin1OfKey(entry.key), entry.long ? undefined : entry, since);
+        contents.set(latin1OfKey(entry.key), entry, since);
         this.#checkSize(contents);
       }
       contents.cursor = list.watchCursor;
@@ -278,6 +345,7 @@ export class PrefixCache implements KvCache {
     const options = {
       keysOnly: this.#keepsReads,
       isPaged: true,
+      isBackground: true,
       timeoutMs: POLL_TIMEOUT_MS,
       signal,
     };
@@ -302,10 +370,11 @@ export class PrefixCache implements KvCache {
 
   #apply(contents: CacheState, { event, data }: ServerEvent, since: Timestamp): void {
     if (event !== "put" && event !== "delete" && event !== "expire") return;
-    const document = JSON.parse(data) as RecordDocument & { readonly long?: boolean };
+    const document = JSON.parse(data) as RecordDocument;
     const latin1 = latin1OfMembers(document);
     if (event !== "put" || this.#keepsReads) return contents.delete(latin1);
-    contents.set(latin1, document.long ? undefined : decodeRawEntry(data), since);
+    contents.set(latin1, decodeRawEntry(data), since);
+    this.#required.noteStored(this.#deps.caller.routing.partitionOf(latin1), document.revision);
   }
 
   /** Interval between refreshes, including the backoff after failures. */
@@ -378,7 +447,7 @@ export class PrefixCache implements KvCache {
    */
   async #reload(signal?: AbortSignal): Promise<boolean> {
     try {
-      this.#contents = await this.#load(signal);
+      this.#replaceContents(await this.#load(signal));
       return true;
     } catch (error) {
       // A burst of writes can outrun the scan too. The next refresh then tries again.
@@ -398,6 +467,7 @@ export class PrefixCache implements KvCache {
     }
     this.#isOver = true;
     this.#stop?.abort();
+    this.#deps.caller.seen.untrack(this.#required);
     this.#contents = new CacheState();
     this.#onEnd();
   }

@@ -29,22 +29,33 @@ export class CacheRegistry {
     this.ages = ages;
   }
 
-  /**
-   * Serves a stale read from a cache if possible. Otherwise calls `ask` and offers the response to
-   * the read-through caches.
-   */
+  /** Serves a stale read from a cache if possible, and otherwise works like `fetch`. */
   async get<T>(
     key: Key,
     options: ReadOptions,
     ask: () => Promise<CallResponse>,
     entryOf: (response: CallResponse) => EntryMaybe<T>,
   ): Promise<EntryMaybe<T>> {
+    return await this.find<T>(key, options) ?? await this.fetch(key, ask, entryOf);
+  }
+
+  /** Returns the entry from a cache, or undefined if the read must go to the cluster. */
+  async find<T>(key: Key, options: ReadOptions): Promise<EntryMaybe<T> | undefined> {
     for (const copy of this.all) {
       const refresh = copy.refreshIfDue();
       if (refresh !== undefined) await refresh;
       const entry = copy.get<T>(key, options);
       if (entry !== undefined) return entry;
     }
+    return undefined;
+  }
+
+  /** Calls `ask`, and offers the response to the read-through caches. */
+  async fetch<T>(
+    key: Key,
+    ask: () => Promise<CallResponse>,
+    entryOf: (response: CallResponse) => EntryMaybe<T>,
+  ): Promise<EntryMaybe<T>> {
     const since = this.ages.now();
     const response = await ask();
     if (response.status === 200) {
@@ -70,7 +81,7 @@ export class CacheRegistry {
     const isOwn = cursor?.startsWith(CURSOR_MARK) === true;
     const own = isOwn ? after(selector, cursor, options.reverse === true) : selector;
     const rest: ListOptions = isOwn ? fresh : options;
-    if (rest.consistency === "stale" && (rest.cursor ?? selectSnapshot(rest)) === undefined) {
+    if (mayListFromCache(rest)) {
       for (const copy of this.all) {
         const page = copy.list<T>(own, rest);
         if (page !== undefined) return new MemoryList(page);
@@ -78,6 +89,12 @@ export class CacheRegistry {
     }
     return ask(own, rest);
   }
+}
+
+/** Returns whether a list is stale, and continues no scan or snapshot of the cluster. */
+export function mayListFromCache(options: ListOptions): boolean {
+  return options.consistency === "stale" &&
+    (options.cursor ?? selectSnapshot(options)) === undefined;
 }
 
 /** Narrows a selector to the keys that remain after a cache's cursor. */
@@ -89,7 +106,8 @@ function after(selector: ListSelector, cursor: string, reverse: boolean): ListSe
     : { ...selector, start: keyOfLatin1(`${last}\0`) };
 }
 
-class MemoryList<T> implements KvList<T> {
+/** A list of one page from a cache. */
+export class MemoryList<T> implements KvList<T> {
   readonly #page: CachedPage<T>;
 
   constructor(page: CachedPage<T>) {

@@ -29,7 +29,12 @@ function builtin(name: "net" | "tls"): SocketModule | undefined {
   const { process } = globalThis as {
     process?: { getBuiltinModule?(name: string): SocketModule | undefined };
   };
-  return process?.getBuiltinModule?.(name);
+  try {
+    return process?.getBuiltinModule?.(name);
+  } catch {
+    // The Edge runtime of Next.js replaces the functions of `process` with functions that throw.
+    return undefined;
+  }
 }
 
 /** Returns whether the runtime provides sockets that calls can share. */

@@ -3,6 +3,7 @@
 
 import { chooseFailure } from "./connect_advice.ts";
 import type { DeadlineTimer } from "./deadline_timer.ts";
+import { findFrameworkAbort } from "./framework_abort.ts";
 import { onAbort } from "./on_abort.ts";
 
 /**
@@ -28,10 +29,10 @@ export function hedge<Candidate, Result>(
       next = candidates.length;
       forget?.();
     };
-    const abort = () => {
+    const abort = (reason: unknown) => {
       end();
-      for (const controller of controllers) controller.abort(signal?.reason);
-      reject(signal?.reason);
+      for (const controller of controllers) controller.abort(reason);
+      reject(reason);
     };
     const start = () => {
       if (deadline !== undefined) deadlines.cancel(deadline);
@@ -44,6 +45,7 @@ export function hedge<Candidate, Result>(
         for (const other of controllers) if (other !== controller) other.abort();
         resolve(response);
       }, (error) => {
+        if (findFrameworkAbort(error) !== undefined) return abort(error);
         failure = chooseFailure(failure, error);
         if (++failed === candidates.length) {
           end();
@@ -53,7 +55,7 @@ export function hedge<Candidate, Result>(
       if (next < candidates.length) deadline = deadlines.set(performance.now() + staggerMs, start);
     };
     if (signal?.aborted) return reject(signal.reason);
-    const forget = signal && onAbort(signal, abort);
+    const forget = signal && onAbort(signal, () => abort(signal.reason));
     start();
   });
 }

@@ -19,7 +19,10 @@ import type { NodePool } from "./node_pool.ts";
 import type { PooledNode } from "./pooled_node.ts";
 import type { Routing } from "./routing.ts";
 
-/** One in this many stale reads goes to a random replica of the region, to measure it. */
+/**
+ * One in this many stale reads goes to the next replica of the region, to measure it. The choice is
+ * not random, because Next.js rejects a prerender that draws a random number.
+ */
 const EXPLORE_ONE_IN = 64;
 /** Multiple of a distant leader's latency above which a follower's gets are no gain. */
 const FOLLOWER_LAG_FACTOR = 1.25;
@@ -94,8 +97,9 @@ export function chooseReplica(
   const nodes = pool.listForStaleRead(routing.replicasOf(partition), nowMs, tried);
   let best = nodes[0];
   for (const node of nodes) if (node.latency.isQuickerThan(best.latency)) best = node;
-  const explores = mayExplore && !best.isReader && Math.random() * EXPLORE_ONE_IN < 1;
-  const explored = explores ? nodes[Math.floor(Math.random() * nodes.length)] : undefined;
+  const explores = mayExplore && !best.isReader && ++pool.staleReadCount % EXPLORE_ONE_IN === 0;
+  const turn = pool.staleReadCount / EXPLORE_ONE_IN;
+  const explored = explores ? nodes[turn % nodes.length] : undefined;
   let chosen = best;
   for (const node of nodes) {
     // A read measures a node only if that is unlikely to take the read out of the region.

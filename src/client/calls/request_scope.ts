@@ -21,6 +21,33 @@ export function isOutsideRequest(): boolean {
   }
 }
 
+/**
+ * Number of microtask steps without a new call after which a turn counts as over. Calls that start
+ * together, or that continue after one response, are a few steps apart.
+ */
+export const QUIET_STEPS = 8;
+
+/** Shares work among the calls of one turn, because only those are known to have one request. */
+export class TurnSharing<T> {
+  readonly #open = new Map<unknown, { readonly work: Promise<T>; quietSteps: number }>();
+
+  /** Returns the work that this turn has started for `key`, or else starts it. */
+  join(start: () => Promise<T>, key?: unknown): Promise<T> {
+    const shared = this.#open.get(key) ?? { work: start(), quietSteps: 0 };
+    shared.quietSteps = 0;
+    if (!this.#open.has(key)) {
+      this.#open.set(key, shared);
+      this.#closeAfterTurn(key, shared);
+    }
+    return shared.work;
+  }
+
+  async #closeAfterTurn(key: unknown, shared: { quietSteps: number }): Promise<void> {
+    while (shared.quietSteps++ < QUIET_STEPS) await undefined;
+    this.#open.delete(key);
+  }
+}
+
 /** Releases the shared resources of work whose request ended before the work did. */
 export class OrphanReaper {
   /** For each cleanup function, the time by which its work would have finished or renewed it. */

@@ -10,10 +10,16 @@ import type { PooledNode } from "./pooled_node.ts";
 import type { Member } from "../types.ts";
 
 /** Fields of `GET /cluster` that routing uses. */
-export type ClusterDocument = Pick<
-  ClusterView,
-  "clusterId" | "epoch" | "featureLevel" | "cutOff" | "leaderPlacement" | "members" | "routing"
->;
+export interface ClusterDocument extends
+  Pick<
+    ClusterView,
+    "clusterId" | "epoch" | "featureLevel" | "cutOff" | "leaderPlacement" | "members" | "routing"
+  > {
+  /** The prefixes that the responder copies, if it is an edge proxy. */
+  readonly edge?: {
+    readonly prefixes: readonly ({ readonly prefix: string } | { readonly prefix64: string })[];
+  };
+}
 
 /** Placeholder partition that is used until the first map arrives. */
 export const UNKNOWN_PARTITION = 0;

@@ -4,6 +4,7 @@
 import { AttemptTimeout } from "./attempt.ts";
 import type { Deadline, DeadlineTimer } from "./deadline_timer.ts";
 import { type LeavingDeps, type OpenRequest, shouldLeave } from "./node_rules.ts";
+import type { OutageDetector } from "./outage_detector.ts";
 import { isRequestScoped } from "./request_scope.ts";
 
 const SWEEP_INTERVAL_MS = 50;
@@ -19,6 +20,7 @@ export class NodeLeft extends AttemptTimeout {
 
 interface SilenceMonitorDeps extends LeavingDeps {
   readonly deadlines: DeadlineTimer;
+  readonly outages: Pick<OutageDetector, "noteProgress">;
 }
 
 export class SilenceMonitor {
@@ -56,7 +58,10 @@ export class SilenceMonitor {
     this.wake(
       requests.every(({ waitMs }) => waitMs > 0) ? IDLE_SWEEP_INTERVAL_MS : SWEEP_INTERVAL_MS,
     );
-    for (const { node, progressMs } of requests) node.health.hear(progressMs);
+    for (const { node, progressMs } of requests) {
+      node.health.hear(progressMs);
+      this.#deps.outages.noteProgress(progressMs);
+    }
     for (const request of requests) {
       if (shouldLeave(this.#deps, request, nowMs)) request.fail(new NodeLeft());
     }

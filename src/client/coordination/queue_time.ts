@@ -2,6 +2,7 @@
 
 import { coordinationPrefix } from "../../base/lock_keys.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
+import { listNoAccesses } from "../calls/key_access.ts";
 import { PontoonError } from "../error.ts";
 import type { CallOptions } from "../types.ts";
 
@@ -22,6 +23,7 @@ export async function readQueueTimeMs(
         body: JSON.stringify({ name }),
         partition: caller.routing.partitionOf(coordinationPrefix("queue", name)),
         kind: "read",
+        listAccesses: listNoAccesses,
       }),
       { signal, timeoutMs },
       (response) => response,

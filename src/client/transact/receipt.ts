@@ -3,7 +3,8 @@
 
 import { RECEIPT_TYPE } from "../../base/content_type.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
-import { base64UrlOfLatin1 } from "../encoding/base64.ts";
+import { ALL_KEYS } from "../calls/key_access.ts";
+import { base64UrlOfLatin1, latin1OfBase64Url } from "../encoding/base64.ts";
 import { type Key, keyOfLatin1, latin1OfKey } from "../encoding/key.ts";
 import { checkWrappedValue } from "../encoding/strict_json.ts";
 import { permanentError, PontoonError } from "../error.ts";
@@ -48,6 +49,12 @@ export async function readReceipt<T>(
   }
   const receipt: Receipt<T> = JSON.parse(value as string);
   await observeWrites(caller, key, receipt.keys, remaining);
+  // A receipt names only one written key of each partition, so the others may have any prefix.
+  const { routing } = caller;
+  const written = receipt.keys?.map(latin1OfBase64Url).concat(latin1OfKey(key));
+  const partitions = written?.map((one) => routing.partitionOf(one)) ?? routing.partitions;
+  const applied = Object.fromEntries(partitions.map((id) => [id, caller.appliedAt(id)]));
+  caller.noteAllApplied(applied, () => [ALL_KEYS]);
   return receipt;
 }
 

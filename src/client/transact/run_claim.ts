@@ -2,6 +2,7 @@
 // Both only prevent conflicts. A run that cannot get them reads optimistically.
 
 import type { CallExecutor } from "../calls/call_executor.ts";
+import { listNoAccesses } from "../calls/key_access.ts";
 import { withQuery } from "../encoding/key.ts";
 import { PontoonError } from "../error.ts";
 import { RELEASE_TIMEOUT_MS, releaseSnapshot } from "../list.ts";
@@ -63,6 +64,7 @@ export class RunClaim {
         partition: pin === "all" ? this.#caller.routing.partitions[0] : pin,
         forward: true,
         kind: "read",
+        listAccesses: listNoAccesses,
         // A new attempt would lose its place behind the barriers' cooldown, and restart with the
         // shortest barrier.
         waitMs: PIN_WAIT_MS,

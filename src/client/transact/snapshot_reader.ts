@@ -160,6 +160,7 @@ export class SnapshotReader {
         route: "/key",
         target: withQuery(keyTarget(key), snapshot ? [["limit", "1"], ["snapshot", snapshot]] : []),
         partition: this.#caller.routing.partitionOf(key),
+        key,
         kind: "read",
       }, this.#options());
       const { revision, ttlMs } = document as RecordDocument;

@@ -7,6 +7,7 @@ import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
 import { chooseFailure, explainNoResponse } from "../calls/connect_advice.ts";
 import { PontoonError, transientError } from "../error.ts";
 import { boundParameter, decodeKeyFields, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
+import { rethrowFrameworkAbort } from "../calls/framework_abort.ts";
 import type { MapRefresher } from "../calls/map_refresher.ts";
 import type { NodePool } from "../calls/node_pool.ts";
 import type { PooledNode } from "../calls/pooled_node.ts";
@@ -158,6 +159,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
           }
         } catch (error) {
           if (signal.aborted) break;
+          rethrowFrameworkAbort(error);
           if (error instanceof PontoonError && !error.retryable) throw error;
           const endMs = performance.now();
           const isCutOff = error instanceof PontoonError && error.problem?.cutOff === true;

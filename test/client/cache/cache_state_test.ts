@@ -8,7 +8,7 @@ const agedBy = (elapsedMs) => new AgeClock(() => elapsedMs, () => 0);
 
 function holding(...keys) {
   const state = new CacheState();
-  for (const key of keys) state.set(key, undefined, START);
+  for (const key of keys) state.set(key, {}, START);
   return state;
 }
 

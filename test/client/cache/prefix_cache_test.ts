@@ -1,6 +1,7 @@
 // Tests a prefix cache against scripted polls: freshness, TTLs, size limits and failed refreshes.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { SeenIndexes } from "../../../src/client/calls/seen_indexes.ts";
 import { AgeClock } from "../../../src/client/cache/cache_state.ts";
 import { PrefixCache } from "../../../src/client/cache/prefix_cache.ts";
 import { CacheRegistry } from "../../../src/client/cache/registry.ts";
@@ -36,8 +37,13 @@ async function load(keys, options = {}, polls = [], deadlines = new ManualTimer(
   const targets = [];
   const logged = [];
   const ages = new AgeClock(() => script.nowMs, () => 0);
+  const routing = {
+    partitions: script.partitions,
+    partitionOf: (key) => key.includes("{far}") ? 2 : 1,
+  };
   const caller = {
-    routing: { partitions: script.partitions, partitionOf: (key) => key.includes("{far}") ? 2 : 1 },
+    routing,
+    seen: new SeenIndexes(routing),
     appliedAt: () => script.seenIndex,
     noteAllApplied() {},
     async call({ route, target }) {
@@ -93,7 +99,12 @@ Deno.test("a load pauses between polls that read no partition, and then fails", 
   deadlines.sleep = (durationMs) => Promise.resolve(void (nowMs += durationMs));
   let polls = 0;
   const call = () => Promise.resolve(callResponse((polls++, polled([], {}))));
-  const caller = { call, routing: { partitions: [1] }, partialNodes: new Set() };
+  const caller = {
+    call,
+    routing: { partitions: [1] },
+    seen: new SeenIndexes(),
+    partialNodes: new Set(),
+  };
   const deps = { ages: new AgeClock(() => nowMs, () => 0), deadlines, caller };
   const error = await PrefixCache.make(deps, "c/", { keep: "read" }, () => {}).catch((e) => e);
   assertEquals([error.code, error.retryable, polls > 1 && polls < 100], ["no-leader", true, true]);

@@ -2,6 +2,7 @@
 // and what the client remembers for later calls.
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { SeenIndexes } from "../../../src/client/calls/seen_indexes.ts";
 import { Level } from "../../../src/base/levels.ts";
 import type { CallRequest } from "../../../src/client/calls/call.ts";
 import { CallExecutor } from "../../../src/client/calls/call_executor.ts";
@@ -44,6 +45,8 @@ function setUp(steps = [], overrides = {}) {
   const deps = {
     pool,
     routing,
+    seen: new SeenIndexes(routing),
+    outages: { noteResponse() {}, suspect() {} },
     deadlines,
     hooks: {},
     limiter: new ConcurrencyLimiter(1, deadlines),

@@ -1,6 +1,7 @@
 // Checks when the SDK fetches the cluster map, and what it learns from each response or failure.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { SeenIndexes } from "../../../src/client/calls/seen_indexes.ts";
 import { MapRefresher } from "../../../src/client/calls/map_refresher.ts";
 import { NodePool } from "../../../src/client/calls/node_pool.ts";
 import { Routing } from "../../../src/client/calls/routing.ts";
@@ -19,6 +20,7 @@ function setUp(respond: Respond = () => Response.json(clusterMap()), seeds = ["a
   const refresher = new MapRefresher({
     pool,
     routing,
+    seen: new SeenIndexes(routing),
     deadlines,
     fetch: async (url, init) => {
       const { host } = new URL(String(url));
@@ -113,7 +115,7 @@ Deno.test("a hint refreshes the map only for a newer epoch, and not after close(
   }
 });
 
-Deno.test("where I/O belongs to a request, refreshes and probes are neither joined nor awaited", async () => {
+Deno.test("where I/O belongs to a request, one turn shares a refresh, and probes are not awaited", async () => {
   using runtime = new FakeRuntime();
   runtime.scopeToRequests();
   const { refresher, hosts } = setUp(
@@ -123,5 +125,5 @@ Deno.test("where I/O belongs to a request, refreshes and probes are neither join
   await Promise.all([refresher.refresh(), refresher.refresh()]);
   const closing = observe(refresher.close());
   await flush();
-  assertEquals([hosts.join(), closing.isDone], ["proxy,proxy,a,b,c,a,b,c", true]);
+  assertEquals([hosts.join(), closing.isDone], ["proxy,a,b,c", true]);
 });

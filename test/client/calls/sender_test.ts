@@ -1,6 +1,7 @@
 // Checks what one attempt sends, separately or in a batch, and the time that it gets.
 
 import { assert, assertEquals } from "@std/assert";
+import { SeenIndexes } from "../../../src/client/calls/seen_indexes.ts";
 import { DeadlineTimer } from "../../../src/client/calls/deadline_timer.ts";
 import { ConcurrencyLimiter } from "../../../src/client/calls/limiter.ts";
 import { PooledNode } from "../../../src/client/calls/pooled_node.ts";
@@ -20,6 +21,7 @@ function setUp(overrides = {}) {
   const deps = {
     deadlines,
     hooks: {},
+    seen: new SeenIndexes(),
     limiter: new ConcurrencyLimiter(1, deadlines),
     session: new Session("id", deadlines),
     silenceMonitor: { addSource() {}, wake() {} },
@@ -37,7 +39,8 @@ function setUp(overrides = {}) {
     },
     ...overrides,
   };
-  const sender = new Sender(deps, new Map([[1, 7]]));
+  deps.seen.notePartition(1, 7);
+  const sender = new Sender(deps);
   const send = (request = {}, fields = {}, forward = true) => {
     const defaults = { deadlineMs: 1e6, attempts: 0, timeouts: 0, isCounted: true };
     const call = { request: { ...READ, ...request }, ...defaults, ...fields };

@@ -12,6 +12,8 @@ import { bytesFromLatin1 } from "../../../src/base/bytes.ts";
 import type { CallRequest } from "../../../src/client/calls/call.ts";
 import type { CallResponse as ClientResponse } from "../../../src/client/calls/retry_policy.ts";
 import { decodeError } from "../../../src/client/calls/retry_policy.ts";
+import { SeenIndexes } from "../../../src/client/calls/seen_indexes.ts";
+import type { Routing } from "../../../src/client/calls/routing.ts";
 import { AgeClock } from "../../../src/client/cache/cache_state.ts";
 import { CacheRegistry } from "../../../src/client/cache/registry.ts";
 import { type CacheDeps, PrefixCache } from "../../../src/client/cache/prefix_cache.ts";
@@ -194,6 +196,7 @@ class CacheClient {
       .find((one) => one?.isKnown);
     if (topology === undefined) return undefined;
     this.#partitionOf = (key) => topology.partitionOf(key);
+    const routing = { partitionOf: this.#partitionOf, partitions: topology.index.dataPartitions };
     return {
       ages,
       hooks: {
@@ -201,10 +204,8 @@ class CacheClient {
       },
       deadlines: { sleep: (ms: number) => this.#http.pause(ms) },
       caller: {
-        routing: {
-          partitionOf: this.#partitionOf,
-          partitions: topology.index.dataPartitions,
-        },
+        routing,
+        seen: new SeenIndexes(routing as Routing),
         appliedAt: (partition: PartitionId) => this.#seen.get(partition) ?? 0,
         noteAllApplied: () => {},
         partialNodes: new Set(),

@@ -88,6 +88,7 @@ export const ROUNDS = [
   "revocation",
   "routes",
   "sdk-options",
+  "offline-cache",
 ] as const;
 /** Rounds that generate their inputs from pools, and so gain most from many seeds. */
 export const GENERATED_ROUNDS: readonly RoundName[] = [
@@ -192,7 +193,7 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     outlastsRetention: random.chance(0.02),
     // Only some runs have tokens, and without them the access rounds do nothing.
     rounds: ROUNDS.filter((name) => {
-      if (name === "bursts") return random.stream(name).chance(0.15);
+      if (name === "bursts" || name === "offline-cache") return random.stream(name).chance(0.15);
       if (GENERATED_ROUNDS.includes(name)) return random.stream(name).chance(0.3);
       return random.chance(name === "access" ? 0.5 : 0.2);
     }),

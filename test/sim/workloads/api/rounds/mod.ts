@@ -10,6 +10,7 @@ import { checkCollection } from "./collections.ts";
 import { checkCoordination } from "./coordination.ts";
 import { checkDenoKv } from "./deno_kv.ts";
 import { checkIdempotency } from "./idempotency.ts";
+import { checkOfflineCache } from "./offline_cache.ts";
 import { checkRevocation } from "./revocation.ts";
 import { inRounds } from "./round.ts";
 import { checkRoutes } from "./routes.ts";
@@ -34,4 +35,5 @@ export const ROUND_FACTORIES: Readonly<Record<RoundName, (env: Environment) => S
   revocation: (env) => inRounds(env, "revocation", checkRevocation),
   routes: (env) => inRounds(env, "routes", checkRoutes),
   "sdk-options": (env) => inRounds(env, "options", checkSdkOptions),
+  "offline-cache": (env) => inRounds(env, "offline", checkOfflineCache),
 };

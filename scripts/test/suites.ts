@@ -60,6 +60,9 @@ export const META_FILES: readonly string[] = [
   "test/scripts/e2e/conformance_sources_long_test.ts",
   "test/sim/scenarios/storage/batch_long_test.ts",
   "test/e2e/soak_long_test.ts",
+  // The SDK in a framework and a runtime that take minutes to install.
+  "test/client/e2e/bun_long_test.ts",
+  "test/client/e2e/nextjs_long_test.ts",
   "test/e2e/api_mutant_long_test.ts",
   "test/chaos/e2e/site_mutants_long_test.ts",
   // The chaos runner against other databases, and against stores with planted bugs.
@@ -91,6 +94,7 @@ const SIMULATED = { ...SLOW, simulates: true, timeoutMs: SLOW_TIMEOUT_MS } as co
 export const EXCEPTIONS: Readonly<Record<string, Partial<Suite>>> = {
   "test/sim/fixed_seeds": { ...APART, timeoutMs: 2_400_000 },
   "test/scripts/e2e/npm_package_long_test.ts": { ...PATIENT, timeoutMs: 1_800_000 },
+  "test/client/e2e/nextjs_long_test.ts": { timeoutMs: 1_800_000 },
   "test/e2e/soak_long_test.ts": { timeoutMs: 900_000 },
   "test/cli/e2e/follow_faults_long_test.ts": PATIENT,
   "test/local/e2e": PATIENT,

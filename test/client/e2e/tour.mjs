@@ -52,6 +52,27 @@ export const TOUR = {
     });
   },
 
+  /** These calls combine the caller's signal with one of their own. */
+  async signals(kv, p) {
+    const signal = AbortSignal.timeout(60_000);
+    const name = p.replace("/", "");
+    const leadership = await kv.elect(name, "me", { signal });
+    same((await kv.leader(name)).value, "me");
+    const stop = new AbortController();
+    const rival = kv.elect(name, "you", { signal: stop.signal }).then(() => "won", () => "stopped");
+    await sleep(100);
+    stop.abort();
+    same(await rival, "stopped");
+    await leadership.release();
+    const messages = kv.queue(name).receive({ signal });
+    const received = messages.next();
+    await sleep(100);
+    await kv.queue(name).send("job");
+    await (await received).value.done();
+    await messages.return();
+    for await (const entry of kv.list(p, { signal })) same(entry, undefined);
+  },
+
   async watches(kv, p) {
     const signal = AbortSignal.timeout(30_000);
     const watches = Array.from({ length: 4 }, () => kv.watch({ prefix: p }, { signal }));

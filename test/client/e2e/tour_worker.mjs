@@ -6,8 +6,26 @@ import { TOUR } from "tour.mjs";
 
 const kv = await connect(env.PONTOON_URL.split(","), { maxWatches: 16, timeoutMs: 20_000 });
 
+/** Paths of the subrequests. Only a request that runs alone can count them. */
+const paths = [];
+const send = fetch;
+globalThis.fetch = (url, init) => (paths.push(new URL(url).pathname), send(url, init));
+
+/** Reads 40 keys together, in several ways, and returns the subrequests for maps and batches. */
+async function readTogether(kv, p) {
+  paths.length = 0;
+  const keys = Array.from({ length: 40 }, (_, i) => `{${p}}${i}`);
+  await Promise.all([
+    kv.getMany(keys.slice(0, 20)),
+    ...keys.slice(20, 30).map((key) => kv.get(key, { signal: new AbortController().signal })),
+    ...keys.slice(30).map(async (key) => await kv.get(await key)),
+  ]);
+  return paths.filter((path) => path !== "/health/live").join();
+}
+
 const ACTIONS = {
   ...TOUR,
+  readTogether,
   /** Ends the request while a write and a watch are still in flight. */
   abandon(kv, p) {
     kv.set(`${p}k`, "v", { timeoutMs: 200 }).catch(() => {});

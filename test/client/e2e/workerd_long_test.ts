@@ -1,14 +1,14 @@
 // Runs workers that share a module-level client in Cloudflare's workerd, which may connect only to
 // the loopback address.
 
-import { assertEquals, assertMatch } from "@std/assert";
-import { bundleClient } from "../../../scripts/build_client.ts";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { freePorts } from "../../../scripts/support/ports.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { connect } from "../../../src/client/mod.ts";
 import { lacks } from "../../support/needs.ts";
 import { installProgram } from "../../support/npm_program.ts";
+import { installPackages, packClient } from "./packed_client.ts";
 import { TOUR } from "./tour.mjs";
 
 const WORKERD = "workerd@1.20261211.1";
@@ -23,7 +23,7 @@ function config(variables, [tourPort, examplePort]) {
       globalOutbound = "internet", bindings = [${bindings}], modules = [
         (name = "main", esModule = embed "${name}.mjs"),
         (name = "tour.mjs", esModule = embed "tour.mjs"),
-        (name = "pontoon-client", esModule = embed "mod.js")]))`;
+        (name = "pontoon-client", esModule = embed "node_modules/pontoon-client/mod.js")]))`;
   // Older compatibility dates have this flag, and reject the field `cache` of a request.
   const example = worker("worker", '"cache_option_disabled"');
   return `using Workerd = import "/workerd/workerd.capnp";
@@ -43,8 +43,9 @@ Deno.test({
   fn: async (t) => {
     await using cluster = TestCluster.start({ nodes: 3, partitions: 4 });
     const { dir } = cluster;
-    const program = await installProgram(dir, WORKERD, "@cloudflare", "bin/workerd");
-    await bundleClient(dir);
+    Deno.mkdirSync(`${dir}/workerd`);
+    const program = await installProgram(`${dir}/workerd`, WORKERD, "@cloudflare", "bin/workerd");
+    await installPackages(dir, await packClient(dir));
     for (const file of FILES) {
       Deno.copyFileSync(new URL(file, import.meta.url), `${dir}/${file.split("/").at(-1)}`);
     }
@@ -72,6 +73,12 @@ Deno.test({
       await until("workerd listens", 30_000, listens);
     }
 
+    await t.step("the first calls of a new isolate share one map and one batch", async () => {
+      const paths = (await ask("readTogether/first")).split(",");
+      const count = (wanted) => paths.filter((path) => path === wanted).length;
+      // On a busy machine, a slow node is hedged, a read is retried, or a follower takes a share.
+      assert(count("/cluster") <= 4 && count("/calls") <= 4 && paths.length <= 8, paths.join());
+    });
     await t.step("the example counts concurrent requests once each", async () => {
       const counts = [];
       for (let round = 0; round < 5; round++) {

@@ -99,7 +99,10 @@ export const apiModel: Theme = (random, drawn) => {
       ...rest.api!,
       ...own.stream("contention").chance(0.15) && TXN_CONTENTION,
       scenarios: own.chance(0.5) ? [own.pick(SCENARIOS)] : [],
-      rounds: own.stream("rounds").pick([[], [], ...GENERATED_ROUNDS.map((name) => [name])]),
+      rounds: [
+        ...own.stream("rounds").pick([[], [], ...GENERATED_ROUNDS.map((name) => [name])]),
+        ...own.stream("offline-cache").chance(0.15) ? ["offline-cache"] as const : [],
+      ],
       redisRounds: own.stream("databases").chance(0.2) ? ["databases"] : [],
       administers: false,
       restartsWhenIdle: false,

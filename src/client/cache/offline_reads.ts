@@ -1,4 +1,4 @@
-// Serves stale reads from the caches during an outage (invariant: cache-serves-through-outages).
+// Serves stale reads from the caches during an outage (invariant: cache-reads-own-writes).
 //
 // These are the reads that a cache passes on to the cluster. Such a read is sent as usual, and races
 // the outage detector. Once the outage is known, later reads are not sent at all.

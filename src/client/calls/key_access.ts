@@ -4,8 +4,6 @@
 import { AFTER_ALL_KEYS, type KeyRange, prefixEnd } from "../../base/key_ranges.ts";
 import { latin1OfBound } from "../encoding/key.ts";
 import type { ListSelector, Revision } from "../types.ts";
-import type { CallRequest } from "./call.ts";
-import type { CallResponse } from "./retry_policy.ts";
 
 /** A range of keys that a call has reached. */
 export interface KeyAccess extends KeyRange {
@@ -47,16 +45,4 @@ export function intersect(a: KeyRange, b: KeyRange): KeyRange {
 /** Describes a read of one key. Revision 0 means that the key is absent. */
 export function describeRead(key: string, revision: Revision): KeyAccess {
   return { ...toKeyRange(key), found: new Map(revision === 0 ? [] : [[key, revision]]) };
-}
-
-/** Describes a call that has a definitive response. */
-export function listAccesses(request: CallRequest, response: CallResponse): readonly KeyAccess[] {
-  if (request.listAccesses !== undefined) return request.listAccesses(response);
-  const { key, method } = request;
-  if (key === undefined) return [ALL_KEYS];
-  if (response.status === 404) return [describeRead(key, 0)];
-  // A write whose condition has failed is a read of the key's revision.
-  const isRead = method === "GET" || response.status === 412;
-  const { revision } = isRead ? response.document as { revision?: Revision } : {};
-  return [revision === undefined ? toKeyRange(key) : describeRead(key, revision)];
 }

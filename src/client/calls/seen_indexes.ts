@@ -2,8 +2,8 @@
 //
 // A stale read normally requires the highest index that the client has seen in its partition, by
 // any call. A copy of one prefix lags that index after every write of another key. So the client
-// also keeps indexes by prefix, which only a change in the prefix raises (invariant:
-// prefix-indexes). Two kinds of copy use them: an edge proxy always, and a cache during an outage.
+// also keeps indexes by prefix, which only a change in the prefix raises. Two kinds of copy use
+// them: an edge proxy always, and a cache during an outage (`docs/internals/sdk.md`).
 
 import { containsKey, type KeyRange } from "../../base/key_ranges.ts";
 import { intersect, isSingleKey, type KeyAccess, toPrefixRange } from "./key_access.ts";

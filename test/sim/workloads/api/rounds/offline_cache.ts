@@ -1,6 +1,6 @@
 // Checks that a cache serves through an outage of its client's line, beside that client's calls on
 // other keys, and that it serves nothing older than a change that the client has written or read
-// (invariant: cache-serves-through-outages).
+// (invariant: cache-reads-own-writes).
 
 import { assert, assertEquals } from "@std/assert";
 import { type Kv, PontoonError } from "../../../../../src/client/mod.ts";
@@ -9,7 +9,7 @@ import type { Round } from "./round.ts";
 
 const NAMES = ["a", "b", "c"];
 /** Timeout of a read that the cache must serve. It outlasts every pause of the clients. */
-const SERVED_TIMEOUT_MS = 60_000;
+const SERVED_TIMEOUT_MS = 30_000;
 
 /** A client's line, which fails silently or refuses connections. */
 class Line {

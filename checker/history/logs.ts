@@ -16,9 +16,10 @@ const BEFORE_TAB = /^(?:"(?:[^"\\]|\\.)*"|[^\t])*/;
 const MESSAGE = /\b(?:TRACE|DEBUG|INFO|WARN|WARNING|ERROR|FATAL)\b|^[\w.\/-]+ *\| /;
 const LOGGER = /\bjepsen\.[\w.-]+/g;
 /**
- * The only logger that records events. Other loggers may quote events, and those lines are skipped.
+ * The loggers that record events, in older and in current versions of Jepsen. Other loggers may quote
+ * events, and those lines are skipped.
  */
-const EVENT_LOGGER = "jepsen.util";
+const EVENT_LOGGERS: readonly unknown[] = ["jepsen.util", "jepsen.print"];
 // deno-lint-ignore no-control-regex -- ANSI colour codes start with ESC
 const COLORS = /\x1b\[[\d;]*m/g;
 
@@ -42,8 +43,8 @@ export function* logEvents(text: string): Generator<HistoryEvent> {
     if (line === "") continue;
     const match = EVENT.exec(line);
     const logger = (match === null ? line : line.slice(0, match.index)).match(LOGGER)?.at(-1);
-    if (match === null || logger !== undefined && logger !== EVENT_LOGGER) {
-      if (logger === EVENT_LOGGER) {
+    if (match === null || logger !== undefined && !EVENT_LOGGERS.includes(logger)) {
+      if (EVENT_LOGGERS.includes(logger)) {
         throw new HistoryError(`not an event: ${JSON.stringify(line)}`, number);
       }
       // A log message may have continuation lines in any format, such as a stack trace.

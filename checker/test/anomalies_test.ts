@@ -83,6 +83,7 @@ Deno.test("a value that nobody had written yet suggests --init, and blames no la
       ["register", [write(1), read(0)], false],
       ["register", [write(2, "fail"), read(2)], false],
       ["mutex", [[{ f: "release" }]], false],
+      ["counter", [[{ f: "add", value: 2 }], read(4)], false],
     ] as const
   ) {
     const text = report(model, calls).lines.join("\n");

@@ -160,13 +160,14 @@ Deno.test("Jepsen logs parse identically with any line prefix and with tabs or s
     "INFO  jepsen.util - ",
     "INFO [2019-04-01 11:25:00,000] jepsen worker 3 - jepsen.util ",
     "2024-01-02 03:04:05,678{GMT}\tINFO\t[jepsen worker 3] jepsen.util: ",
+    "2026-01-02 03:04:05,678{GMT}\tINFO\t[jepsen worker 3] jepsen.print: ",
     "[2024-01-02 03:04:05] INFO jepsen.util - ",
     "control  | \x1b[32mINFO\x1b[0m [2019-04-01 11:25:00,000] jepsen worker 3 - jepsen.util ",
   ];
   for (const head of heads) {
     for (const separator of ["\t", "   "]) {
       const text = (seen: number) =>
-        `${head.replace("jepsen.util", "jepsen.core")}Running test:\n{:concurrency 5}\n` +
+        `${head.replace(/jepsen\.\w+/, "jepsen.core")}Running test:\n{:concurrency 5}\n` +
         events(seen).map((event) => head + event.replaceAll("\t", separator)).join("\n");
       assertEquals(parseHistory(text(2)).operations.length, 4, head);
       // The register's final value is 2. It never held 0.

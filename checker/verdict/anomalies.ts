@@ -71,7 +71,9 @@ export function summarizeAnomalies(
   const witness = first.operations.at(-1)!;
   const isUnwritten = first.type === "value never written" ||
     first.operations.length === 1 && counterexample.operations.length === 1;
-  const followsWrite = own.some((one) =>
+  // A model with invariants gives each operation that breaks one a partition of its own.
+  const related = model.brokenInvariant === undefined ? own : history;
+  const followsWrite = related.some((one) =>
     isKnown(one) && one.return! < witness.call && model.observes?.(one) !== true
   );
   return {

@@ -17,11 +17,18 @@ interface Conversion {
 /** The ways in which libraries and scripts say that a condition was false. */
 const REFUSALS: readonly unknown[] = [0, "0", null];
 
-function mapLeaves(value: unknown, convert: (leaf: unknown) => unknown): unknown {
-  if (Array.isArray(value)) return value.map((one) => mapLeaves(one, convert));
-  if (typeof value !== "object" || value === null) return convert(value);
+/** Applies `convert` to each leaf of `value`, with the fields and indexes that lead to it. */
+function mapLeaves(
+  value: unknown,
+  convert: (leaf: unknown, path: readonly string[]) => unknown,
+  path: readonly string[] = [],
+): unknown {
+  if (Array.isArray(value)) {
+    return value.map((one, i) => mapLeaves(one, convert, [...path, `${i}`]));
+  }
+  if (typeof value !== "object" || value === null) return convert(value, path);
   return Object.fromEntries(
-    Object.entries(value).map(([name, one]) => [name, mapLeaves(one, convert)]),
+    Object.entries(value).map(([name, one]) => [name, mapLeaves(one, convert, [...path, name])]),
   );
 }
 
@@ -52,18 +59,56 @@ function describeChange(entry: HistoryEntry, from: unknown, to: unknown): string
   return `${findKind(entry)} returned ${JSON.stringify(from)} in place of ${JSON.stringify(to)}`;
 }
 
+/** Identifies the values of one type at one place in the outputs of one kind of operation. */
+function formatPlace(entry: HistoryEntry, path: readonly string[], type: string): string {
+  return JSON.stringify([findKind(entry), path, type]);
+}
+
+/**
+ * Returns the places at which the workload has shown that it keeps the written type. A workload that
+ * converts wrongly does so in every read, so any other type at such a place comes from the store.
+ *
+ * One value shows nothing, because it may be a default for an absent key. Nor does a value that the
+ * operation merely copies from its own input.
+ */
+function listTypedPlaces(history: History, passed: ReadonlySet<unknown>): Set<string> {
+  const firstValues = new Map<string, unknown>();
+  const typed = new Set<string>();
+  const note = (place: string, value: unknown) => {
+    if (!firstValues.has(place)) firstValues.set(place, value);
+    else if (firstValues.get(place) !== value) typed.add(place);
+  };
+  for (const entry of history.filter(({ type }) => type === "ok")) {
+    const own = new Set<unknown>();
+    mapLeaves(entry.input, (leaf) => own.add(leaf));
+    mapLeaves(entry.output, (leaf, path) => {
+      if (leaf === null || !passed.has(leaf) || own.has(leaf)) return;
+      // No workload would turn a word into a number.
+      if (typeof leaf !== "string" || String(Number(leaf)) === leaf) {
+        note(formatPlace(entry, path, typeof leaf), leaf);
+      }
+      path.forEach((_, depth) => {
+        const place = formatPlace(entry, path.slice(0, depth), "object");
+        note(`${place}${path.slice(depth)}`, leaf);
+        if (typed.has(`${place}${path.slice(depth)}`)) typed.add(place);
+      });
+    });
+  }
+  return typed;
+}
+
 /** Restores the types in the outputs that `selects` accepts. */
 function convertValues(history: History, selects: (entry: HistoryEntry) => boolean): Conversion {
   const passed = listArguments(history);
+  const typed = listTypedPlaces(history, passed);
   let mistake: string | undefined;
   const converted = history.map((entry) => {
     if (entry.type !== "ok" || !selects(entry)) return entry;
-    const output = mapLeaves(entry.output, (leaf) => {
+    const output = mapLeaves(entry.output, (leaf, path) => {
       const restored = restoreType(leaf, passed);
-      if (restored !== leaf) {
-        mistake ??= `${describeChange(entry, leaf, restored)}: perform must return a value with ` +
-          "the type that it was written with";
-      }
+      if (restored === leaf || typed.has(formatPlace(entry, path, typeof restored))) return leaf;
+      mistake ??= `${describeChange(entry, leaf, restored)}: perform must return a value with ` +
+        "the type that it was written with";
       return restored;
     });
     return { ...entry, output };

@@ -163,6 +163,29 @@ Deno.test("an output of the wrong type is a mistake, and a wrong value is still 
   }
 });
 
+Deno.test("a store is accused of a text if the same reads have returned written types", async () => {
+  const judge = (...values) =>
+    judgeSerial(
+      { model: "register" },
+      ...values.flatMap((value, i) => [
+        ["write", value],
+        ["read", null, i < values.length - 1 ? value : JSON.stringify(value)],
+      ]),
+    );
+  assertEquals(await judge(1, 2, 3), "accused");
+  assertEquals(await judge({ a: 1 }, { a: 2 }, { a: 3 }), "accused");
+  // One value may be the workload's default for an absent key, and words need no conversion.
+  assertStringIncludes(await judge(0, 0, 3), "in place of 3");
+  assertStringIncludes(await judge("a", "b", 3), "in place of 3");
+  // A transaction copies its own writes into its output.
+  const write = (value) => ["txn", [["w", "x", value]], [["w", "x", value]]];
+  const read = ["txn", [["r", "x", null]], [["r", "x", "2"]]];
+  assertStringIncludes(
+    await judgeSerial({ model: "rw-register" }, write(1), write(2), read),
+    "in place of 2",
+  );
+});
+
 Deno.test("a check that compares a number with a text is a mistake, unless it converts them", async () => {
   const checking = (isWrong) => ({
     check: ([write, read]) => isWrong(write.input.value, read.output) ? ["wrong"] : [],

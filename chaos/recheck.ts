@@ -6,7 +6,7 @@ import { checkInProcess, type ModuleChecker } from "../checker/cli/workload.ts";
 
 const checkInHost: ModuleChecker = async (file, history, isComplete, timeoutMs) => {
   const { HANG_TIMEOUT_MS, HostProcess } = await import("./workloads/module/host_process.ts");
-  const host = new HostProcess(file, Deno.cwd());
+  const host = await HostProcess.start(file, Deno.cwd());
   try {
     const failure = await host.ask("importChecks", null).catch((cause: Error) => cause);
     // This process resolves `pontoon` and `pontoon/checker` even where they are not installed.

@@ -176,8 +176,16 @@ export interface SystemModule {
   };
   /** Transfers leadership to `successor`. With `Client.leader`, enables the nemesis `transfer`. */
   transferLeadership?(leader: NodeInfo, successor: NodeInfo): unknown;
-  /** Returns the program and arguments that run a node. It may write files into `dataDir`. */
+  /**
+   * Returns the program and arguments that run a node. It is called once for each node, and may write
+   * files into `dataDir`.
+   */
   command(node: NodeInfo): readonly string[] | Promise<readonly string[]>;
+  /**
+   * Returns the program and arguments for every start after the first, if they differ. It is called
+   * once for each node, after `command` and before any node runs.
+   */
+  restartCommand?(node: NodeInfo): readonly string[] | Promise<readonly string[]>;
   /**
    * Prepares the database, for example by creating tables. It is called with the first node until
    * it succeeds, before any `connect`. The module must declare it in `interfaces`.

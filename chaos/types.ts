@@ -376,8 +376,8 @@ export interface NemesisContext {
   readonly aimReads?: ((node: SystemNode, durationMs: number) => Promise<void>) | undefined;
   /** Control over the clients, if the workload can write new keys. */
   readonly clients?: ClientControl | undefined;
-  /** Counts the workload's calls that have failed, or waited for `delayMs`, since `sinceMs`. */
-  readonly countDisturbed?: ((sinceMs: number, delayMs: number) => number) | undefined;
+  /** Measures the workload's calls since `sinceMs`. A wait of `delayMs` counts as a disturbance. */
+  readonly measureImpact?: ((sinceMs: number, delayMs: number) => Impact) | undefined;
   /** True if no other nemesis can act during a fault. */
   readonly isExclusive?: boolean | undefined;
 }
@@ -436,6 +436,15 @@ export interface FaultEffect {
   /** True only if the fault was observed to happen (see `nemeses/evidence.ts`). */
   readonly bit: boolean;
   readonly detail: string;
+  readonly writes?: Fault["writes"];
+}
+
+/** What has happened to the workload's calls during a fault. */
+export interface Impact {
+  /** Number of calls that have failed or waited. */
+  readonly disturbed: number;
+  /** Number of writes that have failed or waited, and of those that began and succeeded. */
+  readonly writes: { readonly disturbed: number; readonly served: number };
 }
 
 /** The part of a system that a nemesis affects. Faults in different layers can overlap. */
@@ -485,6 +494,13 @@ export interface Fault {
   readonly isInferred?: boolean;
   /** True if the runner held the clients throughout the fault. */
   readonly holdsClients?: boolean;
+  /** For a fault on the clients' links, the evidence for `checkClientBypass`. */
+  readonly writes?: Impact["writes"] & {
+    /** True if the replies of all nodes could be lost. */
+    readonly dropsReplies: boolean;
+    /** Traffic on all of the clients' links during the fault. */
+    readonly carriedBytes: number;
+  };
   /** For a clock fault, the settings of each target. */
   readonly clocks?: Readonly<Record<string, MachineSettings>>;
   /** For a load spike, what the system served. */

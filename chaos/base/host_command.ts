@@ -3,10 +3,9 @@
 import { symlinkSync } from "node:fs";
 import { dirname } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { listImportFlags } from "./import_map.ts";
 
 const ROOT = new URL("../../", import.meta.url).href;
-/** Resolves imports as TypeScript does: `./db.js` or `./db` for `db.ts`, and folders. */
-export const SLOPPY_IMPORTS = "--unstable-sloppy-imports";
 let linkedRoot: string | undefined;
 
 /**
@@ -45,7 +44,7 @@ export function hostCommand(
         "eval",
         "--quiet",
         "--no-lock",
-        SLOPPY_IMPORTS,
+        ...listImportFlags(file),
         ...config,
         `import ${JSON.stringify(locateScript(script))}`,
       ],

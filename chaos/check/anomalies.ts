@@ -98,19 +98,26 @@ export function classify(
   }));
 }
 
+/** Returns the strings, numbers and other leaves in `value`. */
+function collectValues(value: unknown, found = new Set<unknown>()): Set<unknown> {
+  if (typeof value !== "object" || value === null) return found.add(value);
+  for (const one of Object.values(value)) collectValues(one, found);
+  return found;
+}
+
 /** Finds transactions that returned the record of a key which only other calls had asked for. */
 function findMisdirectedReads(
   { workload }: CheckResult,
   calls: readonly RecordedCall[],
 ): Violation[] {
-  let requested: string | undefined;
+  let requested: Set<unknown> | undefined;
   return calls.filter((call) => call.workload === workload).flatMap(({ outcome, call, node }) => {
     const output = outcome?.type === "ok" ? outcome.output : null;
     const [key, returned] = (output as { misdirected?: string[] } | null)?.misdirected ?? [];
     if (returned === undefined) return [];
     // A store may spell keys in its own way, so an unknown key proves nothing.
-    requested ??= JSON.stringify(calls.map(({ input }) => input));
-    if (!requested.includes(JSON.stringify(returned))) return [];
+    requested ??= collectValues(calls.map(({ input }) => input));
+    if (!requested.has(returned)) return [];
     const message = `get ${key} in a transaction returned the record of ${returned} on ${node}`;
     return [{ anomaly: "misdirected read", message, calls: [call] }];
   });

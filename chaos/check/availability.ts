@@ -45,8 +45,14 @@ export function checkMajorityService(
   faults: readonly Fault[],
   least: number,
 ): { readonly violations: Violation[]; readonly exempt: number } {
+  const upcoming = faults.toSorted((a, b) => b.atMs - a.atMs);
+  const startsBy = (timeMs: number) => upcoming.length > 0 && upcoming.at(-1)!.atMs <= timeMs;
+  let near: Fault[] = [];
+  // The calls are in the order of their start, so each fault enters and leaves `near` once.
   const required = calls.filter(({ node, atMs, doneMs = Infinity }) => {
-    const near = faults.filter((fault) => fault.atMs <= doneMs && fault.untilMs + ADAPT_MS >= atMs);
+    while (startsBy(atMs)) near.push(upcoming.pop()!);
+    near = near.filter((fault) => fault.untilMs + ADAPT_MS >= atMs);
+    if (startsBy(doneMs)) return false;
     return near.every((fault) => fault.atMs + ADAPT_MS < atMs && fault.untilMs > doneMs) &&
       reachesMajority(node, nodes, near) === true;
   });

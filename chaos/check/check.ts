@@ -11,7 +11,7 @@ import {
 } from "../../checker/mod.ts";
 import { CheckThread, type Finding, type HistoryToCheck } from "./check_thread.ts";
 import { selectPart } from "../workloads/combined.ts";
-import { toOperations } from "../workloads/operations.ts";
+import { extendTimeoutMs, toOperations } from "../workloads/operations.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
 import type { Conclusion, RecordedRun, Violation, WorkloadRun } from "../workloads/types.ts";
 
@@ -51,11 +51,13 @@ function errorMessage(cause: unknown): string {
 
 /** Runs the checker. An exception is returned as `problem`, never as a verdict. */
 export function checkHistory(
-  { operations, promisesApplied, timeoutMs = CHECK_TIMEOUT_MS }: HistoryToCheck,
+  { operations, promisesApplied, timeoutMs }: HistoryToCheck,
   model: AnyModel | AnyNondeterministicModel,
 ): Finding {
   try {
-    const limits = { timeoutMs };
+    const limits = {
+      timeoutMs: timeoutMs ?? extendTimeoutMs(CHECK_TIMEOUT_MS, operations.length),
+    };
     return {
       verdict: promisesApplied
         ? checkApplied(operations, model, limits)

@@ -11,7 +11,7 @@ export interface HistoryToCheck {
    * applied-index-order).
    */
   readonly promisesApplied: boolean;
-  /** Checker timeout. Default: 30 s. */
+  /** Checker timeout. Default: 30 s, and more for a long history. */
   readonly timeoutMs?: number;
 }
 

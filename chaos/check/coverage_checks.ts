@@ -2,6 +2,7 @@
 // its faults took effect. Otherwise a valid history proves nothing.
 
 import { counted } from "../base/numbers.ts";
+import { countLeading } from "../base/sorted.ts";
 import type { Fault, NodeExit } from "../types.ts";
 import type { RecordedCall, WorkloadPart } from "../workloads/types.ts";
 
@@ -142,19 +143,22 @@ function checkNodeExits(ends: readonly NodeExit[], faults: readonly Fault[]): Co
 }
 
 /**
- * Returns whether `fault` had something to disturb: a call succeeded between the last heal before
- * the fault and the fault's own end.
+ * Returns a test of whether a fault had something to disturb: a call succeeded between the last heal
+ * before the fault and the fault's own end.
  */
-export function wasUnderLoad(
-  fault: Fault,
+export function createLoadTest(
   faults: readonly Fault[],
   calls: readonly RecordedCall[],
-): boolean {
-  const sinceMs = Math.max(0, ...faults.map((one) => one.untilMs < fault.atMs ? one.untilMs : 0));
-  for (let i = calls.length - 1; i >= 0 && calls[i]!.atMs >= sinceMs; i--) {
-    if (calls[i]!.outcome?.type === "ok" && calls[i]!.doneMs! <= fault.untilMs) return true;
-  }
-  return false;
+): (fault: Fault) => boolean {
+  const healsMs = Float64Array.from(faults, ({ untilMs }) => untilMs).sort();
+  return ({ atMs, untilMs }) => {
+    const sinceMs = healsMs[countLeading(healsMs, (healMs) => healMs < atMs) - 1] ?? 0;
+    let i = countLeading(calls, (call) => call.atMs < sinceMs);
+    for (; i < calls.length && calls[i]!.atMs <= untilMs; i++) {
+      if (calls[i]!.outcome?.type === "ok" && calls[i]!.doneMs! <= untilMs) return true;
+    }
+    return false;
+  };
 }
 
 /**
@@ -167,7 +171,7 @@ export function checkLoadBetweenFaults(
 ): CoverageCheck {
   const firstHealMs = Math.min(...faults.map(({ untilMs }) => untilMs));
   const followsHeal = ({ atMs }: Fault) => atMs > firstHealMs;
-  const loaded = faults.filter((fault) => wasUnderLoad(fault, faults, calls));
+  const loaded = faults.filter(createLoadTest(faults, calls));
   const least = Math.floor((faults.filter(followsHeal).length + 1) / 3);
   const passed = loaded.length > 0 && loaded.filter(followsHeal).length >= least;
   return {

@@ -1,6 +1,7 @@
 // Finds the periods in which a system served no requests. Only time during which calls were sent
 // counts, because the runner's own pauses, such as waiting for a node to start, are not outages.
 
+import { countLeading } from "../base/sorted.ts";
 import type { Fault } from "../types.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 import { withoutConflicts } from "./availability.ts";
@@ -24,7 +25,7 @@ function chooseLeastMs(rate: number): number {
 }
 
 /** Returns the union of `periods`, in order. */
-function merge(periods: readonly Period[]): Period[] {
+export function mergePeriods(periods: readonly Period[]): Period[] {
   const merged: Period[] = [];
   for (const { atMs, untilMs } of periods.toSorted((a, b) => a.atMs - b.atMs)) {
     const last = merged.at(-1);
@@ -41,20 +42,21 @@ export function listPauses(
   rate: number,
   faults: readonly Fault[] = [],
 ): Period[] {
-  const busy = merge(calls.map(({ atMs, doneMs = endMs }) => ({ atMs, untilMs: doneMs })));
+  const busy = mergePeriods(calls.map(({ atMs, doneMs = endMs }) => ({ atMs, untilMs: doneMs })));
   const idle = [...busy, { atMs: endMs }]
     .map(({ atMs }, i) => ({ atMs: busy[i - 1]?.untilMs ?? 0, untilMs: atMs }))
     .filter(({ atMs, untilMs }) => untilMs - atMs >= chooseLeastMs(rate));
-  return merge([...idle, ...faults.filter(({ holdsClients }) => holdsClients)])
+  return mergePeriods([...idle, ...faults.filter(({ holdsClients }) => holdsClients)])
     .map(({ atMs, untilMs }) => ({ atMs, untilMs: Math.min(untilMs, endMs) }))
     .filter(({ atMs, untilMs }) => atMs < untilMs);
 }
 
-/** Returns the length of a period without the pauses in it. */
+/** Returns the length of a period without the pauses in it, which are in order and apart. */
 export function measureCalledMs({ atMs, untilMs }: Period, pauses: readonly Period[]): number {
-  return pauses.reduce(
-    (restMs, pause) =>
-      restMs - Math.max(0, Math.min(untilMs, pause.untilMs) - Math.max(atMs, pause.atMs)),
+  const from = countLeading(pauses, (pause) => pause.untilMs <= atMs);
+  const to = countLeading(pauses, (pause) => pause.atMs < untilMs);
+  return pauses.slice(from, to).reduce(
+    (restMs, pause) => restMs - (Math.min(untilMs, pause.untilMs) - Math.max(atMs, pause.atMs)),
     untilMs - atMs,
   );
 }

@@ -1,14 +1,29 @@
 // Evidence of service from the history alone, for each node and each kind of operation. A pooled
 // share of successes would hide a node that stays down, or a kind of write that never commits again.
 
+import { countLeading } from "../base/sorted.ts";
 import type { RunOptions } from "../options.ts";
-import type { Fault, SystemNode } from "../types.ts";
+import type { Fault, Impact, SystemNode } from "../types.ts";
 import type { RecordedCall, Violation, WorkloadPart } from "../workloads/types.ts";
 import { withoutConflicts } from "./availability.ts";
 import type { CoverageCheck } from "./coverage_checks.ts";
+import { mergePeriods } from "./outages.ts";
 import { isRefusal, isSuccess } from "./success_rate.ts";
 
 type Period = Pick<Fault, "atMs" | "untilMs">;
+
+/** Number of calls at either end of a history that `abridgeHistory` keeps. */
+const END_CALLS = 10_000;
+
+/**
+ * Returns the start and the end of a long history. The runner decides from them how long to wait,
+ * which it does again and again. The verdict always comes from all calls.
+ */
+export function abridgeHistory(calls: readonly RecordedCall[]): readonly RecordedCall[] {
+  return calls.length <= 2 * END_CALLS
+    ? calls
+    : [...calls.slice(0, END_CALLS), ...calls.slice(-END_CALLS)];
+}
 
 /** Returns whether the call's own node answered it. A second request goes to another node. */
 function isServedByItsNode(call: RecordedCall): boolean {
@@ -65,9 +80,14 @@ function refusesByKey(
   isForeign: (call: RecordedCall) => boolean,
 ): boolean {
   const served = own.filter(isServedByItsNode);
-  return [...Map.groupBy(own.filter(isForeign), findKey).values()].some((same) =>
-    served.some((call) => same[0]!.return! < call.call && call.return! < same.at(-1)!.call)
-  );
+  return [...Map.groupBy(own.filter(isForeign), findKey).values()].some((same) => {
+    const [from, to] = [same[0]!.return!, same.at(-1)!.call];
+    const end = countLeading(served, ({ call }) => call < to);
+    for (let i = countLeading(served, ({ call }) => call <= from); i < end; i++) {
+      if (served[i]!.return! < to) return true;
+    }
+    return false;
+  });
 }
 
 /**
@@ -76,11 +96,16 @@ function refusesByKey(
  * rejections prove nothing, so the final reads and writes of every key check its recovery instead.
  */
 function listShardOwners(calls: readonly RecordedCall[], faults: readonly Period[]): string[] {
-  const isCalm = ({ atMs, doneMs = Infinity }: RecordedCall) =>
-    faults.every((fault) => doneMs < fault.atMs || atMs >= fault.untilMs);
-  const nameGroup = (call: RecordedCall) =>
-    `${faults.filter(({ atMs }) => atMs < call.atMs).length} ${nameKind(call)}`;
+  const faulty = mergePeriods(faults);
+  const countHealed = (call: RecordedCall) =>
+    countLeading(faulty, ({ untilMs }) => untilMs <= call.atMs);
+  const isCalm = (call: RecordedCall) => {
+    const next = faulty[countHealed(call)];
+    return next === undefined || (call.doneMs ?? Infinity) < next.atMs;
+  };
+  const nameGroup = (call: RecordedCall) => `${countHealed(call)} ${nameKind(call)}`;
   return [...Map.groupBy(withoutConflicts(calls), ({ node }) => node)].flatMap(([name, own]) => {
+    if (listBefore(own, faults).every(isServedByItsNode)) return [];
     const served = own.filter(isServedByItsNode);
     const keys = new Set(served.map(findKey));
     const lastServed = new Map(served.map((call) => [nameKind(call), call.call]));
@@ -145,18 +170,27 @@ export function listAnswering(
   return nodes.filter((name) => served.some(({ node }) => node === name));
 }
 
-/** Counts the calls that have failed, or waited for `delayMs`, between `sinceMs` and `nowMs`. */
-export function countDisturbed(
+function isWrite({ isRead, kind }: RecordedCall): boolean {
+  return isRead === undefined ? kind === "write" || kind === "put" : !isRead;
+}
+
+/** Measures the calls between `sinceMs` and `nowMs`. A wait of `delayMs` counts as a disturbance. */
+export function measureImpact(
   calls: readonly RecordedCall[],
   sinceMs: number,
   nowMs: number,
   delayMs: number,
-): number {
-  const recent = calls.filter(({ doneMs = nowMs }) => doneMs > sinceMs);
-  return withoutConflicts(recent).filter((call) =>
+): Impact {
+  const recent = withoutConflicts(calls.filter(({ doneMs = nowMs }) => doneMs > sinceMs));
+  const disturbed = recent.filter((call) =>
     call.outcome !== undefined && !isServedByItsNode(call) ||
     (call.doneMs ?? nowMs) - Math.max(call.atMs, sinceMs) >= delayMs
-  ).length;
+  );
+  const served = recent.filter((call) => isWrite(call) && call.atMs >= sinceMs && isSuccess(call));
+  return {
+    disturbed: disturbed.length,
+    writes: { disturbed: disturbed.filter(isWrite).length, served: served.length },
+  };
 }
 
 function listErrors(calls: readonly RecordedCall[]): string[] {

@@ -90,12 +90,18 @@ class Execution {
         : describeUnreportedRun(options, planned.startedAt!, { valid: "unknown", reason: crash });
     }
     const isUnneeded = cancelled.aborted && results.interrupted && results.valid !== false;
+    // The crash of a single run is the error of the whole command.
+    const isError = crash !== undefined && this.#open.isSingle && results.valid !== false;
     const line = isUnneeded
       ? `cancelled: ${results.name}`
+      : isError
+      ? `  ${out}`
       : formatVerdictLine(results, planned.isCanary, out);
     if (view === undefined) print(line);
     else this.#live.end(line, view);
-    if (crash !== undefined) console.error(`chaos: ${crash}`);
+    if (crash !== undefined && (isError || crash !== results.reason)) {
+      console.error(`chaos: ${crash}`);
+    }
     this.#limitData({ ...planned, results }, out);
     return results;
   }

@@ -122,8 +122,8 @@ class Placement {
       abilities: kind.abilities.filter((ability) => explainLack(ability) === undefined),
       faults: faults && { ...faults, outlines: faults.outlines.filter(worksOnHosts) },
       hosts: { explainLack, findLoss: () => final ? final.loss : this.#findLoss() },
-      command: (place, layout, joining) =>
-        translateCommand(kind.command(place, layout, joining), this.#findHost(place.name)),
+      command: (place, ...rest) =>
+        translateCommand(kind.command(place, ...rest), this.#findHost(place.name)),
       process: ({ name, logFile }, onOwnEnd) =>
         new RemoteProcess(this.#findHost(name), logFile, onOwnEnd),
       versions: async () => ({

@@ -22,9 +22,13 @@ interface Disruption {
   readonly delayMs: number;
 }
 
-/** The requests still arrive. The heal resets the connections, so a library may send them again. */
+/**
+ * The requests still arrive. The heal resets the connections, so a library may send them again. Each
+ * connection first gets a random number of replies, or else only the first call of an operation would
+ * ever lose its reply, and never a write after a read or a commit.
+ */
 const DROPPED_REPLIES: Disruption = {
-  effect: { kind: "blackhole", direction: "backward" },
+  effect: { kind: "blackhole", direction: "backward", onsetChance: 1 / 3 },
   detail: "responses are dropped",
   delayMs: 250,
 };
@@ -70,17 +74,29 @@ async function disrupt(
   targets: readonly SystemNode[],
   { effect, detail, delayMs }: Disruption,
 ): Promise<ActiveFault | undefined> {
+  const { clientLinks, nodes } = arena.system;
   const links = listLinks(targets);
-  const fault = await injectLinkFault(arena, links, effect, detail, arena.system.clientLinks);
+  const countBytes = async () => {
+    const { forwardedBytes, swallowedBytes, heldBytes, delayedBytes } = await clientLinks!
+      .counters(listLinks(nodes));
+    return forwardedBytes + swallowedBytes + heldBytes + delayedBytes;
+  };
+  const bytesBefore = clientLinks === undefined ? 0 : await countBytes();
+  const fault = await injectLinkFault(arena, links, effect, detail, clientLinks);
+  const dropsReplies = effect.kind === "blackhole" && targets.length === nodes.length;
   const sinceMs = performance.now();
   return fault && {
     ...fault,
     async verify() {
       const traffic = await fault.verify();
-      const count = arena.countDisturbed?.(sinceMs, delayMs);
-      if (count === undefined) return traffic;
-      const calls = `${count} of the workload's calls failed or were delayed`;
-      return combineEffects(traffic, { bit: count > 0, detail: calls });
+      const impact = arena.measureImpact?.(sinceMs, delayMs);
+      if (impact === undefined) return traffic;
+      const { disturbed, writes } = impact;
+      const calls = `${disturbed} of the workload's calls failed or were delayed`;
+      return {
+        ...combineEffects(traffic, { bit: disturbed > 0, detail: calls }),
+        writes: { ...writes, dropsReplies, carriedBytes: await countBytes() - bytesBefore },
+      };
     },
   };
 }
@@ -102,10 +118,11 @@ export const CLIENTS: Nemesis = {
     return {
       ...fault,
       async verify() {
-        const { bit, detail } = await fault.verify();
+        const effect = await fault.verify();
         const counts = crowds.flatMap(({ left }) => [...left.values()]);
         const left = counts.reduce((sum, count) => sum + count, 0);
-        return { bit, detail: left === 0 ? detail : `${detail}, ${left} responses abandoned` };
+        if (left === 0) return effect;
+        return { ...effect, detail: `${effect.detail}, ${left} responses abandoned` };
       },
       async heal() {
         await Promise.all([fault.heal(), ...crowds.map((crowd) => crowd.end())]);

@@ -37,7 +37,7 @@ export interface ScheduleOptions {
   readonly readOnly?: NemesisContext["readOnly"];
   readonly aimReads?: NemesisContext["aimReads"];
   readonly clients?: NemesisContext["clients"];
-  readonly countDisturbed?: NemesisContext["countDisturbed"];
+  readonly measureImpact?: NemesisContext["measureImpact"];
   readonly electionMs?: NemesisContext["electionMs"];
   /** Time without faults at the start, in addition to the first pause. Default: 0. */
   readonly warmUpMs?: number;
@@ -95,7 +95,7 @@ class Schedule {
     // others.
     const random = seededRandom(Math.floor(this.#options.random() * 2 ** 32));
     const stopped = () => this.#stopped;
-    const { readOnly, aimReads, clients, countDisturbed, electionMs } = this.#options;
+    const { readOnly, aimReads, clients, measureImpact, electionMs } = this.#options;
     const arena: NemesisContext = {
       system,
       random,
@@ -103,7 +103,7 @@ class Schedule {
       readOnly,
       aimReads,
       clients,
-      countDisturbed,
+      measureImpact,
       electionMs,
       isExclusive,
     };
@@ -188,6 +188,7 @@ class Schedule {
     report({
       untilMs: performance.now(),
       bit: effect.bit,
+      ...effect.writes && { writes: effect.writes },
       detail: details.filter(Boolean).join("; "),
       ...failover && { failover: failover.isObserved },
       ...failover?.tookMs !== undefined && { failoverMs: Math.round(failover.tookMs) },

@@ -3,10 +3,12 @@
 
 import { describeLine } from "../../scripts/support/sites.ts";
 import { listLeaderChanges } from "../base/leader_observer.ts";
+import { seededRandom } from "../base/random.ts";
 import { labelTargets } from "../base/sides.ts";
 import { nemesesText, shortWorkloadName } from "../options.ts";
 import type { RunRecord, RunResults } from "../check/run_record.ts";
 import type { Statistic } from "../types.ts";
+import type { RecordedCall } from "../workloads/types.ts";
 import { buildCounterexampleTable, type CounterexampleTable } from "./counterexample.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
 import { counted } from "../base/numbers.ts";
@@ -15,6 +17,9 @@ import { describeSystem, formatTitle, formatVerdict, verdictWord } from "./forma
 
 /** Number of calls above which their descriptions are omitted, to limit the page size. */
 const TEXTS_MAX = 40_000;
+
+/** Number of calls above which the charts show a sample, so that the page's size is bounded. */
+const CALLS_MAX = 200_000;
 
 /** Maximum number of highlighted calls. More would obscure the charts. */
 const MARKS_MAX = 40;
@@ -64,6 +69,8 @@ export interface ReportData {
   readonly kinds: readonly string[];
   readonly clients: number;
   readonly calls: CallColumns;
+  /** Number of the run's calls that each of `calls` stands for. */
+  readonly callWeight: number;
   readonly faults: readonly PageFault[];
   /** The periods in which the runner sent no calls. */
   readonly pauses: readonly { from: number; to: number; label: string }[];
@@ -103,15 +110,18 @@ function toColumns(record: RunRecord, kinds: readonly string[]): CallColumns {
   };
 }
 
-/** Returns the indexes of the calls in the counterexample and in the workload's violations. */
-function findViolationCalls({ judgement, calls }: RunRecord, { anomalies }: RunResults): number[] {
+/** Returns the calls in the counterexample and in the workload's violations. */
+function findViolationCalls(
+  { judgement, calls }: RunRecord,
+  { anomalies }: RunResults,
+): Set<RecordedCall> {
   const { verdict, operations, violations } = judgement;
   const places = new Set([
     ...anomalies?.calls ?? [],
     ...(verdict?.counterexample?.operations ?? []).map((id) => operations[id]!.call),
     ...violations.slice(0, MARKS_MAX).flatMap((violation) => violation.calls),
   ]);
-  return calls.flatMap(({ call }, i) => places.has(call) ? [i] : []).slice(0, MARKS_MAX);
+  return new Set(calls.filter(({ call }) => places.has(call)).slice(0, MARKS_MAX));
 }
 
 export function reportData(record: RunRecord, results: RunResults): ReportData {
@@ -127,6 +137,11 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
   );
   const nodeAt = new Map(nodes.map((node, i) => [node, i]));
   const pauses = labelPauses(record);
+  const marked = findViolationCalls(record, results);
+  const callWeight = Math.max(1, record.calls.length / CALLS_MAX);
+  // A regular sample could follow the clients' turns, and so miss some clients altogether.
+  const random = seededRandom(options.seed);
+  const calls = record.calls.filter((call) => random() * callWeight < 1 || marked.has(call));
   return {
     title: formatTitle(record),
     // The figures below the headline have the faults and the leader changes.
@@ -144,12 +159,14 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       `nemesis ${nemesesText(options.nemeses)}`,
       `seed ${options.seed}`,
       ...record.choices ?? [],
+      ...callWeight > 1 ? [`the charts show a sample of ${counted(calls.length, "call")}`] : [],
     ].join(" · "),
     durationMs: Math.max(record.elapsedMs, 1),
     nodes,
     kinds,
     clients: options.concurrency,
-    calls: toColumns({ ...record, nodes }, kinds),
+    calls: toColumns({ ...record, nodes, calls }, kinds),
+    callWeight,
     faults: faults.map(({ kind, targets, sides, atMs, untilMs, bit, detail }) => ({
       kind,
       targets: labelTargets({ targets, sides }).map((target) =>
@@ -177,7 +194,7 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       from: tenth(fromMs),
       to: tenth(toMs),
     })),
-    marks: findViolationCalls(record, results),
+    marks: calls.flatMap((call, i) => marked.has(call) ? [i] : []),
     ...(account === undefined ? {} : { account }),
     files: [
       "history.ndjson",

@@ -55,20 +55,6 @@ interface Event {
   readonly timeMs: number;
 }
 
-/** Returns the call of each event of a client. */
-function pairEvents(events: readonly Event[]): Map<Event, RecordedCall> {
-  const calls = new Map<Event, RecordedCall>();
-  const open = new Map<number | string, RecordedCall>();
-  events.forEach((event, call) => {
-    const { process, type, input, kind, output, error, workload } = event;
-    if (process === "nemesis") return;
-    if (type === "invoke") open.set(process, { input, kind, call, workload } as RecordedCall);
-    else Object.assign(open.get(process)!, { outcome: { type, output, error } });
-    calls.set(event, open.get(process)!);
-  });
-  return calls;
-}
-
 /** Returns `:type`, `:f` and `:value` as releases up to 0.2 wrote them. */
 function listReleasedFields({ type, output }: Event, { input }: RecordedCall): object {
   const { f = "unknown", key, value: written } = (input ?? {}) as Record<string, unknown>;
@@ -91,26 +77,34 @@ function translatePlainly({ input, outcome }: RecordedCall): JepsenCall {
 }
 
 /**
- * Converts the lines of `history.ndjson` to EDN.
+ * Converts the lines of `history.ndjson` to lines of EDN, one at a time.
  *
+ * @param calls the calls that the lines invoke, in order. An invocation's form depends on its outcome.
  * @param ofRun the workload of the events that name none
  */
-export function toEdn(lines: Iterable<string>, ofRun = ""): string {
-  const events = [...lines].filter((line) => line !== "").map((line): Event => JSON.parse(line));
-  const calls = pairEvents(events);
+export function* convertToEdn(
+  lines: Iterable<string>,
+  calls: readonly RecordedCall[],
+  ofRun = "",
+): Generator<string> {
   const isUsers = ({ workload = ofRun }: RecordedCall) => isModulePath(workload);
-  const translateBuiltIn = translateToJepsen(
-    [...new Set(calls.values())].filter((call) => !isUsers(call)),
-  );
+  const translateBuiltIn = translateToJepsen(calls.filter((call) => !isUsers(call)));
   const translate = (call: RecordedCall) =>
     (isUsers(call) ? translatePlainly : translateBuiltIn)(call);
-  return events.map((event, index) => {
+  const uninvoked = calls.values();
+  const open = new Map<Event["process"], RecordedCall>();
+  let index = 0;
+  for (const line of lines) {
+    const event: Event = JSON.parse(line);
     const { process, type, input, node, output, error, applied, partition, workload } = event;
-    const call = calls.has(event) ? translate(calls.get(event)!) : undefined;
+    if (type === "invoke") open.set(process, uninvoked.next().value!);
+    const recorded = open.get(process);
+    if (type !== "invoke") open.delete(process);
+    const call = recorded && translate(recorded);
     const answered = type === "ok" && call?.isRejected || undefined;
     const { f = event.f, invoked = event.value, completed = invoked } = call ?? {};
     const fields: Record<string, unknown> = {
-      index,
+      index: index++,
       time: Math.round(event.timeMs * 1e6),
       process: typeof process === "number" ? process : new Keyword(process),
       type: new Keyword(answered ? "fail" : type),
@@ -119,13 +113,13 @@ export function toEdn(lines: Iterable<string>, ofRun = ""): string {
       ...{ input, node, output, error, answered, applied, partition, workload },
     };
     const released = Object.entries(
-      call && !isUsers(calls.get(event)!) ? listReleasedFields(event, calls.get(event)!) : {},
+      recorded && !isUsers(recorded) ? listReleasedFields(event, recorded) : {},
     )
       .filter(([name, field]) => edn(field) !== edn(fields[name]));
     const entries = [
       ...formatEntries(fields, formatKey),
       ...formatEntries(Object.fromEntries(released), JSON.stringify),
     ];
-    return `{${entries.join(", ")}}\n`;
-  }).join("");
+    yield `{${entries.join(", ")}}`;
+  }
 }

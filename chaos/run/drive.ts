@@ -3,9 +3,14 @@
 
 import { seededRandom } from "../base/random.ts";
 import { sleep, sleepUnlessAborted } from "../base/sleep.ts";
-import { wasUnderLoad } from "../check/coverage_checks.ts";
+import { createLoadTest } from "../check/coverage_checks.ts";
 import { untilViolation } from "../check/online_check.ts";
-import { countDisturbed, listAnswering, listCalled } from "../check/service_history.ts";
+import {
+  abridgeHistory,
+  listAnswering,
+  listCalled,
+  measureImpact,
+} from "../check/service_history.ts";
 import { runBackgroundLoad } from "../loads/background_load.ts";
 import { awaitFailover, type Failover } from "../nemeses/failover.ts";
 import { runNemeses } from "../nemeses/mod.ts";
@@ -117,8 +122,13 @@ async function injectFaults(
       hold: (isHeld) => clients.hold(isHeld),
       write: (node, isLarge) => aimed.write(node, isLarge),
     },
-    countDisturbed: (sinceMs, delayMs) =>
-      countDisturbed(log.calls, sinceMs - log.originMs, log.now(), delayMs),
+    measureImpact: (sinceMs, delayMs) =>
+      measureImpact(
+        log.recorder.listSince(sinceMs - log.originMs),
+        sinceMs - log.originMs,
+        log.now(),
+        delayMs,
+      ),
     electionMs: () => patience.electionMs,
     warmUpMs: isSequential ? WARM_UP_MS : 0,
     awaitRecovery: async (healedAtMs) => {
@@ -134,9 +144,11 @@ async function injectFaults(
     // system is started directly, and its gateway may send a stopped node's calls to another node,
     // as a client library may.
     listAnswering: (targets, sinceMs) =>
-      traits.source === "built-in" || workload.opensClients
-        ? []
-        : listAnswering(log.calls, targets, sinceMs - log.originMs),
+      traits.source === "built-in" || workload.opensClients ? [] : listAnswering(
+        log.recorder.listSince(sinceMs - log.originMs),
+        targets,
+        sinceMs - log.originMs,
+      ),
     beforeHeal: (fault, sinceMs) => {
       const { layer } = nemeses.find(({ name }) => name === fault.kind)!;
       if (layer === "links") bypass.inspect(fault, sinceMs - log.originMs, log.now());
@@ -161,7 +173,7 @@ function choosePauseMs({ log, options, patience }: Prepared): number {
   }
   const { faults, calls } = log.snapshot();
   const last = faults.findLast(({ untilMs }) => untilMs < Infinity);
-  return last === undefined || wasUnderLoad(last, faults, calls) ? 0 : patience.recoveryMs;
+  return last === undefined || createLoadTest(faults, calls)(last) ? 0 : patience.recoveryMs;
 }
 
 /** Waits until the nodes that served have done so since `sinceMs`, or a fault on one is wasted. */
@@ -170,7 +182,7 @@ async function awaitAllNodes(
   sinceMs: number,
   stopped: () => boolean,
 ): Promise<void> {
-  const called = listCalled(options, listServing());
+  const called = listCalled(options, listServing(abridgeHistory(calls)));
   const haveServed = () => {
     const waiting = new Set(called);
     for (let i = calls.length - 1; i >= 0 && calls[i]!.atMs >= sinceMs; i--) {

@@ -22,12 +22,12 @@ import { explainUnavailable } from "../systems/unavailable_faults.ts";
 import type { Feature, Nemesis, System, SystemNode } from "../types.ts";
 import { Clients } from "../workloads/clients.ts";
 import { findWorkload, missingFeatures, type WorkloadVariant } from "../workloads/mod.ts";
-import { traceWorkload } from "../workloads/module/provenance.ts";
-import type { WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
+import { traceModule } from "../workloads/module/provenance.ts";
+import type { RecordedCall, WorkloadDefinition, WorkloadRun } from "../workloads/types.ts";
 import { BypassWatch } from "./bypass_watch.ts";
 import { Patience } from "./patience.ts";
 import type { RunLog } from "./run_log.ts";
-import { describeEnvironment } from "./versions.ts";
+import { describeEnvironment, describeSystemModule } from "./versions.ts";
 
 export interface ProbeHooks {
   /**
@@ -58,7 +58,7 @@ export interface Prepared {
   readonly readOnly: Set<string>;
   readonly bypass: BypassWatch;
   /** Returns the members that must each serve writes and reads. With none, one primary is enough. */
-  readonly listServing: () => readonly SystemNode[];
+  readonly listServing: (calls?: readonly RecordedCall[]) => readonly SystemNode[];
   /** False for Maelstrom systems and for a user's own workloads, which only the history can judge. */
   readonly usesKeyApi: boolean;
   /** Number of node exits that feature detection provoked, which do not count against the run. */
@@ -177,11 +177,12 @@ async function startSystem(log: RunLog, system: System, variant: WorkloadVariant
   Object.assign(
     log.versions,
     await system.versions(),
+    isModulePath(log.options.system) && await describeSystemModule(log.options.system),
     await describeEnvironment(),
     mutant && { mutant },
   );
   log.provenance = await Promise.all(
-    name.split("+").filter(isModulePath).map((path) => traceWorkload(path, includesSource)),
+    name.split("+").filter(isModulePath).map((path) => traceModule(path, includesSource)),
   );
   const beganMs = performance.now();
   await system.start();
@@ -237,9 +238,9 @@ export async function prepare(
   const isSymmetric = features.has("messages") || traits.servesFromMajority ||
     system.nodes.length === 1;
   const probed = isSymmetric || !usesKeyApi ? [] : await probeSideBySide(system.nodes);
-  const listServing = () => {
+  const listServing = (calls = log.calls) => {
     if (isSymmetric) return system.nodes;
-    const names = listWriters(log.calls, log.snapshot().faults, probed);
+    const names = listWriters(calls, log.snapshot().faults, probed);
     return system.nodes.filter(({ name }) => names.includes(name));
   };
 

@@ -13,7 +13,7 @@ import { classify } from "../check/anomalies.ts";
 import { checkPartCounts, type CoverageCheck, READY_CHECK } from "../check/coverage_checks.ts";
 import { describeOutages, measureOutages } from "../check/outages.ts";
 import { describeRefusals, findPortClash, probeService, type Refusal } from "../check/recovery.ts";
-import { findMissingService, listCalled } from "../check/service_history.ts";
+import { abridgeHistory, findMissingService, listCalled } from "../check/service_history.ts";
 import { countWindowCalls, isRefusal, measureSuccessRate } from "../check/success_rate.ts";
 import { shortInput } from "../report/format_call.ts";
 import { UnservedCallError } from "../workloads/clients.ts";
@@ -168,10 +168,16 @@ async function awaitService(prepared: Prepared): Promise<boolean> {
   const { rate } = options;
   const { calls, faults } = log.snapshot();
   if (faults.length === 0) return true;
-  const hasRecovered = () => measureSuccessRate(calls, faults, rate).hasRecovered;
+  const hasRecovered = () => measureSuccessRate(abridgeHistory(calls), faults, rate).hasRecovered;
   const called = listCalled(options, system.nodes);
   const isMissing = () => {
-    const missing = findMissingService({ calls, faults, kinds, parts: run.parts ?? [], called });
+    const missing = findMissingService({
+      calls: abridgeHistory(calls),
+      faults,
+      kinds,
+      parts: run.parts ?? [],
+      called,
+    });
     run.favour?.(missing.flatMap(({ workload }) => workload ?? []));
     return missing.length > 0;
   };

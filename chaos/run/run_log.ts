@@ -2,6 +2,7 @@
 // phase which fails or is abandoned still leaves its evidence for the verdict.
 
 import type { LeaderObserver } from "../base/leader_observer.ts";
+import { LineWriter } from "../base/lines.ts";
 import { CheckThread } from "../check/check_thread.ts";
 import type { Phase } from "../check/run_record.ts";
 import { runName, type RunOptions } from "../options.ts";
@@ -9,7 +10,6 @@ import type { Fault, HostLoss, Hosts } from "../types.ts";
 import type { Provenance } from "../workloads/module/provenance.ts";
 import { Recorder } from "../workloads/recorder.ts";
 import type { RecordedCall, RecordedRun } from "../workloads/types.ts";
-import { HistoryFile } from "./history_file.ts";
 
 /** Read-only view of a run in progress. */
 export interface RunView {
@@ -36,7 +36,7 @@ function listLossFaults(loss: HostLoss | undefined): Fault[] {
 export class RunLog implements RunView {
   readonly name: string;
   readonly startedAt: string;
-  readonly history: HistoryFile;
+  readonly history: LineWriter;
   readonly checkThread: CheckThread = new CheckThread();
   readonly recorder: Recorder;
   /** The faults so far, with times on the clock `performance.now()`. */
@@ -74,7 +74,7 @@ export class RunLog implements RunView {
     this.name = runName(options);
     this.cancelled = () => signal?.aborted === true;
     this.interrupted = () => this.cancelled() || this.hosts?.findLoss() !== undefined;
-    this.history = new HistoryFile(`${out}/history.ndjson`);
+    this.history = new LineWriter(`${out}/history.ndjson`);
     this.recorder = new Recorder(this.now, (line) => this.history.write(line));
   }
 

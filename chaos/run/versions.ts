@@ -1,8 +1,9 @@
 // Describes the environment of a run for its report: Pontoon's version and Git commit, the
-// operating system and the CPU count.
+// operating system, the CPU count, and the code of a system's module.
 
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { traceModule } from "../workloads/module/provenance.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
@@ -31,4 +32,11 @@ export async function describeEnvironment(): Promise<Record<string, string>> {
     os: `${Deno.build.os} ${Deno.osRelease()} ${Deno.build.arch}`,
     cores: String(navigator.hardwareConcurrency),
   };
+}
+
+/** Returns the hash of each of a system module's files, and the version of each of its libraries. */
+export async function describeSystemModule(path: string): Promise<Record<string, string>> {
+  const { files, libraries } = await traceModule(path);
+  const hashes = files.map(({ file, sha256 }) => [file, `sha256:${sha256}`]);
+  return { ...Object.fromEntries(hashes), ...libraries };
 }

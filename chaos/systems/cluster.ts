@@ -40,8 +40,9 @@ export interface SystemKind {
   readonly anyResponse?: boolean;
   /**
    * Returns the command that starts a node. `joining` is true unless the node is an initial member.
+   * `isRestart` is true if the node has run before.
    */
-  command(place: NodeLocation, layout: Layout, joining: boolean): Command;
+  command(place: NodeLocation, layout: Layout, joining: boolean, isRestart?: boolean): Command;
   /** Creates the controller of a node's process. Default: {@linkcode NodeProcess}. */
   process?(place: NodeLocation, onOwnEnd: (code: number) => void): NodeControl;
   /** Gateway process between the clients and the nodes. It is not subject to faults. */
@@ -164,6 +165,8 @@ export class Cluster implements System {
   #proxy: Links | undefined;
   #companion: NodeProcess | undefined;
   /** True after `stop`. An interrupted run abandons its tasks, which must then start nothing. */
+  /** The nodes that have been started at least once. */
+  readonly #started = new Set<SystemNode>();
   #isStopped = false;
 
   constructor(options: ClusterOptions) {
@@ -272,7 +275,8 @@ export class Cluster implements System {
     if (this.#isStopped) return Promise.resolve();
     const node = this.own(given);
     const { kind, layout, wrap } = this.#options;
-    const plain = kind.command(node.place, layout, node.joining);
+    const plain = kind.command(node.place, layout, node.joining, this.#started.has(node));
+    this.#started.add(node);
     const command = { ...plain, args: [...plain.args, ...this.snapshots?.flags ?? []] };
     node.process.start(wrap === undefined ? command : wrap(command, node.place));
     node.down = false;

@@ -90,9 +90,9 @@ export async function withMachines(
       tmpfs?.close();
       copy?.remove();
     },
-    command(place, layout, joining) {
+    command(place, ...rest) {
       tmpfs?.mount(place.dataDir);
-      const plain = kind.command(place, layout, joining);
+      const plain = kind.command(place, ...rest);
       loops?.get(place.dataDir).provision();
       const command = loops?.wrap(plain) ?? plain;
       if (library === undefined) return command;

@@ -145,8 +145,8 @@ function allowDamage(kind: SystemKind): SystemKind {
   return {
     ...kind,
     abilities: [...kind.abilities, "files", "unknown-files"],
-    command(place, layout, joining) {
-      const command = kind.command(place, layout, joining);
+    command(place, ...rest) {
+      const command = kind.command(place, ...rest);
       keepPreparedFiles(place.dataDir);
       return command;
     },

@@ -34,3 +34,8 @@ export function locateOperations(
     return { ...operation, client, node, calledMs: atMs, returnedMs: doneMs, attempts };
   });
 }
+
+/** Returns a timeout for work on a history, with another second for each 10,000 operations. */
+export function extendTimeoutMs(timeoutMs: number, operationCount: number): number {
+  return timeoutMs + 1000 * Math.floor(operationCount / 10_000);
+}

@@ -14,6 +14,9 @@ export class Recorder {
   readonly counts: Record<"ok" | "fail" | "info", number> = { ok: 0, fail: 0, info: 0 };
   readonly #write: LineSink;
   readonly #now: () => number;
+  readonly #open = new Set<RecordedCall>();
+  /** The completed calls, in the order of their completion. */
+  readonly #completed: RecordedCall[] = [];
   #sequence = 0;
   #nextProcess = 0;
   #isClosed = false;
@@ -27,6 +30,12 @@ export class Recorder {
   /** Position of the next event. */
   get position(): number {
     return this.#sequence;
+  }
+
+  /** Returns the calls that are open, or have completed since `sinceMs`, without reading the rest. */
+  listSince(sinceMs: number): RecordedCall[] {
+    const last = this.#completed.findLastIndex(({ doneMs }) => doneMs! < sinceMs);
+    return [...this.#completed.slice(last + 1), ...this.#open];
   }
 
   /** Ends the history. The calls in flight stay open, and later events are dropped. */
@@ -52,7 +61,10 @@ export class Recorder {
       atMs: this.#now(),
       attempts: 0,
     };
-    if (!this.#isClosed) this.calls.push(recorded);
+    if (!this.#isClosed) {
+      this.calls.push(recorded);
+      this.#open.add(recorded);
+    }
     this.#event({
       process,
       type: "invoke",
@@ -82,6 +94,8 @@ export class Recorder {
     recorded.return = this.#sequence++;
     recorded.attempts = attempts;
     this.counts[outcome.type]++;
+    this.#open.delete(recorded);
+    this.#completed.push(recorded);
     this.#event({
       process: recorded.process,
       ...outcome,

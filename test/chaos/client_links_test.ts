@@ -1,7 +1,8 @@
 // Tests the faults between a workload and its nodes, on a real proxy and fake servers.
 
-import { assertEquals } from "@std/assert";
-import { countDisturbed } from "../../chaos/check/service_history.ts";
+import { assert, assertEquals } from "@std/assert";
+import { checkClientBypass } from "../../chaos/check/client_bypass.ts";
+import { measureImpact } from "../../chaos/check/service_history.ts";
 import { CLIENTS_LOST_REPLIES } from "../../chaos/nemeses/client_links.ts";
 import {
   findEndpoint,
@@ -35,6 +36,8 @@ export default {
 const KINDS = ["options", "positional", "fetch", "deno"];
 /** Far more than the headers of all replies. */
 const REPLY_BYTES = 4000;
+/** Chance alone lets no connection get that many replies. */
+const ATTEMPTS_MAX = 100;
 const HEADERS = { "connection": "close", "cache-control": "no-transform" };
 
 Deno.test("a reply is lost at any port or announced address, and never between nodes", async () => {
@@ -45,10 +48,9 @@ Deno.test("a reply is lost at any port or announced address, and never between n
   );
   const [place] = layout.locations;
   const port = place.ports.redis;
-  let applied = 0;
   await using _ = Deno.serve(
     { hostname: "127.0.0.1", port, onListen() {} },
-    () => (applied++, new Response("x".repeat(REPLY_BYTES), { headers: HEADERS })),
+    () => new Response("x".repeat(REPLY_BYTES), { headers: HEADERS }),
   );
   const clientLinks = await ProxyLinks.start(layout.links, 1);
   const host = new HostProcess("mine.js", dir);
@@ -56,21 +58,22 @@ Deno.test("a reply is lost at any port or announced address, and never between n
     ...KINDS.map((f) => ({ f, port })),
     { f: "deno", port: findEndpoint(place).ports.redis },
   ];
-  const performAll = () =>
-    Promise.all(inputs.map(async (input) => {
-      const target = { name: "n1", address: place.clientHttp };
-      return (await host.ask("perform", { ...target, input })).outcome.output;
-    }));
+  const perform = async (input) =>
+    (await host.ask("perform", { name: "n1", address: place.clientHttp, input })).outcome.output;
+  const performAll = () => Promise.all(inputs.map(perform));
+  const performUntilLost = async (input) => {
+    for (let i = 0; i < ATTEMPTS_MAX; i++) if (!await perform(input)) return false;
+    return true;
+  };
   try {
     await host.ask("import", { keys: 1, seed: 1, routes: layout.clientRoutes });
     assertEquals(await performAll(), inputs.map(() => true));
     let disturbed = 0;
     const fault = await CLIENTS_LOST_REPLIES.inject({
       system: { nodes: [{ name: "n1" }], clientLinks },
-      countDisturbed: () => disturbed,
+      measureImpact: () => ({ disturbed }),
     });
-    const pending = performAll();
-    await until("the requests are applied", 20_000, () => applied === 2 * inputs.length);
+    const pending = Promise.all(inputs.map(performUntilLost));
     assertEquals((await (await fetch(`http://127.0.0.1:${port}`)).text()).length, REPLY_BYTES);
     await until("every reply is dropped", 20_000, async () => {
       const { swallowedBytes } = await clientLinks.counters(layout.links);
@@ -89,7 +92,7 @@ Deno.test("a reply is lost at any port or announced address, and never between n
 });
 
 Deno.test("only a call that fails or waits during a fault is evidence of it", () => {
-  const count = (call) => countDisturbed([{ attempts: 1, ...call }], 1000, 2000, 250);
+  const count = (call) => measureImpact([{ attempts: 1, ...call }], 1000, 2000, 250).disturbed;
   const [ok, lost] = [{ type: "ok" }, { type: "info", error: "reset" }];
   for (
     const [expected, call] of [
@@ -103,4 +106,63 @@ Deno.test("only a call that fails or waits during a fault is evidence of it", ()
       [1, { atMs: 1100, doneMs: 1400, outcome: ok }],
     ]
   ) assertEquals(count(call), expected, JSON.stringify(call));
+});
+
+Deno.test("any call on a connection can be the first to lose its reply", async () => {
+  const dir = Deno.makeTempDirSync();
+  const layout = withClientLinks(
+    loopbackLayout(["n1"], dir, { directPorts: ["db"], proxied: false }),
+  );
+  const [place] = layout.locations;
+  const server = Deno.listen({ hostname: "127.0.0.1", port: place.ports.db });
+  const served = (async () => {
+    for await (const peer of server) peer.readable.pipeTo(peer.writable).catch(() => {});
+  })();
+  const clientLinks = await ProxyLinks.start(layout.links, 1);
+  const countReplies = async () => {
+    using socket = await Deno.connect({
+      hostname: "127.0.0.1",
+      port: findEndpoint(place).ports.db,
+    });
+    for (let count = 0;; count++) {
+      await socket.write(new Uint8Array(1));
+      if (!await socket.read(new Uint8Array(1)).catch(() => null)) return count;
+    }
+  };
+  try {
+    const fault = await CLIENTS_LOST_REPLIES.inject({
+      system: { nodes: [{ name: "n1" }], clientLinks },
+    });
+    const pending = Promise.all(Array.from({ length: 200 }, countReplies));
+    await until("every connection has lost a reply", 60_000, async () => {
+      return (await clientLinks.counters(layout.links)).swallowedBytes === 200;
+    });
+    await fault.heal();
+    const counts = await pending;
+    for (const count of [0, 1, 2, 3]) assert(counts.includes(count), `${counts}`);
+  } finally {
+    server.close();
+    await served;
+    await clientLinks.close();
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
+Deno.test("writes that keep succeeding without the proxy keep a run from holding", () => {
+  const describe = (isRead, count, carriedBytes, stuck = 0) => {
+    const served = { isRead, atMs: 1100, doneMs: 1110, attempts: 1, outcome: { type: "ok" } };
+    const calls = [
+      ...Array(count).fill(served),
+      ...Array(stuck).fill({ isRead: false, atMs: 1100 }),
+    ];
+    const { writes } = measureImpact(calls, 1000, 2000, 250);
+    return { writes: { ...writes, carriedBytes, dropsReplies: true } };
+  };
+  const isBypass = (...faults) => checkClientBypass(faults).length > 0;
+  const slowStart = describe(false, 0, 90, 10);
+  assert(isBypass(slowStart, describe(false, 30, 0)));
+  // Heartbeats go through the proxy, but no write does.
+  assert(isBypass(slowStart, describe(false, 30, 90), describe(false, 30, 90)));
+  assert(!isBypass(slowStart, describe(true, 500, 0)));
+  assert(!isBypass(describe(false, 500, 9000, 3), describe(false, 5, 90)));
 });

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { check, checkTransactions, kv, modelNamed, parseHistory } from "../../checker/mod.ts";
 import { main } from "../../checker/cli/command.ts";
 import { EdnReader } from "../../checker/history/edn.ts";
-import { toEdn } from "../../chaos/report/edn.ts";
+import { convertToEdn } from "../../chaos/report/edn.ts";
 import { listRechecks } from "../../chaos/report/recheck.ts";
 import { seededRandom } from "../../chaos/base/random.ts";
 import { clientApi } from "../../chaos/systems/module/client_api.ts";
@@ -48,6 +48,17 @@ function recorded(): string[] {
   const rejected = recorder.invoke(first, 0, kvCall({ f: "delete", key: "a" }), "n1");
   recorder.complete(rejected, { type: "fail", error: "503 no-leader" }, 1);
   return lines;
+}
+
+function toEdn(lines: string[]): string {
+  const texts = lines.filter((line) => line !== "");
+  const [calls, open] = [[], new Map()];
+  for (const [call, event] of texts.map((text) => JSON.parse(text)).entries()) {
+    if (event.type === "invoke") {
+      calls.push(open.set(event.process, { ...event, call }).get(event.process));
+    } else if (event.process !== "nemesis") open.get(event.process).outcome = event;
+  }
+  return [...convertToEdn(texts, calls)].map((line) => `${line}\n`).join("");
 }
 
 /** Writes a run's folder, and returns the exit code of `check` without flags. */

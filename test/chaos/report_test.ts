@@ -7,8 +7,8 @@ import { describeOutages } from "../../chaos/check/outages.ts";
 import { parseCommand } from "../../chaos/cli/cli_options.ts";
 import { formatCommand } from "../../chaos/options.ts";
 import { reportData } from "../../chaos/report/data.ts";
-import { buildResults, reportFiles } from "../../chaos/report/write.ts";
-import { traceWorkload } from "../../chaos/workloads/module/provenance.ts";
+import { buildResults, generateFiles } from "../../chaos/report/write.ts";
+import { traceModule } from "../../chaos/workloads/module/provenance.ts";
 import { checkWorkload } from "../../checker/mod.ts";
 
 const OK = { type: "ok", output: null };
@@ -134,7 +134,7 @@ Deno.test("a report holds no environment variable and no password of a URL", () 
     { calls, reason: "no https://me:secret7@db" },
     ...["--system", system, "--fault", "f: B=secret8 ./on / c=secret9 ./off"],
   );
-  for (const [name, text] of Object.entries(reportFiles(record))) {
+  for (const [name, text] of generateFiles(record)) {
     assertEquals(text.match(/.{0,20}secret.{0,20}/g), null, name);
   }
   for (const kept of ["token=$token PORT={port} env KEY=$KEY", "me:***@db/x --mode=fast size=9"]) {
@@ -155,10 +155,10 @@ Deno.test("a report names a workload's files and libraries, and has the source o
   for (const [name, text] of Object.entries(files)) Deno.writeTextFileSync(`${dir}/${name}`, text);
   try {
     for (const includesSource of [false, true]) {
-      const workloads = [await traceWorkload("./mine.ts", includesSource, dir)];
+      const workloads = [await traceModule("./mine.ts", includesSource, dir)];
       assertEquals(workloads[0].files.map(({ file }) => file), ["mine.ts", "db.ts"]);
       assertEquals(workloads[0].libraries, { "@db/client": "1.2.3" });
-      for (const text of Object.values(reportFiles(createRecord({ workloads })))) {
+      for (const [, text] of generateFiles(createRecord({ workloads }))) {
         assertStringIncludes(text, createHash("sha256").update(files["mine.ts"]).digest("hex"));
         assertStringIncludes(text, "1.2.3");
         assertEquals(text.includes("// private"), includesSource);

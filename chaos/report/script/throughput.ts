@@ -30,7 +30,7 @@ export function drawThroughput(
     if (!shows(i)) continue;
     // Count a call in the bucket in which it completed.
     const slice = Math.floor((at[i]! + (took[i] ?? 0) - fromMs) / lengthMs);
-    if (slice >= 0 && slice < count) sums[outcome[i]!]![slice] += 1000 / lengthMs;
+    if (slice >= 0 && slice < count) sums[outcome[i]!]![slice] += data.callWeight * 1000 / lengthMs;
   }
   let most = 1;
   for (let i = 0; i < count; i++) most = Math.max(most, sums[0]![i] + sums[1]![i] + sums[2]![i]);

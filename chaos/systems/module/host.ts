@@ -3,6 +3,7 @@
 //
 // It must not import packages, because it runs without this repository's import map.
 
+import { importUserModule } from "../../base/user_import.ts";
 import {
   connectDirectly,
   rerouteConnections,
@@ -18,7 +19,7 @@ import { Readiness } from "./readiness.ts";
 export type HostRequest =
   /** Writes what the module declares to the file `out`. */
   | { readonly do: "describe"; readonly out: string }
-  /** Writes the command of each node to the file `out`. */
+  /** Writes the commands of each node to the file `out`. */
   | { readonly do: "commands"; readonly out: string; readonly nodes: readonly NodeInfo[] }
   /** Serves the key API for each node until stdin closes. */
   | {
@@ -77,8 +78,7 @@ async function execute(url: string, request: HostRequest): Promise<void> {
     globalThis.fetch = (to: RequestInfo | URL, init?: RequestInit) =>
       plainFetch(rerouteRequest(to), init);
   }
-  const loaded = await import(url);
-  const system: SystemModule = loaded.default ?? loaded;
+  const system = await importUserModule<SystemModule>(url);
   for (const name of ["command", "connect"] as const) {
     if (typeof system[name] !== "function") {
       throw new Error(`its default export must have the function ${name}(node)`);
@@ -94,7 +94,10 @@ async function execute(url: string, request: HostRequest): Promise<void> {
         snapshots: system.snapshots,
         transfer: typeof system.transferLeadership === "function",
       }
-      : await Promise.all(request.nodes.map((node) => system.command(node)));
+      : await Promise.all(request.nodes.map(async (node) => {
+        const first = await system.command(node);
+        return { first, later: system.restartCommand ? await system.restartCommand(node) : first };
+      }));
     return Deno.writeTextFileSync(request.out, JSON.stringify(result));
   }
   // Client libraries often raise connection errors outside any call.

@@ -4,6 +4,7 @@
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { hostCommand } from "../../base/host_command.ts";
+import { prepareImports } from "../../base/import_map.ts";
 import type { Interface, NodeInfo, SystemModule } from "../../system_module.ts";
 import type { Ability, FaultOutline } from "../../types.ts";
 import { UNPOOLED_CLIENT } from "../../workloads/session.ts";
@@ -29,6 +30,7 @@ async function queryModule(
 ): Promise<unknown> {
   const file = resolve(userFolder(), system);
   if (!existsSync(file)) throw new Error(`Cannot find the module ${file}`);
+  await prepareImports(file);
   const out = Deno.makeTempFileSync();
   try {
     const { program, args, folder } = hostCommand(HOST, file, JSON.stringify(request(out)));
@@ -114,6 +116,12 @@ async function requestFault(gateway: string, path: string): Promise<unknown> {
   return result;
 }
 
+/** The results of a module's `command` and `restartCommand` for one node. */
+interface NodeCommands {
+  readonly first: unknown[];
+  later: unknown[];
+}
+
 /** Builds the `SystemKind` and layout that run a module's nodes behind gateways. */
 export async function moduleKind(
   system: string,
@@ -124,9 +132,10 @@ export async function moduleKind(
   const nodes = plain.locations.map((place) => ({ ...describeNode(place, plain), ...given }));
   for (const { dataDir } of nodes) Deno.mkdirSync(dataDir, { recursive: true });
   const request = (out: string) => ({ do: "commands", out, nodes }) as const;
-  const commands = await queryModule(system, request, signal) as unknown[];
-  if (!commands.every((words) => Array.isArray(words) && words.length > 0)) {
-    throw new Error(`Cannot use the module ${system}: command() must return [program, …arguments]`);
+  const commands = await queryModule(system, request, signal) as NodeCommands[];
+  for (const [start, name] of [["first", "command"], ["later", "restartCommand"]] as const) {
+    if (commands.every((one) => Array.isArray(one[start]) && one[start].length > 0)) continue;
+    throw new Error(`Cannot use the module ${system}: ${name}() must return [program, …arguments]`);
   }
   const file = resolve(userFolder(), system);
   const folder = dirname(file);
@@ -150,8 +159,8 @@ export async function moduleKind(
         file,
         JSON.stringify({ do: "serve", gateways, routes: plain.clientRoutes } satisfies HostRequest),
       ),
-      command(place) {
-        const words = commands[findIndex(place.name)] as unknown[];
+      command({ name }, _layout, _joining, isRestart) {
+        const words = commands[findIndex(name)]![isRestart ? "later" : "first"];
         const [program, ...args] = words.map(String);
         return { program: isRemote ? program! : programFile(program!, folder), args, folder };
       },
@@ -160,7 +169,7 @@ export async function moduleKind(
         async perform(fault, step, { name, http }) {
           const result = await requestFault(http, `/fault/${fault}/${step}`);
           const isCommand = step === "whileStopped" && Array.isArray(result) && result.length > 0;
-          if (isCommand) commands[findIndex(name)] = result;
+          if (isCommand) commands[findIndex(name)]!.later = result;
           return result;
         },
       },

@@ -9,6 +9,7 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { checkWorkload, resolveWorkloadModel } from "../../../checker/workload.ts";
 import { seededRandom } from "../../base/random.ts";
+import { importUserModule } from "../../base/user_import.ts";
 import { rerouteConnections, rerouteRequest } from "../../links/reroute.ts";
 import type {
   Completion,
@@ -43,6 +44,8 @@ let clientStreams: ClientStreams | undefined;
 let ownClients: OwnClients | undefined;
 let hasShownError = false;
 let hasShownOpenCall = false;
+/** The history that has been sent ahead of a request, by the request's ID. */
+const histories = new Map<number, unknown[]>();
 const readCounts = { blank: 0, found: 0 };
 
 function isNames(names: unknown): boolean {
@@ -116,8 +119,7 @@ function requireReadOutputs(): void {
 
 const api: HostApi = {
   async importChecks() {
-    const loaded = await import(url);
-    workload = loaded.default ?? loaded;
+    workload = await importUserModule<Workload>(url);
   },
   async import({ keys, seed, routes }) {
     if (routes !== undefined) rerouteConnections(routes);
@@ -180,7 +182,13 @@ function respond(response: HostResponse): void {
 }
 
 async function handle(line: string): Promise<void> {
-  const { id, method, argument } = JSON.parse(line);
+  const { id, method, argument, entry } = JSON.parse(line);
+  if (method === undefined) {
+    if (!histories.has(id)) histories.set(id, []);
+    return void histories.get(id)!.push(entry);
+  }
+  if (histories.has(id)) argument.history = histories.get(id);
+  histories.delete(id);
   try {
     respond({ id, result: await api[method as keyof HostApi](argument as never) });
   } catch (cause) {

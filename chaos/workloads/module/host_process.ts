@@ -2,10 +2,12 @@
 // the module ends the host, and fails every request from then on.
 
 import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { hostCommand } from "../../base/host_command.ts";
+import { prepareImports } from "../../base/import_map.ts";
 import { userFolder } from "../../systems/program/command.ts";
 import { type HostApi, type HostResponse, RESPONSE_MARK } from "./protocol.ts";
 
@@ -18,8 +20,10 @@ export class WorkloadError extends Error {
 
 /** Time after which a request hangs. A call to the system times out long before. */
 export const HANG_TIMEOUT_MS = 30_000;
-/** An import may download packages, and a check first searches with the model. */
-const SLOW_METHODS: readonly string[] = ["import", "importChecks", "check"];
+/** An import may download packages. */
+const SLOW_METHODS: readonly string[] = ["import", "importChecks"];
+
+const PIECE_CHARACTERS = 1 << 20;
 
 interface Pending {
   /** The request, as an error names it. */
@@ -36,6 +40,12 @@ export class HostProcess {
   #lastId = 0;
   #failure: WorkloadError | undefined;
   #isStopped = false;
+
+  /** Starts a host that can also load the module's path aliases and JSON imports. */
+  static async start(path: string, from: string = userFolder()): Promise<HostProcess> {
+    await prepareImports(resolve(from, path));
+    return new HostProcess(path, from);
+  }
 
   /** @throws WorkloadError if the module does not exist */
   constructor(path: string, from: string = userFolder()) {
@@ -78,12 +88,28 @@ export class HostProcess {
     try {
       return await new Promise<never>((resolve, reject) => {
         this.#pending.set(id, { what, resolve, reject });
-        this.#child.stdin!.write(`${JSON.stringify({ id, method, argument })}\n`);
+        // A host that has gone fails the request when its process closes.
+        this.#send(id, method, argument).catch(() => {});
       });
     } finally {
       clearTimeout(timer);
       this.#pending.delete(id);
     }
+  }
+
+  /** Sends a request. Its history goes ahead, entry by entry, because it may exceed a string. */
+  async #send(id: number, method: string, argument: unknown): Promise<void> {
+    const stdin = this.#child.stdin!;
+    const { history } = Object(argument);
+    let text = "";
+    for (const entry of history ?? []) {
+      text += `${JSON.stringify({ id, entry })}\n`;
+      if (text.length < PIECE_CHARACTERS) continue;
+      if (!stdin.write(text)) await once(stdin, "drain");
+      text = "";
+    }
+    const rest = history === undefined ? argument : { ...Object(argument), history: [] };
+    stdin.write(`${text}${JSON.stringify({ id, method, argument: rest })}\n`);
   }
 
   async stop(): Promise<void> {

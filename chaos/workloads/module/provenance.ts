@@ -1,11 +1,11 @@
-// Identifies the code of a workload module for a report: its own files by their hashes, and the
+// Identifies the code of a user's module for a report: its own files by their hashes, and the
 // libraries that they import by their versions. `deno info` resolves the imports as the host does.
 
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { dirname, relative, resolve } from "node:path";
+import { relative, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { SLOPPY_IMPORTS } from "../../base/host_command.ts";
+import { findImportedCode, readImportGraph } from "../../base/import_graph.ts";
 import { userFolder } from "../../systems/program/command.ts";
 
 export interface SourceFile {
@@ -23,33 +23,8 @@ export interface Provenance {
   readonly libraries: Readonly<Record<string, string>>;
 }
 
-/** The part of the output of `deno info --json` that is used. */
-interface Graph {
-  readonly modules: readonly {
-    readonly specifier: string;
-    readonly dependencies?: readonly { readonly code?: { readonly specifier?: string } }[];
-  }[];
-  readonly redirects: Readonly<Record<string, string>>;
-}
-
-const INFO_TIMEOUT_MS = 20_000;
 const INSTALLED = /^(file:.*\/node_modules\/(?:@[^/]+\/)?[^/]+)\//;
 const DOWNLOADED = /^(?:npm:\/?|https:\/\/jsr\.io\/)((?:@[^/]+\/)?[^/@]+)[@/](\d[^/_]*)/;
-
-/** Returns the graph of the module's imports, or an empty one if Deno cannot build it. */
-async function readGraph(path: string): Promise<Graph> {
-  try {
-    const { stdout } = await new Deno.Command(Deno.execPath(), {
-      args: ["info", "--json", "--quiet", "--no-lock", SLOPPY_IMPORTS, path],
-      cwd: dirname(path),
-      stderr: "null",
-      signal: AbortSignal.timeout(INFO_TIMEOUT_MS),
-    }).output();
-    return JSON.parse(new TextDecoder().decode(stdout));
-  } catch {
-    return { modules: [], redirects: {} };
-  }
-}
 
 function findLibrary(url: string): [name: string, version: string] | undefined {
   const [, name, version] = DOWNLOADED.exec(url) ?? [];
@@ -70,23 +45,22 @@ function describeFile(url: string, from: string, includesSource: boolean): Sourc
   };
 }
 
-export async function traceWorkload(
+export async function traceModule(
   path: string,
   includesSource = false,
   from: string = userFolder(),
 ): Promise<Provenance> {
   const root = resolve(from, path);
-  const { modules, redirects } = await readGraph(root);
+  const graph = await readImportGraph(root);
   const imports = new Map(
-    modules.map(({ specifier, dependencies = [] }) => [specifier, dependencies]),
+    graph.modules.map(({ specifier, dependencies = [] }) => [specifier, dependencies]),
   );
   const own = new Set([pathToFileURL(root).href]);
   const libraries: Record<string, string> = {};
   for (const url of own) {
-    for (const { code } of imports.get(url) ?? []) {
-      // An import of types has no code.
-      if (code?.specifier === undefined) continue;
-      const target = redirects[code.specifier] ?? code.specifier;
+    for (const dependency of imports.get(url) ?? []) {
+      const target = findImportedCode(graph, dependency);
+      if (target === undefined) continue;
       const library = findLibrary(target);
       if (library !== undefined) libraries[library[0]] = library[1];
       else if (target.startsWith("file:")) own.add(target);

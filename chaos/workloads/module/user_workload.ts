@@ -3,6 +3,7 @@
 
 import { sleepUnlessAborted } from "../../base/sleep.ts";
 import type { Op } from "../../workload_module.ts";
+import { extendTimeoutMs } from "../operations.ts";
 import type {
   Call,
   Conclusion,
@@ -21,6 +22,10 @@ const INTERRUPT_GRACE_MS = 700;
 
 /** What each module that has been loaded declares, by its path. */
 const descriptions = new Map<string, WorkloadDescription>();
+
+function chooseTimeoutMs(calls: RecordedRun["calls"]): number {
+  return extendTimeoutMs(HANG_TIMEOUT_MS, calls.length);
+}
 
 class UserRun implements WorkloadRun {
   readonly newKey?: () => KeyCalls;
@@ -86,13 +91,15 @@ class UserRun implements WorkloadRun {
   async after({ calls }: RecordedRun): Promise<Call[]> {
     const inputs = await (await this.#load()).ask("finalReads", {
       history: toHistory<Op, unknown>(calls),
-    });
+    }, chooseTimeoutMs(calls));
     return onEveryNode(this.#toCalls(inputs), this.#settings.nodes());
   }
 
   async finalWrites({ calls, finalFrom }: RecordedRun): Promise<Call[]> {
     const history = toHistory<Op, unknown>(calls, finalFrom);
-    return this.#toCalls(await (await this.#load()).ask("finalWrites", { history }));
+    return this.#toCalls(
+      await (await this.#load()).ask("finalWrites", { history }, chooseTimeoutMs(calls)),
+    );
   }
 
   async close(): Promise<void> {
@@ -111,7 +118,8 @@ class UserRun implements WorkloadRun {
       await sleepUnlessAborted(INTERRUPT_GRACE_MS, () => isOver);
       if (!isOver) await host.stop();
     };
-    const verdict = host.ask("check", { history, isComplete, faults, timeoutMs: HANG_TIMEOUT_MS })
+    const timeoutMs = chooseTimeoutMs(calls);
+    const verdict = host.ask("check", { history, isComplete, faults, timeoutMs }, 2 * timeoutMs)
       .finally(() => isOver = true);
     return { ...(await Promise.all([verdict, cutShort()]))[0], figures: [] };
   }
@@ -132,7 +140,7 @@ export function findUserWorkload(path: string): WorkloadDefinition {
     opensClients: descriptions.get(path)?.opensClients,
     async load() {
       if (descriptions.has(path)) return;
-      const host = new HostProcess(path);
+      const host = await HostProcess.start(path);
       try {
         descriptions.set(path, await host.ask("import", { keys: 1, seed: 1 }));
       } finally {

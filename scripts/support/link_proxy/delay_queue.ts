@@ -64,6 +64,8 @@ export class DelayQueue {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #full = false;
   #established = false;
+  /** True once a chunk has been dropped. No later chunk may then pass. */
+  #hasGap = false;
 
   constructor(host: LaneHost, direction: Direction, from: Sender, to: Socket) {
     this.#host = host;
@@ -77,10 +79,19 @@ export class DelayQueue {
     });
   }
 
+  /** True if a blackhole has begun to drop this lane's bytes. */
+  get #isDropping(): boolean {
+    const { effect } = this.#host;
+    if (effect?.kind !== "blackhole" || !isBlackhole(effect, this.#direction)) return false;
+    return this.#hasGap || effect.onsetChance === undefined;
+  }
+
   /** Accepts a chunk from the sender. */
   take(chunk: Uint8Array): void {
-    const { effect, counters } = this.#host;
-    if (isBlackhole(effect, this.#direction)) {
+    const { effect, counters, random } = this.#host;
+    const { onsetChance = 0 } = effect?.kind === "blackhole" ? effect : {};
+    if (this.#isDropping || isBlackhole(effect, this.#direction) && random() < onsetChance) {
+      this.#hasGap = true;
       counters.swallowedBytes += chunk.length;
       this.#host.taint();
       return;
@@ -97,15 +108,16 @@ export class DelayQueue {
 
   /** Forwards the end of the stream, unless the link is a blackhole. */
   end(): void {
-    if (isBlackhole(this.#host.effect, this.#direction)) this.#host.taint();
+    if (this.#isDropping) this.#host.taint();
     else this.#enqueue(undefined);
   }
 
   /** Makes all queued chunks due now, or drops them. Called when the link's effect changes. */
   release(): void {
-    if (this.#queue.length > 0 && isBlackhole(this.#host.effect, this.#direction)) {
+    if (this.#queue.length > 0 && this.#isDropping) {
       this.#host.counters.swallowedBytes += this.#queuedBytes;
       this.#host.taint();
+      this.#hasGap = true;
       this.#queue = [];
       this.#queuedBytes = 0;
     }

@@ -27,7 +27,12 @@ export interface LinkSites {
 /** A fault on a link. */
 export type LinkEffect =
   /** Silently drops all bytes in `direction`. "forward" is from the dialler to the acceptor. */
-  | { readonly kind: "blackhole"; readonly direction?: "both" | "forward" | "backward" }
+  | {
+    readonly kind: "blackhole";
+    readonly direction?: "both" | "forward" | "backward";
+    /** Chance that a connection's loss starts with a given chunk. Default: it starts at once. */
+    readonly onsetChance?: number;
+  }
   /** Buffers all bytes and delivers them in order when the effect ends. */
   | { readonly kind: "hold" }
   /** Resets open connections, and new ones as soon as they are accepted. */

@@ -1,6 +1,6 @@
 // End-to-end tests of what a campaign leaves behind, on a small store that serves stale reads.
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { shellQuote } from "../../../chaos/options.ts";
@@ -81,3 +81,26 @@ testInFolder("shrinking needs no fault for a stale cache, and keeps the data onc
     assertEquals(existsSync(`${out}/shrink-4/${path}/nodes/n1`), firsts.includes(path), path);
   }
 });
+
+testInFolder(
+  "a budget goes on after a violation, and JUnit has one case for its step",
+  async (out) => {
+    const args = [...SYSTEM, ...SHORT, "--nemesis", "none", "--canary", "none", "--budget", "10m"];
+    const tool = new ChaosProcess([...args, "--out", out]);
+    try {
+      await tool.prints("[3, 2 with a violation, ");
+      Deno.kill(tool.runner(), "SIGINT");
+      assertEquals((await tool.ended()).code, 1);
+    } finally {
+      await tool.dispose();
+    }
+    const path = `${out}/campaign-4/campaign.json`;
+    // The rest of the budget has passed.
+    Deno.writeTextFileSync(path, JSON.stringify({ ...readJson(path), usedMs: 600_000 }));
+    const { code, output, junit } = await chaos(out, "--resume", `${out}/campaign-4`);
+    assertEquals(code, 1, output);
+    assertMatch(junit, /tests="1" failures="1"[^]*name="[^"]*-register-none"/);
+    assertMatch(output, /^Stale read, in [2-9] of \d runs/m);
+    assert(!Deno.readTextFileSync(path).includes("hunter2"));
+  },
+);

@@ -12,6 +12,7 @@ const SAMPLE = [
     "gossip/slow-repair",
     "sharded/own-range",
     "workload/late-request",
+    "workload/retry-behind-a-read",
   ],
 ];
 

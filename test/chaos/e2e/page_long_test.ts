@@ -12,12 +12,14 @@ import { decideVerdict } from "../../../chaos/check/verdict.ts";
 import { seededRandom } from "../../../chaos/base/random.ts";
 import { buildCounterexampleTable } from "../../../chaos/report/counterexample.ts";
 import { reportData } from "../../../chaos/report/data.ts";
-import { buildResults, reportFiles } from "../../../chaos/report/write.ts";
+import { buildResults, generateFiles } from "../../../chaos/report/write.ts";
 import type { RunRecord } from "../../../chaos/check/run_record.ts";
 import type { Fault } from "../../../chaos/types.ts";
 import { register } from "../../../chaos/workloads/registers.ts";
 import type { RecordedCall } from "../../../chaos/workloads/types.ts";
 import { browserTest, withWindow } from "../../support/browser.ts";
+
+const reportFiles = (record) => Object.fromEntries(generateFiles(record));
 
 const OPTIONS: RunOptions = {
   system: "pontoon",

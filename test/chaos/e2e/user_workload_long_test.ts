@@ -2,6 +2,7 @@
 // that throw or hang.
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { createHash } from "node:crypto";
 import { main as check } from "../../../checker/cli/command.ts";
 import { HostProcess, WorkloadError } from "../../../chaos/workloads/module/host_process.ts";
 import { ChaosProcess } from "../chaos_process.ts";
@@ -17,7 +18,9 @@ Deno.serve({ hostname: "127.0.0.1", port: Number(port) }, () => {
 const SYSTEM = `
 const client = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
 export default {
-  command: ({ port, dataDir, settings }) =>
+  command: ({ port, dataDir }) =>
+    [Deno.execPath(), "run", "-A", "server.js", port, dataDir + "/count", "remembers"],
+  restartCommand: ({ port, dataDir, settings }) =>
     [Deno.execPath(), "run", "-A", "server.js", port, dataDir + "/count", settings.bug],
   async connect({ host, port }) {
     (await Deno.connect({ hostname: host, port })).close();
@@ -64,6 +67,12 @@ Deno.test("a workload calls a module's client, and its model finds the bug again
     assertEquals(await check([report, "--workload", module]), 1);
     // A report may come from anywhere, so it cannot make the checker load code.
     assertEquals(await check([report]), 2);
+    const { versions } = JSON.parse(Deno.readTextFileSync(`${report}/results.json`));
+    assert(
+      Object.values(versions).includes(
+        `sha256:${createHash("sha256").update(SYSTEM).digest("hex")}`,
+      ),
+    );
     // The old verdict of the module does not count against a corrected one.
     const { runnerVerdict } = JSON.parse(Deno.readTextFileSync(`${report}/results.json`));
     assert(

@@ -72,7 +72,8 @@ function listFlags(shape, variant, dir) {
   if (shape === "workload") {
     const store = listFlags("single", WORKLOADS[variant][0]);
     const brief = ["--nemesis", "none", "--time-limit", "2s"];
-    return [...store, "--workload", writeWorkload(variant, dir), ...brief];
+    const more = WORKLOADS[variant][3]?.split(" ") ?? [];
+    return [...store, "--workload", writeWorkload(variant, dir), ...brief, ...more];
   }
   const [file, words] = shape === "raft"
     ? ["../planted/raft.ts", `{named-peers} {data} ${variant === "correct" ? "none" : variant}`]

@@ -57,7 +57,8 @@ function save(entry: Entry) {
 
 function serveLocally(key: string, body: string): Response {
   const old = entries.get(key);
-  if (body === "") return old === undefined ? respond(404) : respond(200, { value: old[1] });
+  const value = variant === "text-later" && Number(old?.[1]) > 30 ? String(old![1]) : old?.[1];
+  if (body === "") return old === undefined ? respond(404) : respond(200, { value });
   const now = Date.now() * 10 + names.indexOf(self);
   save([key, JSON.parse(body), Math.max(now, (old?.[2] ?? 0) + 10)]);
   return respond(200);

@@ -30,6 +30,40 @@ const WITH_TIMEOUT = `perform: (op, node) =>
 
 const AS_TEXT =
   `perform: async (op, node) => (await correct.perform(op, node))?.toString() ?? null`;
+const WITH_DEFAULT = `model: { ...model, init: () => 1 }, ${AS_TEXT.replace("?? null", "?? 1")}`;
+
+const LOST_REPLIES = "--nemesis clients-lost-replies --time-limit 5s --schedule concurrent";
+const CACHED = `model: undefined, check: () => [],
+  perform: (op, node) => op.f === "put" ? correct.perform(op, node) : null`;
+/** Only the reads reach the store. */
+const AVOIDS_PROXY = `model: undefined, check: () => [],
+  *generate() {
+    for (let value = 1;; value++) yield { f: value % 12 === 0 ? "get" : "put", key: "w", value };
+  },
+  perform: (op, node) => op.f === "get" ? get(op, node) : null`;
+/** On one connection, reads a price and then charges it. A lost reply makes it charge again. */
+const RETRIES_AFTER_READ = `model: undefined, kinds: ["order"], reads: [],
+  openClient: ({ host, port }) => ({ address: { hostname: host, port } }),
+  closeClient: ({ socket }) => socket?.close(),
+  *generate() { for (let id = 1;; id++) yield { f: "order", id }; },
+  async perform({ id }, { client }) {
+    const send = async (method, key, body = "") => {
+      const head = " HTTP/1.1\\r\\nHost: a\\r\\nContent-Length: " + body.length + "\\r\\n\\r\\n";
+      const bytes = new Uint8Array(1000);
+      try {
+        client.socket ??= await Deno.connect(client.address);
+        await client.socket.write(new TextEncoder().encode(method + " /key/" + key + head + body));
+        if (await client.socket.read(bytes)) return Number(new TextDecoder().decode(bytes).slice(9, 12));
+      } catch {}
+      client.socket?.close();
+      client.socket = undefined;
+    };
+    while (!await send("GET", "price"));
+    for (let attempt = 1; !await send("PUT", "paid" + id + "-" + attempt, "1"); attempt++);
+    return await send("GET", "paid" + id + "-2") === 200 && await send("GET", "paid" + id + "-1") === 200;
+  },
+  check: (history) => history.filter(({ output }) => output)
+    .map((order) => ({ anomaly: "double charge", message: "order " + order.input.id }))`;
 /** The store has no conditions, so these two keep their state in the workload's process. */
 const COUNTING_CAS = `model: "cas-register(init=0)", kinds: ["cas"], value: 0,
   *generate({ random }) {
@@ -54,7 +88,7 @@ const withLock = (isFree) =>
     throw Object.assign(new Error("held"), { outcome: "none", keepClient: true });
   }`;
 
-/** For each cell, the store's variant, the members that differ, and the reason unless it holds. */
+/** For each cell, the store's variant, the members that differ, the reason unless it holds, and further flags. */
 export const WORKLOADS = {
   "correct": ["correct", ""],
   "stale-read": ["stale-read", "", /^(Stale read|Lost write)/],
@@ -99,6 +133,11 @@ export const WORKLOADS = {
   ],
   "number-as-text": ["correct", AS_TEXT, /get returned "\d+" in place of \d+/],
   "number-as-text-stale-read": ["stale-read", AS_TEXT, /^(Stale read|Lost write|Value never)/],
+  "number-as-text-with-a-default": ["correct", WITH_DEFAULT, /get returned "\d+" in place of \d+/],
+  "text-after-a-while": ["text-later", "", /^(Value never|Stale read|Inconsistent)/],
+  "cached-reads": ["correct", CACHED, undefined, LOST_REPLIES],
+  "avoids-the-proxy": ["correct", AVOIDS_PROXY, /went through the clients' proxy/, LOST_REPLIES],
+  "retry-behind-a-read": ["correct", RETRIES_AFTER_READ, /^Double charge/, LOST_REPLIES],
   "cas-returns-a-count": ["correct", COUNTING_CAS, /cas returned 0 in place of false/],
   "lock": ["correct", withLock("holder === undefined")],
   "lock-with-two-holders": [

@@ -36,7 +36,7 @@ export const SYSTEM_PYTHON = "/usr/bin/python3";
 const REDIS_PY = { path: "/usr/lib/python3/dist-packages/redis", apt: "python3-redis" } as const;
 
 /** A program, or the Python Redis client. */
-export type Need = keyof typeof PROGRAMS | "redis-py" | "weed";
+export type Need = keyof typeof PROGRAMS | "redis-py" | "weed" | "actionlint";
 
 /**
  * The sorted Debian packages of all optional programs, except Node, which `npx` already implies.
@@ -50,6 +50,11 @@ function reasonOf(need: Need): string | undefined {
   if (need === "weed") {
     return findWeed() === undefined
       ? "needs weed on PATH or in PONTOON_WEED (micromamba install -c conda-forge seaweedfs)"
+      : undefined;
+  }
+  if (need === "actionlint") {
+    return findProgram(need) === undefined
+      ? "needs actionlint (micromamba install -c conda-forge actionlint)"
       : undefined;
   }
   if (need === "redis-py") {

@@ -125,10 +125,12 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
 
 /**
  * First commands that need Docker or other machines. `test/scripts` checks the image's files, and
- * `test/chaos/e2e/hosts_long_test.ts` makes its own hosts.
+ * `test/chaos/e2e/hosts_long_test.ts` makes its own hosts. `campaign_folder_long_test.ts` beside
+ * it has a budget of seconds.
  */
 const TESTED_ELSEWHERE = {
   "test-on-your-machines": /^deno task chaos --hosts /,
+  "nightly-campaign": /^npx pontoon chaos .* --budget /,
   kubernetes: /^docker build -f scripts/,
 };
 

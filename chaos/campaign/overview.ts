@@ -29,7 +29,8 @@ function formatState(run: PlannedRun): string {
 
 function describeRun(run: PlannedRun): OverviewRun {
   const results = isFinished(run) ? run.results : undefined;
-  const { options } = run;
+  // A run may have chosen its workloads by the features that it detected.
+  const { options } = results ?? run;
   const name = results?.name ?? runName(options);
   return {
     name,

@@ -99,7 +99,7 @@ testInFolder(
     Deno.writeTextFileSync(path, JSON.stringify({ ...readJson(path), usedMs: 600_000 }));
     const { code, output, junit } = await chaos(out, "--resume", `${out}/campaign-4`);
     assertEquals(code, 1, output);
-    assertMatch(junit, /tests="1" failures="1"[^]*name="[^"]*-register-none"/);
+    assertMatch(junit, /tests="1" failures="1"[^]*name="[^"]*-none"/);
     assertMatch(output, /^Stale read, in [2-9] of \d runs/m);
     assert(!Deno.readTextFileSync(path).includes("hunter2"));
   },

@@ -4,6 +4,7 @@
 
 import type { NodeId } from "../../base/ids.ts";
 import { listCoreMembers } from "../../partition/mod.ts";
+import type { Address } from "../../platform/ports.ts";
 import type { Transport } from "../../transport/mod.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
@@ -13,8 +14,10 @@ const UNDIALLED_AFTER_MS = 5000;
 const REMEDY = "forward that port and open it in the firewall, correct --advertise-peer, " +
   "or use a VPN";
 
-export interface DialCheckDeps extends Pick<NodeDeps, "clock" | "log" | "nodeId" | "topology"> {
+export interface DialCheckDeps extends Pick<NodeDeps, "clock" | "log" | "topology"> {
   readonly transport: Pick<Transport, "isUp" | "isInboundUp">;
+  /** The peer address that this node advertises. The local map may still have an earlier one. */
+  readonly peerAddress: Address;
 }
 
 export class DialCheck {
@@ -34,7 +37,7 @@ export class DialCheck {
 
   /** Updates the state, and logs each new fault once. Call on every tick. */
   tick(): void {
-    const { clock, log, nodeId: own, topology, transport } = this.#deps;
+    const { clock, log, peerAddress: address, topology, transport } = this.#deps;
     // Read replicas do not count, because one at the same site dials from behind the same router.
     const members = listCoreMembers(topology.map);
     const isDialled = members.some(({ nodeId }) => transport.isInboundUp(nodeId));
@@ -46,7 +49,6 @@ export class DialCheck {
     const nowMs = clock.monotonicMs();
     this.#undialledSinceMs ??= nowMs;
     if (this.#fault !== undefined || nowMs - this.#undialledSinceMs < UNDIALLED_AFTER_MS) return;
-    const address = topology.member(own)?.peer;
     const message = `the other members cannot connect to this node at ${address}`;
     this.#fault = `${message}: ${REMEDY}`;
     log.log("warn", message, {

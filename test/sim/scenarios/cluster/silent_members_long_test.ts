@@ -45,6 +45,18 @@ for (const when of ["from its start", "after a while"]) {
     }));
 }
 
+Deno.test("a read replica that restarts at an unreachable address names the new one", () =>
+  withLog(async (cluster) => {
+    const site = cluster.join("site", "read-replica");
+    await cluster.settle();
+    site.crash();
+    for (const from of VOTERS) cluster.network.refuse(from, "site");
+    site.reconfigure({ peer: "elsewhere:1" });
+    site.start();
+    await cluster.run(30_000);
+    assertMatch((await readJson(cluster, site, "/health/ready")).reason, /at elsewhere:1/);
+  }));
+
 Deno.test("a site that is cut off blames no address, and the status names it", () =>
   withLog(async (cluster, lines) => {
     const site = cluster.join("site", "read-replica");

@@ -51,6 +51,8 @@ for (const [name, lose] of Object.entries(LOSSES)) {
       assertMatch(message, ADVICE);
       assertEquals(code, "deadline");
     }
+    const watch = kv.watch({ key: "k" }, { reconnectTimeoutMs: 100 });
+    assertMatch((await assertRejects(() => watch.ready, PontoonError)).message, ADVICE);
     assertEquals(warnings.map((text) => ADVICE.test(text)), [true]);
   });
 }

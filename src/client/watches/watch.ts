@@ -7,6 +7,7 @@ import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
 import { chooseFailure, explainNoResponse } from "../calls/connect_advice.ts";
 import { PontoonError, transientError } from "../error.ts";
 import { boundParameter, decodeKeyFields, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
+import { explainTakeover } from "../calls/failures.ts";
 import { rethrowFrameworkAbort } from "../calls/framework_abort.ts";
 import type { MapRefresher } from "../calls/map_refresher.ts";
 import type { NodePool } from "../calls/node_pool.ts";
@@ -203,12 +204,13 @@ export class ResumingWatch<T> implements KvWatch<T> {
     outage.reportAtMs = Infinity;
     const message = "watch is waiting for a node that reaches a majority";
     if (this.#reconnectTimeoutMs !== undefined) {
-      this.#failure = transientError(
+      const failure = transientError(
         "deadline",
         `Cannot watch: found no node that reaches a majority (${explainNoResponse(cause)}). ` +
           "Watch again after the last cursor",
         cause,
       );
+      this.#failure = explainTakeover(failure, this.#deps.pool.takeover);
       this.#stop.abort();
     } else if (hooks.log !== undefined) hooks.log("warn", message, { error });
     else console.warn(`Pontoon ${message}: ${error}`);

@@ -27,14 +27,19 @@ interface Disruption {
  * connection first gets a random number of replies, or else only the first call of an operation would
  * ever lose its reply, and never a write after a read or a commit.
  */
-const DROPPED_REPLIES: Disruption = {
+const LOST_REPLIES: Disruption = {
   effect: { kind: "blackhole", direction: "backward", onsetChance: 1 / 3 },
-  detail: "responses are dropped",
+  detail: "each connection loses its responses from a random one on",
   delayMs: 250,
 };
 
+/** Among these, the resets are what can hit the reply to any call of an operation. */
 const DISRUPTIONS: readonly Disruption[] = [
-  DROPPED_REPLIES,
+  {
+    effect: { kind: "blackhole", direction: "backward" },
+    detail: "responses are dropped",
+    delayMs: 250,
+  },
   { effect: { kind: "blackhole" }, detail: "all traffic is dropped", delayMs: 250 },
   {
     effect: { kind: "flaky", meanMs: 200, replyLoss: 0.05 },
@@ -136,5 +141,5 @@ export const CLIENTS_LOST_REPLIES: Nemesis = {
   name: "clients-lost-replies",
   summary: "Loses the replies to all clients after their requests have been applied",
   pace: { quietMs: [500, 1000], faultMs: [300, 600] },
-  inject: (arena) => disrupt(arena, arena.system.nodes, DROPPED_REPLIES),
+  inject: (arena) => disrupt(arena, arena.system.nodes, LOST_REPLIES),
 };

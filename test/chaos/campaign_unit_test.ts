@@ -199,6 +199,8 @@ Deno.test("a budget holds only if each step has held once, and no run had a symp
     await decide("5m", (run) => run.workload === "bank" && { valid: "unknown" }),
     "unknown",
   );
+  // The time is enough for one further run, which goes to the step that has not held.
+  assertEquals(await decide("70s", once({})), true);
   assertEquals(await decide("40s"), "unknown");
   assertEquals(await decide("1s"), "unknown");
 });

@@ -14,8 +14,10 @@ import { summarizeCampaign } from "./summary.ts";
 const PLAN_FILE = "campaign.json";
 const FINDINGS_FILE = "findings.json";
 
-/** A run in `campaign.json`. Its verdict is kept there too, in case its report gets lost. */
-type SavedRun = Omit<PlannedRun, "results"> & { verdict?: Pick<RunResults, "valid" | "reason"> };
+/** A run in `campaign.json`. Its verdict is kept there too, and overrides that of its report. */
+type SavedRun = Omit<PlannedRun, "results"> & {
+  verdict?: Pick<RunResults, "valid" | "reason" | "crashed">;
+};
 
 /** Returns the results of a run that has left no report. */
 export function describeUnreportedRun(
@@ -54,7 +56,8 @@ export function saveCampaign(campaign: Campaign, dir: string): void {
   const runs = campaign.runs.map((run): SavedRun => {
     const { results: _, ...saved } = run;
     if (!isFinished(run)) return saved;
-    return { ...saved, verdict: { valid: run.results.valid, reason: run.results.reason } };
+    const { valid, reason, crashed } = run.results;
+    return { ...saved, verdict: { valid, reason, crashed } };
   });
   const plan = campaign.isFinished ? hideSecrets({ ...campaign, runs }) : { ...campaign, runs };
   const format = (value: unknown) => JSON.stringify(value, undefined, 2) + "\n";
@@ -71,7 +74,9 @@ function loadRun(dir: string, { verdict, ...run }: SavedRun): PlannedRun {
   const lost = verdict === undefined || verdict.valid === true
     ? undefined
     : describeUnreportedRun(run.options, run.startedAt ?? "", verdict);
-  const results = readResults(dir, run) ?? lost;
+  const written = readResults(dir, run);
+  // The runner may have crashed after it had written the results.
+  const results = written === undefined ? lost : { ...written, ...verdict };
   return results === undefined ? run : { ...run, results };
 }
 

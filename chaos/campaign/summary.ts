@@ -2,7 +2,7 @@
 
 import { counted, formatDuration, number } from "../base/numbers.ts";
 import type { Valid } from "../check/verdict.ts";
-import { runName, stepName } from "../options.ts";
+import { runName, shellQuote, stepName } from "../options.ts";
 import { describeSystem, listed } from "../report/format.ts";
 import {
   type Campaign,
@@ -192,7 +192,7 @@ export function formatConclusion(campaign: Campaign, dir: string): string[] {
   const left = budgetMs === undefined
     ? campaign.runs.filter(isPending).length
     : formatDuration(Math.max(0, budgetMs - summary.elapsedMs));
-  const resume = campaign.isFinished ? "" : `, ${left} remaining: --resume ${dir}`;
+  const resume = campaign.isFinished ? "" : `, ${left} remaining: --resume ${shellQuote(dir)}`;
   const overview = `  ${dir}/index.html`;
   if (shrinks !== undefined) {
     return [

@@ -324,3 +324,13 @@ testInFolder("shrinking takes no command or code from the report", async (dir) =
     assertThrows(() => plan(...writeReport(dir, changes)), UsageError);
   }
 });
+
+testInFolder(
+  "a run that crashed after its verdict stays unknown when it is resumed",
+  async (dir) => {
+    const { campaign } = await execute(plan(...MATRIX, "--budget", "2m"), undefined, { dir });
+    Object.assign(campaign.runs[1].results, { valid: "unknown", crashed: true });
+    saveCampaign(campaign, dir);
+    assertEquals((await execute(loadCampaign(dir))).valid, "unknown");
+  },
+);

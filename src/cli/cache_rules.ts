@@ -46,7 +46,9 @@ async function readCacheRules(
     failed = status;
   }
   const code = failed.status >= 400 && failed.status < 500 ? EXIT.error : EXIT.unavailable;
-  throw new Exit(code, `Cannot read the cache rules of ${failed.endpoint.name}: ${failed.error}`);
+  throw new Exit(code, `Cannot read the cache rules of ${failed.endpoint.name}: ${failed.error}`, {
+    cause: failed,
+  });
 }
 
 /** Returns a rule as one line, such as `"page:" allkeys-lru`. */

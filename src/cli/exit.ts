@@ -30,8 +30,8 @@ export class Exit extends Error {
   readonly code: ExitCode;
 
   /** The message is printed to standard error unless it is empty. */
-  constructor(code: ExitCode, message = "") {
-    super(message);
+  constructor(code: ExitCode, message = "", options?: ErrorOptions) {
+    super(message, options);
     this.code = code;
   }
 }

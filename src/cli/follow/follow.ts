@@ -240,10 +240,13 @@ class Migration implements AsyncDisposable {
     }
   }
 
-  /** Returns whether the target has rejected the SDK's token, and its file may get a new token. */
+  /** Returns whether a node has rejected a token, and a token file may get a new token. */
   #awaitsToken(error: unknown): boolean {
-    return error instanceof PontoonError && error.status === 401 &&
-      this.#deps.target.api.waitsForToken;
+    const { source, target } = this.#deps;
+    const rejection = (error instanceof Exit ? error.cause : error) as
+      | { status?: number }
+      | undefined;
+    return rejection?.status === 401 && (source.api.waitsForToken || target.api.waitsForToken);
   }
 
   /**

@@ -120,7 +120,15 @@ Deno.test({
       [following],
       /401/,
       () => allow("target.json", THIRD),
-      () => write("target.token", THIRD),
+      async () => {
+        // The writes, and every other kind of request, must meet the rejection too.
+        const offset = following.err.length;
+        await until("more retries", WAIT_MS, async () => {
+          await kv(from, "put", "a", `${++writes}`);
+          return following.isOver || following.err.slice(offset).split("retrying").length > 3;
+        });
+        write("target.token", THIRD);
+      },
     ));
 
   assertNotMatch(backup.err, /generation has failed/);

@@ -116,6 +116,39 @@ Deno.test("a peer that has moved from this data centre to a distant site is pace
   assertEquals(result.kind, "responded");
 });
 
+/** Offers pieces of 16 KiB at a steady rate, and returns their number. */
+async function offer(scheduler, node, bytesPerSecond, durationMs) {
+  const intervalMs = 1000 * 16 * KIB / bytesPerSecond;
+  let count = 0;
+  for (; count * intervalMs < durationMs; count++) {
+    stream(node, 1, 16 * KIB, 1);
+    await scheduler.runFor(intervalMs);
+  }
+  return count;
+}
+
+Deno.test("a link keeps its steady rate while somebody else's queue delays it", async () => {
+  const { bench, scheduler, a, b } = await linkSites(40, 5_000_000);
+  let count = await offer(scheduler, a, 600_000, 3000);
+  bench.network.geography.setRoundTrip(HOME, "site", 500);
+  for (let second = 0; second < 60; second++) {
+    const offeredCount = count;
+    count += await offer(scheduler, a, 600_000, 1000);
+    assert(b.datagrams.length >= offeredCount, `over a second behind after ${second} s`);
+  }
+});
+
+Deno.test("a link that narrows below its steady rate keeps a bounded queue, and then a short one", async () => {
+  const { scheduler, link, a } = await linkSites(40, 5_000_000);
+  await offer(scheduler, a, 600_000, 3000);
+  link.down.setRate(400_000);
+  for (const [afterMs, budgetMs] of [[10_000, 1500], [30_000, 600]]) {
+    await offer(scheduler, a, 600_000, afterMs);
+    const result = await scheduler.settle(a.transport.request("b", new Uint8Array(1), budgetMs));
+    assertEquals(result.kind, "responded");
+  }
+});
+
 /** Links two nodes of one data centre, and then narrows the link. */
 async function narrowLocalLink(bytesPerSecond) {
   const options = { delayMsMean: 0.1, splitChance: 0, mergesWrites: true, bufferBytes: 2 ** 18 };

@@ -8,6 +8,8 @@ import { SeededRandom } from "../world/random.ts";
 import { forwardedReads, lateElections, movesUnderElections } from "./consensus.ts";
 import { contendedTransactions, gatheredTransactions } from "./contention/theme.ts";
 import { copiesInMemory, everythingAtOnce, spreadTransactions } from "./cross_partition.ts";
+import { runDegradedLink } from "./degraded_link/run.ts";
+import { degradedLinkTheme } from "./degraded_link/theme.ts";
 import { evictionTheme } from "./eviction/theme.ts";
 import { wrongClock } from "./expiry.ts";
 import { runFilledDisks } from "./filled_disks/run.ts";
@@ -58,7 +60,8 @@ function preset(fixed: Preset, weight = 0): ThemeRow {
 }
 
 const ROWS = {
-  general: { weight: 54, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  general: { weight: 51, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  "degraded-link": { weight: 3, draw: degradedLinkTheme, run: runDegradedLink },
   listings: preset({
     kinds: ["slow-link", "transfer", "transfer", "pause", "crash", "snapshot"],
     workloads: ["listings"],

@@ -158,7 +158,7 @@ class Exchange {
         cancel: () => void (upload = undefined),
       })
       : undefined;
-    const endUpload = () => upload?.error(new TypeError("connection closed"));
+    const endUpload = () => upload = void upload?.error(new TypeError("connection closed"));
     let server: Incarnation | undefined;
     // The request arrives even if its sender has aborted it in the meantime.
     up.send(HEAD, () => {

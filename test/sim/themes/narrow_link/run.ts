@@ -4,58 +4,31 @@
 // 3. Apply the checks of every cluster.
 
 import { sleep } from "../../drivers/sdk_cluster.ts";
-import { executeGuarded } from "../../guard.ts";
 import type { RunResult } from "../../run.ts";
 import type { SimSchedule } from "../../schedule.ts";
 import { findLeaderless, replicasOf } from "../../world/cluster_state.ts";
 import { HOME } from "../../world/geography.ts";
-import type { SimNode } from "../../world/sim_node.ts";
+import { BOOT_MS_MAX } from "../site_stage.ts";
 import { Scenes } from "./scenes.ts";
 import { Stage } from "./stage.ts";
 
-const BOOT_MS_MAX = 30_000;
 const SCENE_MS_MAX = 120_000;
 /** Time in which leaders settle after a change, and the links have measured their distance. */
 const REST_MS = 2500;
 /** Time in which gossip reports a crashed node as dead. */
 const GOSSIP_MS = 12_000;
 
-export async function runNarrowLink(schedule: SimSchedule, record: boolean): Promise<RunResult> {
+export function runNarrowLink(schedule: SimSchedule, record: boolean): Promise<RunResult> {
   const stage = new Stage(schedule, record);
-  const { invariants, options, scheduler, trace } = stage;
-  const failure = await executeGuarded({
-    fail: (invariant, message) => stage.fail(invariant, message),
-    async execute() {
-      await boot(stage);
-      const scenes = new Scenes(stage);
-      for (const scene of options.scenes) {
-        await scheduler.settle(sleep(REST_MS).then(() => scenes.play(scene)), SCENE_MS_MAX);
-        await awaitReady(stage, stage.nodes.filter(({ process }) => process !== undefined));
-      }
-      for (const node of stage.nodes) node.start();
-      await stage.checks.conclude();
-    },
-  }, stage.globals);
-  return {
-    seed: schedule.seed,
-    traceHash: trace.hash,
-    simulatedMs: scheduler.nowMs,
-    events: scheduler.eventCount,
-    operations: options.scenes.length,
-    unknown: 0,
-    elections: invariants.elections,
-    undecided: false,
-    failure,
-    lines: trace.lines,
-    recorder: undefined,
-    calls: [],
-  };
-}
-
-function awaitReady({ scheduler }: Stage, nodes: readonly SimNode[]): Promise<void> {
-  const isReady = ({ process }: SimNode) => process?.running?.node.api.ready().ready === true;
-  const areReady = () => nodes.every(isReady) && findLeaderless(nodes) === undefined;
-  return scheduler.runUntil("the nodes are ready", BOOT_MS_MAX, areReady);
+  const { nodes, options, scheduler } = stage;
+  return stage.run(options.scenes.length, async () => {
+    await boot(stage);
+    const scenes = new Scenes(stage);
+    for (const scene of options.scenes) {
+      await scheduler.settle(sleep(REST_MS).then(() => scenes.play(scene)), SCENE_MS_MAX);
+      await stage.awaitReady(nodes.filter(({ process }) => process !== undefined));
+    }
+  });
 }
 
 /** Starts the nodes, and gives the site its role. */
@@ -63,7 +36,7 @@ export async function boot(stage: Stage): Promise<void> {
   const { checks, fetchAtHome, member, nodes, options: { role, scenes }, scheduler } = stage;
   const started = scenes[0].kind === "join" ? nodes.slice(0, -1) : nodes;
   for (const node of started) node.start();
-  await awaitReady(stage, started);
+  await stage.awaitReady(started);
   if (role === "read-replica") return;
   const prefer = async (partition: number) => {
     const url = `http://${nodes[0].name}:80/cluster/partitions/${partition}/zone`;

@@ -4,7 +4,6 @@
 import { SNAPSHOT_CHUNK_BYTES } from "../../../../src/base/limits.ts";
 import type { DashboardView } from "../../../../src/dashboard/view.ts";
 import { repeat, sleep } from "../../drivers/sdk_cluster.ts";
-import { replicasOf } from "../../world/cluster_state.ts";
 import type { SimNode } from "../../world/sim_node.ts";
 import { requireThat } from "../../workloads/burst.ts";
 import { playClientScene } from "./client_scene.ts";
@@ -108,7 +107,7 @@ export class Scenes {
     const allowedMs = OVERHEAD.time * sizeBytes / this.#toBytes(1) + startMs + START.ms +
       START.roundTrips * roundTripMs * (scene.kind === "join" ? truth.groups.length : 1);
     await begin();
-    const lacksData = this.#markPositions();
+    const lacksData = this.#stage.markPositions(this.#stage.member);
     const measureMs = () => performance.now() - beganMs;
     while (lacksData() && measureMs() <= allowedMs) await sleep(POLL_MS);
     const crossedBytes = down.crossedBytes - crossedBefore;
@@ -122,19 +121,6 @@ export class Scenes {
     const lostBytes = scene.kind === "outage" ? scene.valueBytes + SNAPSHOT_CHUNK_BYTES : 0;
     const isOnce = crossedBytes <= OVERHEAD.bytes * sizeBytes + chatterBytes + lostBytes;
     requireThat("data crosses a link once", isOnce, describe);
-  }
-
-  /** Returns a test of whether the site lacks an entry that has been applied by now. */
-  #markPositions(): () => boolean {
-    const { member, nodes } = this.#stage;
-    const marks = new Map<number, number>();
-    for (const { partition, replica } of replicasOf(nodes)) {
-      marks.set(partition, Math.max(marks.get(partition) ?? 0, replica.appliedIndex));
-    }
-    return () =>
-      replicasOf([member]).filter(({ partition, replica }) =>
-        replica.appliedIndex >= marks.get(partition)!
-      ).length < marks.size;
   }
 
   /** Writes values that do not compress, at home. Every put must succeed. */

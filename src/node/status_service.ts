@@ -2,6 +2,7 @@
 
 import type { CacheRule } from "../base/cache_rules.ts";
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
+import type { Settings } from "../base/settings_view.ts";
 import type { ToleranceView } from "../base/tolerance_view.ts";
 import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api/api_types.ts";
 import type { NodeMetrics, NodeStats } from "./metrics.ts";
@@ -34,6 +35,7 @@ export interface StatusService {
   readonly slowRequests: Pick<SlowRequests, "isSlow" | "record">;
   stats(): NodeStats;
   cluster(): ClusterView;
+  settings(): Settings;
   /** Returns the rules for evicting cache entries, sorted by prefix. */
   caches(): readonly CacheRule[];
   /**

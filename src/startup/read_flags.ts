@@ -27,6 +27,7 @@ import {
   shortenLabel,
 } from "./flag_values.ts";
 import { HELP } from "./help.ts";
+import { describeProcess } from "./process_settings.ts";
 import { readSecurityFlags, type SecurityFlags } from "./security.ts";
 
 /**
@@ -69,8 +70,9 @@ export function readFlags(args: string[]): Invocation {
   const hasValueSizeMax = values["value-size-max"] !== undefined;
   values["value-size-max"] ??= String(VALUE_SIZE_BYTES_MAX_DEFAULT);
   const memoryMaxBytes = readOptional(values, "memory-max", parseMemorySize);
+  const security = readSecurityFlags(values, addresses);
   return {
-    security: readSecurityFlags(values, addresses),
+    security,
     dataDir: data,
     logLevel,
     lifeline,
@@ -95,6 +97,7 @@ export function readFlags(args: string[]): Invocation {
       raiseLevelAfterMs: readDurationMs(values, "raise-level-after"),
       ...(slowRequestMs === 0 ? {} : { slowRequestMs }),
       requestTimeoutMs: readDurationMs(values, "request-timeout"),
+      processSettings: describeProcess(values, security),
     },
   };
 }

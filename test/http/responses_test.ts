@@ -191,6 +191,7 @@ const CALLS: readonly Call[] = [
   get("/health/stoppable"),
   get("/health/stoppable", 404, "/health/stoppable?zone=nowhere"),
   get("/cluster/status"),
+  get("/cluster/settings"),
   get("/cluster"),
   get("/cluster/hash"),
   get("/metrics"),

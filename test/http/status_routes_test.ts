@@ -54,10 +54,12 @@ Deno.test("the status names idle members only if there are any, and needs a map"
       tolerance: (isFresh) => isFresh && view,
       ready: () => ({ reason: "not in a cluster yet" }),
       caches: () => [],
+      settings: () => ({}),
       cluster: () => ({ members: MEMBERS, routing: leaders.map((leader) => ({ leader })) }),
     };
     const { body } = await summarize(get(routes.status, service));
-    return body.code ?? body;
+    const { settingHashes: _, ...rest } = body;
+    return body.code ?? rest;
   }, [
     [{ silent: [] }, ["a", "b", "c"], { silent: [] }],
     [{ silent: [] }, ["b"], { silent: [], idleMembers: ["n1", "n3"] }],
@@ -69,9 +71,10 @@ Deno.test("the status names the node of gathered leaders, and calls no other nod
   const { body } = await summarize(get(routes.status, {
     tolerance: () => Promise.resolve({ silent: [] }),
     caches: () => [],
+    settings: () => ({}),
     cluster: () => ({ ...view, leaderPlacement: { placement: "gathered" } }),
   }));
-  assertEquals(body, { silent: [], soleLeader: "n2" });
+  assertEquals([body.soleLeader, body.idleMembers], ["n2", undefined]);
 });
 
 Deno.test("a token without the role read gets the routing, but no statistics", () => {

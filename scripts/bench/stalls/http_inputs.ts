@@ -230,7 +230,7 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
   ],
   "GET /metrics": [get("/metrics?partitions=true")],
   ...Object.fromEntries(
-    "/cluster /cluster/status /cluster/moment /health /health/live /health/ready /health/stoppable /dashboard/events / /docs /openapi.json"
+    "/cluster /cluster/status /cluster/settings /cluster/moment /health /health/live /health/ready /health/stoppable /dashboard/events / /docs /openapi.json"
       .split(" ").map((path) => [`GET ${path}`, [get(path)]]),
   ),
 };

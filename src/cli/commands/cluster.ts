@@ -27,6 +27,7 @@ import {
 } from "../lag.ts";
 import { addCacheCommand } from "./cache.ts";
 import { hashEndpoints } from "./hash.ts";
+import { showSettings } from "./settings.ts";
 
 export function addClusterCommands(program: Command, run: Run): void {
   const member = program.command("member").summary(
@@ -148,7 +149,7 @@ export function addClusterCommands(program: Command, run: Run): void {
     .option("--force", "proceed although the partition has a healthy leader")
     .action(run(abortTransactions));
   const endpoint = program.command("endpoint").summary(
-    "inspect individual nodes: health, status, hash",
+    "inspect individual nodes: health, status, settings, hash",
   )
     .description(
       "Queries each node directly: those in --endpoints and all members that they know.",
@@ -158,6 +159,9 @@ export function addClusterCommands(program: Command, run: Run): void {
   )
     .action(run(health));
   endpoint.command("status").description("Shows each node's status.").action(run(status));
+  endpoint.command("settings").description(
+    "Shows the flags that each node runs with, including defaults, but no secret. Needs the role admin.",
+  ).action(run(showSettings));
   endpoint.command("hash")
     .description(
       "Compares the replicas' state hashes at equal log positions. Exit code 1 if two differ.",

@@ -251,7 +251,18 @@ export const StatusSchema = z.object({
     "Members that lead nothing because there are too few partitions.",
   ),
   caches: z.array(CacheSchema).optional().describe("The cache rules within the token's prefixes."),
+  settingHashes: z.record(z.string(), z.int()).optional().describe(
+    "Checksums of the responding node's settings that should be equal on all members.",
+  ),
 }).openapi("Status");
+
+export const SettingsSchema = z.object({
+  name: z.string(),
+  settings: z.record(
+    z.string(),
+    z.union([z.string(), z.number(), z.boolean(), z.array(z.string()), z.null()]),
+  ).describe("The values by flag, with the defaults filled in."),
+}).openapi("Settings");
 
 export const HealthSchema = z.object({
   ready: z.boolean(),

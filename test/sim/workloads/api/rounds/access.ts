@@ -95,6 +95,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   "GET /health/ready": open,
   "GET /health/stoppable": { ...status, query: invalid },
   "GET /cluster/status": { ...status, query: invalid },
+  "GET /cluster/settings": { roles: "a", isKeyless: true, query: invalid },
   "GET /metrics": { ...status, query: invalid },
   "GET /dashboard/events": { ...status, query: invalid },
   "GET /": open,

@@ -329,6 +329,8 @@ interface WireClusterEvent {
   kind:
     | "started"
     | "elected"
+    | "outage-began"
+    | "outage-ended"
     | "disk-low"
     | "disk-room"
     | "disk-slow"

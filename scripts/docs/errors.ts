@@ -17,7 +17,8 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "body-timeout": "The body arrived too slowly. The connection is closed.",
   "unsupported-media-type": "`Content-Type` or `Content-Encoding` is unsupported.",
   "unauthorized": "The bearer token is missing or unknown.",
-  "forbidden": "The token lacks the role or prefix, or the [web page](security.md#origins-and-hosts) is not allowed.",
+  "forbidden":
+    "The token lacks the role or prefix, or the [web page](security.md#origins-and-hosts) is not allowed.",
   "rate-limited": "The token exceeded its rate or concurrency limit.",
   "misdirected": "`Host` does not name this node. Add it with `--allow-host`.",
   "not-found": "The key or resource does not exist.",

@@ -63,7 +63,13 @@ function createManager(assigned, { mayHaveLostGroups = false, deleted = [] } = {
   const manager = new ReplicaManager({
     ledger: new MemoryLedger(),
     platform: { clock: new VirtualClock(), random: new SeededRandom(1), log, disk },
-    store: { latest() {}, find() {}, removeLeftovers() {}, ...calls.spies("removeGroup") },
+    store: {
+      latest() {},
+      find() {},
+      removeLeftovers() {},
+      removeAll: () => 0,
+      ...calls.spies("removeGroup"),
+    },
     config: { valueSizeBytesMax: 77, tiering: { budgetBytes: 1e9 } },
     transport: {},
     observer: {},

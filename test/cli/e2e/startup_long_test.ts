@@ -18,7 +18,7 @@ const toWords = (text) => text.split(/\s+/).join(" ");
 
 function kv(args) {
   const preload = `--preload=data:text/javascript,${encodeURIComponent(PRELOAD)}`;
-  const deno = ["run", "-qA", ...checkoutFlags(), preload, `${ROOT}src/cli/main.ts`];
+  const deno = ["run", "-qA", ...checkoutFlags(), preload, `${ROOT}src/cli/task_main.ts`];
   return runProgram(Deno.execPath(), [...deno, ...args]);
 }
 

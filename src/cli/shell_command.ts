@@ -1,6 +1,7 @@
 // Formats the `kv` commands that a tool suggests, so that they can be pasted into bash or zsh.
 
 import { bytesFromLatin1, utf8Bytes } from "../base/bytes.ts";
+import { shellQuote } from "../base/shell_quote.ts";
 import type { GlobalOptions } from "./context.ts";
 import { base64Url, decodeLatin1, printable } from "./format.ts";
 
@@ -9,10 +10,9 @@ export type Flags = Readonly<
   Record<string, string | number | boolean | readonly string[] | undefined>
 >;
 
-/** Quotes a word unless it is literal in both shells. zsh expands a leading `=`. */
+/** Quotes a word for both shells, and escapes its control characters. */
 export function quoteWord(word: string): string {
-  if (/^[\w./:,@+-][\w./:=,@+-]*$/.test(word)) return word;
-  if (printable(word) === word) return `'${word.replaceAll("'", `'\\''`)}'`;
+  if (printable(word) === word) return shellQuote(word);
   // A terminal would obey a control character instead of showing it.
   const escape = (byte: number) => `\\x${byte.toString(16).padStart(2, "0")}`;
   return `$'${word.replace(/[^\w./ -]+/g, (part) => [...utf8Bytes(part)].map(escape).join(""))}'`;

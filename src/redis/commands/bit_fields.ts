@@ -5,7 +5,7 @@ import { syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import { parseInt64 } from "./arguments.ts";
 import { checkLength, parseBitOffset } from "./bitmaps.ts";
-import type { Call, CollectionAccess, Command } from "./command.ts";
+import type { CollectionAccess, Command, PlanCall } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
 import type { PatchedString } from "../../redis_data/patched_string.ts";
@@ -147,7 +147,7 @@ function apply(bits: Bits, operation: Operation): Reply {
   return kind === "SET" ? before : after;
 }
 
-function bitField(call: Call): CollectionAccess {
+function bitField(call: PlanCall): CollectionAccess {
   const { words } = call;
   const key = words[1];
   const operations = parseOperations(words);
@@ -169,7 +169,7 @@ function bitField(call: Call): CollectionAccess {
   };
 }
 
-function readBitFields(call: Call): CollectionAccess {
+function readBitFields(call: PlanCall): CollectionAccess {
   if (!parseOperations(call.words).some(isWrite)) return bitField(call);
   throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
 }

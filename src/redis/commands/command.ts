@@ -45,21 +45,38 @@ export interface CommandContext extends RedisContext {
   readonly commands: CommandTable;
 }
 
-/** One invocation of a command: the client, the shared context and the arguments. */
-export interface Call {
-  readonly client: CommandClient;
-  readonly context: CommandContext;
+/**
+ * The part of a call from which a handler plans its work on keys. It reaches neither a store nor a
+ * connection, so an edge proxy runs the same handlers on its copy.
+ */
+export interface PlanCall {
+  readonly client: Pick<Client, "id" | "principal" | "isClusterMode">;
+  readonly context:
+    & Pick<RedisContext, "clock" | "random" | "cursors" | "encodings" | "meterHeadroom">
+    & {
+      readonly service: Pick<
+        RedisContext["service"],
+        "levelOf" | "partitionOf" | "valueSizeBytesMax" | "wallOffsetMs"
+      >;
+    };
   /** The lowercase command name, followed by the arguments as received. */
   readonly words: readonly string[];
   /** Database of the command. In a transaction or script, it may differ from the client's. */
   readonly database: number;
   /** The script or EXEC that runs the command, and the command's number in it. */
-  readonly parent?: Call;
+  readonly parent?: PlanCall;
   readonly position?: number;
-  /** For EXEC, the number of its commands that have been given a position. */
-  childCount?: number;
   /** The source of its random choices, once it has made one (`random_choice.ts`). */
   seed?: number | undefined;
+}
+
+/** One invocation of a command: the client, the shared context and the arguments. */
+export interface Call extends PlanCall {
+  readonly client: CommandClient;
+  readonly context: CommandContext;
+  readonly parent?: Call;
+  /** For EXEC, the number of its commands that have been given a position. */
+  childCount?: number;
   /** Sends each PUBLISH that is pipelined before the command. Call it before the command publishes. */
   sendEarlierMessages?: () => void;
 }
@@ -79,11 +96,11 @@ export type StaticHandler =
   /**
    * Returns store operations, which are batched with those of neighbouring commands in a pipeline.
    */
-  | { readonly work: (call: Call) => OperationPlan }
+  | { readonly work: (call: PlanCall) => OperationPlan }
   /** Returns a read-modify-write of records. */
-  | { readonly revise: (call: Call) => ReadModifyWrite }
+  | { readonly revise: (call: PlanCall) => ReadModifyWrite }
   /** Returns a read or a modification of collections. */
-  | { readonly edit: (call: Call) => CollectionAccess }
+  | { readonly edit: (call: PlanCall) => CollectionAccess }
   /** Returns a speculative command that executes other commands atomically. */
   | { readonly speculate: (call: Call) => SpeculativeCommand | Promise<SpeculativeCommand> }
   /**

@@ -16,13 +16,13 @@ import { syntaxError, valueTooLong } from "../errors.ts";
 import type { HeadroomMeter } from "../headroom.ts";
 import { toStoreValue } from "../values.ts";
 import { parseInteger } from "./arguments.ts";
-import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "./command.ts";
+import { type CollectionAccess, type Command, family, ONE_KEY, type PlanCall } from "./command.ts";
 import { parseWriteExpiry } from "./expiry.ts";
 
 /** Number of copies of a document on its way into a payload. */
 const PART_COPIES = 4;
 
-function dump({ context, words: [, key] }: Call): CollectionAccess {
+function dump({ context, words: [, key] }: PlanCall): CollectionAccess {
   return {
     keys: [key],
     isBulk: true,
@@ -87,13 +87,13 @@ function parseOptions(options: readonly string[]): { replaces: boolean; isAbsolu
   return parsed;
 }
 
-function parseExpiry(call: Call, text: string, isAbsolute: boolean): Expiry {
+function parseExpiry(call: PlanCall, text: string, isAbsolute: boolean): Expiry {
   const ttlMs = parseInteger(text);
   if (ttlMs < 0) throw new CommandError("ERR Invalid TTL value, must be >= 0");
   return ttlMs === 0 ? { kind: "none" } : parseWriteExpiry(isAbsolute ? "PXAT" : "PX", text, call);
 }
 
-function restore(call: Call): CollectionAccess {
+function restore(call: PlanCall): CollectionAccess {
   const [, key, ttl, payload, ...options] = call.words;
   const { replaces, isAbsolute } = parseOptions(options);
   const expiry = parseExpiry(call, ttl, isAbsolute);

@@ -7,7 +7,7 @@ import { expireAtWallTime, toWallTimeMs } from "../../store/wall_time.ts";
 import { syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import { INT64_MAX, parseInt64 } from "./arguments.ts";
-import type { Call, Command, OperationPlan } from "./command.ts";
+import type { Command, OperationPlan, PlanCall } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { readMetadata } from "./read_helpers.ts";
 
@@ -40,7 +40,7 @@ function parseTimeMs(unit: ExpiryUnit, text: string, command: string, nowMs: num
   return timeMs;
 }
 
-function expiryAt(unit: ExpiryUnit, timeMs: bigint, { service }: Call["context"]): Expiry {
+function expiryAt(unit: ExpiryUnit, timeMs: bigint, { service }: PlanCall["context"]): Expiry {
   if (timeMs <= 0n) return { kind: "at", timeMs: 0 };
   const boundedMs = Number(timeMs > TIME_MS_MAX ? TIME_MS_MAX : timeMs);
   if (unit.endsWith("AT")) return expireAtWallTime(boundedMs, service.levelOf(META_PARTITION));
@@ -54,7 +54,7 @@ function expiryAt(unit: ExpiryUnit, timeMs: bigint, { service }: Call["context"]
 export function parseWriteExpiry(
   unit: ExpiryUnit,
   text: string,
-  { words, context }: Call,
+  { words, context }: PlanCall,
 ): Expiry {
   const timeMs = parseTimeMs(unit, text, words[0], context.clock.wallMs());
   if (timeMs <= 0n) throw invalid(words[0]);
@@ -114,7 +114,7 @@ function touch(operation: TouchOperation): OperationPlan {
   };
 }
 
-function expire(unit: ExpiryUnit): (call: Call) => OperationPlan {
+function expire(unit: ExpiryUnit): (call: PlanCall) => OperationPlan {
   return ({ words, context }) => {
     const [name, key, time, ...options] = words;
     const conditions = parseConditions(options);
@@ -129,7 +129,7 @@ function expire(unit: ExpiryUnit): (call: Call) => OperationPlan {
  */
 function remaining(
   how: (expiresAtMs: number, nowMs: number) => number,
-): (call: Call) => OperationPlan {
+): (call: PlanCall) => OperationPlan {
   const result = (record: RecordView | undefined, nowMs: number): Reply => {
     if (record === undefined) return -2;
     return record.expiresAtMs === undefined ? -1 : how(record.expiresAtMs, nowMs);
@@ -138,7 +138,7 @@ function remaining(
 }
 
 /** Works like `remaining`, but passes the deadline to `how` as a Unix time. */
-function deadline(how: (wallMs: number) => number): (call: Call) => OperationPlan {
+function deadline(how: (wallMs: number) => number): (call: PlanCall) => OperationPlan {
   return ({ words, context: { service } }) => ({
     ...readMetadata(words[1], (record) => {
       if (record === undefined) return -2;
@@ -167,7 +167,7 @@ function timeCommand(
   name: string,
   since: string,
   summary: string,
-  work: (call: Call) => OperationPlan,
+  work: (call: PlanCall) => OperationPlan,
 ): Command {
   return {
     name,

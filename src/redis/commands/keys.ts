@@ -11,11 +11,11 @@ import { toCommandValue, typeOf } from "../values.ts";
 import { parseInteger } from "./arguments.ts";
 import {
   ALL_KEYS,
-  type Call,
   type Command,
   family,
   ONE_KEY,
   type OperationPlan,
+  type PlanCall,
   type ReadModifyWrite,
   type SourceRecord,
   TWO_KEYS,
@@ -25,7 +25,7 @@ import { CommandError } from "../../redis_data/command_error.ts";
 import { parseDatabase } from "./connection.ts";
 import { readMany, readMetadata } from "./read_helpers.ts";
 
-function remove({ words }: Call): OperationPlan {
+function remove({ words }: PlanCall): OperationPlan {
   return {
     operations: words.slice(1).map((key) => ({ kind: "delete", key })),
     reply: (results) =>
@@ -35,7 +35,7 @@ function remove({ words }: Call): OperationPlan {
 }
 
 /** Counts the keys that exist. A key that is named twice counts twice. */
-function count({ words }: Call): OperationPlan {
+function count({ words }: PlanCall): OperationPlan {
   const keys = words.slice(1);
   const plan = readMany(keys, (records) => records.filter((record) => record !== undefined).length);
   return { ...plan, operations: keys.map(getMetadata) };
@@ -48,7 +48,7 @@ function putCopy(key: Key, { value, contentType, expiry }: SourceRecord): TxnOpe
 }
 
 /** Builds the handler of RENAME, or of RENAMENX if `replaces` is false. */
-function rename(replaces: boolean): (call: Call) => ReadModifyWrite {
+function rename(replaces: boolean): (call: PlanCall) => ReadModifyWrite {
   return ({ words: [, from, to] }) => ({
     keys: [from, to],
     decide: ([source, target]) => {
@@ -71,7 +71,7 @@ function copyKeys([, from, to, ...options]: readonly string[], database: number)
   return [prefixOfDatabase(database) + from, prefixOfDatabase(into) + to];
 }
 
-function copy({ words, client }: Call, database: number): ReadModifyWrite {
+function copy({ words, client }: PlanCall, database: number): ReadModifyWrite {
   const options = words.slice(3);
   let replaces = false;
   for (let i = 0; i < options.length; i++) {

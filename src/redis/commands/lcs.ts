@@ -6,7 +6,7 @@ import { syntaxError } from "../errors.ts";
 import { MapReply, type Reply } from "../../redis_data/resp/reply.ts";
 import { readString, typeOf } from "../values.ts";
 import { parseInteger } from "./arguments.ts";
-import type { Call, Command, OperationPlan } from "./command.ts";
+import type { Command, OperationPlan, PlanCall } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { recordOf } from "./read_helpers.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
@@ -121,7 +121,7 @@ function buildReply(a: string, b: string, { wants, lengthMin, withLengths }: Mat
   return new MapReply([["matches", shown], ["len", length]]);
 }
 
-function lcs({ words: [, first, second, ...options] }: Call): OperationPlan {
+function lcs({ words: [, first, second, ...options] }: PlanCall): OperationPlan {
   return {
     operations: [first, second].map((key) => ({ kind: "get", key })),
     reply: (results) => {

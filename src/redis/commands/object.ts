@@ -3,20 +3,19 @@
 
 import { isCollectionMarker } from "../../store/mod.ts";
 import type { RecordView } from "../../store/types.ts";
-import type { RedisContext } from "../context.ts";
 import { syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import { decodeRecord } from "../collections/accessor.ts";
 import { kindOf } from "../../redis_data/codec.ts";
 import { readString } from "../values.ts";
 import { parseIntegerAtLeast, tryParseInt64 } from "./arguments.ts";
-import { type Command, family } from "./command.ts";
+import { type Command, family, type PlanCall } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { readMetadata, readOne } from "./read_helpers.ts";
 
 /** Maximum length of a string that Redis stores with the `embstr` encoding. */
 const EMBEDDED_LENGTH_MAX = 44;
-function encodingOf(context: RedisContext, record: RecordView | undefined): Reply {
+function encodingOf(context: PlanCall["context"], record: RecordView | undefined): Reply {
   const { encodings } = context;
   const kind = record && kindOf(record.contentType);
   if (kind !== undefined) {

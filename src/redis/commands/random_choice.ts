@@ -2,7 +2,7 @@
 // travels with a forwarded command (invariant: choices-are-drawn-once). The commands of a script or
 // transaction derive their seeds from its seed.
 
-import type { Call } from "./command.ts";
+import type { PlanCall } from "./command.ts";
 
 /** 2^32 divided by the golden ratio, the step of a SplitMix generator. */
 const STEP = 0x9e3779b9;
@@ -15,7 +15,7 @@ function mix(state: number): number {
 }
 
 /** Returns the 32 random bits that every attempt of a command starts from. */
-export function findSeed(call: Call): number {
+export function findSeed(call: PlanCall): number {
   const { context, parent, position = 0 } = call;
   return call.seed ??= parent === undefined
     ? Math.floor(context.random.float() * 2 ** 32)
@@ -23,7 +23,7 @@ export function findSeed(call: Call): number {
 }
 
 /** Returns a generator of integers in [0, bound), which repeats the draws of earlier attempts. */
-export function replayDraws(call: Call): (bound: number) => number {
+export function replayDraws(call: PlanCall): (bound: number) => number {
   let state = findSeed(call);
   return (bound) => Math.floor(mix(state = state + STEP | 0) / 2 ** 32 * bound);
 }

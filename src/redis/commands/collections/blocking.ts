@@ -7,10 +7,10 @@ import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
 import {
   type BlockingCall,
-  type Call,
   type CollectionAccess,
   type Command,
   family,
+  type PlanCall,
   TWO_KEYS,
 } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
@@ -44,8 +44,8 @@ function parseTimeoutMs(text: string): number {
  * otherwise.
  */
 interface BlockingHandlers {
-  edit(call: Call): CollectionAccess;
-  blockingCall(call: Call): BlockingCall;
+  edit(call: PlanCall): CollectionAccess;
+  blockingCall(call: PlanCall): BlockingCall;
 }
 
 /** Builds the handlers of a command that pops from the first non-empty key. */
@@ -54,13 +54,13 @@ function blockingHandlers(
   firstOf: (words: readonly string[]) => FirstNonEmpty,
   timeAt: number,
 ): BlockingHandlers {
-  const blockingCall = ({ words }: Call): BlockingCall => {
+  const blockingCall = ({ words }: PlanCall): BlockingCall => {
     const timeoutMs = parseTimeoutMs(words.at(timeAt)!);
     const { keys, from } = firstOf(words);
     const edit = (some: readonly Key[]) => ({ keys: some, run: from(some) });
     return { keys, timeoutMs, ignoresOtherTypes: true, queue, edit };
   };
-  const edit = (call: Call) => {
+  const edit = (call: PlanCall) => {
     const { keys, edit } = blockingCall(call);
     return edit(keys);
   };
@@ -94,7 +94,7 @@ function poppingMany(queue: "list" | "zset", parseEnd: (word: string) => PopFirs
  * Builds the handlers of a blocking move. `ends` returns the source end and the destination end.
  */
 function moving(ends: (words: readonly string[]) => readonly [string, string]): BlockingHandlers {
-  const blockingCall = ({ words }: Call): BlockingCall => {
+  const blockingCall = ({ words }: PlanCall): BlockingCall => {
     const timeoutMs = parseTimeoutMs(words.at(-1)!);
     const [out, into] = ends(words).map(parseEnd);
     const edit = move(words[1], words[2], out, into);

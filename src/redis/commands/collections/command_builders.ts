@@ -20,7 +20,7 @@ import {
   type Kind,
 } from "../../../redis_data/codec.ts";
 import { parseInteger, parseIntegerAtLeast, parseScanOptions } from "../arguments.ts";
-import type { Call, CollectionAccess } from "../command.ts";
+import type { CollectionAccess, PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
 import {
@@ -37,9 +37,9 @@ import {
  */
 export function readCommand<K extends Kind>(
   kind: K,
-  none: Reply | ((call: Call) => Reply),
-  result: (collection: CollectionKinds[K], call: Call) => MaybeSteps<Reply>,
-): (call: Call) => CollectionAccess {
+  none: Reply | ((call: PlanCall) => Reply),
+  result: (collection: CollectionKinds[K], call: PlanCall) => MaybeSteps<Reply>,
+): (call: PlanCall) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {
@@ -69,9 +69,9 @@ export function writeCommand<K extends CollectionKind>(
   kind: K,
   change: (
     collection: CollectionKinds[K],
-    call: Call,
+    call: PlanCall,
   ) => MaybeSteps<Change>,
-): (call: Call) => CollectionAccess {
+): (call: PlanCall) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {
@@ -88,7 +88,7 @@ export function writeCommand<K extends CollectionKind>(
 /** Builds the handler of SREM, HDEL or ZREM. */
 export function removeCommand(
   kind: Exclude<CollectionKind, "list">,
-): (call: Call) => CollectionAccess {
+): (call: PlanCall) => CollectionAccess {
   return writeCommand(kind, function* (collection, { words }) {
     const remove = (member: string) => collection.delete(member);
     const count = yield* countInSteps(words.slice(2), remove, Cost.hashedMember);
@@ -103,7 +103,7 @@ export function memberReadCommand<K extends Kind>(
   kind: K,
   none: Reply,
   readMember: (collection: CollectionKinds[K], member: string) => Reply,
-): (call: Call) => CollectionAccess {
+): (call: PlanCall) => CollectionAccess {
   return readCommand(
     kind,
     ({ words }) => words.slice(2).map(() => none),
@@ -239,7 +239,7 @@ interface Scanning<S, T> {
 }
 
 /** Fetches the cursor of a collection scan, if another node has issued it. */
-export function fetchItemCursor(call: Call): Promise<void> | undefined {
+export function fetchItemCursor(call: PlanCall): Promise<void> | undefined {
   return call.context.cursors.fetch(call, call.words[2]);
 }
 
@@ -264,7 +264,7 @@ function sortAfter<T>(
 export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
   kind: K,
   { all, page, isMember, show }: Scanning<CollectionKinds[K], T>,
-): (call: Call) => CollectionAccess {
+): (call: PlanCall) => CollectionAccess {
   return (call) => {
     const { context: { cursors, encodings }, words } = call;
     const cursor = words[2];
@@ -323,7 +323,7 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
 export function* sample<T>(
   from: Indexed<T> | Iterable<T>,
   count: number,
-  call: Call,
+  call: PlanCall,
 ): Steps<T[]> {
   const members = toIndexed(from);
   const { size } = members;
@@ -369,7 +369,7 @@ export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
   membersOf: (collection: CollectionKinds[K]) => Indexed<T> | Iterable<T>,
   textOf: (member: T) => string,
   whole?: { readonly option: string; reply(members: readonly T[]): MaybeSteps<Reply> },
-): (call: Call) => CollectionAccess {
+): (call: PlanCall) => CollectionAccess {
   return (call) => {
     const [, , count, ...options] = call.words;
     const isWhole = whole !== undefined && options[0]?.toUpperCase() === whole.option;

@@ -16,11 +16,11 @@ import type { Scored } from "../../../redis_data/sorted_set.ts";
 import { syntaxError } from "../../errors.ts";
 import {
   type Behavior,
-  type Call,
   type CollectionAccess,
   type Command,
   family,
   ONE_KEY,
+  type PlanCall,
   TWO_KEYS,
 } from "../command.ts";
 import { memberReadCommand, readCommand } from "./command_builders.ts";
@@ -28,7 +28,7 @@ import { findStoreKeys, parsePoint, parseUnit, type SearchForm } from "./geo_arg
 import { distanceReply, pointReply, search } from "./geo_search.ts";
 import { addMembers } from "./sorted_sets.ts";
 
-function add(call: Call): CollectionAccess {
+function add(call: PlanCall): CollectionAccess {
   const { words } = call;
   const options = new Set<string>();
   let at = 2;
@@ -69,7 +69,7 @@ function describing(none: Reply, describe: (point: Point) => Reply): Behavior {
   return { arity: -2, flags: ["readonly"], edit };
 }
 
-function distance(call: Call): CollectionAccess {
+function distance(call: PlanCall): CollectionAccess {
   const [, , first, second, unit = "m", ...rest] = call.words;
   if (rest.length > 0) throw syntaxError();
   const unitMeters = parseUnit(unit);

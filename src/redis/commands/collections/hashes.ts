@@ -10,7 +10,7 @@ import {
   parseIntegerAtLeast,
   tryParseInt64,
 } from "../arguments.ts";
-import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "../command.ts";
+import { type CollectionAccess, type Command, family, ONE_KEY, type PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { decimalSum, parseDecimal } from "../decimal.ts";
@@ -38,7 +38,7 @@ import { readRange } from "../../../redis_data/large_collections.ts";
 
 type Hash = CollectionKinds["hash"];
 
-function setFields(hash: Hash, { words }: Call): MaybeSteps<Change> {
+function setFields(hash: Hash, { words }: PlanCall): MaybeSteps<Change> {
   const before = hash.size;
   const set = (at: number) => hash.set(words[at], words[at + 1]);
   const toChange = () => ({ reply: words[0] === "hmset" ? OK : hash.size - before, did: true });
@@ -54,12 +54,12 @@ function setFields(hash: Hash, { words }: Call): MaybeSteps<Change> {
   return toChange();
 }
 
-function settingFields(call: Call): CollectionAccess {
+function settingFields(call: PlanCall): CollectionAccess {
   if (call.words.length % 2 !== 0) throw wrongArguments(call.words[0]);
   return writeCommand("hash", setFields)(call);
 }
 
-function increment(hash: Hash, { words: [, , field, by] }: Call): Change {
+function increment(hash: Hash, { words: [, , field, by] }: PlanCall): Change {
   const amount = parseInt64(by);
   const before = tryParseInt64(hash.get(field) ?? "0");
   if (before === undefined) throw new CommandError("ERR hash value is not an integer");
@@ -72,7 +72,7 @@ function increment(hash: Hash, { words: [, , field, by] }: Call): Change {
   return { reply: integerReply(text), did: true };
 }
 
-function incrementFloat(call: Call): CollectionAccess {
+function incrementFloat(call: PlanCall): CollectionAccess {
   const [, , field, by] = call.words;
   const amount = parseDecimal(by);
   if (amount === undefined) throw new CommandError(NOT_FLOAT);
@@ -87,7 +87,7 @@ function incrementFloat(call: Call): CollectionAccess {
   })(call);
 }
 
-function takeFields(call: Call): CollectionAccess {
+function takeFields(call: PlanCall): CollectionAccess {
   const [, , keyword, count, ...fields] = call.words;
   if (keyword.toUpperCase() !== "FIELDS") {
     throw new CommandError("ERR Mandatory argument FIELDS is missing or not at the right position");

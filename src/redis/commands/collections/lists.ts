@@ -13,11 +13,11 @@ import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseInteger, parseIntegerAtLeast } from "../arguments.ts";
 import {
   type Behavior,
-  type Call,
   type CollectionAccess,
   type Command,
   family,
   ONE_KEY,
+  type PlanCall,
   TWO_KEYS,
 } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
@@ -136,7 +136,7 @@ function popping(end: End): Behavior {
     const reply = count === undefined ? taken[0] ?? null : isMissing ? NULL_ARRAY : taken;
     return { reply, did: taken.length > 0 };
   }
-  const edit = (call: Call): CollectionAccess => {
+  const edit = (call: PlanCall): CollectionAccess => {
     const { words } = call;
     if (words.length > 3) throw wrongArguments(words[0]);
     const count = words[2] === undefined ? undefined : positive(words[2]);
@@ -172,7 +172,7 @@ export function popFirstList(word: string): PopFirst<string> {
   return popFirst("list", (list, count) => take(list, end, count));
 }
 
-function insert(call: Call): CollectionAccess {
+function insert(call: PlanCall): CollectionAccess {
   const where = call.words[2].toLowerCase();
   if (where !== "before" && where !== "after") throw syntaxError();
   return writeCommand("list", function* (list, { words: [, , , pivot, member] }) {
@@ -184,7 +184,7 @@ function insert(call: Call): CollectionAccess {
   })(call);
 }
 
-function* remove(list: List, { words: [, , countText, member] }: Call): Steps<Change> {
+function* remove(list: List, { words: [, , countText, member] }: PlanCall): Steps<Change> {
   const count = parseInteger(countText);
   const most = count === 0 ? Infinity : Math.abs(count);
   const found = yield* search(list, member, count < 0 ? "right" : "left", most);
@@ -200,7 +200,7 @@ function* remove(list: List, { words: [, , countText, member] }: Call): Steps<Ch
   return { reply: found.length, did: found.length > 0 };
 }
 
-function position(call: Call): CollectionAccess {
+function position(call: PlanCall): CollectionAccess {
   const [, , member, ...options] = call.words;
   let rank = 1;
   let count: number | undefined;

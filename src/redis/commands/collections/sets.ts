@@ -9,11 +9,11 @@ import { parseIntegerAtLeast } from "../arguments.ts";
 import {
   ALL_KEYS,
   type Behavior,
-  type Call,
   type CollectionAccess,
   type Command,
   family,
   ONE_KEY,
+  type PlanCall,
   TWO_KEYS,
 } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
@@ -83,7 +83,7 @@ function* combineSets(
 }
 
 function combining(combine: Combine): Behavior {
-  const edit = ({ words }: Call): CollectionAccess => {
+  const edit = ({ words }: PlanCall): CollectionAccess => {
     const keys = words.slice(1);
     return {
       keys,
@@ -97,7 +97,7 @@ function combining(combine: Combine): Behavior {
 }
 
 function storing(combine: Combine): Behavior {
-  const edit = ({ words }: Call): CollectionAccess => {
+  const edit = ({ words }: PlanCall): CollectionAccess => {
     const [, into, ...keys] = words;
     return {
       keys: [into, ...keys],
@@ -111,7 +111,7 @@ function storing(combine: Combine): Behavior {
   return { arity: -3, flags: ["write", "denyoom"], keys: ALL_KEYS, reveals: () => true, edit };
 }
 
-function intersectionSize({ words }: Call): CollectionAccess {
+function intersectionSize({ words }: PlanCall): CollectionAccess {
   const count = parseIntegerAtLeast(words[1], 1, "numkeys should be greater than 0");
   if (count > words.length - 2) {
     throw new CommandError("ERR Number of keys can't be greater than number of args");
@@ -128,7 +128,7 @@ function intersectionSize({ words }: Call): CollectionAccess {
   };
 }
 
-function pop(call: Call): CollectionAccess {
+function pop(call: PlanCall): CollectionAccess {
   const [, , count, ...rest] = call.words;
   if (rest.length > 0) throw syntaxError();
   const limit = count === undefined
@@ -142,7 +142,7 @@ function pop(call: Call): CollectionAccess {
   })(call);
 }
 
-function move({ words: [, from, to, member] }: Call): CollectionAccess {
+function move({ words: [, from, to, member] }: PlanCall): CollectionAccess {
   return {
     keys: [from, to],
     run: (collections): Reply => {

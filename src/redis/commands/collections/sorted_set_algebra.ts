@@ -6,7 +6,7 @@ import { syntaxError } from "../../errors.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
 import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { SortedSet } from "../../../redis_data/sorted_set.ts";
-import { type Call, type CollectionAccess, type Command, family } from "../command.ts";
+import { type CollectionAccess, type Command, family, type PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { countedKeys, countedKeysIfAny, countOption, readAll } from "./command_builders.ts";
 import { tryParseDouble } from "./scores.ts";
@@ -147,7 +147,7 @@ function* combineSets(
   return yield* combine(yield* mapInSteps(keys.keys(), read, Cost.key), aggregate);
 }
 
-function replying(combine: Combine): (call: Call) => CollectionAccess {
+function replying(combine: Combine): (call: PlanCall) => CollectionAccess {
   return ({ words }) => {
     const options = parseOptions(words, 1, combine === difference);
     return {
@@ -163,7 +163,7 @@ function replying(combine: Combine): (call: Call) => CollectionAccess {
   };
 }
 
-function storing(combine: Combine): (call: Call) => CollectionAccess {
+function storing(combine: Combine): (call: PlanCall) => CollectionAccess {
   return ({ words }) => {
     const into = words[1];
     const options = parseOptions(words, 2, combine === difference);
@@ -180,7 +180,7 @@ function storing(combine: Combine): (call: Call) => CollectionAccess {
   };
 }
 
-function intersectionSize({ words }: Call): CollectionAccess {
+function intersectionSize({ words }: PlanCall): CollectionAccess {
   const keys = countedKeys(words, 1);
   const options = words.slice(2 + keys.length);
   const most = countOption(options, "LIMIT", 0, "LIMIT can't be negative") || Infinity;

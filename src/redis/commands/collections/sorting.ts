@@ -9,7 +9,7 @@ import { syntaxError, WRONG_TYPE } from "../../errors.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
 import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { parseInteger } from "../arguments.ts";
-import { type Call, type CollectionAccess, type Command, ONE_KEY } from "../command.ts";
+import { type CollectionAccess, type Command, ONE_KEY, type PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { readAll } from "./command_builders.ts";
 import { tryParseDouble } from "./scores.ts";
@@ -169,7 +169,7 @@ function* listNeededKeys({ by, get }: SortOptions, members: readonly string[]): 
   return [...keys];
 }
 
-function sort({ client, words, database }: Call, mayStore: boolean): CollectionAccess {
+function sort({ client, words, database }: PlanCall, mayStore: boolean): CollectionAccess {
   const prefix = prefixOfDatabase(database);
   const given = parseSortOptions(words, mayStore);
   const { key, into, offset, count, get } = given;

@@ -15,7 +15,7 @@ import {
   type StreamId,
   ZERO_ID,
 } from "../../../redis_data/stream_id.ts";
-import type { Call, CollectionAccess } from "../command.ts";
+import type { CollectionAccess, PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { Cost, spend } from "../../../redis_data/budget.ts";
 import { afterSteps, mapInSteps, type MaybeSteps, type Steps } from "../../../redis_data/steps.ts";
@@ -92,9 +92,9 @@ export function subcommandError(name: string): CommandError {
  * absent.
  */
 export function streamWriteCommand(
-  none: Reply | ((call: Call) => Reply),
-  change: (stream: Stream, call: Call, timeMs: number) => MaybeSteps<Change>,
-): (call: Call) => CollectionAccess {
+  none: Reply | ((call: PlanCall) => Reply),
+  change: (stream: Stream, call: PlanCall, timeMs: number) => MaybeSteps<Change>,
+): (call: PlanCall) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {

@@ -6,7 +6,7 @@ import { Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { parseInteger } from "../arguments.ts";
-import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "../command.ts";
+import { type CollectionAccess, type Command, family, ONE_KEY, type PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { type Change } from "./command_builders.ts";
 import {
@@ -30,7 +30,7 @@ interface Options {
 }
 
 /** Parses the MKSTREAM and ENTRIESREAD options. Throws `CommandError`. */
-function parseOptions({ words }: Call): Options {
+function parseOptions({ words }: PlanCall): Options {
   let makesStream = false;
   let read = -1;
   for (let at = 4; at < words.length; at++) {
@@ -60,11 +60,11 @@ function requireStream(collections: CollectionAccessor, key: string): Stream {
 function changingGroup(
   change: (
     group: ConsumerGroup,
-    call: Call,
+    call: PlanCall,
     stream: Stream,
     timeMs: number,
   ) => MaybeSteps<Change>,
-): (call: Call) => CollectionAccess {
+): (call: PlanCall) => CollectionAccess {
   return (call) => {
     const [, key, name] = call.words;
     return {
@@ -84,7 +84,7 @@ function changingGroup(
   };
 }
 
-function create(call: Call): CollectionAccess {
+function create(call: PlanCall): CollectionAccess {
   const [, key, name, from] = call.words;
   const { makesStream, read } = parseOptions(call);
   return {
@@ -104,7 +104,7 @@ function create(call: Call): CollectionAccess {
   };
 }
 
-function setId(call: Call): CollectionAccess {
+function setId(call: PlanCall): CollectionAccess {
   const { read } = parseOptions(call);
   return changingGroup((group, { words: [, , , from] }, { last }) => {
     group.last = from === "$" ? last : parseIdOrBound(from);
@@ -113,7 +113,7 @@ function setId(call: Call): CollectionAccess {
   })(call);
 }
 
-function destroy({ words: [, key, name] }: Call): CollectionAccess {
+function destroy({ words: [, key, name] }: PlanCall): CollectionAccess {
   return {
     keys: [key],
     run: (collections) => {

@@ -6,7 +6,7 @@ import type { Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { parseInteger } from "../arguments.ts";
-import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "../command.ts";
+import { type CollectionAccess, type Command, family, ONE_KEY, type PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { readCommand } from "./command_builders.ts";
 import { entriesReply, entryReply, subcommandError } from "./stream_arguments.ts";
@@ -91,7 +91,7 @@ function missing(): never {
   throw new CommandError("ERR no such key");
 }
 
-function describeStream(call: Call): CollectionAccess {
+function describeStream(call: PlanCall): CollectionAccess {
   const { words: [name, key, ...options], context } = call;
   const isFull = options.length > 0;
   const isKnown = options.length === 0 || options[0].toUpperCase() === "FULL" &&
@@ -137,7 +137,7 @@ function describeGroups(stream: Stream): Steps<Reply> {
     ]));
 }
 
-function describeConsumers({ words: [, key, name] }: Call): CollectionAccess {
+function describeConsumers({ words: [, key, name] }: PlanCall): CollectionAccess {
   return {
     keys: [key],
     run: (collections, timeMs) => {

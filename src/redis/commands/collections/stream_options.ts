@@ -5,7 +5,7 @@ import { syntaxError } from "../../errors.ts";
 import type { Stream, Trimming } from "../../../redis_data/stream.ts";
 import { compareIds, millisecondsOf, type StreamId } from "../../../redis_data/stream_id.ts";
 import { parseInteger } from "../arguments.ts";
-import type { Call } from "../command.ts";
+import type { PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { parseId } from "./stream_arguments.ts";
 
@@ -43,7 +43,7 @@ export function nextId(stream: Stream, newId: NewId, timeMs: number): StreamId {
 }
 
 /** Parses the options, followed by an ID if `isAdding` is set. Throws `CommandError`. */
-export function parseStreamOptions({ words, context }: Call, isAdding: boolean): StreamOptions {
+export function parseStreamOptions({ words, context }: PlanCall, isAdding: boolean): StreamOptions {
   let needsStream = false;
   let keeps: number | StreamId | undefined;
   let isLoose = false;

@@ -7,7 +7,7 @@ import { NULL_ARRAY, OK } from "../../../redis_data/resp/reply.ts";
 import { Stream } from "../../../redis_data/stream.ts";
 import { compareIds, GREATEST_ID, type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { parseInteger } from "../arguments.ts";
-import { type Call, type CollectionAccess, type Command, family, ONE_KEY } from "../command.ts";
+import { type CollectionAccess, type Command, family, ONE_KEY, type PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { readCommand } from "./command_builders.ts";
 import {
@@ -21,7 +21,7 @@ import { nextId, parseStreamOptions } from "./stream_options.ts";
 import { countInSteps, mapInSteps } from "../../../redis_data/steps.ts";
 import { Cost } from "../../../redis_data/budget.ts";
 
-function add(call: Call): CollectionAccess {
+function add(call: PlanCall): CollectionAccess {
   const { words } = call;
   const { trimming, needsStream, newId, end } = parseStreamOptions(call, true);
   const pairs = words.slice(end);
@@ -53,7 +53,7 @@ function add(call: Call): CollectionAccess {
   };
 }
 
-function trim(call: Call): CollectionAccess {
+function trim(call: PlanCall): CollectionAccess {
   const trimming = parseStreamOptions(call, false).trimming!;
   return streamWriteCommand(0, (stream) => {
     const count = stream.trim(trimming);
@@ -61,7 +61,7 @@ function trim(call: Call): CollectionAccess {
   })(call);
 }
 
-function range(isDown: boolean): (call: Call) => CollectionAccess {
+function range(isDown: boolean): (call: PlanCall) => CollectionAccess {
   return (call) => {
     const [, , first, last, ...options] = call.words;
     const from = rangeStart(isDown ? last : first);
@@ -79,7 +79,7 @@ function range(isDown: boolean): (call: Call) => CollectionAccess {
   };
 }
 
-function setId(call: Call): CollectionAccess {
+function setId(call: PlanCall): CollectionAccess {
   const [, , idText, ...options] = call.words;
   const id = parseId(idText);
   let added: number | undefined;

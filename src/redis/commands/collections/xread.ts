@@ -5,7 +5,7 @@ import type { Key } from "../../../store/types.ts";
 import { KeyedReply, NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { Stream } from "../../../redis_data/stream.ts";
 import { GREATEST_ID, idAfter, type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
-import type { BlockingCall, Call, CollectionAccess, Command } from "../command.ts";
+import type { BlockingCall, CollectionAccess, Command, PlanCall } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { entriesReply, parseId } from "./stream_arguments.ts";
 import { readForGroup } from "./xreadgroup.ts";
@@ -56,7 +56,7 @@ function read(
   };
 }
 
-function edit({ words }: Call): CollectionAccess {
+function edit({ words }: PlanCall): CollectionAccess {
   const options = parseXreadArguments(words);
   const keys = new Set(options.streams.map(({ key }) => key));
   const run = options.consumer === undefined
@@ -65,7 +65,7 @@ function edit({ words }: Call): CollectionAccess {
   return { keys: [...keys], run };
 }
 
-function blockingCall({ words }: Call): BlockingCall {
+function blockingCall({ words }: PlanCall): BlockingCall {
   const options = parseXreadArguments(words);
   const { consumer } = options;
   const starts: Starts = new Map();
@@ -91,7 +91,7 @@ function blockingCall({ words }: Call): BlockingCall {
 
 /** Adds the blocking variant, which is used if the request has the BLOCK option. */
 function withVariant(
-  command: Command & { readonly edit: (call: Call) => CollectionAccess },
+  command: Command & { readonly edit: (call: PlanCall) => CollectionAccess },
 ): Command {
   const waiting = { ...command, blockingCall };
   return {

@@ -15,4 +15,4 @@ export {
   ROLES,
 } from "./principal.ts";
 export { type Need, REVOCATION_POLL_MS, Scope } from "./scope.ts";
-export { type NodeInfo, scopedService } from "./scoped_service.ts";
+export { type NodeInfo, scopedService, untilRevoked } from "./scoped_service.ts";

@@ -144,7 +144,7 @@ function mayUseDocuments({ roles }: Principal): boolean {
 }
 
 /** Returns a 403 response unless the principal may perform every operation in `document`. */
-function authorizeBody(
+export function authorizeBody(
   { keys }: DocumentRoute,
   document: unknown,
   principal: Principal,

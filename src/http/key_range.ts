@@ -5,10 +5,10 @@ import { latin1FromBytes, prefixEnd, utf8Bytes } from "../base/bytes.ts";
 import type { PartitionId } from "../base/ids.ts";
 import { KEY_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { hashTag } from "../base/slot.ts";
-import type { NodeService } from "../node/service.ts";
 import type { Key } from "../store/types.ts";
 import { decodeBase64Url } from "./base64url.ts";
 import { RequestError } from "./problem.ts";
+import type { KeyLayout } from "./read_sources.ts";
 
 /** Query parameters that specify a range. */
 export const RANGE_PARAMETERS = ["prefix", "prefix64", "start", "start64", "end", "end64"];
@@ -73,6 +73,6 @@ export function intersectRange(
  * Returns the partitions that can hold keys with `prefix`, in ascending order. A prefix that
  * contains a complete hash tag maps to one partition.
  */
-export function partitionsOfPrefix(service: NodeService, prefix: string): readonly PartitionId[] {
+export function partitionsOfPrefix(service: KeyLayout, prefix: string): readonly PartitionId[] {
   return hashTag(prefix) === undefined ? service.dataPartitions() : [service.partitionOf(prefix)];
 }

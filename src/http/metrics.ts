@@ -39,7 +39,7 @@ function histogramSamples(name: string, histogram: DurationHistogram, labels: La
 }
 
 /** Collects the metric families of one scrape. The registry renders them in insertion order. */
-class Families {
+export class Families {
   readonly #registry: Registry;
 
   constructor(registry: Registry) {
@@ -593,10 +593,20 @@ export async function renderPrometheusText(
   service: NodeService,
   isDetailed?: boolean,
 ): Promise<{ contentType: string; text: string }> {
+  const tolerance = await service.tolerance(false);
+  return await renderFamilies(service.clusterId, (families) => {
+    addTolerance(families, tolerance);
+    addAll(families, service, isDetailed);
+  });
+}
+
+/** Renders the families that `add` adds, with the cluster's ID as a label. */
+export async function renderFamilies(
+  clusterId: string,
+  add: (families: Families) => void,
+): Promise<{ contentType: string; text: string }> {
   const registry = new Registry();
-  registry.setDefaultLabels({ cluster: service.clusterId });
-  const families = new Families(registry);
-  addTolerance(families, await service.tolerance(false));
-  addAll(families, service, isDetailed);
+  registry.setDefaultLabels({ cluster: clusterId });
+  add(new Families(registry));
   return { contentType: registry.contentType, text: await registry.metrics() };
 }

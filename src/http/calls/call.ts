@@ -14,6 +14,7 @@ import {
 import { RequestHeaders } from "../request_headers.ts";
 import type { RouteHost } from "../route.ts";
 import type { CallGate } from "../route_context.ts";
+import { isJson } from "../value_format.ts";
 
 /** Context shared by all calls of one HTTP request. */
 export interface CallDeps {
@@ -137,4 +138,38 @@ export function problemResult(
   const { status, retryAfter } = PROBLEMS[code];
   const text = JSON.stringify(problemDocument(code, detail, extras));
   return { status, applied, text, retryAfter };
+}
+
+/** Converts the response of a separate request to a call's result. */
+export async function readResult(response: Response): Promise<CallResult> {
+  const { status, headers } = response;
+  const type = headers.get("content-type");
+  if (type !== null && !isJson(type)) {
+    await response.body?.cancel().catch(() => {});
+    return NEEDS_SEPARATE_REQUEST;
+  }
+  const text = await response.text();
+  const applied = headers.get("pontoon-applied") ?? headers.get("pontoon-applied-at");
+  const retryAfter = headers.get("retry-after");
+  return {
+    status,
+    applied: Number(applied ?? 0),
+    text: text === "" ? "null" : text,
+    retryAfter: retryAfter === null ? undefined : Number(retryAfter),
+  };
+}
+
+/** Formats a call's element of `answers` in a response line. */
+export function formatAnswer(
+  position: number,
+  { status, applied, text, retryAfter }: CallResult,
+): string {
+  // A stored JSON value may contain newlines, which would end the line. Send such a body as a
+  // string.
+  const response = text.includes("\n")
+    ? `null,${retryAfter ?? 0},${JSON.stringify(text)}`
+    : retryAfter === undefined
+    ? text
+    : `${text},${retryAfter}`;
+  return `[${position},${status},${applied},${response}]`;
 }

@@ -67,9 +67,8 @@ function parseHelloOptions(options: readonly string[]): HelloOptions {
   return parsed;
 }
 
-function hello(call: Call): Reply {
-  const { client, context, words } = call;
-  closeIfTurnedAway(context, client);
+/** Parses the arguments of HELLO. Throws `CommandError`. */
+export function parseHello(words: readonly string[]): HelloOptions & { resp?: RespVersion } {
   const [, version, ...options] = words;
   let resp: RespVersion | undefined;
   if (version !== undefined) {
@@ -81,7 +80,13 @@ function hello(call: Call): Reply {
     }
     resp = version === "2" ? 2 : 3;
   }
-  const { user, password, name } = parseHelloOptions(options);
+  return { ...parseHelloOptions(options), resp };
+}
+
+function hello(call: Call): Reply {
+  const { client, context, words } = call;
+  closeIfTurnedAway(context, client);
+  const { resp, user, password, name } = parseHello(words);
   if (password !== undefined) login(client, context, user, password);
   if (!isAuthenticated(client, context)) {
     throw new CommandError(

@@ -23,6 +23,7 @@ export const NODE_FLAGS = {
   role: { ...TEXT, default: "voter" },
   initial: TEXT,
   join: TEXT,
+  succeeds: TEXT,
   partitions: { ...TEXT, default: "8" },
   replicas: { ...TEXT, default: "3" },
   "snapshot-log-bytes": { ...TEXT, default: String(SNAPSHOT_LOG_BYTES) },

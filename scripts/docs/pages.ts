@@ -7,6 +7,7 @@ import { renderHeadlineFigures } from "./headline_figures.ts";
 import { renderMetrics } from "./metrics.ts";
 import {
   renderClusterFlags,
+  renderEdgeFlags,
   renderLevels,
   renderNodeFlags,
   renderRedisCommands,
@@ -19,7 +20,11 @@ const SECTIONS: Record<string, Record<string, () => string | Promise<string>>> =
   "../internals/feature-levels.md": { levels: renderLevels },
   "../internals/private-api.md": { routes: () => renderRoutes("private") },
   "cli.md": { cli: renderCli },
-  "configuration.md": { "node-flags": renderNodeFlags, "cluster-flags": renderClusterFlags },
+  "configuration.md": {
+    "node-flags": renderNodeFlags,
+    "edge-flags": renderEdgeFlags,
+    "cluster-flags": renderClusterFlags,
+  },
   "errors.md": { errors: renderErrors },
   "http-api.md": { routes: () => renderRoutes("public") },
   "metrics.md": { metrics: renderMetrics },

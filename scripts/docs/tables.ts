@@ -4,6 +4,7 @@
 import { Level } from "../../src/base/levels.ts";
 import { ROUTES } from "../../src/http/routes.ts";
 import { HELP as NODE_HELP } from "../../src/main.ts";
+import { EDGE_HELP } from "../../src/startup/edge_flags.ts";
 import { COMMAND_TABLE } from "../../src/redis/commands/table.ts";
 import { HELP as CLUSTER_HELP } from "../cluster/options.ts";
 import { code, codeBlock, table } from "./markdown.ts";
@@ -15,6 +16,10 @@ function renderHelp(help: string): string {
 
 export function renderNodeFlags(): string {
   return renderHelp(NODE_HELP);
+}
+
+export function renderEdgeFlags(): string {
+  return renderHelp(EDGE_HELP);
 }
 
 export function renderClusterFlags(): string {

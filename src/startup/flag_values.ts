@@ -54,6 +54,16 @@ export function parsePairs(text: string | undefined, flag: string): [string, str
   return list;
 }
 
+export function parseClusterIds(text: string, flag: string): string[] {
+  const ids = text.split(",");
+  if (ids.every((id) => /^[0-9a-f]{32}$/.test(id))) return ids;
+  throw new Error(
+    `${flag} takes cluster IDs of 32 hex digits, as GET /cluster shows them: got ${
+      text || "nothing"
+    }`,
+  );
+}
+
 export function readInteger(values: Flags, flag: TextFlag, low: number, high: number): number {
   const value = Number(values[flag]);
   if (Number.isSafeInteger(value) && value >= low && value <= high) return value;
@@ -61,7 +71,7 @@ export function readInteger(values: Flags, flag: TextFlag, low: number, high: nu
 }
 
 export function readChoice<const Name extends string>(
-  values: Flags,
+  values: Partial<Flags>,
   flag: TextFlag,
   names: Name[],
 ): Name {

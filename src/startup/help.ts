@@ -44,6 +44,8 @@ Cluster
   --join HOST:PORT,…        join a running cluster through the peer addresses of any members. A node
                             that --initial lists creates a cluster only if none of them belongs to
                             one, so all nodes can share both flags
+  --succeeds ID,…           IDs of the clusters that this one replaces, for example after a restore.
+                            Their edge proxies then discard their copies, and load this cluster's
   --partitions N            number of data partitions of a new cluster [8]
   --replicas N              replication factor of a new cluster; change it with kv replicas [3]
   --dead-after TIME         replace the replicas of a node that takes no writes this long [5m]

@@ -16,6 +16,7 @@ import type { LogLevel } from "../platform/ports.ts";
 import {
   type Flags,
   parseAddress,
+  parseClusterIds,
   parseLabel,
   parseMemorySize,
   parsePairs,
@@ -82,6 +83,7 @@ export function readFlags(args: string[]): Invocation {
       ...addresses,
       ...membership,
       redisPipelines: readChoice(values, "redis-pipelines", ["ordered", "unordered"]),
+      succeeds: readOptional(values, "succeeds", parseClusterIds),
       partitions: readInteger(values, "partitions", 1, 1024),
       replication: readInteger(values, "replicas", 1, 7),
       host: readOptional(values, "host", (text, flag) => parseLabel(shortenLabel(text), flag)),

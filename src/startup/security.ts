@@ -18,6 +18,8 @@ export interface SecurityFlags {
   readonly warnings: readonly string[];
 }
 
+export type AccessFlags = Pick<SecurityFlags, "tokenFile" | "hosts" | "corsOrigins" | "warnings">;
+
 type Listeners = Pick<NodeConfig, "http" | "advertiseHttp" | "peer" | "redis">;
 
 /** Throws if the flags do not fit together, or leave a listener open without `--insecure`. */
@@ -64,7 +66,7 @@ function requireProtection(values: Flags, { http, peer, redis }: Listeners): voi
   }
 }
 
-function isLoopback(address: string): boolean {
+export function isLoopback(address: string): boolean {
   return /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\]):\d+$/.test(address);
 }
 
@@ -73,7 +75,7 @@ function isLoopback(address: string): boolean {
  * invalid.
  */
 export function loadAccessPolicy(
-  { tokenFile, hosts, corsOrigins, warnings }: SecurityFlags,
+  { tokenFile, hosts, corsOrigins, warnings }: AccessFlags,
   log: Log,
 ): AccessPolicy {
   for (const warning of warnings) log.log("warn", warning, { event: "flag.ignored" });

@@ -298,6 +298,7 @@ export const HashesSchema = z.object({
 
 export const ClusterSchema = z.object({
   clusterId: z.string(),
+  succeeds: z.array(z.string()).optional().describe("The node's --succeeds, if it has that flag."),
   nodeId: z.string(),
   name: z.string(),
   version: z.string(),

@@ -55,6 +55,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
   for (const hosted of hosting.all()) partitions.push(partitionView(hosted, deps));
   return {
     clusterId,
+    ...(deps.config.succeeds && { succeeds: deps.config.succeeds }),
     nodeId,
     name: deps.config.name,
     version: PONTOON_VERSION,

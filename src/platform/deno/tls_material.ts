@@ -38,7 +38,8 @@ export function validateTls([cert, key, ca]: readonly string[]): TlsMaterial {
   return { cert, key, ca };
 }
 
-function checkAuthorities(ca: string): void {
+/** Throws unless `ca` has certificates, all of them well-formed. */
+export function checkAuthorities(ca: string): void {
   const certificates = ca.match(PEM_CERTIFICATE) ?? [];
   if (certificates.length === 0) throw new Error("Cannot use the CA: it contains no certificate");
   for (const [i, pem] of certificates.entries()) {

@@ -7,7 +7,7 @@ import { freePorts } from "../../../scripts/support/ports.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { lacks } from "../../support/needs.ts";
 import { codeBlocks, pageFile } from "../../support/pages.ts";
-import { parseSteps } from "../page_steps.ts";
+import { type CommandStep, parseSteps } from "../page_steps.ts";
 import { Terminal } from "../terminal.ts";
 import { SDK_PAGES } from "../tested_pages.ts";
 
@@ -78,12 +78,35 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
     for (const http of await Promise.all(initial.map((node) => machines.start(node)))) {
       await awaitReady(http);
     }
-    const readReplica = listCommands("edge-caching").find((line) => line.includes("--role"))!;
+    const readReplica = listCommands("edge-caching").find((line) => line.includes("--role "))!;
     for (const node of [first("scale"), readReplica]) await awaitReady(await machines.start(node));
   },
   "edge-caching": async (terminal) => {
-    const laptop = codeBlocks(`${FOLDER}edge-caching.md`).slice(0, 2);
-    for (const step of parseSteps(laptop)) await terminal.perform(step);
+    const blocks = codeBlocks(`${FOLDER}edge-caching.md`);
+    const [put, edge, ...offline] = parseSteps(blocks.slice(0, 2)) as CommandStep[];
+    const proxy = `127.0.0.1:${freePorts(1)[0]}`;
+    const localize = (command: string) => command.replace("127.0.0.1:7101", proxy);
+    {
+      await using home = new Terminal();
+      await run(home, "deno task cluster");
+      await run(home, put.command);
+      const command = localize(edge.command).replace("127.0.0.1:7001", home.address)
+        .replace("out/edge", `${terminal.dir}/edge`);
+      await run(terminal, `${command} &`);
+      await awaitReady(proxy);
+    }
+    for (const step of offline) {
+      // The proxy is not restarted, so its copy has an age.
+      const output = step.output?.replace("null", "…");
+      await terminal.perform({
+        ...step,
+        command: localize(step.command),
+        output,
+        isRepeated: true,
+      });
+    }
+    const site = blocks.findIndex(({ source }) => source.includes("--client-site"));
+    for (const step of parseSteps(blocks.slice(site, site + 2))) await terminal.perform(step);
   },
   "tiering": async (terminal) => {
     const command = `${first("tiering")} --http 10.0.0.1:7001 --peer 10.0.0.1:8001`;

@@ -1,0 +1,47 @@
+// The report that an edge proxy sends with each poll, and its encoding in a header.
+
+export const EDGE_REPORT_HEADER = "pontoon-edge";
+
+/** The reasons why a proxy does not follow its cluster. */
+export const EDGE_PROBLEMS = [
+  "unreachable",
+  "refused",
+  "too-old",
+  "other-cluster",
+  "loading",
+  "memory-full",
+  "disk-full",
+] as const;
+export type EdgeProblem = typeof EDGE_PROBLEMS[number];
+
+export interface EdgeReport {
+  /** The proxy's `--name`. */
+  readonly name: string;
+  readonly version: string;
+  /** Upper bound on the age of the copy. It is null until a started proxy has caught up. */
+  readonly ageMs: number | null;
+  /** Whether a whole copy is on disk, and the disk takes its changes. */
+  readonly durable: boolean;
+  readonly problem?: EdgeProblem | undefined;
+}
+
+export function encodeEdgeReport({ name, version, ageMs, durable, problem }: EdgeReport): string {
+  return [name, version, ageMs ?? "-", durable ? 1 : 0, problem ?? "-"].join(" ");
+}
+
+/** Returns undefined if the header is malformed. Later versions may append fields. */
+export function decodeEdgeReport(header: string): EdgeReport | undefined {
+  const [name, version = "", age = "", durable, problem] = header.split(" ", 5);
+  if (
+    ![name, version].every((word) => /^[\w.+-]{1,64}$/.test(word)) || !/^(?:-|\d{1,15})$/.test(age)
+  ) {
+    return undefined;
+  }
+  return {
+    name,
+    version,
+    ageMs: age === "-" ? null : Number(age),
+    durable: durable === "1",
+    problem: EDGE_PROBLEMS.find((known) => known === problem),
+  };
+}

@@ -1,0 +1,211 @@
+// Sends the requests of callers home, with their own tokens.
+//
+// A write is sent at most once. Only a write that certainly has not left goes to another address, or
+// fails with the outcome `none`. No failure of another request ends it, unless its address is silent.
+
+import { sleep } from "../../base/sleep.ts";
+import { PROBLEM_TYPE } from "../../http/problem.ts";
+import { isJson } from "../../http/value_format.ts";
+import { failure } from "../../node/api/errors.ts";
+import type { Failure } from "../../node/service.ts";
+import {
+  type Clock,
+  NotSentError,
+  type OutboundRequest,
+  type TimerHandle,
+} from "../../platform/ports.ts";
+import type { Link } from "./link.ts";
+import { toFollowError } from "./problems.ts";
+import type { Upstream } from "./upstream.ts";
+
+/** Time for which a request waits for home to return, while no address can be reached. */
+const OUTAGE_WAIT_MS = 300;
+/** Time without a response after which the address is checked. It doubles while the request waits. */
+const DOUBT_MS_MIN = 2000;
+const DOUBT_MS_MAX = 32_000;
+/** Number of links on which a request may be tried. */
+const ATTEMPTS_MAX = 3;
+
+/** The request headers that the API reads or rejects. Home needs `Origin` against forged requests. */
+const REQUEST_HEADERS = [
+  "accept",
+  "authorization",
+  "content-encoding",
+  "content-range",
+  "content-type",
+  "idempotency-key",
+  "if-match",
+  "if-none-match",
+  "if-unmodified-since",
+  "last-event-id",
+  "origin",
+  "pontoon-min-applied",
+  "pontoon-session",
+  "pontoon-timeout-ms",
+  "x-denokv-database-id",
+  "x-http-method",
+  "x-http-method-override",
+  "x-method-override",
+  "x-transaction-domain-id",
+];
+/** The response headers that the API sends. The proxy has its own rules for CORS. */
+const RESPONSE_HEADER =
+  /^(?:pontoon-.*|allow|cache-control|content-(?:disposition|encoding|security-policy|type)|etag|referrer-policy|retry-after|vary|www-authenticate|x-(?:accel-buffering|content-type-options|frame-options))$/;
+
+/** A caller's request. */
+export interface Forwarded extends OutboundRequest {
+  /** Path and query. */
+  readonly target: string;
+}
+
+/** A request that home has not finished. */
+interface Exchange {
+  readonly url: string;
+  readonly controller: AbortController;
+}
+
+function isRead({ method }: Forwarded): boolean {
+  return method === "GET" || method === "HEAD";
+}
+
+function selectHeaders(given: Headers): Headers {
+  // Compression would weaken home's ETags, and delay its streams.
+  const headers = new Headers({ "accept-encoding": "identity" });
+  for (const name of REQUEST_HEADERS) if (given.has(name)) headers.set(name, given.get(name)!);
+  return headers;
+}
+
+/** Returns whether a response is a gateway's error, which says nothing about the request's outcome. */
+function isGatewayError({ status, headers }: Response, { target }: Forwarded): boolean {
+  const type = headers.get("content-type") ?? "";
+  return status >= 500 && type !== PROBLEM_TYPE && !(target.startsWith("/health") && isJson(type));
+}
+
+/** Returns the failure of a request whose response was lost. */
+export function describeLoss(reason: string): Failure {
+  return failure(
+    "timeout",
+    "unknown",
+    `the edge proxy got no response from its cluster: ${reason}`,
+  );
+}
+
+export class Forwarder {
+  readonly #upstream: Upstream;
+  readonly #clock: Clock;
+  readonly #exchanges = new Set<Exchange>();
+
+  constructor(upstream: Upstream, clock: Clock) {
+    this.#upstream = upstream;
+    this.#clock = clock;
+    upstream.onSilence = (url) => this.abort(`${url} does not respond`, url);
+  }
+
+  /** Ends the requests in flight to one address, or to all. */
+  abort(reason: string, onlyUrl?: string): void {
+    for (const { url, controller } of this.#exchanges) {
+      if (url === (onlyUrl ?? url)) controller.abort(new Error(reason));
+    }
+  }
+
+  /** Returns home's response, or why there is none. */
+  async send(request: Forwarded): Promise<Response | Failure> {
+    let reason = "the caller has left";
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const link = await this.#findLink().catch(toFollowError);
+      if (link instanceof Error) reason = link.message;
+      if (link instanceof Error || request.signal.aborted) break;
+      try {
+        return await this.#exchange(link, request);
+      } catch (error) {
+        reason = toFollowError(error).message;
+        if (!request.signal.aborted) this.#upstream.drop(link);
+        if (!isRead(request) && !(error instanceof NotSentError)) return describeLoss(reason);
+      }
+    }
+    return failure("unavailable", "none", `the edge proxy cannot reach its cluster: ${reason}`);
+  }
+
+  async #findLink(): Promise<Link> {
+    const { outage } = this.#upstream;
+    const route = this.#upstream.connect();
+    if (outage === undefined) return (await route).link;
+    const giveUp = sleep(this.#clock, OUTAGE_WAIT_MS).then(() => Promise.reject(outage));
+    return (await Promise.race([route, giveUp])).link;
+  }
+
+  async #exchange(link: Link, request: Forwarded): Promise<Response> {
+    const { method, target, body, signal } = request;
+    const controller = new AbortController();
+    const exchange = { url: link.url, controller };
+    const abort = () => controller.abort(signal.reason);
+    const end = () => {
+      this.#exchanges.delete(exchange);
+      signal.removeEventListener("abort", abort);
+    };
+    this.#exchanges.add(exchange);
+    signal.addEventListener("abort", abort);
+    const doubt = this.#doubt(link);
+    try {
+      const headers = selectHeaders(request.headers);
+      const response = await link.forward(target, {
+        method,
+        headers,
+        body,
+        signal: controller.signal,
+      });
+      if (isGatewayError(response, request)) {
+        throw new Error(`${link.url} has status ${response.status}`);
+      }
+      return relay(response, method, end);
+    } catch (error) {
+      controller.abort();
+      end();
+      throw error;
+    } finally {
+      doubt.cancel();
+    }
+  }
+
+  /** Checks the link at growing intervals. Only that tells a silent line from a request that waits. */
+  #doubt(link: Link): TimerHandle {
+    let timer: TimerHandle;
+    const schedule = (delayMs: number) => {
+      const sinceMs = this.#clock.monotonicMs();
+      timer = this.#clock.setTimer(delayMs, () => {
+        if (link.heardMs <= sinceMs) void this.#upstream.check(link);
+        schedule(Math.min(DOUBT_MS_MAX, 2 * delayMs));
+      });
+    };
+    schedule(DOUBT_MS_MIN);
+    return { cancel: () => timer.cancel() };
+  }
+}
+
+/** Returns a response for the caller, and calls `onEnd` when its body has ended in any way. */
+function relay(
+  { status, headers: given, body }: Response,
+  method: string,
+  onEnd: () => void,
+): Response {
+  const headers = new Headers([...given].filter(([name]) => RESPONSE_HEADER.test(name)));
+  const length = given.get("content-length");
+  if (length !== null && (method === "HEAD" || body !== null)) {
+    headers.set("content-length", length);
+  }
+  if (body === null) {
+    onEnd();
+    return new Response(null, { status, headers });
+  }
+  const reader = body.getReader();
+  reader.closed.then(onEnd, onEnd);
+  const stream = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const { done, value } = await reader.read();
+      if (done) controller.close();
+      else controller.enqueue(value);
+    },
+    cancel: (reason) => reader.cancel(reason).catch(() => {}),
+  }, { highWaterMark: 0 });
+  return new Response(stream, { status, headers });
+}

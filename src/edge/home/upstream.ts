@@ -1,0 +1,184 @@
+// Chooses the address through which the proxy reaches home. An address is used only after its map has
+// shown that it belongs to the cluster of the copies, or to a cluster that succeeds that one. Any
+// failure ends that trust, so a cluster that takes over the address gets neither polls nor writes.
+
+import { sleep } from "../../base/sleep.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { EdgeConfig, EdgePlatform } from "../config.ts";
+import type { HomeMap } from "../copy/contents.ts";
+import { Link } from "./link.ts";
+import { FollowError, SilenceError, toFollowError } from "./problems.ts";
+
+/** Time without a byte after which an address counts as silent. */
+const PROBE_SILENCE_MS = 5000;
+/** Time after which the next address is tried beside those that have not responded. */
+const STAGGER_MS = 1000;
+
+/** A link to home. `home` is an error if the address has refused the proxy's own token. */
+export interface Route {
+  readonly link: Link;
+  readonly home: HomeMap | FollowError;
+}
+
+/** The fields of `GET /cluster` that a proxy reads. */
+interface ClusterDocument extends Pick<HomeMap, "clusterId" | "routing"> {
+  readonly featureLevel?: { readonly level: number };
+  readonly cutOff?: true;
+  readonly succeeds?: readonly string[];
+  readonly edge?: object;
+}
+
+export class Upstream {
+  /** The map that home has shown last. */
+  home: HomeMap | undefined;
+  /** Callback for an address that has gone silent. */
+  onSilence: (url: string) => void = () => {};
+  readonly #config: EdgeConfig;
+  readonly #platform: EdgePlatform;
+  readonly #clock: Clock;
+  readonly #listCopiedClusters: () => string[];
+  readonly #stopping: AbortSignal;
+  #route: Route | undefined;
+  #search: Promise<Route> | undefined;
+  /** Index of the address with which the next search starts. */
+  #first: number;
+  /** The error of each address that has failed since home was last reached. */
+  readonly #failures = new Map<string, FollowError>();
+  readonly #checks = new Map<string, Promise<void>>();
+
+  /** `listCopiedClusters` returns the IDs of the clusters that the copies are from. */
+  constructor(
+    config: EdgeConfig,
+    platform: EdgePlatform,
+    listCopiedClusters: () => string[],
+    stopping: AbortSignal,
+  ) {
+    this.#config = config;
+    this.#platform = platform;
+    this.#clock = platform.clock;
+    this.#listCopiedClusters = listCopiedClusters;
+    this.#stopping = stopping;
+    // The proxies of a cluster spread over its addresses.
+    this.#first = platform.random.int(config.upstreams.length);
+    stopping.addEventListener("abort", () => this.#route?.link.close());
+  }
+
+  /** The most telling error, if every address has failed since home was last reached. */
+  get outage(): FollowError | undefined {
+    if (this.#failures.size < this.#config.upstreams.length) return undefined;
+    const errors = [...this.#failures.values()];
+    return errors.find(({ problem }) => problem !== "unreachable") ?? errors[0];
+  }
+
+  /** The headers with which the proxy identifies itself. */
+  get credentials(): Record<string, string> {
+    const token = this.#config.upstreamToken?.();
+    return token === undefined ? {} : { authorization: `Bearer ${token}` };
+  }
+
+  /** Returns the current route, or searches for one. Rejects with `FollowError`. */
+  connect(): Route | Promise<Route> {
+    return this.#route ??
+      (this.#search ??= this.#findRoute().finally(() => this.#search = undefined));
+  }
+
+  /** Stops using a link for new requests. The next search starts at another address. */
+  drop(link: Link): void {
+    if (this.#route?.link !== link) return;
+    this.#route = undefined;
+    this.#first = this.#config.upstreams.indexOf(link.url) + 1;
+    link.close();
+  }
+
+  /** Finds out whether an address that is slow to respond has gone silent. Never rejects. */
+  check(link: Link): Promise<void> {
+    const { url } = link;
+    const run = async () => {
+      const probe = new Link(url, this.#platform.httpClient, this.#clock);
+      const startedMs = this.#clock.monotonicMs();
+      const error = await this.#get(probe, "/health/live").then(() => undefined, toFollowError);
+      probe.close();
+      this.#checks.delete(url);
+      // A line that is busy with a load is not silent.
+      if (!(error instanceof SilenceError) || link.heardMs > startedMs) return;
+      if (this.#route?.link.url === url) this.drop(this.#route.link);
+      this.#noteFailure(url, error);
+    };
+    if (!this.#checks.has(url)) this.#checks.set(url, run());
+    return this.#checks.get(url)!;
+  }
+
+  /** Tries the addresses in turn, without waiting long for a silent one (Happy Eyeballs). */
+  async #findRoute(): Promise<Route> {
+    const { upstreams } = this.#config;
+    const attempts: Promise<Route>[] = [];
+    const found = Promise.withResolvers<void>();
+    let route: Route | undefined;
+    for (let i = 0; i < upstreams.length && route === undefined; i++) {
+      const attempt = this.#probe(upstreams[(this.#first + i) % upstreams.length]).then(
+        (reached) => {
+          if (route !== undefined) reached.link.close();
+          found.resolve();
+          return route ??= reached;
+        },
+      );
+      attempts.push(attempt);
+      await Promise.race([found.promise, attempt.catch(() => {}), sleep(this.#clock, STAGGER_MS)]);
+    }
+    const first: Route = await Promise.any(attempts).catch(({ errors }) =>
+      Promise.reject(this.outage ?? errors[0])
+    );
+    this.#failures.clear();
+    if (!(first.home instanceof FollowError)) this.home = first.home;
+    return this.#route = first;
+  }
+
+  async #probe(url: string): Promise<Route> {
+    const link = new Link(url, this.#platform.httpClient, this.#clock);
+    try {
+      return { link, home: this.#accept(url, JSON.parse(await this.#get(link, "/cluster"))) };
+    } catch (cause) {
+      const error = toFollowError(cause);
+      // The callers' own tokens may still be valid.
+      if (error.problem === "refused") return { link, home: error };
+      link.close();
+      this.#noteFailure(url, error);
+      throw error;
+    }
+  }
+
+  #get(link: Link, target: string): Promise<string> {
+    const headers = this.credentials;
+    return link.get({ target, headers, silenceMsMax: PROBE_SILENCE_MS, signal: this.#stopping });
+  }
+
+  #noteFailure(url: string, error: FollowError): void {
+    if (this.#route === undefined) this.#failures.set(url, error);
+    if (error instanceof SilenceError) this.onSilence(url);
+  }
+
+  /** Returns the map of an address that the proxy may use. Throws `FollowError`. */
+  #accept(url: string, document: ClusterDocument): HomeMap {
+    const { clusterId, featureLevel, routing, cutOff, succeeds = [], edge } = document;
+    if (!clusterId || !routing?.length || cutOff) {
+      throw new FollowError("unreachable", `${url} is starting, or is cut off from its cluster`);
+    }
+    if (edge !== undefined) {
+      throw new FollowError(
+        "unreachable",
+        `${url} is an edge proxy, and not a node of the cluster`,
+      );
+    }
+    const copied = this.#listCopiedClusters().find((id) =>
+      id !== clusterId && !succeeds.includes(id)
+    );
+    if (copied !== undefined) {
+      throw new FollowError(
+        "other-cluster",
+        `${url} belongs to cluster ${clusterId}, but the copy is of cluster ${copied}`,
+      );
+    }
+    const slots = routing.map(({ partition, slots }) => ({ partition, slots }));
+    return { clusterId, level: featureLevel?.level ?? 0, routing: slots };
+  }
+}

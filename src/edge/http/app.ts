@@ -1,0 +1,211 @@
+// Assembles a proxy's HTTP API from a node's route table. A request takes one of three ways:
+//
+// - The proxy's own status, and stale reads within the prefixes, are served here, behind a node's access
+//   control with the local token file.
+// - Any other request goes home, where its token is checked. Here it only passes the checks of hosts
+//   and web pages. If home has no tokens, the local token file applies to such requests too.
+// - A batch of the SDK is split between the two (`calls.ts`).
+
+import {
+  AccessControl,
+  type RequestEnvironment,
+  type RequestHandler,
+} from "../../http/access/mod.ts";
+import type { RateLimiter } from "../../http/access/rate_limiter.ts";
+import { authorizeBody } from "../../http/json_routes.ts";
+import { errorResponse, failureResponse, problem, RequestError } from "../../http/problem.ts";
+import { RequestHeaders, requireJson } from "../../http/request_headers.ts";
+import { KEY_PATH, type Route } from "../../http/route.ts";
+import { type App, createRouter } from "../../http/router.ts";
+import { ROUTES } from "../../http/routes.ts";
+import { WATCH_PATH } from "../../http/watch/watch_route.ts";
+import type { Failure } from "../../node/service.ts";
+import type { EdgeConfig } from "../config.ts";
+import type { Forwarded, Forwarder } from "../home/forwarder.ts";
+import type { Upstream } from "../home/upstream.ts";
+import { serveCalls } from "./calls.ts";
+import { DECLINED_STATUS } from "./copy_view.ts";
+import { LocalReads, type LocalReadsDeps } from "./local_reads.ts";
+import { RequestReader } from "./request_reader.ts";
+import { STATUS_HANDLERS } from "./status_routes.ts";
+
+const HISTORY_GONE_STATUS = 410;
+const GET_KEY = ROUTES.find(({ method, path }) => method === "GET" && path === KEY_PATH)!;
+
+export interface EdgeAppDeps extends LocalReadsDeps {
+  readonly config: EdgeConfig;
+  readonly upstream: Upstream;
+  readonly forwarder: Forwarder;
+  readonly limiter: RateLimiter;
+}
+
+export function createEdgeApp(deps: EdgeAppDeps): App {
+  const routes = new EdgeRoutes(deps);
+  // Each handler has its own access control, which depends on the way that a request takes.
+  const access = {
+    guard: (route: Route | undefined, next: RequestHandler) =>
+      route ? next : routes.guardUnrouted(next),
+  };
+  return createRouter({
+    routes: ROUTES,
+    createHandler: (route) => routes.createHandler(route),
+    access,
+    log: deps.platform.log,
+  });
+}
+
+class EdgeRoutes {
+  readonly #deps: EdgeAppDeps;
+  readonly #access: AccessControl;
+  readonly #local: LocalReads;
+  readonly #requests: RequestReader;
+
+  constructor(deps: EdgeAppDeps) {
+    const { config, platform, platform: { clock, digest, log }, limiter } = deps;
+    this.#deps = deps;
+    this.#access = new AccessControl({
+      policy: config.access,
+      limiter,
+      clock,
+      digest,
+      log,
+      onRefused() {},
+    });
+    this.#local = new LocalReads(deps);
+    this.#requests = new RequestReader(platform);
+  }
+
+  guardUnrouted(reject: RequestHandler): RequestHandler {
+    return this.#access.guard(undefined, reject);
+  }
+
+  createHandler(route: Route): RequestHandler {
+    const status = STATUS_HANDLERS[route.path];
+    if (status !== undefined) {
+      const deps = { ...this.#deps, name: this.#deps.config.name };
+      return this.#guard(route, (request) => status(deps, request));
+    }
+    const isHomeOpen = this.#deps.config.upstreamToken === undefined;
+    const remote = this.#guard(
+      isHomeOpen ? route : { ...route, role: "open" },
+      route.carries
+        ? this.#createCallsHandler()
+        : async (request, environment) =>
+          toResponse(await this.#forward(route, request, environment)),
+    );
+    if (route.path === WATCH_PATH && route.method === "DELETE") {
+      const local = this.#guard(
+        route,
+        (request, environment) =>
+          this.#local.removeWatch(request, environment) ??
+            problem("not-found", "The stream is another token's"),
+      );
+      return (request, environment) =>
+        (this.#local.hasStream(request.url) ? local : remote)(request, environment);
+    }
+    if (!LocalReads.mayServe(route)) return remote;
+    const local = this.#guard(
+      route,
+      (request, environment) => this.#read(route, request, environment),
+    );
+    return (request, environment) =>
+      (this.#local.findCopy(route, request.url) ? local : remote)(request, environment);
+  }
+
+  /** Wraps a handler, which may throw, in the access control of `route`. */
+  #guard(route: Route, handler: RequestHandler): RequestHandler {
+    return this.#access.guard(route, async (request, environment) => {
+      try {
+        return await handler(request, environment);
+      } catch (error) {
+        return errorResponse(error, request.method, this.#deps.platform.log);
+      }
+    });
+  }
+
+  /** Serves a stale read from its copy, or from home if the copy is too old or lacks the history. */
+  async #read(
+    route: Route,
+    request: Request,
+    environment: RequestEnvironment | undefined,
+  ): Promise<Response> {
+    const response = await this.#local.serve(
+      route,
+      this.#local.findCopy(route, request.url)!,
+      request,
+      environment,
+    );
+    if (response.status !== DECLINED_STATUS && response.status !== HISTORY_GONE_STATUS) {
+      return response;
+    }
+    const remote = await this.#forward(route, request, environment);
+    return remote instanceof Response || response.status === DECLINED_STATUS
+      ? toResponse(remote)
+      : response;
+  }
+
+  #forward(
+    route: Route,
+    request: Request,
+    environment: RequestEnvironment | undefined,
+  ): Promise<Response | Failure> {
+    const principal = environment?.principal;
+    return this.#requests.read(request, async (forwarded) => {
+      // A request has a principal here only if home checks no token. Its keys may be in its body.
+      const denial = principal && "document" in route
+        ? authorizeBody(route, parseJson(forwarded), principal)
+        : undefined;
+      return denial ?? await this.#deps.forwarder.send(forwarded);
+    });
+  }
+
+  #createCallsHandler(): RequestHandler {
+    const get = this.#guard(
+      GET_KEY,
+      (request, environment) =>
+        this.#local.serve(
+          GET_KEY,
+          this.#local.findCopy(GET_KEY, request.url)!,
+          request,
+          environment,
+        ),
+    );
+    return (request, environment) => {
+      const headers = new RequestHeaders(request.headers);
+      requireJson(headers);
+      if (headers.contentLength === null) {
+        throw new RequestError(
+          "invalid-header",
+          "An edge proxy takes only batches with Content-Length",
+          { connection: "close" },
+        );
+      }
+      const readLocally = async (call: Request) => {
+        const response = this.#local.findCopy(GET_KEY, call.url) &&
+          await get(call, { address: environment?.address });
+        return response?.status === DECLINED_STATUS ? undefined : response;
+      };
+      // If the local token file applies to what goes home, each call must pass it as a request.
+      const forward = environment?.principal
+        ? undefined
+        : (batch: Forwarded) => this.#deps.forwarder.send(batch);
+      const { origin } = new URL(request.url);
+      return this.#requests.read(
+        request,
+        (batch) => serveCalls(batch, origin, { readLocally, forward }),
+      );
+    };
+  }
+}
+
+function toResponse(result: Response | Failure): Response {
+  return result instanceof Response ? result : failureResponse(result, "", false);
+}
+
+function parseJson({ body }: Forwarded): unknown {
+  try {
+    return JSON.parse(new TextDecoder().decode(body));
+  } catch (cause) {
+    throw new RequestError("invalid-json", `The body is not JSON: ${(cause as Error).message}`);
+  }
+}

@@ -1,0 +1,131 @@
+// The routes on which a proxy describes itself: its health, its metrics and its map.
+
+import { EDGE_PROBLEMS } from "../../base/edge_report.ts";
+import { PONTOON_VERSION } from "../../base/version.ts";
+import { failureResponse } from "../../http/problem.ts";
+import { keyMember } from "../../http/value_format.ts";
+import { failure } from "../../node/api/errors.ts";
+import type { HomeMap } from "../copy/contents.ts";
+import { type Copies, describeCopies, formatPrefix } from "../copy/copies.ts";
+import { FollowError, REMEDIES } from "../home/problems.ts";
+import type { Upstream } from "../home/upstream.ts";
+
+const NO_STORE = { "cache-control": "no-store" };
+const NO_MAP = failure(
+  "unavailable",
+  "none",
+  "this edge proxy has no copy yet, and cannot reach its cluster",
+);
+
+export interface StatusDeps {
+  readonly name: string;
+  readonly copies: Copies;
+  readonly upstream: Upstream;
+}
+
+/** Returns the map of the cluster that gets the callers' requests, or else that of a copy. */
+function findHome({ copies, upstream }: StatusDeps): HomeMap | undefined {
+  return upstream.home ?? copies.all.find(({ contents }) => contents !== undefined)?.contents?.home;
+}
+
+/** Needs no token, and so names no prefix. */
+function ready({ name, copies }: StatusDeps): Response {
+  const status = describeCopies(copies.all);
+  const remedy = status.problem && REMEDIES[status.problem];
+  return Response.json({ ...status, remedy, name }, {
+    status: status.ready ? 200 : 503,
+    headers: NO_STORE,
+  });
+}
+
+/** Returns a map in which the proxy is the only member, so that the SDK dials nothing else. */
+async function cluster(deps: StatusDeps, { url }: Request): Promise<Response> {
+  const { name, copies, upstream } = deps;
+  const home = findHome(deps) ??
+    await Promise.resolve(upstream.connect()).then(({ home }) => home, () => undefined);
+  if (home === undefined || home instanceof FollowError) return failureResponse(NO_MAP, "", false);
+  const { clusterId, level } = home;
+  const member = {
+    nodeId: name,
+    name,
+    http: new URL(url).host,
+    peer: "",
+    state: "active",
+    reachable: true,
+  };
+  const prefixes = copies.all.map(({ prefix }) =>
+    JSON.parse(`{${keyMember(prefix).replace("key", "prefix")}}`)
+  );
+  return Response.json({
+    clusterId,
+    nodeId: name,
+    name,
+    version: PONTOON_VERSION,
+    // The level is the only part of this map that changes.
+    epoch: level,
+    featureLevel: { level, newest: level, heldBackBy: [] },
+    members: [member],
+    partitions: [],
+    routing: home.routing.map((route) => ({ ...route, replicas: [name], leader: name })),
+    moves: [],
+    edge: { prefixes },
+  }, { headers: NO_STORE });
+}
+
+async function metrics(deps: StatusDeps): Promise<Response> {
+  const { renderFamilies } = await import("../../http/metrics.ts");
+  const copies = deps.copies.all.map((copy) => ({
+    prefix: formatPrefix(copy.prefix),
+    ...describeCopies([copy]),
+  }));
+  const { contentType, text } = await renderFamilies(
+    findHome(deps)?.clusterId ?? "",
+    (families) => {
+      const add = families.each(copies, ({ prefix }) => ({ prefix }));
+      add("edge_copy_ready", "Whether the prefix has a whole copy.", ({ ready }) => ready);
+      add(
+        "edge_copy_following",
+        "Whether the copy follows its cluster.",
+        ({ following }) => following,
+      );
+      add(
+        "edge_copy_durable",
+        "Whether the copy is on disk, and the disk takes changes.",
+        ({ durable }) => durable,
+      );
+      add(
+        "edge_copy_age_seconds",
+        "Upper bound on the copy's age.",
+        ({ ageMs }) => (ageMs ?? Infinity) / 1000,
+      );
+      add("edge_copy_keys", "Keys in the copy.", ({ keys }) => keys);
+      add(
+        "edge_copy_bytes",
+        "Size of the copy, as --memory-max counts it.",
+        ({ sizeBytes }) => sizeBytes,
+      );
+      add(
+        "edge_copy_uncopied_collections",
+        "Collections that are too large to copy.",
+        ({ uncopied }) => uncopied,
+      );
+      families.each(EDGE_PROBLEMS, (problem) => ({ problem }))(
+        "edge_copy_problem",
+        "Whether a copy does not follow for this reason.",
+        (problem) => copies.some((copy) => copy.problem === problem),
+      );
+    },
+  );
+  return new Response(text, { headers: { ...NO_STORE, "content-type": contentType } });
+}
+
+/** The handlers by path. */
+export const STATUS_HANDLERS: Readonly<
+  Record<string, ((deps: StatusDeps, request: Request) => Response | Promise<Response>) | undefined>
+> = {
+  "/health/live": () => Response.json({ live: true }, { headers: NO_STORE }),
+  "/health/ready": ready,
+  "/health": ready,
+  "/cluster": cluster,
+  "/metrics": metrics,
+};

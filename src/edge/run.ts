@@ -1,0 +1,93 @@
+// Assembles and runs an edge proxy on its ports: a process that only dials out, keeps a durable copy of
+// some prefixes of a cluster (its home), and is no member of it.
+//
+// - `copy/` has the copies, in memory and on disk.
+// - `home/` loads and follows them, and forwards the requests of callers.
+// - `http/` and `redis/` serve the callers.
+
+import type { EdgeReport } from "../base/edge_report.ts";
+import { PONTOON_VERSION } from "../base/version.ts";
+import { RateLimiter } from "../http/access/rate_limiter.ts";
+import type { Address } from "../platform/ports.ts";
+import type { EdgeConfig, EdgePlatform } from "./config.ts";
+import { Copies, describeCopies } from "./copy/copies.ts";
+import { Follower } from "./home/follower.ts";
+import { Forwarder } from "./home/forwarder.ts";
+import { Upstream } from "./home/upstream.ts";
+import { createEdgeApp } from "./http/app.ts";
+
+/** Time for which a stopping proxy lets forwarded requests finish. */
+const STOP_GRACE_MS = 5000;
+
+export interface RunningEdge {
+  readonly httpAddress: Address;
+  readonly redisAddress: Address | undefined;
+  stop(): Promise<void>;
+}
+
+/**
+ * Starts a proxy. It serves its stored copies at once, and reaches home in the background.
+ *
+ * @throws DiskError `locked` if another process holds the data directory; Error "Cannot listen on …" if
+ * an address is in use.
+ */
+export async function runEdge(config: EdgeConfig, platform: EdgePlatform): Promise<RunningEdge> {
+  const { clock, disk, log } = platform;
+  disk.lock();
+  const stopper = new AbortController();
+  const stopping = stopper.signal;
+  const copies = new Copies(config, platform);
+  const listClusters = () => copies.all.flatMap(({ contents }) => contents?.home.clusterId ?? []);
+  const upstream = new Upstream(config, platform, listClusters, stopping);
+  const forwarder = new Forwarder(upstream, clock);
+  const limiter = new RateLimiter(clock);
+  const app = createEdgeApp({ config, platform, copies, upstream, forwarder, limiter, stopping });
+  const redis = await listenForRedis(config, platform, copies, limiter);
+  const http = await platform.http.listen(
+    config.http,
+    (request, address, delivery) => app.fetch(request, { address, delivery }),
+  );
+  log.log("info", "edge proxy started", {
+    event: "edge.started",
+    http: http.address,
+    redis: redis?.address,
+    ...describeCopies(copies.all),
+  });
+  const report = (): EdgeReport => ({
+    name: config.name,
+    version: PONTOON_VERSION,
+    ...describeCopies(copies.all),
+  });
+  const followers = copies.all.map((copy) =>
+    new Follower(copy, { copies, upstream, platform, stopping, report }).run()
+  );
+  return {
+    httpAddress: http.address,
+    redisAddress: redis?.address,
+    async stop() {
+      stopper.abort();
+      redis?.port.close();
+      await Promise.all([http.shutdown(STOP_GRACE_MS), ...followers]);
+      forwarder.abort("the edge proxy has stopped");
+      log.log("info", "edge proxy stopped", { event: "edge.stopped" });
+    },
+  };
+}
+
+/** Opens the Redis port, if there is one. A proxy without one does not load the commands. */
+async function listenForRedis(
+  { redisStale, access }: EdgeConfig,
+  platform: EdgePlatform,
+  copies: Copies,
+  limiter: RateLimiter,
+) {
+  if (redisStale === undefined) return undefined;
+  const { RedisPort } = await import("./redis/port.ts");
+  const port = new RedisPort(copies, {
+    requiresAuth: () => access.tokens() !== undefined,
+    find: (token) => access.tokens()?.find(`Bearer ${token}`, platform.digest),
+    begin: (principal) => limiter.begin(principal)?.reason,
+    end: (principal) => limiter.end(principal),
+  }, platform);
+  return { port, address: await port.listen(redisStale) };
+}

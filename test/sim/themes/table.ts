@@ -10,6 +10,8 @@ import { contendedTransactions, gatheredTransactions } from "./contention/theme.
 import { copiesInMemory, everythingAtOnce, spreadTransactions } from "./cross_partition.ts";
 import { runDegradedLink } from "./degraded_link/run.ts";
 import { degradedLinkTheme } from "./degraded_link/theme.ts";
+import { runEdgeTheme } from "./edge/run.ts";
+import { edgeTheme } from "./edge/theme.ts";
 import { evictionTheme } from "./eviction/theme.ts";
 import { wrongClock } from "./expiry.ts";
 import { runFilledDisks } from "./filled_disks/run.ts";
@@ -60,7 +62,8 @@ function preset(fixed: Preset, weight = 0): ThemeRow {
 }
 
 const ROWS = {
-  general: { weight: 51, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  general: { weight: 49, draw: generalTheme, run: runGeneral, shrinksLimits: true },
+  edge: { weight: 2, draw: edgeTheme, run: runEdgeTheme },
   "degraded-link": { weight: 3, draw: degradedLinkTheme, run: runDegradedLink },
   listings: preset({
     kinds: ["slow-link", "transfer", "transfer", "pause", "crash", "snapshot"],

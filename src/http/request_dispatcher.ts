@@ -15,6 +15,7 @@ import { type CoarseClock, getCoarseClock } from "../node/coarse_clock.ts";
 import type { Failure } from "../node/service.ts";
 import type { RequestEnvironment, RequestHandler } from "./access/mod.ts";
 import { findRouteCost, hasBody, mayStore, SlowAdmission } from "./admission.ts";
+import { rejectOtherCluster } from "./cluster_fence.ts";
 import type { RouteDeps } from "./context.ts";
 import { errorResponse, failureResponse, withoutBody } from "./problem.ts";
 import { RequestContext } from "./request_context.ts";
@@ -58,7 +59,9 @@ export class RequestDispatcher {
   /** Returns the handler for the requests to a route that access control has let through. */
   createHandler(route: Route): RequestHandler {
     const baseCost = findRouteCost(route);
-    return (request, environment) => this.#serve(route, baseCost, request, environment);
+    return (request, environment) =>
+      rejectOtherCluster(request, this.#deps.service) ??
+        this.#serve(route, baseCost, request, environment);
   }
 
   /** Serves a request. `baseCost` is undefined if the route bypasses the admission gate. */

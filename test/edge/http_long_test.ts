@@ -112,7 +112,11 @@ shopTest("only the API's headers go home, and no response names a node", {
     });
     assertEquals([reply.status, reply.headers.has("pontoon-applied")], [201, true]);
   }
-  assertEquals([...forwarded[0].headers.keys()], ["accept-encoding", "if-none-match"]);
+  assertEquals([...forwarded[0].headers.keys()], [
+    "accept-encoding",
+    "if-none-match",
+    "pontoon-cluster",
+  ]);
   // Home must still see the headers that it rejects.
   assertEquals(
     (await shop.atShop("/key/a", { ...PUT, headers: { "content-range": "bytes 0-0/9" } })).status,
@@ -347,4 +351,110 @@ shopTest("the SDK dials only the proxy, reads its own writes, and works offline"
     assertEquals([local.value?.value, write.reason?.outcome], ["x", "none"]);
     await client.close();
   }
+});
+
+shopTest("writes under other prefixes send no stale get of the SDK home", {}, async (shop) => {
+  await shop.fill("prices/", 8, "x");
+  await shop.open();
+  const kv = await connect("http://localhost", { fetch: shop.edge.fetch });
+  await Promise.all(Array.from({ length: 20 }, (_, i) => kv.set(`sales/${i}`, i)));
+  shop.setCut(true);
+  for (let i = 0; i < 8; i++) {
+    assertEquals((await kv.get(`prices/${i}`, { consistency: "stale" })).value, "x");
+  }
+  await kv.close();
+});
+
+shopTest("Deno KV gets a 5xx, which it retries, only if nothing was applied", {}, async (shop) => {
+  await shop.open();
+  const send = (action: string) =>
+    shop.atShop(`/kv/db/${action}`, {
+      method: "POST",
+      body: new Uint8Array(0),
+      headers: { "content-type": "application/x-protobuf" },
+    });
+  const lose = async (action: string) => {
+    const lost = send(action);
+    await sleep(30);
+    shop.edge.reset(({ pathname }) => pathname.startsWith("/kv/"));
+    return await lost;
+  };
+  assertEquals((await send("snapshot_read")).status, 200);
+  const write = await lose("atomic_write");
+  assertEquals(write.status, 409);
+  assertMatch(write.text, /^The outcome of this write is unknown/);
+  assertEquals((await lose("snapshot_read")).status, 200);
+  const answerWith = async (body: string, init: ResponseInit) => {
+    shop.edge.intercept = ({ pathname }) =>
+      pathname.startsWith("/kv/") ? new Response(body, init) : undefined;
+    return [(await send("atomic_write")).status, (await send("snapshot_read")).status];
+  };
+  assertEquals(await answerWith("upstream reset", { status: 503 }), [409, 503]);
+  const headers = { "x-content-type-options": "nosniff" };
+  assertEquals(await answerWith("Not applied: no leader", { status: 503, headers }), [503, 503]);
+});
+
+shopTest(
+  "nothing is forwarded to another cluster that takes the address while a poll still waits at home",
+  {},
+  async (shop) => {
+    await shop.put("prices/a", "old");
+    await shop.open();
+    const other = shop.addCluster("m", 1);
+    const [node] = other.nodes;
+    await shop.boot(other);
+    await sleep(1000);
+    for (const { name } of shop.home.nodes) shop.edge.aliases.set(name, node.name);
+    const write = await shop.atShop("/key/prices/a", PUT);
+    assertEquals([write.status, write.json.outcome], [503, "none"]);
+    assertMatch(write.json.detail, /belongs to cluster/);
+    assertEquals((await shop.atHome("/key/prices/a", {}, node)).status, 404);
+    await shop.awaitProblem("other-cluster");
+  },
+);
+
+shopTest(
+  "nothing is forwarded to another cluster that rejects the proxy's token",
+  SECURED,
+  async (shop) => {
+    using _ = { [Symbol.dispose]: resetTokens };
+    setToken("shop", { roles: ["read"] });
+    await shop.put("prices/a", "old");
+    await shop.open();
+    const other = shop.addCluster("m", 1);
+    const [node] = other.nodes;
+    await shop.boot(other);
+    shop.home.lose();
+    setToken("shop", undefined);
+    for (const { name } of shop.home.nodes) shop.edge.aliases.set(name, node.name);
+    await shop.restart();
+    await shop.awaitProblem("refused");
+    const write = await shop.atShop("/key/prices/a", { ...PUT, headers: bearer("peer") });
+    assertEquals([write.status, write.json.outcome], [503, "none"]);
+    assertEquals((await shop.atShop("/key/prices/a", { headers: bearer("peer") })).status, 503);
+    assertEquals((await shop.atHome("/key/prices/a", {}, node)).status, 404);
+  },
+);
+
+shopTest("before a home without tokens, no route takes a local token beyond its keys", {
+  config: { access: simPolicy() },
+}, async (shop) => {
+  using _ = { [Symbol.dispose]: resetTokens };
+  setToken("manager", { roles: ["read", "admin"], prefixes: ["in-"] });
+  await shop.open();
+  const post = async (token: string, path: string, body: object) =>
+    (await shop.atShop(path, {
+      method: "POST",
+      body: JSON.stringify(body),
+      headers: { ...bearer(token), ...JSON_TYPE },
+    })).status;
+  const rule = { prefix: "out/", policy: "allkeys-lru" };
+  assertEquals(await post("manager", "/cluster/caches", rule), 403);
+  assertEquals(await post("operator", "/cluster/hot", { durationMs: 100 }), 403);
+  for (const path of ["/cluster/status", "/dashboard/events"]) {
+    assertEquals((await shop.edge.fetch(path, { headers: bearer("manager") })).status, 403);
+  }
+  assertEquals(await post("manager", "/keys/moment", {}), 200);
+  assertEquals(await post("root", "/cluster/hot", { durationMs: 100 }), 200);
+  assertEquals(await post("operator", "/cluster/caches", rule), 200);
 });

@@ -1,9 +1,11 @@
 // Sends the requests of callers home, with their own tokens.
 //
-// A write is sent at most once. Only a write that certainly has not left goes to another address, or
-// fails with the outcome `none`. No failure of another request ends it, unless its address is silent.
+// A write is sent at most once. Only a write that certainly has not reached home goes to another
+// address, or fails with the outcome `none`. No failure of another request ends it, unless its address
+// is silent.
 
 import { sleep } from "../../base/sleep.ts";
+import { CLUSTER_HEADER } from "../../http/cluster_fence.ts";
 import { PROBLEM_TYPE } from "../../http/problem.ts";
 import { isJson } from "../../http/value_format.ts";
 import { failure } from "../../node/api/errors.ts";
@@ -25,6 +27,7 @@ const DOUBT_MS_MIN = 2000;
 const DOUBT_MS_MAX = 32_000;
 /** Number of links on which a request may be tried. */
 const ATTEMPTS_MAX = 3;
+const MISDIRECTED_STATUS = 421;
 
 /** The request headers that the API reads or rejects. Home needs `Origin` against forged requests. */
 const REQUEST_HEADERS = [
@@ -56,16 +59,14 @@ const RESPONSE_HEADER =
 export interface Forwarded extends OutboundRequest {
   /** Path and query. */
   readonly target: string;
+  /** Whether the request changes nothing, and so may be sent again. */
+  readonly isRead: boolean;
 }
 
 /** A request that home has not finished. */
 interface Exchange {
   readonly url: string;
   readonly controller: AbortController;
-}
-
-function isRead({ method }: Forwarded): boolean {
-  return method === "GET" || method === "HEAD";
 }
 
 function selectHeaders(given: Headers): Headers {
@@ -78,7 +79,11 @@ function selectHeaders(given: Headers): Headers {
 /** Returns whether a response is a gateway's error, which says nothing about the request's outcome. */
 function isGatewayError({ status, headers }: Response, { target }: Forwarded): boolean {
   const type = headers.get("content-type") ?? "";
-  return status >= 500 && type !== PROBLEM_TYPE && !(target.startsWith("/health") && isJson(type));
+  if (status < 500 || type === PROBLEM_TYPE) return false;
+  if (target.startsWith("/health")) return !isJson(type);
+  // A node's errors for Deno KV are plain text with this header.
+  const isNodeText = type.startsWith("text/plain") && headers.has("x-content-type-options");
+  return !(target.startsWith("/kv/") && status === 503 && isNodeText);
 }
 
 /** Returns the failure of a request whose response was lost. */
@@ -120,7 +125,7 @@ export class Forwarder {
       } catch (error) {
         reason = toFollowError(error).message;
         if (!request.signal.aborted) this.#upstream.drop(link);
-        if (!isRead(request) && !(error instanceof NotSentError)) return describeLoss(reason);
+        if (!request.isRead && !(error instanceof NotSentError)) return describeLoss(reason);
       }
     }
     return failure("unavailable", "none", `the edge proxy cannot reach its cluster: ${reason}`);
@@ -148,12 +153,18 @@ export class Forwarder {
     const doubt = this.#doubt(link);
     try {
       const headers = selectHeaders(request.headers);
+      const { clusterId } = this.#upstream;
+      if (clusterId !== undefined) headers.set(CLUSTER_HEADER, clusterId);
       const response = await link.forward(target, {
         method,
         headers,
         body,
         signal: controller.signal,
       });
+      if (response.status === MISDIRECTED_STATUS && response.headers.has(CLUSTER_HEADER)) {
+        const found = response.headers.get(CLUSTER_HEADER);
+        throw new NotSentError(`${link.url} belongs to cluster ${found}, and not to ${clusterId}`);
+      }
       if (isGatewayError(response, request)) {
         throw new Error(`${link.url} has status ${response.status}`);
       }

@@ -1,6 +1,7 @@
 // Chooses the address through which the proxy reaches home. An address is used only after its map has
 // shown that it belongs to the cluster of the copies, or to a cluster that succeeds that one. Any
-// failure ends that trust, so a cluster that takes over the address gets neither polls nor writes.
+// failure ends that trust, so a cluster that takes over the address is not followed. Forwarded requests
+// use other connections, and so each names its cluster (`cluster_fence.ts`).
 
 import { sleep } from "../../base/sleep.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -68,6 +69,11 @@ export class Upstream {
     if (this.#failures.size < this.#config.upstreams.length) return undefined;
     const errors = [...this.#failures.values()];
     return errors.find(({ problem }) => problem !== "unreachable") ?? errors[0];
+  }
+
+  /** ID of the only cluster that may get the callers' requests, unless no cluster is known yet. */
+  get clusterId(): string | undefined {
+    return this.home?.clusterId ?? this.#listCopiedClusters().at(0);
   }
 
   /** The headers with which the proxy identifies itself. */

@@ -12,13 +12,13 @@ import {
   type RequestHandler,
 } from "../../http/access/mod.ts";
 import type { RateLimiter } from "../../http/access/rate_limiter.ts";
-import { authorizeBody } from "../../http/json_routes.ts";
 import { errorResponse, failureResponse, problem, RequestError } from "../../http/problem.ts";
 import { RequestHeaders, requireJson } from "../../http/request_headers.ts";
 import { KEY_PATH, type Route } from "../../http/route.ts";
 import { type App, createRouter } from "../../http/router.ts";
 import { ROUTES } from "../../http/routes.ts";
 import { WATCH_PATH } from "../../http/watch/watch_route.ts";
+import { renderKvConnectFailure } from "../../kv_connect/mod.ts";
 import type { Failure } from "../../node/service.ts";
 import type { EdgeConfig } from "../config.ts";
 import type { Forwarded, Forwarder } from "../home/forwarder.ts";
@@ -26,6 +26,7 @@ import type { Upstream } from "../home/upstream.ts";
 import { serveCalls } from "./calls.ts";
 import { DECLINED_STATUS } from "./copy_view.ts";
 import { LocalReads, type LocalReadsDeps } from "./local_reads.ts";
+import { authorizeForOpenHome } from "./open_home.ts";
 import { RequestReader } from "./request_reader.ts";
 import { STATUS_HANDLERS } from "./status_routes.ts";
 
@@ -91,7 +92,7 @@ class EdgeRoutes {
       route.carries
         ? this.#createCallsHandler()
         : async (request, environment) =>
-          toResponse(await this.#forward(route, request, environment)),
+          toResponse(route, await this.#forward(route, request, environment)),
     );
     if (route.path === WATCH_PATH && route.method === "DELETE") {
       const local = this.#guard(
@@ -140,7 +141,7 @@ class EdgeRoutes {
     }
     const remote = await this.#forward(route, request, environment);
     return remote instanceof Response || response.status === DECLINED_STATUS
-      ? toResponse(remote)
+      ? toResponse(route, remote)
       : response;
   }
 
@@ -151,11 +152,11 @@ class EdgeRoutes {
   ): Promise<Response | Failure> {
     const principal = environment?.principal;
     return this.#requests.read(request, async (forwarded) => {
-      // A request has a principal here only if home checks no token. Its keys may be in its body.
-      const denial = principal && "document" in route
-        ? authorizeBody(route, parseJson(forwarded), principal)
-        : undefined;
-      return denial ?? await this.#deps.forwarder.send(forwarded);
+      // A request has a principal here only if home checks no token.
+      const denial = principal && authorizeForOpenHome(route, forwarded.body, principal);
+      // Deno KV reads with POST.
+      const isRead = forwarded.isRead || route.keys === "database" && route.role === "read";
+      return denial ?? await this.#deps.forwarder.send({ ...forwarded, isRead });
     });
   }
 
@@ -198,14 +199,10 @@ class EdgeRoutes {
   }
 }
 
-function toResponse(result: Response | Failure): Response {
-  return result instanceof Response ? result : failureResponse(result, "", false);
-}
-
-function parseJson({ body }: Forwarded): unknown {
-  try {
-    return JSON.parse(new TextDecoder().decode(body));
-  } catch (cause) {
-    throw new RequestError("invalid-json", `The body is not JSON: ${(cause as Error).message}`);
-  }
+function toResponse(route: Route, result: Response | Failure): Response {
+  if (result instanceof Response) return result;
+  // Deno KV's client repeats a write after any 5xx.
+  return route.keys === "database"
+    ? renderKvConnectFailure(result)
+    : failureResponse(result, "", false);
 }

@@ -42,10 +42,11 @@ export class RequestReader {
     const forwarded = {
       method,
       signal,
+      isRead: method === "GET" || method === "HEAD",
       target: findTarget(request.url),
       headers: new Headers(request.headers),
     };
-    if (method === "GET" || method === "HEAD") return await use(forwarded);
+    if (forwarded.isRead) return await use(forwarded);
     const length = forwarded.headers.get("content-length");
     const coding = forwarded.headers.get("transfer-encoding");
     // Home cannot see how the body was framed.

@@ -1,0 +1,40 @@
+// Applies the local token file to the requests for a home that has no tokens.
+//
+// Access control has already checked a request's role, and the keys in its path and query. A node
+// checks the rest while it serves the request, which a proxy cannot do. It therefore rejects what it
+// cannot check in advance.
+
+import { describeOtherKeys, missingRole, type Principal } from "../../auth/mod.ts";
+import { forbidden } from "../../http/access/mod.ts";
+import { authorizeBody } from "../../http/json_routes.ts";
+import { RequestError } from "../../http/problem.ts";
+import type { Route } from "../../http/route.ts";
+
+/** The routes without keys that neither show nor affect any key. */
+const HARMLESS_PATHS = ["/keys/moment", "/watch"];
+
+/** Returns a 403 response unless the principal may send a request. Throws `RequestError`. */
+export function authorizeForOpenHome(
+  route: Route,
+  body: Uint8Array | undefined,
+  principal: Principal,
+): Response | undefined {
+  const mayReachAnyKey = route.keys === undefined && !HARMLESS_PATHS.includes(route.path);
+  if (mayReachAnyKey && principal.prefixes !== undefined) {
+    return forbidden(principal, describeOtherKeys(principal));
+  }
+  // Some administration reads or changes keys, which the role `admin` alone does not allow.
+  const missing = route.role === "admin" && route.keys !== undefined
+    ? missingRole(principal, ["read", "write"])
+    : undefined;
+  if (missing !== undefined) return forbidden(principal, `the role ${missing}`);
+  return "document" in route ? authorizeBody(route, parseJson(body), principal) : undefined;
+}
+
+function parseJson(body: Uint8Array | undefined): unknown {
+  try {
+    return JSON.parse(new TextDecoder().decode(body));
+  } catch (cause) {
+    throw new RequestError("invalid-json", `The body is not JSON: ${(cause as Error).message}`);
+  }
+}

@@ -393,3 +393,27 @@ shopTest("a watch that is current survives the proxy's restart, and its cursors 
   await shop.open();
   assertEquals((await shop.atShop(poll(first))).text.match(/prices\/\d/g), ["prices/2"]);
 });
+
+shopTest("a partition that home cannot read is a problem until it returns", {}, async (shop) => {
+  await shop.open();
+  async function* pollWithoutFirstPartition(target: string, headers: Headers) {
+    const { text } = await shop.atHome(target, { headers });
+    yield new TextEncoder().encode(text.replace(/"applied":\{"1":\d+,/, '"applied":{'));
+  }
+  shop.edge.intercept = ({ pathname, search }, { headers }) =>
+    pathname === "/watch"
+      ? new Response(
+        ReadableStream.from(
+          pollWithoutFirstPartition(pathname + search.replace("wait=20", "wait=5"), headers),
+        ),
+      )
+      : undefined;
+  await shop.awaitProblem("unreachable");
+  await sleep(30_000);
+  assertEquals(shop.findLogged("edge.behind").map(({ reason }) => reason), [
+    "the cluster cannot read partition 1",
+  ]);
+  shop.edge.intercept = () => {};
+  await shop.awaitProblem(undefined);
+  assertEquals(shop.findLogged("edge.following").length, 1);
+});

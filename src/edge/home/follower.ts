@@ -181,11 +181,15 @@ export class Follower {
     this.#needsLoad = false;
     this.#isCurrent = !isBehind;
     const hadProblem = copy.problem !== undefined;
-    copy.problem = undefined;
+    if (copy.isFollowing) copy.problem = undefined;
+    else {
+      const reason = `the cluster cannot read partition ${skipped.join(", ")}`;
+      this.#noteProblem(new FollowError("unreachable", reason));
+    }
     if (changes === undefined) {
       this.#log.log("info", "copy loaded", { event: "edge.loaded", ...describeCopies([copy]) });
       this.#deps.copies.deleteRemoved();
-    } else if (hadProblem) {
+    } else if (hadProblem && copy.isFollowing) {
       this.#log.log("info", "following home again", {
         event: "edge.following",
         ...describeCopies([copy]),
@@ -242,9 +246,20 @@ export class Follower {
     });
   }
 
+  /** Records a problem, and logs it if it is new or has lasted. */
+  #noteProblem({ problem, message: reason }: FollowError): void {
+    const copy = this.#copy;
+    const nowMs = this.#clock.monotonicMs();
+    if (problem === copy.problem && nowMs - this.#loggedMs < REMINDER_MS) return;
+    copy.problem = problem;
+    this.#loggedMs = nowMs;
+    const fields = { ...describeCopies([copy]), reason, remedy: REMEDIES[problem] };
+    this.#log.log("warn", "cannot follow home", { event: "edge.behind", ...fields });
+  }
+
   /** Records and logs a failure. Returns the delay of the next attempt. */
   #noteFailure(error: FollowError): number {
-    const { problem, message: reason } = error;
+    const { problem } = error;
     const copy = this.#copy;
     const nowMs = this.#clock.monotonicMs();
     const failingMs = nowMs - (this.#failingSinceMs ??= nowMs);
@@ -256,12 +271,7 @@ export class Follower {
     }
     // One failed request is no outage.
     const isBlip = problem === "unreachable" && failingMs < OUTAGE_AFTER_MS && copy.isFollowing;
-    if (!isBlip && (problem !== copy.problem || nowMs - this.#loggedMs >= REMINDER_MS)) {
-      copy.problem = problem;
-      this.#loggedMs = nowMs;
-      const fields = { ...describeCopies([copy]), reason, remedy: REMEDIES[problem] };
-      this.#log.log("warn", "cannot follow home", { event: "edge.behind", ...fields });
-    }
+    if (!isBlip) this.#noteProblem(error);
     const delayMsMax = problem === "unreachable" ? RETRY_MS_MAX : LASTING_RETRY_MS_MAX;
     const jitter = 0.5 + this.#deps.platform.random.float() / 2;
     return jitter * Math.min(delayMsMax, RETRY_MS_MIN + RETRY_SHARE * failingMs);

@@ -3,7 +3,7 @@
 import type { EdgeProblem } from "../../base/edge_report.ts";
 
 export const REMEDIES: Readonly<Record<EdgeProblem, string>> = {
-  unreachable: "check the line, --upstream and --ca; the proxy keeps trying",
+  unreachable: "check the line, --upstream, --ca and the cluster's health; the proxy keeps trying",
   refused:
     "give the token of --upstream-token-file the role read for every --prefix, and see the log",
   "too-old": "upgrade the cluster's nodes to the version of this proxy",

@@ -55,5 +55,8 @@ export function formatDeadline(deadlineMs: number): string {
 export function parseDeadlineMs(text: string): number {
   const deadlineMs = /^\d{13,16}$/.test(text) ? Number(text) : parseDateMs(text);
   if (Number.isSafeInteger(deadlineMs)) return deadlineMs!;
-  throw usage(`Invalid --expires-at ${text}: expected a time such as 2026-03-01T12:00:00Z`);
+  throw usage(
+    `Invalid --expires-at ${text}: expected a time such as 2026-03-01T12:00:00Z. For a version ` +
+      "that does not expire, use --no-ttl instead",
+  );
 }

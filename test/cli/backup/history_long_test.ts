@@ -272,6 +272,28 @@ Deno.test("the undo skips equal versions, and does not revive a key past its dea
   assertEquals(seen(cluster).get("coupon").value, "bad");
 });
 
+Deno.test("the EXPIRES cell of a version without a deadline leads to --no-ttl", async () => {
+  using folder = new Folder();
+  await using cluster = new LoopbackCluster("source");
+  const path = folder.file("a.kvb");
+  const wanted = await put(cluster, "a", "good");
+  let last;
+  await record(cluster, path, async () => last = await put(cluster, "a", "bad", "--ttl", "1h"));
+  const revert = [
+    "history",
+    path,
+    "a",
+    `--revision=${wanted}`,
+    "--revert",
+    `--if-revision=${last}`,
+  ];
+  const pasted = await kv(cluster, ...revert, "--expires-at", "-");
+  assertEquals([pasted.code, seen(cluster).get("a").value], [2, "bad"]);
+  const [, advised] = /use (--\S+) instead/.exec(pasted.err) ?? assert(false, pasted.err);
+  await good(cluster, ...revert, advised);
+  assertEquals(seen(cluster).get("a").value, "good");
+});
+
 Deno.test("a listed key can be pasted back, and a terminal gets its value escaped", async () => {
   using folder = new Folder();
   await using cluster = new LoopbackCluster("source");

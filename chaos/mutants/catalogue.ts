@@ -13,6 +13,7 @@ import { COLOCATION_MUTANTS } from "./catalogue/colocation.ts";
 import { CONFIGURATION_MUTANTS } from "./catalogue/configuration.ts";
 import { CLIENT_CACHE_MUTANTS } from "./catalogue/client_cache.ts";
 import { DATA_MUTANTS } from "./catalogue/data.ts";
+import { EDGE_MUTANTS } from "./catalogue/edge.ts";
 import { ELECTION_MUTANTS } from "./catalogue/election.ts";
 import { GUARANTEE_MUTANTS } from "./catalogue/guarantees.ts";
 import { IDENTITY_MUTANTS } from "./catalogue/identity.ts";
@@ -60,6 +61,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...READ_MUTANTS,
   ...FOLLOWER_READ_MUTANTS,
   ...READ_REPLICA_MUTANTS,
+  ...EDGE_MUTANTS,
   ...REPLICA_MUTANTS,
   ...SNAPSHOT_MUTANTS,
   ...CHECKPOINT_MUTANTS,

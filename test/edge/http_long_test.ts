@@ -335,6 +335,8 @@ shopTest("the SDK dials only the proxy, reads its own writes, and works offline"
   await shop.put("prices/new", "x");
   await shop.put("menu/new", "x");
   assertEquals(await events, ["prices/new", "menu/new"]);
+  // These writes raise every partition's index beyond the copy's.
+  for (const key of keys) await kv.set(`sales/${key}`, "y");
   shop.setCut(true);
   await shop.restart();
   await shop.awaitProblem("unreachable");

@@ -31,7 +31,8 @@ function createPlaceholderNode(): NodeService {
 }
 
 export async function renderMetrics(): Promise<string> {
-  const { text } = await renderPrometheusText(createPlaceholderNode(), true);
+  const edge = { name: "a", version: "1", ageMs: 1, durable: true, reportAgeMs: 1 };
+  const { text } = await renderPrometheusText(createPlaceholderNode(), true, [edge]);
   const families = text.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\w+)\n(.*)/gm);
   const byType = Map.groupBy(families, ([, , , type]) => type);
   return Object.entries(TITLES).map(([type, title]) => {

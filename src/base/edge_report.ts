@@ -25,6 +25,28 @@ export interface EdgeReport {
   readonly problem?: EdgeProblem | undefined;
 }
 
+/** A report as a node has received it. */
+export interface HeardEdge extends EdgeReport {
+  /** Name of the proxy's token, if the cluster requires one. */
+  readonly token?: string | undefined;
+  /** Time since the report arrived. */
+  readonly reportAgeMs: number;
+}
+
+/** The response of `GET /cluster/edges`. */
+export interface EdgesView {
+  readonly edges: readonly HeardEdge[];
+  /** Names of the members whose reports are missing. */
+  readonly unknown: readonly string[];
+}
+
+/** Age above which a report means silence. It is more than two of a proxy's longest polls. */
+export const EDGE_SILENT_MS = 120_000;
+
+export function describeEdgeState(edge: HeardEdge): "following" | "silent" | EdgeProblem {
+  return edge.reportAgeMs > EDGE_SILENT_MS ? "silent" : edge.problem ?? "following";
+}
+
 export function encodeEdgeReport({ name, version, ageMs, durable, problem }: EdgeReport): string {
   return [name, version, ageMs ?? "-", durable ? 1 : 0, problem ?? "-"].join(" ");
 }

@@ -12,6 +12,7 @@ import { addExportCommand } from "./commands/export.ts";
 import { addImportCommand } from "./commands/import.ts";
 import { addFollowCommand } from "./commands/follow.ts";
 import { addHistoryCommand } from "./commands/history.ts";
+import { addEdgesCommand } from "./commands/edges.ts";
 import { addHotCommand } from "./commands/hot.ts";
 import { addReadCommands } from "./commands/read.ts";
 import { addStatusCommand } from "./commands/status.ts";
@@ -37,6 +38,7 @@ const GROUPS = [
   addBenchCommand,
   addTopCommand,
   addHotCommand,
+  addEdgesCommand,
   addCompletionCommand,
 ];
 

@@ -198,6 +198,8 @@ export interface DashboardView {
    * The cache rules. Omitted if there are none, or if the reader's token is limited to prefixes.
    */
   readonly caches?: readonly CacheRule[] | undefined;
+  /** Whether edge proxies have reported. `GET /cluster/edges` lists them. */
+  readonly hasEdges?: true;
   /** Partitions, sorted by number. */
   readonly partitions: readonly PartitionRow[];
   readonly moves: readonly MoveRow[];

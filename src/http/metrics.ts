@@ -5,6 +5,7 @@
 
 import { findVoterLag, isReplaced, listVoters } from "../base/roles.ts";
 import { type MetricValue, Registry } from "prom-client";
+import { describeEdgeState, EDGE_SILENT_MS, type HeardEdge } from "../base/edge_report.ts";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
 import { METRICS_DETAILED_MAX } from "../base/limits.ts";
 import { findIdleMembers, type LoadCounts } from "../base/load_view.ts";
@@ -588,15 +589,44 @@ function addReplicas(families: Families, partitions: readonly PartitionStats[]):
   );
 }
 
+function addEdges(families: Families, edges: readonly HeardEdge[]): void {
+  if (edges.length === 0) return;
+  const labelsOf = ({ name, token = "" }: HeardEdge) => ({ proxy: name, token });
+  families.each(edges, labelsOf)(
+    "edge_report_age_seconds",
+    "Time since an edge proxy last reported to this node, for up to a day.",
+    ({ reportAgeMs }) => reportAgeMs / 1000,
+  );
+  // A proxy that has moved to another node leaves an outdated report behind.
+  const recent = edges.filter(({ reportAgeMs }) => reportAgeMs <= EDGE_SILENT_MS);
+  const addRecent = families.each(recent, labelsOf);
+  addRecent(
+    "edge_reported_copy_age_seconds",
+    "Age of an edge proxy's copy, by its report of the last two minutes.",
+    ({ ageMs }) => ageMs === null ? null : ageMs / 1000,
+  );
+  addRecent(
+    "edge_reported_durable",
+    "Whether an edge proxy's copy is whole and on its disk, by that report.",
+    ({ durable }) => durable,
+  );
+  families.each(
+    recent,
+    (edge) => ({ ...labelsOf(edge), version: edge.version, state: describeEdgeState(edge) }),
+  )("edge_reported_info", "Always 1. The labels give the rest of that report.", () => 1);
+}
+
 /** Renders the node's current metrics. Every sample has a `cluster` label. */
 export async function renderPrometheusText(
   service: NodeService,
   isDetailed?: boolean,
+  edges: readonly HeardEdge[] = [],
 ): Promise<{ contentType: string; text: string }> {
   const tolerance = await service.tolerance(false);
   return await renderFamilies(service.clusterId, (families) => {
     addTolerance(families, tolerance);
     addAll(families, service, isDetailed);
+    addEdges(families, edges);
   });
 }
 

@@ -1,11 +1,13 @@
 // The monitoring interface of a node: metrics, health checks and views of the cluster.
 
 import type { CacheRule } from "../base/cache_rules.ts";
+import type { EdgesView } from "../base/edge_report.ts";
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
 import type { Settings } from "../base/settings_view.ts";
 import type { ToleranceView } from "../base/tolerance_view.ts";
 import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api/api_types.ts";
 import type { NodeMetrics, NodeStats } from "./metrics.ts";
+import type { EdgeReports } from "./report/edge_reports.ts";
 import type { ClusterEvent } from "./report/event_log.ts";
 import type { KnownReport } from "./report/report_collector.ts";
 import type { Readiness } from "./report/readiness.ts";
@@ -24,6 +26,10 @@ export interface OverviewSource {
   /** Returns the recent cluster events, oldest first. */
   happenings(): readonly ClusterEvent[];
   follow(onChange: () => void): () => void;
+  /** The reports of the edge proxies that poll this node. */
+  readonly edges: Pick<EdgeReports, "record" | "list">;
+  /** Returns the newest report of each edge proxy. Queries all members. */
+  fetchEdges(): Promise<EdgesView>;
 }
 
 /** Status of the node and its cluster. No method throws. */

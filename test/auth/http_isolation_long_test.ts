@@ -99,6 +99,7 @@ const WITH_KEYS: readonly Case[] = [
   ["GET", `/cluster/partitions/${PARTITION}/copy`],
   ["GET", `/cluster/partitions/${PARTITION}/changes?after=0`],
   ["GET", "/cluster/moment"],
+  ["GET", "/cluster/edges"],
   ["POST", "/cluster/revisions", { floor: 1000 }],
 ];
 

@@ -193,6 +193,7 @@ const CALLS: readonly Call[] = [
   get("/cluster/status"),
   get("/cluster/settings"),
   get("/cluster"),
+  get("/cluster/edges"),
   get("/cluster/hash"),
   get("/metrics"),
   get("/cluster/hash", 200, `/cluster/hash?partition=${PARTITION}&applied=1`),

@@ -195,6 +195,7 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
     (i) => field(2, ...field(1, ...denoKvKey(i)), ...field(2, ...field(1, 1), 16, 3), 24, 1),
   ),
   "POST /kv/{database}/watch": denoKv("watch", (i) => field(1, ...field(1, ...denoKvKey(i)))),
+  "GET /cluster/edges": [get("/cluster/edges", "keys")],
   "GET /cluster/hash": [get("/cluster/hash", "keys")],
   "POST /cluster/members": document("/cluster/members", { action: "drain", node: "none" }),
   "POST /cluster/hot": document("/cluster/hot", { durationMs: 1 }),

@@ -12,6 +12,7 @@ import { short } from "../format.ts";
 import { Caches } from "./caches.tsx";
 import { Charts } from "./charts.tsx";
 import { storedToken, storeToken, toNodeUrl } from "./client.ts";
+import { Edges } from "./edges.tsx";
 import { HealthBanner } from "./health_banner.tsx";
 import { Keys } from "./keys.tsx";
 import { parseKeysLocation } from "./keys_url.ts";
@@ -200,6 +201,7 @@ function Cluster({ live, view }: { live: Live; view: DashboardView }) {
       <PartitionMap live={live} view={view} />
       <SlotStrips live={live} view={view} />
       <Members view={view} />
+      {view.hasEdges ? <Edges /> : null}
       <Caches view={view} />
       <Tiering view={view} />
       <Charts live={live} />

@@ -30,13 +30,17 @@ export function orDash<T>(value: T | undefined, text: (value: T) => string): str
 }
 
 export function NodeTable<T>(
-  { columns, rows }: { columns: readonly Column<T>[]; rows: readonly NodeRow<T>[] },
+  { heading = "Node", columns, rows }: {
+    heading?: string;
+    columns: readonly Column<T>[];
+    rows: readonly NodeRow<T>[];
+  },
 ) {
   return (
     <table class="members">
       <thead>
         <tr>
-          <th scope="col">Node</th>
+          <th scope="col">{heading}</th>
           <th scope="col">State</th>
           {columns.map(({ name }) => <th key={name} scope="col" class="num">{name}</th>)}
         </tr>

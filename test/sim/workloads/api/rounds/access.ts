@@ -74,6 +74,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   "POST /kv/{database}/watch": { roles: "r", body: "invalid" },
   "GET /cluster": { ...open, needsToken: true },
   "GET /cluster/hash": { ...status, query: invalid },
+  "GET /cluster/edges": { roles: "r", query: invalid },
   "POST /cluster/members": admin,
   "POST /cluster/level": admin,
   "POST /cluster/leaders": admin,

@@ -77,7 +77,8 @@ function planCanary(system: string, options: RunOptions): PlannedRun {
   const { ready: _1, leader: _2, maelstrom: _3, consistency: _4, faults: _5, ...paced } = options;
   const { faultMs: _6, quietMs: _7, schedule: _8, availability: _9, partitions: _10, ...rest } =
     paced;
-  const { readReplicas: _11, choosesWorkloads: _12, settings: _13, sites: _14, ...own } = rest;
+  const { readReplicas: _11, choosesWorkloads: _12, settings: _13, ...placed } = rest;
+  const { sites: _14, edges: _15, ...own } = placed;
   return {
     isCanary: true,
     step: CANARY_STEP,

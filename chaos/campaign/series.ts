@@ -31,6 +31,8 @@ const BRIEF_PAUSE_MS = [400, 700] as const;
 const REGISTERS = ["register", "cas-register"];
 /** The site of the step that cuts one off, unless the command line names sites. */
 const SITE: Site = { name: "asia", roundTripMs: 150 };
+/** The site of that step's edge proxy. */
+const EDGE: Site = { name: "shop", roundTripMs: 40, bytesPerSecond: 250_000 };
 
 /** Forces a failover, leaves a follower behind, and crashes one node and then all. */
 const TOUR: Step = {
@@ -271,7 +273,8 @@ export function planSeries(series: SeriesPlan, features: readonly Feature[]): Ru
       ...step,
       workload: chosen.join("+"),
       nemeses,
-      ...nemeses.includes(PARTITION_SITE.name) && { sites: base.sites ?? [SITE] },
+      ...nemeses.includes(PARTITION_SITE.name) &&
+        { sites: base.sites ?? [SITE], edges: base.edges ?? [EDGE] },
       rate: base.rate * (chosen.length > CROWDED.workloads ? CROWDED.rateFactor : 1),
       ...(!chosen.includes("api") &&
         { concurrency: Math.max(base.concurrency, CLIENTS_PER_NODE * base.nodes) }),

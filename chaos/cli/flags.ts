@@ -71,6 +71,7 @@ export function parseFlags(args: readonly string[]) {
         tiering: { type: "boolean" },
         "read-replicas": { type: "string" },
         site: { type: "string", multiple: true },
+        edge: { type: "string", multiple: true },
         workload: { type: "string", short: "w" },
         consistency: { type: "string" },
         set: { type: "string", multiple: true },

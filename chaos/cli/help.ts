@@ -32,6 +32,8 @@ Usage: deno task chaos [options]
   --site NAME=MS     add a read replica and clients to pontoon, at a site with this
                      round trip; NAME=MS,5mbit also limits its bandwidth; repeatable;
                      adds ${PARTITION_SITE.name} to the default nemeses                [none]
+  --edge NAME=MS     add an edge proxy to pontoon, behind a line as for --site; it is
+                     cut off and killed every few seconds; repeatable           [none]
   --workload A,B     workloads to run, or "${EACH}"; A+B runs both in one cluster;
                      ./mine.ts is a workload of your own
                      [register; all that apply with --consistency, in a series,

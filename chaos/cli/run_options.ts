@@ -22,7 +22,7 @@ import type { Target } from "./target.ts";
 export type BaseOptions = Omit<RunOptions, "workload" | "nemeses" | "seed">;
 
 export function parseRunOptions(flags: Flags, target: Target, isSeries: boolean): BaseOptions {
-  const { system, protocol, isForeign, nodes, hosts, net, sites } = target;
+  const { system, protocol, isForeign, nodes, hosts, net, sites, edges } = target;
   const { tiering, readReplicas, partitions } = parseStoreFlags(flags, system);
   const pacing = parsePacing(flags);
   const faults = flags.fault ?? [];
@@ -38,6 +38,7 @@ export function parseRunOptions(flags: Flags, target: Target, isSeries: boolean)
     ...(tiering && { tiering }),
     ...(readReplicas > 0 && { readReplicas }),
     ...(sites.length > 0 && { sites }),
+    ...(edges.length > 0 && { edges }),
     ...(faults.length > 0 ? { faults } : {}),
     ...parseSettings(flags.set ?? [], system),
     ...(partitions !== undefined && { partitions: parseInteger(partitions, "partitions") }),

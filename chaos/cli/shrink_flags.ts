@@ -41,9 +41,10 @@ function readReport(path: string): RunResults {
 }
 
 /** Returns whether a flag of the report suits the system and the machines that the user names. */
-function isApplicable(name: string, { system = "", hosts, site }: Flags): boolean {
+function isApplicable(name: string, { system = "", hosts, site, edge }: Flags): boolean {
   if (name === "ready" || name === "leader") return system.startsWith(COMMAND_PREFIX);
   if (name === "net" || name === "nodes") return hosts === undefined;
+  if (name === "edge") return edge === undefined;
   return name === "site" ? site === undefined : REPORTED_FLAGS.includes(name);
 }
 

@@ -35,6 +35,7 @@ export interface Target {
   readonly hosts: RunOptions["hosts"];
   readonly net: RunOptions["net"];
   readonly sites: readonly Site[];
+  readonly edges: readonly Site[];
   readonly capabilities: Capabilities;
   /** Names of the faults that the system declares, and that work on its hosts. */
   readonly declared: readonly string[];
@@ -65,7 +66,8 @@ export function resolveTarget(
     ["proxy", "netns"] as const,
   );
   const capabilities = lookupCapabilities(system);
-  const sites = parseSiteFlags(flags.site ?? [], findSiteObstacle(system, net));
+  const sites = parseSiteFlags("--site", flags.site, findSiteObstacle(system, net));
+  const edges = parseSiteFlags("--edge", flags.edge, findSiteObstacle(system, net));
   const listAbilities = (used: RunOptions["net"]): Ability[] => [
     ...advertisesAddresses && used === "proxy"
       ? capabilities.suffers
@@ -88,6 +90,7 @@ export function resolveTarget(
     hosts,
     net,
     sites,
+    edges,
     capabilities,
     declared,
     listAbilities,
@@ -168,10 +171,10 @@ function findSiteObstacle(system: string, net: RunOptions["net"]): string | unde
   return net === "proxy" ? undefined : `requires --net proxy, which can delay links: got ${net}`;
 }
 
-function parseSiteFlags(values: readonly string[], obstacle: string | undefined): Site[] {
-  if (values.length > 0 && obstacle !== undefined) throw new UsageError(`--site ${obstacle}`);
+function parseSiteFlags(flag: string, values: readonly string[] = [], obstacle?: string): Site[] {
+  if (values.length > 0 && obstacle !== undefined) throw new UsageError(`${flag} ${obstacle}`);
   try {
-    return parseSites(values);
+    return parseSites(values, flag);
   } catch (cause) {
     throw new UsageError((cause as Error).message);
   }

@@ -155,6 +155,7 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       ...options.consistency === undefined ? [] : [`checked for ${options.consistency}`],
       counted(options.nodes, "node"),
       ...(options.sites ?? []).map((site) => `site ${site.name} (${describeLine(site)})`),
+      ...(options.edges ?? []).map((site) => `edge proxy ${site.name} (${describeLine(site)})`),
       `workload ${options.workload}`,
       `nemesis ${nemesesText(options.nemeses)}`,
       `seed ${options.seed}`,

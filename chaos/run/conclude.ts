@@ -105,7 +105,8 @@ export async function conclude(
   const logs = readNodeLogs(logFolder);
   const elections = log.observer?.elections ?? [];
   const damaged = prepared === undefined ? [] : listDamagedNodes(prepared);
-  const loads = [prepared?.coldData, prepared?.readReplicas, ...prepared?.siteClients ?? []]
+  const distant = [...prepared?.siteClients ?? [], ...prepared?.edges ?? []];
+  const loads = [prepared?.coldData, prepared?.readReplicas, ...distant]
     .filter((load) => load !== undefined);
   const interrupted = log.interrupted();
   const observed: Observations = {

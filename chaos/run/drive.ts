@@ -70,6 +70,7 @@ export async function drive(
   };
 
   log.phase = "preparing";
+  await Promise.all(prepared.edges.map((edge) => edge.start()));
   await clients.decide(await run.before ?? [], "the setup calls succeed", SETUP_TIMEOUT_MS);
   log.phase = "running";
   clock.start();
@@ -83,6 +84,7 @@ export async function drive(
     supervise(coldData?.cycle(stopped), "the load on cold data"),
     supervise(readReplicas?.cycle(stopped), "the load on read replicas"),
     ...prepared.siteClients.map((one) => supervise(one.cycle(stopped), "the clients at a site")),
+    ...prepared.edges.map((one) => supervise(one.cycle(stopped), "the load on an edge proxy")),
     supervise(clients.drive(stopped), "the clients"),
     supervise(run.beside?.(stopped), "the workload's background task"),
     supervise(healed, "the final heal"),

@@ -7,6 +7,7 @@ import type { PartialCheck } from "../check/check_thread.ts";
 import { probeSideBySide } from "../check/recovery.ts";
 import { listWriters } from "../check/service_history.ts";
 import { ColdData, TIERING_FLAGS } from "../loads/cold_data.ts";
+import { EdgeLoad } from "../loads/edge_proxy.ts";
 import { ReadReplicaLoad } from "../loads/read_replicas.ts";
 import { SiteClients } from "../loads/site_clients.ts";
 import { DEFAULTS } from "../maelstrom/options.ts";
@@ -66,6 +67,7 @@ export interface Prepared {
   readonly coldData: ColdData | undefined;
   readonly readReplicas: ReadReplicaLoad | undefined;
   readonly siteClients: readonly SiteClients[];
+  readonly edges: readonly EdgeLoad[];
   /** Stops observing the system, and closes the workload's connections. */
   close(): Promise<void>;
 }
@@ -256,6 +258,9 @@ export async function prepare(
       SiteClients.connect(system, site, seededRandom(seed + 6 + i), pathToFileURL(root))
     ),
   );
+  const edges = (options.edges ?? []).map((site, i) =>
+    new EdgeLoad(system, site, seededRandom(seed + 100 + i), root)
+  );
   const settings = {
     keys: options.keys,
     promisesApplied: features.has("applied"),
@@ -301,7 +306,7 @@ export async function prepare(
   const watched = observer.watch(() => isClosed);
   return {
     ...{ log, options, system, traits, nemeses, variant, workload, settings, run, clients },
-    ...{ readOnly, bypass, listServing, usesKeyApi, probeExits, coldData, siteClients },
+    ...{ readOnly, bypass, listServing, usesKeyApi, probeExits, coldData, siteClients, edges },
     nodes: system.nodes.map(({ name }) => name),
     patience: new Patience(options, traits, startMs, log.faults),
     readReplicas: system.readReplicas?.length
@@ -310,7 +315,7 @@ export async function prepare(
     async close() {
       isClosed = true;
       await run.close?.();
-      await Promise.all(siteClients.map((clients) => clients.close()));
+      await Promise.all([...siteClients, ...edges].map((load) => load.close()));
       await watched;
       await bypass.close();
     },

@@ -111,6 +111,7 @@ async function checkData(prepared: Prepared, waived: Record<string, number>): Pr
   await coldData?.finish();
   await readReplicas?.finish(patience.recoveryMs);
   await Promise.all(siteClients.map((one) => one.finish(system.links!, patience.recoveryMs)));
+  await Promise.all(prepared.edges.map((one) => one.finish(patience.recoveryMs)));
   await run.finish?.();
   const violations = await writeEveryKey(prepared);
   return { isComplete: !log.interrupted(), violations, waived };

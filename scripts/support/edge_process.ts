@@ -1,11 +1,10 @@
-// Runs an edge proxy as a real process, with the flags of `deno task edge`, for tests and benchmarks.
+// Runs an edge proxy as a real process, with the flags of `deno task edge`.
 
-import { fileURLToPath } from "node:url";
 import config from "../../deno.json" with { type: "json" };
+import { ROOT } from "./bundle.ts";
 import { checkoutFlags } from "./lock_file.ts";
 import { LoggedProcess } from "./logged_process.ts";
 
-const SCRIPT = fileURLToPath(new URL("../../src/edge_main.ts", import.meta.url));
 const DENO_FLAGS = config.tasks.edge.command.split(" ").filter((word) => /^--(?!lock=)/.test(word));
 
 export class EdgeProcess implements AsyncDisposable {
@@ -13,14 +12,18 @@ export class EdgeProcess implements AsyncDisposable {
   process: LoggedProcess | undefined;
   readonly #args: readonly string[];
 
-  /** Starts a proxy. Its copy is in the folder `dataDir`, and its log beside that. */
-  constructor(dataDir: string, flags: readonly string[]) {
-    this.logFile = `${dataDir}.log`;
+  /** Starts a proxy of the checkout `root`. Its copy is in the folder `dataDir`. */
+  constructor(
+    dataDir: string,
+    flags: readonly string[],
+    { root = ROOT, logFile = `${dataDir}.log` } = {},
+  ) {
+    this.logFile = logFile;
     this.#args = [
       "run",
-      ...checkoutFlags(),
+      ...checkoutFlags(root),
       ...DENO_FLAGS,
-      SCRIPT,
+      `${root}src/edge_main.ts`,
       "--data",
       dataDir,
       "--lifeline",

@@ -12,9 +12,9 @@ const ROUND_TRIP_MS_MAX = 800;
 const BITS_PER_UNIT: Readonly<Record<string, number>> = { kbit: 1e3, mbit: 1e6, gbit: 1e9 };
 const BITS_PER_SECOND_MIN = 100e3;
 
-function parseSite(text: string): Site {
+function parseSite(text: string, flag: string): Site {
   const reject = (reason: string): never => {
-    throw new Error(`Cannot use --site ${JSON.stringify(text)}: ${reason}`);
+    throw new Error(`Cannot use ${flag} ${JSON.stringify(text)}: ${reason}`);
   };
   const [, name, roundTrip, rate] = /^([^=]*)=([^,]*)(?:,(.*))?$/.exec(text) ??
     reject("it takes NAME=MS or NAME=MS,RATE, such as eu=80 or shop=40,5mbit");
@@ -26,7 +26,7 @@ function parseSite(text: string): Site {
     reject(`the round trip is a number of milliseconds from 0 to ${ROUND_TRIP_MS_MAX}`);
   }
   if (rate === undefined) return { name, roundTripMs };
-  if (rate.includes("=")) reject("each site needs its own --site");
+  if (rate.includes("=")) reject(`each site needs its own ${flag}`);
   const [, amount, unit] = /^(\d+(?:\.\d+)?)([a-z]+)$/.exec(rate.toLowerCase()) ?? [];
   const bitsPerSecond = Number(amount) * BITS_PER_UNIT[unit];
   if (!(bitsPerSecond >= BITS_PER_SECOND_MIN && Number.isFinite(bitsPerSecond))) {
@@ -36,11 +36,11 @@ function parseSite(text: string): Site {
 }
 
 /** Parses the values of all `--site` flags. Throws an error for the user if one is invalid. */
-export function parseSites(values: readonly string[]): Site[] {
-  const sites = values.map(parseSite);
+export function parseSites(values: readonly string[], flag = "--site"): Site[] {
+  const sites = values.map((text) => parseSite(text, flag));
   const names = sites.map(({ name }) => name);
   const repeated = names.find((name, index) => names.indexOf(name) !== index);
-  if (repeated !== undefined) throw new Error(`Cannot use --site ${repeated} more than once`);
+  if (repeated !== undefined) throw new Error(`Cannot use ${flag} ${repeated} more than once`);
   return sites;
 }
 

@@ -52,10 +52,7 @@ export class Workload {
       repeat(250, () => this.#writeAtHome()),
       repeat(300, () => this.scan(this.#random.pick(PREFIXES))),
       repeat(400, () => this.#get(this.#drawKey())),
-      repeat(
-        2500,
-        () => this.#get(this.#drawKey(), { maxStalenessMs: this.#random.pick([0, 300, 3000]) }),
-      ),
+      repeat(2000, () => this.#readBounded()),
       repeat(1000, () => this.#writeAtShop()),
       repeat(500, () => this.#watch()),
     ]);
@@ -161,6 +158,14 @@ export class Workload {
     if (reply.status >= 500 && reply.json.code !== "internal") return;
     this.#checks.checkGet(key, reply, context);
     this.checkedCount++;
+  }
+
+  /** Writes a key at home, and reads it with a bound as soon as that requires the write. */
+  async #readBounded(): Promise<void> {
+    const [key, maxStalenessMs] = [this.#drawKey(), this.#random.pick([0, 200, 400, 3000])];
+    await this.#stage.atHome(`/key/${key}`, { method: "PUT", body: "recent" });
+    await sleep(1.1 * maxStalenessMs);
+    await this.#get(key, { maxStalenessMs });
   }
 
   /** Writes through the proxy, and reads the write back. */

@@ -189,6 +189,32 @@ Deno.test("the built file starts a node with the command lines of the image and 
   }
 });
 
+Deno.test("the edge proxy's unit serves its copy after a restart without the cluster", async () => {
+  const dir = await shipped();
+  try {
+    const [http, peer, local] = freePorts(3).map((port) => `127.0.0.1:${port}`);
+    const options = ["--name", "n1", "--http", http, "--peer", peer];
+    await using node = startNode(dir, [...relocate(unitCommand, dir, "node"), ...options]);
+    await node.ready(http);
+    await assertServes(http, http);
+    const command = joined(read("scripts/deploy/pontoon-edge.service"))
+      .find((line) => line.startsWith("ExecStart="))!
+      .replace("$PONTOON_OPTIONS", `--upstream http://${http} --prefix k --http ${local}`);
+    const args = relocate(command.split(/\s+/), dir, "", {
+      "/var/lib/pontoon-edge": `${dir}/edge`,
+    });
+    for (const isOffline of [false, true]) {
+      if (isOffline) await node.stop();
+      await using edge = startNode(dir, args);
+      await edge.ready(local);
+      assertEquals(await (await fetch(`http://${local}/key/k?raw&consistency=stale`)).text(), "v");
+      await edge.stop();
+    }
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
 /** Runs a backup's command line until it has stored a base, and stops it. */
 async function recordBase(dir: string, args: readonly string[], env: Record<string, string>) {
   const backup = run(dir, args, { env: { ...env, TMPDIR: `${dir}/tmp` } });

@@ -1,0 +1,224 @@
+// Measures an edge proxy of three nodes with TLS: what it costs its cluster and its line, and how
+// fast it loads, follows and serves. `bench copies` and `bench read-replicas` measure the
+// alternatives.
+
+import { randomBytes } from "node:crypto";
+import { EDGE_REPORT_HEADER } from "../../src/base/edge_report.ts";
+import { ROOT } from "../support/bundle.ts";
+import { cpuMs, peakResidentBytes, residentBytes, TestCluster } from "../support/cluster.ts";
+import { EdgeProcess } from "../support/edge_process.ts";
+import { ProxyLinks } from "../support/link_proxy/proxy_links.ts";
+import { freePorts } from "../support/ports.ts";
+import { sleep, until } from "../support/wait.ts";
+import { partsAndFlags } from "./support/flags.ts";
+import { alternateRounds, closedLoop, median, ratio, timeMs } from "./support/measure.ts";
+import { printTable, writeJson } from "./support/report.ts";
+
+const USAGE = `usage: deno task bench edge [PART...] [--seconds 60] [--proxies 200] [--mib 30]
+
+  idle     traffic of an idle proxy
+  crowd    the nodes' CPU time for --proxies imitated proxies, idle and per change
+  change   time until a lone change is readable
+  gets     CPU time of a stale get, at the proxy and at a node
+  load     time to load --mib at 2 Mbit/s, with a reset each minute
+  memory   resident memory with --mib of values of 1 KiB`;
+const ROUND_TRIP_MS = 40;
+const NARROW_BYTES_PER_SECOND = 250_000;
+const RESET_INTERVAL_MS = 60_000;
+const MONTH_SECONDS = 30 * 86_400;
+const WAIT_MS_MAX = 900_000;
+const MIB = 2 ** 20;
+
+const PARTS = { idle, crowd, change, gets, load, memory };
+const flags = partsAndFlags(USAGE, Object.keys(PARTS), { seconds: 60, proxies: 200, mib: 30 });
+const rows: { figure: string; value: string; target: string }[] = [];
+
+await using resources = new AsyncDisposableStack();
+const dir = Deno.makeTempDirSync({ prefix: "pontoon-edge-" });
+resources.defer(() => Deno.removeSync(dir, { recursive: true }));
+const args = [`${ROOT}scripts/deploy/certificate.sh`, "node", "DNS:node.example"];
+if (!new Deno.Command("sh", { args, cwd: dir }).outputSync().success) {
+  throw new Error("Cannot create a certificate, which needs openssl");
+}
+const TLS = ["--cert", `${dir}/node/node.pem`, "--key", `${dir}/node/node.key`];
+const caCerts = [Deno.readTextFileSync(`${dir}/node/ca.pem`)];
+const client = resources.use(Deno.createHttpClient({ caCerts, http2: false }));
+const { nodes } = resources.use(TestCluster.start({ nodes: 3, partitions: 8, flags: TLS }));
+const home = nodes[0].http;
+
+async function send(
+  http: string,
+  path: string,
+  init: RequestInit & { client?: Deno.HttpClient } = {},
+): Promise<string> {
+  const response = await fetch(`https://${http}${path}`, { client, ...init });
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${path} returned ${response.status}: ${text}`);
+  return text;
+}
+
+function put(key: string, body: string): Promise<string> {
+  return send(home, `/key/${key}`, { method: "PUT", body });
+}
+
+function awaitReady(http: string): Promise<unknown> {
+  const isReady = () => send(http, "/health/ready").then(() => true, () => false);
+  return until(`${http} is ready`, WAIT_MS_MAX, isReady);
+}
+
+function record(figure: string, value: number, target = ""): void {
+  rows.push({ figure, value: value.toFixed(2), target });
+}
+
+/** Writes `--mib` of values of 1 KiB, which compress as little as text can. */
+async function fill(prefix: string): Promise<void> {
+  for (let first = 0; first < flags.mib * 1024; first += 512) {
+    const operations = Array.from({ length: 512 }, (_, i) => (
+      { op: "put", key: prefix + (first + i), value: randomBytes(768).toString("base64") }
+    ));
+    const headers = { "content-type": "application/json" };
+    await send(home, "/batch", { method: "POST", headers, body: JSON.stringify({ operations }) });
+  }
+}
+
+/** Starts a proxy behind its own line, without waiting for its copy. */
+async function startProxy(prefix: string, bytesPerSecond?: number) {
+  const stack = new AsyncDisposableStack();
+  const [http, listen] = freePorts(2).map((port) => `127.0.0.1:${port}`);
+  const sites = { from: { name: "shop", roundTripMs: ROUND_TRIP_MS, bytesPerSecond } };
+  const link = { from: "shop", to: "home", listen, target: home, framed: false, sites };
+  const line = stack.adopt(await ProxyLinks.start([link], 1), (links) => links.close());
+  const edge = stack.use(
+    new EdgeProcess(Deno.makeTempDirSync({ dir }), [
+      ...["--upstream", `https://${listen}`, "--ca", `${dir}/node/ca.pem`, "--prefix", prefix],
+      ...["--http", http, "--memory-max", `${2 * flags.mib + 16}MiB`, ...TLS],
+    ]),
+  );
+  return Object.assign(stack, { http, line, pid: edge.process!.pid });
+}
+
+/** Returns the CPU time of all nodes during `work`, and the time that it takes. */
+async function measureNodes(work: () => Promise<unknown>) {
+  const sum = () => nodes.reduce((ms, { process }) => ms + cpuMs(process!.pid), 0);
+  const beforeMs = sum();
+  const tookMs = await timeMs(work);
+  return { usedMs: sum() - beforeMs, tookMs };
+}
+
+async function idle(): Promise<void> {
+  await using proxy = await startProxy("idle/");
+  await awaitReady(proxy.http);
+  await sleep(2000);
+  const count = async () => (await proxy.line.counters(proxy.line.all)).forwardedBytes;
+  const before = await count();
+  await sleep(1000 * flags.seconds);
+  const monthly = (await count() - before) * MONTH_SECONDS / flags.seconds;
+  record("idle traffic without TCP's headers, MB a month", monthly / 1e6, "< 100");
+}
+
+/** Polls as a proxy does, on its own connection, because the machine has no room for a crowd. */
+async function imitateProxy(i: number, signal: AbortSignal): Promise<void> {
+  using own = Deno.createHttpClient({ caCerts });
+  const headers = {
+    accept: "text/event-stream;exact=true;max-bytes=65536",
+    [EDGE_REPORT_HEADER]: `shop-${i} 0.0.0 40 1 -`,
+  };
+  for (let after = ""; !signal.aborted;) {
+    const path = `/watch?prefix=crowd/&until=now&wait=${after === "" ? 0 : 20}${after}`;
+    const text = await send(nodes[i % nodes.length].http, path, { client: own, headers, signal })
+      .catch((error) => signal.aborted ? "" : Promise.reject(error));
+    after = `&after=${text.match(/(?<=^id: ).*/gm)?.at(-1)}`;
+  }
+}
+
+async function crowd(): Promise<void> {
+  const { proxies, seconds } = flags;
+  const changes = 20;
+  const measure = async () => {
+    const quiet = await measureNodes(() => sleep(1000 * seconds));
+    const busy = await measureNodes(async () => {
+      for (let i = 0; i < changes; i++) await Promise.all([put("crowd/a", `${i}`), sleep(1500)]);
+    });
+    const share = quiet.usedMs / quiet.tookMs;
+    return { share, changeMs: (busy.usedMs - share * busy.tookMs) / changes };
+  };
+  const without = await measure();
+  const stop = new AbortController();
+  const polling: Promise<void>[] = [];
+  for (let i = 0; i < proxies; i++) {
+    polling.push(imitateProxy(i, stop.signal));
+    await sleep(20_000 / proxies);
+  }
+  await sleep(5000);
+  const among = await measure();
+  stop.abort();
+  await Promise.all(polling);
+  const target = proxies === 200 ? "< 5" : "";
+  record(`${proxies} idle proxies, % of a core`, 100 * (among.share - without.share), target);
+  record("CPU ms per change and proxy", (among.changeMs - without.changeMs) / proxies, "< 1");
+}
+
+async function change(): Promise<void> {
+  await put("change/a", "");
+  await using proxy = await startProxy("change/");
+  await awaitReady(proxy.http);
+  const times: number[] = [];
+  for (let i = 0; i < 20; i++) {
+    await sleep(1500);
+    await put("change/a", `${i}`);
+    times.push(
+      await timeMs(async () => {
+        const path = "/key/change/a?raw&consistency=stale";
+        while (await send(proxy.http, path) !== `${i}`) await sleep(1);
+      }),
+    );
+  }
+  record("a lone change, median ms", median(times), `< ${ROUND_TRIP_MS + 100}`);
+  record("a lone change, longest ms", Math.max(...times));
+}
+
+async function gets(): Promise<void> {
+  const keyCount = 100;
+  for (let i = 0; i < keyCount; i++) await put(`gets/${i}`, "x".repeat(100));
+  await using proxy = await startProxy("gets/");
+  await awaitReady(proxy.http);
+  // The client is slower than either server, so their CPU time gives their rates.
+  const measureRate = (http: string, pid: number) => async () => {
+    const beforeMs = cpuMs(pid);
+    const get = (n: number) => send(http, `/key/gets/${n % keyCount}?consistency=stale`);
+    const { count } = await closedLoop(32, flags.seconds / 10, get);
+    return 1000 * count / (cpuMs(pid) - beforeMs);
+  };
+  const rates = await alternateRounds(5, {
+    proxy: measureRate(proxy.http, proxy.pid),
+    node: measureRate(home, nodes[0].process!.pid),
+  });
+  record("stale gets per CPU second at the proxy", median(rates.proxy));
+  record("the same, as a share of a node's", ratio(rates.proxy, rates.node), "> 0.8");
+}
+
+async function load(): Promise<void> {
+  await fill("load/");
+  await using proxy = await startProxy("load/", NARROW_BYTES_PER_SECOND);
+  const { line } = proxy;
+  const reset = () => line.set(line.all, { kind: "reset" }).then(() => line.heal());
+  const resets = setInterval(reset, RESET_INTERVAL_MS);
+  const tookMs = await timeMs(() => awaitReady(proxy.http)).finally(() => clearInterval(resets));
+  const plainMs = 1000 * flags.mib * MIB / NARROW_BYTES_PER_SECOND;
+  record(`start and load of ${flags.mib} MiB, times the line's least`, tookMs / plainMs, "< 1.5");
+}
+
+async function memory(): Promise<void> {
+  await fill("memory/");
+  await using proxy = await startProxy("memory/");
+  await awaitReady(proxy.http);
+  await sleep(1000 * flags.seconds / 2);
+  const target = `< ${150 + 2 * flags.mib}`;
+  record(`resident MiB with ${flags.mib} MiB`, residentBytes(proxy.pid) / MIB, target);
+  record("the same at its peak", peakResidentBytes(proxy.pid) / MIB);
+}
+
+for (const { http } of nodes) await awaitReady(http);
+for (const part of flags.parts) await PARTS[part as keyof typeof PARTS]();
+printTable(rows);
+writeJson("edge", rows);

@@ -55,7 +55,9 @@ function parseToken(text: string): string {
   throw new Error("it must contain one token and nothing else");
 }
 
-/** Returns a function that returns the current content of a flag's file. Throws if it is invalid. */
+/**
+ * Returns a function that returns the current content of a flag's file. Throws if it is invalid.
+ */
 function watchFlag(
   flag: string,
   path: string | undefined,

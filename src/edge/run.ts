@@ -1,5 +1,5 @@
-// Assembles and runs an edge proxy on its ports: a process that only dials out, keeps a durable copy of
-// some prefixes of a cluster (its home), and is no member of it.
+// Assembles and runs an edge proxy on its ports: a process that only dials out, keeps a durable
+// copy of some prefixes of a cluster (its home), and is no member of it.
 //
 // - `copy/` has the copies, in memory and on disk.
 // - `home/` loads and follows them, and forwards the requests of callers.
@@ -28,8 +28,8 @@ export interface RunningEdge {
 /**
  * Starts a proxy. It serves its stored copies at once, and reaches home in the background.
  *
- * @throws DiskError `locked` if another process holds the data directory; Error "Cannot listen on …" if
- * an address is in use.
+ * @throws DiskError `locked` if another process holds the data directory; Error "Cannot listen on
+ * …" if an address is in use.
  */
 export async function runEdge(config: EdgeConfig, platform: EdgePlatform): Promise<RunningEdge> {
   const { clock, disk, log } = platform;

@@ -1,4 +1,5 @@
-// Tests of an edge proxy's HTTP API: what it forwards, its outcomes, its access control, and the SDK.
+// Tests of an edge proxy's HTTP API: what it forwards, its outcomes, its access control, and the
+// SDK.
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";

@@ -1,5 +1,6 @@
-// The records of one prefix at an applied index of each partition. The records are in a copy-on-write
-// tree: changes go to a fork, and published contents never change, so a reader has a snapshot.
+// The records of one prefix at an applied index of each partition. The records are in a
+// copy-on-write tree: changes go to a fork, and published contents never change, so a reader has a
+// snapshot.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";

@@ -1,4 +1,5 @@
-// The copies of all of a proxy's prefixes: their files, their common memory limit, and their status.
+// The copies of all of a proxy's prefixes: their files, their common memory limit, and their
+// status.
 
 import { bytesFromLatin1, hexFromBytes, prefixEnd } from "../../base/bytes.ts";
 import type { EdgeProblem } from "../../base/edge_report.ts";

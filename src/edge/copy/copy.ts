@@ -1,6 +1,6 @@
-// The copy of one prefix as readers see it: the published contents, their age, and the rule for keys
-// whose TTL has passed. New contents are on disk before they are published, so no restart takes back
-// what a reader has seen.
+// The copy of one prefix as readers see it: the published contents, their age, and the rule for
+// keys whose TTL has passed. New contents are on disk before they are published, so no restart
+// takes back what a reader has seen.
 
 import type { EdgeProblem } from "../../base/edge_report.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -63,7 +63,9 @@ export class Copy {
     return since === undefined ? Infinity : this.ages.since(since);
   }
 
-  /** Returns whether a partition meets a read's bounds. Asks for a poll unless it does so easily. */
+  /**
+   * Returns whether a partition meets a read's bounds. Asks for a poll unless it does so easily.
+   */
   meets(contents: Contents, partition: PartitionId, bounds: StaleBounds): boolean {
     const { maxStalenessMs = Infinity, minApplied = 0 } = bounds;
     const ageMs = maxStalenessMs === Infinity ? 0 : this.measureAgeMs(contents, partition);
@@ -73,8 +75,8 @@ export class Copy {
   }
 
   /**
-   * Returns whether readers see a record. While its partition follows, only home's events expire it,
-   * because a lease may have been renewed. In an outage, the local clock hides it.
+   * Returns whether readers see a record. While its partition follows, only home's events expire
+   * it, because a lease may have been renewed. In an outage, the local clock hides it.
    */
   shows(contents: Contents, { key, expiresAtMs }: RecordView, nowMs: number): boolean {
     return expiresAtMs === undefined || expiresAtMs > nowMs ||
@@ -95,8 +97,9 @@ export class Copy {
   }
 
   /**
-   * Stores `next`, and publishes it. `changes` lead to it from the current contents, and are undefined
-   * after a load. `skipped` are the partitions that home could not read. Rejects with `DiskError`.
+   * Stores `next`, and publishes it. `changes` lead to it from the current contents, and are
+   * undefined after a load. `skipped` are the partitions that home could not read. Rejects with
+   * `DiskError`.
    */
   async publish(
     next: Contents,

@@ -129,7 +129,8 @@ export class Journal {
     let file: DiskFile | undefined;
     try {
       file = this.#disk.open(this.#path);
-      // The last process may have died before its sync, and what is served must survive a power cut.
+      // The last process may have died before its sync, and what is served must survive a power
+      // cut.
       file.syncSync();
       this.#disk.syncDirectorySync("");
       return this.#replay(file, log);
@@ -189,8 +190,8 @@ export class Journal {
   }
 
   /**
-   * Makes `contents` durable. `changes` lead to them from the contents that were stored last, and are
-   * undefined after a load. Rejects with `DiskError`, and the file then has either state.
+   * Makes `contents` durable. `changes` lead to them from the contents that were stored last, and
+   * are undefined after a load. Rejects with `DiskError`, and the file then has either state.
    */
   async store(contents: Contents, changes: readonly Change[] | undefined): Promise<void> {
     const sizeBytes = this.#sizeBytes;

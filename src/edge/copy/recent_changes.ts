@@ -1,5 +1,5 @@
-// The watch history of a copy: its latest changes in memory, at the positions that they have at home.
-// A cursor therefore works both at the proxy and at home.
+// The watch history of a copy: its latest changes in memory, at the positions that they have at
+// home. A cursor therefore works both at the proxy and at home.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { WATCH_BATCH_EVENTS_MAX, WATCH_BATCH_SIZE_BYTES_MAX } from "../../base/limits.ts";

@@ -1,8 +1,9 @@
 // The next contents of a copy while they are prepared: a load, or the changes since the published
 // contents. A draft survives failed requests, so a reset costs only the transfer that it hits.
 //
-// A load is a fuzzy snapshot. Its pages are read at different times, so polls replay every change since
-// before the first page. The result is exact once each partition has been polled after the last page.
+// A load is a fuzzy snapshot. Its pages are read at different times, so polls replay every change
+// since before the first page. The result is exact once each partition has been polled after the
+// last page.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { isCollectionMarker } from "../../store/mod.ts";
@@ -10,7 +11,9 @@ import type { Key } from "../../store/types.ts";
 import { type Change, Contents, type HomeMap, measureRecord } from "../copy/contents.ts";
 import type { Page, Poll } from "./prefix_reader.ts";
 
-/** Size of changes at which they are published although home has more, so that a slow line advances. */
+/**
+ * Size of changes at which they are published although home has more, so that a slow line advances.
+ */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
 /** Number of further polls that may bring the value of a collection that came without it. */
 const RECHECKS_MAX = 3;
@@ -38,8 +41,8 @@ export class Draft {
   }
 
   /**
-   * Whether the contents should be published. Each partition is always at a committed state. Waiting
-   * until home has no more changes also keeps most transactions across partitions whole.
+   * Whether the contents should be published. Each partition is always at a committed state.
+   * Waiting until home has no more changes also keeps most transactions across partitions whole.
    */
   get isComplete(): boolean {
     const { confirmed, home } = this.contents;

@@ -1,8 +1,8 @@
 // Sends the requests of callers home, with their own tokens.
 //
 // A write is sent at most once. Only a write that certainly has not reached home goes to another
-// address, or fails with the outcome `none`. No failure of another request ends it, unless its address
-// is silent.
+// address, or fails with the outcome `none`. No failure of another request ends it, unless its
+// address is silent.
 
 import { sleep } from "../../base/sleep.ts";
 import { CLUSTER_HEADER } from "../../http/cluster_fence.ts";
@@ -22,14 +22,18 @@ import type { Upstream } from "./upstream.ts";
 
 /** Time for which a request waits for home to return, while no address can be reached. */
 const OUTAGE_WAIT_MS = 300;
-/** Time without a response after which the address is checked. It doubles while the request waits. */
+/**
+ * Time without a response after which the address is checked. It doubles while the request waits.
+ */
 const DOUBT_MS_MIN = 2000;
 const DOUBT_MS_MAX = 32_000;
 /** Number of links on which a request may be tried. */
 const ATTEMPTS_MAX = 3;
 const MISDIRECTED_STATUS = 421;
 
-/** The request headers that the API reads or rejects. Home needs `Origin` against forged requests. */
+/**
+ * The request headers that the API reads or rejects. Home needs `Origin` against forged requests.
+ */
 const REQUEST_HEADERS = [
   "accept",
   "authorization",
@@ -76,7 +80,9 @@ function selectHeaders(given: Headers): Headers {
   return headers;
 }
 
-/** Returns whether a response is a gateway's error, which says nothing about the request's outcome. */
+/**
+ * Returns whether a response is a gateway's error, which says nothing about the request's outcome.
+ */
 function isGatewayError({ status, headers }: Response, { target }: Forwarded): boolean {
   const type = headers.get("content-type") ?? "";
   if (status < 500 || type === PROBLEM_TYPE) return false;
@@ -178,7 +184,9 @@ export class Forwarder {
     }
   }
 
-  /** Checks the link at growing intervals. Only that tells a silent line from a request that waits. */
+  /**
+   * Checks the link at growing intervals. Only that tells a silent line from a request that waits.
+   */
   #doubt(link: Link): TimerHandle {
     let timer: TimerHandle;
     const schedule = (delayMs: number) => {

@@ -22,9 +22,13 @@ export class Link {
   heardMs = -Infinity;
   readonly #clock: Clock;
   readonly #client: HttpClient;
-  /** The proxy's own requests use HTTP/2 if they can, whose compressed headers save idle traffic. */
+  /**
+   * The proxy's own requests use HTTP/2 if they can, whose compressed headers save idle traffic.
+   */
   #own: HttpPool | undefined;
-  /** Each forwarded request has a connection to itself, so that it waits behind no large response. */
+  /**
+   * Each forwarded request has a connection to itself, so that it waits behind no large response.
+   */
   #forwarding: HttpPool | undefined;
   #isClosed = false;
 

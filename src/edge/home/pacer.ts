@@ -1,5 +1,6 @@
-// Times the polls of one prefix. A token bucket bounds what a busy prefix costs home, without delaying
-// a lone change. A read that wants a fresher copy cuts a rest or the wait of a long poll short.
+// Times the polls of one prefix. A token bucket bounds what a busy prefix costs home, without
+// delaying a lone change. A read that wants a fresher copy cuts a rest or the wait of a long poll
+// short.
 
 import type { Clock } from "../../platform/ports.ts";
 import type { PollRequest } from "./prefix_reader.ts";
@@ -54,7 +55,9 @@ export class Pacer {
     this.#isInterruptible = false;
   }
 
-  /** Sends a poll that waits for at most `waitMs`. Returns undefined if a reader has ended its wait. */
+  /**
+   * Sends a poll that waits for at most `waitMs`. Returns undefined if a reader has ended its wait.
+   */
   async poll<T>(
     waitMs: number,
     send: (request: Pick<PollRequest, "waitMs" | "onHead" | "signal">) => Promise<T>,

@@ -1,4 +1,5 @@
-// Reads one prefix from home, as pages of a scan and as polls, and decodes the exact bytes of values.
+// Reads one prefix from home, as pages of a scan and as polls, and decodes the exact bytes of
+// values.
 
 import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import { EDGE_REPORT_HEADER, type EdgeReport, encodeEdgeReport } from "../../base/edge_report.ts";
@@ -218,7 +219,9 @@ export class PrefixReader {
   }
 }
 
-/** Throws if a cursor is another cluster's. A load balancer can change clusters without a failure. */
+/**
+ * Throws if a cursor is another cluster's. A load balancer can change clusters without a failure.
+ */
 function checkCluster(cursor: string, home: HomeMap): void {
   if (stripClusterIdSuffix(cursor, home) === undefined) {
     throw new OutrunError("another cluster has responded");

@@ -1,7 +1,7 @@
-// Chooses the address through which the proxy reaches home. An address is used only after its map has
-// shown that it belongs to the cluster of the copies, or to a cluster that succeeds that one. Any
-// failure ends that trust, so a cluster that takes over the address is not followed. Forwarded requests
-// use other connections, and so each names its cluster (`cluster_fence.ts`).
+// Chooses the address through which the proxy reaches home. An address is used only after its map
+// has shown that it belongs to the cluster of the copies, or to a cluster that succeeds that one.
+// Any failure ends that trust, so a cluster that takes over the address is not followed. Forwarded
+// requests use other connections, and so each names its cluster (`cluster_fence.ts`).
 
 import { sleep } from "../../base/sleep.ts";
 import type { Clock } from "../../platform/ports.ts";

@@ -1,9 +1,9 @@
 // Assembles a proxy's HTTP API from a node's route table. A request takes one of three ways:
 //
-// - The proxy's own status, and stale reads within the prefixes, are served here, behind a node's access
-//   control with the local token file.
-// - Any other request goes home, where its token is checked. Here it only passes the checks of hosts
-//   and web pages. If home has no tokens, the local token file applies to such requests too.
+// - The proxy's own status, and stale reads within the prefixes, are served here, behind a node's
+//   access control with the local token file.
+// - Any other request goes home, where its token is checked. Here it only passes the checks of
+//   hosts and web pages. If home has no tokens, the local token file applies to such requests too.
 // - A batch of the SDK is split between the two (`calls.ts`).
 
 import {
@@ -124,7 +124,9 @@ class EdgeRoutes {
     });
   }
 
-  /** Serves a stale read from its copy, or from home if the copy is too old or lacks the history. */
+  /**
+   * Serves a stale read from its copy, or from home if the copy is too old or lacks the history.
+   */
   async #read(
     route: Route,
     request: Request,

@@ -1,5 +1,5 @@
-// Handles `POST /calls`, the SDK's batches. The copies serve a batch's stale gets at once, and its other
-// calls go home as one batch. The answers of both are merged into one response.
+// Handles `POST /calls`, the SDK's batches. The copies serve a batch's stale gets at once, and its
+// other calls go home as one batch. The answers of both are merged into one response.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { CALLS_RESPONSE_LENGTH_MAX } from "../../base/limits.ts";
@@ -95,7 +95,8 @@ export async function serveCalls(
     answers.push(formatAnswer(position, fits ? result : NEEDS_SEPARATE_REQUEST));
   }
   if (remote.length === 0) return new Response(formatLine(answers), LINES_INIT);
-  // The batch loses its `forward`, because a redirect would name a node that the caller cannot reach.
+  // The batch loses its `forward`, because a redirect would name a node that the caller cannot
+  // reach.
   const body = utf8Bytes(
     JSON.stringify({ line, session, calls: remote.map((position) => calls[position]) }),
   );
@@ -114,8 +115,8 @@ export async function serveCalls(
 }
 
 /**
- * Yields the answers of home's response with the positions that the caller knows, and the other fields of
- * their lines. Every call gets an answer, even if the response is an error or breaks off.
+ * Yields the answers of home's response with the positions that the caller knows, and the other
+ * fields of their lines. Every call gets an answer, even if the response is an error or breaks off.
  */
 async function* readAnswers(
   response: Response,

@@ -1,4 +1,5 @@
-// Decides which requests the copies are responsible for, and serves them with a node's own handlers.
+// Decides which requests the copies are responsible for, and serves them with a node's own
+// handlers.
 
 import type { RequestEnvironment } from "../../http/access/mod.ts";
 import { bytesParameter, intersectRange } from "../../http/key_range.ts";
@@ -125,7 +126,9 @@ export class LocalReads {
     }
   }
 
-  /** Handles `DELETE /watch`. Returns undefined if the stream is not local. Throws `RequestError`. */
+  /**
+   * Handles `DELETE /watch`. Returns undefined if the stream is not local. Throws `RequestError`.
+   */
   removeWatch(request: Request, environment: RequestEnvironment | undefined): Response | undefined {
     const target = new RequestContext(request, environment, splitUrl(request.url), undefined);
     return this.#watches.values().map((watches) => watches.remove(request, target)).find(({ ok }) =>

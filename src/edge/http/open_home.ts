@@ -1,8 +1,8 @@
 // Applies the local token file to the requests for a home that has no tokens.
 //
 // Access control has already checked a request's role, and the keys in its path and query. A node
-// checks the rest while it serves the request, which a proxy cannot do. It therefore rejects what it
-// cannot check in advance.
+// checks the rest while it serves the request, which a proxy cannot do. It therefore rejects what
+// it cannot check in advance.
 
 import { describeOtherKeys, missingRole, type Principal } from "../../auth/mod.ts";
 import { forbidden } from "../../http/access/mod.ts";

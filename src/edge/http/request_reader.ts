@@ -1,5 +1,5 @@
-// Reads a request that goes home: its body within a memory bound, and its target in a form that does
-// not change on the way.
+// Reads a request that goes home: its body within a memory bound, and its target in a form that
+// does not change on the way.
 
 import { BATCH_BODY_SIZE_BYTES_MAX, TXN_BODY_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { RequestError } from "../../http/problem.ts";

@@ -1,5 +1,5 @@
-// Runs Redis's reading commands on the copies, with a node's own handlers. Whatever the copies cannot
-// know is an error, and never reads as absent.
+// Runs Redis's reading commands on the copies, with a node's own handlers. Whatever the copies
+// cannot know is an error, and never reads as absent.
 
 import { allowsKey } from "../../auth/mod.ts";
 import { SCAN_EXAMINED_MAX } from "../../base/limits.ts";
@@ -39,7 +39,9 @@ const SERVED_GROUPS = [
   "geo",
 ];
 const SERVED_GENERIC = ["exists", "type", "ttl", "pttl", "expiretime", "pexpiretime", "scan"];
-/** The partition in the cursor of a key scan, which only has to differ from a collection scan's 0. */
+/**
+ * The partition in the cursor of a key scan, which only has to differ from a collection scan's 0.
+ */
 const SCAN_PARTITION = 1;
 
 const INSTEAD = "use the cluster's Redis port, or this proxy's HTTP API";
@@ -82,7 +84,8 @@ export class CopyCommands {
       encodings: new Encodings(),
       meterHeadroom: () => new HeadroomMeter(undefined),
       service: {
-        // A copy's deadlines are in wall-clock time, whatever the partition. Only writes use the rest.
+        // A copy's deadlines are in wall-clock time, whatever the partition. Only writes use the
+        // rest.
         wallOffsetMs: () => 0,
         partitionOf: () => 0,
         levelOf: () => 0,

@@ -1,6 +1,6 @@
 // The sockets of the read-only Redis port. A connection reads requests, and writes their replies in
-// batches. It keeps reading while a write is pending, because some clients send a whole pipeline before
-// they read.
+// batches. It keeps reading while a write is pending, because some clients send a whole pipeline
+// before they read.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { REDIS_REPLY_SIZE_BYTES_MAX } from "../../base/limits.ts";

@@ -1,5 +1,5 @@
-// One connection to the read-only Redis port: the handshake, authentication, and MULTI. The port forwards
-// nothing, because a program that mixed stale reads with writes would lose updates.
+// One connection to the read-only Redis port: the handshake, authentication, and MULTI. The port
+// forwards nothing, because a program that mixed stale reads with writes would lose updates.
 
 import type { Principal } from "../../auth/mod.ts";
 import { REDIS_REQUEST_SIZE_BYTES_MAX } from "../../base/limits.ts";

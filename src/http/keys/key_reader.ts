@@ -1,5 +1,5 @@
-// Handles GET and HEAD on `/key/KEY`, for a node and for an edge proxy. The handler never rejects: it
-// returns every error as a problem response.
+// Handles GET and HEAD on `/key/KEY`, for a node and for an edge proxy. The handler never rejects:
+// it returns every error as a problem response.
 
 import type { StreamedResponse } from "../../node/api/response_budget.ts";
 import type { Failure, ItemsResponse } from "../../node/service.ts";

@@ -2,7 +2,9 @@
 
 import { type HttpClient, type HttpPool, NotSentError } from "../ports.ts";
 
-/** Time after which an idle connection is closed. A NAT router may forget it after half a minute. */
+/**
+ * Time after which an idle connection is closed. A NAT router may forget it after half a minute.
+ */
 const IDLE_MS_MAX = 25_000;
 const CONNECT_FAILED = /client error \(Connect\)/;
 

@@ -1,4 +1,5 @@
-// Tests of the edge proxy as a real process: TLS, tokens, gateways, real clients, and the last release.
+// Tests of the edge proxy as a real process: TLS, tokens, gateways, real clients, and the last
+// release.
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { fileURLToPath } from "node:url";

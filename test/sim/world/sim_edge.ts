@@ -1,5 +1,5 @@
-// A simulated machine that runs the production edge proxy: a disk that survives restarts, a clock, and
-// an HTTP client on the simulated network.
+// A simulated machine that runs the production edge proxy: a disk that survives restarts, a clock,
+// and an HTTP client on the simulated network.
 
 import type { EdgeConfig, EdgePlatform } from "../../../src/edge/config.ts";
 import { runEdge, type RunningEdge } from "../../../src/edge/run.ts";
@@ -41,7 +41,10 @@ export class SimEdge {
   readonly disk: SimDisk;
   /** The fields of every line that the proxy has logged. */
   readonly logged: Record<string, unknown>[] = [];
-  /** The node that each host name of `config.upstreams` leads to, if it is not the node of that name. */
+  /**
+   * The node that each host name of `config.upstreams` leads to, if it is not the node of that
+   * name.
+   */
   readonly aliases = new Map<string, string>();
   /** Callback for each request to home. A response that it returns takes the place of home's. */
   intercept: (url: URL, request: { method: string; headers: Headers }) => Response | void =

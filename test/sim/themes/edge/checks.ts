@@ -1,9 +1,13 @@
-// Checks what a proxy's callers see against the ledger of home, which has every version of each partition:
+// Checks what a proxy's callers see against the ledger of home, which has every version of each
+// partition:
 //
-// - A read shows exactly the version at the index that it reports, so no transaction appears in part.
+// - A read shows exactly the version at the index that it reports, so no transaction appears in
+//   part.
 // - The indexes of the copy never decrease, whatever happens to the machine.
-// - A read is no older than its `maxStaleness`, its `Pontoon-Staleness-Ms` or its `Pontoon-Min-Applied`.
-// - A key with a TTL is missing only if it is overdue at home, or overdue at the proxy in an outage.
+// - A read is no older than its `maxStaleness`, its `Pontoon-Staleness-Ms` or its
+//   `Pontoon-Min-Applied`.
+// - A key with a TTL is missing only if it is overdue at home, or overdue at the proxy in an
+//   outage.
 
 import { latin1FromBytes, utf8Bytes } from "../../../../src/base/bytes.ts";
 import {
@@ -34,7 +38,9 @@ export interface ReadContext {
   readonly startedMs: number;
   readonly maxStalenessMs?: number;
   readonly minApplied?: number;
-  /** Time by which the proxy's clock may have run ahead. It is 0 unless the proxy reports an outage. */
+  /**
+   * Time by which the proxy's clock may have run ahead. It is 0 unless the proxy reports an outage.
+   */
   readonly aheadMs: number;
 }
 

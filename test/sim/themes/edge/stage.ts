@@ -1,5 +1,5 @@
-// A cluster at home, and an edge proxy at a shop behind a slow line. The theme `edge` and the proxy's
-// scripted tests both use it.
+// A cluster at home, and an edge proxy at a shop behind a slow line. The theme `edge` and the
+// proxy's scripted tests both use it.
 
 import { SNAPSHOT_LOG_BYTES, VALUE_SIZE_BYTES_MAX_HARD } from "../../../../src/base/limits.ts";
 import type { EdgeConfig } from "../../../../src/edge/config.ts";
@@ -27,7 +27,9 @@ export interface StageOptions {
   readonly roundTripMs: number;
   readonly bytesPerSecond: number;
   readonly syncDelayMsMean: number;
-  /** Whether home requires the tokens of `world/tokens.ts`. A request without one counts as `root`. */
+  /**
+   * Whether home requires the tokens of `world/tokens.ts`. A request without one counts as `root`.
+   */
   readonly tokens?: boolean;
   readonly config?: Partial<EdgeConfig>;
 }
@@ -141,7 +143,9 @@ export class Stage {
     await this.until("the cluster is ready", 60_000, () => cluster.isReady());
   }
 
-  /** Waits until `condition` holds, and throws a `Violation` if that takes longer than `limitMs`. */
+  /**
+   * Waits until `condition` holds, and throws a `Violation` if that takes longer than `limitMs`.
+   */
   async until(what: string, limitMs: number, condition: () => unknown): Promise<void> {
     const startedMs = this.scheduler.nowMs;
     while (!await condition()) {

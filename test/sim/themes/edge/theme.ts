@@ -1,4 +1,5 @@
-// The theme `edge`: an edge proxy behind a slow line, under cuts, crashes, full disks and wrong clocks.
+// The theme `edge`: an edge proxy behind a slow line, under cuts, crashes, full disks and wrong
+// clocks.
 
 import type { SimOptions } from "../../schedule.ts";
 import type { SeededRandom } from "../../world/random.ts";

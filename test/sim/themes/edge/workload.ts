@@ -1,4 +1,5 @@
-// The programs of the theme `edge`: a writer at home, and readers, a writer and a watcher at the shop.
+// The programs of the theme `edge`: a writer at home, and readers, a writer and a watcher at the
+// shop.
 
 import { bytesFromLatin1 } from "../../../../src/base/bytes.ts";
 import { EventParser } from "../../../../src/client/watches/sse.ts";
@@ -58,7 +59,9 @@ export class Workload {
     ]);
   }
 
-  /** Scans a prefix at the proxy, and checks the result. Returns undefined before the first load. */
+  /**
+   * Scans a prefix at the proxy, and checks the result. Returns undefined before the first load.
+   */
   async scan(prefix: string): Promise<Reply | undefined> {
     const { json: { ready } } = await this.#stage.atShop("/health/ready");
     if (this.#wasReady && !ready) {
@@ -73,7 +76,9 @@ export class Workload {
     return reply;
   }
 
-  /** Checks that the writes through the proxy were applied at most once, and as their outcomes say. */
+  /**
+   * Checks that the writes through the proxy were applied at most once, and as their outcomes say.
+   */
   async checkOutcomes(): Promise<void> {
     for (const [key, outcome] of this.#outcomes) {
       const { status, json } = await this.#stage.atHome(`/key/${key}`);
@@ -180,7 +185,10 @@ export class Workload {
     if (status < 300) await this.#get(key, { minApplied: Number(headers.get("pontoon-applied")) });
   }
 
-  /** Lists a prefix, follows it with some polls, and checks that their events lead to the copy's state. */
+  /**
+   * Lists a prefix, follows it with some polls, and checks that their events lead to the copy's
+   * state.
+   */
   async #watch(): Promise<void> {
     const [, prefix] = PREFIXES;
     const listed = await this.scan(prefix);

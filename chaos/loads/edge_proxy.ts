@@ -136,7 +136,10 @@ export class EdgeLoad {
       if (count > 1) this.#report("duplicated write", `one increment raised ${key} to ${count}`);
       else if (result === "ok" && count === 0) this.#report("lost write", `${key} is missing`);
       else if (result === "none" && count === 1) {
-        this.#report("failed write took effect", `${key} exists, although its write had the outcome none`);
+        this.#report(
+          "failed write took effect",
+          `${key} exists, although its write had the outcome none`,
+        );
       }
     }
   }
@@ -203,7 +206,10 @@ export class EdgeLoad {
     if (left?.revision !== right?.revision || left?.value !== right?.value) {
       this.#report("read skew", `a read showed part of a transaction: ${shown}`);
     } else if (written !== undefined && written.value !== left.value) {
-      this.#report("value never written", `a read showed ${shown}, where home has ${written.value}`);
+      this.#report(
+        "value never written",
+        `a read showed ${shown}, where home has ${written.value}`,
+      );
     } else if (revision < floor) {
       const what = boundMs === undefined ? "the copy had shown" : `${boundMs} ms before, home had`;
       this.#report("stale read", `a read showed revision ${revision}, although ${what} ${floor}`);
@@ -216,7 +222,9 @@ export class EdgeLoad {
 
   async #sell(): Promise<void> {
     const key = encodeURIComponent(this.#prefixes.sales + this.#sales.length);
-    const { status, outcome } = await call(this.#running!.address, `/key/${key}/increment`, { by: 1 });
+    const { status, outcome } = await call(this.#running!.address, `/key/${key}/increment`, {
+      by: 1,
+    });
     const isApplied = status >= 200 && status < 300;
     this.#sales.push(isApplied ? "ok" : outcome === "none" ? "none" : "unknown");
   }

@@ -4,6 +4,7 @@
 // An error here means that a change to an internal type would change the peer protocol. Undo the
 // change, convert to the wire type in the codec, or extend the wire type in a compatible way.
 
+import type { HeardEdge } from "../base/edge_report.ts";
 import type { MetaResult } from "../partition/mod.ts";
 import type { ItemsQuery, RecordView } from "../store/types.ts";
 import type * as Api from "./api/api_types.ts";
@@ -98,6 +99,7 @@ export type WireChecks = [
   AssertNone<Difference<MetaResult, Wire.WireMetaResponse>>,
   AssertNone<Difference<LeadsResponse, Omit<Wire.WireLeadsResponse, "traffic">>>,
   AssertNone<Difference<NodeReport, Wire.WireReportResponse>>,
+  AssertNone<Difference<{ edges: HeardEdge[] }, Wire.WireEdgesResponse>>,
   AssertNone<Difference<KeySample, Wire.WireHotKeysResponse>>,
   AssertNone<Difference<ControlRequest, Wire.WireControlRequest>>,
   AssertNone<Difference<ControlResponse, Wire.WireControlResponse>>,

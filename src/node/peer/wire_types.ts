@@ -362,6 +362,7 @@ export interface WireReportResponse {
   version: string;
   boots: number;
   uptimeMs: number;
+  hasEdges?: true;
   memoryBytes?: number;
   memoryFill?: number;
   memoryFull?: boolean;
@@ -477,6 +478,26 @@ export interface WireControlResponse {
   assignedZone?: string;
 }
 
+/** Response to `Report` with the start count -2. An older version sends its report instead. */
+export interface WireEdgesResponse {
+  edges: {
+    name: string;
+    version: string;
+    ageMs: number | null;
+    durable: boolean;
+    problem?:
+      | "unreachable"
+      | "refused"
+      | "too-old"
+      | "other-cluster"
+      | "loading"
+      | "memory-full"
+      | "disk-full";
+    token?: string;
+    reportAgeMs: number;
+  }[];
+}
+
 /** Response to `HotKeys`. */
 export interface WireHotKeysResponse extends WireOk {
   durationMs: number;
@@ -517,7 +538,7 @@ export interface WireResponses {
   7: WireOk;
   8: WireLeadsResponse;
   9: WireEventsResponse;
-  10: WireReportResponse;
+  10: WireReportResponse | WireEdgesResponse;
   11: WireFirstPieceResponse;
   12: WireNextPieceResponse;
   13: WireOk;

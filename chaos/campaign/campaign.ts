@@ -10,7 +10,7 @@ import type { RunResults } from "../check/run_record.ts";
 import type { Valid } from "../check/verdict.ts";
 import { hideEnvironment, type RunOptions } from "../options.ts";
 import type { Feature } from "../types.ts";
-import type { Baseline } from "./findings.ts";
+import type { Baseline } from "./baseline.ts";
 import type { SeriesPlan } from "./series.ts";
 
 /** Contents of `campaign.json`, except for the runs' `results`. */

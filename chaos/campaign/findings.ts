@@ -6,6 +6,7 @@ import { counted } from "../base/numbers.ts";
 import { type AnomalyKind, UNNAMED } from "../check/anomalies.ts";
 import type { RunResults } from "../check/run_record.ts";
 import { nemesesText } from "../options.ts";
+import type { Baseline } from "./baseline.ts";
 import { type Campaign, type FinishedRun, listFinished, listWorkloads } from "./campaign.ts";
 
 /** An entry of `findings` in `findings.json`. */
@@ -28,12 +29,6 @@ export interface Finding {
   readonly command: string;
   /** Directories of all its reports, in the order of the runs. */
   readonly reports: readonly string[];
-}
-
-/** The findings of an earlier campaign. */
-export interface Baseline {
-  readonly dir: string;
-  readonly findings: readonly (Pick<Finding, "anomaly" | "workload"> & { nemeses: string[] })[];
 }
 
 /** A finding of the earlier campaign that this one lacks. */

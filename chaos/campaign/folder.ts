@@ -7,7 +7,8 @@ import type { RunResults } from "../check/run_record.ts";
 import { formatCommand, runName, type RunOptions } from "../options.ts";
 import { isViolationReport } from "../report/directory.ts";
 import { type Campaign, hideSecrets, isFinished, isPending, type PlannedRun } from "./campaign.ts";
-import { type Baseline, type Finding, listFindings } from "./findings.ts";
+import type { Baseline } from "./baseline.ts";
+import { type Finding, listFindings } from "./findings.ts";
 import { overviewPage } from "./overview.ts";
 import { summarizeCampaign } from "./summary.ts";
 

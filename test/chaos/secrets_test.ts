@@ -4,7 +4,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { hideVariables, SecretHider } from "../../chaos/base/secrets.ts";
 import { shellSplit } from "../../chaos/systems/program/shell_split.ts";
 
-const AMBIENT = { HOME: "/home/me" };
+const AMBIENT = { HOME: "/srv/me" };
 const split = (command, variables) => shellSplit(command, (name) => variables[name]);
 
 Deno.test("a hidden command has the same arguments once its variables are set", () => {

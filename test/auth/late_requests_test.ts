@@ -88,7 +88,9 @@ const QUERIES: Record<string, string> = { "/cluster/edits": "?key64=YQ&type=a%2F
 
 Deno.test("a token that lost the admin role cannot finish a request that changes the cluster", async () => {
   const statuses: Record<string, number> = {};
-  for (const { path } of ROUTES.filter(({ role }) => role === "admin")) {
+  for (
+    const { path } of ROUTES.filter(({ method, role }) => role === "admin" && method !== "GET")
+  ) {
     await using node = await GuardedNode.open({ app: { roles: [...RW, "admin"] } });
     const target = path.replace("{partition}", `${PARTITION}`) + (QUERIES[path] ?? "");
     const request = openRequest(node, target);

@@ -31,6 +31,8 @@ async function open({ index = 5, kind, isDamaged, isStopped, hasColdRecords, gen
   };
   tier.start = (replica) => Object.assign(replica, calls.spies("wantCheckpoint"));
   const store = {
+    formatPath: () => "snapshots/missing.snap",
+    disk: { exists: () => false },
     find: () => file,
     latest: () => file,
     read: () => isDamaged ? [new Uint8Array(64)] : imageOf(new Store()),

@@ -33,6 +33,7 @@ export function describeSettings(config: NodeConfig): Settings {
     "role": config.role ?? "voter",
     "initial": config.initial.map(({ name, peer }) => `${name}=${peer}`),
     "join": config.join,
+    "succeeds": config.succeeds ?? [],
     "dial-override": [...config.dialOverrides].map(([peer, address]) => `${peer}=${address}`),
     "partitions": config.partitions,
     "replicas": config.replication,

@@ -4,8 +4,8 @@
 // A link within a data centre has no window until then, because its delays normally come from a
 // busy process, which a window would slow down further.
 
-/** Length of a queue that is a backlog, and the time for which it must stand. */
-const BACKLOG_MS = 500;
+import { BACKLOG_MS } from "./parameters.ts";
+
 /** Time for which a window outlasts its last use, so that the next burst meets it too. */
 const PACED_MS = 60_000;
 

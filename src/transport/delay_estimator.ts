@@ -25,7 +25,7 @@ export class WindowedMin {
 }
 
 /**
- * Baseline window. It is short to limit the effect of clock drift, but longer than the default
+ * Default baseline window. It is short to limit the effect of clock drift, but longer than the default
  * keepalive timeout, after which a silent link is closed anyway.
  */
 const TRANSIT_WINDOW_MS = 1_000;
@@ -35,7 +35,11 @@ const TRANSIT_WINDOW_MS = 1_000;
  * sender's and receiver's clocks cancels out.
  */
 export class DelayEstimator {
-  readonly #differences = new WindowedMin(TRANSIT_WINDOW_MS);
+  readonly #differences: WindowedMin;
+
+  constructor(windowMs: number = TRANSIT_WINDOW_MS) {
+    this.#differences = new WindowedMin(windowMs);
+  }
 
   /** Adds a sample and returns its non-negative extra delay in milliseconds. */
   latenessMs(sentMs: number, receivedMs: number): number {

@@ -25,6 +25,7 @@ function withVoters(roundTripMs, body, programMsMax = 300_000) {
     const { geography } = cluster.network;
     await body({
       cluster,
+      fetch,
       geography,
       kv: await connect(),
       narrow: (name) => geography.limit(name, NARROW_BYTES_PER_SECOND),
@@ -62,6 +63,22 @@ for (const [where, roundTripMs] of [["in one room", 0], ["in three regions", 30]
       assertEquals(cluster.leaderCounts().n0, 0);
       const { brokenLinks, narrowLinks } = await fetchStatus("n1");
       assertEquals([narrowLinks, brokenLinks], [[{ name: "n0", to: ["n1", "n2"] }], []]);
+    }));
+}
+
+for (const [what, upBytesPerSecond] of [["link", 20_000], ["downlink", Infinity]]) {
+  Deno.test(`a leader is replaced if forwarded writes flood its ${what}`, () =>
+    withVoters(0, async ({ cluster, fetch, geography }) => {
+      geography.limit("n0", 20_000).up.setRate(upBytesPerSecond);
+      let count = 0;
+      const set = async (key, body) => {
+        const url = `http://${NAMES[1 + count++ % 2]}:80/key/${key}`;
+        const response = await fetch(url, { method: "PUT", body });
+        assert(response.ok, await response.text());
+      };
+      await listBadWrites({ set }, 20_000);
+      assertEquals(await listBadWrites({ set }, 5000), []);
+      assertEquals(cluster.leaderCounts().n0, 0);
     }));
 }
 

@@ -56,11 +56,12 @@ async function open({ index = 5, kind, isDamaged, isStopped, hasColdRecords, gen
   return [replica.serving, ...steps, ...lines.map(({ event }) => event)];
 }
 
+const WAITS = [false, "snapshot.missing"];
 const CASES = [
   ["an empty replica needs no file", { index: 0 }, [true, "recoverFiles"]],
   ["an initial replica needs no file", { index: 1, genesis: GENESIS }, [true, "recoverFiles"]],
-  ["a joined replica without its file waits for a snapshot", { index: 1 }, [false]],
-  ["an initial replica that lost a later file waits too", { index: 2, genesis: GENESIS }, [false]],
+  ["a joined replica without its file waits for a snapshot", { index: 1 }, WAITS],
+  ["an initial replica that lost a later file waits too", { index: 2, genesis: GENESIS }, WAITS],
   ["an image is loaded after old value files go", { kind: "image" }, [
     true,
     "recoverFiles",

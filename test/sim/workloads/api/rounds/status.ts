@@ -158,6 +158,7 @@ export async function checkStatus(round: Round): Promise<void> {
   if (view.members.length === 0 && !isLast) return;
   await checkView(http, view);
   if (isLast) assertEquals((await http.get("/cluster/settings")).settings.name, view.name);
+  if (isLast) assertEquals((await http.get("/cluster/edges")).edges, []);
   const { status, text } = await http.send({ method: "GET", path: "/health/stoppable" }, 200, 503);
   const { stoppable = false, reason, detail } = JSON.parse(text);
   assert(stoppable ? status === 200 : status === 503 && (reason ?? detail), text);

@@ -135,6 +135,7 @@ const FOR_ADMINS: readonly Case[] = [
   ["POST", `/cluster/partitions/${PARTITION}/zone`, { preferredZone: "a" }],
   ["POST", `/cluster/partitions/${PARTITION}/abandon`, {}],
   ["POST", "/cluster/hot", {}],
+  ["GET", "/cluster/settings"],
 ];
 
 /** Reads a body to its end, or the first chunks of a stream that has none. */

@@ -1,4 +1,4 @@
-// The rate that a link has carried without a queue, which it may keep up whatever the delay
+// The peak rate that a link has carried without a queue, which it may keep up whatever the delay
 // (invariant: foreign-queues-starve-nobody).
 //
 // A delay does not show whose queue it is. If a download fills a router's buffer, a delay-based
@@ -9,11 +9,14 @@
 // If the link has narrowed instead, the queue is its own. The round trip then stays within
 // `ROUND_TRIP_MS_MAX`, until the rate expires.
 
+import { WindowedMin } from "./delay_estimator.ts";
 import { DeliveryMeter, type Mark } from "./delivery_meter.ts";
 import { ROUND_TRIP_MS_MAX } from "./parameters.ts";
 
 /** Factor by which the link may exceed the rate, for bursts and to catch up after a lost packet. */
 const HEADROOM = 2;
+/** Period whose highest rate counts. One second of a few large writes says little about the next. */
+const PEAK_WINDOW_MS = 5_000;
 /** Time for which the rate holds while senders wait without a break. */
 const EXPIRY_MS = 30_000;
 
@@ -28,6 +31,8 @@ export interface RateSample {
 
 export class SteadyRate {
   readonly #meter = new DeliveryMeter();
+  /** The negated rates, whose minimum is the peak. */
+  readonly #negatedRates = new WindowedMin(PEAK_WINDOW_MS);
   #bytesPerMs = 0;
   /** Time of the last pong that found a queue or a waiting sender. */
   #heldUpMs = -Infinity;
@@ -41,7 +46,7 @@ export class SteadyRate {
     if (isLate || isAwaited) this.#heldUpMs = nowMs;
     if (!isAwaited) this.#caughtUpMs = nowMs;
     if (nowMs - this.#heldUpMs > ROUND_TRIP_MS_MAX) {
-      this.#bytesPerMs = deliveredBytes / ROUND_TRIP_MS_MAX;
+      this.#bytesPerMs = -this.#negatedRates.note(-deliveredBytes / ROUND_TRIP_MS_MAX, nowMs);
     } else if (nowMs - this.#caughtUpMs > EXPIRY_MS) this.#bytesPerMs = 0;
     return Math.min(HEADROOM * this.#bytesPerMs * tripMs, deliveredBytes);
   }

@@ -6,7 +6,6 @@ import { counted } from "../base/numbers.ts";
 import { type AnomalyKind, UNNAMED } from "../check/anomalies.ts";
 import type { RunResults } from "../check/run_record.ts";
 import { nemesesText } from "../options.ts";
-import type { Baseline } from "./baseline.ts";
 import { type Campaign, type FinishedRun, listFinished, listWorkloads } from "./campaign.ts";
 
 /** An entry of `findings` in `findings.json`. */

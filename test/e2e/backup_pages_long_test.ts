@@ -1,4 +1,4 @@
-// Runs every command of the three backup and recovery pages in a shell, against real nodes and a
+// Runs every command of the backup and recovery pages in a shell, against real nodes and a
 // bucket on loopback. Only addresses, times and credentials differ from the pages.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
@@ -20,8 +20,16 @@ const SETTING = /^(export |set |\w+=)/;
 /** In a block with prompts, the other lines are output. */
 const listCommands = (page) =>
   codeBlocks(`docs/how-to/${page}.md`).flatMap(({ source }) =>
-    source.match(/(?<=^\$ ).*/gm) ?? source.trim().split("\n")
+    source.match(/(?<=^\$ ).*/gm) ?? source.replaceAll(/\\\n */g, "").trim().split("\n")
   );
+
+/** The page shows the preview of a tenant's restore, and names the options that replace it. */
+const addAlternatives = (command) =>
+  /tenant\/7\/ --dry-run/.test(command)
+    ? ["--dry-run", "--to-prefix check/7/", "--merge"].map((one) =>
+      command.replace("--dry-run", one)
+    )
+    : [command];
 
 /** Runs a script. A continuous backup is stopped once it has stored a base. */
 async function runShell(script, cwd, env) {
@@ -82,8 +90,9 @@ Deno.test({
       });
     }
 
-    const commands = ["backup-restore", "continuous-backup", "disaster-recovery"]
-      .flatMap(listCommands);
+    const commands = ["backup-restore", "disaster-recovery"].flatMap(listCommands).flatMap(
+      addAlternatives,
+    );
     // The last two commands are alternatives, and only the other one needs a working cluster.
     commands.push(...commands.splice(-2, 1));
     const settings = [];

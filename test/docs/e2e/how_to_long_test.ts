@@ -112,8 +112,8 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
     const command = `${first("tiering")} --http 10.0.0.1:7001 --peer 10.0.0.1:8001`;
     await awaitReady(await new Machines(terminal).start(command));
   },
-  "continuous-backup disaster-recovery": async (terminal) => {
-    await run(terminal, first("continuous-backup"));
+  "backup-restore disaster-recovery": async (terminal) => {
+    await run(terminal, first("backup-restore"));
     await run(terminal, "deno task cluster --nodes 1");
     await run(terminal, "deno task kv put tenant/7/name ada");
     await run(terminal, "deno task kv backup repository/ --key-file backup.key");

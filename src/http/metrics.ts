@@ -212,7 +212,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   );
   gauge(
     "memory_overhead_bytes",
-    "Steady memory use of the process, without its data and its accounts.",
+    "Steady memory use of the process, without memory_data_bytes and memory_account_bytes.",
     stats.memoryUse.overheadBytes,
   );
   families.add(

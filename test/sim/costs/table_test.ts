@@ -1,7 +1,7 @@
 // Tests the text form of the table of costs, and the comparison of two tables.
 
 import { assertEquals } from "@std/assert";
-import { EDGE_PAGE, fillEdgePage } from "./edge_page.ts";
+import { fillRoundTripsPage, ROUND_TRIPS_PAGE } from "./round_trips_page.ts";
 import {
   CONCURRENT,
   formatTable,
@@ -64,7 +64,7 @@ Deno.test("a row that only one table has is a change", () => {
 });
 
 Deno.test("the manual shows the recorded round trips", () => {
-  const page = Deno.readTextFileSync(EDGE_PAGE);
+  const page = Deno.readTextFileSync(ROUND_TRIPS_PAGE);
   const rows = parseTable(Deno.readTextFileSync(TABLE_FILE));
-  assertEquals(page, fillEdgePage(page, rows), "run `deno task build:costs`");
+  assertEquals(page, fillRoundTripsPage(page, rows), "run `deno task build:costs`");
 });

@@ -13,6 +13,7 @@ import {
 } from "../shell_command.ts";
 import { hasEnded, type MassChange } from "./mass_changes.ts";
 import { formatDeadline, type Request } from "./options.ts";
+import { isParted, isSinglePage } from "./parted_writes.ts";
 import { formatPasteableKey } from "./pasted_keys.ts";
 import { findRefusal } from "./revert.ts";
 import { isLive, type Version } from "./version_queue.ts";
@@ -39,18 +40,26 @@ function hasSameContent(a: Version, b: Version): boolean {
     a.isLeased === b.isLeased && plainValue(a.value) === plainValue(b.value);
 }
 
+/** A change of a key, and the state that it has replaced. */
+interface Change {
+  /** The first version with the new content. */
+  readonly version: Version;
+  /** The last value before it. */
+  previous: Version | undefined;
+  /** Whether the key was absent just before it. */
+  readonly wasAbsent: boolean;
+}
+
 /**
  * Follows the versions of one key, to find what it held before its last change. A version with the
  * same content is no change. Nor is an expiry, which only follows from the write that set the TTL.
  */
 export class KeyAdvice {
   #current: Version | undefined;
-  /** The first version with the present content, or with the content that has expired. */
-  #changed: Version | undefined;
-  /** The last value before that change. */
-  #previous: Version | undefined;
-  /** Whether the key was absent just before that change. */
-  #wasAbsent = false;
+  /** The change to the present content, or to the content that has expired. */
+  #last: Change | undefined;
+  /** The first step of the parted write that the last change is a step of, or else that change. */
+  #whole: Change | undefined;
 
   add(version: Version): void {
     const { type, wallMs } = version;
@@ -61,48 +70,96 @@ export class KeyAdvice {
     const hasExpired = (current?.expiresAtMs ?? Infinity) <= wallMs;
     if (type === "expire" || type === "absent" && (hasExpired || current?.type !== "put")) {
       // If the expiry ends the only known value, that value is all there is to put back.
-      if (current?.type === "put" && (this.#wasAbsent || !this.#previous)) this.#previous = current;
+      for (const change of current?.type === "put" ? [this.#last!, this.#whole!] : []) {
+        if (change.wasAbsent || !change.previous) change.previous = current;
+      }
       return;
     }
-    if (current?.type === "put") this.#previous = current;
-    this.#changed = version;
-    this.#wasAbsent = current !== undefined && current.type !== "put" && current.type !== "damaged";
+    this.#last = {
+      version,
+      previous: current?.type === "put" ? current : this.#last?.previous,
+      wasAbsent: current !== undefined && current.type !== "put" && current.type !== "damaged",
+    };
+    if (version.parts === undefined || version.parts !== current?.parts) this.#whole = this.#last;
   }
 
   *listNotes(context: Context, request: Request): Generator<string> {
-    const [current, changed, previous] = [this.#current, this.#changed, this.#previous];
+    const [current, last, whole] = [this.#current, this.#last, this.#whole];
     if (current === undefined || current.type === "damaged") return;
-    const { words: [key], key64 } = encodeKeyWords([request.selection.text]);
-    const ifRevision = isLive(current) ? current.revision : 0;
-    if (previous !== undefined && findRefusal(previous) === undefined) {
-      const { revision, expiresAtMs } = previous;
-      const { from, since } = request.options;
-      const expiresNow = current.expiresAtMs !== undefined || current.isLeased === true;
-      const command = formatCommand("history", [request.name, key], {
-        ...listSourceFlags(context, request),
-        "--since": from === undefined && since !== undefined && formatTime(request.sinceMs),
-        "--key64": key64,
-        "--revision": revision,
-        "--revert": true,
-        "--if-revision": ifRevision,
-        "--expires-at": expiresAtMs !== undefined && formatDeadline(expiresAtMs),
-        "--no-ttl": expiresAtMs === undefined && expiresNow,
-      });
-      yield isLive(previous)
-        ? `to put back revision ${revision}, unless the key has changed again:\n  ${command}`
-        : `the deadline of revision ${revision} has passed, so it would have expired at ` +
-          `${formatTime(expiresAtMs!)} anyway. To write it again, add --revision ${revision} ` +
-          `--revert --if-revision ${ifRevision}, and --ttl DURATION or --no-ttl`;
+    const advise = (change: Change | undefined) => [
+      ...adviseOnChange(context, request, current, change),
+    ];
+    const parts = last?.version.parts;
+    if (!isParted(parts) || whole?.version.parts !== parts) return yield* advise(last);
+    const steps = `revisions ${parts.firstRevision} to ${parts.lastRevision}`;
+    const name = formatPasteableKey(parts.key);
+    if (!parts.isInDoubt && !isSinglePage(parts)) {
+      yield `${steps} wrote ${name} in parts, as an import does, so they are one change`;
+      return yield* advise(whole);
     }
-    const isCreated = this.#wasAbsent && !changed?.isCopied && isLive(current);
-    if (!isCreated || findRefusal(current) !== undefined) return;
-    const command = formatCommand("del", [key], {
-      ...listConnectionFlags(context.options),
-      "--key64": key64,
-      "--if-revision": ifRevision,
-    });
-    yield `the last change created the key. To remove it, unless it has changed again:\n  ${command}`;
+    const [ofLast, ofWhole] = [advise(last), advise(whole)];
+    yield `the backup does not show whether ${steps} of ${name} are one import or separate ` +
+      "commands" +
+      (parts.lacksStart ? ". An import would have begun earlier, or in a gap" : "");
+    yield* ofLast.filter((note) => !ofWhole.includes(note)).map((note) => `if separate: ${note}`);
+    yield* ofWhole.map((note) => `if one import, or to undo them all: ${note}`);
   }
+}
+
+/** Yields the commands that take a key from its `current` version to the state before a change. */
+function* adviseOnChange(
+  context: Context,
+  request: Request,
+  current: Version,
+  change: Change | undefined,
+): Generator<string> {
+  const { previous, wasAbsent, version } = change ?? {};
+  const ifRevision = isLive(current) ? current.revision : 0;
+  if (previous !== undefined && findRefusal(previous) === undefined) {
+    const { revision, expiresAtMs } = previous;
+    const expiresNow = current.expiresAtMs !== undefined || current.isLeased === true;
+    const command = formatRevert(context, request, previous, ifRevision, expiresNow);
+    yield isLive(previous)
+      ? `to put back revision ${revision}, unless the key has changed again:\n  ${command}`
+      : `the deadline of revision ${revision} has passed, so it would have expired at ` +
+        `${formatTime(expiresAtMs!)} anyway. To write it again, add --revision ${revision} ` +
+        `--revert --if-revision ${ifRevision}, and --ttl DURATION or --no-ttl`;
+  }
+  const isCreated = wasAbsent && !version?.isCopied && isLive(current);
+  if (!isCreated || findRefusal(current) !== undefined) return;
+  const command = formatDelete(context, current.key, ifRevision);
+  yield `the last change created the key. To remove it, unless it has changed again:\n  ${command}`;
+}
+
+/** Returns the command that puts back a version. `expiresNow` tells if its key has an expiry. */
+export function formatRevert(
+  context: Context,
+  request: Request,
+  { key, revision, expiresAtMs }: Version,
+  ifRevision: number,
+  expiresNow: boolean,
+): string {
+  const { words, key64 } = encodeKeyWords([key]);
+  const { from, since } = request.options;
+  return formatCommand("history", [request.name, words[0]], {
+    ...listSourceFlags(context, request),
+    "--since": from === undefined && since !== undefined && formatTime(request.sinceMs),
+    "--key64": key64,
+    "--revision": revision,
+    "--revert": true,
+    "--if-revision": ifRevision,
+    "--expires-at": expiresAtMs !== undefined && formatDeadline(expiresAtMs),
+    "--no-ttl": expiresAtMs === undefined && expiresNow,
+  });
+}
+
+export function formatDelete(context: Context, key: string, ifRevision: number): string {
+  const { words, key64 } = encodeKeyWords([key]);
+  return formatCommand("del", words, {
+    ...listConnectionFlags(context.options),
+    "--key64": key64,
+    "--if-revision": ifRevision,
+  });
 }
 
 export function describeCounts({ setCount, deletedCount }: MassChange): string {
@@ -184,6 +241,11 @@ export function* adviseOnMassChange(
       "--dry-run": isDryRun,
     });
   yield* warnOfBystanders(change);
+  const doubtCount = [...change.collections.values()].filter((isMember) => !isMember).length;
+  if (doubtCount > 0) {
+    yield `the undo leaves out ${formatCount(doubtCount)} large collections that another client ` +
+      "may have written. The preview names them, and prints a command for each";
+  }
   yield `to preview its undo:\n  ${format(true)}`;
   yield `to undo it, except in keys that have been written since:\n  ${format(false)}`;
 }

@@ -27,8 +27,11 @@ export function findPrefix(
   const sizeMin = isBulk ? Math.max(2, largest / SPREAD_FACTOR) : 1;
   const keys = writes.filter((write) => sizes(write) >= sizeMin).map(({ key }) => key);
   if (keys.length === 0) return undefined;
-  const common = keys.reduce(findCommonPrefix);
-  // Keys that are numbered in order share more than their prefix.
+  return trimToSeparator(keys.reduce(findCommonPrefix), lengthMin);
+}
+
+/** Shortens a common prefix, because keys that are numbered in order share more than a prefix. */
+export function trimToSeparator(common: string, lengthMin: number): string {
   const end = common.split("").findLastIndex((char) => /[^a-z\d]/i.test(char)) + 1;
   return common.slice(0, Math.max(end, lengthMin));
 }

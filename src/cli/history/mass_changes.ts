@@ -8,6 +8,8 @@
 // 2. If a bulk command has made it, `bulk_writes.ts` tells its members from other writes.
 // 3. Otherwise, a script has written key by key, and all changes of its kind are members.
 // 4. Only the first change of a key is a member. A second one may be a repair.
+// 5. A large collection that an import writes in parts counts as one write, at its first page. It
+//    belongs to a mass change that sets keys just before or after it.
 //
 // If changes that would pass for members were going on before, or never stop, the members are in
 // doubt, and the mass change has no safe undo.
@@ -19,7 +21,9 @@ import {
   findPrefix,
   selectBulk,
   SPREAD_FACTOR,
+  trimToSeparator,
 } from "./bulk_writes.ts";
+import { isParted, isSinglePage, type PartedWrite, PAUSE_MS_MAX } from "./parted_writes.ts";
 import type { Version } from "./version_queue.ts";
 import type { VersionSink } from "./version_reader.ts";
 
@@ -35,8 +39,7 @@ export const LOOKBACK_MS = 10_000;
 const USUAL_SECONDS = 5;
 /** Number of batches after which continuing writes count as traffic. */
 const LASTING_BATCHES = 3;
-/** Longest pause within a mass change. A range deletion can also wait for an election. */
-const PAUSE_MS_MAX = 1500;
+/** Longest pause within a range deletion, which can wait for an election. */
 const RANGE_PAUSE_MS_MAX = 10_000;
 /** Longest pause before the last few changes, or after the first few. A backup polls every 250 ms. */
 const EDGE_PAUSE_MS_MAX = 750;
@@ -52,7 +55,7 @@ export interface MassChange {
   /** Time of its last change. */
   endedMs: number;
   /** Time of the last cut that has none of its changes, if there is such a cut. */
-  readonly beforeMs: number | undefined;
+  beforeMs: number | undefined;
   /** Common prefix of its keys, up to a separator. */
   prefix: string;
   setCount: number;
@@ -65,6 +68,8 @@ export interface MassChange {
   isAmidTraffic: boolean;
   /** Whether the backup has a gap at its time. */
   hasGap: boolean;
+  /** The parted writes of its time, each with whether it is known to be a member as a whole. */
+  readonly collections: Map<PartedWrite, boolean>;
 }
 
 export interface Gap {
@@ -130,6 +135,9 @@ export class MassChangeDetector implements VersionSink {
   /** The open bursts, the latest first. */
   #bursts: Burst[] = [];
   #beganMs = 0;
+  readonly #changes: MassChange[] = [];
+  /** The writes that have a page, each with the mass change of which that page is a member. */
+  readonly #pagedWrites = new Map<PartedWrite, MassChange | undefined>();
   /** The last gap, joined with the gaps and mass changes that lead into it. */
   gap: Gap | undefined;
 
@@ -152,15 +160,29 @@ export class MassChangeDetector implements VersionSink {
     const batch: Batch = { versions, writes, beforeMs, members: new Map(), claimed: new Set() };
     for (const version of versions) if (version.type === "gap") this.#takeGap(version, beforeMs);
     if (writes.length > 0) this.#classify(batch);
-    this.flush();
+    this.#release();
     this.#held = batch;
   }
 
-  /** Emits the versions that are held back. */
+  /** Emits the last versions, and completes the mass changes. Call it after the last batch. */
   flush(): void {
+    this.#release();
+    const writes = [...this.#pagedWrites].filter(([write]) => isParted(write))
+      .sort(([a], [b]) => a.beganMs - b.beganMs);
+    for (const change of this.#changes) {
+      if (change.setCount > 0) addCollections(change, writes, this.#prefix.length);
+    }
+  }
+
+  /** Emits the versions that are held back. */
+  #release(): void {
     const held = this.#held;
     this.#held = undefined;
-    for (const version of held?.versions ?? []) this.#emit(version, held!.members.get(version));
+    for (const version of held?.versions ?? []) {
+      const [{ parts, revision }, change] = [version, held!.members.get(version)];
+      if (parts?.pageRevision === revision) this.#pagedWrites.set(parts, change);
+      this.#emit(version, change);
+    }
   }
 
   /** Notes a gap. A mass change can cause gaps, by outrunning the backup. */
@@ -307,6 +329,7 @@ export class MassChangeDetector implements VersionSink {
         bystanderCount: 0,
         isAmidTraffic: similar.length > 1,
         hasGap: gap !== undefined,
+        collections: new Map(),
       },
       countMin: this.#findCountMin(mainKind, timeMs),
       denseMs: 0,
@@ -316,6 +339,7 @@ export class MassChangeDetector implements VersionSink {
       tailMs: 0,
       keys: new Set(),
     };
+    this.#changes.push(burst.change);
     this.#bursts = [burst, ...this.#bursts];
     if (leading.length > 0) join(burst, held!, leading);
     joinDense(burst, batch, found);
@@ -328,9 +352,47 @@ export function hasEnded({ endedMs }: MassChange, knownMs = 0): boolean {
 }
 
 /** Returns whether a version is a recorded write of a client that an undo could take back. */
-function isWrite({ type, key, recordedMs, isCleanup, isLeased }: Version): boolean {
+function isWrite(
+  { type, key, revision, recordedMs, isCleanup, isLeased, parts }: Version,
+): boolean {
+  if (isParted(parts) && revision !== parts.pageRevision) return false;
   return recordedMs !== undefined && type !== "expire" && !isCleanup && !isLeased &&
     !isWaiterKey(key);
+}
+
+/**
+ * Adds the parted writes that adjoin a mass change, directly or through each other. `all` has them
+ * in the order of their start, each with the mass change that has counted it.
+ */
+function addCollections(
+  change: MassChange,
+  all: readonly (readonly [PartedWrite, MassChange | undefined])[],
+  lengthMin: number,
+): void {
+  const writes = all.filter(([, owner]) => (owner ?? change) === change);
+  let [fromMs, toMs] = [change.beganMs, change.endedMs];
+  for (const [{ beganMs, endedMs, hasPause }] of writes.toReversed()) {
+    if (!hasPause && endedMs >= fromMs - PAUSE_MS_MAX) fromMs = Math.min(fromMs, beganMs);
+  }
+  for (const [write, owner] of writes) {
+    const { key, beganMs, endedMs, beforeMs, isInDoubt } = write;
+    const isWithin = (leadMs: number, lagMs: number) =>
+      [beganMs, endedMs].some((timeMs) => fromMs - leadMs <= timeMs && timeMs <= toMs + lagMs);
+    const isCounted = owner !== undefined;
+    // A write that is only near the mass change is not undone, but the undo names it.
+    const nearMs = isInDoubt && isSinglePage(write) ? PAUSE_MS_MAX : LOOKBACK_MS;
+    if (!isCounted && !isWithin(write.isSuperseded ? PAUSE_MS_MAX : nearMs, nearMs)) continue;
+    const adjoins = !write.hasPause && isWithin(PAUSE_MS_MAX, PAUSE_MS_MAX);
+    change.collections.set(write, adjoins && !isInDoubt && (isCounted || !isSinglePage(write)));
+    if (!key.startsWith(change.prefix)) {
+      change.prefix = trimToSeparator(findCommonPrefix(change.prefix, key), lengthMin);
+    }
+    if (!adjoins) continue;
+    if (!isCounted) change.setCount++;
+    change.endedMs = toMs = Math.max(toMs, endedMs);
+    change.beforeMs = beforeMs && change.beforeMs && Math.min(beforeMs, change.beforeMs);
+    change.hasGap ||= write.lacksEnd;
+  }
 }
 
 function findFirstMs(writes: readonly Version[]): number {
@@ -385,8 +447,8 @@ function joinDense(burst: Burst, batch: Batch, writes: readonly Version[]): void
 
 function countBystanders({ change, kinds, keys }: Burst, batch: Batch): void {
   change.bystanderCount +=
-    listUnclaimed(batch, kinds).filter(({ key, recordedMs }) =>
-      key.startsWith(change.prefix) && !keys.has(key) &&
+    listUnclaimed(batch, kinds).filter(({ key, recordedMs, parts }) =>
+      key.startsWith(change.prefix) && !isParted(parts) && !keys.has(key) &&
       recordedMs! <= change.endedMs + EDGE_PAUSE_MS_MAX
     ).length;
 }

@@ -13,7 +13,7 @@ import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { decodeLatin1, formatCount } from "../format.ts";
 import { bulkCallOptions, BulkWriter } from "../transfer/bulk_writer.ts";
-import { adviseCopy, findDoubt, warnOfBystanders } from "./advice.ts";
+import { adviseCopy, findDoubt, formatDelete, formatRevert, warnOfBystanders } from "./advice.ts";
 import { rebuildCollections } from "./large_collection.ts";
 import { LIMIT_DEFAULT, type Request } from "./options.ts";
 import { formatPasteableKey } from "./pasted_keys.ts";
@@ -38,6 +38,8 @@ const OMISSIONS = {
   expired: "stay absent, because their earlier deadline has passed",
   leased: "had a lease, so only their owner can write them again",
   unknown: "are left alone, because the backup lacks their earlier value",
+  doubtful: "are left alone, because the backup does not show whether the accident or another " +
+    "client wrote their parts",
 } as const;
 
 type Outcome = "putBack" | "deleted" | keyof typeof OMISSIONS;
@@ -51,12 +53,27 @@ interface Target {
 
 /** Counts the keys by their outcome, and keeps the first names. */
 class Tally {
-  readonly counts = { putBack: 0, deleted: 0, kept: 0, expired: 0, leased: 0, unknown: 0 };
+  readonly counts = {
+    putBack: 0,
+    deleted: 0,
+    kept: 0,
+    expired: 0,
+    leased: 0,
+    unknown: 0,
+    doubtful: 0,
+  };
+  /** For each doubtful key, its value before the first part, or undefined if it had none. */
+  readonly beforeParts = new Map<string, Version | undefined>();
   readonly #names = new Map<Outcome, string[]>();
 
   add(outcome: Outcome, key: string): void {
     if (this.counts[outcome]++ >= NAMES_MAX) return;
     this.#names.getOrInsert(outcome, []).push(formatPasteableKey(key));
+  }
+
+  addDoubtful(key: string, previous?: Version): void {
+    this.add("doubtful", key);
+    this.beforeParts.set(key, previous);
   }
 
   *listOmissions(): Generator<string> {
@@ -104,12 +121,22 @@ export async function undoMassChange(
     throw error;
   }
   scan.clear();
-  const { putBack, deleted, kept, unknown } = tally.counts;
+  const { putBack, deleted, kept, unknown, doubtful } = tally.counts;
   if (preview !== undefined && context.form() === "table") preview.print(context);
   for (const note of [...warnOfBystanders(plan.change), ...tally.listOmissions()]) {
     context.note(`kv: ${note}`);
   }
-  if (kept + unknown > 0) context.note(`kv: not every key gets its earlier value. ${copyAdvice}`);
+  for (const [key, previous] of tally.beforeParts) {
+    const victim = plan.victims.get(key)!;
+    const ifRevision = findExpectedRevision(victim);
+    const command = previous === undefined
+      ? formatDelete(context, key, ifRevision)
+      : formatRevert(context, request, previous, ifRevision, victim.expiresAtMs !== undefined);
+    context.note(`kv: to take back all parts of ${formatPasteableKey(key)}:\n  ${command}`);
+  }
+  if (kept + unknown + doubtful > 0) {
+    context.note(`kv: not every key gets its earlier value. ${copyAdvice}`);
+  }
   const [put, removed, others] = [putBack, deleted, kept].map(formatCount);
   context.printResult(
     tally.counts,
@@ -117,7 +144,7 @@ export async function undoMassChange(
       ? `would put back ${put} keys, delete ${removed} and keep ${others}`
       : `put back ${put} keys, deleted ${removed} and kept ${others}`,
   );
-  if (unknown > 0) throw new Exit(EXIT.error, "The undo is incomplete");
+  if (unknown > 0 || doubtful > 0 && !dryRun) throw new Exit(EXIT.error, "The undo is incomplete");
 }
 
 /** Returns the revision of a key that nobody has written since the mass change. */
@@ -128,7 +155,9 @@ function findExpectedRevision({ expectedRevision, expiresAtMs = Infinity }: Vict
 async function applyPlan(scan: Scan, plan: UndoPlan, target: Target, tally: Tally): Promise<void> {
   const expect = (key: string) => findExpectedRevision(plan.victims.get(key)!);
   const remove = async (key: string) => {
-    if (expect(key) !== 0) await target.delete(key, expect(key));
+    if (expect(key) === 0) return;
+    if (plan.victims.get(key)!.isInDoubt) tally.addDoubtful(key);
+    else await target.delete(key, expect(key));
   };
   await plan.findPrevious();
   const wanted = new Set<string>();
@@ -145,7 +174,8 @@ async function applyPlan(scan: Scan, plan: UndoPlan, target: Target, tally: Tall
     else if (!isLive(version)) {
       tally.add("expired", key);
       await remove(key);
-    } else if (isCollectionMarker(value)) collections.push(version);
+    } else if (plan.victims.get(key)!.isInDoubt) tally.addDoubtful(key, version);
+    else if (isCollectionMarker(value)) collections.push(version);
     else await target.put(version, expect(key));
   }
   await target.flush();

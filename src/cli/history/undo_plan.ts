@@ -18,6 +18,7 @@ import { EXIT, Exit } from "../exit.ts";
 import type { Coverage } from "./advice.ts";
 import { type MassChange, MassChangeDetector } from "./mass_changes.ts";
 import type { Request } from "./options.ts";
+import type { PartedWrite } from "./parted_writes.ts";
 import type { Scan } from "./scan.ts";
 import { Selection } from "./selection.ts";
 import type { Backup } from "./source.ts";
@@ -27,13 +28,15 @@ import { toVersion, VersionReader } from "./version_reader.ts";
 /** A key that the mass change has set or deleted. */
 export interface Victim {
   readonly partition: number;
-  /** Revision of the mass change's write. */
+  /** Revision of the mass change's write, or of the first step of a parted write. */
   readonly revision: number;
   /** The revision that the key must still have, which is 0 if it must be absent. */
   expectedRevision: number;
   /** Time from which the key must be absent instead. */
-  readonly expiresAtMs: number | undefined;
+  expiresAtMs: number | undefined;
   isWrittenSince: boolean;
+  /** Whether its parted write may be another client's, wholly or in part. */
+  isInDoubt: boolean;
   /** The highest earlier revision at which the key's state is known, or -1. */
   knownRevision: number;
   /** Revision of the value that it had then, or 0 if it was absent. */
@@ -75,32 +78,37 @@ export class UndoPlan {
     beganMs: number,
   ): Promise<UndoPlan | undefined> {
     const victims = new Map<string, Victim>();
+    // Which parted writes belong to the mass change is known only at the end.
+    const candidates = new Map<PartedWrite, Victim>();
+    const latestCandidates = new Map<string, Victim>();
     let found: MassChange | undefined;
     const detector = new MassChangeDetector(selection.text, (version, change) => {
-      const { type, key, partition, revision, expiresAtMs, isCleanup } = version;
-      const victim = victims.get(key);
-      if (victim !== undefined) {
-        if (type === "expire") victim.expectedRevision = 0;
-        else if (isCleanup) victim.expectedRevision = revision;
-        else victim.isWrittenSince = true;
-      } else if (change?.beganMs === beganMs) {
+      const { type, key, revision, parts } = version;
+      if (victims.has(key)) follow(victims.get(key)!, version);
+      else if (change?.beganMs === beganMs) {
         found = change;
-        victims.set(key, {
-          partition,
-          revision,
-          expectedRevision: type === "put" ? revision : 0,
-          expiresAtMs,
-          isWrittenSince: false,
-          knownRevision: -1,
-          previousRevision: 0,
-          previousSubIndex: undefined,
-          isResolved: false,
-        });
+        victims.set(key, createVictim(version, revision));
       }
+      const continued = parts && candidates.get(parts);
+      if (continued !== undefined) {
+        continued.expectedRevision = revision;
+        continued.expiresAtMs = version.expiresAtMs;
+        return;
+      }
+      if (latestCandidates.has(key)) follow(latestCandidates.get(key)!, version);
+      if (parts === undefined || type !== "put") return;
+      const candidate = createVictim(version, parts.firstRevision);
+      candidates.set(parts, candidate);
+      latestCandidates.set(key, candidate);
     });
     const reader = new VersionReader(selection, detector);
     const isLive = await scan.feed(reader, source.recent);
     detector.flush();
+    for (const [write, isMember] of found?.collections ?? []) {
+      // Only the first change of a key is a member.
+      if ((victims.get(write.key)?.revision ?? Infinity) < write.firstRevision) continue;
+      victims.set(write.key, { ...candidates.get(write)!, isInDoubt: !isMember });
+    }
     const isDamaged = scan.problems.size > 0 || source.hasUnreadable;
     const coverage = { knownMs: reader.knownMs, isLive, isDamaged };
     return found && new UndoPlan(scan, source.recent, found, coverage, victims);
@@ -162,6 +170,30 @@ export class UndoPlan {
       }
     }
   }
+}
+
+/** Returns the victim of a write that began at `firstRevision` and has led to `version`. */
+function createVictim(version: Version, firstRevision: number): Victim {
+  const { type, partition, revision, expiresAtMs } = version;
+  return {
+    partition,
+    revision: firstRevision,
+    expectedRevision: type === "put" ? revision : 0,
+    expiresAtMs,
+    isWrittenSince: false,
+    isInDoubt: false,
+    knownRevision: -1,
+    previousRevision: 0,
+    previousSubIndex: undefined,
+    isResolved: false,
+  };
+}
+
+/** Records a version that has followed the mass change's write. */
+function follow(victim: Victim, { type, revision, isCleanup }: Version): void {
+  if (type === "expire") victim.expectedRevision = 0;
+  else if (isCleanup) victim.expectedRevision = revision;
+  else victim.isWrittenSince = true;
 }
 
 /** Records a key's state at a revision, if that is its latest known state before the mass change. */

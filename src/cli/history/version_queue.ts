@@ -3,6 +3,7 @@
 
 import type { CutRecord } from "../../backup/mod.ts";
 import { storedLength, type StoredValue } from "../../store/value.ts";
+import type { PartedWrite } from "./parted_writes.ts";
 
 /** Size of the waiting versions at which they are released without a cut. */
 const WAITING_BYTES_MAX = 32 * 1024 * 1024;
@@ -23,6 +24,8 @@ export interface Version {
   recordedMs?: number;
   /** Whether the change leaves a large collection's items and expiry as they were. */
   isCleanup?: boolean;
+  /** The write of which the change is a step, or may turn out to be the first step. */
+  parts?: PartedWrite | undefined;
   /** Start of a gap, if it is known. */
   readonly fromMs?: number | undefined;
   /** Whether it comes from a full copy, and so may be much older than `wallMs`. */

@@ -24,6 +24,7 @@ import type { WatchEvent } from "../../store/types.ts";
 import { COLLECTION_MARKER, isCollectionMarker } from "../../store/value.ts";
 import { isAfter, type WatchPosition, WHOLE_REVISION } from "../../store/watch_position.ts";
 import { changesItems } from "./item_edits.ts";
+import { PartTracker } from "./parted_writes.ts";
 import type { Selection } from "./selection.ts";
 import { type Version, VersionQueue } from "./version_queue.ts";
 
@@ -57,6 +58,7 @@ interface PartitionState {
   changedRevision: number;
   /** The expiry of each selected large collection, as of its last change since the last gap. */
   readonly expiries: Map<string, number | "lease" | "none">;
+  readonly parts: PartTracker;
 }
 
 export interface VersionSink {
@@ -74,6 +76,8 @@ export class VersionReader {
   /** The only partition that matters. It is unknown for a prefix, and without a file header. */
   #partition: number | undefined;
   #hasLostBlocks = false;
+  /** Time of the last cut that a restore would use. */
+  #cutMs: number | undefined;
   /** First time by which every partition that matters had been read. */
   startMs: number | undefined;
 
@@ -137,6 +141,7 @@ export class VersionReader {
       wallOffsetMs: 0,
       changedRevision: -1,
       expiries: new Map(),
+      parts: new PartTracker(),
     }));
   }
 
@@ -164,6 +169,7 @@ export class VersionReader {
       state.knownMs = Math.max(state.knownMs ?? 0, cut.wallMs);
     }
     if (!restores(cut.wallMs)) return;
+    this.#cutMs = cut.wallMs;
     this.#queue.releaseAt({ ...cut, partitions });
     this.#sink.endBatch?.(cut.wallMs);
   }
@@ -184,6 +190,7 @@ export class VersionReader {
     }
     state.position = start;
     state.expiries.clear();
+    state.parts.skipGap(knownMs);
     state.knownMs = wallMs;
   }
 
@@ -248,6 +255,7 @@ export class VersionReader {
       const change = toVersion(state, event.kind, event, wallMs);
       change.recordedMs = wallMs;
       change.isCleanup = trackCleanup(state, event);
+      change.parts = state.parts.take(event, wallMs, this.#cutMs);
       this.#queue.addChange(change);
     }
     state.position = to;

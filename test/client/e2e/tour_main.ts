@@ -8,7 +8,10 @@ const [address, dataDir] = Deno.args;
 let lost = 0;
 await using kv = await connect(address, {
   attemptTimeoutMs: 8000,
-  hooks: { onAttempt: ({ status }) => void (status === 0 && lost++) },
+  // The tour aborts a call on purpose.
+  hooks: {
+    onAttempt: ({ status, code }) => void (status === 0 && code !== "AbortError" && lost++),
+  },
 });
 const killNode = async () => {
   // A stalled stream would have lost attempts while all nodes were running.

@@ -283,7 +283,9 @@ Deno.test({
     const runs = ["kill", "pause"].map((nemesis) => ({ ...OPTIONS, nemeses: [nemesis] }));
     const plan = planCampaign(runs, 1, "wrong-stale");
     const results = buildResults(await recordOf(false));
-    for (const run of plan.runs.slice(0, 2)) run.results = { ...results, valid: !run.isCanary };
+    for (const run of plan.runs.slice(0, 2)) {
+      run.results = { ...results, options: run.options, valid: !run.isCanary };
+    }
     await withPage(overviewPage(plan, "reports"), async (page) => {
       assertEquals(await page.textContent("#shown"), "3 of 3");
       await page.selectOption("#state", "held");

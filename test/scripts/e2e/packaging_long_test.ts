@@ -718,7 +718,7 @@ Deno.test("the Compose file builds its image once, and never pulls it", () => {
 });
 
 Deno.test("every option in the deployment files is a node option", () => {
-  const help = read("src/main.ts");
+  const help = read("src/startup/help.ts");
   const files = [compose, read("scripts/deploy/node.env")].map((file) => joined(file).join("\n"));
   const named = files.flatMap((file) => [...file.matchAll(/(?<=[\s=])--([a-z][\w-]*)/g)])
     .map(([option]) => option).filter((option) => option !== "--build" && option !== "--wait");

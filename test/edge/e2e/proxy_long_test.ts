@@ -87,10 +87,14 @@ Deno.test("real clients read from a proxy that was killed and restarted without 
   }
   const writer = new Redis(node.redis.plain);
   await writer.hset("prices/h", { a: "1" }).finally(() => writer.disconnect());
+  // The SDK's reads go home until the copy has its writes, so only a plain read shows the copy.
+  const scan = async (query: string) =>
+    JSON.stringify((await call(`${edge.url}/keys?prefix=prices/${query}`)).json.keys);
+  const atHome = await scan("");
   await until(
-    "the copy has the hash",
+    "the copy has every write",
     LIMIT_MS,
-    async () => (await kv.get("prices/h", STALE)).revision > 0,
+    async () => await scan("&consistency=stale") === atHome,
   );
   assertEquals(
     (await call(`${edge.url}/key/a%5Cb`, { method: "PUT", body: "x" })).json.key,

@@ -136,7 +136,8 @@ export function farMembers({ members }: DashboardView): Finding[] {
 }
 
 export function mixedVersions({ members }: DashboardView): Finding[] {
-  const versions = [...new Set(members.flatMap(({ version }) => version ?? []))].sort();
+  const versions = [...new Set(members.flatMap(({ version }) => version ?? []))]
+    .sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
   if (versions.length < 2) return [];
   return [{
     tone: "note",

@@ -438,11 +438,11 @@ const CASES: readonly {
   },
   {
     name: "versions differ",
-    view: withMember(HEALTHY, "n2", { version: "0.2.0" }),
+    view: withMember(withMember(HEALTHY, "n2", { version: "0.10.0" }), "n3", { version: "0.9.0" }),
     tone: "well",
     sentence: "The cluster is healthy.",
     doing: "",
-    more: ["The nodes run different versions: 0.1.0 and 0.2.0."],
+    more: ["The nodes run different versions: 0.1.0, 0.9.0 and 0.10.0."],
   },
   {
     name: "there is only one node",

@@ -1,2 +1,2 @@
 /** Pontoon's version, as reported by `/cluster`, the handshake log and `--version`. */
-export const PONTOON_VERSION = "0.9.0";
+export const PONTOON_VERSION = "0.10.0";

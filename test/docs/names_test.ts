@@ -14,7 +14,7 @@ const OTHER_NAMES = new Set([
   "HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build()",
   // Placeholders and prefixes.
   ...["./MODULE.ts", "mydb", "test/fuzz/corpus/SURFACE-description.bin"],
-  ...["pontoon_cold_", "pontoon_value_"],
+  ...["pontoon_cold_", "pontoon_value_", "HASH.copy", "HASH.copy.new"],
   // Magic numbers, which the source spells in bytes.
   ...["PNTN", "PONTSNAP", "PONTOWAL", "PWF"],
 ]);

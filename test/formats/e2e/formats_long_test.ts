@@ -96,9 +96,10 @@ async function openReadReplica(cluster: TestCluster, version: string, expected: 
 const put = ({ http }: TestNode, key: string) =>
   fetch(`http://${http}/key/${key}`, { method: "PUT", body: "new" });
 
-const versions = [...Deno.readDirSync(ROOT)].map(({ name }) => name).filter((name) =>
-  /^v\d+$/.test(name)
+const fixtures = [...Deno.readDirSync(ROOT)].map(({ name }) => name).filter((name) =>
+  /^(edge_)?v\d+$/.test(name)
 );
+const versions = fixtures.filter((name) => name.startsWith("v"));
 
 for (const version of versions) {
   const expected = expectedOf(version);
@@ -187,7 +188,7 @@ for (const version of versions) {
 }
 
 Deno.test("the fixtures match their recorded digests", () => {
-  const digests = versions.toSorted().flatMap((version) =>
+  const digests = fixtures.toSorted().flatMap((version) =>
     [...Deno.readDirSync(new URL(version, ROOT))].map(({ name }) => name).sort().map((name) => {
       const bytes = Deno.readFileSync(new URL(`${version}/${name}`, ROOT));
       return `${version}/${name} ${createHash("sha256").update(bytes).digest("hex")}`;

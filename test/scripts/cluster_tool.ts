@@ -22,8 +22,8 @@ function isFree(port: number): boolean {
 /** Returns the first of `count` consecutive free ports whose peer ports are free too. */
 export function freePortRange(count: number): number {
   for (let attempt = 0; attempt < 100; attempt++) {
-    // Stay below the ephemeral port range.
-    const first = 10_000 + Math.floor(Math.random() * 20_000);
+    // Stay below the ephemeral port range, and below the ports of the chaos runner.
+    const first = 10_100 + Math.floor(Math.random() * 8_500);
     const ports = Array.from({ length: count }, (_, index) => first + index);
     if (ports.every((port) => isFree(port) && isFree(port + PEER_PORT_DISTANCE))) return first;
   }

@@ -181,7 +181,7 @@ export class MaelstromSystem implements System {
     const { name } = place;
     const process = new MessageProcess(
       place.logFile,
-      `${this.#reaping.mark}.${name}.`,
+      this.#reaping.createMark(name),
       (pid) => this.#reaping.watch(pid),
       (code) => this.#ended(name, process, code),
     );

@@ -1,5 +1,5 @@
-// Client for the reaper process (`reaper.ts`). It starts the reaper on first use and registers
-// every node's root process with it.
+// Client for the reaper process (`reaper.ts`). It starts the reaper before the first node, and
+// registers every node's root process with it.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { denoCommand, localPath } from "../deno_command.ts";
@@ -11,24 +11,31 @@ const SCRIPT = localPath("./reaper.ts", import.meta.url);
 const PERMISSIONS = ["--allow-all"];
 
 export class ReaperClient {
-  readonly mark = crypto.randomUUID();
+  readonly #mark = crypto.randomUUID();
   #child: ChildProcess | undefined;
   #ended: Promise<unknown> | undefined;
 
-  /** Registers a process group leader whose processes must not outlive the runner. */
-  watch(pid: number): void {
+  /**
+   * Returns the marker for the environment of the node `name`. The reaper starts now, because the
+   * runner may be killed between the start of a process and its registration.
+   */
+  createMark(name: string): string {
     this.#child ??= this.#start();
-    this.#child.stdin!.write(`${pid}\n`);
+    return `${this.#mark}.${name}.`;
+  }
+
+  /** Registers the process group leader of a marked node, which may overwrite its environment. */
+  watch(pid: number): void {
+    this.#child!.stdin!.write(`${pid}\n`);
   }
 
   /** Creates a {@linkcode ProgramProcess} whose processes are registered with the reaper. */
   process({ name, logFile }: NodeLocation, onOwnEnd: (code: number) => void): ProgramProcess {
-    const mark = `${this.mark}.${name}.`;
-    return new ProgramProcess(logFile, mark, (pid) => this.watch(pid), onOwnEnd);
+    return new ProgramProcess(logFile, this.createMark(name), (pid) => this.watch(pid), onOwnEnd);
   }
 
   #start(): ChildProcess {
-    const { program, args } = denoCommand(PERMISSIONS, SCRIPT, [this.mark]);
+    const { program, args } = denoCommand(PERMISSIONS, SCRIPT, [this.#mark]);
     // Start a new session, so that terminal signals to the runner do not reach the reaper.
     const child = spawn(program, args, { detached: true, stdio: ["pipe", "ignore", "inherit"] });
     child.stdin!.on("error", () => {});
@@ -38,7 +45,7 @@ export class ReaperClient {
 
   /** Closes the reaper's stdin and waits until it has killed all marked processes and exited. */
   async close(): Promise<void> {
-    this.#child?.stdin?.end();
+    this.#child?.stdin?.end("done\n");
     await this.#ended;
   }
 }

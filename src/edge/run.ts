@@ -33,13 +33,13 @@ export interface RunningEdge {
  */
 export async function runEdge(config: EdgeConfig, platform: EdgePlatform): Promise<RunningEdge> {
   const { clock, disk, log } = platform;
-  disk.lock();
+  disk.lock({ mayBeReadOnly: true });
   const stopper = new AbortController();
   const stopping = stopper.signal;
   const copies = new Copies(config, platform);
   const listClusters = () => copies.all.flatMap(({ contents }) => contents?.home.clusterId ?? []);
   const upstream = new Upstream(config, platform, listClusters, stopping);
-  const forwarder = new Forwarder(upstream, clock);
+  const forwarder = new Forwarder(upstream, copies, clock);
   const limiter = new RateLimiter(clock);
   const app = createEdgeApp({ config, platform, copies, upstream, forwarder, limiter, stopping });
   const redis = await listenForRedis(config, platform, copies, limiter);

@@ -417,3 +417,20 @@ shopTest("a partition that home cannot read is a problem until it returns", {}, 
   await shop.awaitProblem(undefined);
   assertEquals(shop.findLogged("edge.following").length, 1);
 });
+
+shopTest("a proxy starts on a disk that has become read-only, and follows once it is repaired", {
+  config: { prefixes: ["prices/", "menu/"] },
+}, async (shop) => {
+  await shop.put("prices/a", "old");
+  await shop.open();
+  shop.edge.crash();
+  await shop.put("prices/a", "new");
+  shop.edge.config = { ...shop.edge.config, prefixes: ["prices/"] };
+  shop.edge.disk.onCall = () => "other";
+  shop.edge.start();
+  await shop.awaitProblem("disk-full");
+  const { ready, durable } = await shop.health();
+  assertEquals([ready, durable, (await shop.stale("prices/a")).json.value], [true, false, "old"]);
+  shop.edge.disk.onCall = undefined;
+  await shop.awaitValue("prices/a", "new", 60_000);
+});

@@ -461,3 +461,85 @@ shopTest("before a home without tokens, no route takes a local token beyond its 
   assertEquals(await post("root", "/cluster/hot", { durationMs: 100 }), 200);
   assertEquals(await post("operator", "/cluster/caches", rule), 200);
 });
+
+const STALE = { consistency: "stale" } as const;
+
+for (
+  const [name, call] of Object.entries({
+    "a get of an absent key": (kv) => kv.get("prices/none"),
+    "a list": (kv) => Array.fromAsync(kv.list({ prefix: "prices/" })),
+    "a list of all keys": (kv) => Array.fromAsync(kv.list({})),
+    "a deletion of an absent key": (kv) => kv.delete("prices/none"),
+    "a batch": (kv) => Promise.all([kv.get("prices/none"), kv.set("sales/b", "x")]),
+    "a transaction that writes elsewhere": (kv) =>
+      kv.transact(async (tx) => tx.set("sales/t", await tx.get("prices/none") ?? 0)),
+  })
+) {
+  shopTest(`a till reads offline if the line fails soon after ${name}`, {
+    partitions: 1,
+  }, async (shop) => {
+    await shop.put("prices/tea", "x");
+    await shop.open();
+    await using kv = await connect("http://localhost", { fetch: shop.edge.fetch });
+    await sleep(1000);
+    await kv.set("sales/a", "x");
+    await call(kv);
+    await sleep(250);
+    shop.setCut(true);
+    assertEquals((await kv.get("prices/tea", STALE)).value, "x");
+  });
+}
+
+shopTest("requests for other prefixes cause no poll", {}, async (shop) => {
+  await shop.open();
+  await using kv = await connect("http://localhost", { fetch: shop.edge.fetch });
+  await sleep(1000);
+  let pollCount = 0;
+  shop.edge.intercept = ({ pathname }) => void (pollCount += Number(pathname === "/watch"));
+  await Promise.all([kv.set("sales/a", { item: "prices/tea" }), kv.set("sales/b", "x")]);
+  await kv.transact(async (tx) => tx.set("sales/c", await tx.get("sales/a")));
+  await Array.fromAsync(kv.list({ prefix: "sales/" }));
+  await sleep(1000);
+  assertEquals(pollCount, 0);
+});
+
+shopTest("offline, a client that is ahead of the copy is told so, and reads other partitions", {
+  partitions: 2,
+}, async (shop) => {
+  const keysByPartition = new Map<string | null, string>();
+  for (let i = 0; i < 8; i++) {
+    const { headers } = await shop.put(`prices/${i}`, "old");
+    keysByPartition.set(headers.get("pontoon-partition"), `prices/${i}`);
+  }
+  const [ahead, other] = keysByPartition.values();
+  await shop.open();
+  await using kv = await connect("http://localhost", { fetch: shop.edge.fetch });
+  shop.edge.disk.onCall = () => "no-space";
+  await kv.set(ahead, "new");
+  shop.setCut(true);
+  await assertRejects(() => kv.set("sales/a", "x"));
+  await sleep(30_000);
+  const message = "than what the caller has seen";
+  await assertRejects(() => kv.get(ahead, STALE), Error, message);
+  await assertRejects(() => kv.count("prices/", STALE), Error, message);
+  const [failed, served] = await Promise.allSettled([kv.get(ahead, STALE), kv.get(other, STALE)]);
+  assertEquals([failed.reason.message.includes(message), served.value.value], [true, "old"]);
+});
+
+shopTest("the proxy's map and metrics name only the prefixes that a local token reaches", {
+  config: { prefixes: ["prices/", "wages/"], access: simPolicy() },
+}, async (shop) => {
+  using _ = { [Symbol.dispose]: resetTokens };
+  setToken("till", { roles: ["read"], prefixes: ["prices/eu/"] });
+  await shop.open();
+  for (const path of ["/cluster", "/metrics", "/health"]) {
+    const listNamed = async (token: string) => {
+      const { text } = await shop.atShop(path, { headers: bearer(token) });
+      return ["prices/", "wages/"].filter((prefix) => text.includes(prefix));
+    };
+    assertEquals(
+      [await listNamed("till"), await listNamed("root")],
+      path === "/health" ? [[], []] : [["prices/"], ["prices/", "wages/"]],
+    );
+  }
+});

@@ -17,7 +17,7 @@ const READS = split(
   PFCOUNT p:hll; PFCOUNT p:hll p:none; HGETALL p:h; HMGET p:h a x; HLEN p:big; HGET p:big f77; HSCAN p:h 0
   HRANDFIELD p:h 5; LRANGE p:l 0 -1; LPOS p:l a RANK 2; SMEMBERS p:set; SINTER p:set q:set; SRANDMEMBER p:one
   SSCAN p:set 0; ZRANGE p:z 0 -1 WITHSCORES; ZRANK p:z b WITHSCORE; ZRANDMEMBER p:z 5; ZUNION 2 p:z p:set
-  GEOPOS p:geo palermo; HGET p:s a; GET; ZRANGE p:z x y`,
+  GEOPOS p:geo palermo; HGET p:s a; GET; PING a; PING a b; ZRANGE p:z x y`,
 );
 
 shopTest("reads equal a node's in both protocols, also offline", OPTIONS, async (shop) => {

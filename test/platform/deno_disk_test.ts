@@ -59,6 +59,18 @@ Deno.test(
 );
 
 Deno.test(
+  "DenoDisk.lock() can lock a directory whose lock file cannot be written",
+  withDisk((disk, root) => {
+    // Permissions would not stop root.
+    disk.mkdir("LOCK");
+    assertEquals(assertThrows(() => disk.lock(), DiskError).code, "other");
+    disk.lock({ mayBeReadOnly: true });
+    const lockAgain = () => new DenoDisk(root).lock({ mayBeReadOnly: true });
+    assertEquals(assertThrows(lockAgain, DiskError).code, "locked");
+  }),
+);
+
+Deno.test(
   "DenoDisk.lock() succeeds after the process that held the lock is killed",
   withDisk(async (disk, root) => {
     const module = new URL("../../src/platform/deno/mod.ts", import.meta.url).href;

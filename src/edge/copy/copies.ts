@@ -7,9 +7,11 @@ import type { KeyRange } from "../../http/key_range.ts";
 import type { Key } from "../../store/types.ts";
 import type { EdgeConfig, EdgePlatform } from "../config.ts";
 import { Copy } from "./copy.ts";
-import { Journal } from "./journal.ts";
+import { attemptOnDisk, Journal } from "./journal.ts";
 
 const FILE_NAME = /^[0-9a-f]{32}\.copy(?:\.new)?$/;
+/** Time in which a waiting poll brings a caller's write, and so is not worth interrupting. */
+const CATCH_UP_DELAY_MS = 50;
 
 /** The state of one or more copies, as health checks, logs and metrics show it. */
 export interface CopyStatus {
@@ -89,6 +91,19 @@ export class Copies {
     return limit === undefined || end !== undefined && end <= limit ? copy : undefined;
   }
 
+  /**
+   * Polls the copies that overlap the prefixes in `names`, which a caller has just seen at home.
+   * That caller now rejects an older copy, and would do so for a whole outage.
+   */
+  catchUp(names: readonly Key[]): void {
+    for (const copy of this.all) {
+      if (!names.some((name) => name.startsWith(copy.prefix) || copy.prefix.startsWith(name))) {
+        continue;
+      }
+      this.#platform.clock.setTimer(CATCH_UP_DELAY_MS, () => copy.onDemand());
+    }
+  }
+
   /** Returns the size that the other copies leave to `copy`. */
   measureRoomBytes(copy: Copy): number {
     return this.all.filter((other) => other !== copy).reduce(
@@ -102,7 +117,8 @@ export class Copies {
     if (this.all.some(({ contents }) => contents === undefined)) return;
     const { disk, log } = this.#platform;
     for (const file of this.#removedFiles.splice(0)) {
-      disk.remove(file);
+      // The next start tries again.
+      if (!attemptOnDisk(() => disk.remove(file))) continue;
       log.log("info", "deleted the copy of a removed prefix", { event: "edge.copy_deleted", file });
     }
   }

@@ -12,7 +12,7 @@
 import { crc32 } from "node:zlib";
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
-import type { Disk, DiskFile, Log } from "../../platform/ports.ts";
+import { type Disk, DiskError, type DiskFile, type Log } from "../../platform/ports.ts";
 import { COLLECTION_MARKER, isCollectionMarker, plainValue } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import { type Change, Contents, toRecord } from "./contents.ts";
@@ -110,6 +110,17 @@ function* readFrames(file: DiskFile): Generator<readonly [BytesReader, number]> 
   }
 }
 
+/** Runs a step that a read-only disk may reject. Returns whether it has succeeded. */
+export function attemptOnDisk(step: () => void): boolean {
+  try {
+    step();
+    return true;
+  } catch (error) {
+    if (error instanceof DiskError) return false;
+    throw error;
+  }
+}
+
 /** Calls must not overlap. */
 export class Journal {
   readonly #disk: Disk;
@@ -124,16 +135,16 @@ export class Journal {
 
   /** Returns the stored contents, if there are any, and logs what cannot be read. */
   read(log: Log): Contents | undefined {
-    this.#disk.remove(`${this.#path}.new`);
+    attemptOnDisk(() => this.#disk.remove(`${this.#path}.new`));
     if (!this.#disk.exists(this.#path)) return undefined;
     let file: DiskFile | undefined;
     try {
-      file = this.#disk.open(this.#path);
+      file = this.#disk.open(this.#path, { readOnly: true });
+      const contents = this.#replay(file, log);
       // The last process may have died before its sync, and what is served must survive a power
-      // cut.
-      file.syncSync();
-      this.#disk.syncDirectorySync("");
-      return this.#replay(file, log);
+      // cut. A disk that fails here still serves, and the next change reports it.
+      if (!attemptOnDisk(() => this.#sync())) this.#sizeBytes = undefined;
+      return contents;
     } catch (error) {
       log.log("error", "cannot read the stored copy; loading it anew", {
         event: "edge.copy_damaged",
@@ -144,6 +155,16 @@ export class Journal {
     } finally {
       file?.close();
     }
+  }
+
+  #sync(): void {
+    const file = this.#disk.open(this.#path);
+    try {
+      file.syncSync();
+    } finally {
+      file.close();
+    }
+    this.#disk.syncDirectorySync("");
   }
 
   #replay(file: DiskFile, log: Log): Contents {
@@ -176,15 +197,9 @@ export class Journal {
     const droppedBytes = file.sizeSync() - committedBytes;
     if (droppedBytes === 0) this.#sizeBytes = committedBytes;
     else {
-      log.log(
-        "warn",
-        "the stored copy ends in an unfinished or damaged write; using the state before it",
-        {
-          event: "edge.copy_truncated",
-          file: this.#path,
-          droppedBytes,
-        },
-      );
+      const message =
+        "the stored copy ends in an unfinished or damaged write; using the state before it";
+      log.log("warn", message, { event: "edge.copy_truncated", file: this.#path, droppedBytes });
     }
     return contents;
   }
@@ -208,7 +223,7 @@ export class Journal {
       await this.#disk.syncDirectory("");
       this.#sizeBytes = writtenBytes;
     } catch (error) {
-      this.#disk.remove(path);
+      attemptOnDisk(() => this.#disk.remove(path));
       throw error;
     }
   }

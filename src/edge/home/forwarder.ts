@@ -16,7 +16,9 @@ import {
   type OutboundRequest,
   type TimerHandle,
 } from "../../platform/ports.ts";
+import type { Copies } from "../copy/copies.ts";
 import type { Link } from "./link.ts";
+import { listNamedKeys } from "./named_keys.ts";
 import { toFollowError } from "./problems.ts";
 import type { Upstream } from "./upstream.ts";
 
@@ -101,12 +103,19 @@ export function describeLoss(reason: string): Failure {
   );
 }
 
+/** Returns the failure of a request that home has not applied. */
+export function describeOutage(reason: string): Failure {
+  return failure("unavailable", "none", `the edge proxy cannot reach its cluster: ${reason}`);
+}
+
 export class Forwarder {
   readonly #upstream: Upstream;
   readonly #clock: Clock;
+  readonly #copies: Copies;
   readonly #exchanges = new Set<Exchange>();
 
-  constructor(upstream: Upstream, clock: Clock) {
+  constructor(upstream: Upstream, copies: Copies, clock: Clock) {
+    this.#copies = copies;
     this.#upstream = upstream;
     this.#clock = clock;
     upstream.onSilence = (url) => this.abort(`${url} does not respond`, url);
@@ -134,7 +143,7 @@ export class Forwarder {
         if (!request.isRead && !(error instanceof NotSentError)) return describeLoss(reason);
       }
     }
-    return failure("unavailable", "none", `the edge proxy cannot reach its cluster: ${reason}`);
+    return describeOutage(reason);
   }
 
   async #findLink(): Promise<Link> {
@@ -174,7 +183,8 @@ export class Forwarder {
       if (isGatewayError(response, request)) {
         throw new Error(`${link.url} has status ${response.status}`);
       }
-      return relay(response, method, end);
+      const names = listNamedKeys(method, target, body);
+      return relay(response, method, () => (end(), this.#copies.catchUp(names)));
     } catch (error) {
       controller.abort();
       end();

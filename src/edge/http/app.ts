@@ -19,9 +19,11 @@ import { type App, createRouter } from "../../http/router.ts";
 import { ROUTES } from "../../http/routes.ts";
 import { WATCH_PATH } from "../../http/watch/watch_route.ts";
 import { renderKvConnectFailure } from "../../kv_connect/mod.ts";
+import { failure } from "../../node/api/errors.ts";
 import type { Failure } from "../../node/service.ts";
 import type { EdgeConfig } from "../config.ts";
-import type { Forwarded, Forwarder } from "../home/forwarder.ts";
+import type { Copy } from "../copy/copy.ts";
+import { describeOutage, type Forwarded, type Forwarder } from "../home/forwarder.ts";
 import type { Upstream } from "../home/upstream.ts";
 import { serveCalls } from "./calls.ts";
 import { DECLINED_STATUS } from "./copy_view.ts";
@@ -84,7 +86,10 @@ class EdgeRoutes {
     const status = STATUS_HANDLERS[route.path];
     if (status !== undefined) {
       const deps = { ...this.#deps, name: this.#deps.config.name };
-      return this.#guard(route, (request) => status(deps, request));
+      return this.#guard(
+        route,
+        (request, environment) => status({ ...deps, principal: environment?.principal }, request),
+      );
     }
     const isHomeOpen = this.#deps.config.upstreamToken === undefined;
     const remote = this.#guard(
@@ -132,19 +137,14 @@ class EdgeRoutes {
     request: Request,
     environment: RequestEnvironment | undefined,
   ): Promise<Response> {
-    const response = await this.#local.serve(
-      route,
-      this.#local.findCopy(route, request.url)!,
-      request,
-      environment,
-    );
+    const copy = this.#local.findCopy(route, request.url)!;
+    const response = await this.#local.serve(route, copy, request, environment);
     if (response.status !== DECLINED_STATUS && response.status !== HISTORY_GONE_STATUS) {
       return response;
     }
     const remote = await this.#forward(route, request, environment);
-    return remote instanceof Response || response.status === DECLINED_STATUS
-      ? toResponse(route, remote)
-      : response;
+    if (remote instanceof Response) return remote;
+    return response.status === DECLINED_STATUS ? explainDecline(copy, remote.detail) : response;
   }
 
   #forward(
@@ -184,9 +184,11 @@ class EdgeRoutes {
         );
       }
       const readLocally = async (call: Request) => {
-        const response = this.#local.findCopy(GET_KEY, call.url) &&
-          await get(call, { address: environment?.address });
-        return response?.status === DECLINED_STATUS ? undefined : response;
+        const copy = this.#local.findCopy(GET_KEY, call.url);
+        const response = copy && await get(call, { address: environment?.address });
+        if (response?.status !== DECLINED_STATUS) return response;
+        const { outage } = this.#deps.upstream;
+        return outage && explainDecline(copy!, describeOutage(outage.message).detail);
       };
       // If the local token file applies to what goes home, each call must pass it as a request.
       const forward = environment?.principal
@@ -199,6 +201,14 @@ class EdgeRoutes {
       );
     };
   }
+}
+
+/** Returns the error for a stale read that neither its copy nor home can serve. */
+function explainDecline({ contents }: Copy, detail: string): Response {
+  const reason = contents === undefined
+    ? "the copy is not loaded yet"
+    : "the copy is older than maxStaleness or than what the caller has seen, or lacks the items";
+  return failureResponse(failure("unavailable", "none", `${reason}, and ${detail}`), "", false);
 }
 
 function toResponse(route: Route, result: Response | Failure): Response {

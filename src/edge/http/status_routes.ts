@@ -1,12 +1,15 @@
 // The routes on which a proxy describes itself: its health, its metrics and its map.
 
+import { allowedParts, type Principal } from "../../auth/mod.ts";
+import { prefixEnd } from "../../base/bytes.ts";
 import { EDGE_PROBLEMS } from "../../base/edge_report.ts";
 import { PONTOON_VERSION } from "../../base/version.ts";
 import { failureResponse } from "../../http/problem.ts";
 import { keyMember } from "../../http/value_format.ts";
 import { failure } from "../../node/api/errors.ts";
 import type { HomeMap } from "../copy/contents.ts";
-import { type Copies, describeCopies, formatPrefix } from "../copy/copies.ts";
+import { type Copies, type CopyStatus, describeCopies, formatPrefix } from "../copy/copies.ts";
+import type { Copy } from "../copy/copy.ts";
 import { FollowError, REMEDIES } from "../home/problems.ts";
 import type { Upstream } from "../home/upstream.ts";
 
@@ -21,6 +24,14 @@ export interface StatusDeps {
   readonly name: string;
   readonly copies: Copies;
   readonly upstream: Upstream;
+  readonly principal: Principal | undefined;
+}
+
+/** Returns the copies in which the caller's token reaches any key. */
+function listVisibleCopies({ copies, principal }: StatusDeps): Copy[] {
+  return copies.all.filter(({ prefix }) =>
+    allowedParts(principal, { start: prefix, end: prefixEnd(prefix) }).length > 0
+  );
 }
 
 /** Returns the map of the cluster that gets the callers' requests, or else that of a copy. */
@@ -40,7 +51,7 @@ function ready({ name, copies }: StatusDeps): Response {
 
 /** Returns a map in which the proxy is the only member, so that the SDK dials nothing else. */
 async function cluster(deps: StatusDeps, { url }: Request): Promise<Response> {
-  const { name, copies, upstream } = deps;
+  const { name, upstream } = deps;
   const home = findHome(deps) ??
     await Promise.resolve(upstream.connect()).then(({ home }) => home, () => undefined);
   if (home === undefined || home instanceof FollowError) return failureResponse(NO_MAP, "", false);
@@ -53,7 +64,7 @@ async function cluster(deps: StatusDeps, { url }: Request): Promise<Response> {
     state: "active",
     reachable: true,
   };
-  const prefixes = copies.all.map(({ prefix }) =>
+  const prefixes = listVisibleCopies(deps).map(({ prefix }) =>
     JSON.parse(`{${keyMember(prefix).replace("key", "prefix")}}`)
   );
   return Response.json({
@@ -72,50 +83,33 @@ async function cluster(deps: StatusDeps, { url }: Request): Promise<Response> {
   }, { headers: NO_STORE });
 }
 
+/** The series of each copy: name, help text, and value. */
+const SERIES: readonly [string, string, (status: CopyStatus) => number | boolean][] = [
+  ["ready", "Whether the prefix has a whole copy.", (copy) => copy.ready],
+  ["following", "Whether the copy follows its cluster.", (copy) => copy.following],
+  ["durable", "Whether the copy is on disk, and the disk takes changes.", (copy) => copy.durable],
+  ["age_seconds", "Upper bound on the copy's age.", (copy) => (copy.ageMs ?? Infinity) / 1000],
+  ["keys", "Keys in the copy.", (copy) => copy.keys],
+  ["bytes", "Size of the copy, as --memory-max counts it.", (copy) => copy.sizeBytes],
+  ["uncopied_collections", "Collections that are too large to copy.", (copy) => copy.uncopied],
+];
+
 async function metrics(deps: StatusDeps): Promise<Response> {
   const { renderFamilies } = await import("../../http/metrics.ts");
-  const copies = deps.copies.all.map((copy) => ({
+  const copies = listVisibleCopies(deps).map((copy) => ({
     prefix: formatPrefix(copy.prefix),
     ...describeCopies([copy]),
   }));
-  const { contentType, text } = await renderFamilies(
-    findHome(deps)?.clusterId ?? "",
-    (families) => {
-      const add = families.each(copies, ({ prefix }) => ({ prefix }));
-      add("edge_copy_ready", "Whether the prefix has a whole copy.", ({ ready }) => ready);
-      add(
-        "edge_copy_following",
-        "Whether the copy follows its cluster.",
-        ({ following }) => following,
-      );
-      add(
-        "edge_copy_durable",
-        "Whether the copy is on disk, and the disk takes changes.",
-        ({ durable }) => durable,
-      );
-      add(
-        "edge_copy_age_seconds",
-        "Upper bound on the copy's age.",
-        ({ ageMs }) => (ageMs ?? Infinity) / 1000,
-      );
-      add("edge_copy_keys", "Keys in the copy.", ({ keys }) => keys);
-      add(
-        "edge_copy_bytes",
-        "Size of the copy, as --memory-max counts it.",
-        ({ sizeBytes }) => sizeBytes,
-      );
-      add(
-        "edge_copy_uncopied_collections",
-        "Collections that are too large to copy.",
-        ({ uncopied }) => uncopied,
-      );
-      families.each(EDGE_PROBLEMS, (problem) => ({ problem }))(
-        "edge_copy_problem",
-        "Whether a copy does not follow for this reason.",
-        (problem) => copies.some((copy) => copy.problem === problem),
-      );
-    },
-  );
+  const clusterId = findHome(deps)?.clusterId ?? "";
+  const { contentType, text } = await renderFamilies(clusterId, (families) => {
+    const add = families.each(copies, ({ prefix }) => ({ prefix }));
+    for (const [name, help, measure] of SERIES) add(`edge_copy_${name}`, help, measure);
+    families.each(EDGE_PROBLEMS, (problem) => ({ problem }))(
+      "edge_copy_problem",
+      "Whether a copy does not follow for this reason.",
+      (problem) => copies.some((copy) => copy.problem === problem),
+    );
+  });
   return new Response(text, { headers: { ...NO_STORE, "content-type": contentType } });
 }
 

@@ -9,7 +9,7 @@ import { checkRights } from "../../redis/authorization.ts";
 import type { ResolvedCommand } from "../../redis/commands/command.ts";
 import { checkedName, parseHello } from "../../redis/commands/connection.ts";
 import { COMMAND_TABLE } from "../../redis/commands/table.ts";
-import { NO_AUTH, WRONG_PASS } from "../../redis/errors.ts";
+import { NO_AUTH, WRONG_PASS, wrongArguments } from "../../redis/errors.ts";
 import { replying } from "../../redis/replies.ts";
 import { REDIS_VERSION } from "../../redis/version.ts";
 import { checkReplySize, replyWithinBudget } from "../../redis_data/budget.ts";
@@ -61,7 +61,10 @@ export class Session {
 
   /** The commands that need no copy, by name. */
   readonly #own: Readonly<Record<string, ((words: readonly string[]) => Reply) | undefined>> = {
-    ping: (words) => words[1] ?? new Status("PONG"),
+    ping: (words) => {
+      if (words.length > 2) throw wrongArguments("ping");
+      return words[1] ?? new Status("PONG");
+    },
     echo: (words) => words[1],
     info: () => new VerbatimReply(INFO),
     auth: (words) => this.#logIn(words.length > 2 ? words[1] : undefined, words.at(-1)!),

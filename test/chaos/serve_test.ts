@@ -1,7 +1,10 @@
 // Tests of the report server.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { saveCampaign } from "../../chaos/campaign/folder.ts";
 import { handleRequest } from "../../chaos/serve.ts";
+import { denoCommand } from "../../chaos/systems/deno_command.ts";
+import { execute, plan, violation } from "./fake_campaign.ts";
 
 Deno.test("reports are listed and served, but hidden files and files outside the root are not", async () => {
   const dir = Deno.makeTempDirSync();
@@ -32,5 +35,22 @@ Deno.test("reports are listed and served, but hidden files and files outside the
     assertEquals((await get("/", "POST")).status, 405);
   } finally {
     Deno.removeSync(dir, { recursive: true });
+  }
+});
+
+Deno.test("a campaign with a violation is listed without access to the environment", async () => {
+  const root = Deno.makeTempDirSync();
+  try {
+    const campaign = plan("--system", "cmd:A=b ./store {port}", "--nemesis", "kill,pause");
+    await execute(campaign, () => violation("lost write"));
+    saveCampaign(campaign, `${root}/campaign-1`);
+    const script = `import { listPage } from "${new URL("../../chaos/serve.ts", import.meta.url)}";
+      console.log(listPage(Deno.args[0]));`;
+    Deno.writeTextFileSync(`${root}/list.js`, script);
+    const { program, args } = denoCommand(["--allow-read"], `${root}/list.js`, [root]);
+    const { stdout } = await new Deno.Command(program, { args, stderr: "inherit" }).output();
+    assertMatch(new TextDecoder().decode(stdout), /mark violation.*href="campaign-1\/index.html"/s);
+  } finally {
+    Deno.removeSync(root, { recursive: true });
   }
 });

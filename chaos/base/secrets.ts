@@ -5,6 +5,7 @@
 // the quotes of `sh -c`. The command then repeats the run, or fails because the variable is not set.
 
 import { shellQuote } from "../../src/base/shell_quote.ts";
+import { readVariable } from "./environment.ts";
 
 /** A password may contain "@", so the match extends to the last one before the path. */
 const URL_PASSWORD = /(:\/\/[^\s:/@"'\\]*:)(?!\$\{?[A-Za-z_]\w*\}?@)[^\s/?#"'\\]+@/g;
@@ -58,7 +59,8 @@ function quote(text: string): string {
 
 /** Hides the secrets in the commands of one run. Different values get different variables. */
 export class SecretHider {
-  readonly #values = new Map<string, string[]>();
+  /** The hidden values, by their variable. */
+  readonly #values = new Map<string, string>();
 
   /** Replaces each `NAME=value` with `NAME=$NAME`, and `--token value` with `--token $TOKEN`. */
   hide(command: string): string {
@@ -107,10 +109,13 @@ export class SecretHider {
 
   #hideValue(name: string, value: string): string {
     if (value === "" || HARMLESS.test(value)) return value;
-    const values = this.#values.get(name) ?? [];
-    if (!values.includes(value)) this.#values.set(name, values).get(name)!.push(value);
-    const index = values.indexOf(value);
-    return MARK + (index === 0 ? name : `${name}_${index + 1}`) + MARK;
+    for (let number = 1;; number++) {
+      const variable = number === 1 ? name : `${name}_${number}`;
+      // A variable such as PATH is set already, and would silently supply another value.
+      if ((this.#values.get(variable) ?? readVariable(variable) ?? value) !== value) continue;
+      this.#values.set(variable, value);
+      return MARK + variable + MARK;
+    }
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { hideVariables, SecretHider } from "../../chaos/base/secrets.ts";
+import { shellQuote } from "../../chaos/options.ts";
 import { shellSplit } from "../../chaos/systems/program/shell_split.ts";
 
 const AMBIENT = { HOME: "/srv/me" };
@@ -53,4 +54,12 @@ Deno.test("the commands of one run get different variables for different values"
     ),
     ["cmd:./store --token $TOKEN", "f: on=$on ./f --token $TOKEN_2 / on=$on_2 ./f --token $TOKEN"],
   );
+});
+
+Deno.test("a hidden value is not replaced by a variable that the shell has for another use", () => {
+  for (const command of ["PATH=/opt/next/bin:$PATH store", "sh -c 'PATH=/opt/next/bin store'"]) {
+    assertThrows(() => split(hideVariables(command), Deno.env.toObject()), Error, "is not set");
+  }
+  const same = `PATH=${shellQuote(Deno.env.get("PATH"))} store`;
+  assertEquals(hideVariables(same), "PATH=$PATH store");
 });

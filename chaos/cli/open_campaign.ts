@@ -27,16 +27,31 @@ export interface OpenCampaign {
   readonly junit: string | undefined;
 }
 
-/** Returns the command line that repeats the campaign, without its secrets. */
-function formatCampaignCommand(args: readonly string[], { runs, seed }: RunsCommand): string {
-  const { words: _, hasMaelstromSyntax, bin, ...given } = parseFlags(args);
+/** The flags that apply to a resumed campaign. */
+const RESUME_FLAGS: readonly string[] = ["resume", "jobs", "junit", "against"];
+
+/** Returns the flags whose values differ from their defaults. */
+function listGivenFlags(values: Record<string, string | number | boolean | string[]>): Flag[] {
   const defaults: Record<string, unknown> = parseFlags([]);
-  const values = { ...bin !== undefined && { system: runs[0]!.system }, ...given, seed };
-  const flags = Object.entries(values).filter(([name, value]) => value !== defaults[name])
+  return Object.entries(values).filter(([name, value]) => value !== defaults[name])
     .flatMap(([name, value]) =>
       [value].flat().map((one): Flag => typeof one === "boolean" ? [name] : [name, one])
     );
-  return formatCommandLine(flags, hasMaelstromSyntax ? "chaos test" : "chaos");
+}
+
+/** Returns the command line that repeats the campaign, without its secrets. */
+function formatCampaignCommand(args: readonly string[], { runs, seed }: RunsCommand): string {
+  const { words: _, hasMaelstromSyntax, bin, ...given } = parseFlags(args);
+  const values = { ...bin !== undefined && { system: runs[0]!.system }, ...given, seed };
+  return formatCommandLine(listGivenFlags(values), hasMaelstromSyntax ? "chaos test" : "chaos");
+}
+
+/** Names the flags that `--resume` ignores. They are accepted, so that it can join any command. */
+function noteIgnoredFlags(args: readonly string[]): void {
+  const { words: _, hasMaelstromSyntax: __, ...given } = parseFlags(args);
+  const ignored = listGivenFlags(given).filter(([name]) => !RESUME_FLAGS.includes(name));
+  const names = [...new Set(ignored.map(([name]) => `--${name}`))].join(", ");
+  if (names !== "") console.log(`A resumed campaign keeps its plan, and ignores ${names}`);
 }
 
 /** Returns the campaign of a command line. `args` are the user's own arguments. */
@@ -81,6 +96,7 @@ export async function openCampaign(
   if (command.kind === "resume") {
     const { dir } = command;
     const campaign = loadCampaign(dir);
+    noteIgnoredFlags(args);
     campaign.jobs = command.jobs ?? campaign.jobs;
     await loadWorkloads(campaign);
     compareWith(campaign, against, dir);

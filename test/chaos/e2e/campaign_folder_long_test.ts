@@ -97,8 +97,14 @@ testInFolder(
     const path = `${out}/campaign-4/campaign.json`;
     // The rest of the budget has passed.
     Deno.writeTextFileSync(path, JSON.stringify({ ...readJson(path), usedMs: 600_000 }));
-    const { code, output, junit } = await chaos(out, "--resume", `${out}/campaign-4`);
+    const { code, output, junit } = await chaos(
+      out,
+      "--resume",
+      `${out}/campaign-4`,
+      "--budget=1h",
+    );
     assertEquals(code, 1, output);
+    assertStringIncludes(output, "keeps its plan, and ignores --out, --budget\n");
     assertMatch(junit, /tests="1" failures="1"[^]*name="[^"]*-none"/);
     assertMatch(output, /^Stale read, in [2-9] of \d runs/m);
     assert(!Deno.readTextFileSync(path).includes("hunter2"));

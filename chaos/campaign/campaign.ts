@@ -6,6 +6,7 @@
 
 import { hidePasswords } from "../base/secrets.ts";
 import { BYPASS_CHECK } from "../check/bypass.ts";
+import { CLIENT_BYPASS_CHECK } from "../check/client_bypass.ts";
 import type { RunResults } from "../check/run_record.ts";
 import type { Valid } from "../check/verdict.ts";
 import { hideEnvironment, type RunOptions } from "../options.ts";
@@ -158,9 +159,13 @@ export function hasSymptom({ problem, crashed, gates }: RunResults): boolean {
     gates.some(({ name, passed, isSymptom }) => !passed && (isSymptom || name === BYPASS_CHECK));
 }
 
+function avoidsClientProxy({ results }: FinishedRun): boolean {
+  return results.gates.some(({ name }) => name === CLIENT_BYPASS_CHECK);
+}
+
 /**
  * Returns the runs that keep a campaign without a violation from holding: each run with a symptom,
- * and the last attempt at each feasible step that has never had the expected result.
+ * and one attempt at each feasible step that has not been tested with the expected result.
  */
 export function listDoubts({ runs }: Campaign): PlannedRun[] {
   return [...Map.groupBy(runs, ({ step }) => step).values()].flatMap((attempts) => {
@@ -168,7 +173,11 @@ export function listDoubts({ runs }: Campaign): PlannedRun[] {
     const alarming = feasible.filter(isFinished)
       .filter(({ results }) => results.valid === "unknown" && hasSymptom(results));
     if (alarming.length > 0) return alarming;
-    if (feasible.length < attempts.length || attempts.some(hadExpectedResult)) return [];
+    if (feasible.length < attempts.length) return [];
+    // The other attempts avoided the proxy too, even if they made too few writes to prove it.
+    const bypassing = attempts.filter(isFinished).findLast(avoidsClientProxy);
+    if (bypassing !== undefined) return [bypassing];
+    if (attempts.some(hadExpectedResult)) return [];
     return [attempts.findLast(isFinished) ?? attempts[0]!];
   });
 }

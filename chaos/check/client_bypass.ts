@@ -7,6 +7,8 @@
 import type { Fault } from "../types.ts";
 import type { CoverageCheck } from "./coverage_checks.ts";
 
+export const CLIENT_BYPASS_CHECK = "the workload's writes went through the clients' proxy";
+
 /** Number of writes that must succeed while the proxy carries no byte at all. */
 const UNCARRIED_WRITES_MIN = 10;
 /**
@@ -32,7 +34,7 @@ export function checkClientBypass(faults: readonly Fault[]): CoverageCheck[] {
     ? `${unharmed} writes in a row succeeded while the proxy dropped replies`
     : undefined;
   return proof === undefined ? [] : [{
-    name: "the workload's writes went through the clients' proxy",
+    name: CLIENT_BYPASS_CHECK,
     passed: false,
     detail: `${proof}. Let the application dial the addresses that the workload gets, and list ` +
       "the operations that change nothing in reads",

@@ -11,6 +11,7 @@ import {
   vacateFolder,
 } from "../../chaos/campaign/folder.ts";
 import { overviewPage } from "../../chaos/campaign/overview.ts";
+import { checkClientBypass } from "../../chaos/check/client_bypass.ts";
 import { UsageError } from "../../chaos/cli/cli_options.ts";
 import { runName, stepName } from "../../chaos/options.ts";
 import { chooseBySeed } from "../../chaos/run/prepare.ts";
@@ -203,6 +204,27 @@ Deno.test("a budget holds only if each step has held once, and no run had a symp
   assertEquals(await decide("70s", once({})), true);
   assertEquals(await decide("40s"), "unknown");
   assertEquals(await decide("1s"), "unknown");
+});
+
+Deno.test("a run that misses a bypass of the clients' proxy does not outweigh its proof", async () => {
+  const faults = [{ bit: true, writes: { served: 99, disturbed: 0, dropsReplies: true } }];
+  const bypassed = { valid: "unknown", faults, gates: checkClientBypass(faults) };
+  const nemesis = "clients-lost-replies";
+  for (const args of [["--nemesis", nemesis, "--budget", "5m"], []]) {
+    let attempts = 0;
+    const { valid, summary } = await execute(
+      plan(...STORE, ...args),
+      ifReal(({ nemeses }) => nemeses.includes(nemesis) && ++attempts !== 2 && bypassed),
+    );
+    assertEquals([valid, summary.doubts.length], ["unknown", 1]);
+  }
+  // A series names the faults that never have an effect, and leaves them out.
+  const { valid, output } = await execute(
+    plan(...STORE),
+    ({ nemeses }) => nemeses.includes(nemesis) && { ...bypassed, faults: [] },
+  );
+  assertEquals(valid, true);
+  assertStringIncludes(output, "Faults on client links were not tested");
 });
 
 Deno.test("a budget does not repeat impossible steps, or a system that never serves", async () => {

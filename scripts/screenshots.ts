@@ -1,7 +1,7 @@
 // `deno task screenshots`: recreates the pictures in docs/images from a real cluster under load and
-// a real chaos run. Needs `chromium` on the PATH, or its path in PONTOON_CHROMIUM.
+// real chaos runs. Needs `chromium` on the PATH, or its path in PONTOON_CHROMIUM.
 
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { findProgram } from "./support/find_program.ts";
@@ -37,8 +37,8 @@ async function openPage(browser: Browser, url: string): Promise<Page> {
   return page;
 }
 
-async function savePicture(page: Page, name: string): Promise<void> {
-  const image = await page.screenshot({ animations: "disabled" });
+async function savePicture(page: Page, name: string, { fullPage = false } = {}): Promise<void> {
+  const image = await page.screenshot({ animations: "disabled", fullPage });
   await page.close();
   if (image.length > IMAGE_BYTES_MAX) {
     throw new Error(`Cannot save ${name}: ${image.length} bytes exceed ${IMAGE_BYTES_MAX}`);
@@ -88,21 +88,26 @@ async function captureDashboard(browser: Browser, dir: string): Promise<void> {
   }
 }
 
-/** Captures the report of the first chaos command in the README, which shows the picture. */
-async function captureChaosReport(browser: Browser, dir: string): Promise<void> {
-  const readme = Deno.readTextFileSync(`${ROOT}README.md`);
-  const flags = /^\$ deno task chaos (.+)$/m.exec(readme)![1].split(" ");
-  await run(Deno.execPath(), ["task", "--quiet", "chaos", ...flags, "--out", dir], { cwd: ROOT });
-  const [{ name }] = Deno.readDirSync(dir);
-  const page = await openPage(browser, pathToFileURL(join(dir, name, "index.html")).href);
-  await savePicture(page, "chaos-report.png");
+/** Runs the first chaos command of a manual's page, and returns the URL of its last report. */
+async function runChaos(source: string): Promise<string> {
+  const flags = /^\$ deno task chaos (.+)$/m.exec(Deno.readTextFileSync(ROOT + source))![1].split(
+    " ",
+  );
+  // A report shows its command, which an `--out` would change. The reports thus stay in reports/.
+  const output = await run(Deno.execPath(), ["task", "--quiet", "chaos", ...flags], { cwd: ROOT });
+  const path = output.trim().split("\n").at(-1)!.trim();
+  return pathToFileURL(resolve(ROOT, path)).href;
 }
 
 const browser = await chromium.launch({ executablePath: findChromium() });
 const dir = Deno.makeTempDirSync({ prefix: "pontoon-screenshots-" });
 try {
+  // The runs come first, because a report says whether the checkout has changes.
+  const overview = await runChaos("README.md");
+  const report = await runChaos("docs/tutorials/first-chaos-run.md");
+  await savePicture(await openPage(browser, overview), "campaign.png", { fullPage: true });
+  await savePicture(await openPage(browser, report), "chaos-report.png");
   await captureDashboard(browser, join(dir, "cluster"));
-  await captureChaosReport(browser, join(dir, "reports"));
 } finally {
   await browser.close();
   Deno.removeSync(dir, { recursive: true });

@@ -7,10 +7,11 @@
 //   which replaces `<name>` in later commands. A quoted argument may span lines.
 //
 // A command that ends in `&` keeps running once it has printed its output. Any other command must
-// exit with 0. Two words on the opening fence change that for all commands of a block:
+// exit with 0. Three words on the opening fence change that for all commands of a block:
 //
 // - `exit-code=N` expects that exit code.
 // - `repeat` lets a command fail, or print something else, at first.
+// - `cluster=stopped` stops the cluster first, as by Ctrl-C.
 
 import type { CodeBlock } from "../support/pages.ts";
 
@@ -26,6 +27,8 @@ export interface CommandStep {
   readonly output: string | undefined;
   /** Whether the reader repeats the command until it gives the expected result. */
   readonly isRepeated?: boolean;
+  /** Whether the reader has stopped the cluster. */
+  readonly isOffline?: boolean;
 }
 
 export type Step = SaveStep | CommandStep;
@@ -34,7 +37,14 @@ function parseBlock({ language, file, info = "", source }: CodeBlock): Step[] {
   if (file !== undefined) return [{ file, source }];
   const exitCode = Number(/\bexit-code=(\d+)/.exec(info)?.[1] ?? 0);
   const isRepeated = /\brepeat\b/.test(info);
-  const toStep = (command: string, output?: string) => ({ command, exitCode, output, isRepeated });
+  const isOffline = /\bcluster=stopped\b/.test(info);
+  const toStep = (command: string, output?: string) => ({
+    command,
+    exitCode,
+    output,
+    isRepeated,
+    isOffline,
+  });
   const text = source.replaceAll(/\\\n */g, "").trim();
   if (language === "sh") return text.split(/\n+/).map((line) => toStep(line));
   if (language === "console" && text.startsWith("$ ")) {

@@ -21,9 +21,9 @@ Deno.test("a block that would not run is rejected", () => {
 
 Deno.test("a console block yields commands with their output and its fence's expectations", () => {
   const shown = block("console", "$ a \\\n  b\nx\n$ c\n");
-  assertEquals(parseSteps([{ ...shown, info: " exit-code=1 repeat" }]), [
-    { command: "a b", exitCode: 1, output: "x\n", isRepeated: true },
-    { command: "c", exitCode: 1, output: "", isRepeated: true },
+  assertEquals(parseSteps([{ ...shown, info: " exit-code=1 repeat cluster=stopped" }]), [
+    { command: "a b", exitCode: 1, output: "x\n", isRepeated: true, isOffline: true },
+    { command: "c", exitCode: 1, output: "", isRepeated: true, isOffline: true },
   ]);
 });
 
@@ -37,7 +37,13 @@ Deno.test("expected output varies only in numbers, white space and ellipses", ()
 
 Deno.test("a quoted argument may span lines", () => {
   assertEquals(parseSteps([block("console", "$ a '{\n  1}'\nit's done\n")]), [
-    { command: "a '{\n  1}'", exitCode: 0, output: "it's done", isRepeated: false },
+    {
+      command: "a '{\n  1}'",
+      exitCode: 0,
+      output: "it's done",
+      isRepeated: false,
+      isOffline: false,
+    },
   ]);
 });
 

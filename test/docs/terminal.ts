@@ -25,6 +25,8 @@ const NODES = 4;
 const DEPENDS_ON_LEADER = /^kill -9 |Pontoon-Forward: redirect/;
 const DEFAULT_ENDPOINTS = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003";
 const COMMAND_TIMEOUT_MS = 120_000;
+/** A chaos command can be a campaign of several runs. */
+const CHAOS_TIMEOUT_MS = 400_000;
 const STREAM_TIMEOUT_MS = 60_000;
 const REPEAT_INTERVAL_MS = 1000;
 
@@ -32,9 +34,11 @@ const REPEAT_INTERVAL_MS = 1000;
 export class Terminal implements AsyncDisposable {
   readonly #resources = new AsyncDisposableStack();
   readonly #dir = Deno.makeTempDirSync({ prefix: "pontoon-tutorial-" });
-  readonly #httpPort = freePortRange(2 * NODES);
+  readonly #httpPort = freePortRange(2 * NODES + 1);
   readonly #redisPort = this.#httpPort + NODES;
+  readonly #edgePort = this.#redisPort + NODES;
   #cluster: ClusterTool | undefined;
+  #isClusterRunning = false;
   #lastOutput = "";
   /** Number of the leading node, once it matters. It swaps its name and port with `n1`. */
   #leader: number | undefined;
@@ -72,9 +76,11 @@ export class Terminal implements AsyncDisposable {
     if (/^deno task cluster( |$)/.test(command)) {
       const flags = command.split(" ").slice(3);
       // A reader who has a cluster running keeps it for a page that needs no flags.
-      if (this.#cluster !== undefined && flags.length === 0) return;
+      if (this.#isClusterRunning && flags.length === 0) return;
       return await this.#startCluster(flags);
     }
+    if (step.isOffline) await this.#stopCluster();
+    if (command.startsWith("deno task edge ")) return await this.#startEdge({ ...step, command });
     if (this.#cluster && DEPENDS_ON_LEADER.test(command)) this.#leader = await this.#findLeader();
     if (command.endsWith(" &")) return await this.#stream({ ...step, command });
     if (command === "deno task chaos:serve") return await this.#serveReports();
@@ -93,6 +99,7 @@ export class Terminal implements AsyncDisposable {
     const swap = (n: string) => n === "1" ? leader : Number(n) === leader ? 1 : Number(n);
     return text
       .replaceAll(/(?<=127\.0\.0\.1:)700(\d)\b/g, (_, n) => String(this.#httpPort + swap(n) - 1))
+      .replaceAll(/(?<=127\.0\.0\.1:)7101\b/g, String(this.#edgePort))
       .replaceAll(/(?<=\[\.\]pontoon\/n\[?\d*)\d/g, (n) => String(swap(n)))
       .replaceAll(/(?<=-p )900(\d)\b/g, (_, n) => String(this.#redisPort + Number(n) - 1))
       .replaceAll(/(\.|\[\.\])pontoon\//g, `${this.#cluster?.dataDir ?? this.#dir}/`)
@@ -105,7 +112,7 @@ export class Terminal implements AsyncDisposable {
       .replace(/^deno task chaos .*/, `$& --out '${this.#dir}/reports'`)
       .replace(/^deno task cluster:.*/, `$& --data '${this.#cluster?.dataDir}'`)
       .replaceAll(
-        /(?<=^|[;|] |^exec )deno task /g,
+        /(?<=^|[;|] |; exec )deno task /g,
         `deno task --quiet --config '${ROOT}deno.json' `,
       )
       // On a terminal, redis-cli quotes its replies.
@@ -126,7 +133,9 @@ export class Terminal implements AsyncDisposable {
       stdin: "null",
       stdout: "piped",
       stderr: "piped",
-      signal: AbortSignal.timeout(COMMAND_TIMEOUT_MS),
+      signal: AbortSignal.timeout(
+        command.startsWith("deno task chaos ") ? CHAOS_TIMEOUT_MS : COMMAND_TIMEOUT_MS,
+      ),
     });
   }
 
@@ -155,7 +164,7 @@ export class Terminal implements AsyncDisposable {
 
   /** Starts a background command and waits for its output. The command ends with the terminal. */
   async #stream({ command, output = "" }: CommandStep): Promise<void> {
-    const child = this.#prepare(`exec ${command.slice(0, -2)} 2>/dev/null`).spawn();
+    const child = this.#prepare(`exec 2>/dev/null; exec ${command.slice(0, -2)}`).spawn();
     let text = "";
     const ended = child.stdout.pipeThrough(new TextDecoderStream())
       .pipeTo(new WritableStream({ write: (chunk) => void (text += chunk) }));
@@ -178,12 +187,9 @@ export class Terminal implements AsyncDisposable {
 
   /** Starts the cluster. A running one is stopped first, as by Ctrl-C, and keeps its directory. */
   async #startCluster(args: string[]): Promise<void> {
-    const running = this.#cluster;
-    if (running === undefined) this.#resources.defer(() => this.#cluster?.dispose());
-    else {
-      Deno.kill(running.runner().pid, "SIGINT");
-      await running.ended();
-    }
+    const previous = this.#cluster;
+    if (previous === undefined) this.#resources.defer(() => this.#cluster?.dispose());
+    await this.#stopCluster();
     this.#leader = undefined;
     // `freePortRange` has also checked the ports 1,000 above the range, where the peer ports are.
     this.#cluster = new ClusterTool(
@@ -193,10 +199,24 @@ export class Terminal implements AsyncDisposable {
         ...["--port", String(this.#httpPort), "--redis-port", String(this.#redisPort)],
         ...["--redis-cluster-port", String(this.#redisPort + 1000)],
       ],
-      running?.dir,
+      previous?.dir,
       this.#env,
     );
+    this.#isClusterRunning = true;
     await this.#cluster.prints("cluster ready");
+  }
+
+  async #stopCluster(): Promise<void> {
+    if (!this.#isClusterRunning) return;
+    this.#isClusterRunning = false;
+    Deno.kill(this.#cluster!.runner().pid, "SIGINT");
+    await this.#cluster!.ended();
+  }
+
+  /** Starts an edge proxy as in a further terminal, and waits until it logs that it has its copy. */
+  async #startEdge(step: CommandStep): Promise<void> {
+    const command = step.command.replace(" --data ", ` --data '${this.#dir}'/`);
+    await this.#stream({ ...step, command: `${command} 2>&1 &`, output: "… edge.loaded …" });
   }
 
   /** Returns the number of the node at which the leaders have gathered. */

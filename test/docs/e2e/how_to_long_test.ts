@@ -83,27 +83,10 @@ const SCENES: Record<string, (terminal: Terminal) => Promise<void>> = {
   },
   "edge-caching": async (terminal) => {
     const blocks = codeBlocks(`${FOLDER}edge-caching.md`);
-    const [put, edge, ...offline] = parseSteps(blocks.slice(0, 2)) as CommandStep[];
-    const proxy = `127.0.0.1:${freePorts(1)[0]}`;
-    const localize = (command: string) => command.replace("127.0.0.1:7101", proxy);
-    {
-      await using home = new Terminal();
-      await run(home, "deno task cluster");
-      await run(home, put.command);
-      const command = localize(edge.command).replace("127.0.0.1:7001", home.address)
-        .replace("out/edge", `${terminal.dir}/edge`);
-      await run(terminal, `${command} &`);
-      await awaitReady(proxy);
-    }
-    for (const step of offline) {
+    await run(terminal, "deno task cluster");
+    for (const step of parseSteps(blocks.slice(0, 2)) as CommandStep[]) {
       // The proxy is not restarted, so its copy has an age.
-      const output = step.output?.replace("null", "…");
-      await terminal.perform({
-        ...step,
-        command: localize(step.command),
-        output,
-        isRepeated: true,
-      });
+      await terminal.perform({ ...step, output: step.output?.replace("null", "…") });
     }
     const site = blocks.findIndex(({ source }) => source.includes("--client-site"));
     for (const step of parseSteps(blocks.slice(site, site + 2))) await terminal.perform(step);

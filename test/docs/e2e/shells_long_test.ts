@@ -11,7 +11,12 @@ import { codeBlocks, codeSpans, listPages } from "../../support/pages.ts";
 import { paste } from "../shells.ts";
 
 /** The files that a command of the manual selects with a pattern. */
-const FILES = ["m1/node.pem", "reports/pontoon-1", "CLONE/pontoon-1.tgz"];
+const FILES = [
+  "m1/node.pem",
+  "reports/pontoon-1",
+  "reports/campaign-1/pontoon-1",
+  "CLONE/pontoon-1.tgz",
+];
 /** The start of a code span that is a command. */
 const PROGRAM = /^(deno|npx|npm|kv|curl|redis-cli|kubectl|docker|systemctl|openssl|git) /;
 /** An optional or repeated argument, which marks a code span as a synopsis. */

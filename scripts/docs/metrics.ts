@@ -8,6 +8,19 @@ import { code, table } from "./markdown.ts";
 
 const TITLES = { histogram: "Histograms", counter: "Counters", gauge: "Gauges" };
 
+/** The series that show the state of Raft or of the storage engine, on which no operator acts. */
+const DIAGNOSTIC = new RegExp(
+  `^pontoon_(${
+    [
+      "partition_(term|commit_index|applied_index|asleep|log_bytes|snapshot_bytes|remembered_\\w+)",
+      "partition_(watch_history_bytes|clock_offset_seconds|proposals|reads)",
+      "value_(compactions|scrubbed_bytes)_total",
+      "(transfers_won|transactions_finished|link_dropped_messages)_total",
+      "map_epoch|most_clock_offset_seconds",
+    ].join("|")
+  })$`,
+);
+
 /** Returns an object whose unlisted fields are all 1, so that no optional metric is omitted. */
 function withOnes(fields: Record<PropertyKey, unknown> = {}): object {
   return new Proxy(fields, { get: (target, name) => target[name] ?? 1 });
@@ -30,12 +43,14 @@ function createPlaceholderNode(): NodeService {
   } as unknown as NodeService;
 }
 
-export async function renderMetrics(): Promise<string> {
+/** Renders the series for operators, or those for developers. */
+export async function renderMetrics(kind: "operational" | "diagnostic"): Promise<string> {
   const edge = { name: "a", version: "1", ageMs: 1, durable: true, reportAgeMs: 1 };
   const { text } = await renderPrometheusText(createPlaceholderNode(), true, [edge]);
-  const families = text.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\w+)\n(.*)/gm);
+  const families = text.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\w+)\n(.*)/gm)
+    .filter(([, name]) => DIAGNOSTIC.test(name) === (kind === "diagnostic"));
   const byType = Map.groupBy(families, ([, , , type]) => type);
-  return Object.entries(TITLES).map(([type, title]) => {
+  return Object.entries(TITLES).filter(([type]) => byType.has(type)).map(([type, title]) => {
     const rows = byType.get(type)!.map(([, name, help, , sample]) => {
       const labels = [...sample.matchAll(/(\w+)="/g)].map(([, label]) => label)
         .filter((label) => label !== "cluster" && label !== "le");

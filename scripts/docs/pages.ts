@@ -18,6 +18,7 @@ import {
 const SECTIONS: Record<string, Record<string, () => string | Promise<string>>> = {
   "../../README.md": { figures: renderHeadlineFigures },
   "../internals/feature-levels.md": { levels: renderLevels },
+  "../internals/metrics.md": { metrics: () => renderMetrics("diagnostic") },
   "../internals/private-api.md": { routes: () => renderRoutes("private") },
   "cli.md": { cli: renderCli },
   "configuration.md": {
@@ -27,7 +28,7 @@ const SECTIONS: Record<string, Record<string, () => string | Promise<string>>> =
   },
   "errors.md": { errors: renderErrors },
   "http-api.md": { routes: () => renderRoutes("public") },
-  "metrics.md": { metrics: renderMetrics },
+  "metrics.md": { metrics: () => renderMetrics("operational") },
   "redis-commands.md": { "redis-commands": renderRedisCommands },
 };
 

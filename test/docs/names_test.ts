@@ -31,8 +31,10 @@ const sources = paths
   .filter((path) => path !== OWN_PATH && !path.includes(".generated."))
   .map((path) => read(path).replaceAll(/^[ \t]*(\/\/|\/?\*[* /]).*$/gm, ""));
 const code = sources.join("\n");
-/** The source builds metric names from parts, so they are taken from their generated page. */
-const metrics = read("docs/reference/metrics.md").match(/(?<=^\| `)pontoon_\w+/gm);
+/** The source builds metric names from parts, so they are taken from their generated pages. */
+const metrics = (read("docs/reference/metrics.md") + read("docs/internals/metrics.md")).match(
+  /(?<=^\| `)pontoon_\w+/gm,
+);
 const words = new Set([...code.match(/[\w$]+/g), ...metrics]);
 
 /** Returns the top-level declarations of `type`, such as a class with its body. */

@@ -1,7 +1,7 @@
 // Progress bar on standard error with a count, a rate and the estimated time left. Without a
 // terminal, only the final summary is printed.
 
-import { durationText, formatCount, truncate } from "./format.ts";
+import { durationText, formatCount, formatCounted, truncate } from "./format.ts";
 import type { Output } from "./io.ts";
 
 const REDRAW_MS = 100;
@@ -51,7 +51,7 @@ export class Progress implements Disposable {
     const elapsedMs = performance.now() - this.#startedMs;
     const rate = this.#count / Math.max(elapsedMs, 1) * 1000;
     this.#output.write(
-      `${this.#operation} ${formatCount(this.#count)} ${this.#unit} in ${
+      `${this.#operation} ${formatCounted(this.#count, this.#unit)} in ${
         durationText(elapsedMs)
       } (${formatCount(rate)}/s)\n`,
     );
@@ -60,7 +60,7 @@ export class Progress implements Disposable {
   #line(nowMs: number): string {
     const elapsedMs = Math.max(nowMs - this.#startedMs, 1);
     const rate = `${formatCount(this.#count / elapsedMs * 1000)} ${this.#unit}/s`;
-    const count = `${formatCount(this.#count)} ${this.#unit}`;
+    const count = formatCounted(this.#count, this.#unit);
     const total = this.#total;
     if (total === undefined || total === 0) return `${this.#operation}  ${count}  ${rate}`;
     const share = Math.min(1, this.#done / total);

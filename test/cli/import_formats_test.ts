@@ -67,7 +67,7 @@ Deno.test("etcd and Consul exports keep their bytes, and name what is not kept",
     { key: base64("leased"), lease: 7587869753155676000 },
   ]));
   assertEquals(fromEtcd.pairs, [["\xff\0", "\x80"], ["leased", ""]]);
-  assertMatch(fromEtcd.warnings, /1 keys had an etcd lease.*: leased/);
+  assertMatch(fromEtcd.warnings, /1 key is among those that had an etcd lease.*: leased/);
   const entries = [{ key: "a/", flags: 0, value: "" }, {
     key: "a/b",
     flags: 4,
@@ -75,7 +75,7 @@ Deno.test("etcd and Consul exports keep their bytes, and name what is not kept",
   }];
   const fromConsul = await read(JSON.stringify(entries, null, "\t"));
   assertEquals(fromConsul.pairs, [["a/", ""], ["a/b", "x"]]);
-  assertMatch(fromConsul.warnings, /1 keys had Consul flags.*: a\/b/);
+  assertMatch(fromConsul.warnings, /1 key is among those that had Consul flags.*: a\/b/);
 });
 
 Deno.test("a key that a Consul session holds is named", async () => {

@@ -120,7 +120,7 @@ Deno.test("recover stops at a damaged value, and --skip-damaged restores all oth
   assertMatch(stopped.err, /The value of bad is damaged.*--skip-damaged/);
   assertEquals([stopped.code, seen(target).size], [5, 0]);
   const { code, err } = await run([...command, "--force", "--skip-damaged"]);
-  assertMatch(err, /left out with a damaged value: bad\n.*lacks 1 keys/);
+  assertMatch(err, /left out with a damaged value: bad\n.*lacks 1 key/);
   assertEquals([code, [...seen(target).keys()]], [1, ["n1"]]);
   assertMatch((await run(["verify", file])).err, /left out with a damaged value: bad/);
 });

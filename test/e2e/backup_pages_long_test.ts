@@ -114,7 +114,7 @@ Deno.test({
         const { code, output } = await shell(env);
         assertEquals(code, 0, output);
         if (command.includes("new1")) {
-          assertMatch(output, /restored \d keys; the cluster's content hash \w+ matches/);
+          assertMatch(output, /restored \d keys?; the cluster's content hash \w+ matches/);
           assertEquals(await kv(fresh, "get", "tenant/7/a"), "1");
         }
         if (!/tenant\/7\/ --merge/.test(command)) return;

@@ -120,7 +120,7 @@ Deno.test(
     assertMatch(err, /5 keys already existed and were skipped\n$/);
 
     await client.lpush("list", "new");
-    assertMatch((await importFrom(...args)).err, /1 keys .*other items.*: list\n$/);
+    assertMatch((await importFrom(...args)).err, /1 key .*other items.*: list\n$/);
     assertEquals(await target.llen("list"), members.length);
   },
 );

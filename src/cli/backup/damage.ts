@@ -2,7 +2,7 @@
 
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { formatCount, formatKey } from "../format.ts";
+import { formatCounted, formatKey } from "../format.ts";
 import type { RestoredKeys } from "./restored_keys.ts";
 import type { BackupState } from "./state.ts";
 
@@ -10,7 +10,9 @@ import type { BackupState } from "./state.ts";
 export function noteOverdue(context: Context, { overdueCount }: RestoredKeys): void {
   if (overdueCount === 0) return;
   context.note(
-    `kv: left out ${formatCount(overdueCount)} keys that the source kept past their recorded ` +
+    `kv: left out ${
+      formatCounted(overdueCount, "keys")
+    } that the source kept past their recorded ` +
       "expiry. Backups by versions before 0.4.0 lose keys in this way if their lease is renewed",
   );
 }
@@ -28,6 +30,8 @@ export function requireUndamaged(context: Context, state: BackupState): void {
   if (count === 0) return;
   throw new Exit(
     EXIT.error,
-    `The backup lacks ${formatCount(count)} keys with damaged values. All others can be restored`,
+    `The backup lacks ${
+      formatCounted(count, "keys")
+    } with damaged values. All others can be restored`,
   );
 }

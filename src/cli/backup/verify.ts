@@ -5,7 +5,7 @@ import { type Content, lastWholeRevision } from "../../backup/mod.ts";
 import { describeCacheRule } from "../cache_rules.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { formatCount, tableLines } from "../format.ts";
+import { formatCount, formatCounted, tableLines } from "../format.ts";
 import { checkOlder, type Download, type DownloadOptions } from "../repository/download.ts";
 import { isRepository } from "../repository/location.ts";
 import { formatIntervals, formatRestorable, formatTime } from "./restore_point.ts";
@@ -142,6 +142,6 @@ function print(
 }
 
 function formatContent({ lasting, expiring }: Content, separator: string): string {
-  const [without, withTtl] = [lasting.count, expiring.count].map(formatCount);
-  return `content ${lasting.hash}${separator} ${without} keys without a TTL, ${withTtl} with one`;
+  const [without, withTtl] = [formatCounted(lasting.count, "keys"), formatCount(expiring.count)];
+  return `content ${lasting.hash}${separator} ${without} without a TTL, ${withTtl} with one`;
 }

@@ -7,7 +7,7 @@ import { compareNames } from "../../base/names.ts";
 import type { ClusterView } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
-import { durationText, tableLines } from "../format.ts";
+import { durationText, inflect, tableLines } from "../format.ts";
 import {
   discoverEndpoints,
   type Endpoint,
@@ -325,7 +325,7 @@ async function abortTransactions(
     );
   }
   const count = leader === undefined ? await admin.abandon(Number(id)) : 0;
-  accepted(context, `abandoned ${count} transactions with partition ${id}`);
+  accepted(context, `abandoned ${count} ${inflect(count, "transactions")} with partition ${id}`);
 }
 
 const OLD_PLACEMENT = {

@@ -7,7 +7,7 @@ import { type Kv, type Lease, PontoonError } from "../../client/mod.ts";
 import { BackupSource, isTransient } from "../backup/source.ts";
 import { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit } from "../exit.ts";
-import { formatCount } from "../format.ts";
+import { formatCount, inflect } from "../format.ts";
 import { Progress } from "../progress.ts";
 import { listQueues, setQueueClock } from "../transfer/queue_clocks.ts";
 import { raiseRevisionsAbove } from "../transfer/revision_floor.ts";
@@ -91,7 +91,9 @@ export async function follow(
     "The new cluster has every write that the old one acknowledged: writers can switch to it",
   );
   const count = await (await targetContext.kv()).count().catch(() => undefined);
-  if (count !== undefined) context.note(`It holds ${count} keys, verified by checksums`);
+  if (count !== undefined) {
+    context.note(`It holds ${count} ${inflect(count, "keys")}, verified by checksums`);
+  }
 }
 
 async function openCluster(context: Context): Promise<Cluster> {

@@ -2,7 +2,7 @@
 // warns whenever a high lag has doubled.
 
 import type { Context } from "../context.ts";
-import { durationText, formatCount } from "../format.ts";
+import { durationText, formatCounted } from "../format.ts";
 
 /** Lag at which the first warning is printed. */
 const WARNING_MS = 5000;
@@ -31,7 +31,7 @@ export class LagDisplay {
       this.note(`kv: the lag is back to ${lag}`);
       this.#warnAtMs = WARNING_MS;
     }
-    const status = `lag ${lag}, ${formatCount(changes)} changes applied`;
+    const status = `lag ${lag}, ${formatCounted(changes, "changes")} applied`;
     const { err } = this.#context.io;
     if (err.isTerminal) err.write(ERASE_LINE + status);
     else if (nowMs >= this.#nextLineMs) {

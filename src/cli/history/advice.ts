@@ -4,7 +4,7 @@
 import { isCollectionMarker, plainValue } from "../../store/value.ts";
 import { formatTime } from "../backup/time_argument.ts";
 import type { Context } from "../context.ts";
-import { formatCount } from "../format.ts";
+import { formatCount, formatCounted } from "../format.ts";
 import {
   encodeKeyWords,
   type Flags,
@@ -163,7 +163,7 @@ export function formatDelete(context: Context, key: string, ifRevision: number):
 }
 
 export function describeCounts({ setCount, deletedCount }: MassChange): string {
-  return `set ${formatCount(setCount)} keys and deleted ${formatCount(deletedCount)}`;
+  return `set ${formatCounted(setCount, "keys")} and deleted ${formatCount(deletedCount)}`;
 }
 
 /** Yields a warning if writes that were taken for another client's may belong to a mass change. */

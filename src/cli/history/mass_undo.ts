@@ -11,7 +11,7 @@ import { isCollectionMarker, plainValue } from "../../store/value.ts";
 import { formatTime } from "../backup/time_argument.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { decodeLatin1, formatCount } from "../format.ts";
+import { decodeLatin1, formatCount, formatCounted, formatKeysThat } from "../format.ts";
 import { bulkCallOptions, BulkWriter } from "../transfer/bulk_writer.ts";
 import { adviseCopy, findDoubt, formatDelete, formatRevert, warnOfBystanders } from "./advice.ts";
 import { rebuildCollections } from "./large_collection.ts";
@@ -80,7 +80,7 @@ class Tally {
     for (const [outcome, reason] of Object.entries(OMISSIONS) as [Outcome, string][]) {
       const [count, names] = [this.counts[outcome], this.#names.get(outcome) ?? []];
       const more = count > names.length ? ` and ${formatCount(count - names.length)} more` : "";
-      if (count > 0) yield `${formatCount(count)} keys ${reason}: ${names.join(", ")}${more}`;
+      if (count > 0) yield `${formatKeysThat(count, reason)}: ${names.join(", ")}${more}`;
     }
   }
 }
@@ -137,12 +137,13 @@ export async function undoMassChange(
   if (kept + unknown + doubtful > 0) {
     context.note(`kv: not every key gets its earlier value. ${copyAdvice}`);
   }
-  const [put, removed, others] = [putBack, deleted, kept].map(formatCount);
+  const put = formatCounted(putBack, "keys");
+  const [removed, others] = [deleted, kept].map(formatCount);
   context.printResult(
     tally.counts,
     dryRun
-      ? `would put back ${put} keys, delete ${removed} and keep ${others}`
-      : `put back ${put} keys, deleted ${removed} and kept ${others}`,
+      ? `would put back ${put}, delete ${removed} and keep ${others}`
+      : `put back ${put}, deleted ${removed} and kept ${others}`,
   );
   if (unknown > 0 || doubtful > 0 && !dryRun) throw new Exit(EXIT.error, "The undo is incomplete");
 }
@@ -292,6 +293,8 @@ class Preview implements Target {
     const rows = this.#rows.toSorted((a, b) => a.key! < b.key! ? -1 : 1);
     if (rows.length > 0) { for (const line of formatTable(rows, true)) context.print(line); }
     const hiddenCount = this.#tally.counts.putBack + this.#tally.counts.deleted - rows.length;
-    if (hiddenCount > 0) context.note(`kv: --limit hides ${formatCount(hiddenCount)} more keys`);
+    if (hiddenCount > 0) {
+      context.note(`kv: --limit hides ${formatCounted(hiddenCount, "more keys")}`);
+    }
   }
 }

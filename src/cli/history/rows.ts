@@ -5,7 +5,7 @@ import { formatTime } from "../backup/time_argument.ts";
 import {
   decodeLatin1,
   entryDocument,
-  formatCount,
+  formatCounted,
   formatKey,
   jsonLine,
   keyDocument,
@@ -77,7 +77,7 @@ function describeValue({ type, value, fromMs }: Version, itemCount: number | und
   if (type === "gap") return `(not recorded${fromMs ? ` since ${formatTime(fromMs)}` : ""})`;
   if (value === undefined) return "";
   if (isCollectionMarker(value)) {
-    const size = itemCount === undefined ? "" : ` of ${formatCount(itemCount)} items`;
+    const size = itemCount === undefined ? "" : ` of ${formatCounted(itemCount, "items")}`;
     return `(a large collection${size})`;
   }
   const text = valueText(decodeLatin1(plainValue(value)));

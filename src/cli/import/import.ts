@@ -5,7 +5,7 @@ import type { TextEncoding } from "../../base/text_encoding.ts";
 import { type Kv, PontoonError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
-import { keyText } from "../format.ts";
+import { formatSkipped, inflect, keyText } from "../format.ts";
 import { bulkCallOptions, BulkWriter, type Change } from "../transfer/bulk_writer.ts";
 import { readDocument, sniffNdjson } from "./formats.ts";
 import { adviseOnLine } from "./foreign_formats.ts";
@@ -185,7 +185,7 @@ async function importDocument(
   progress.finish();
   libraries.report();
   const skipped = writer.skipped + libraries.skippedCount;
-  if (skipped > 0) context.note(`${skipped} keys already existed and were skipped`);
+  if (skipped > 0) context.note(formatSkipped(skipped));
   for (const warning of [...warnings, ...suspects.lines()]) context.note(warning);
 }
 
@@ -321,7 +321,9 @@ class Import {
     if (done !== true || key !== undefined || key64 !== undefined) return false;
     if (typeof count === "number" && count !== this.#countOfExport) {
       this.#context.note(
-        `The export had ${count} keys, but this file has ${this.#countOfExport} of them`,
+        `The export had ${count} ${
+          inflect(count, "keys")
+        }, but this file has ${this.#countOfExport} of them`,
       );
     }
     this.#ended = true;
@@ -421,9 +423,7 @@ class Import {
     const context = this.#context;
     this.#libraries.report();
     const skipped = this.#skippedParts + this.writer.skipped + this.#libraries.skippedCount;
-    if (skipped > 0) {
-      context.note(`${skipped} keys already existed and were skipped`);
-    }
+    if (skipped > 0) context.note(formatSkipped(skipped));
     if (!this.#ended) this.#reportMissingEnd();
     const problems = this.#problems.lines();
     for (const line of [...this.#warnings.lines(), ...problems]) context.note(line);

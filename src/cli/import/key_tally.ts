@@ -1,7 +1,7 @@
 // Counts the keys that an import leaves out or alters, and keeps the first names for its report.
 
 import type { Key } from "../../client/mod.ts";
-import { formatCount, keyText, preferText } from "../format.ts";
+import { formatCount, formatKeysThat, keyText, preferText } from "../format.ts";
 
 /** Maximum number of keys named per reason. */
 const NAMES_MAX = 100;
@@ -37,7 +37,7 @@ export class KeyTally {
   lines(): string[] {
     return Array.from(this.#byReason, ([reason, { count, names }]) => {
       const more = count > names.length ? ` and ${formatCount(count - names.length)} more` : "";
-      return `${formatCount(count)} keys ${reason}: ${names.join(", ")}${more}`;
+      return `${formatKeysThat(count, reason)}: ${names.join(", ")}${more}`;
     });
   }
 }

@@ -11,7 +11,7 @@ import { noteDamaged, requireUndamaged } from "../backup/damage.ts";
 import { formatIntervals, formatTime } from "../backup/restore_point.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
-import { durationText, formatCount, sizeText } from "../format.ts";
+import { durationText, formatCounted, sizeText } from "../format.ts";
 import { describeGeneration } from "./listing.ts";
 import { rejectFlags } from "./location.ts";
 import { findLastRestorableMs } from "./manifest.ts";
@@ -126,9 +126,9 @@ class Agent {
         ...describeGeneration(generation),
         encrypted: !!this.#options.keyFile,
       },
-      `${this.#repository.describe(manifest)}: ${formatCount(recording.state!.keyCount())} keys, ${
-        sizeText(manifest.sizeBytes)
-      }\nrestorable: ${formatIntervals(manifest.restorable)}`,
+      `${this.#repository.describe(manifest)}: ${
+        formatCounted(recording.state!.keyCount(), "keys")
+      }, ${sizeText(manifest.sizeBytes)}\nrestorable: ${formatIntervals(manifest.restorable)}`,
     );
     await this.#deleteExpired().catch((error) => {
       throw new Exit(

@@ -2,7 +2,7 @@
 
 import type { Context } from "../context.ts";
 import { usage } from "../exit.ts";
-import { formatCount, sizeText } from "../format.ts";
+import { formatCounted, sizeText } from "../format.ts";
 import { describeGeneration, openRepository } from "./listing.ts";
 import { isSelected } from "./manifest.ts";
 import type { Generation } from "./repository.ts";
@@ -30,6 +30,6 @@ export async function prune(context: Context, url: string, options: PruneOptions
   const sizeBytes = deleted.reduce((sum, { manifest }) => sum + manifest.sizeBytes, 0);
   context.printResult(
     { repository: repository.url, dryRun, deleted: deleted.map(describeGeneration) },
-    `${verb} ${formatCount(deleted.length)} generations, ${sizeText(sizeBytes)}`,
+    `${verb} ${formatCounted(deleted.length, "generations")}, ${sizeText(sizeBytes)}`,
   );
 }

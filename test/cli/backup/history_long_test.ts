@@ -139,7 +139,7 @@ Deno.test("a prefix lists its changes, a limit keeps the latest, and gaps are ro
   const changed = (await readRows(url, "--prefix", "app/")).filter(({ type }) => type !== "gap");
   assertEquals(changed.map(({ key, value }) => [key, value]), [["app/changed", "new"]]);
   const hidden = await kv(cluster, "history", url, "--prefix", "app/g");
-  assertMatch((await runPrinted(hidden)).out, /restored 1 keys/);
+  assertMatch((await runPrinted(hidden)).out, /restored 1 key/);
   assertEquals(describe(await readRows(url, "app/gone")), ["old", "gap", "absent", "gap"]);
   const [{ revision }] = await readRows(url, "app/changed");
   const limited = await run(["history", url, "app/changed", "--limit", "2", "-o", "json"]);

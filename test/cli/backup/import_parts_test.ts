@@ -110,7 +110,7 @@ Deno.test("a write-only token keeps an existing collection, and warns that it ca
   assertEquals((await target.import([LINES[0], "no line"], "--if-absent")).code, 1);
   const { code, err } = await target.import(LINES, "--if-absent", "--resume");
   assertEquals(code, 0, err);
-  assertMatch(err, /1 keys .*may not read.*: list\n/);
+  assertMatch(err, /1 key .*may not read.*: list\n/);
   assertEquals(await target.list("list"), "xy");
 });
 
@@ -128,7 +128,7 @@ Deno.test("--if-absent neither extends nor deletes a collection that equals the 
   await target.import(parts("list", "ab"));
   const { code, err } = await target.import(LINES, "--if-absent");
   assertEquals([code, await target.list("list")], [1, "ab"]);
-  assertMatch(err, /1 keys .*first pages.*: list\n/);
+  assertMatch(err, /1 key .*first pages.*: list\n/);
   // The input ends inside the collection.
   await target.import(LINES.slice(0, 2), "--if-absent");
   assertEquals(await target.list("list"), "ab");
@@ -149,7 +149,7 @@ Deno.test("a resumed import still fails for a partial collection before its chec
   await target.import([...LINES, "no line"], "--if-absent");
   const { code, err } = await target.import([...LINES, '{"key":"k","value":"v"}'], "--resume");
   assertEquals(code, 1);
-  assertMatch(err, /1 keys .*first pages.*: list\n/);
+  assertMatch(err, /1 key .*first pages.*: list\n/);
 });
 
 largeTest("a resumed import counts only the complete keys since the last end line", async () => {

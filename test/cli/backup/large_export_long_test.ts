@@ -121,7 +121,7 @@ Deno.test("a repeated import with --if-absent names partial collections, and cha
   const edit = (line) => JSON.parse(line).key === "list" ? line.replace("x3000", "changed") : line;
   const changed = await importText(lines.map(edit).join("\n"));
   assertEquals(changed.code, 0);
-  assertMatch(changed.err, /3 keys already existed.*\n.*1 keys .*other items.*: list\n$/);
+  assertMatch(changed.err, /3 keys already existed.*\n.*1 key .*other items.*: list\n$/);
   assertEquals(itemsOf(target), before);
 });
 

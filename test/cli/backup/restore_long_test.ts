@@ -147,7 +147,7 @@ Deno.test("without --merge, a prefix restore keeps what a client writes meanwhil
     cluster.node.applyAt("t/a", put);
     cluster.cut = () => undefined;
   };
-  assertMatch((await good(cluster, "restore", file, "--prefix", "t/")).err, /kept 1 keys/);
+  assertMatch((await good(cluster, "restore", file, "--prefix", "t/")).err, /kept 1 key/);
   assertEquals(valuesOf(cluster), { "t/a": "1", "t/b": "old" });
 });
 
@@ -374,7 +374,7 @@ Deno.test("a merge that cannot list the leased keys keeps only the keys with a T
     String(url).includes("want=leased")
       ? Promise.resolve(Response.json({ code: "forbidden" }, { status: 403 }))
       : fetch(url, init);
-  assertMatch((await good(cluster, "restore", file, "--merge")).err, /kept 1 keys/);
+  assertMatch((await good(cluster, "restore", file, "--merge")).err, /kept 1 key/);
   assertEquals(valuesOf(cluster), { ...before, timed: "live" });
   assertEquals((await client.get("list")).value.length, 3000);
 });
@@ -415,7 +415,10 @@ Deno.test("an import warns of TTLs that look like Unix times, and not of a missi
   const time = Math.floor(Date.now() / 1000);
   const warn = async (stdin) => (await run(["import", "-e", target.url], { stdin })).err;
   for (const input of [`key,value,ttl\na,v,${time}`, `{"key":"a","value":"v","ttl":${time}}`]) {
-    assertMatch(await warn(input), /1 keys have a TTL that looks like a Unix time.*: a$/m);
+    assertMatch(
+      await warn(input),
+      /1 key is among those that have a TTL that looks like a Unix time.*: a$/m,
+    );
   }
   assertMatch(await warn('{"key":"a","value":"v","ttl":315360000}'), /^imported [^\n]*\n$/);
 });

@@ -60,7 +60,7 @@ Deno.test("a real node keeps deadlines through restores, and counts its sleep", 
     async () => {
       await kv.clear({ prefix: "{a}1" });
       for (const key of ["token", "{a}2"]) await kv.set(key, "new");
-      assertMatch(await tool("restore", "first", "--merge"), /left out 1 keys that have expired/);
+      assertMatch(await tool("restore", "first", "--merge"), /left out 1 key that has expired/);
       assertEquals([await read("token"), await read("{a}2")], ["new", "é"]);
       assertEquals(await listDeadlines("merged"), expected);
     },

@@ -86,7 +86,7 @@ Deno.test("a string with a JSON content type is read as JSON text unless --json-
   assertEquals((await get("s")).value, "123");
   // The end line identifies an export of a released version, so there is no warning.
   const exported = await kv(["import"], { stdin: `${stdin}{"done":true,"count":1}\n` });
-  assertMatch(exported.err, /^imported 1 keys[^\n]*\n$/);
+  assertMatch(exported.err, /^imported 1 key[^\n]*\n$/);
 });
 
 Deno.test("invalid input is rejected with its line number and the reason", async () => {

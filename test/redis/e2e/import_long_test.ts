@@ -48,7 +48,7 @@ Deno.test("import copies the keys of a running Redis with their values and TTLs"
   const some = ["import", "--redis", `127.0.0.1:${sourcePort}`, "--match", "a:*", "--if-absent"];
   const first = await run(some, { env });
   assertEquals([first.code, first.out], [0, ""], first.err);
-  assertStringIncludes(first.err, "1 keys already existed");
+  assertStringIncludes(first.err, "1 key already existed");
   assertEquals([await to.get("a:0"), await to.get("text"), await to.dbsize()], [
     "mine",
     null,

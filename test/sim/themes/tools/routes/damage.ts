@@ -110,7 +110,7 @@ export async function saveUndamaged(scene: Scene): Promise<void> {
     "a backup names what it lacks",
     saved.err,
   );
-  await shell.expectRefusal(["verify", FILE], /lacks \d+ keys/);
+  await shell.expectRefusal(["verify", FILE], /lacks \d+ keys?/);
   await restore(scene, []);
   checkCopy(scene, {
     fromMs,

@@ -86,5 +86,7 @@ export function describeTrial({ nemeses, runs, failed }: Trial): string {
   const faults = nemeses.length === 0
     ? "without faults"
     : `with ${nemesesText(nemeses)}${nemeses.length === 1 ? " alone" : ""}`;
-  return `${faults}, in ${failed.length} of ${counted(runs.length, "run")}`;
+  // Every trial keeps that flag, which pauses each leader.
+  const pauses = runs[0]!.options.leadsInTurn ? ", apart from --lead-in-turn" : "";
+  return `${faults}${pauses}, in ${failed.length} of ${counted(runs.length, "run")}`;
 }

@@ -332,6 +332,12 @@ testInFolder(
   },
 );
 
+testInFolder("shrinking does not conceal the pauses of --lead-in-turn", async (dir) => {
+  const args = writeReport(dir, { leadsInTurn: true });
+  const { summary } = await execute(plan(...args), () => violation("stale read"));
+  assertStringIncludes(summary.sentence, "without faults, apart from --lead-in-turn, in 3 of 3");
+});
+
 testInFolder("shrinking takes no command or code from the report", async (dir) => {
   const theirs = {
     ...{ system: "cmd:./theirs {port}", workload: "./theirs.ts", faults: ["f: theirs / theirs"] },

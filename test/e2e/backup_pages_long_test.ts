@@ -19,7 +19,7 @@ const SETTING = /^(export |set |\w+=)/;
 
 /** In a block with prompts, the other lines are output. */
 const listCommands = (page) =>
-  codeBlocks(`docs/how-to/${page}.md`).flatMap(({ source }) =>
+  codeBlocks(`docs/${page}.md`).flatMap(({ source }) =>
     source.match(/(?<=^\$ ).*/gm) ?? source.replaceAll(/\\\n */g, "").trim().split("\n")
   );
 
@@ -90,9 +90,10 @@ Deno.test({
       });
     }
 
-    const commands = ["backup-restore", "disaster-recovery"].flatMap(listCommands).flatMap(
-      addAlternatives,
-    );
+    const commands = ["how-to/backup-restore", "internals/backups", "how-to/disaster-recovery"]
+      .flatMap(listCommands).flatMap(
+        addAlternatives,
+      );
     // The last two commands are alternatives, and only the other one needs a working cluster.
     commands.push(...commands.splice(-2, 1));
     const settings = [];

@@ -51,6 +51,8 @@ interface Waiter {
 export class BufferBudget {
   /** The memory guard's frequent check, which `countHandled` calls. */
   onHandled: (() => void) | undefined;
+  /** Measures whether further growth may get the process killed. The memory guard sets it. */
+  isProcessCritical = (): boolean => false;
   #sizeBytes: number;
   #headroomBytes = Infinity;
   /** The budget, or what responses still hold of an earlier, larger one. */

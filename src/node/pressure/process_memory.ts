@@ -25,9 +25,11 @@ import type { Clock, Process } from "../../platform/ports.ts";
 const COLLECT_SHARE = 1.1;
 /** Fraction of the limit from which the process uses too much, whatever for. */
 export const EXCESS_SHARE = 1.15;
+/** Smallest container that a node may run in, as a multiple of the limit. */
+const CONTAINER_SHARE = 4 / 3;
 /**
- * Fraction of the limit that the resident size may reach briefly. A container may have as little as
- * four thirds of the limit, and the trim that a higher size starts takes memory at first.
+ * Fraction of the limit that the resident size may reach briefly. It stays below the container,
+ * because the trim that a higher size starts takes memory at first.
  */
 const PEAK_SHARE = 1.28;
 /**
@@ -220,6 +222,13 @@ export class ProcessMemory {
     if (fits()) return true;
     this.#trim(TRIM_DURATION_MS, GAIN_SHARE * this.#maxBytes);
     return false;
+  }
+
+  /** Measures whether further growth may get the process killed. */
+  isCritical(): boolean {
+    if (!this.canCollect) return false;
+    this.#sample();
+    return this.#residentBytes >= CONTAINER_SHARE * this.#maxBytes;
   }
 
   /** Keeps V8's young generation in proportion to a small limit. It is cheap to call often. */

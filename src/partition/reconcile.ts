@@ -60,6 +60,8 @@ export interface ReplicaProgress {
   readonly isDisconnected?: boolean;
   /** Whether the learner's disk is so full that its promotion would make the group reject writes. */
   readonly lacksSpace?: boolean;
+  /** Whether the replica's node is known to be unable to take writes as a leader. */
+  readonly isUnfitToLead?: boolean;
 }
 
 /** State of a group as seen by its leader. */
@@ -241,7 +243,11 @@ function moveStep(
   if (lacking !== undefined) return wait(`replica ${lacking} must first return or be replaced`);
 
   if (leaving.includes(self)) {
-    const transferee = bestTransferee(conf.voters.filter((id) => !leaving.includes(id)), group);
+    const staying = conf.voters.filter((id) => !leaving.includes(id));
+    const isFit = (id: ReplicaId) => !group.progress.get(id)?.isUnfitToLead;
+    // An unfit voter is the last resort, after the new replicas, so that the move still ends.
+    const transferee = bestTransferee(staying.filter(isFit), group) ??
+      (idsOf(promoting).some(isFit) ? undefined : bestTransferee(staying, group));
     if (transferee !== undefined) return { kind: "transfer", to: transferee };
     // No remaining voter can become leader, so promote the new replicas first and transfer later.
     if (promoting.length === 0) return wait("no other voter can take over as leader");

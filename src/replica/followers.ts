@@ -10,20 +10,19 @@ export function isRecentlyActive(leader: RawNode, id: ReplicaId): boolean {
 
 /**
  * Returns the best leadership transfer target: the active voter with the highest match index that
- * satisfies `mayLead`. Returns undefined if no follower qualifies.
+ * satisfies `mayLead`. A voter that is unfit to lead is the last resort. Returns undefined if no
+ * follower qualifies.
  */
 export function bestTransferee(
-  leader: RawNode,
+  leader: { readonly core: RawNode; isUnfitToLead(id: ReplicaId): boolean },
   mayLead: (replicaId: ReplicaId) => boolean = () => true,
 ): ReplicaId | undefined {
-  const { progress, config } = leader.status();
-  let best: (typeof progress)[number] | undefined;
-  for (const follower of progress) {
-    if (follower.id === leader.id || follower.isLearner || !follower.recentActive) continue;
-    if (!config.incoming.includes(follower.id) || !mayLead(follower.id)) continue;
-    if (best === undefined || follower.match > best.match) best = follower;
-  }
-  return best?.id;
+  const { progress, config } = leader.core.status();
+  const candidates = progress.filter(({ id, isLearner, recentActive }) =>
+    id !== leader.core.id && !isLearner && recentActive && config.incoming.includes(id) &&
+    mayLead(id)
+  ).sort((a, b) => b.match - a.match);
+  return (candidates.find(({ id }) => !leader.isUnfitToLead(id)) ?? candidates[0])?.id;
 }
 
 /** Returns whether the follower has stored every entry that the leader has committed. */

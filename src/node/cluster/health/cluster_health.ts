@@ -2,7 +2,7 @@
 // node builds its own view from its connections, gossip and damage reports. The meta group's leader
 // also knows which members can take a write, and uses its view to plan repairs.
 
-import type { PartitionId, ReplicaId } from "../../../base/ids.ts";
+import type { NodeId, PartitionId, ReplicaId } from "../../../base/ids.ts";
 import {
   ALL_HEALTHY,
   type ClusterStatus,
@@ -71,7 +71,7 @@ export class ClusterHealth {
   }
 
   status(): ClusterStatus {
-    const { hosting, topology, liveness, peerShortages, memberPolls, memberHealth } = this.#deps;
+    const { hosting, topology, peerShortages, memberPolls, memberHealth } = this.#deps;
     // A node has no peer connections until its replicas are loaded, so every member would seem
     // down.
     if (!hosting.isLoaded) return ALL_HEALTHY;
@@ -80,12 +80,7 @@ export class ClusterHealth {
     return {
       ...ALL_HEALTHY,
       ...memberHealth.judge(),
-      // A member's own notification arrives seconds before its gossip.
-      full: new Set(
-        members.filter((id) =>
-          liveness.isFull(id) || peerShortages.findDiskRoomBytes(id) !== undefined
-        ),
-      ),
+      full: new Set(members.filter((id) => this.#isFull(id))),
       slow: new Set(
         members.filter((id) => memberPolls.isSlow(id) || memberHealth.keepsFailing(id)),
       ),
@@ -94,6 +89,20 @@ export class ClusterHealth {
       memoryFull: new Set(members.filter((nodeId) => peerShortages.isFull(nodeId))),
       damaged: this.#damaged,
     };
+  }
+
+  /**
+   * Returns whether a member's disk is full or hangs. As a leader, the member would take no writes,
+   * and would pass the leadership on.
+   */
+  isUnfitToLead(nodeId: NodeId): boolean {
+    return this.#isFull(nodeId) || this.#deps.memberPolls.isStalled(nodeId);
+  }
+
+  #isFull(nodeId: NodeId): boolean {
+    const { liveness, peerShortages } = this.#deps;
+    // A member's own notification arrives seconds before its gossip.
+    return liveness.isFull(nodeId) || peerShortages.findDiskRoomBytes(nodeId) !== undefined;
   }
 
   /** Forgets damaged replicas that are no longer in the cluster map. */

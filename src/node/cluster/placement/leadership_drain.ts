@@ -13,8 +13,8 @@ const HANDOVER_MS_MAX = 1000;
 const CHECK_INTERVAL_MS = 100;
 
 /**
- * Starts a leadership transfer for every group that this node leads. The target is the live voter
- * with the longest log, among the voters that `mayLead` accepts. Returns the groups in transfer.
+ * Starts a leadership transfer for every group that this node leads. The target is the best of the
+ * voters that `mayLead` accepts. Returns the groups in transfer.
  */
 export function transferLeaderships(
   hosting: ReplicaManager,
@@ -23,13 +23,13 @@ export function transferLeaderships(
   const started: PartitionId[] = [];
   for (const hosted of hosting.all()) {
     if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
-    const { partition, replica: { core } } = hosted;
+    const { partition, replica } = hosted;
+    const accepts = (id: ReplicaId) => mayLead(partition, id);
     // A transfer in progress keeps an acceptable target, or two candidates could split the vote.
-    const transferee = bestTransferee(core, (id) =>
-      id === core.leadTransferee && mayLead(partition, id)) ??
-      bestTransferee(core, (id) => mayLead(partition, id));
+    const isCurrent = (id: ReplicaId) => id === replica.core.leadTransferee && accepts(id);
+    const transferee = bestTransferee(replica, isCurrent) ?? bestTransferee(replica, accepts);
     if (transferee === undefined) continue;
-    hosted.replica.transferLeadership(transferee);
+    replica.transferLeadership(transferee);
     started.push(partition);
   }
   return started;
@@ -56,7 +56,7 @@ export async function handOver(
 function leadsForOthers(hosting: ReplicaManager): boolean {
   for (const hosted of hosting.all()) {
     if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
-    if (bestTransferee(hosted.replica.core) !== undefined) return true;
+    if (bestTransferee(hosted.replica) !== undefined) return true;
   }
   return false;
 }

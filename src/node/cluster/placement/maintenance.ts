@@ -7,7 +7,6 @@ import type { Wal } from "../../../wal/mod.ts";
 import { encodeReplicaRequest, RequestKind } from "../../peer/peer_codec.ts";
 import { SnapshotPolicy } from "../../disk/snapshot_policy.ts";
 import { transferLeaderships } from "./leadership_drain.ts";
-import type { Liveness } from "../health/liveness.ts";
 import type { ClusterHealth } from "../health/cluster_health.ts";
 import type { NodeDeps } from "../../routing/node_deps.ts";
 import { requestSnapshot } from "../../routing/snapshot_request.ts";
@@ -21,7 +20,6 @@ const DISK_HANDOVER_INTERVAL_MS = 2000;
 
 interface MaintenanceDeps extends NodeDeps {
   readonly wal: Wal;
-  readonly liveness: Liveness;
   readonly health: ClusterHealth;
 }
 
@@ -71,14 +69,14 @@ export class Maintenance {
   #handOverForSpace(): void {
     const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs < this.#nextHandoverMs) return;
-    const { topology, hosting, liveness } = this.#deps;
+    const { hosting } = this.#deps;
     // A node that is also full would transfer it straight back, and every transfer pauses the
     // group's writes. A node whose disk hangs still answers heartbeats, but falls behind.
     const started = transferLeaderships(hosting, (partition, replicaId) => {
-      const nodeId = topology.nodeOf(partition, replicaId);
       const hosted = hosting.get(partition);
-      return nodeId !== undefined && !liveness.isFull(nodeId) && hosted?.kind !== "damaged" &&
-        hosted !== undefined && holdsCommittedEntries(hosted.replica.core, replicaId);
+      return hosted !== undefined && hosted.kind !== "damaged" &&
+        !hosted.replica.isUnfitToLead(replicaId) &&
+        holdsCommittedEntries(hosted.replica.core, replicaId);
     });
     if (started.length > 0) this.#nextHandoverMs = nowMs + DISK_HANDOVER_INTERVAL_MS;
   }

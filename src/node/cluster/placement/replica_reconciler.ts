@@ -148,6 +148,7 @@ export class ReplicaReconciler {
         recentActive: progress.recentActive,
         isDisconnected: this.#isDisconnected(replica.group, progress.id),
         lacksSpace: this.#lacksSpace(replica.group, progress.id),
+        isUnfitToLead: replica.isUnfitToLead(progress.id),
       }])),
     };
   }

@@ -66,6 +66,6 @@ export function createPlacementServices(
     reconciler: new ReplicaReconciler({ ...core, memberDisks, metaProposals }),
     rebalancer: new Rebalancer({ ...planning, cpuPressure, transfers, watchdog }),
     administration: new Administration({ ...planning, membership, router }),
-    maintenance: new Maintenance({ ...core, wal, liveness, health }),
+    maintenance: new Maintenance({ ...core, wal, health }),
   };
 }

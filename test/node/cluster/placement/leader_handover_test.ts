@@ -13,6 +13,7 @@ function createHosting(onTransfer: (to: string) => void) {
   const replica = {
     isLeader: true,
     core: { id: 1, status: () => ({ progress, config: { incoming: [1, 2, 3] } }) },
+    isUnfitToLead: () => false,
     transferLeadership: (id: number) => onTransfer(NODES[id - 1]),
   };
   const hosted = [

@@ -39,6 +39,7 @@ function createReconciler(move, configuration = createConfiguration([1, 2, 3])) 
   const [changes, recorded] = [[], []];
   const leader = createHosted(1, {
     isLeader: true,
+    isUnfitToLead: () => false,
     configuration,
     status,
     proposeConfChange: (change) => changes.push(change) && state.accepts,

@@ -133,6 +133,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are atomic",
     seenIn: "a watch history that is trimmed between prepare and commit",
     theme: "whole-api",
+    recipe: BINDING,
     file: "src/store/txn/participant.ts",
     target: "const binds = isBinding(entry);\n  // Older entries",
     replacement: "const binds = entry.length < 0;\n  // Older entries",

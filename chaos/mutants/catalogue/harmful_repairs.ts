@@ -169,8 +169,9 @@ const findHarm: typeof rules.findHarm = () => undefined;`,
     breaks: "a failed member is replaced however often the meta group elects a leader",
     recipe: repairTest("changing"),
     file: TRACKER,
-    target: "if (isStale && this.#inTouchMs > 0) {",
-    replacement: "if (isStale && this.#inTouchMs > 0 || this.#leadsMs === 0) {",
+    target: "[member.isCurrent, member.nextPollMs] = [false, 0];",
+    replacement: "[member.isCurrent, member.nextPollMs] = [false, 0];\n" +
+      "member.history = new MemberHistory(deadAfterMs);",
   },
   {
     name: "cut-off-leader-blames-the-others",

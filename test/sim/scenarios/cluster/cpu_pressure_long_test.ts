@@ -2,6 +2,7 @@
 // which is much cheaper than a load.
 
 import { assert, assertEquals } from "@std/assert";
+import { range } from "../../../support/arrays.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { withSdkCluster } from "../checked_cluster.ts";
 
@@ -47,20 +48,26 @@ Deno.test("overloaded nodes may pause for over a second without losing a link or
   }));
 
 Deno.test("two short stalls of a leader do not add up to an election timeout", () =>
-  withSdkCluster({ nodes: 3, partitions: 1 }, async ({ cluster, connect }) => {
+  // A follower keeps its random timeout for a whole term, so it takes many to include a short one.
+  withSdkCluster({ nodes: 3, partitions: 8 }, async ({ cluster, connect }) => {
     const kv = await connect();
     const { incarnation } = cluster.findLeader(1).process;
-    const term = findTerm(cluster);
+    const keys = range(8).map((i) => cluster.findKey(i + 1));
+    const listTerms = () => cluster.replicas().map(({ replica }) => replica.term);
+    const terms = listTerms();
     for (let phaseMs = 0; phaseMs < 100; phaseMs += 10) {
       await sleep(7000);
-      await kv.set("k", phaseMs);
+      await Promise.all(keys.map((key) => kv.set(key, phaseMs)));
       await sleep(phaseMs);
       incarnation.charge(380);
       await sleep(385);
       incarnation.charge(380);
+      await sleep(375);
+      // A single follower that times out cannot win, but its node no longer knows the leader.
+      assertEquals(cluster.replicas().filter(({ replica }) => replica.leader === 0).length, 0);
     }
     await sleep(1000);
-    assertEquals(findTerm(cluster), term);
+    assertEquals(listTerms(), terms);
   }));
 
 Deno.test("a leader that is behind proposes nothing, and hands over although its ticks are prompt", () =>

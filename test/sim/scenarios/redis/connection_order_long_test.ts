@@ -7,6 +7,8 @@ import { withRedisCluster } from "./placement.ts";
 import { range } from "../../../support/arrays.ts";
 
 const CLUSTER = { nodes: 3, partitions: 8 };
+/** One node's log would order the writes to gathered leaders, even if the connection did not. */
+const SPREAD_CLUSTER = { ...CLUSTER, gathersLeaders: false };
 
 /** Returns keys of `count` different partitions. */
 const spread = ({ cluster }, count, stem = "k") =>
@@ -15,9 +17,14 @@ const spread = ({ cluster }, count, stem = "k") =>
 const isDescending = (values) => values.every((one, i) => i === 0 || +values[i - 1] >= +one);
 
 Deno.test("a pipelined unlock does not overtake the write that it protects", () =>
-  withRedisCluster(CLUSTER, async (context) => {
-    const [balance, lock] = spread(context, 2);
-    const clients = await Promise.all(context.cluster.nodes.map((node) => context.dial(node)));
+  withRedisCluster(SPREAD_CLUSTER, async (context) => {
+    const { cluster, dial, findKey, locate } = context;
+    const balance = "balance";
+    const { leader, followers } = locate(balance);
+    const lock = findKey("lock", (key) => locate(key).leader === followers[0]);
+    // One client's write takes longer than its unlock and the next holder's lock together.
+    cluster.network.slow(followers[1].name, leader.name, 30);
+    const clients = await Promise.all(cluster.nodes.map((node) => dial(node)));
     await Promise.all(clients.map(async (client) => {
       for (const _ of range(25)) {
         while (await client.call("SET", lock, 1, "NX") === null) await sleep(1);
@@ -56,7 +63,7 @@ for (const keyCount of [2, 6]) {
 }
 
 Deno.test("concurrent MSETs leave no mixture", () =>
-  withRedisCluster(CLUSTER, async (context) => {
+  withRedisCluster(SPREAD_CLUSTER, async (context) => {
     const keys = spread(context, 4);
     const clients = await Promise.all(context.cluster.nodes.map((node) => context.dial(node)));
     for (const round of range(15)) {

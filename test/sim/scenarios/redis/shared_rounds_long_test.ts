@@ -56,7 +56,7 @@ Deno.test("the SETs of many connections share log entries", () =>
       (i) => clients[i].call("SET", pickKey(), i),
     );
     assert(entries < 0.2, `${entries} entries for each SET`);
-  }));
+  }, SPREAD));
 
 Deno.test("the GETs of many connections share messages between nodes", () =>
   withNearCluster(async ({ cluster, dial }) => {

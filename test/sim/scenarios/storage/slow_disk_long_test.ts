@@ -135,7 +135,6 @@ Deno.test("a follower whose disk cannot keep up fails no write, and does not cou
 Deno.test("a new replica catches up on a disk that its catch-up saturates, and no write fails", async () => {
   const volume = { bytesPerSecond: 2e6 };
   await withIdleCluster(
-    // The disks are equally fast, so the replica gains only while the voters write snapshots.
     { nodes: 2, partitions: 1, volume, logWindowBytes: 4096, seed: testSeed() },
     async (cluster) => {
       let count = 0;
@@ -145,13 +144,16 @@ Deno.test("a new replica catches up on a disk that its catch-up saturates, and n
       };
       while (count < 64) await write();
       const joined = cluster.join("n2");
+      // The replica gains only because it writes no snapshots, unlike the voters. On an equally
+      // fast disk, it could also catch up by chance.
+      joined.disk.bytesPerSecond = 0.7 * volume.bytesPerSecond;
       const isVoter = () =>
         cluster.replicas([joined]).some(({ kind, replica }) =>
           kind === "data" && replica.configuration.confState.voters.includes(replica.id)
         );
       // One writer without pauses takes as much of the disks as their latency allows.
       while (!isVoter()) {
-        assert(count < 400, "the replica must catch up");
+        assert(count < 1000, "the replica must catch up");
         await write();
       }
     },

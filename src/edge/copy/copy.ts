@@ -63,9 +63,7 @@ export class Copy {
     return since === undefined ? Infinity : this.ages.since(since);
   }
 
-  /**
-   * Returns whether a partition meets a read's bounds. Asks for a poll unless it does so easily.
-   */
+  /** Returns whether a partition meets a read's bounds. Asks for a poll if it is marginal. */
   meets(contents: Contents, partition: PartitionId, bounds: StaleBounds): boolean {
     const { maxStalenessMs = Infinity, minApplied = 0 } = bounds;
     const ageMs = maxStalenessMs === Infinity ? 0 : this.measureAgeMs(contents, partition);

@@ -11,9 +11,7 @@ import type { Key } from "../../store/types.ts";
 import { type Change, Contents, type HomeMap, measureRecord } from "../copy/contents.ts";
 import type { Page, Poll } from "./prefix_reader.ts";
 
-/**
- * Size of changes at which they are published although home has more, so that a slow line advances.
- */
+/** Size of changes that are published although home has more, so that a slow line advances. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
 /** Number of further polls that may bring the value of a collection that came without it. */
 const RECHECKS_MAX = 3;

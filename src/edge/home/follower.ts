@@ -20,9 +20,7 @@ import type { Upstream } from "./upstream.ts";
 const WAIT_MS = 20_000;
 /** Interval at which a load polls between its pages, so that home's history does not outrun it. */
 const LOAD_POLL_INTERVAL_MS = 1000;
-/**
- * The delay of a retry is a share of the time for which the attempts have failed, within bounds.
- */
+/** The delay of a retry is a share of the time since the first failure, within bounds. */
 const RETRY_SHARE = 1 / 4;
 const RETRY_MS_MIN = 200;
 const RETRY_MS_MAX = 5000;
@@ -205,9 +203,7 @@ export class Follower {
     this.#copy.pendingBytes = 0;
   }
 
-  /**
-   * Ends an overflow if there is room again, or if the prefix may have shrunk. Otherwise rejects.
-   */
+  /** Ends an overflow if there is room again or the prefix may have shrunk. Otherwise rejects. */
   async #checkRoom(overflow: Overflow): Promise<void> {
     const startedMs = this.#clock.monotonicMs();
     if (this.#draft === undefined) {

@@ -24,18 +24,14 @@ import type { Upstream } from "./upstream.ts";
 
 /** Time for which a request waits for home to return, while no address can be reached. */
 const OUTAGE_WAIT_MS = 300;
-/**
- * Time without a response after which the address is checked. It doubles while the request waits.
- */
+/** Time without a response after which the address is checked. It doubles each time. */
 const DOUBT_MS_MIN = 2000;
 const DOUBT_MS_MAX = 32_000;
 /** Number of links on which a request may be tried. */
 const ATTEMPTS_MAX = 3;
 const MISDIRECTED_STATUS = 421;
 
-/**
- * The request headers that the API reads or rejects. Home needs `Origin` against forged requests.
- */
+/** The request headers that the API reads or rejects. Home checks `Origin` against forgery. */
 const REQUEST_HEADERS = [
   "accept",
   "authorization",
@@ -82,9 +78,7 @@ function selectHeaders(given: Headers): Headers {
   return headers;
 }
 
-/**
- * Returns whether a response is a gateway's error, which says nothing about the request's outcome.
- */
+/** Returns whether a response is a gateway's error, which says nothing about the outcome. */
 function isGatewayError({ status, headers }: Response, { target }: Forwarded): boolean {
   const type = headers.get("content-type") ?? "";
   if (status < 500 || type === PROBLEM_TYPE) return false;
@@ -194,9 +188,7 @@ export class Forwarder {
     }
   }
 
-  /**
-   * Checks the link at growing intervals. Only that tells a silent line from a request that waits.
-   */
+  /** Checks the link at growing intervals. Only that tells a silent line from a long wait. */
   #doubt(link: Link): TimerHandle {
     let timer: TimerHandle;
     const schedule = (delayMs: number) => {

@@ -22,13 +22,9 @@ export class Link {
   heardMs = -Infinity;
   readonly #clock: Clock;
   readonly #client: HttpClient;
-  /**
-   * The proxy's own requests use HTTP/2 if they can, whose compressed headers save idle traffic.
-   */
+  /** The proxy's own requests prefer HTTP/2, whose compressed headers save idle traffic. */
   #own: HttpPool | undefined;
-  /**
-   * Each forwarded request has a connection to itself, so that it waits behind no large response.
-   */
+  /** Each forwarded request has its own connection, so that it waits behind no large response. */
   #forwarding: HttpPool | undefined;
   #isClosed = false;
 

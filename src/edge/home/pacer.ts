@@ -55,9 +55,7 @@ export class Pacer {
     this.#isInterruptible = false;
   }
 
-  /**
-   * Sends a poll that waits for at most `waitMs`. Returns undefined if a reader has ended its wait.
-   */
+  /** Sends a poll that waits up to `waitMs`. Returns undefined if a reader has ended its wait. */
   async poll<T>(
     waitMs: number,
     send: (request: Pick<PollRequest, "waitMs" | "onHead" | "signal">) => Promise<T>,

@@ -219,9 +219,7 @@ export class PrefixReader {
   }
 }
 
-/**
- * Throws if a cursor is another cluster's. A load balancer can change clusters without a failure.
- */
+/** Throws if a cursor is another cluster's. A load balancer can change clusters silently. */
 function checkCluster(cursor: string, home: HomeMap): void {
   if (stripClusterIdSuffix(cursor, home) === undefined) {
     throw new OutrunError("another cluster has responded");

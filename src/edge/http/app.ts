@@ -129,9 +129,7 @@ class EdgeRoutes {
     });
   }
 
-  /**
-   * Serves a stale read from its copy, or from home if the copy is too old or lacks the history.
-   */
+  /** Serves a stale read from its copy, or from home if the copy is too old or lacks history. */
   async #read(
     route: Route,
     request: Request,

@@ -33,9 +33,7 @@ const REPLACED = failure(
 export interface ViewOptions {
   readonly scope: Scope | undefined;
   readonly clock: Clock;
-  /**
-   * ID of the cluster that gets the callers' writes. Its indexes say nothing about another's copy.
-   */
+  /** ID of the cluster that gets the callers' writes. Its indexes do not bound another's copy. */
   readonly homeId: string | undefined;
   /**
    * Whether the view moves on to later contents. A scan's view does not, so a response is a
@@ -59,9 +57,7 @@ export class CopyView implements RecordSource, ScanSource, ChangeSource {
   readonly #options: ViewOptions;
   /** The contents of a view that is not live. A live view must not keep old contents in memory. */
   readonly #pinned: Contents | undefined;
-  /**
-   * Whether pinned contents have met the request's bounds, which they then do for all its pages.
-   */
+  /** Whether pinned contents have met the request's bounds, which then holds for all pages. */
   #isAdmitted = false;
 
   /** `copy` must have contents. */

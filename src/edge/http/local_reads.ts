@@ -126,9 +126,7 @@ export class LocalReads {
     }
   }
 
-  /**
-   * Handles `DELETE /watch`. Returns undefined if the stream is not local. Throws `RequestError`.
-   */
+  /** Handles `DELETE /watch`. Returns undefined for a remote stream. Throws `RequestError`. */
   removeWatch(request: Request, environment: RequestEnvironment | undefined): Response | undefined {
     const target = new RequestContext(request, environment, splitUrl(request.url), undefined);
     return this.#watches.values().map((watches) => watches.remove(request, target)).find(({ ok }) =>

@@ -39,9 +39,7 @@ const SERVED_GROUPS = [
   "geo",
 ];
 const SERVED_GENERIC = ["exists", "type", "ttl", "pttl", "expiretime", "pexpiretime", "scan"];
-/**
- * The partition in the cursor of a key scan, which only has to differ from a collection scan's 0.
- */
+/** The partition in the cursor of a key scan, which must differ from a collection scan's 0. */
 const SCAN_PARTITION = 1;
 
 const INSTEAD = "use the cluster's Redis port, or this proxy's HTTP API";

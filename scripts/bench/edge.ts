@@ -1,8 +1,10 @@
 // Measures an edge proxy of three nodes with TLS: what it costs its cluster and its line, and how
-// fast it loads, follows and serves. `bench copies` and `bench read-replicas` measure the
-// alternatives.
+// fast it loads, follows and serves. An SDK cache is measured beside it, and
+// `bench read-replicas` measures the other alternative.
 
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { pathToFileURL } from "node:url";
 import { EDGE_REPORT_HEADER } from "../../src/base/edge_report.ts";
 import { ROOT } from "../support/bundle.ts";
 import { cpuMs, peakResidentBytes, residentBytes, TestCluster } from "../support/cluster.ts";
@@ -15,13 +17,16 @@ import { alternateRounds, closedLoop, median, ratio, timeMs } from "./support/me
 import { printTable, writeJson } from "./support/report.ts";
 
 const USAGE = `usage: deno task bench edge [PART...] [--seconds 60] [--proxies 200] [--mib 30]
+                            [--against CHECKOUT]
 
-  idle     traffic of an idle proxy
-  crowd    the nodes' CPU time for --proxies imitated proxies, idle and per change
+  idle     traffic of an idle site
+  crowd    the nodes' CPU time for --proxies sites, idle and per change
   change   time until a lone change is readable
   gets     CPU time of a stale get, at the proxy and at a node
   load     time to load --mib at 2 Mbit/s, with a reset each minute
-  memory   resident memory with --mib of values of 1 KiB`;
+  memory   resident memory with --mib of values of 1 KiB
+
+With --against, an SDK cache of that checkout is measured too, except in gets and memory.`;
 const ROUND_TRIP_MS = 40;
 const NARROW_BYTES_PER_SECOND = 250_000;
 const RESET_INTERVAL_MS = 60_000;
@@ -30,8 +35,29 @@ const WAIT_MS_MAX = 900_000;
 const MIB = 2 ** 20;
 
 const PARTS = { idle, crowd, change, gets, load, memory };
-const flags = partsAndFlags(USAGE, Object.keys(PARTS), { seconds: 60, proxies: 200, mib: 30 });
-const rows: { figure: string; value: string; target: string }[] = [];
+const DEFAULTS = { seconds: 60, proxies: 200, mib: 30, against: "" } as const;
+const flags = partsAndFlags(USAGE, Object.keys(PARTS), DEFAULTS);
+const rows: { figure: string; target: string; proxy?: string; cache?: string }[] = [];
+
+/** A copy of one prefix, behind a line of its own. */
+interface Site extends AsyncDisposable {
+  readonly line: ProxyLinks;
+  /** Resolves once the copy is whole. */
+  load(): Promise<unknown>;
+  read(key: string): Promise<string | undefined>;
+}
+
+/** A way to keep a copy at a site. */
+interface Kind {
+  readonly name: "proxy" | "cache";
+  start(prefix: string, bytesPerSecond?: number): Promise<Site>;
+  /** Follows `crowd/` as site number `i`, without a line, until `signal` aborts. */
+  follow(i: number, signal: AbortSignal): Promise<void>;
+}
+
+const PROXY: Kind = { name: "proxy", start: startProxy, follow: imitateProxy };
+const CACHE: Kind = { name: "cache", start: startCache, follow: keepCache };
+const kinds = flags.against === undefined ? [PROXY] : [PROXY, CACHE];
 
 await using resources = new AsyncDisposableStack();
 const dir = Deno.makeTempDirSync({ prefix: "pontoon-edge-" });
@@ -66,8 +92,9 @@ function awaitReady(http: string): Promise<unknown> {
   return until(`${http} is ready`, WAIT_MS_MAX, isReady);
 }
 
-function record(figure: string, value: number, target = ""): void {
-  rows.push({ figure, value: value.toFixed(2), target });
+function record({ name }: Kind, figure: string, value: number, target = ""): void {
+  if (name === "proxy") rows.push({ figure, target });
+  rows.findLast((row) => row.figure === figure)![name] = value.toFixed(2);
 }
 
 /** Writes `--mib` of values of 1 KiB, which compress as little as text can. */
@@ -81,20 +108,59 @@ async function fill(prefix: string): Promise<void> {
   }
 }
 
-/** Starts a proxy behind its own line, without waiting for its copy. */
+/** Starts a site's line, and returns it with the address at which it leads to each node. */
+async function startLine(stack: AsyncDisposableStack, bytesPerSecond?: number) {
+  const addresses = freePorts(nodes.length).map((port) => `127.0.0.1:${port}`);
+  const sites = { from: { name: "shop", roundTripMs: ROUND_TRIP_MS, bytesPerSecond } };
+  const links = nodes.map(({ http: target }, i) => (
+    { from: "shop", to: "home", listen: addresses[i], target, framed: false, sites }
+  ));
+  return { line: stack.adopt(await ProxyLinks.start(links, 1), (line) => line.close()), addresses };
+}
+
 async function startProxy(prefix: string, bytesPerSecond?: number) {
   const stack = new AsyncDisposableStack();
-  const [http, listen] = freePorts(2).map((port) => `127.0.0.1:${port}`);
-  const sites = { from: { name: "shop", roundTripMs: ROUND_TRIP_MS, bytesPerSecond } };
-  const link = { from: "shop", to: "home", listen, target: home, framed: false, sites };
-  const line = stack.adopt(await ProxyLinks.start([link], 1), (links) => links.close());
+  const { line, addresses: [upstream] } = await startLine(stack, bytesPerSecond);
+  const http = `127.0.0.1:${freePorts(1)[0]}`;
   const edge = stack.use(
     new EdgeProcess(Deno.makeTempDirSync({ dir }), [
-      ...["--upstream", `https://${listen}`, "--ca", `${dir}/node/ca.pem`, "--prefix", prefix],
+      ...["--upstream", `https://${upstream}`, "--ca", `${dir}/node/ca.pem`, "--prefix", prefix],
       ...["--http", http, "--memory-max", `${2 * flags.mib + 16}MiB`, ...TLS],
     ]),
   );
-  return Object.assign(stack, { http, line, pid: edge.process!.pid });
+  return Object.assign(stack, {
+    http,
+    line,
+    pid: edge.process!.pid,
+    load: () => awaitReady(http),
+    read: (key: string) => send(http, `/key/${key}?raw&consistency=stale`),
+  });
+}
+
+/** Connects the SDK of `--against`, which reaches each node at its entry of `addresses`. */
+async function connectSdk(stack: AsyncDisposableStack, addresses: readonly string[]) {
+  const { connect }: typeof import("../../src/client/mod.ts") = await import(
+    pathToFileURL(`${flags.against}/src/client/mod.ts`).href
+  );
+  const own = stack.use(Deno.createHttpClient({ caCerts }));
+  const fetchOverLine: typeof fetch = (input, init) => {
+    const url = new URL(input as string);
+    url.host = addresses[nodes.findIndex(({ http }) => http === url.host)];
+    return fetch(url, { ...init, client: own });
+  };
+  const urls = nodes.map(({ http }) => `https://${http}`);
+  return stack.use(await connect(urls, { fetch: fetchOverLine }));
+}
+
+async function startCache(prefix: string, bytesPerSecond?: number): Promise<Site> {
+  const stack = new AsyncDisposableStack();
+  const { line, addresses } = await startLine(stack, bytesPerSecond);
+  const kv = await connectSdk(stack, addresses);
+  return Object.assign(stack, {
+    line,
+    load: () => kv.cache({ prefix }, { signal: AbortSignal.timeout(WAIT_MS_MAX) }),
+    read: async (key: string) => String((await kv.get(key, { consistency: "stale" }))?.value),
+  });
 }
 
 /** Returns the CPU time of all nodes during `work`, and the time that it takes. */
@@ -105,15 +171,15 @@ async function measureNodes(work: () => Promise<unknown>) {
   return { usedMs: sum() - beforeMs, tookMs };
 }
 
-async function idle(): Promise<void> {
-  await using proxy = await startProxy("idle/");
-  await awaitReady(proxy.http);
+async function idle(kind: Kind): Promise<void> {
+  await using site = await kind.start("idle/");
+  await site.load();
   await sleep(2000);
-  const count = async () => (await proxy.line.counters(proxy.line.all)).forwardedBytes;
+  const count = async () => (await site.line.counters(site.line.all)).forwardedBytes;
   const before = await count();
   await sleep(1000 * flags.seconds);
   const monthly = (await count() - before) * MONTH_SECONDS / flags.seconds;
-  record("idle traffic without TCP's headers, MB a month", monthly / 1e6, "< 100");
+  record(kind, "idle traffic without TCP's headers, MB a month", monthly / 1e6, "< 100");
 }
 
 /** Polls as a proxy does, on its own connection, because the machine has no room for a crowd. */
@@ -131,7 +197,14 @@ async function imitateProxy(i: number, signal: AbortSignal): Promise<void> {
   }
 }
 
-async function crowd(): Promise<void> {
+async function keepCache(_: number, signal: AbortSignal): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const kv = await connectSdk(stack, nodes.map(({ http }) => http));
+  await kv.cache({ prefix: "crowd/" });
+  if (!signal.aborted) await once(signal, "abort");
+}
+
+async function crowd(kind: Kind): Promise<void> {
   const { proxies, seconds } = flags;
   const changes = 20;
   const measure = async () => {
@@ -146,7 +219,7 @@ async function crowd(): Promise<void> {
   const stop = new AbortController();
   const polling: Promise<void>[] = [];
   for (let i = 0; i < proxies; i++) {
-    polling.push(imitateProxy(i, stop.signal));
+    polling.push(kind.follow(i, stop.signal));
     await sleep(20_000 / proxies);
   }
   await sleep(5000);
@@ -154,34 +227,35 @@ async function crowd(): Promise<void> {
   stop.abort();
   await Promise.all(polling);
   const target = proxies === 200 ? "< 5" : "";
-  record(`${proxies} idle proxies, % of a core`, 100 * (among.share - without.share), target);
-  record("CPU ms per change and proxy", (among.changeMs - without.changeMs) / proxies, "< 1");
+  record(kind, `${proxies} idle sites, % of a core`, 100 * (among.share - without.share), target);
+  record(kind, "CPU ms per change and site", (among.changeMs - without.changeMs) / proxies, "< 1");
 }
 
-async function change(): Promise<void> {
+async function change(kind: Kind): Promise<void> {
   await put("change/a", "");
-  await using proxy = await startProxy("change/");
-  await awaitReady(proxy.http);
+  await using site = await kind.start("change/");
+  await site.load();
   const times: number[] = [];
   for (let i = 0; i < 20; i++) {
-    await sleep(1500);
+    // The pauses differ, so that the changes fall on all phases of a cache's polls.
+    await sleep(1500 + 50 * i);
     await put("change/a", `${i}`);
     times.push(
       await timeMs(async () => {
-        const path = "/key/change/a?raw&consistency=stale";
-        while (await send(proxy.http, path) !== `${i}`) await sleep(1);
+        while (await site.read("change/a") !== `${i}`) await sleep(1);
       }),
     );
   }
-  record("a lone change, median ms", median(times), `< ${ROUND_TRIP_MS + 100}`);
-  record("a lone change, longest ms", Math.max(...times));
+  record(kind, "a lone change, median ms", median(times), `< ${ROUND_TRIP_MS + 100}`);
+  record(kind, "a lone change, longest ms", Math.max(...times));
 }
 
-async function gets(): Promise<void> {
+async function gets(kind: Kind): Promise<void> {
+  if (kind !== PROXY) return;
   const keyCount = 100;
   for (let i = 0; i < keyCount; i++) await put(`gets/${i}`, "x".repeat(100));
   await using proxy = await startProxy("gets/");
-  await awaitReady(proxy.http);
+  await proxy.load();
   // The client is slower than either server, so their CPU time gives their rates.
   const measureRate = (http: string, pid: number) => async () => {
     const beforeMs = cpuMs(pid);
@@ -193,32 +267,35 @@ async function gets(): Promise<void> {
     proxy: measureRate(proxy.http, proxy.pid),
     node: measureRate(home, nodes[0].process!.pid),
   });
-  record("stale gets per CPU second at the proxy", median(rates.proxy));
-  record("the same, as a share of a node's", ratio(rates.proxy, rates.node), "> 0.8");
+  record(kind, "stale gets per CPU second at the proxy", median(rates.proxy));
+  record(kind, "the same, as a share of a node's", ratio(rates.proxy, rates.node), "> 0.8");
 }
 
-async function load(): Promise<void> {
+async function load(kind: Kind): Promise<void> {
   await fill("load/");
-  await using proxy = await startProxy("load/", NARROW_BYTES_PER_SECOND);
-  const { line } = proxy;
+  await using site = await kind.start("load/", NARROW_BYTES_PER_SECOND);
+  const { line } = site;
   const reset = () => line.set(line.all, { kind: "reset" }).then(() => line.heal());
   const resets = setInterval(reset, RESET_INTERVAL_MS);
-  const tookMs = await timeMs(() => awaitReady(proxy.http)).finally(() => clearInterval(resets));
+  const tookMs = await timeMs(site.load).finally(() => clearInterval(resets));
   const plainMs = 1000 * flags.mib * MIB / NARROW_BYTES_PER_SECOND;
-  record(`start and load of ${flags.mib} MiB, times the line's least`, tookMs / plainMs, "< 1.5");
+  record(kind, `load of ${flags.mib} MiB, times the line's least`, tookMs / plainMs, "< 1.5");
 }
 
-async function memory(): Promise<void> {
+async function memory(kind: Kind): Promise<void> {
+  if (kind !== PROXY) return;
   await fill("memory/");
   await using proxy = await startProxy("memory/");
-  await awaitReady(proxy.http);
+  await proxy.load();
   await sleep(1000 * flags.seconds / 2);
   const target = `< ${150 + 2 * flags.mib}`;
-  record(`resident MiB with ${flags.mib} MiB`, residentBytes(proxy.pid) / MIB, target);
-  record("the same at its peak", peakResidentBytes(proxy.pid) / MIB);
+  record(kind, `resident MiB with ${flags.mib} MiB`, residentBytes(proxy.pid) / MIB, target);
+  record(kind, "the same at its peak", peakResidentBytes(proxy.pid) / MIB);
 }
 
 for (const { http } of nodes) await awaitReady(http);
-for (const part of flags.parts) await PARTS[part as keyof typeof PARTS]();
+for (const part of flags.parts) {
+  for (const kind of kinds) await PARTS[part as keyof typeof PARTS](kind);
+}
 printTable(rows);
 writeJson("edge", rows);

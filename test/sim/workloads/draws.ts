@@ -21,6 +21,8 @@ const PART_MEMBERS = 4;
 /** Size of a member, at which the collection is too large for an inline value. */
 const MEMBER_BYTES = 500;
 const DRAWS = 320;
+/** Time after which a sample is given up. Between distant sites, it would outlast the run. */
+const SAMPLE_MS_MAX = 60_000;
 /** Value of the statistic that fair draws exceed in one of ten million samples. */
 const CHI_SQUARED_MAX = 50.2;
 
@@ -44,7 +46,7 @@ export class DrawWorkload implements BurstWorkload {
     requireThat("random members are drawn evenly", chiSquared <= CHI_SQUARED_MAX, describe);
   }
 
-  /** Returns the number of draws from each part, or undefined if a command has failed. */
+  /** Returns the number of draws from each part, or undefined if the sample is incomplete. */
   async #sample(aim: Aim): Promise<number[] | undefined> {
     const { checks, env } = this.#host;
     using connection = await RedisConnection.open(env, pickOutsider(this.#host, aim));
@@ -59,8 +61,8 @@ export class DrawWorkload implements BurstWorkload {
     if (added.failure !== undefined) return undefined;
     const counts: number[] = new Array(PARTS).fill(0);
     for (let i = 0; i < DRAWS; i++) {
-      const { reply, failure } = await connection.send([draw, key], [key]);
-      if (failure !== undefined) return undefined;
+      const { reply, failure, repliedMs } = await connection.send([draw, key], [key]);
+      if (failure !== undefined || repliedMs - added.sentMs > SAMPLE_MS_MAX) return undefined;
       const index = members.indexOf(`${reply}`);
       requireThat("a collection follows the model", index >= 0, () => `${draw} ${key} -> ${reply}`);
       counts[Math.floor(index / PART_MEMBERS)]++;

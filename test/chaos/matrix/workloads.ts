@@ -147,7 +147,9 @@ export const WORKLOADS = {
   ],
   "late-request": [
     "correct",
-    `perform: (op, node) => op.f === "put" ? void setTimeout(put, 20, op, node) : get(op, node)`,
+    // The first writes are so late that reads miss them on a busy machine too.
+    `perform: (op, node) =>
+      op.f === "put" && op.value < 30 ? void setTimeout(put, 700, op, node) : correct.perform(op, node)`,
     /began after its operation had returned/,
   ],
 };

@@ -106,13 +106,15 @@ function startSharded(): Handler {
 
 function startGossip(): Handler {
   const repairs = variant !== "no-repair";
-  for (const peer of peers.keys()) {
-    const sent = new Set<Entry>(repairs ? [] : entries.values());
+  // Without repair, gossip ends at a restart or a cut. Later writes could otherwise hide the loss.
+  for (const peer of repairs || entries.size === 0 ? peers.keys() : []) {
+    const sent = new Set<Entry>();
     const spread = async () => {
       const news = [...entries.values()].filter((entry) => !sent.has(entry));
       const isSent = await send(peer, "/gossip", "POST", JSON.stringify(news))
         .then((response) => response.json().then(() => response.ok)).catch(() => false);
-      if (isSent || !repairs) news.forEach((entry) => sent.add(entry));
+      if (isSent) news.forEach((entry) => sent.add(entry));
+      else if (!repairs && sent.size > 10) return;
       const isSlow = variant === "slow-repair" && !isSent && sent.size > 10;
       setTimeout(spread, isSlow ? SLOW_REPAIR_MS : GOSSIP_MS);
     };

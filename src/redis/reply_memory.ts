@@ -11,13 +11,17 @@ import { Allotment, type BufferBudget } from "../node/buffer_budget.ts";
 interface ReplyOwner {
   /** Gives up what other clients could use during a wait. Resolves when the output is written. */
   prepareWait(): Promise<unknown>;
+  /** Returns the memory of the replies that are built, but have not reached the output. */
+  measureQueuedReplyBytes(): number;
 }
 
 export class ReplyMemory {
   readonly budget: BufferBudget;
+  /** Number of calls of `settle`. Each ends the reservations for replies that are not built yet. */
+  settledCount = 0;
   readonly #owner: ReplyOwner;
   readonly #allotment = new Allotment();
-  /** Memory of the replies that have been built since the output was last empty. */
+  /** Memory of the replies that have been unsent since the output was last empty. */
   #reservedBytes = 0;
   /** The most that the output has held since then. */
   #unsentBytes = 0;
@@ -67,10 +71,13 @@ export class ReplyMemory {
     this.budget.resize(this.#allotment, this.#measure(this.#reservedBytes));
   }
 
-  /** Frees the memory, once the output is empty. */
+  /** Frees the memory once the output is empty, except that of the replies that will follow. */
   settle(): void {
-    this.#reservedBytes = this.#unsentBytes = 0;
-    this.budget.resize(this.#allotment, 0);
+    this.settledCount++;
+    const queuedBytes = this.sizeBytes === 0 ? 0 : this.#owner.measureQueuedReplyBytes();
+    this.#reservedBytes = Math.min(this.#reservedBytes, queuedBytes);
+    this.#unsentBytes = 0;
+    this.budget.resize(this.#allotment, this.#measure(this.#reservedBytes));
   }
 
   /** Frees the memory permanently. Further replies are dropped, so they need none. */

@@ -1,8 +1,9 @@
-// Tests that a pipeline frees the replies that it has sent, because the budget no longer counts them.
+// Tests that the budget counts the replies that a pipeline retains, and that it frees the others.
 
 import { assert } from "@std/assert";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 import { encodeRequest } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 import { MemoryNetwork } from "./memory_network.ts";
@@ -39,6 +40,31 @@ for (const read of [["GET", "s"], ["HGETALL", "h"]]) {
     connection.close();
     resume();
     assert(heldBytes < READ_COUNT * VALUE_BYTES / 2, `${heldBytes} bytes are retained`);
+  });
+}
+
+for (const readCount of [1, 2, 3]) {
+  Deno.test(`a stalled pipeline's unread replies count after ${readCount} were read`, async () => {
+    const fieldCount = 20_000;
+    const ledger = new MemoryLedger(2 ** 28);
+    await using test = await TestRedisServer.open({ ledger });
+    const fields = Array.from({ length: fieldCount }, (_, i) => [1e5 + i, `${i}`.padEnd(20)]);
+    const client = await test.client();
+    await client.call("HSET", "h", ...fields.flat());
+    const replyBytes = fieldCount * "$6\r\n100000\r\n$20\r\n01234567890123456789\r\n".length;
+    const connection = await test.network.dial("127.0.0.1:1");
+    await connection.write(new TextEncoder().encode(encodeRequest(["HGETALL", "h"]).repeat(8)));
+    const room = new Uint8Array(replyBytes);
+    for (let left = readCount * replyBytes; left > 0;) left -= (await connection.read(room))!;
+    const resume = MemoryNetwork.stall(connection);
+    // These commands queue behind the pipeline's, which has then built all that it may.
+    for (let i = 0; i < 10; i++) await client.call("HSET", "h", 1e5, `${i}`.padEnd(20));
+    const [countedBytes, stalledBytes] = [ledger.read().responses, measureLiveBytes()];
+    connection.close();
+    resume();
+    await test.server.stop(1000);
+    const heldBytes = stalledBytes - measureLiveBytes();
+    assert(countedBytes > heldBytes / 2, `${countedBytes} of ${heldBytes} bytes are counted`);
   });
 }
 

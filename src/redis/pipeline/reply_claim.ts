@@ -29,24 +29,43 @@ const lastDeferred = new WeakMap<
 
 /** The state that a command keeps between its executions. */
 export interface ReplyClaim {
+  /** The memory that it has reserved, which lasts while `settledCount` is that of the connection. */
   reservedBytes?: number;
+  settledCount?: number;
   /** The memory that it must wait for, if its last execution was deferred for that. */
   wantedBytes?: number;
   readonly forwardable?: Forwardable | undefined;
 }
 
+/** Returns the memory of a built reply whose bytes take `sizeBytes`. */
+export function measureReplyMemory(reply: Reply, sizeBytes: number): number {
+  if (sizeBytes <= CONNECTION_ALLOWANCE_BYTES) return sizeBytes;
+  // No element is encoded in fewer than four bytes.
+  return sizeBytes + ELEMENT_BYTES * Math.min(countElements(reply), sizeBytes >>> 2);
+}
+
+function measureReserved(memory: ReplyMemory, claim: ReplyClaim): number {
+  return claim.settledCount === memory.settledCount ? claim.reservedBytes! : 0;
+}
+
+function recordReserved(memory: ReplyMemory, claim: ReplyClaim, sizeBytes: number): void {
+  claim.reservedBytes = sizeBytes;
+  claim.settledCount = memory.settledCount;
+  claim.wantedBytes = 0;
+}
+
 /** Returns whether the claim has got the size. If not, it wants that size. */
 function tryResize(memory: ReplyMemory, claim: ReplyClaim, sizeBytes: number): boolean {
-  const fits = memory.tryReserve(sizeBytes - (claim.reservedBytes ?? 0));
-  if (fits) claim.reservedBytes = sizeBytes;
-  claim.wantedBytes = fits ? 0 : sizeBytes;
+  const fits = memory.tryReserve(sizeBytes - measureReserved(memory, claim));
+  if (fits) recordReserved(memory, claim, sizeBytes);
+  else claim.wantedBytes = sizeBytes;
   return fits;
 }
 
 /** Reserves the size that the reply is expected to have. Returns false if that does not fit. */
 export function tryClaimExpected(memory: ReplyMemory, claim: ReplyClaim): boolean {
   if (claim.wantedBytes) return tryResize(memory, claim, claim.wantedBytes);
-  if (!memory.budget.isOverdrawn || claim.reservedBytes) return true;
+  if (!memory.budget.isOverdrawn || measureReserved(memory, claim) > 0) return true;
   const last = lastDeferred.get(memory.budget);
   const words = claim.forwardable?.call.words ?? [];
   const isSame = last?.words.length === words.length &&
@@ -61,10 +80,7 @@ export function claimReply(
   reply: Reply,
   sizeBytes: number,
 ): void {
-  const isLarge = sizeBytes > CONNECTION_ALLOWANCE_BYTES;
-  // No element is encoded in fewer than four bytes.
-  const elementCount = isLarge ? Math.min(countElements(reply), sizeBytes >>> 2) : 0;
-  const memoryBytes = sizeBytes + ELEMENT_BYTES * elementCount;
+  const memoryBytes = measureReplyMemory(reply, sizeBytes);
   memory.budget.countChurn(memoryBytes);
   if (tryResize(memory, claim, memoryBytes)) return;
   // EXEC does not show what it reads, and a long request must not be retained.
@@ -78,8 +94,7 @@ export function claimReply(
 /** Waits for the memory that a deferred command wants. */
 export async function awaitClaim(memory: ReplyMemory, claim: ReplyClaim): Promise<void> {
   await memory.reserve(claim.wantedBytes!);
-  claim.reservedBytes = claim.wantedBytes!;
-  claim.wantedBytes = 0;
+  recordReserved(memory, claim, claim.wantedBytes!);
 }
 
 /** Attempts a command outside a pipeline, and again whenever its reply has had to wait. */

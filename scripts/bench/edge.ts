@@ -212,8 +212,8 @@ async function crowd(kind: Kind): Promise<void> {
     const busy = await measureNodes(async () => {
       for (let i = 0; i < changes; i++) await Promise.all([put("crowd/a", `${i}`), sleep(1500)]);
     });
-    const share = quiet.usedMs / quiet.tookMs;
-    return { share, changeMs: (busy.usedMs - share * busy.tookMs) / changes };
+    // The polls for changes replace the idle ones, so the idle cost is not deducted.
+    return { share: quiet.usedMs / quiet.tookMs, changeMs: busy.usedMs / changes };
   };
   const without = await measure();
   const stop = new AbortController();

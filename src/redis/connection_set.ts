@@ -15,7 +15,7 @@ import type { ConnectionBudget, ConnectionUse } from "../node/connection_budget.
 import type { Claim, MemoryLedger } from "../node/memory_ledger.ts";
 import { Ticker } from "../node/ticker.ts";
 import type { Clock } from "../platform/ports.ts";
-import { COMMAND_BYTES, LargeReadTurns } from "./large_read_turns.ts";
+import { COMMAND_BYTES, ReadTurns } from "./read_turns.ts";
 
 /** Memory of an idle connection. */
 const CONNECTION_BYTES = 10 * 1024;
@@ -43,7 +43,7 @@ interface Member {
 
 export class ConnectionSet<Connection extends Member = Member> {
   readonly budget: BufferBudget;
-  readonly largeReads: LargeReadTurns;
+  readonly readTurns: ReadTurns;
   readonly #clock: Clock;
   readonly #connections = new Map<number, Connection>();
   readonly #connectionBudget: ConnectionBudget;
@@ -64,7 +64,7 @@ export class ConnectionSet<Connection extends Member = Member> {
     this.#clock = clock;
     this.budget = ledger.buffers;
     this.#connectionBudget = ledger.connections;
-    this.largeReads = new LargeReadTurns(this.budget);
+    this.readTurns = new ReadTurns(this.budget);
     ledger.register("responses", { measureBytes: () => 0, listClaims: () => this.#listClaims() });
     registerGauges(clock, { "Redis connections": () => this.#connections.size });
   }

@@ -25,14 +25,14 @@ function blockAll(set: ConnectionSet): number {
 }
 
 Deno.test("a crowd's large reads start in turns, which other reads do not wait for", async () => {
-  const { largeReads } = createSet();
-  const turns = Array.from({ length: 5000 }, () => largeReads.take("GET", 1, MiB));
+  const { readTurns } = createSet();
+  const turns = Array.from({ length: 5000 }, () => readTurns.take("GET", 1, MiB));
   assert(turns.at(-1).started !== undefined);
   for (const other of [["HGET", 1, MiB], ["GET", 2, MiB], ["GET", 1, MiB / 8], ["GET", 1, 10]]) {
-    assertEquals(largeReads.take(...other)?.started, undefined);
+    assertEquals(readTurns.take(...other)?.started, undefined);
   }
   for (const { started, end } of turns) end(await started);
-  assertEquals(largeReads.take("GET", 1, MiB).started, undefined);
+  assertEquals(readTurns.take("GET", 1, MiB).started, undefined);
 });
 
 Deno.test("some commands may block when connections are at their limit, but not all", () => {

@@ -1,9 +1,10 @@
-// Tests that the budget counts the replies that a pipeline retains, and that it frees the others.
+// Tests the memory that waiting requests and unsent replies retain, and that the budget counts it.
 
-import { assert } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { MemoryLedger } from "../../src/node/memory_ledger.ts";
+import { runTurns } from "../support/virtual_clock.ts";
 import { encodeRequest } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 import { MemoryNetwork } from "./memory_network.ts";
@@ -94,4 +95,25 @@ Deno.test("a pipeline does not retain the reply of a command that was blocked", 
   await test.server.stop(1000);
   const heldBytes = waitingBytes - measureLiveBytes();
   assert(heldBytes < readerCount * entryBytes / 2, `${heldBytes} bytes are retained`);
+});
+
+Deno.test("a crowd's small reads take little memory while their leader is slow", async () => {
+  const count = 2000;
+  const ledger = new MemoryLedger(2 ** 27);
+  ledger.connections.setLimit(2 ** 25);
+  await using test = await TestRedisServer.open({ ledger, measureValue: () => 1 });
+  const clients = await Promise.all(Array.from({ length: count }, () => test.client()));
+  const bystander = await test.client();
+  await bystander.call("HSET", "h", "field", "value");
+  const reading = Promise.withResolvers<void>();
+  const { service } = test.door;
+  const read = service.readMany.bind(service);
+  service.readMany = (...args) => reading.promise.then(() => read(...args));
+  const beforeBytes = measureLiveBytes();
+  const replies = clients.map((client) => client.call("HGET", "h", "field"));
+  for (let i = 0; i < 50; i++) await bystander.call("PING").then(() => runTurns());
+  const heldBytes = measureLiveBytes() - beforeBytes;
+  reading.resolve();
+  assertEquals(new Set(await Promise.all(replies)), new Set(["value"]));
+  assert(heldBytes < count * 4096, `${heldBytes} bytes are held`);
 });

@@ -1,7 +1,7 @@
-// Counting semaphores for the connections of a crowd that read large values. A command that has
-// started takes more memory than its connection, also while it waits for the memory of its reply.
-// The rest of the crowd therefore waits before it starts. Each command, partition and order of
-// magnitude has its own semaphore, so other reads do not wait behind the crowd.
+// Counting semaphores for the reads of many connections. A command that has started takes more
+// memory than its connection, also while it waits for a leader or for the memory of its reply. The
+// rest of the crowd therefore waits before it starts. Each command, partition and order of magnitude
+// has its own semaphore, so other reads do not wait behind the crowd.
 
 import { CONNECTION_ALLOWANCE_BYTES } from "../base/limits.ts";
 import type { BufferBudget } from "../node/buffer_budget.ts";
@@ -19,7 +19,7 @@ export interface ReadTurn {
   end(): void;
 }
 
-export class LargeReadTurns {
+export class ReadTurns {
   readonly #budget: BufferBudget;
   readonly #lanes = new Map<string, { runningCount: number; readonly waiting: (() => void)[] }>();
 
@@ -31,6 +31,11 @@ export class LargeReadTurns {
   take(command: string, partition: number, sizeBytes: number): ReadTurn | undefined {
     if (sizeBytes <= CONNECTION_ALLOWANCE_BYTES) return undefined;
     return this.#enter(`${command} ${partition} ${Math.clz32(sizeBytes)}`, sizeBytes);
+  }
+
+  /** Returns the turn for reading a small value, which only the commands of a crowd need. */
+  takeSmall(command: string, partition: number): ReadTurn {
+    return this.#enter(`${command} ${partition}`);
   }
 
   /** Returns the turn for reading a value that is on other nodes, or yet to be written. */

@@ -74,7 +74,9 @@ const NEW: Form = { key: "", text: "", contentType: TYPES[0], ttl: "", revision:
 export function KeyViewer({ name, changeCount, onCreated, onGone }: Props) {
   const [shown, setShown] = useState<Shown | undefined>(undefined);
   const [form, setForm] = useState<Form | undefined>(name === undefined ? NEW : undefined);
-  const [failure, setFailure] = useState("");
+  const [readFailure, setReadFailure] = useState("");
+  const [writeFailure, setWriteFailure] = useState("");
+  const failure = writeFailure || readFailure;
   /** Current revision reported by a failed conditional write. 0 means that the key was deleted. */
   const [conflict, setConflict] = useState<number | undefined>(undefined);
   const [gone, setGone] = useState(false);
@@ -89,11 +91,11 @@ export function KeyViewer({ name, changeCount, onCreated, onGone }: Props) {
       // The read that follows a save can overtake an earlier one.
       if (turn !== reads.begun) return;
       reads.sizeBytes = found?.bytes.length ?? 0;
-      setFailure("");
+      setReadFailure("");
       setGone(found === undefined);
       if (found !== undefined) setShown(found);
     } catch (error) {
-      setFailure(errorText(error));
+      setReadFailure(errorText(error));
     }
   };
   /** Loads the key. All changes during a load and the pause after it cause one more load. */
@@ -112,7 +114,7 @@ export function KeyViewer({ name, changeCount, onCreated, onGone }: Props) {
   /** Runs a write and displays a failed condition as a conflict. */
   const write = async (send: () => Promise<unknown>, done: () => void) => {
     setBusy(true);
-    setFailure("");
+    setWriteFailure("");
     try {
       await send();
       setConflict(undefined);
@@ -121,7 +123,7 @@ export function KeyViewer({ name, changeCount, onCreated, onGone }: Props) {
       if (error instanceof ApiError && error.code === "condition-failed") {
         setConflict(Number(error.members.revision ?? 0));
         load();
-      } else setFailure(errorText(error));
+      } else setWriteFailure(errorText(error));
     }
     setBusy(false);
   };
@@ -159,6 +161,10 @@ export function KeyViewer({ name, changeCount, onCreated, onGone }: Props) {
       keepsTtl: leftMs !== undefined,
       revision: shown!.record.revision,
     });
+  };
+  const cancel = () => {
+    setWriteFailure("");
+    setForm(undefined);
   };
   const set = (part: Partial<Form>) => setForm({ ...form!, ...part });
   return (
@@ -235,7 +241,7 @@ export function KeyViewer({ name, changeCount, onCreated, onGone }: Props) {
               : null}
             <button
               type="button"
-              onClick={() => name === undefined ? onGone() : setForm(undefined)}
+              onClick={() => name === undefined ? onGone() : cancel()}
             >
               Cancel
             </button>

@@ -149,7 +149,7 @@ Deno.test({
       assertStringIncludes(await page.locator(".conflict").innerText(), "Nothing was written");
       assertEquals(await read(http, "doc"), '{"from":"somebody else"}');
       await page.click(`text=Overwrite revision ${theirs}`);
-      await page.waitForSelector(".value >> text=me");
+      await page.waitForSelector(`.value:has-text('"me"')`);
       assertEquals(await read(http, "doc"), '{"from":"me"}');
 
       // Invalid JSON shows the node's error and preserves the draft.
@@ -157,6 +157,10 @@ Deno.test({
       await page.fill("textarea", '{"from":');
       await page.click("text=Save on top of revision");
       await page.waitForSelector("text=The body is not JSON");
+      // The error outlasts a refresh of the key.
+      const later = await put(http, "doc", "{}", JSON_TYPE);
+      await page.waitForSelector(`text=Changed concurrently, now at revision ${later}`);
+      assertStringIncludes(await page.locator(".viewer").innerText(), "The body is not JSON");
       assertEquals(await page.inputValue("textarea"), '{"from":');
       await page.click("text=Cancel");
 

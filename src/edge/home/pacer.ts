@@ -1,6 +1,6 @@
-// Times the polls of one prefix. A token bucket bounds what a busy prefix costs home, without
-// delaying a lone change. A read that wants a fresher copy cuts a rest or the wait of a long poll
-// short.
+// Times the polls of one prefix. A token bucket bounds the cluster's load from a busy prefix,
+// without delaying a single change. A read that needs a fresher copy interrupts a sleep or a long
+// poll.
 
 import type { Clock } from "../../platform/ports.ts";
 import type { PollRequest } from "./prefix_reader.ts";

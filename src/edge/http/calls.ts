@@ -1,5 +1,5 @@
 // Handles `POST /calls`, the SDK's batches. The copies serve a batch's stale gets at once, and its
-// other calls go home as one batch. The answers of both are merged into one response.
+// other calls are forwarded as one batch. The results of both are merged into one response.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { CALLS_RESPONSE_LENGTH_MAX } from "../../base/limits.ts";
@@ -115,8 +115,8 @@ export async function serveCalls(
 }
 
 /**
- * Yields the answers of home's response with the positions that the caller knows, and the other
- * fields of their lines. Every call gets an answer, even if the response is an error or breaks off.
+ * Yields the results in home's response with the positions that the caller knows, and the other
+ * fields of their lines. Every call gets a result, even if the response is an error or breaks off.
  */
 async function* readAnswers(
   response: Response,
@@ -133,7 +133,7 @@ async function* readAnswers(
       reader.push(chunk);
       for (const text of texts.splice(0)) {
         const fields = fieldSlices(text);
-        // An answer stays text, because parsing would change its value's numbers.
+        // A result stays text, because parsing would change its value's numbers.
         const answers = elementSlices(text, fields.get("answers")!.start).map(({ start, end }) =>
           text.slice(start, end).replace(/\d+/, (own) => {
             open.delete(positions[Number(own)]);
@@ -144,7 +144,7 @@ async function* readAnswers(
       }
     }
   } catch {
-    // The calls without an answer may have been applied.
+    // The calls without a result may have been applied.
   }
   if (open.size > 0) yield [[...open].map((position) => formatAnswer(position, rest)), ""];
 }

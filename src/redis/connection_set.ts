@@ -6,6 +6,7 @@ import { registerGauges } from "../base/gauges.ts";
 import {
   CONNECTION_ALLOWANCE_BYTES,
   REDIS_CLIENTS_MAX,
+  REDIS_CROWD_PERCENT_MIN,
   REDIS_FRUGAL_CONNECTIONS_MIN,
   REDIS_STALLED_MS_MAX,
   RESPONSE_YIELDS_MS,
@@ -21,8 +22,6 @@ import { COMMAND_BYTES, ReadTurns } from "./read_turns.ts";
 const CONNECTION_BYTES = 10 * 1024;
 /** Size of the buffers for large reads, as a fraction of the budget. */
 const SPARE_SHARE = 1 / 4;
-/** Fraction of the limit on open connections from which they are a crowd. */
-const CROWD_SHARE = 1 / 4;
 /** Size of the long pieces of messages that are written in one turn of the event loop. */
 const TURN_BYTES = 1024 * 1024;
 /** Interval between the checks for blocked writes. A write that lasts this long is blocked. */
@@ -86,7 +85,8 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   /** Whether the connections take so much memory that they keep nothing between their requests. */
   get isCrowd(): boolean {
-    return this.isFrugal && this.#openBytes > CROWD_SHARE * this.#connectionBudget.limitBytes;
+    const { limitBytes } = this.#connectionBudget;
+    return this.isFrugal && this.#openBytes > limitBytes * REDIS_CROWD_PERCENT_MIN / 100;
   }
 
   get(id: number): Connection | undefined {

@@ -394,28 +394,38 @@ shopTest("a watch that is current survives the proxy's restart, and its cursors 
   assertEquals((await shop.atShop(poll(first))).text.match(/prices\/\d/g), ["prices/2"]);
 });
 
-shopTest("a partition that home cannot read is a problem until it returns", {}, async (shop) => {
-  await shop.open();
-  async function* pollWithoutFirstPartition(target: string, headers: Headers) {
-    const { text } = await shop.atHome(target, { headers });
+/** Makes the responses to the proxy's next `count` polls skip partition 1. */
+function skipFirstPartition(shop: Shop, count: number): void {
+  async function* poll(target: string, headers: Headers) {
+    const { text } = await shop.atHome(target.replace("wait=20", "wait=1"), { headers });
     yield new TextEncoder().encode(text.replace(/"applied":\{"1":\d+,/, '"applied":{'));
   }
   shop.edge.intercept = ({ pathname, search }, { headers }) =>
-    pathname === "/watch"
-      ? new Response(
-        ReadableStream.from(
-          pollWithoutFirstPartition(pathname + search.replace("wait=20", "wait=5"), headers),
-        ),
-      )
+    pathname === "/watch" && count-- > 0
+      ? new Response(ReadableStream.from(poll(pathname + search, headers)))
       : undefined;
+}
+
+shopTest("a partition that home cannot read is a problem until it returns", {}, async (shop) => {
+  await shop.open();
+  skipFirstPartition(shop, Infinity);
   await shop.awaitProblem("unreachable");
   await sleep(30_000);
   assertEquals(shop.findLogged("edge.behind").map(({ reason }) => reason), [
     "the cluster cannot read partition 1",
   ]);
-  shop.edge.intercept = () => {};
-  await shop.awaitProblem(undefined);
+  skipFirstPartition(shop, 0);
+  await shop.awaitProblem(undefined, 5000);
   assertEquals(shop.findLogged("edge.following").length, 1);
+});
+
+shopTest("a partition that one poll of an idle prefix skips is no outage", {}, async (shop) => {
+  await shop.open();
+  skipFirstPartition(shop, 1);
+  for (let second = 0; second < 60; second++) {
+    await sleep(1000);
+    assert((await shop.health()).following, `the proxy does not follow after ${second} s`);
+  }
 });
 
 shopTest("a proxy starts on a disk that has become read-only, and follows once it is repaired", {

@@ -48,6 +48,11 @@ export class Copy {
       !this.#stalledSinceMs.keys().some((partition) => this.#isInOutage(partition));
   }
 
+  /** Whether the last attempt to follow a partition has failed, however briefly. */
+  get hasStalledPartition(): boolean {
+    return this.#stalledSinceMs.size > 0;
+  }
+
   /** Upper bound on the age of the oldest partition. */
   get ageMs(): number {
     const { contents } = this;

@@ -64,7 +64,7 @@ export class Follower {
   #polledMs = -Infinity;
   /** Whether the published contents cannot be followed any more. */
   #needsLoad = false;
-  /** Whether the last request has brought the copy up to date, so that the next may wait. */
+  /** Whether the last request has left no change at home, so that the next is not urgent. */
   #isCurrent = false;
   #overflow: Overflow | undefined;
   #failingSinceMs: number | undefined;
@@ -143,7 +143,8 @@ export class Follower {
   async #extend(draft: Draft, link: Link): Promise<Draft | undefined> {
     const { contents: { home, applied }, scan } = draft;
     const startedMs = this.#clock.monotonicMs();
-    const mayWait = this.#isCurrent;
+    // Only a response shows that a skipped partition is back, and a wait would delay it.
+    const mayWait = this.#isCurrent && !this.#copy.hasStalledPartition;
     this.#isCurrent = false;
     const isPollDue = applied.size === 0 || draft.isBehind ||
       startedMs - this.#polledMs >= LOAD_POLL_INTERVAL_MS;

@@ -1,9 +1,7 @@
 // Scripted tests of the real edge proxy in the simulator.
 
 import { assert, assertEquals } from "@std/assert";
-import { TestClient } from "../redis/client.ts";
 import { type Reply, Stage, type StageOptions } from "../sim/themes/edge/stage.ts";
-import { Incarnation } from "../sim/world/clock.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 
 export { sleep } from "../sim/drivers/sdk_cluster.ts";
@@ -82,8 +80,7 @@ export class Shop extends Stage {
 
   /** Connects a Redis client. It returns an error as the string `error: MESSAGE`. */
   async dial(host: string) {
-    const from = new Incarnation(this.scheduler, host);
-    const client = new TestClient(await this.network.forNode(from).dial(`${host}:90`, 5000));
+    const client = await this.dialRedis(host);
     const show = (reply: unknown): unknown =>
       reply instanceof ServerError
         ? `error: ${reply.message}`

@@ -109,6 +109,28 @@ export class EdgeChecks {
     }
   }
 
+  /** Checks that Redis's values of one partition's keys are those of a version between two scans. */
+  checkValues(
+    keys: readonly string[],
+    values: unknown,
+    from: Readonly<Record<number, number>>,
+    to: Readonly<Record<number, number>>,
+  ): void {
+    const { home } = this.#stage;
+    const partition = home.partitionOf(keys[0]);
+    const first = this.#findVersion(partition, from[partition]).revision;
+    const shown = JSON.stringify(values);
+    const isRight = home.ledger.versions(partition).some(({ revision, items }) =>
+      revision >= first && revision <= to[partition] &&
+      JSON.stringify(keys.map((key) => items.get(key)?.value ?? null)) === shown
+    );
+    if (isRight) return;
+    const message = `${keys} were never ${shown.slice(0, 300)} from index ${first} to ${
+      to[partition]
+    }`;
+    this.#stage.fail("the copy shows a committed state", message);
+  }
+
   #findVersion(partition: number, index: number): Version {
     return this.#stage.home.ledger.versions(partition).findLast(({ revision }) =>
       revision <= index

@@ -1,7 +1,7 @@
 // Runs a schedule of the theme `edge`:
 // 1. Fill home, and start the proxy and the programs (`workload.ts`), which check each response.
 // 2. Play the seed's faults, which can hit the first load too.
-// 3. Check that the copy converges, and the outcomes of the forwarded writes.
+// 3. Check that the copy converges, that the SDK is served, and the outcomes of the forwarded writes.
 
 import { problem } from "../../../../src/http/problem.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
@@ -44,7 +44,9 @@ export async function runEdgeTheme(
     await Promise.all([running, faults()]);
     await stage.until("home is ready", CONVERGE_MS_MAX, () => stage.home.isReady());
     await stage.until("the copy equals home", CONVERGE_MS_MAX, () => hasConverged(stage, workload));
+    await stage.until("the SDK is served", CONVERGE_MS_MAX, () => workload.runSdkBatch());
     await workload.checkOutcomes();
+    await workload.close();
     await stage.edge.stop();
   });
   return {

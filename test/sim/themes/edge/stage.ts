@@ -4,6 +4,7 @@
 import { SNAPSHOT_LOG_BYTES, VALUE_SIZE_BYTES_MAX_HARD } from "../../../../src/base/limits.ts";
 import type { EdgeConfig } from "../../../../src/edge/config.ts";
 import { NO_POLICY } from "../../../../src/http/access/mod.ts";
+import { TestClient } from "../../../redis/client.ts";
 import { Violation } from "../../checks/invariants.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import { executeGuarded, type Failure } from "../../guard.ts";
@@ -163,6 +164,12 @@ export class Stage {
   /** Sends a request from a program at the shop to the proxy. */
   atShop(target: string, init?: RequestInit): Promise<Reply> {
     return read(this.edge.fetch(target, init));
+  }
+
+  /** Connects a Redis client that runs beside `host`. */
+  async dialRedis(host = SHOP): Promise<TestClient> {
+    const from = new Incarnation(this.scheduler, host);
+    return new TestClient(await this.network.forNode(from).dial(`${host}:90`, 5000));
   }
 
   /** Takes the line down or restores it. A cut line drops traffic without sending resets. */

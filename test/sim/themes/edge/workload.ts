@@ -1,11 +1,12 @@
-// The programs of the theme `edge`: a writer at home, and readers, a writer and a watcher at the
-// shop.
+// The programs of the theme `edge`: a writer at home, and readers, a writer, a watcher, an SDK
+// client and a Redis client at the shop.
 
 import { bytesFromLatin1 } from "../../../../src/base/bytes.ts";
 import { EventParser } from "../../../../src/client/watches/sse.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";
 import type { SeededRandom } from "../../world/random.ts";
 import { EdgeChecks, type ReadContext } from "./checks.ts";
+import { type Outcome, SdkProgram } from "./sdk_program.ts";
 import type { Reply, Stage } from "./stage.ts";
 
 export const PREFIXES = ["prices/", "menu/"];
@@ -24,16 +25,18 @@ export class Workload {
   readonly #random: SeededRandom;
   readonly #valueBytes: number;
   readonly #checks: EdgeChecks;
+  readonly #sdk: SdkProgram;
   /** Whether the proxy has ever been ready. It must then stay so. */
   #wasReady = false;
   /** The outcome of each write through the proxy. Each has its own key. */
-  readonly #outcomes = new Map<string, "applied" | "none" | "unknown">();
+  readonly #outcomes = new Map<string, Outcome>();
 
   constructor(stage: Stage, valueBytes: number) {
     this.#stage = stage;
     this.#random = stage.random.stream("workload");
     this.#valueBytes = valueBytes;
     this.#checks = new EdgeChecks(stage);
+    this.#sdk = new SdkProgram(stage, this.#outcomes);
   }
 
   /** Writes enough for a load of several pages. */
@@ -56,7 +59,18 @@ export class Workload {
       repeat(2000, () => this.#readBounded()),
       repeat(1000, () => this.#writeAtShop()),
       repeat(500, () => this.#watch()),
+      repeat(1000, () => this.runSdkBatch()),
+      repeat(1000, () => this.#readWithRedis()),
     ]);
+  }
+
+  /** Runs concurrent calls of the SDK, and returns whether all have succeeded. */
+  runSdkBatch(): Promise<boolean> {
+    return this.#sdk.runBatch(PREFIXES[0], [this.#drawKey(), this.#drawKey()]);
+  }
+
+  close(): Promise<void> {
+    return this.#sdk.close();
   }
 
   /**
@@ -98,6 +112,12 @@ export class Workload {
     return `${this.#random.pick(PREFIXES)}${this.#random.int(KEY_COUNT)}`;
   }
 
+  /** Draws the keys that a transaction writes together. They share a partition. */
+  #drawGroup(prefix: string): string[] {
+    const start = `${prefix}{${this.#random.int(2)}}`;
+    return Array.from({ length: GROUP_SIZE }, (_, i) => start + i);
+  }
+
   #drawText(): string {
     return `é\n${this.#random.int(1e9)}`.padEnd(this.#random.int(this.#valueBytes), ".");
   }
@@ -131,13 +151,8 @@ export class Workload {
       case "other":
         return send("PUT", `/key/sales/${random.int(4)}`, "x");
       case "txn": {
-        const start = `${random.pick(PREFIXES)}{${random.int(2)}}`;
-        const then = Array.from(
-          { length: GROUP_SIZE },
-          (_, i) =>
-            random.chance(0.2)
-              ? { op: "delete", key: start + i }
-              : { op: "put", key: start + i, value: this.#drawText() },
+        const then = this.#drawGroup(random.pick(PREFIXES)).map((key) =>
+          random.chance(0.2) ? { op: "delete", key } : { op: "put", key, value: this.#drawText() }
         );
         return send("POST", "/txn", JSON.stringify({ then }), JSON_HEADERS);
       }
@@ -171,6 +186,22 @@ export class Workload {
     await this.#stage.atHome(`/key/${key}`, { method: "PUT", body: "recent" });
     await sleep(1.1 * maxStalenessMs);
     await this.#get(key, { maxStalenessMs });
+  }
+
+  /** Reads a group at the Redis port. Scans before and after it show which versions it may see. */
+  async #readWithRedis(): Promise<void> {
+    const prefix = this.#random.pick(PREFIXES);
+    const keys = this.#drawGroup(prefix);
+    const before = await this.scan(prefix);
+    if (before === undefined) return;
+    const commands = this.#random.chance(0.5)
+      ? [["MGET", ...keys]]
+      : [["MULTI"], ...keys.map((key) => ["GET", key]), ["EXEC"]];
+    const client = await this.#stage.dialRedis();
+    const replies = await client.pipeline(commands).finally(() => client.close());
+    const after = await this.scan(prefix);
+    this.#checks.checkValues(keys, replies.at(-1), before.json.applied, after!.json.applied);
+    this.checkedCount++;
   }
 
   /** Writes through the proxy, and reads the write back. */
@@ -223,5 +254,5 @@ export class Workload {
 
 /** A program goes on after a crash of the proxy or of a node. */
 function ignoreConnectionError(error: unknown): void {
-  if (!/connection (?:reset|refused)|does not respond/.test(String(error))) throw error;
+  if (!/connection (?:reset|refused|closed)|does not respond/.test(String(error))) throw error;
 }

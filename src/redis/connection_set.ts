@@ -85,8 +85,8 @@ export class ConnectionSet<Connection extends Member = Member> {
 
   /** Whether the connections take so much memory that they keep nothing between their requests. */
   get isCrowd(): boolean {
-    const { limitBytes } = this.#connectionBudget;
-    return this.isFrugal && this.#openBytes > limitBytes * REDIS_CROWD_PERCENT_MIN / 100;
+    return this.isFrugal &&
+      100 * this.#openBytes / this.#connectionBudget.limitBytes >= REDIS_CROWD_PERCENT_MIN;
   }
 
   get(id: number): Connection | undefined {

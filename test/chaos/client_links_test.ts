@@ -1,6 +1,8 @@
 // Tests the faults between a workload and its nodes, on a real proxy and fake servers.
 
 import { assert, assertEquals } from "@std/assert";
+import { once } from "node:events";
+import { createServer } from "node:net";
 import { checkClientBypass } from "../../chaos/check/client_bypass.ts";
 import { measureImpact } from "../../chaos/check/service_history.ts";
 import { CLIENTS_LOST_REPLIES } from "../../chaos/nemeses/client_links.ts";
@@ -34,11 +36,10 @@ export default {
   perform: ({ f, port }) => KINDS[f](port),
 };`;
 const KINDS = ["options", "positional", "fetch", "deno"];
-/** Far more than the headers of all replies. */
-const REPLY_BYTES = 4000;
+/** It is sent with one write, so that the proxy drops it whole or not at all. */
+const REPLY = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 1\r\n\r\nx";
 /** Chance alone lets no connection get that many replies. */
 const ATTEMPTS_MAX = 100;
-const HEADERS = { "connection": "close", "cache-control": "no-transform" };
 
 Deno.test("a reply is lost at any port or announced address, and never between nodes", async () => {
   const dir = Deno.makeTempDirSync();
@@ -48,10 +49,10 @@ Deno.test("a reply is lost at any port or announced address, and never between n
   );
   const [place] = layout.locations;
   const port = place.ports.redis;
-  await using _ = Deno.serve(
-    { hostname: "127.0.0.1", port, onListen() {} },
-    () => new Response("x".repeat(REPLY_BYTES), { headers: HEADERS }),
+  const server = createServer((socket) =>
+    socket.on("error", () => {}).once("data", () => socket.end(REPLY))
   );
+  await once(server.listen(port, "127.0.0.1"), "listening");
   const clientLinks = await ProxyLinks.start(layout.links, 1);
   const host = new HostProcess("mine.js", dir);
   const inputs = [
@@ -74,10 +75,10 @@ Deno.test("a reply is lost at any port or announced address, and never between n
       measureImpact: () => ({ disturbed }),
     });
     const pending = Promise.all(inputs.map(performUntilLost));
-    assertEquals((await (await fetch(`http://127.0.0.1:${port}`)).text()).length, REPLY_BYTES);
+    assertEquals(await (await fetch(`http://127.0.0.1:${port}`)).text(), "x");
     await until("every reply is dropped", 20_000, async () => {
       const { swallowedBytes } = await clientLinks.counters(layout.links);
-      return swallowedBytes >= inputs.length * REPLY_BYTES;
+      return swallowedBytes >= inputs.length * REPLY.length;
     });
     assertEquals((await fault.verify()).bit, false);
     disturbed = 1;
@@ -87,6 +88,7 @@ Deno.test("a reply is lost at any port or announced address, and never between n
   } finally {
     await host.stop();
     await clientLinks.close();
+    await once(server.close(), "close");
     Deno.removeSync(dir, { recursive: true });
   }
 });

@@ -8,13 +8,13 @@ import type { PollRequest } from "./prefix_reader.ts";
 /** Average interval between polls, and the number that may follow each other at once. */
 const INTERVAL_MS = 1000;
 const BURST = 5;
-/** Least interval between the polls that readers ask for. */
+/** Minimum interval between the polls that readers request. */
 const HURRIED_INTERVAL_MS = 100;
 
 export class Pacer {
   readonly #clock: Clock;
   readonly #stopping: AbortSignal;
-  /** Time at which the bucket has a token again. */
+  /** Time at which the bucket has its next token. */
   #turnMs = -Infinity;
   #hurriedMs = -Infinity;
   #isHurried = false;
@@ -67,7 +67,7 @@ export class Pacer {
     if (this.#stopping.aborted) return undefined;
     const request = new AbortController();
     [this.#end, this.#isInterruptible] = [() => request.abort(), waitMs > 0];
-    // A response that has begun to arrive is worth more than a new request.
+    // A response that has begun to arrive is more useful than a new request.
     const onHead = () => this.#isInterruptible = false;
     try {
       return await send({ waitMs, onHead, signal: request.signal });

@@ -1,7 +1,7 @@
 // Runs a schedule of the theme `edge`:
 // 1. Fill home, and start the proxy and the programs (`workload.ts`), which check each response.
 // 2. Play the seed's faults, which can hit the first load too.
-// 3. Check that the copy converges, that the SDK is served, and the outcomes of the forwarded writes.
+// 3. Check that the copy converges, that the SDK is served, and each forwarded write's outcome.
 
 import { problem } from "../../../../src/http/problem.ts";
 import { sleep } from "../../drivers/sdk_cluster.ts";

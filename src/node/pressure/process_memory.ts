@@ -10,6 +10,11 @@
 // Empty heap space, the allocator's free memory and the pages of the executable are not in use.
 // They and garbage may take the process above its limit, into the headroom that deployments leave.
 // A collection is forced only there, or when the estimate looks outdated while memory is short.
+//
+// The runtime's buffers for open connections look like the allocator's free memory, and can fill
+// that headroom for good. The resident size then decides both when the node is full and when its
+// writes wait. The heap needs room between these two levels, because it regrows within seconds of
+// a thorough collection. That room is in proportion to the connections, so other nodes have none.
 
 import {
   MEMORY_ANNOUNCED_SHARE_MIN,
@@ -49,6 +54,10 @@ const COLD_CODE_SHARE = 0.75;
 const COLD_CODE_RATIO = 1.5;
 /** Headroom that a request can count on, as a fraction of the limit. */
 const WORKING_SHARE = 1 / 5;
+/** The heap's room that counts as overhead, in place of its empty space, relative to `openBytes`. */
+const HEAP_ROOM_RATIO = 3 / 8;
+/** Its further room above the headroom. The sum with that must stay below `CONTAINER_SHARE`. */
+const HEAP_OVERSHOOT_RATIO = 1 / 2;
 /** Fraction of the limit that a collection must be able to free, or to add to the estimate. */
 const GAIN_SHARE = 1 / 32;
 /** Length of one of the two periods whose lowest measurement the estimate rises to. */
@@ -86,7 +95,7 @@ export class ProcessMemory {
   excessBytes = -Infinity;
   /**
    * Memory of open connections that the headroom provides. It lasts, so unlike an account it does
-   * not excuse a resident size beyond the headroom.
+   * not excuse a resident size beyond the headroom, apart from the heap's room.
    */
   openBytes = 0;
   readonly #clock: Clock;
@@ -288,7 +297,14 @@ export class ProcessMemory {
   }
 
   get #residentExcessBytes(): number {
-    return this.#residentBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes;
+    const overshootBytes = HEAP_OVERSHOOT_RATIO * this.openBytes;
+    return this.#residentBytes - overshootBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes;
+  }
+
+  /** The resident size with a fixed room for the heap, whose empty space varies with the load. */
+  get #steadyResidentBytes(): number {
+    const emptyBytes = Math.min(this.#emptyHeapBytes, this.openBytes);
+    return this.#residentBytes - emptyBytes + HEAP_ROOM_RATIO * this.openBytes;
   }
 
   #isCollectionDue(nowMs: number, heapBytes: number): boolean {
@@ -364,7 +380,7 @@ export class ProcessMemory {
     // raise the overhead and so cause the next.
     this.#record(
       this.#usedBytes - this.#dataBytes,
-      this.#residentBytes / MEMORY_RESIDENT_RATIO_MAX - this.#peakDataBytes,
+      this.#steadyResidentBytes / MEMORY_RESIDENT_RATIO_MAX - this.#peakDataBytes,
     );
   }
 

@@ -399,6 +399,42 @@ Deno.test("writes do not keep waiting for empty heap space", () => {
   assertEquals(node.run(10_000), ["ok"]);
 });
 
+/** Returns a node with many watches, and a write under which its heap regrows to a working size. */
+function createWatchedNode(fields) {
+  const node = new NodeModel({ hasHeap: true, ...fields });
+  node.ledger.connections.count("watches", 400 * MIB);
+  node.unused.freed = 900;
+  const regrow = () => {
+    node.garbage += 0.5;
+    node.unused.emptyHeap = Math.min(node.unused.emptyHeap + 2, Math.max(0, 70 - node.garbage));
+  };
+  return { node, regrow };
+}
+
+Deno.test("writes beside many watches do not wait for a heap that regrows after each collection", () => {
+  const { node, regrow } = createWatchedNode({ live: 195 });
+  assertEquals(node.run(120_000, regrow), ["ok"]);
+});
+
+Deno.test("a cache beside many watches evicts before its writes have to wait", () => {
+  const { node, regrow } = createWatchedNode({ hasCaches: true, live: 150 });
+  const write = () => {
+    regrow();
+    node.live = (node.live + 0.05) * (1 - node.guard.cacheBudget.excessShare);
+    node.guard.measure();
+  };
+  // When the cache first reaches its limit, one pause of the writes confirms the overhead.
+  node.run(90_000, write);
+  assertEquals(node.run(240_000, write), ["ok"]);
+  assert(node.live > 150 && node.live < 300, `${node.live} MiB`);
+});
+
+Deno.test("a burst beside many watches is stopped within the smallest container", () => {
+  const { node } = createWatchedNode({ live: 150 });
+  assertEquals(node.run(20_000, () => node.inFlight += 2).slice(0, 2), ["ok", "busy"]);
+  assert(node.peak + node.unused.freed < 4 / 3 * LIMIT_MIB, `${node.peak} MiB`);
+});
+
 Deno.test("young garbage is collected between two ticks, whatever work creates it", () => {
   const SIZE = 6000;
   const works = {

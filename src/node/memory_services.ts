@@ -31,6 +31,7 @@ export function createMemoryServices(
     log,
     process,
     ledger,
+    containerBytes: config.containerBytes,
     hosting,
     tiering: config.tiering && hosting.tiering,
     hasFullFollower: (partition) => peerShortages.hasFullFollower(partition),

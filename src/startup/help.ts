@@ -68,7 +68,7 @@ Limits and behaviour (sizes are in bytes, or like 512M or 1GiB in powers of 1,02
   --value-size-max SIZE     maximum value size [${VALUE_SIZE_BYTES_MAX_DEFAULT}]
   --memory-max SIZE         memory use at which writes that store values fail with 503
                             memory-full; at least 128MiB. The process
-                            may retain up to 25% more as freed memory [70% of cgroup or RAM with
+                            may retain about 25% more as freed memory [70% of cgroup or RAM with
                             --allow-sys=systemMemoryInfo, otherwise unlimited]
   --tiering                 move the oldest values to disk as memory use nears --memory-max, so
                             that the node can hold more data than memory; keys stay in memory

@@ -12,9 +12,9 @@
 // A collection is forced only there, or when the estimate looks outdated while memory is short.
 //
 // The runtime's buffers for open connections look like the allocator's free memory, and can fill
-// that headroom for good. The resident size then decides both when the node is full and when its
-// writes wait. The heap needs room between these two levels, because it regrows within seconds of
-// a thorough collection. That room is in proportion to the connections, so other nodes have none.
+// that headroom for good. The heap regrows within seconds of a thorough collection, so writes would
+// wait for one again and again. Beside connections, the heap therefore gets a room of its own. It
+// comes from what the container has beyond the smallest one, because large requests need the rest.
 
 import {
   MEMORY_ANNOUNCED_SHARE_MIN,
@@ -33,8 +33,8 @@ export const EXCESS_SHARE = 1.15;
 /** Smallest container that a node may run in, as a multiple of the limit. */
 const CONTAINER_SHARE = 4 / 3;
 /**
- * Fraction of the limit that the resident size may reach briefly. It stays below the container,
- * because the trim that a higher size starts takes memory at first.
+ * Fraction of the limit up to which large work may raise the resident size. It stays below the
+ * container, because the trim that a higher size starts takes memory at first.
  */
 const PEAK_SHARE = 1.28;
 /**
@@ -54,10 +54,10 @@ const COLD_CODE_SHARE = 0.75;
 const COLD_CODE_RATIO = 1.5;
 /** Headroom that a request can count on, as a fraction of the limit. */
 const WORKING_SHARE = 1 / 5;
-/** The heap's room that counts as overhead, in place of its empty space, relative to `openBytes`. */
-const HEAP_ROOM_RATIO = 3 / 8;
-/** Its further room above the headroom. The sum with that must stay below `CONTAINER_SHARE`. */
-const HEAP_OVERSHOOT_RATIO = 1 / 2;
+/** Size of the heap's room, as a fraction of `openBytes`. */
+const HEAP_ROOM_SHARE = 1 / 2;
+/** Fraction of that room up to which empty heap space is needed for work, and so is overhead. */
+const WORKING_HEAP_SHARE = 3 / 4;
 /** Fraction of the limit that a collection must be able to free, or to add to the estimate. */
 const GAIN_SHARE = 1 / 32;
 /** Length of one of the two periods whose lowest measurement the estimate rises to. */
@@ -103,6 +103,8 @@ export class ProcessMemory {
   readonly #maxBytes: number;
   /** Memory that is kept free for the largest request, and so counts as used. */
   readonly #reservedBytes: number;
+  /** Memory that the container is known to have beyond the smallest one. */
+  readonly #spareBytes: number;
   #overheadBytes = Infinity;
   /** The estimate when writes last paused, or any lower one since. */
   #confirmedBytes = Infinity;
@@ -142,10 +144,11 @@ export class ProcessMemory {
   /** Least free memory that the allocator has retained since it last returned some. */
   #leastUnusedBytes = 0;
 
-  constructor(clock: Clock, process: Process, maxBytes: number) {
+  constructor(clock: Clock, process: Process, maxBytes: number, containerBytes = 0) {
     this.#clock = clock;
     this.#process = process;
     this.#maxBytes = maxBytes;
+    this.#spareBytes = Math.max(0, containerBytes - CONTAINER_SHARE * maxBytes);
     this.#runtimeBytes = process.runtimeBytesMax ?? Infinity;
     const lackedBytes = Math.max(0, MEMORY_WORKING_BYTES - WORKING_SHARE * maxBytes);
     this.#reservedBytes = this.canCollect ? lackedBytes : 0;
@@ -296,15 +299,18 @@ export class ProcessMemory {
     return Math.max(this.#usedBytes, this.#residentBytes / MEMORY_RESIDENT_RATIO_MAX);
   }
 
-  get #residentExcessBytes(): number {
-    const overshootBytes = HEAP_OVERSHOOT_RATIO * this.openBytes;
-    return this.#residentBytes - overshootBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes;
+  get #heapRoomBytes(): number {
+    return Math.min(HEAP_ROOM_SHARE * this.openBytes, this.#spareBytes);
   }
 
-  /** The resident size with a fixed room for the heap, whose empty space varies with the load. */
-  get #steadyResidentBytes(): number {
-    const emptyBytes = Math.min(this.#emptyHeapBytes, this.openBytes);
-    return this.#residentBytes - emptyBytes + HEAP_ROOM_RATIO * this.openBytes;
+  get #residentExcessBytes(): number {
+    return this.#residentBytes - this.#heapRoomBytes - MEMORY_RESIDENT_RATIO_MAX * this.#maxBytes;
+  }
+
+  /** Empty heap space that is no overhead. It is within the room, so a lasting excess counts. */
+  get #idleHeapBytes(): number {
+    const roomBytes = this.#heapRoomBytes;
+    return Math.max(0, Math.min(this.#emptyHeapBytes - WORKING_HEAP_SHARE * roomBytes, roomBytes));
   }
 
   #isCollectionDue(nowMs: number, heapBytes: number): boolean {
@@ -380,7 +386,7 @@ export class ProcessMemory {
     // raise the overhead and so cause the next.
     this.#record(
       this.#usedBytes - this.#dataBytes,
-      this.#steadyResidentBytes / MEMORY_RESIDENT_RATIO_MAX - this.#peakDataBytes,
+      (this.#residentBytes - this.#idleHeapBytes) / MEMORY_RESIDENT_RATIO_MAX - this.#peakDataBytes,
     );
   }
 

@@ -45,6 +45,8 @@ class NodeModel {
   claims = new Set();
   trims = 0;
   collectionMs = 0;
+  /** The size of the container, or 0 if the node does not know it. */
+  container = 0;
 
   constructor(fields = {}) {
     Object.assign(this, fields);
@@ -76,6 +78,7 @@ class NodeModel {
       clock: this.clock,
       log: createLog().log,
       ledger: this.ledger,
+      containerBytes: this.container * MIB,
       process: {
         memoryBytes: () => allocatedBytes() + (unused.executable + unused.freed) * MIB,
         allocatedBytes,
@@ -401,7 +404,7 @@ Deno.test("writes do not keep waiting for empty heap space", () => {
 
 /** Returns a node with many watches, and a write under which its heap regrows to a working size. */
 function createWatchedNode(fields) {
-  const node = new NodeModel({ hasHeap: true, ...fields });
+  const node = new NodeModel({ hasHeap: true, container: LIMIT_MIB / 0.7, ...fields });
   node.ledger.connections.count("watches", 400 * MIB);
   node.unused.freed = 900;
   const regrow = () => {
@@ -429,10 +432,32 @@ Deno.test("a cache beside many watches evicts before its writes have to wait", (
   assert(node.live > 150 && node.live < 300, `${node.live} MiB`);
 });
 
-Deno.test("a burst beside many watches is stopped within the smallest container", () => {
-  const { node } = createWatchedNode({ live: 150 });
-  assertEquals(node.run(20_000, () => node.inFlight += 2).slice(0, 2), ["ok", "busy"]);
-  assert(node.peak + node.unused.freed < 4 / 3 * LIMIT_MIB, `${node.peak} MiB`);
+Deno.test("many watches bring a burst no nearer to the end of a container than of the smallest", () => {
+  /** Returns the memory that is left when a burst has been stopped. */
+  const findLeft = (container, size) => {
+    const { node } = createWatchedNode({ live: 150, container });
+    node.run(5000);
+    for (let i = 0; i < 1000 && !node.guard.delaysWrites; i++) {
+      node.inFlight++;
+      node.guard.measure();
+    }
+    return size - node.used - node.unused.freed;
+  };
+  const smallest = 4 / 3 * LIMIT_MIB;
+  const left = findLeft(0, smallest);
+  assert(left > 0.08 * LIMIT_MIB, `${left} MiB`);
+  for (const size of [smallest, 1360, LIMIT_MIB / 0.7]) {
+    assert(findLeft(size, size) >= left - 1, `${findLeft(size, size)} of ${size} MiB`);
+  }
+});
+
+Deno.test("the heap's room takes nothing from the data", () => {
+  const [known, unknown] = [LIMIT_MIB / 0.7, 0].map((container) => {
+    const { node } = createWatchedNode({ live: 100, container });
+    node.run(120_000, () => node.live += 0.2);
+    return node.live;
+  });
+  assert(known >= unknown, `${known} and ${unknown} MiB`);
 });
 
 Deno.test("young garbage is collected between two ticks, whatever work creates it", () => {

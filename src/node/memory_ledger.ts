@@ -85,8 +85,8 @@ export class MemoryLedger {
   readonly maxBytes: number;
   readonly buffers: BufferBudget;
   readonly connections: ConnectionBudget = new ConnectionBudget();
-  /** The guard's callback for `announce`. */
-  onAnnounced: ((sizeBytes: number) => boolean) | undefined;
+  /** The guard's callback for `announce`, and for the garbage of much small work (`isChurn`). */
+  onAnnounced: ((sizeBytes: number, isChurn: boolean) => boolean) | undefined;
   /** Returns the time until the memory that the guard has just freed has left the process. */
   measureReleaseMs = (): number => 0;
   readonly #holders: { readonly account: MemoryAccount; readonly holder: MemoryHolder }[] = [];
@@ -95,7 +95,7 @@ export class MemoryLedger {
     this.maxBytes = maxBytes;
     const budget = this.buffers = new BufferBudget(
       this.getBoundBytes("responses"),
-      (sizeBytes) => this.announce(sizeBytes),
+      (sizeBytes) => this.onAnnounced?.(sizeBytes, true) ?? true,
     );
     this.register("uploads", { measureBytes: () => budget.measureBytes("uploads") });
     this.register("responses", {
@@ -134,7 +134,7 @@ export class MemoryLedger {
    * Returns whether they fit now. Work that can wait should otherwise ask again soon.
    */
   announce(sizeBytes: number): boolean {
-    return this.onAnnounced?.(sizeBytes) ?? true;
+    return this.onAnnounced?.(sizeBytes, false) ?? true;
   }
 
   /** Announces the copies that the log and the store make of a frame, while the next one arrives. */

@@ -14,7 +14,7 @@
 // The runtime's buffers for open connections look like the allocator's free memory, and can fill
 // that headroom for good. The heap regrows within seconds of a thorough collection, so writes would
 // wait for one again and again. Beside connections, the heap therefore gets a room of its own. It
-// comes from what the container has beyond the smallest one, because large requests need the rest.
+// comes from what the container has beyond the smallest one, and large work takes it back.
 
 import {
   MEMORY_ANNOUNCED_SHARE_MIN,
@@ -58,6 +58,10 @@ const WORKING_SHARE = 1 / 5;
 const HEAP_ROOM_SHARE = 1 / 2;
 /** Fraction of that room up to which empty heap space is needed for work, and so is overhead. */
 const WORKING_HEAP_SHARE = 3 / 4;
+/** Fraction of the limit from which the copies of one piece of work take that room. */
+const LARGE_WORK_SHARE = 1 / 64;
+/** Time for which large work keeps that room, because more of it is likely to follow. */
+const LARGE_WORK_MS = 30_000;
 /** Fraction of the limit that a collection must be able to free, or to add to the estimate. */
 const GAIN_SHARE = 1 / 32;
 /** Length of one of the two periods whose lowest measurement the estimate rises to. */
@@ -141,6 +145,7 @@ export class ProcessMemory {
   #shrunkMs = -Infinity;
   #shrinkIntervalMs = SHRINK_INTERVAL_MS_MIN;
   #trimmedMs = -Infinity;
+  #largeWorkMs = -Infinity;
   /** Least free memory that the allocator has retained since it last returned some. */
   #leastUnusedBytes = 0;
 
@@ -236,6 +241,14 @@ export class ProcessMemory {
     return false;
   }
 
+  /** Gives the heap's room to work whose copies are large, and empties it if it is in use. */
+  yieldHeapRoomTo(sizeBytes: number): void {
+    if (sizeBytes < LARGE_WORK_SHARE * this.#maxBytes) return;
+    const isWorthCollecting = this.#heapRoomBytes >= GAIN_SHARE * this.#maxBytes;
+    this.#largeWorkMs = this.#clock.monotonicMs();
+    if (isWorthCollecting && this.#residentExcessBytes >= 0) this.#collect("thorough");
+  }
+
   /** Measures whether further growth may get the process killed. */
   isCritical(): boolean {
     if (!this.canCollect) return false;
@@ -300,6 +313,7 @@ export class ProcessMemory {
   }
 
   get #heapRoomBytes(): number {
+    if (this.#clock.monotonicMs() - this.#largeWorkMs < LARGE_WORK_MS) return 0;
     return Math.min(HEAP_ROOM_SHARE * this.openBytes, this.#spareBytes);
   }
 

@@ -416,7 +416,8 @@ function createWatchedNode(fields) {
 
 Deno.test("writes beside many watches do not wait for a heap that regrows after each collection", () => {
   const { node, regrow } = createWatchedNode({ live: 195 });
-  assertEquals(node.run(120_000, regrow), ["ok"]);
+  const write = () => (regrow(), node.ledger.buffers.countChurn(MIB / 10));
+  assertEquals(node.run(120_000, write), ["ok"]);
 });
 
 Deno.test("a cache beside many watches evicts before its writes have to wait", () => {
@@ -449,6 +450,14 @@ Deno.test("many watches bring a burst no nearer to the end of a container than o
   for (const size of [smallest, 1360, LIMIT_MIB / 0.7]) {
     assert(findLeft(size, size) >= left - 1, `${findLeft(size, size)} of ${size} MiB`);
   }
+});
+
+Deno.test("a large request takes the heap's room back, and small writes regain it later", () => {
+  const { node, regrow } = createWatchedNode({ live: 195 });
+  node.run(60_000, regrow);
+  assertEquals(node.ledger.announce(70 * MIB), true);
+  node.run(60_000, regrow);
+  assertEquals(node.run(60_000, regrow), ["ok"]);
 });
 
 Deno.test("the heap's room takes nothing from the data", () => {

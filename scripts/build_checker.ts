@@ -35,7 +35,7 @@ export const PACKAGE = {
     "./package.json": "./package.json",
   },
   bin: { knossos: "./knossos.js" },
-  engines: { node: ">=20.6" },
+  engines: { node: ">=26" },
 };
 
 /** The compiler ends before V8's top tier and parallel collector repay their CPU time. */

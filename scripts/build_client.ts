@@ -16,7 +16,7 @@ const EXIT_USAGE = 64;
 const README = `# pontoon-client
 
 Client for Pontoon, a partitioned, linearizable key-value store. It has no dependencies and runs on
-Node 20 and later, Deno, browsers and Cloudflare Workers. Both \`import\` and \`require()\` work.
+Node 26 and later, Deno, browsers and Cloudflare Workers. Both \`import\` and \`require()\` work.
 
 \`\`\`js
 import { connect } from "pontoon-client"; // without npm: from "./pontoon-client/mod.js"
@@ -50,13 +50,11 @@ export const PACKAGE = {
     },
   },
   files: ["mod.js", "mod.d.ts", "mod.cjs", "mod.d.cts", "LICENSE", "README.md"],
-  engines: { node: ">=20" },
+  engines: { node: ">=26" },
   sideEffects: false,
 };
 
-/**
- * Matches APIs that are missing from browsers or from Node 20, both of which the package supports.
- */
+/** Matches APIs that some of the supported browsers and edge runtimes lack. */
 const FOREIGN =
   /\bDeno\.|["']node:|\brequire\(|\bprocess\.|\busing [a-z]+ =|\bArray\.fromAsync\b|\bwithResolvers\b/;
 

@@ -21,7 +21,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: npx -y deno@2.9.6 task ok
       - run: npx -y deno@2.9.6 task types
       - run: npx -y deno@2.9.6 task test --full
@@ -35,7 +35,7 @@ jobs:
     runs-on: ubuntu-latest
     # `.ci/run` installs Debian's packages, and some tests make namespaces and loop devices.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     timeout-minutes: 45
     strategy:

@@ -31,7 +31,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: ${{ matrix.run }}
       - if: failure()
         uses: actions/upload-artifact@v4
@@ -53,7 +53,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: npx -y deno@2.9.6 test -A --no-check --lock=deno.lock test/scripts/e2e/any_system_long_test.ts
       - run: npm pack
 
@@ -62,7 +62,7 @@ jobs:
     runs-on: ubuntu-latest
     # `.ci/run` installs Debian's packages, and some tests make namespaces and loop devices.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     timeout-minutes: 240
     strategy:

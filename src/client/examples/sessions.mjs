@@ -1,4 +1,4 @@
-// Example: a web server for Node 20 or later, whose instances share sessions and a rate limit.
+// Example: a web server for Node, whose instances share sessions and a rate limit.
 //
 //   npm install --allow-git=root git+https://…/pontoon.git
 //   node sessions.mjs 8080 http://127.0.0.1:7001

@@ -26,10 +26,10 @@ import {
 const TOOLS = {
   "typescript": "7.1.2",
   "typescript-oldest": "npm:typescript@5.2.2",
-  "@types/node": "22.20.8",
+  "@types/node": "26.6.13",
   "publint": "0.3.25",
-  "@arethetypeswrong/cli": "0.18.5",
-  "undici": "6",
+  "@arethetypeswrong/cli": "0.18.6",
+  "undici": "8",
   "jest": "30",
   "jest-environment-jsdom": "30",
 };

@@ -10,7 +10,7 @@
 // `--consistency snapshot-isolation`, and single keys with `--workload register+durability`.
 
 // deno-lint-ignore-file no-import-prefix -- the file must work when it is copied elsewhere
-import { MongoClient, MongoError, type ReadConcernLevel } from "npm:mongodb@6.20.0";
+import { MongoClient, MongoError, type ReadConcernLevel } from "npm:mongodb@8.0.0";
 import type { Client, NodeInfo, SystemModule } from "../system_module.ts";
 
 /** NotWritablePrimary and NotPrimaryNoSecondaryOk, with which a secondary rejects a request. */

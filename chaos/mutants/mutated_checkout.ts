@@ -7,7 +7,7 @@ import type { Mutant } from "./types.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const COPIED = [
-  ...["src", "checker", "chaos", "test/sim", "test/mutants", "scripts/types", "scripts/support"],
+  ...["src", "checker", "chaos", "test/sim", "test/mutants", "scripts/support"],
   ...["test/cli/backup/fake_s3.ts", "test/redis/client.ts", "test/redis/comparable_replies.ts"],
   ...["test/support/arrays.ts", "deno.json", "deno.lock"],
 ];

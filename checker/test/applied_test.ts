@@ -1,7 +1,7 @@
 // Tests for `checkApplied`, which requires the reported log order to be a linearization.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { IS_FULL_SCALE, scale } from "../../test/support/scale.ts";
 import { check, checkApplied, kv, type Operation } from "../mod.ts";
 
@@ -74,7 +74,7 @@ Deno.test("checkApplied() inserts operations of unknown outcome where they are n
   assertEquals(checkApplied(early, kv()).verdict, "illegal");
 });
 
-Deno.test("check() accepts every history that checkApplied() accepts", () => {
+Deno.test("check() accepts every history that checkApplied() accepts", async () => {
   const operation = fc.record({
     call: fc.nat(12),
     length: fc.integer({ min: 1, max: 6 }),
@@ -83,7 +83,7 @@ Deno.test("check() accepts every history that checkApplied() accepts", () => {
     late: fc.nat(3),
   });
   const seen = { linearizable: 0, illegal: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(operation, { minLength: 2, maxLength: 7 }), (drawn) => {
       const history = drawn.map(({ call, length, value, kind, late }, process) => {
         if (kind === "unknown") return put(process, call, undefined, value);

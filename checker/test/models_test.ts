@@ -1,7 +1,7 @@
 // Tests the models against simpler equivalents that enumerate revisions, and tests value equality.
 
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { scale } from "../../test/support/scale.ts";
 import { checkZones } from "../search/zones.ts";
 import { canonical, equalValues, valueKey } from "../models/values.ts";
@@ -186,8 +186,8 @@ Deno.test("kvTxn() allocates no revision to a transaction that changes nothing a
   assertEquals(verdictOf([put("a", 5), busy, put("b", 7)]), "linearizable");
 });
 
-Deno.test("equalValues() compares JSON values regardless of field order", () => {
-  fc.assert(
+Deno.test("equalValues() compares JSON values regardless of field order", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
       const same = canonical(a as Json) === canonical(b as Json);
       assertEquals(equalValues(a as Json, b as Json), same);
@@ -226,8 +226,8 @@ const registerHistories = fc.array(
   }))
 );
 
-Deno.test("check() agrees with brute force on shrinkable histories, including tied positions", () => {
-  fc.assert(
+Deno.test("check() agrees with brute force on shrinkable histories, including tied positions", async () => {
+  await fc.assert(
     fc.property(registerHistories, (history) => {
       const expected = isLinearizable(history, casRegister(0)) ? "linearizable" : "illegal";
       assertEquals(

@@ -1,7 +1,7 @@
 // Tests that `parseExactJson` preserves numbers and otherwise behaves like `JSON.parse`.
 
 import { assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseExactJson } from "../../src/base/lossless_json.ts";
 import { testSeed } from "../support/seed.ts";
 
@@ -22,8 +22,8 @@ Deno.test("parseExactJson() keeps every digit that a double would lose", () => {
   for (const text of plain) assertEquals(again(text), JSON.stringify(JSON.parse(text)), text);
 });
 
-Deno.test("parseExactJson() matches JSON.parse() on all other input", () => {
-  fc.assert(
+Deno.test("parseExactJson() matches JSON.parse() on all other input", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.boolean(), (value, scanned) => {
       // A string of 16 digits forces the slow path, which checks every number.
       const text = JSON.stringify(scanned ? [value, "1234567890123456"] : value);

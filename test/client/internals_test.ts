@@ -2,7 +2,7 @@
 // policy, SSE parser, batch ordering and timers.
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DeadlineTimer } from "../../src/client/calls/deadline_timer.ts";
 import { assignRounds } from "../../src/client/batch_order.ts";
 import { HttpResponse } from "../../src/client/calls/attempt.ts";
@@ -18,9 +18,9 @@ import { classifyResponse } from "../../src/client/calls/retry_policy.ts";
 import { problemResponse } from "./fake_cluster.ts";
 import { testSeed } from "../support/seed.ts";
 
-Deno.test("memberSlices() and elementSlices() agree with JSON.parse() for any formatting", () => {
+Deno.test("memberSlices() and elementSlices() agree with JSON.parse() for any formatting", async () => {
   const spaced = (value: unknown, space: number) => JSON.stringify(value, null, space);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), fc.nat(3), (a, b, space) => {
       const text = spaced({ a, 'b"\\': [a, b], c: b }, space);
       const members = fieldSlices(text);
@@ -209,14 +209,14 @@ Deno.test("verdictOf() treats a proxy's error page as retryable with outcome unk
   if (verdict.kind === "retry") assertEquals(verdict.error.outcome, "unknown");
 });
 
-Deno.test("EventParser returns the same events however the stream is split", () => {
+Deno.test("EventParser returns the same events however the stream is split", async () => {
   const stream = ": hello\n\nevent: put\nid: 1\ndata: {}\n\nid: 2\ndata:a\ndata: b\n\nevent: x\n\n";
   const expected = [
     { event: "put", id: "1", data: "{}" },
     { event: "message", id: "2", data: "a\nb" },
   ];
   assertEquals(new EventParser().push(stream), expected);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(stream.length)), (cuts) => {
       const parser = new EventParser();
       const places = [0, ...cuts.sort((a, b) => a - b), stream.length];

@@ -1,7 +1,7 @@
 // Property tests that arbitrary keys and values round-trip through the SDK and the cluster.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { keyOfLatin1, keyTarget, latin1OfKey } from "../../src/client/encoding/key.ts";
 import { type Key, keyBytes } from "../../src/client/mod.ts";
 import { keyFromBase64Url, keyFromSegment, parseQuery } from "../../src/http/request_key.ts";
@@ -53,8 +53,8 @@ const awkward = fc.constantFrom<Key>(
 );
 const anyKey: fc.Arbitrary<Key> = fc.oneof(bytes, text, awkward);
 
-Deno.test("any key reaches the node as the same bytes", () => {
-  fc.assert(
+Deno.test("any key reaches the node as the same bytes", async () => {
+  await fc.assert(
     fc.property(anyKey, (key) => {
       const latin1 = latin1OfKey(key);
       assertEquals(keyOfTarget(keyTarget(latin1)), latin1);
@@ -68,7 +68,7 @@ Deno.test("any key can be set, read and deleted", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await fc.assert(
-    fc.asyncProperty(anyKey, fc.uint8Array({ maxLength: 50 }), async (key, value) => {
+    fc.property(anyKey, fc.uint8Array({ maxLength: 50 }), async (key, value) => {
       await kv.set(key, value);
       const entry = await kv.get<Uint8Array>(key);
       assertEquals(entry.value, value);
@@ -84,7 +84,7 @@ Deno.test("transactions accept any key", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   await fc.assert(
-    fc.asyncProperty(anyKey, async (key) => {
+    fc.property(anyKey, async (key) => {
       const before = await kv.get(key);
       const done = await kv.atomic().check(before).set(key, "x").commit();
       assertEquals(done.ok, true);
@@ -137,7 +137,7 @@ Deno.test("arbitrary strings, bytes and JSON values round-trip", async () => {
     fc.jsonValue().map((json) => JSON.parse(JSON.stringify(json))),
   );
   await fc.assert(
-    fc.asyncProperty(value, async (value) => {
+    fc.property(value, async (value) => {
       await kv.set("k", value);
       assertEquals((await kv.get("k")).value, value);
     }),

@@ -2,7 +2,7 @@
 // bundle matches its sources.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { dashboardScript, SCRIPT_PATH } from "../../scripts/build_dashboard.ts";
 import { latin1OfMembers } from "../../src/client/encoding/key.ts";
 import { detectFormat, hexDump, keyTarget, prettyJson } from "../../src/dashboard/page/values.ts";
@@ -53,12 +53,12 @@ Deno.test("quantileMs() interpolates linearly within a bucket", () => {
   assertEquals(quantileMs(counts, 0.99), 10_000);
 });
 
-Deno.test("prettyJson() changes only whitespace", () => {
+Deno.test("prettyJson() changes only whitespace", async () => {
   assertEquals(
     prettyJson('{"a":[1,{}],"a":12345678901234567890,"b":[]}'),
     '{\n  "a": [\n    1,\n    {}\n  ],\n  "a": 12345678901234567890,\n  "b": []\n}',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json(), (json) => {
       const pretty = prettyJson(json);
       assertEquals(JSON.parse(pretty), JSON.parse(json));

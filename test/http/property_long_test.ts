@@ -2,7 +2,7 @@
 // internal error.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { latin1FromBytes, utf8TextOrUndefined } from "../../src/base/bytes.ts";
 import { encodeBase64Url } from "../../src/http/base64url.ts";
 import { Api } from "./harness.ts";
@@ -37,7 +37,7 @@ function percentEncoded(bytes: Uint8Array): string {
 Deno.test("random keys and values round-trip byte for byte", async () => {
   note();
   await fc.assert(
-    fc.asyncProperty(keyBytes, valueBytes, contentType, async (key, value, type) => {
+    fc.property(keyBytes, valueBytes, contentType, async (key, value, type) => {
       const api = new Api();
       const byKey64 = `/key?key64=${encodeBase64Url(latin1FromBytes(key))}`;
       const text = utf8TextOrUndefined(key);
@@ -63,7 +63,7 @@ Deno.test("random keys and values round-trip byte for byte", async () => {
 Deno.test("random JSON round-trips byte for byte", async () => {
   note();
   await fc.assert(
-    fc.asyncProperty(fc.json(), fc.constantFrom("", " ", "\n\t"), async (document, space) => {
+    fc.property(fc.json(), fc.constantFrom("", " ", "\n\t"), async (document, space) => {
       const api = new Api();
       const body = space + document + space;
       const put = await api.put("/key/a", body, { "content-type": "application/json" });
@@ -102,7 +102,7 @@ Deno.test("random paths, queries and headers never cause an internal error", asy
   const headers = fc.array(fc.tuple(name, value), { maxLength: 4 });
   const method = fc.constantFrom("GET", "HEAD", "PUT", "DELETE", "POST", "OPTIONS", "PATCH");
   await fc.assert(
-    fc.asyncProperty(method, target, headers, async (operation, where, given) => {
+    fc.property(method, target, headers, async (operation, where, given) => {
       const api = new Api();
       // The harness checks that every error is a well-formed problem.
       const response = await api.call(operation, where, {

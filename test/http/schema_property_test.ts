@@ -2,7 +2,7 @@
 // accept the same random requests. The further spellings of `scalar_parameters.ts` are left out.
 
 import { assert } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { KEY_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { toRouteConfigs } from "../../src/http/openapi/spec.ts";
@@ -182,7 +182,7 @@ Deno.test("the /key handlers and their OpenAPI description accept the same reque
   let accepted = 0;
   let rejected = 0;
   await fc.assert(
-    fc.asyncProperty(asked, async (request) => {
+    fc.property(asked, async (request) => {
       const api = new Api();
       const body = request.method === "PUT" ? utf8Bytes("v") : undefined;
       const response = await api.app.fetch(

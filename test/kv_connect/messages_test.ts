@@ -1,7 +1,7 @@
 // Tests the KV Connect codec with known bytes, random round trips and malformed input.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { CodecError } from "../../src/base/codec.ts";
 import { RESPONSE_CHUNK_SIZE_BYTES } from "../../src/base/limits.ts";
@@ -28,12 +28,12 @@ Deno.test("a range from Deno's client is decoded", () => {
   ]);
 });
 
-Deno.test("varint and bytes fields round-trip in any order", () => {
+Deno.test("varint and bytes fields round-trip in any order", async () => {
   const field = fc.tuple(
     fc.integer({ min: 1, max: 500 }),
     fc.oneof(fc.nat({ max: Number.MAX_SAFE_INTEGER }), fc.uint8Array({ maxLength: 300 })),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(field), (fields) => {
       const writer = new MessageWriter();
       for (const [number, value] of fields) {
@@ -57,8 +57,8 @@ Deno.test("a negative int64 is decoded, and unknown fields are skipped", () => {
   assertEquals(mutations.map(({ key, expiresAtMs }) => [key, expiresAtMs]), [["\x07", -1]]);
 });
 
-Deno.test("arbitrary bytes are decoded or rejected with a CodecError", () => {
-  fc.assert(
+Deno.test("arbitrary bytes are decoded or rejected with a CodecError", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       for (const read of [readSnapshotRead, readAtomicWrite, readWatch]) {
         try {

@@ -3,7 +3,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { Serializer } from "node:v8";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeKeyParts, parseDenoKvKey } from "../../src/deno_kv_data/key_parts.ts";
 import {
   deserializeV8,
@@ -34,7 +34,7 @@ Deno.test("values are served in a V8 format version that Node can read", () => {
   assertEquals(value("application/octet-stream"), "\xff\x10I\x02");
 });
 
-largeTest("random V8-serialized values are decoded correctly", () => {
+largeTest("random V8-serialized values are decoded correctly", async () => {
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -54,7 +54,7 @@ largeTest("random V8-serialized values are decoded correctly", () => {
       fc.array(fc.string()).map((items) => new Set(items)),
     ),
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(value, (value) => {
       assertEquals(
         formatValue(deserializeV8(new Uint8Array(serialize(value)))),
@@ -65,14 +65,14 @@ largeTest("random V8-serialized values are decoded correctly", () => {
   );
 });
 
-Deno.test("a circular object is decoded, and invalid bytes are rejected", () => {
+Deno.test("a circular object is decoded, and invalid bytes are rejected", async () => {
   const loop = { name: "a" } as Record<string, unknown>;
   loop.self = loop;
   const read = deserializeV8(new Uint8Array(serialize(loop))) as typeof loop;
   assertEquals(read.self, read);
   assertThrows(() => deserializeV8(new Uint8Array([1, 2, 3])), V8ValueError);
   assertThrows(() => deserializeV8(new Uint8Array([0xff, 15, 0x22, 200])), V8ValueError);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       formatDenoKvValue("application/vnd.deno.kv.v8", new Uint8Array([0xff, 15, ...bytes]));
     }),

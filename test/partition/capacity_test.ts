@@ -1,7 +1,7 @@
 // Tests the planner with members of limited memory and disk space (invariant: moves-leave-room).
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MiB } from "../../src/base/limits/units.ts";
 import { ALL_HEALTHY, Capacity, moveBlocker, planMoves } from "../../src/partition/mod.ts";
 import { largeTest, scale } from "../support/scale.ts";
@@ -217,9 +217,9 @@ Deno.test("an operator may use a node's last room, but no more", () => {
   }
 });
 
-Deno.test("no move fills its target, and the moves end, through joins, a loss and a return", () => {
+Deno.test("no move fills its target, and the moves end, through joins, a loss and a return", async () => {
   const stepsMax = fc.constantFrom(1, 3, Infinity);
-  check(anyResource, anySizes, anyLimits(3, 6), anyLimits(0, 3), stepsMax, (...args) => {
+  await check(anyResource, anySizes, anyLimits(3, 6), anyLimits(0, 3), stepsMax, (...args) => {
     const [resource, sizes, limits, joining, stepsMax] = args;
     const model = new Model(resource, sizes, [...limits]);
     for (const limit of joining) model.join(limit);
@@ -233,19 +233,28 @@ Deno.test("no move fills its target, and the moves end, through joins, a loss an
   });
 });
 
-largeTest("a small node's share settles although replicas take far more than reported", () => {
-  const error = fc.double({ min: 1, max: 1.8, noNaN: true });
-  check(anyResource, anySizes, anyLimits(1, 1), error, (resource, sizes, [limit], error) => {
-    const model = new Model(resource, sizes, fill(3, 100_000));
-    model.error = error;
-    const small = model.join(limit);
-    model.settle(1);
-    assert(model.measureRoom(small) >= 0 && model.moveCount <= sizes.length);
-  });
-});
+largeTest(
+  "a small node's share settles although replicas take far more than reported",
+  async () => {
+    const error = fc.double({ min: 1, max: 1.8, noNaN: true });
+    await check(
+      anyResource,
+      anySizes,
+      anyLimits(1, 1),
+      error,
+      (resource, sizes, [limit], error) => {
+        const model = new Model(resource, sizes, fill(3, 100_000));
+        model.error = error;
+        const small = model.join(limit);
+        model.settle(1);
+        assert(model.measureRoom(small) >= 0 && model.moveCount <= sizes.length);
+      },
+    );
+  },
+);
 
-Deno.test("three large nodes cure any full cluster", () => {
-  check(anyResource, anySizes, anyLimits(3, 6), (resource, sizes, limits) => {
+Deno.test("three large nodes cure any full cluster", async () => {
+  await check(anyResource, anySizes, anyLimits(3, 6), (resource, sizes, limits) => {
     const model = new Model(resource, sizes, [...limits]);
     for (let i = 0; i < 3; i++) model.join(100_000);
     model.settle(2);

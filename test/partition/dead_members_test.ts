@@ -1,7 +1,7 @@
 // Tests whom placement counts: dead members enlarge no group, and lose their voters where that helps.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import {
   ALL_HEALTHY,
@@ -113,7 +113,7 @@ Deno.test("a lost member gives up its voters even if its host is the only third 
   }
 });
 
-Deno.test("any lost member can be removed from groups that have their majorities", () => {
+Deno.test("any lost member can be removed from groups that have their majorities", async () => {
   const hosts = fc.array(fc.constantFrom(..."aaabcd"), { minLength: 3, maxLength: 7 });
   const factor = fc.integer({ min: 3, max: 7 });
   const property = fc.property(hosts, factor, fc.boolean(), (hosts, replication, isOtherDead) => {
@@ -126,7 +126,7 @@ Deno.test("any lost member can be removed from groups that have their majorities
     map = settle(map, createStatus([...dead, 1]));
     mustApply(map, { kind: "removeMember", nodeId: nodeId(1) });
   });
-  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
+  await fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });
 
 Deno.test("a drain costs no replica because another member restarts or dies", () => {
@@ -149,7 +149,7 @@ Deno.test("a node to which a move has stalled gets only the replicas that no oth
   assertEquals(describe(settle(join(map, 5), status)), "235 235");
 });
 
-Deno.test("after any losses and joins, a leader that has declared nobody dead moves nothing", () => {
+Deno.test("after any losses and joins, a leader that has declared nobody dead moves nothing", async () => {
   const host = fc.constantFrom(undefined, ..."abcd");
   const events = fc.array(fc.tuple(fc.boolean(), fc.nat(), host), { maxLength: 8 });
   const property = fc.property(fc.constantFrom(3, 5, 7), events, (replication, events) => {
@@ -170,5 +170,5 @@ Deno.test("after any losses and joins, a leader that has declared nobody dead mo
       assert(map.partitions.every(({ replicas }) => replicas.length >= 3));
     }
   });
-  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
+  await fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });

@@ -1,7 +1,7 @@
 // Tests that no plan or operator's move gives one of three or more hosts a majority of a group.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import {
   ALL_HEALTHY,
@@ -42,7 +42,7 @@ function withDead(numbers) {
   return { ...ALL_HEALTHY, down: dead, dead };
 }
 
-Deno.test("no host gets a majority at the start, in a repair or with another replication factor", () => {
+Deno.test("no host gets a majority at the start, in a repair or with another replication factor", async () => {
   const hosts = fc.array(fc.constantFrom(..."aaabcd"), { maxLength: 7 })
     .map((more) => [..."abc", ...more]);
   const factor = fc.integer({ min: 2, max: 7 });
@@ -54,7 +54,7 @@ Deno.test("no host gets a majority at the start, in a repair or with another rep
       for (const nodeIds of voters) assert(!hasHostMajority(map, nodeIds));
     }
   });
-  fc.assert(property, { seed: testSeed(), numRuns: scale(30, 300) });
+  await fc.assert(property, { seed: testSeed(), numRuns: scale(30, 300) });
 });
 
 Deno.test("a lower replication factor gives no host a majority while the third host is dead", () => {

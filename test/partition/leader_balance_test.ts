@@ -1,7 +1,7 @@
 // Tests leader balancing, including weights, draining nodes and preferred zones.
 
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   ALL_HEALTHY,
   type ClusterMap,
@@ -41,7 +41,7 @@ function firstReplicas(map: ClusterMap): Map<number, string> {
   );
 }
 
-Deno.test("planLeaders() balances any assignment to within one and then plans no more transfers", () => {
+Deno.test("planLeaders() balances any assignment to within one and then plans no more transfers", async () => {
   const seed = testSeed();
   const property = fc.property(
     fc.integer({ min: 1, max: 12 }),
@@ -63,7 +63,7 @@ Deno.test("planLeaders() balances any assignment to within one and then plans no
       assertEquals(planLeaders(map, after, ALL_HEALTHY), []);
     },
   );
-  fc.assert(property, { seed, numRuns: scale(20, 200) });
+  await fc.assert(property, { seed, numRuns: scale(20, 200) });
 });
 
 Deno.test("planLeaders() plans no transfers when leader counts differ by at most one", () => {
@@ -124,7 +124,7 @@ Deno.test("planLeaders() skips moving partitions, unknown leaders and damaged re
   }
 });
 
-Deno.test("planLeaders() places leaders in their preferred zone if it has a voter", () => {
+Deno.test("planLeaders() places leaders in their preferred zone if it has a voter", async () => {
   const seed = testSeed();
   const property = fc.property(
     fc.integer({ min: 3, max: 9 }),
@@ -151,7 +151,7 @@ Deno.test("planLeaders() places leaders in their preferred zone if it has a vote
       assertEquals(planLeaders(map, after, ALL_HEALTHY), []);
     },
   );
-  fc.assert(property, { seed, numRuns: 200 });
+  await fc.assert(property, { seed, numRuns: 200 });
 });
 
 Deno.test("gathering gives each replica set one leader, in its preferred zone if it has one", () => {
@@ -223,10 +223,10 @@ for (const partitions of [1, 8]) {
   });
 }
 
-Deno.test("gathered leaders come to rest, whatever the weights and the distances", () => {
+Deno.test("gathered leaders come to rest, whatever the weights and the distances", async () => {
   const sizes = fc.integer({ min: 3, max: 7 });
   const numbers = fc.array(fc.nat(200), { minLength: 7, maxLength: 7 });
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, fc.integer({ min: 1, max: 16 }), numbers, (size, partitions, places) => {
       const created = createCluster(size, partitions, 3, (n) => (
         genesisMember(n, {}, 1 + places[n - 1] % 3)

@@ -1,7 +1,7 @@
 // Tests the planner's rule for optional steps (invariant: optional-steps-do-no-harm).
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import {
   ALL_HEALTHY,
@@ -249,7 +249,7 @@ Deno.test("a dead voter is replaced even if all other members are unreliable", (
   assertEquals(listLosers(map, createStatus({ dead: [3], unreliable: [1, 2, 4] })), toSet([3]));
 });
 
-Deno.test("no plan costs a majority that the proven, working members had", () => {
+Deno.test("no plan costs a majority that the proven, working members had", async () => {
   const sizes = fc.tuple(fc.integer({ min: 3, max: 6 }), fc.integer({ min: 1, max: 4 }));
   const factors = fc.tuple(fc.constantFrom(3, 5), fc.constantFrom(3, 5, 7));
   const lost = fc.subarray([1, 2], { maxLength: 2 });
@@ -278,5 +278,5 @@ Deno.test("no plan costs a majority that the proven, working members had", () =>
       }
     },
   );
-  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
+  await fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });

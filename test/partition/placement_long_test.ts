@@ -2,7 +2,7 @@
 // counts, priorities, failure domains and weights.
 
 import { assert, assertEquals, assertGreater, assertLessOrEqual } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   admitSteps,
   ALL_HEALTHY,
@@ -95,7 +95,7 @@ Deno.test("initial placement follows weights and puts a partition's replicas on 
   }
 });
 
-Deno.test("a join moves at most ceil(P*R/(N+1))+1 replicas, all to the new node", () => {
+Deno.test("a join moves at most ceil(P*R/(N+1))+1 replicas, all to the new node", async () => {
   const seed = testSeed();
   const property = fc.property(
     fc.integer({ min: 1, max: 9 }),
@@ -120,10 +120,10 @@ Deno.test("a join moves at most ceil(P*R/(N+1))+1 replicas, all to the new node"
       }
     },
   );
-  fc.assert(property, { seed, numRuns: 60 });
+  await fc.assert(property, { seed, numRuns: 60 });
 });
 
-Deno.test("random joins, drains and failures converge to a balanced cluster without losing a quorum", () => {
+Deno.test("random joins, drains and failures converge to a balanced cluster without losing a quorum", async () => {
   const seed = testSeed();
   const event = fc.record({
     kind: fc.constantFrom("join", "drain", "kill", "damage", "run", "run"),
@@ -149,7 +149,7 @@ Deno.test("random joins, drains and failures converge to a balanced cluster with
       assertAtRest(cluster);
     },
   );
-  fc.assert(property, { seed, numRuns: 150 });
+  await fc.assert(property, { seed, numRuns: 150 });
 });
 
 function drainOne(cluster: SimulatedCluster, pick: number): void {

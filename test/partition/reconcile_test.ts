@@ -2,7 +2,7 @@
 // with stale maps.
 
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CATCH_UP_LAG_ENTRIES_MAX, MAP_CHANGES_PER_ENTRY_MAX } from "../../src/base/limits.ts";
 import {
   type ClusterMap,
@@ -314,7 +314,7 @@ Deno.test("a replaced voter passes through learner, joint and final configuratio
  * cancellations and delayed reports. After every step, the simulated cluster checks that no
  * configuration contains a replica that the map allows to be deleted, and that no ID is reused.
  */
-Deno.test("no replica becomes deletable while a leader with a stale map could still add it", () => {
+Deno.test("no replica becomes deletable while a leader with a stale map could still add it", async () => {
   const seed = testSeed();
   const property = fc.property(fc.integer(), fc.integer({ min: 1, max: 8 }), (drawSeed, ageMax) => {
     const draw = drawFrom(drawSeed);
@@ -343,7 +343,7 @@ Deno.test("no replica becomes deletable while a leader with a stale map could st
     }
     finish(cluster, draw);
   });
-  fc.assert(property, { seed, numRuns: scale(25, 250) });
+  await fc.assert(property, { seed, numRuns: scale(25, 250) });
 });
 
 function beginRandomMove(

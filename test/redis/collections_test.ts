@@ -1,7 +1,7 @@
 // Tests hashes, lists, sets and sorted sets, and their storage as JSON values.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import { Store } from "../../src/store/mod.ts";
 import {
@@ -27,8 +27,8 @@ const text = fc.oneof(
   fc.string({ unit: "binary", maxLength: 8 }).map((one) => latin1FromBytes(utf8Bytes(one))),
 );
 
-Deno.test("collections of arbitrary bytes round-trip through UTF-8 JSON", () => {
-  fc.assert(
+Deno.test("collections of arbitrary bytes round-trip through UTF-8 JSON", async () => {
+  await fc.assert(
     fc.property(
       fc.uniqueArray(text, { maxLength: 8 }),
       fc.array(fc.double({ noNaN: true })),

@@ -1,7 +1,7 @@
 // Tests requests that need far more memory than their own size (invariant: sizes-before-work).
 
 import { assertEquals, assertMatch } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { bytesFromLatin1, latin1FromBytes } from "../../src/base/bytes.ts";
 import { MemoryLedger } from "../../src/node/memory_ledger.ts";
 import { PayloadWriter } from "../../src/redis/dump_payload.ts";
@@ -68,7 +68,7 @@ Deno.test("a library whose functions share a long description is rejected inside
   assertMatch(reply.message, /descriptions exceed the limit/);
 });
 
-Deno.test("the size of libraries is known before they are encoded", () => {
+Deno.test("the size of libraries is known before they are encoded", async () => {
   const text = fc.oneof(
     fc.string(),
     fc.constant("\xc3\xa9\n"),
@@ -76,7 +76,7 @@ Deno.test("the size of libraries is known before they are encoded", () => {
   );
   const own = fc.record({ name: text, description: fc.option(text), flags: fc.array(text) });
   const library = fc.record({ name: text, code: text, functions: fc.array(own) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(library), (libraries) => {
       assertEquals(measureDocument(libraries), encodeLibraries(libraries).length);
     }),

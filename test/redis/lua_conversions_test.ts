@@ -1,7 +1,7 @@
 // Tests the fast paths for the strings and numbers that scripts pass to commands.
 
 import { assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { latin1FromRange } from "../../src/base/bytes.ts";
 import { parseInteger } from "../../src/redis/commands/arguments.ts";
 import { formatGeneral } from "../../src/redis/lua/numbers.ts";
@@ -10,7 +10,7 @@ import { CommandError } from "../../src/redis_data/command_error.ts";
 import { idAfter } from "../../src/redis_data/stream_id.ts";
 import { testSeed } from "../support/seed.ts";
 
-Deno.test("the string cache returns the current bytes after an address is reused", () => {
+Deno.test("the string cache returns the current bytes after an address is reused", async () => {
   const step = fc.record({
     // Two of the addresses share a slot.
     start: fc.constantFrom(0, 8, 32_768),
@@ -18,7 +18,7 @@ Deno.test("the string cache returns the current bytes after an address is reused
     changedAt: fc.constantFrom(0, 1, 47, 48),
     byte: fc.constantFrom(0, 0x61, 0xff),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 50 }), (steps) => {
       const cache = new StringCache();
       const memory = new Uint8Array(33_000);

@@ -1,7 +1,7 @@
 // Tests incremental parsing of RESP requests, and the encoding of replies in RESP2 and RESP3.
 
 import { assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { bytesFromLatin1, latin1FromBytes } from "../../src/base/bytes.ts";
 import {
   REDIS_INLINE_SIZE_BYTES_MAX,
@@ -59,13 +59,13 @@ function encode(words: readonly string[]): string {
 
 const anyWord = fc.uint8Array({ maxLength: 40 }).map(latin1FromBytes);
 
-Deno.test("parsing does not depend on chunk boundaries", () => {
+Deno.test("parsing does not depend on chunk boundaries", async () => {
   const words = fc.array(anyWord, { minLength: 1, maxLength: 6 });
   const long = fc.integer({ min: 1, max: 5 * REDIS_READ_SIZE_BYTES_MIN }).map((
     length,
   ) => ["x".repeat(length)]);
   const seed = testSeed();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof({ weight: 5, arbitrary: words }, long)), fc.nat(), (all, cut) => {
       const random = new SeededRandom(cut);
       const most = random.pick([2, 50, 3000, 100_000]);

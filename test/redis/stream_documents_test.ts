@@ -2,7 +2,7 @@
 
 import { Level } from "../../src/base/levels.ts";
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { bytesFromLatin1, latin1FromBytes, utf8TextOrUndefined } from "../../src/base/bytes.ts";
 import { Stream } from "../../src/redis_data/stream.ts";
 import { ConsumerGroup } from "../../src/redis_data/stream_group.ts";
@@ -20,10 +20,10 @@ import { TestRedisServer } from "./harness.ts";
 
 const GREATEST = "18446744073709551615";
 
-Deno.test("stream IDs compare as pairs of integers and have a successor and predecessor", () => {
+Deno.test("stream IDs compare as pairs of integers and have a successor and predecessor", async () => {
   const number = fc.oneof(fc.bigInt(0n, 20n), fc.bigInt(0n, 2n ** 64n - 1n));
   const pair = fc.tuple(number, number);
-  fc.assert(
+  await fc.assert(
     fc.property(pair, pair, ([a, b], [c, d]) => {
       const order = a === c ? b - d : a - c;
       assertEquals(
@@ -39,10 +39,10 @@ Deno.test("stream IDs compare as pairs of integers and have a successor and pred
   assertEquals([idBefore("0-0"), idAfter(`${GREATEST}-${GREATEST}`)], [undefined, undefined]);
 });
 
-Deno.test("a stream round-trips through a UTF-8 JSON document", () => {
+Deno.test("a stream round-trips through a UTF-8 JSON document", async () => {
   const text = fc.uint8Array({ maxLength: 6 }).map(latin1FromBytes);
   const record = fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(record, { maxLength: 8 }), fc.uniqueArray(text), (records, names) => {
       const stream = new Stream();
       for (const pairs of records) {

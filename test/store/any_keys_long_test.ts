@@ -1,7 +1,7 @@
 // Tests prepares that use leases and range deletions.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Feature } from "../../src/base/levels.ts";
 import { LIBRARIES_KEY } from "../../src/base/library_keys.ts";
 import { LEASED_KEYS_MAX } from "../../src/base/limits.ts";
@@ -108,7 +108,7 @@ Deno.test("deleted keys count towards the part's share of the work limit", () =>
   assertEquals(apply(prepare([deleteRange("k", "l")])).veto.kind, "txn-too-large");
 });
 
-Deno.test("no entry after a yes vote changes the results of leases and range deletions", () => {
+Deno.test("no entry after a yes vote changes the results of leases and range deletions", async () => {
   const key = fc.constantFrom(..."abcd");
   const operation = fc.oneof(
     key.map((key) => attach(key, 1)),
@@ -143,5 +143,5 @@ Deno.test("no entry after a yes vote changes the results of leases and range del
       assertEquals(delayed, prompt);
     },
   );
-  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 300) });
+  await fc.assert(property, { seed: testSeed(), numRuns: scale(20, 300) });
 });

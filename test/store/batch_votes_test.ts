@@ -1,7 +1,7 @@
 // Tests of how a participant votes on a batch of transactions, and commits it.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { CodecError } from "../../src/base/codec.ts";
 import { Level, readEntryLevel } from "../../src/base/levels.ts";
@@ -175,7 +175,7 @@ Deno.test("members that create or touch a large collection run alone", () => {
   assertEquals(vote(driver, 2, [member([{ kind: "get", key: "list" }])]), ["alone"]);
 });
 
-Deno.test("a committed batch has the effect of its members in sequence", () => {
+Deno.test("a committed batch has the effect of its members in sequence", async () => {
   const key = fc.constantFrom("a", "b", "c");
   const operation = fc.oneof(
     fc.tuple(key, fc.integer({ min: -2, max: 3 })).map(([key, by]) => add(key, by)),
@@ -206,7 +206,7 @@ Deno.test("a committed batch has the effect of its members in sequence", () => {
     serial.advance(10);
     for (const key of "abc") assertEquals(batched.store.get(key), serial.store.get(key));
   });
-  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
+  await fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });
 
 Deno.test("from level 24, a relative TTL starts at the commit, and an absolute one stays", () => {

@@ -2,7 +2,7 @@
 // against replicas that load snapshots along the way.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import type { Command, Idempotency, WatchEvent } from "../../src/store/mod.ts";
 import { Model } from "./model.ts";
@@ -70,7 +70,7 @@ function plain(events: readonly WatchEvent[] | undefined): unknown {
   return JSON.parse(JSON.stringify(events ?? "gone"));
 }
 
-Deno.test("Store matches the reference model on random logs", () => {
+Deno.test("Store matches the reference model on random logs", async () => {
   const counts: Record<string, number> = {};
   const property = fc.property(steps, (log) => {
     const driver = new Driver(Level.Leases);
@@ -97,7 +97,7 @@ Deno.test("Store matches the reference model on random logs", () => {
     const events = eventsAfter(driver.store, { revision: 0, subIndex: 0 }, 1e6);
     assertEquals(plain(events), plain(model.shownEvents()));
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 150 });
+  await fc.assert(property, { seed: testSeed(), numRuns: 150 });
   // The generators must reach every kind of result, or the test would be weaker than it looks.
   for (
     const label of [
@@ -116,7 +116,7 @@ Deno.test("Store matches the reference model on random logs", () => {
   ) assert(counts[label] > 0, `no ${label} among ${JSON.stringify(counts)}`);
 });
 
-Deno.test("Store reaches the same state when it reloads from snapshots at random points", () => {
+Deno.test("Store reaches the same state when it reloads from snapshots at random points", async () => {
   const property = fc.property(steps, (log) => {
     const straight = new Driver(Level.Leases);
     const reloaded = new Driver(Level.Leases);
@@ -132,10 +132,10 @@ Deno.test("Store reaches the same state when it reloads from snapshots at random
     }
     assertEquals(reloaded.hash(), straight.hash());
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 100 });
+  await fc.assert(property, { seed: testSeed(), numRuns: 100 });
 });
 
-Deno.test("Store.freeze() is isolated from entries that are applied later", () => {
+Deno.test("Store.freeze() is isolated from entries that are applied later", async () => {
   const property = fc.property(steps, steps, (before, after) => {
     const driver = new Driver(Level.Leases);
     const run = (log: Step[]) => {
@@ -152,5 +152,5 @@ Deno.test("Store.freeze() is isolated from entries that are applied later", () =
     driver.store.replace(frozen);
     assertEquals(driver.hash(), twin.hash());
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 50 });
+  await fc.assert(property, { seed: testSeed(), numRuns: 50 });
 });

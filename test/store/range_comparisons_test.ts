@@ -1,7 +1,7 @@
 // Tests of range comparisons within one partition.
 
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hexFromBytes, utf8Bytes } from "../../src/base/bytes.ts";
 import { containsKey, mergeRanges } from "../../src/base/key_ranges.ts";
 import { Level, readEntryLevel } from "../../src/base/levels.ts";
@@ -91,10 +91,10 @@ Deno.test("a range comparison with a revision has its own level, and keeps its e
   assertEquals(decodeEnvelope(entry).command, command);
 });
 
-Deno.test("merged ranges are sorted, separate, and cover the same keys", () => {
+Deno.test("merged ranges are sorted, separate, and cover the same keys", async () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 2 });
   const ranges = fc.array(fc.record({ start: key, end: key }));
-  fc.assert(
+  await fc.assert(
     fc.property(ranges, key, (ranges, key) => {
       const merged = mergeRanges(ranges);
       const covers = (all: typeof ranges) => all.some((one) => containsKey(one, key));

@@ -1,7 +1,7 @@
 // Tests incremental range deletion across concurrent writes, snapshots and leader changes.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../../src/base/limits.ts";
 import { LIBRARIES_KEY } from "../../src/base/library_keys.ts";
@@ -17,7 +17,7 @@ import { times } from "../support/arrays.ts";
 
 const key = fc.tuple(fc.nat(3), fc.nat(3)).map(([a, b]) => `${a}${b}`);
 
-Deno.test("a range deletion removes exactly the keys written before it, across snapshots and terms", () => {
+Deno.test("a range deletion removes exactly the keys written before it, across snapshots and terms", async () => {
   const property = fc.property(
     fc.array(key, { maxLength: 16 }),
     key,
@@ -49,7 +49,7 @@ Deno.test("a range deletion removes exactly the keys written before it, across s
       assertEquals(driver.store.clearing(id)?.deletedCount, doomed.size);
     },
   );
-  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
+  await fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200) });
 });
 
 Deno.test("a retried range deletion replays the first, whose result is retained for a limited time", () => {

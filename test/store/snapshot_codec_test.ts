@@ -1,7 +1,7 @@
 // Tests the snapshot codec: deterministic bytes, complete round trips, and rejection of corruption.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CodecError } from "../../src/base/codec.ts";
 import { READABLE_LEVEL } from "../../src/base/levels.ts";
 import { InvariantError } from "../../src/base/assert.ts";
@@ -135,7 +135,7 @@ Deno.test("ImageLoader rejects missing, duplicated and reordered chunks", () => 
   for (const order of orders) assertThrows(() => loaded(order), CodecError);
 });
 
-Deno.test("ImageLoader throws only CodecError on arbitrary bytes", () => {
+Deno.test("ImageLoader throws only CodecError on arbitrary bytes", async () => {
   const chunk = imageOf(variedDriver(30).store)[0];
   const tryLoad = (bytes: Uint8Array) => {
     try {
@@ -149,7 +149,7 @@ Deno.test("ImageLoader throws only CodecError on arbitrary bytes", () => {
     minLength: 1,
     maxLength: 3,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(damage, (flips) => {
       const bytes = chunk.slice();
       for (const [at, flip] of flips) bytes[at] ^= flip;
@@ -158,7 +158,7 @@ Deno.test("ImageLoader throws only CodecError on arbitrary bytes", () => {
     { seed, numRuns: scale(150, 1500) },
   );
   const tail = fc.tuple(fc.integer({ min: 2, max: 8 }), fc.uint8Array({ maxLength: 100 }));
-  fc.assert(
+  await fc.assert(
     fc.property(tail, ([item, rest]) => {
       tryLoad(Uint8Array.of(1, 1, ...new Array(24).fill(0), item, ...rest));
     }),

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { crc32, zstdCompressSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import type { CommandValue } from "../../src/store/value.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";

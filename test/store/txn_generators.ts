@@ -1,6 +1,6 @@
 // Fast-check generators for extended transactions. Every field is set, as the decoder returns it.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { isExtended } from "../../src/store/commands/operations.ts";
 import { txnLimits } from "../../src/store/commands/limits.ts";

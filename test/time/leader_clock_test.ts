@@ -3,7 +3,7 @@
 // life of each key is compared with the true time.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { ClusterClock } from "../../src/time/cluster_clock.ts";
 import { chooseOriginMs } from "../../src/time/leader_clock.ts";
@@ -186,14 +186,18 @@ function play(events) {
   }
 }
 
-Deno.test("keys end within their bounds through steps, sleep, elections and downtime", () => {
+Deno.test("keys end within their bounds through steps, sleep, elections and downtime", async () => {
   const event = fc.tuple(
     fc.constantFrom(...Object.keys(EVENTS)),
     fc.constantFrom(15_300, 120_000, 3_600_700),
     fc.nat(IDS.length - 1),
   );
   const property = fc.property(fc.array(event, { maxLength: 12 }), play);
-  fc.assert(property, { seed: testSeed(), numRuns: scale(20, 200), includeErrorInReport: true });
+  await fc.assert(property, {
+    seed: testSeed(),
+    numRuns: scale(20, 200),
+    includeErrorInReport: true,
+  });
 });
 
 Deno.test("a lag is made up once if the clocks' step back is reversed during a downtime", () => {

@@ -1,7 +1,7 @@
 // Tests frame encoding and decoding, and the bounded send queue.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CodecError } from "../../src/base/codec.ts";
 import { PEER_LARGE_PAYLOAD_BYTES } from "../../src/base/limits.ts";
 import {
@@ -33,7 +33,7 @@ function readFrames(reader: FrameReader, stream: Uint8Array, pieceBytes: () => n
   return frames;
 }
 
-Deno.test("FrameReader decodes all frames however the stream is split", () => {
+Deno.test("FrameReader decodes all frames however the stream is split", async () => {
   const payload = fc.oneof(
     { weight: 9, arbitrary: fc.uint8Array({ maxLength: 400 }) },
     fc.integer({ min: 0, max: PEER_LARGE_PAYLOAD_BYTES * 3 }).map((size) =>
@@ -41,7 +41,7 @@ Deno.test("FrameReader decodes all frames however the stream is split", () => {
     ),
   );
   const frames = fc.array(fc.tuple(fc.integer({ min: 1, max: 255 }), payload), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(frames, fc.nat(), (list, seed) => {
       const out = new FrameWriter();
       for (const [type, bytes] of list) out.append(type, bytes);

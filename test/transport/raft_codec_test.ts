@@ -1,7 +1,7 @@
 // Property tests for the wire encoding of Raft messages.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Entry, type Message, MessageType, newMessage } from "../../src/raft/mod.ts";
 import { BytesWriter, CodecError } from "../../src/base/codec.ts";
 import {
@@ -79,9 +79,9 @@ function encode(messages: readonly GroupMessage[], wallMs: number): Uint8Array {
   return writer.take();
 }
 
-Deno.test("Raft frames round-trip and entry data survives reuse of the read buffer", () => {
+Deno.test("Raft frames round-trip and entry data survives reuse of the read buffer", async () => {
   const wallMs = fc.double({ noNaN: true, noDefaultInfinity: true });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(groupMessage), wallMs, fc.boolean(), (messages, wall, owned) => {
       const payload = encode(messages, wall);
       const frame = readRaftFrame(payload, owned);
@@ -92,8 +92,8 @@ Deno.test("Raft frames round-trip and entry data survives reuse of the read buff
   );
 });
 
-Deno.test("messageBytes() is never less than what is written", () => {
-  fc.assert(
+Deno.test("messageBytes() is never less than what is written", async () => {
+  await fc.assert(
     fc.property(groupMessage, ({ group, message }) => {
       const out = new BytesWriter();
       writeMessage(out, group, message);
@@ -104,7 +104,7 @@ Deno.test("messageBytes() is never less than what is written", () => {
   );
 });
 
-Deno.test("readRaftFrame() returns a frame or throws CodecError for arbitrary bytes", () => {
+Deno.test("readRaftFrame() returns a frame or throws CodecError for arbitrary bytes", async () => {
   const check = (payload: Uint8Array) => {
     try {
       readRaftFrame(payload, false);
@@ -112,8 +112,8 @@ Deno.test("readRaftFrame() returns a frame or throws CodecError for arbitrary by
       assert(error instanceof CodecError, String(error));
     }
   };
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), check), { seed: testSeed() });
-  fc.assert(
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), check), { seed: testSeed() });
+  await fc.assert(
     fc.property(
       fc.array(groupMessage, { minLength: 1, maxLength: 3 }),
       fc.array(fc.tuple(fc.nat(), fc.integer({ min: 1, max: 255 })), { minLength: 1 }),

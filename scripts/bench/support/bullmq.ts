@@ -2,6 +2,9 @@
 // such a benchmark with `--no-lock`. In the lock file, its native addon would make Deno print a
 // warning to every user who starts a node.
 
+// BullMQ loads its Redis client, but leaves the installation to the application.
+import "ioredis";
+
 interface Job {
   readonly id: string | undefined;
   getState(): Promise<string>;
@@ -29,5 +32,5 @@ interface BullMq {
   ) => Connected & { run(): Promise<void> };
 }
 
-const PACKAGE = "npm:bullmq@5.81.6";
+const PACKAGE = "npm:bullmq@6.9.14";
 export const { Queue, Worker }: BullMq = await import(PACKAGE);

@@ -3,11 +3,12 @@
 // Lua's count hook fires only between VM instructions, so it cannot interrupt a C function such as
 // a backtracking pattern match, a sort, or the compiler. Every long computation repeats a loop or a
 // call, so this rewrite charges one unit of fuel at each loop header and each function entry. When
-// the fuel is used up, the module calls the host, which returns more fuel or throws.
+// the fuel is used up, the module calls the host, which returns more fuel or throws. An instruction
+// that copies or fills memory is charged by its length.
 //
 // The binary format is defined at https://webassembly.github.io/spec/core/binary/. The decoder
-// knows the instructions of WebAssembly 1.0 and the sign-extension operators, and rejects all
-// others.
+// knows the instructions of WebAssembly 1.0, sign extension, saturating casts, `memory.copy` and
+// `memory.fill`, and rejects all others.
 
 const HEADER_SIZE_BYTES = 8;
 
@@ -42,8 +43,20 @@ const enum Op {
   I32Eqz = 0x45,
   I32LeS = 0x4c,
   I32Sub = 0x6b,
+  I32DivU = 0x6e,
   I64Extend32S = 0xc4,
+  Prefix = 0xfc,
 }
+
+/** The opcodes that follow `Op.Prefix`. */
+const enum PrefixedOp {
+  LastSaturatingCast = 7,
+  MemoryCopy = 10,
+  MemoryFill = 11,
+}
+
+/** The bytes that can be copied in about the time of one unit of work. */
+export const BYTES_PER_FUEL = 8;
 
 /** unreachable, nop, else, end, return, drop and select. */
 const OPS_WITHOUT_IMMEDIATES: ReadonlySet<number> = new Set([0, 1, 5, 0x0b, 0x0f, 0x1a, 0x1b]);
@@ -53,9 +66,9 @@ const NO_RESULT = 0x40;
 /** The type `() -> i32`. */
 const REFUEL_TYPE = [0x60, 0, 1, I32];
 /** A mutable i32 that starts at 0. */
-const FUEL_GLOBAL = [I32, 1, Op.I32Const, 0, Op.End];
+const COUNTER_GLOBAL = [I32, 1, Op.I32Const, 0, Op.End];
 
-/** Name under which the module exports that global. */
+/** Name under which the module exports the global with its fuel. */
 export const FUEL_EXPORT = "fuel";
 const GLOBAL_KIND = 3;
 
@@ -129,8 +142,23 @@ function skipImmediates(reader: Reader, op: number): void {
   else throw new Error(`Cannot meter the module: opcode 0x${op.toString(16)} is unknown`);
 }
 
-/** Inserts `charge` at the start of a function body and after each `loop` instruction. */
-function meterFunction(body: Uint8Array, charge: Part): Uint8Array {
+/** Skips the rest of an instruction after `Op.Prefix`, and returns whether it takes a length. */
+function skipPrefixed(reader: Reader): boolean {
+  const op = reader.integer();
+  if (op <= PrefixedOp.LastSaturatingCast) return false;
+  if (op === PrefixedOp.MemoryCopy) reader.integer();
+  else if (op !== PrefixedOp.MemoryFill) {
+    throw new Error(`Cannot meter the module: opcode 0xfc ${op} is unknown`);
+  }
+  reader.integer();
+  return true;
+}
+
+/**
+ * Inserts `charge` at the start of a function body and after each `loop` instruction, and
+ * `chargeLength` before each instruction that takes a length.
+ */
+function meterFunction(body: Uint8Array, charge: Part, chargeLength: Part): Uint8Array {
   const reader = new Reader(body);
   for (let localGroups = reader.integer(); localGroups > 0; localGroups--) {
     reader.integer();
@@ -139,8 +167,10 @@ function meterFunction(body: Uint8Array, charge: Part): Uint8Array {
   const parts = [body.subarray(0, reader.at), charge];
   let copied = reader.at;
   while (!reader.isAtEnd) {
+    const start = reader.at;
     const op = reader.byte();
-    skipImmediates(reader, op);
+    if (op !== Op.Prefix) skipImmediates(reader, op);
+    else if (skipPrefixed(reader)) parts.push(body.subarray(copied, copied = start), chargeLength);
     if (op === Op.Loop) parts.push(body.subarray(copied, copied = reader.at), charge);
   }
   return concatenate([...parts, body.subarray(copied)]);
@@ -151,7 +181,7 @@ function meterFunction(body: Uint8Array, charge: Part): Uint8Array {
  *
  * Before it calls an export, the host must append a function of type `() -> i32` to the module's
  * table. The module calls that function whenever it needs fuel. Appending a table entry, a type and
- * a global leaves all existing indices valid, which a new import would not.
+ * globals leaves all existing indices valid, which a new import would not.
  */
 export function meterModule(module: Uint8Array): Uint8Array<ArrayBuffer> {
   const reader = new Reader(module.subarray(HEADER_SIZE_BYTES));
@@ -159,7 +189,8 @@ export function meterModule(module: Uint8Array): Uint8Array<ArrayBuffer> {
   while (!reader.isAtEnd) sections.push({ id: reader.byte(), content: reader.sized() });
   const open = (id: Section) => new Reader(sections.find((section) => section.id === id)!.content);
 
-  const fuel = encodeInteger(open(Section.Global).integer());
+  const globalCount = open(Section.Global).integer();
+  const [fuel, length] = [encodeInteger(globalCount), encodeInteger(globalCount + 1)];
   const refuelType = encodeInteger(open(Section.Type).integer());
   const table = open(Section.Table);
   table.at += 3; // The number of tables, the element type and the limit flags precede the size.
@@ -171,20 +202,31 @@ export function meterModule(module: Uint8Array): Uint8Array<ArrayBuffer> {
     ...[Op.I32Const, ...refuelIndex, Op.CallIndirect, ...refuelType, 0],
     ...[Op.GlobalSet, ...fuel, Op.End],
   ]);
+  // fuel -= length / BYTES_PER_FUEL, where the length is the top of the stack and stays there.
+  const chargeLength = Uint8Array.from([
+    ...[Op.GlobalSet, ...length, Op.GlobalGet, ...fuel, Op.GlobalGet, ...length],
+    ...[Op.I32Const, ...encodeInteger(BYTES_PER_FUEL), Op.I32DivU, Op.I32Sub],
+    ...[Op.GlobalSet, ...fuel, Op.GlobalGet, ...length],
+  ]);
 
   const name = Array.from(FUEL_EXPORT, (letter) => letter.charCodeAt(0));
-  const additions = new Map<number, Part>([
-    [Section.Type, REFUEL_TYPE],
-    [Section.Global, FUEL_GLOBAL],
-    [Section.Export, [name.length, ...name, GLOBAL_KIND, ...fuel]],
+  const additions = new Map<number, readonly Part[]>([
+    [Section.Type, [REFUEL_TYPE]],
+    [Section.Global, [COUNTER_GLOBAL, COUNTER_GLOBAL]],
+    [Section.Export, [[name.length, ...name, GLOBAL_KIND, ...fuel]]],
   ]);
   const rewrite = (id: number, content: Uint8Array): readonly Part[] => {
     const items = new Reader(content);
     const added = additions.get(id);
-    if (added !== undefined) return [encodeInteger(items.integer() + 1), items.rest(), added];
+    if (added !== undefined) {
+      return [encodeInteger(items.integer() + added.length), items.rest(), ...added];
+    }
     if (id !== Section.Code) return [content];
     const count = items.integer();
-    const bodies = Array.from({ length: count }, () => meterFunction(items.sized(), charge));
+    const bodies = Array.from(
+      { length: count },
+      () => meterFunction(items.sized(), charge, chargeLength),
+    );
     return [encodeInteger(count), ...bodies.flatMap((body) => [encodeInteger(body.length), body])];
   };
   return concatenate([

@@ -1,12 +1,18 @@
 // Gives Lua's standard library the 64-bit integers that it has in Redis.
 //
 // In the WebAssembly build, `long` and `ptrdiff_t` have 32 bits, and a number outside that range
-// converts to -2^31. Each affected function is wrapped: the wrapper rewrites the arguments that do
-// not fit, and the C function then runs in the same frame, so that error messages stay the same.
-// Where C leaves a conversion undefined, the result is that of Redis on x86-64.
+// converts to the nearest limit. Each affected function is wrapped: the wrapper rewrites the
+// arguments that do not fit, and the C function then runs in the same frame, so that error messages
+// stay the same. Where C leaves a conversion undefined, the result is that of Redis on x86-64.
 
 import { CALL_ORIGINAL } from "./adapters.ts";
-import { GLOBALS, type Interpreter, type LuaFunction, type LuaState } from "./interpreter.ts";
+import {
+  GLOBALS,
+  type Interpreter,
+  type LuaFunction,
+  type LuaState,
+  LuaType,
+} from "./interpreter.ts";
 import { INT32_MAX, toInt32, toInt64, toUint64 } from "./numbers.ts";
 import { READ_ONLY_ERROR, READ_ONLY_MARK } from "./prelude.ts";
 
@@ -54,6 +60,23 @@ const insert: Wrapper = (lua) => (state) => {
   // No other library function adds to a table without asking its metatable.
   if (lua.hasMetafield(state, 1, READ_ONLY_MARK)) lua.fail(state, READ_ONLY_ERROR);
   if (lua.top(state) === 3) narrowArgument(lua, state, 2, toInt32);
+  return CALL_ORIGINAL;
+};
+
+/**
+ * Wraps `unpack`. The compiler has removed its check that the number of results fits an `int`, and
+ * without that it writes beyond the stack. So such a range becomes one that is merely too long.
+ */
+const unpack: Wrapper = (lua) => (state) => {
+  if (lua.typeAt(state, 1) !== LuaType.Table) return CALL_ORIGINAL;
+  for (const at of [2, 3]) narrowArgument(lua, state, at, toInt32);
+  const first = Math.trunc(lua.numberAt(state, 2));
+  const hasLast = lua.typeAt(state, 3) > LuaType.Nil;
+  const last = hasLast ? Math.trunc(lua.numberAt(state, 3)) : lua.lengthAt(state, 1);
+  if (last - first >= INT32_MAX) {
+    lua.setTop(state, 2);
+    lua.pushNumber(state, first + Number(FAR));
+  }
   return CALL_ORIGINAL;
 };
 
@@ -108,6 +131,7 @@ const format: Wrapper = (lua) => (state) => {
     if (++at > last) break;
     const conversion = directive[4];
     const value = lua.numberAt(state, at);
+    if (conversion === "c") narrowArgument(lua, state, at, () => 0);
     if (!(conversion in RADIXES) || isSmall(value)) continue;
     lua.pushString(state, formatInteger(value, directive));
     lua.replace(state, at);
@@ -159,7 +183,7 @@ const tonumber: Wrapper = (lua) => (state) => {
 
 /** The wrappers of all functions that scripts can reach and that take an integer, by library. */
 const WRAPPERS: Readonly<Record<string, Readonly<Record<string, Wrapper>>>> = {
-  _G: { error: ints(2), select: ints(1), tonumber, unpack: ints(2, 3) },
+  _G: { error: ints(2), select: ints(1), tonumber, unpack },
   math: { ldexp: ints(2) },
   string: {
     byte: positions(2, 3),

@@ -11,7 +11,7 @@ import { installProgram } from "../../support/npm_program.ts";
 import { installPackages, packClient } from "./packed_client.ts";
 import { TOUR } from "./tour.mjs";
 
-const WORKERD = "workerd@1.20261211.1";
+const WORKERD = "workerd@1.20270101.1";
 const FILES = ["tour.mjs", "tour_worker.mjs", "../../../src/client/examples/worker.mjs"];
 
 function config(variables, [tourPort, examplePort]) {

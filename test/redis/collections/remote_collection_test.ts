@@ -1,7 +1,7 @@
 // Tests that commands on excerpts of a large collection have the results of commands on all of it.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RemoteCollection } from "../../../src/redis/collections/remote_collection.ts";
 import { LargeHash, LargeList, LargeSortedSet } from "../../../src/redis_data/large_collections.ts";
 import { ExcerptWriter } from "../../../src/store/collections/excerpts.ts";
@@ -72,10 +72,10 @@ const TYPES = {
 };
 
 for (const [type, [Type, add, runs]] of Object.entries(TYPES)) {
-  Deno.test(`random commands on excerpts of a ${type} give the replies and edits of a replica`, () => {
+  Deno.test(`random commands on excerpts of a ${type} give the replies and edits of a replica`, async () => {
     const lists = build(Type, COUNT, add);
     const steps = fc.array(fc.oneof(...runs.map(step)), { maxLength: 30, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (own) => {
         assertEquals(runRemotely(Type, lists, own).outcome, runOn(Type, lists, own));
       }),

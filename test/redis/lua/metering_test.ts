@@ -1,7 +1,8 @@
 // Tests how the fuel metering decodes WebAssembly instructions.
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertGreater } from "@std/assert";
 import { meterModule } from "../../../src/redis/lua/metering.ts";
+import { countPortions } from "./evaluate.ts";
 
 const [LOOP, END] = [0x03, 0x0b];
 /** The instructions that subtract one unit from the first global. */
@@ -20,12 +21,12 @@ function countCharges(code, locals = [0]) {
   }
 }
 
-/** Ranges of the opcodes of WebAssembly 1.0 and sign extension, and their bytes of immediates. */
+/** Ranges of the opcodes that the metering knows, and their bytes of immediates. */
 const INSTRUCTIONS = [
   ...[[0x00, 0x01, 0], [0x02, 0x04, 1], [0x05, 0x05, 0], [0x0b, 0x0b, 0], [0x0c, 0x0d, 1]],
   ...[[0x0e, 0x0e, 1 + LOOP + 1], [0x0f, 0x0f, 0], [0x10, 0x10, 1], [0x11, 0x11, 2]],
   ...[[0x1a, 0x1b, 0], [0x20, 0x24, 1], [0x28, 0x3e, 2], [0x3f, 0x42, 1], [0x43, 0x43, 4]],
-  ...[[0x44, 0x44, 8], [0x45, 0xc4, 0]],
+  ...[[0x44, 0x44, 8], [0x45, 0xc4, 0], [0xfc, 0xfc, 1]],
 ];
 
 Deno.test("a function is charged at its entry and at each loop, and other opcodes are rejected", () => {
@@ -44,4 +45,18 @@ Deno.test("a function is charged at its entry and at each loop, and other opcode
 
 Deno.test("declarations of locals and long immediates are not read as instructions", () => {
   assertEquals(countCharges([0x41, 0x83, 0x83, LOOP], [2, LOOP, 0x7f, 0x83, LOOP, LOOP]), 1);
+});
+
+Deno.test("of the prefixed opcodes, only saturating casts, copies and fills are known", () => {
+  const immediates = new Map([[10, [LOOP, LOOP]], [11, [LOOP]]]);
+  for (let op = 0; op < 18; op++) {
+    const charges = countCharges([0xfc, op, ...immediates.get(op) ?? [], LOOP, 0x40]);
+    const rejection = `Cannot meter the module: opcode 0xfc ${op} is unknown`;
+    assertEquals(charges, op < 8 || immediates.has(op) ? 2 : rejection, `opcode ${op}`);
+  }
+});
+
+Deno.test("a script that copies large strings can pause after each copy", () => {
+  const script = "local s for i = 1, 100 do s = ARGV[1]:sub(i) end";
+  assertGreater(countPortions(script, "x".repeat(1_000_000)), 99);
 });

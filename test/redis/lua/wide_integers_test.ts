@@ -90,6 +90,17 @@ Deno.test(defineResults("a wide position is beyond a string, and a wide count wr
     "b",
   ]],
   ["return {unpack({1, 2, 3}, 2^32 + 2, 2^32 + 3)}", [2, 3]],
+  ["return unpack(1)", "error: bad argument #1 to 'unpack' (table expected, got number)"],
   ["local t = {1} table.insert(t, 2^32 + 1, 2) table.insert(t, 2^32) return t", [2, 1, 4294967296]],
   ["return {('abc'):sub(2), ('abc'):sub('2', 2^31 - 1)}", ["bc", "bc"]],
 ]));
+
+Deno.test(defineResults("%c of a number beyond 32 bits is empty, as in Redis", [
+  ["return ('%c|%c|%c|%c'):format(1/0, 2^32 + 65, -2^31 - 1, 256 + 65)", "|||A"],
+]));
+
+Deno.test(defineResults(
+  "unpack rejects a range whose length overflows 32 bits",
+  ["2^31", "-2^31, nil", "-2^31 + 4", "0, 2^31 - 1", "-2^31, 2^31 - 1", "'-2', '2147483647'"]
+    .map((range) => [`return {unpack({1, 2, 3}, ${range})}`, "error: too many results to unpack"]),
+));

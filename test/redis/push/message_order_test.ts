@@ -1,7 +1,7 @@
 // Tests the reorder buffer that delivers messages in the order of their commits.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   MESSAGE_ORDER_WAIT_MS,
   REDIS_HELD_MESSAGES_SIZE_BYTES_MAX,
@@ -79,10 +79,10 @@ Deno.test("messages stop waiting when they take too much memory", () => {
   assertEquals(delivered, ["2", "3"]);
 });
 
-Deno.test("messages on one key are delivered in commit order, in whatever order they arrive", () => {
+Deno.test("messages on one key are delivered in commit order, in whatever order they arrive", async () => {
   const keys = fc.uniqueArray(fc.nat(8), { minLength: 1, maxLength: 4 });
   const commits = fc.array(fc.record({ keys, arrival: fc.nat() }), { maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(commits, (all) => {
       const { add, delivered, order } = open();
       const last = [0, 0, 0];

@@ -2,7 +2,7 @@
 // fails on any read that `valuesReadBy`, a trial run or a fetch step did not announce.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Buffer } from "node:buffer";
 import { bytesFromLatin1, utf8Bytes } from "../../../src/base/bytes.ts";
 import { NEWEST_LEVEL } from "../../../src/base/levels.ts";

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { BATCHED_SIZE_BYTES_MAX, BATCHED_WRITES_MAX } from "../../../src/base/limits.ts";
 import { packEntries as joined } from "../../../src/replica/entries.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BytesWriter } from "../../../src/base/codec.ts";
 import { Level, readEntryLevel } from "../../../src/base/levels.ts";
 import {
@@ -87,7 +87,7 @@ function inEntries(value: unknown, entries: readonly { start: number; count: num
   }));
 }
 
-Deno.test("writes have the same effects in batched entries as in separate entries", () => {
+Deno.test("writes have the same effects in batched entries as in separate entries", async () => {
   const seed = testSeed();
   let shared = 0;
   const anyChange = fc.record({
@@ -100,7 +100,7 @@ Deno.test("writes have the same effects in batched entries as in separate entrie
       !("condition" in command && command.condition?.kind === "revision") && command.kind !== "txn"
     ),
   }) as fc.Arbitrary<Change>;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyChange, { minLength: 1, maxLength: 40 }), (changes) => {
       const single = new Driver();
       const expected = changes.map(({ command, idempotency }) =>

@@ -1,7 +1,7 @@
 // Tests the log entry codec: round trips, invalid fields, and fuzzed input.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CodecError } from "../../../src/base/codec.ts";
 import { TXN_ENTRY_OPERATIONS_MAX } from "../../../src/base/limits.ts";
 import {
@@ -54,9 +54,9 @@ function plain(value: unknown): unknown {
   ));
 }
 
-Deno.test("decodeEnvelope() returns what encodeEnvelope() was given", () => {
+Deno.test("decodeEnvelope() returns what encodeEnvelope() was given", async () => {
   const seed = testSeed();
-  fc.assert(
+  await fc.assert(
     fc.property(anyEnvelope, (envelope) => {
       const encoded = encodeEnvelope(envelope);
       assertEquals(plain(decodeEnvelope(encoded)), plain(envelope));
@@ -65,9 +65,9 @@ Deno.test("decodeEnvelope() returns what encodeEnvelope() was given", () => {
   );
 });
 
-Deno.test("encodeEnvelope() results do not share bytes", () => {
+Deno.test("encodeEnvelope() results do not share bytes", async () => {
   const seed = testSeed();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyEnvelope, { maxLength: 20 }), (envelopes) => {
       const encoded = envelopes.map((envelope) => encodeEnvelope(envelope));
       encoded.forEach((bytes, i) => stampEnvelope(bytes, i));
@@ -88,7 +88,7 @@ Deno.test("decodeEnvelope() does not copy the value", () => {
   );
 });
 
-Deno.test("decodeEnvelope() throws only CodecError on arbitrary bytes", () => {
+Deno.test("decodeEnvelope() throws only CodecError on arbitrary bytes", async () => {
   const seed = testSeed();
   const check = (bytes: Uint8Array) => {
     try {
@@ -97,7 +97,7 @@ Deno.test("decodeEnvelope() throws only CodecError on arbitrary bytes", () => {
       assert(error instanceof CodecError, String(error));
     }
   };
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), check), {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), check), {
     seed,
     numRuns: scale(50, 500),
   });
@@ -106,9 +106,9 @@ Deno.test("decodeEnvelope() throws only CodecError on arbitrary bytes", () => {
     .map(([command, idempotency, rest]) =>
       Uint8Array.of(1, command, idempotency, 0, 0, 0, 0, 0, 0, 0, 0, 0, ...rest)
     );
-  fc.assert(fc.property(withHeader, check), { seed, numRuns: scale(200, 2000) });
+  await fc.assert(fc.property(withHeader, check), { seed, numRuns: scale(200, 2000) });
   const damaged = fc.tuple(anyEnvelope, fc.nat(), fc.integer({ min: 1, max: 255 }));
-  fc.assert(
+  await fc.assert(
     fc.property(damaged, ([envelope, at, flip]) => {
       const bytes = encodeEnvelope(envelope);
       bytes[at % bytes.length] ^= flip;
@@ -118,9 +118,9 @@ Deno.test("decodeEnvelope() throws only CodecError on arbitrary bytes", () => {
   );
 });
 
-Deno.test("decodeEnvelope() rejects truncated entries and trailing bytes", () => {
+Deno.test("decodeEnvelope() rejects truncated entries and trailing bytes", async () => {
   const seed = testSeed();
-  fc.assert(
+  await fc.assert(
     fc.property(anyEnvelope, fc.nat(), (envelope, at) => {
       const bytes = encodeEnvelope(envelope);
       assertThrows(() => decodeEnvelope(bytes.subarray(0, at % bytes.length)), CodecError);

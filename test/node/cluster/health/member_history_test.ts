@@ -1,7 +1,7 @@
 // Tests the verdicts on one member, for scripted and for random sequences of outages.
 
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemberHistory } from "../../../../src/node/cluster/health/member_history.ts";
 import { scale } from "../../../support/scale.ts";
 import { testSeed } from "../../../support/seed.ts";
@@ -65,23 +65,23 @@ Deno.test("lost links count against a member only while the observer's network i
   assertEquals([changes, history.isRecovering], [["sound"], false]);
 });
 
-Deno.test("three outages cost no replica, however close together they are", () => {
+Deno.test("three outages cost no replica, however close together they are", async () => {
   const cycle = fc.tuple(outage(DEAD_AFTER - 1), seconds(1, 2 * DEAD_AFTER));
-  check(fc.array(cycle, { maxLength: 3 }), (cycles) => {
+  await check(fc.array(cycle, { maxLength: 3 }), (cycles) => {
     const phases = cycles.flatMap(([outage, worked]) => [outage, ["working", worked]]);
     assertEquals(play(phases).changes, ["sound"]);
   });
 });
 
-Deno.test("outages that are --dead-after apart never add up", () => {
-  check(fc.array(outage(DEAD_AFTER - 1), { maxLength: 20 }), (outages) => {
+Deno.test("outages that are --dead-after apart never add up", async () => {
+  await check(fc.array(outage(DEAD_AFTER - 1), { maxLength: 20 }), (outages) => {
     const phases = outages.flatMap((outage) => [outage, ["working", DEAD_AFTER]]);
     assertEquals(play(phases).changes, ["sound"]);
   });
 });
 
-Deno.test("a member that works is not down, and --dead-after of work clears any past", () => {
-  check(anyPhases, (phases) => {
+Deno.test("a member that works is not down, and --dead-after of work clears any past", async () => {
+  await check(anyPhases, (phases) => {
     const { history, verdicts } = play([...phases, ["working", DEAD_AFTER]]);
     let worked = 0;
     for (const { state, verdict } of verdicts) {
@@ -94,9 +94,9 @@ Deno.test("a member that works is not down, and --dead-after of work clears any 
   });
 });
 
-Deno.test("every pattern of failures that never lets a member be proven ends in a verdict", () => {
+Deno.test("every pattern of failures that never lets a member be proven ends in a verdict", async () => {
   const cycle = fc.tuple(outage(2 * DEAD_AFTER), seconds(0, DEAD_AFTER - 1));
-  check(fc.array(cycle, { minLength: 1, maxLength: 4 }), (cycles) => {
+  await check(fc.array(cycle, { minLength: 1, maxLength: 4 }), (cycles) => {
     const phases = cycles.flatMap(([outage, worked]) => [outage, ["working", worked]]);
     const { verdicts } = play(repeat(DEAD_AFTER + 1, ...phases));
     assert(verdicts.some(({ verdict }) => verdict !== "sound"));

@@ -39,8 +39,12 @@ class Workload {
   readonly #operations;
   #attempts = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, operations) {
     this.#random = generator(seed);
+    this.#operations = operations;
+  }
+
+  static async create(seed: number): Promise<Workload> {
     const words = {
       key: fc.constantFrom(...KEYS),
       value: fc.constantFrom(...VALUES),
@@ -48,7 +52,7 @@ class Workload {
       ttlMs: fc.integer({ min: 1, max: 400 }),
       timeMs: fc.nat(4000),
     };
-    this.#operations = fc.sample(extendedOperation(words), { seed, numRuns: 400 });
+    return new Workload(seed, await fc.sample(extendedOperation(words), { seed, numRuns: 400 }));
   }
 
   pick = (items) => items[this.#random(items.length)];
@@ -234,9 +238,9 @@ function imageOf(machine: StoreMachine): Uint8Array[] {
 }
 
 /** Runs one random log, and adds the kinds of entries that announced values to `readers`. */
-function runLog(seed: number, readers: Set<string>): void {
+async function runLog(seed: number, readers: Set<string>): Promise<void> {
   const random = generator(seed + 1);
-  const workload = new Workload(seed);
+  const workload = await Workload.create(seed);
   const plain = new StoreMachine(NEWEST_LEVEL, NEWEST_LEVEL);
   const tiered = new TieredDriver(NEWEST_LEVEL);
   const { log, store } = tiered;
@@ -279,10 +283,10 @@ function runLog(seed: number, readers: Set<string>): void {
   assertEquals(log.users.size, 0);
 }
 
-Deno.test("a tiered store has the results, events, images and hashes of an untiered store", () => {
+Deno.test("a tiered store has the results, events, images and hashes of an untiered store", async () => {
   const seed = testSeed();
   const readers = new Set<string>();
   const logs = Number(Deno.env.get("PONTOON_TEST_LOGS") ?? 6);
-  for (let i = 0; i < logs; i++) runLog(seed + 2 * i, readers);
+  for (let i = 0; i < logs; i++) await runLog(seed + 2 * i, readers);
   assertEquals([...readers].sort(), ["batched", "prepare", "settle", "touch", "txn"]);
 });

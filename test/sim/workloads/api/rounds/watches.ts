@@ -42,7 +42,13 @@ class Consumer {
     readonly changes: readonly Change[],
   ) {
     this.#watch = kv.watch(selector, { signal: this.#stop.signal });
-    this.#consume().catch((error) => this.#error = error).finally(() => this.#isOver = true);
+    const beganMs = performance.now();
+    this.#consume().catch((error) => {
+      this.#error = error;
+      // A consumer may be closed long after the disturbance that explains its error.
+      if (!(error instanceof PontoonError) || this.#stop.signal.aborted) return;
+      endRound(env, error, { cursorAgeMs: performance.now() - beganMs });
+    }).finally(() => this.#isOver = true);
   }
 
   /** Resolves with whether the watch was established in time. */
@@ -78,7 +84,7 @@ class Consumer {
   /** Closes the watch and checks its events. `mayHaveMore` allows one unacknowledged change. */
   close(mayHaveMore: boolean): void {
     this.#stop.abort();
-    if (this.#error !== undefined) endRound(this.env, this.#error);
+    if (this.#error !== undefined && !(this.#error instanceof PontoonError)) throw this.#error;
     assertEquals(this.#received.filter(([key]) => !this.keys.includes(key)), []);
     for (const key of this.keys) {
       const [received, owed] = [this.#received, this.changes]

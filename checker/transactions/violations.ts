@@ -4,7 +4,7 @@ import type { Anomaly, TransactionVerdict } from "./types.ts";
 
 export interface TransactionViolation {
   readonly anomaly: string;
-  /** True if the name fits several causes. A cycle does not tell a read from a condition. */
+  /** True if the name fits several causes. A cycle does not distinguish a read from a condition. */
   readonly isVague?: boolean;
   readonly message: string;
   /** Position of the call of each transaction in `evidence`. */
@@ -41,8 +41,8 @@ function nameAnomaly(type: string): string {
 }
 
 /**
- * Converts the forbidden anomalies of a verdict. The first example of a type also counts those that
- * the checker did not keep.
+ * Converts the forbidden anomalies of a verdict. The first example of a type also counts the
+ * examples that the checker did not keep.
  *
  * @param findCall maps the index of an event to the position of its call
  */

@@ -15,7 +15,7 @@ interface Attempt {
   hasFailed?: boolean;
 }
 
-/** Asks a node's gateway for the system module and the node, and connects. */
+/** Fetches the system module and the node's details from its gateway, and connects. */
 async function connectThrough(gateway: string): Promise<object> {
   const response = await fetch(`http://${gateway}/module`, { client: UNPOOLED_CLIENT });
   const { url, node }: { url: string; node: NodeInfo } = await response.json();
@@ -49,7 +49,7 @@ export class SystemClients {
     }
   }
 
-  /** Makes a later operation connect anew, because a call of `client` has failed. */
+  /** Makes a later operation reconnect, because a call of `client` has failed. */
   replace(gateway: string, client: object): void {
     const attempt = this.#attempts.get(gateway)!;
     if (attempt.client === client) attempt.hasFailed = true;

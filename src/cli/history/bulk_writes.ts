@@ -1,5 +1,5 @@
-// Tells the writes of a bulk command, such as a range deletion or an import, from those that other
-// clients make at the same time. A bulk command changes many keys in one revision. Pure.
+// Pure functions that separate the writes of a bulk command, such as a range deletion or an import,
+// from other clients' concurrent writes. A bulk command changes many keys in one revision.
 
 import type { Version } from "./version_queue.ts";
 
@@ -36,7 +36,7 @@ export function trimToSeparator(common: string, lengthMin: number): string {
   return common.slice(0, Math.max(end, lengthMin));
 }
 
-/** Returns a function that tells how many of the writes have the revision of a write. */
+/** Returns a function that counts the writes in the same revision as a given write. */
 export function countPerRevision(writes: readonly Version[]): (write: Version) => number {
   const counts = new Map<number, Map<number, number>>();
   for (const { partition, revision } of writes) {
@@ -47,9 +47,10 @@ export function countPerRevision(writes: readonly Version[]): (write: Version) =
 }
 
 /**
- * Returns the writes that look like those of a bulk command. Such a command writes a key alone only
- * if it is its only key in that partition, or as a step of a range deletion, which follows the order
- * of the keys. `cursors` has the keys at which earlier batches have left each partition.
+ * Returns the writes that probably belong to a bulk command. A revision with a single key counts in
+ * two cases: it is the partition's only write, or it continues a range deletion in key order.
+ *
+ * @param cursors the last key of the earlier batches in each partition
  */
 export function selectBulk(
   writes: readonly Version[],

@@ -5,7 +5,7 @@
 import type { Clock } from "../../platform/ports.ts";
 import type { PollRequest } from "./prefix_reader.ts";
 
-/** Average interval between polls, and the number that may follow each other at once. */
+/** Average interval between polls, and the size of a burst. */
 const INTERVAL_MS = 1000;
 const BURST = 5;
 /** Minimum interval between the polls that readers request. */
@@ -18,22 +18,22 @@ export class Pacer {
   #turnMs = -Infinity;
   #hurriedMs = -Infinity;
   #isHurried = false;
-  /** Ends the current sleep or request. */
-  #end: (() => void) | undefined;
-  /** Whether readers may call `#end`. */
+  /** Function that interrupts the current sleep or request. */
+  #interrupt: (() => void) | undefined;
+  /** Whether readers may call `#interrupt`. */
   #isInterruptible = false;
 
   constructor(clock: Clock, stopping: AbortSignal) {
     this.#clock = clock;
     this.#stopping = stopping;
-    stopping.addEventListener("abort", () => this.#end?.());
+    stopping.addEventListener("abort", () => this.#interrupt?.());
   }
 
   /** Makes a poll that does not wait start soon. */
   hurry(): void {
     if (this.#isHurried) return;
     this.#isHurried = true;
-    if (this.#isInterruptible) this.#end?.();
+    if (this.#isInterruptible) this.#interrupt?.();
   }
 
   /** Resolves when the next poll may start. */
@@ -44,18 +44,18 @@ export class Pacer {
     this.#turnMs = Math.min(this.#turnMs, this.#clock.monotonicMs());
   }
 
-  /** Sleeps until the time is over or the proxy stops. */
+  /** Sleeps for `durationMs`, or until the proxy stops. */
   async sleep(durationMs: number, isInterruptible = false): Promise<void> {
     if (durationMs <= 0 || this.#stopping.aborted) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = this.#clock.setTimer(durationMs, resolve);
-    [this.#end, this.#isInterruptible] = [resolve, isInterruptible];
+    [this.#interrupt, this.#isInterruptible] = [resolve, isInterruptible];
     await promise;
     timer.cancel();
     this.#isInterruptible = false;
   }
 
-  /** Sends a poll that waits up to `waitMs`. Returns undefined if a reader has ended its wait. */
+  /** Sends a poll that waits up to `waitMs`. Returns undefined if a reader interrupts it. */
   async poll<T>(
     waitMs: number,
     send: (request: Pick<PollRequest, "waitMs" | "onHead" | "signal">) => Promise<T>,
@@ -66,8 +66,8 @@ export class Pacer {
     }
     if (this.#stopping.aborted) return undefined;
     const request = new AbortController();
-    [this.#end, this.#isInterruptible] = [() => request.abort(), waitMs > 0];
-    // A response that has begun to arrive is more useful than a new request.
+    [this.#interrupt, this.#isInterruptible] = [() => request.abort(), waitMs > 0];
+    // A response that is already arriving is more useful than a new request.
     const onHead = () => this.#isInterruptible = false;
     try {
       return await send({ waitMs, onHead, signal: request.signal });

@@ -5,14 +5,14 @@ import { utf8Bytes } from "../../base/bytes.ts";
 import { BatchMemory, type EventEncoder, type SharedData } from "./event_encoding.ts";
 
 export class EventQueue {
-  /** Length of what has not been taken, in characters or bytes. */
+  /** Length of the queued output, in characters or bytes. */
   length = 0;
-  /** Whether the last chunk has ended inside an event. */
+  /** Whether the last chunk stopped in the middle of an event. */
   isInsideEvent = false;
   readonly #encoder: EventEncoder;
   /** The output in order. The memory of a batch follows the text that it covers. */
   readonly #parts: (string | SharedData | BatchMemory)[] = [];
-  /** The rest of the parts that are being taken, and what is released after it. */
+  /** The rest of the parts that are being taken, and the memory to release afterwards. */
   #rest: Uint8Array | undefined;
   readonly #taken: (SharedData | BatchMemory)[] = [];
   #restEndsEvent = true;

@@ -1,4 +1,4 @@
-// The queue of one owner's commands. It may wait for anything, because it holds up nobody else. It
+// The queue of one owner's commands. It may wait for anything, because it delays no other owner. It
 // is also the only queue from which commands go to another node.
 
 import { REDIS_LANE_STALL_MS, REDIS_OFFLOADED_COMMANDS_MAX } from "../../base/limits.ts";
@@ -46,7 +46,7 @@ export class PrivateQueue extends CommandQueue {
     this.settleFirst(this.waiting[0].findObjection?.("leave") ?? await run());
   }
 
-  /** Sends the leading commands to a leader, which may decline them from any one on. */
+  /** Sends the leading commands to a leader, which may decline any suffix of them. */
   async #offload(count: number, cause: QueuedCommand): Promise<void> {
     const { contention, deps: { clock, leaders, partition } } = this;
     const home = contention.findHome(cause);

@@ -1,6 +1,6 @@
-// Follows the manual's numbered procedures on three real nodes, beside an SDK client that increments
-// a counter and a continuous backup. The commands and the nodes' new flags come from the pages. What
-// a step says in prose is played by the function in its position.
+// Follows the manual's numbered procedures on three real nodes, while a continuous backup runs and
+// an SDK client increments a counter. The commands and the nodes' new flags come from the pages.
+// Each step also has a function, which performs the actions that the page describes in prose.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { dirname } from "node:path";
@@ -103,7 +103,7 @@ class Operator {
     return { code, out, err };
   }
 
-  /** Runs commands. Those that only ask the cluster are repeated until they succeed. */
+  /** Runs commands, and repeats read-only commands until they succeed. */
   async perform(script, node) {
     const untilMs = performance.now() + WAIT_MS;
     for (;; await sleep(500)) {

@@ -19,9 +19,9 @@ export const TRAFFIC =
 export const ROUND_TRIPS =
   "Distant round trips of a lone call: at a read replica, and with voters in three regions";
 
-/** Cost of one call: its latency, and what all nodes together send, commit and sync for it. */
+/** Cost of one call: its latency, and the messages, bytes, entries and syncs of all nodes. */
 export type Cost = Readonly<Record<typeof FIGURES[number], number>>;
-/** The figures of one cell, by name. */
+/** The measurements of one cell, by name. */
 export type Figures = Readonly<Record<string, number>>;
 
 export interface Row {
@@ -34,7 +34,7 @@ export interface Row {
 /** Returns the amount by which a figure may differ from the recorded one. */
 type Tolerance = (figure: string, old: number, now: number) => number;
 
-/** Differences that never count, because the recorded figures are rounded. */
+/** Differences that never count, because the recorded values are rounded. */
 const ROUNDING: Figures = { ms: 0.5, messages: 0.5, kB: 0.1, entries: 0.5, syncs: 0.5 };
 /** Differences that never count in a section whose batches depend on the timing. */
 const NOISE: Figures = { ms: 1, messages: 25, kB: 1, entries: 20, syncs: 20 };

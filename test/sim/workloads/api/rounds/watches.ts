@@ -45,7 +45,8 @@ class Consumer {
     const beganMs = performance.now();
     this.#consume().catch((error) => {
       this.#error = error;
-      // A consumer may be closed long after the disturbance that explains its error.
+      // A consumer may be closed long after the disturbance that explains its error. Its cursor
+      // counts as old as the watch, because an event shows the progress of only one partition.
       if (!(error instanceof PontoonError) || this.#stop.signal.aborted) return;
       endRound(env, error, { cursorAgeMs: performance.now() - beganMs });
     }).finally(() => this.#isOver = true);

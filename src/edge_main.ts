@@ -24,7 +24,9 @@ export async function startEdge(args: string[]): Promise<void> {
   requireDeno(invocation.tlsFiles.length > 0);
   bypassProxy();
   const { config, platform } = openOrExit(() => open(invocation));
-  const edge = await runEdge(config, platform).catch(exitAtStart);
+  const edge = await runEdge(config, platform).catch((cause) =>
+    exitAtStart(cause, { "--http": config.http, "--redis-stale": config.redisStale })
+  );
   onShutdownRequest(invocation.lifeline, () => edge.stop().then(() => Deno.exit(0)));
 }
 

@@ -24,11 +24,24 @@ export function openOrExit<T>(open: () => T): T {
   }
 }
 
-/** Exits after a failure to read the data directory or to listen. */
-export function exitAtStart(cause: unknown): never {
+/**
+ * Exits after a failure to read the data directory or to listen.
+ *
+ * @param listenFlags the address that each flag has the process listen on
+ */
+export function exitAtStart(
+  cause: unknown,
+  listenFlags: Readonly<Record<string, string | undefined>>,
+): never {
   const message = describe(cause);
   const isTaken = !(cause instanceof DiskError) && /^Cannot (listen|use address)/.test(message);
-  exit(message, isTaken ? EXIT_UNAVAILABLE : EXIT_DATA);
+  if (!isTaken) exit(message, EXIT_DATA);
+  const port = message.match(/(:\d+): /)?.[1];
+  const flags = Object.keys(listenFlags).filter((flag) =>
+    port && listenFlags[flag]?.endsWith(port)
+  );
+  const remedy = flags.length === 0 ? "" : `. Pass another address to ${flags.join(" or ")}`;
+  exit(message + remedy, EXIT_UNAVAILABLE);
 }
 
 function describe(cause: unknown): string {

@@ -66,7 +66,7 @@ Deno.test("an address in use causes a one-line error and exit code 69", async ()
     node.peer,
   ]);
   assertEquals(code, 69);
-  assertMatch(stderr, /^pontoon: Cannot listen on 127\.0\.0\.1:\d+: .*\n$/);
+  assertMatch(stderr, /^pontoon: Cannot listen on 127\.0\.0\.1:\d+: .* to --peer\n$/);
 });
 
 Deno.test("invalid options cause a one-line error and exit code 64 before the data directory is created", async () => {

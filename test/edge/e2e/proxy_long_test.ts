@@ -276,6 +276,18 @@ Deno.test("a write whose connection breaks is not sent again", async () => {
   assertEquals(writeCount, 2);
 });
 
+Deno.test("a proxy whose address is in use names the flag, and exits with 69", async () => {
+  await using cluster = TestCluster.start({ nodes: 0 });
+  using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const [http, free] = [`127.0.0.1:${taken.addr.port}`, `127.0.0.1:${freePorts(1)[0]}`];
+  for (const [flag, other] of [["--http", "--redis-stale"], ["--redis-stale", "--http"]]) {
+    const flags = ["--upstream", http, "--prefix", "prices/", flag, http, other, free];
+    await using edge = new EdgeProcess(`${cluster.dir}/edge${flag}`, flags);
+    assertEquals((await edge.process!.status).code, 69);
+    assertMatch(Deno.readTextFileSync(edge.logFile), RegExp(`Cannot listen .* to ${flag}\n`));
+  }
+});
+
 Deno.test({
   name: "a cluster of 0.9.0 is named as too old, and its SDK gets right results at a proxy",
   ignore: BEFORE_PROXIES === undefined,

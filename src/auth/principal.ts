@@ -123,12 +123,15 @@ const NAMED_PREFIXES_MAX = 10;
 /**
  * Words the keys that a principal's prefixes do not cover, for an error to that principal. The
  * prefixes of locks and queues, which follow those of the token file, are left out.
+ *
+ * @param needsAllKeys whether the request names no keys, and is open only to unlimited tokens
  */
-export function describeOtherKeys({ prefixes = [] }: Principal): string {
+export function describeOtherKeys({ prefixes = [] }: Principal, needsAllKeys = false): string {
   const first = prefixes.slice(0, NAMED_PREFIXES_MAX + 1)
     .map((prefix) => utf8TextOrUndefined(bytesFromLatin1(prefix)) ?? prefix);
   const derived = new Set(first.flatMap(namedObjectPrefixes));
   const named = first.filter((prefix) => !derived.has(prefix))
     .map((prefix, i) => i < NAMED_PREFIXES_MAX ? JSON.stringify(prefix) : "…");
-  return `these keys: its prefixes are ${named.join(", ")}`;
+  const denied = needsAllKeys ? "this request, which needs access to all keys" : "these keys";
+  return `${denied}: its prefixes are ${named.join(", ")}`;
 }

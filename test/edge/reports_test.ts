@@ -57,7 +57,10 @@ shopTest("every node shows a proxy's newest report, but not to a token with pref
   assertMatch(await scrape(), /^pontoon_edge_reported_durable\{proxy="shop",token="shop",.*\} 1$/m);
 
   const narrow = { authorization: "Bearer shop" };
-  assertEquals((await getAll("/cluster/edges", narrow)).map((one) => one.status), [403, 403, 403]);
+  for (const response of await getAll("/cluster/edges", narrow)) {
+    assertEquals(response.status, 403);
+    assertMatch((await response.json()).detail, /needs access to all keys: its prefixes are "/);
+  }
   assert(!(await scrape(narrow)).includes("pontoon_edge_"));
 
   shop.edge.powerCut();

@@ -21,7 +21,7 @@ export function authorizeForOpenHome(
 ): Response | undefined {
   const mayReachAnyKey = route.keys === undefined && !HARMLESS_PATHS.includes(route.path);
   if (mayReachAnyKey && principal.prefixes !== undefined) {
-    return forbidden(principal, describeOtherKeys(principal));
+    return forbidden(principal, describeOtherKeys(principal, true));
   }
   // Some administration reads or changes keys, which the role `admin` alone does not allow.
   const missing = route.role === "admin" && route.keys !== undefined

@@ -27,7 +27,7 @@ function narrowArgument(
   narrow: (value: number) => number,
 ): void {
   const value = lua.numberAt(state, at);
-  if (Math.abs(value) <= INT32_MAX) return;
+  if (Math.abs(Math.trunc(value)) <= INT32_MAX) return;
   lua.pushNumber(state, narrow(value));
   lua.replace(state, at);
 }
@@ -74,6 +74,8 @@ const unpack: Wrapper = (lua) => (state) => {
   const hasLast = lua.typeAt(state, 3) > LuaType.Nil;
   const last = hasLast ? Math.trunc(lua.numberAt(state, 3)) : lua.lengthAt(state, 1);
   if (last - first >= INT32_MAX) {
+    // An end that is not a number has been read as 0.
+    if (hasLast) lua.checkNumber(state, 3);
     lua.setTop(state, 2);
     lua.pushNumber(state, first + Number(FAR));
   }

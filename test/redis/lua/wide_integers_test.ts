@@ -104,3 +104,14 @@ Deno.test(defineResults(
   ["2^31", "-2^31, nil", "-2^31 + 4", "0, 2^31 - 1", "-2^31, 2^31 - 1", "'-2', '2147483647'"]
     .map((range) => [`return {unpack({1, 2, 3}, ${range})}`, "error: too many results to unpack"]),
 ));
+
+Deno.test(defineResults("%c truncates a fraction before it decides whether the number fits", [
+  ["return {('%c%c'):format(2^31 - 0.5, -2^31 + 0.5):byte(1, -1)}", [255, 1]],
+]));
+
+Deno.test(defineResults("unpack reports an end that is not a number, however low the start", [
+  [
+    "return {unpack({}, -2^31, 'x')}",
+    "error: bad argument #3 to 'unpack' (number expected, got string)",
+  ],
+]));

@@ -55,11 +55,12 @@ local function compile(text, name)
 end
 
 -- pcall returns a command's error as a string.
-local function caught(succeeded, first, ...)
+local function caught(succeeded, ...)
+  local first = ...
   if not succeeded and type(first) == "table" and type(first.err) == "string" then
-    first = first.err
+    return false, first.err
   end
-  return succeeded, first, ...
+  return succeeded, ...
 end
 local pcall = pcall
 

@@ -240,3 +240,9 @@ Deno.test("redis.pcall returns the error of an argument, and redis.call raises i
     assertEquals(evaluate(`redis.call('get', ${value}) return 1`), `error: ${error}`);
   }
 });
+
+Deno.test(defineResults("pcall returns exactly the results of its function", [
+  ["return select('#', pcall(function() end))", 1],
+  ["return select('#', pcall(function() return nil, nil end))", 3],
+  ["return {pcall(error, {err = 'MY error'})}", [null, "MY error"]],
+]));

@@ -82,6 +82,18 @@ const unpack: Wrapper = (lua) => (state) => {
   return CALL_ORIGINAL;
 };
 
+/**
+ * Wraps `math.frexp`. For an infinity or NaN, this build's C library does not set the exponent,
+ * which would then be whatever an earlier call has left on the stack.
+ */
+const frexp: Wrapper = (lua) => (state) => {
+  const value = lua.numberAt(state, 1);
+  if (Number.isFinite(value)) return CALL_ORIGINAL;
+  lua.pushNumber(state, value);
+  lua.pushNumber(state, 0);
+  return 2;
+};
+
 // ------------------------------------------------------------------------------------
 // string.format
 
@@ -183,10 +195,10 @@ const tonumber: Wrapper = (lua) => (state) => {
   return 1;
 };
 
-/** The wrappers of all functions that scripts can reach and that take an integer, by library. */
+/** The wrappers of the functions whose integers would differ from those in Redis, by library. */
 const WRAPPERS: Readonly<Record<string, Readonly<Record<string, Wrapper>>>> = {
   _G: { error: ints(2), select: ints(1), tonumber, unpack },
-  math: { ldexp: ints(2) },
+  math: { frexp, ldexp: ints(2) },
   string: {
     byte: positions(2, 3),
     char: ints(1, Infinity),

@@ -115,3 +115,11 @@ Deno.test(defineResults("unpack reports an end that is not a number, however low
     "error: bad argument #3 to 'unpack' (number expected, got string)",
   ],
 ]));
+
+Deno.test(defineResults("math.frexp gives the exponent 0 for infinities and NaN", [
+  ...["1/0", "-1/0", "0/0", "-(0/0)", "'inf'"].map((value) => [
+    `math.frexp(8) local m, e = math.frexp(${value}) return {tostring(m) == tostring(${value}), e}`,
+    [1, 0],
+  ]),
+  ["return ('%g %d'):format(math.frexp(8))", "0.5 4"],
+]));

@@ -23,7 +23,8 @@ export async function startEdge(args: string[]): Promise<void> {
   const invocation = parseOrExit(() => readEdgeFlags(args));
   requireDeno(invocation.tlsFiles.length > 0);
   bypassProxy();
-  const { config, platform } = openOrExit(() => open(invocation));
+  const [cert, key] = invocation.tlsFiles;
+  const { config, platform } = openOrExit(() => open(invocation), { "--cert": cert, "--key": key });
   const edge = await runEdge(config, platform).catch((cause) =>
     exitAtStart(cause, { "--http": config.http, "--redis-stale": config.redisStale })
   );

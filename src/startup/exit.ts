@@ -6,6 +6,9 @@ const EXIT_USAGE = 64;
 const EXIT_UNAVAILABLE = 69;
 const EXIT_DATA = 73;
 
+/** The values of some flags, by flag. An error that contains a value also names its flag. */
+type FlagValues = Readonly<Record<string, string | undefined>>;
+
 /** Returns the result of parsing the flags, or exits. */
 export function parseOrExit<T>(parse: () => T): T {
   try {
@@ -16,30 +19,25 @@ export function parseOrExit<T>(parse: () => T): T {
 }
 
 /** Returns the result of opening the files that the flags name, or exits. */
-export function openOrExit<T>(open: () => T): T {
+export function openOrExit<T>(open: () => T, files: FlagValues): T {
   try {
     return open();
   } catch (cause) {
-    return exit(describe(cause), cause instanceof DiskError ? EXIT_DATA : EXIT_USAGE);
+    const message = describe(cause);
+    if (cause instanceof DiskError) exit(message, EXIT_DATA);
+    // The runtime's errors end with the quoted path.
+    const flag = Object.keys(files).find((flag) => message.endsWith(` '${files[flag]}'`));
+    return exit(flag === undefined ? message : `Cannot use ${flag}: ${message}`, EXIT_USAGE);
   }
 }
 
-/**
- * Exits after a failure to read the data directory or to listen.
- *
- * @param listenFlags the address that each flag has the process listen on
- */
-export function exitAtStart(
-  cause: unknown,
-  listenFlags: Readonly<Record<string, string | undefined>>,
-): never {
+/** Exits after a failure to read the data directory, or to listen on one of the `addresses`. */
+export function exitAtStart(cause: unknown, addresses: FlagValues): never {
   const message = describe(cause);
   const isTaken = !(cause instanceof DiskError) && /^Cannot (listen|use address)/.test(message);
   if (!isTaken) exit(message, EXIT_DATA);
   const port = message.match(/(:\d+): /)?.[1];
-  const flags = Object.keys(listenFlags).filter((flag) =>
-    port && listenFlags[flag]?.endsWith(port)
-  );
+  const flags = Object.keys(addresses).filter((flag) => port && addresses[flag]?.endsWith(port));
   const remedy = flags.length === 0 ? "" : `. Pass another address to ${flags.join(" or ")}`;
   exit(message + remedy, EXIT_UNAVAILABLE);
 }

@@ -69,6 +69,19 @@ Deno.test("an address in use causes a one-line error and exit code 69", async ()
   assertMatch(stderr, /^pontoon: Cannot listen on 127\.0\.0\.1:\d+: .* to --peer\n$/);
 });
 
+Deno.test("the error for a missing file of credentials names its flag", async () => {
+  await using cluster = TestCluster.start({ nodes: 0 });
+  const [present, missing] = [`${cluster.dir}/present`, `${cluster.dir}/missing`];
+  Deno.writeTextFileSync(present, "text");
+  const flags = ["--secret-file", "--cert", "--key", "--ca"];
+  for (const wrong of flags) {
+    const args = flags.flatMap((flag) => [flag, flag === wrong ? missing : present]);
+    const { code, stderr } = await cluster.runOnce(["--data", `${cluster.dir}/data`, ...args]);
+    assertEquals(code, 64, stderr);
+    assertMatch(stderr, RegExp(`^pontoon: Cannot use ${wrong}: .*missing'\\n$`));
+  }
+});
+
 Deno.test("invalid options cause a one-line error and exit code 64 before the data directory is created", async () => {
   await using cluster = TestCluster.start({ nodes: 0 });
   const empty = `${cluster.dir}/empty`;

@@ -3,6 +3,7 @@
 import { Command, CommanderError, Option } from "commander";
 import { Context, type GlobalOptions, type Run } from "./context.ts";
 import { PONTOON_VERSION } from "../base/version.ts";
+import { PontoonError } from "../client/mod.ts";
 import { errorMessage, EXIT, EXIT_HELP, toExitCode } from "./exit.ts";
 import { printableLines } from "./format.ts";
 import type { Io } from "./io.ts";
@@ -121,6 +122,9 @@ export async function runProgram(
     }
     const message = errorMessage(error);
     if (message !== "") io.err.write(`kv: ${printableLines(message)}\n`);
+    if (error instanceof PontoonError && error.code === "unauthorized") {
+      io.err.write("Pass a valid token with --token-file or PONTOON_TOKEN.\n");
+    }
     return toExitCode(error);
   }
 }

@@ -29,6 +29,13 @@ Deno.test("drain --check tells a node that is too old from one that must not be 
   assertMatch(needed.err, /should not be stopped now: no majority/);
 });
 
+Deno.test("a command that lacks a token says how to pass one", async () => {
+  await using node = serve(() => problem("unauthorized", "A bearer token is required"));
+  const { code, err } = await run(["get", "key", "-e", node.url]);
+  assertEquals(code, 1);
+  assertMatch(err, /token is required\nPass a valid token with --token-file or PONTOON_TOKEN/);
+});
+
 Deno.test("status shows the margins, and fails if a required one is missing", async () => {
   const limit = "without zone a, partition 1 would lose its majority";
   const view = {

@@ -181,8 +181,8 @@ class Run {
   #nodeEnded(node: NodeProcess): void {
     if (this.#stopping !== undefined || !this.#cluster.has(node)) return;
     const { name, logPath } = node.spec;
-    if (!this.#ready) return this.#fail(`${name} could not start: ${node.reason()}`);
     const log = `log ${shortPath(logPath)}`;
+    if (!this.#ready) return this.#fail(`${name} could not start: ${node.reason()} (${log})`);
     if (this.#mayRestart(name)) {
       print(`${name} died: ${node.reason()} (${log}); restarting it`);
       this.#restartsPending++;

@@ -172,6 +172,23 @@ Deno.test({
 });
 
 Deno.test({
+  name: "cluster names the reason and the log of a node that cannot start",
+  ignore: !linux,
+  fn: async () => {
+    const dir = ClusterTool.tempDir();
+    const args = ["--nodes", "1", "--port", `${freePortRange(1)}`, "--token-file", `${dir}/none`];
+    const tool = new ClusterTool("task", args, dir);
+    try {
+      const { output } = await tool.ended();
+      const [, log] = output.match(/n1 could not start: .*--token-file .* \(log (.*)\)$/m)!;
+      assertStringIncludes(Deno.readTextFileSync(log), "--token-file");
+    } finally {
+      await tool.dispose();
+    }
+  },
+});
+
+Deno.test({
   name: "a cluster with --token-file starts without a token, and cluster:add asks for one",
   ignore: !linux,
   fn: async () => {

@@ -56,7 +56,7 @@ async function reportCapacity(): Promise<void> {
   for (const sizeMiB of flags.sizes) {
     for (const valueBytes of flags.values) {
       using containers = new Containers(sizeMiB);
-      const own = await measurePontoon(containers, valueBytes);
+      const own = await measurePontoon(containers, valueBytes, flags.checkout);
       console.error(
         `${sizeMiB} MiB: ${toMiB(own.durableBytes)} MiB fit, and ${
           toMiB(own.cacheBytes)

@@ -44,8 +44,9 @@ async function measure(port: number, valueBytes: number): Promise<Capacity> {
 export async function measurePontoon(
   containers: Containers,
   valueBytes: number,
+  checkout?: string,
 ): Promise<Capacity> {
-  await using cluster = containers.startCluster(1);
+  await using cluster = containers.startCluster(1, checkout);
   await cluster.ready();
   return await measure(cluster.nodes[0].redis.plain, valueBytes);
 }

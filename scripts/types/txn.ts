@@ -1,7 +1,7 @@
 // Compile-time check that the SDK's types for `POST /txn` match the server's schema. If they
 // differ, `deno task types` fails with the name of the missing field. This file is never executed.
 
-import type { z } from "@hono/zod-openapi";
+import type { z } from "zod";
 import type { TxnDocument, TxnOperation } from "../../src/client/txn.ts";
 import type { OPERATIONS } from "../../src/http/txn/operations.ts";
 import type { TxnSchema } from "../../src/http/txn/txn_schema.ts";

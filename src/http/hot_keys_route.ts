@@ -1,6 +1,6 @@
 // Handler of `POST /cluster/hot`, which samples the cluster's busiest keys. Loaded on first use.
 
-import { z } from "@hono/zod-openapi";
+import { z } from "zod";
 import { HOT_KEYS_MAX, HOT_SAMPLING_MS_MAX } from "../base/limits.ts";
 import type { HotKey } from "../node/report/hot_keys.ts";
 import { json, problemResponse } from "./keys/openapi_keys.ts";
@@ -15,14 +15,14 @@ const LIMIT_DEFAULT = 10;
 const SHOWN_KEY_BYTES = 256;
 
 const QuerySchema = z.strictObject({
-  durationMs: z.number().min(1).max(HOT_SAMPLING_MS_MAX).optional().openapi({
+  durationMs: z.number().min(1).max(HOT_SAMPLING_MS_MAX).optional().meta({
     description: `Time to sample. Default ${DURATION_MS_DEFAULT}.`,
     example: 1000,
   }),
   limit: z.int().min(1).max(HOT_KEYS_MAX).optional().describe(
     `Number of keys to return. Default ${LIMIT_DEFAULT}.`,
   ),
-}).openapi("HotKeysQuery");
+}).meta({ id: "HotKeysQuery" });
 
 const ResponseSchema = z.object({
   accessesPerSecond: z.number().describe("Reads and writes of all keys."),
@@ -39,7 +39,7 @@ const ResponseSchema = z.object({
   unknown: z.array(z.string()).describe(
     "Members whose load is missing, because they are silent, busy or too old.",
   ),
-}).openapi("HotKeys");
+}).meta({ id: "HotKeys" });
 
 const DESCRIPTION = {
   description: "Needs the roles admin and read, for all keys.",

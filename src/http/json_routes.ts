@@ -31,29 +31,35 @@ const TXN_COMPARES = {
   describeLimits: describeTxnLimits,
 };
 
-/** Lazily loaded modules, shared by the whole process. */
-interface Loaded {
-  readonly documents: ReadonlyMap<Route, (host: RouteHost) => SchemaRoute>;
-  readonly api: typeof import("./openapi/spec.ts");
+// The lazily loaded modules are shared by the whole process.
+let documents: ReadonlyMap<Route, (host: RouteHost) => SchemaRoute> | undefined;
+let loading: Promise<void> | undefined;
+let generator: Promise<typeof import("./openapi/spec.ts")> | undefined;
+
+/** Loads the schemas that validate requests, unless they are already loaded. */
+export function loadSchemas(): Promise<void> {
+  return loading ??= loadDocuments();
 }
 
-let loaded: Loaded | undefined;
-let loading: Promise<void> | undefined;
+async function loadDocuments(): Promise<void> {
+  const loaded = new Map<Route, (host: RouteHost) => SchemaRoute>();
+  await Promise.all(ROUTES.map(async (route) => {
+    if ("document" in route) loaded.set(route, await route.document());
+  }));
+  documents = loaded;
+}
+
+/** Loads the generator of the OpenAPI document. It takes 3 MiB, and most nodes never need it. */
+function loadGenerator(): NonNullable<typeof generator> {
+  return generator ??= import("./openapi/spec.ts");
+}
 
 /**
- * Loads the schemas ahead of their first use. Simulations must call this, because loading takes
- * real time and the simulated clock does not wait for it.
+ * Loads the schemas and the generator ahead of their first use. Simulations must call this, because
+ * loading takes real time and the simulated clock does not wait for it.
  */
-export function preloadSchemaRoutes(): Promise<void> {
-  return loading ??= load();
-}
-
-async function load(): Promise<void> {
-  const documents = new Map<Route, (host: RouteHost) => SchemaRoute>();
-  await Promise.all(ROUTES.map(async (route) => {
-    if ("document" in route) documents.set(route, await route.document());
-  }));
-  loaded = { documents, api: await import("./openapi/spec.ts") };
+export async function preloadSchemaRoutes(): Promise<void> {
+  await Promise.all([loadSchemas(), loadGenerator()]);
 }
 
 export class JsonRoutes implements ApiDescription {
@@ -72,15 +78,14 @@ export class JsonRoutes implements ApiDescription {
   }
 
   async page(): Promise<string> {
-    await preloadSchemaRoutes();
-    return this.#page ??= loaded!.api.docsPage(await this.#describe());
+    return this.#page ??= (await loadGenerator()).docsPage(await this.#describe());
   }
 
   async #describe(): Promise<ApiDocument> {
-    const documents = await this.#load();
-    const { describeApi, toRouteConfigs } = loaded!.api;
+    const routes = await this.#load();
+    const { describeApi, toRouteConfigs } = await loadGenerator();
     return describeApi(
-      ROUTES.flatMap((one) => toRouteConfigs(one, documents.get(one)?.description)),
+      ROUTES.flatMap((one) => toRouteConfigs(one, routes.get(one)?.description)),
     );
   }
 
@@ -131,9 +136,9 @@ export class JsonRoutes implements ApiDescription {
 
   /** Loads the schemas if necessary and returns the routes bound to this host. */
   async #load(): Promise<ReadonlyMap<Route, SchemaRoute>> {
-    if (loaded === undefined) await preloadSchemaRoutes();
+    if (documents === undefined) await loadSchemas();
     return this.#routes ??= new Map(
-      [...loaded!.documents].map(([route, make]) => [route, make(this.#host())]),
+      [...documents!].map(([route, make]) => [route, make(this.#host())]),
     );
   }
 }

@@ -1,6 +1,6 @@
 // OpenAPI descriptions of the backup routes. `backup_routes.ts` validates the requests.
 
-import { z } from "@hono/zod-openapi";
+import { z } from "zod";
 import { EDITS_TYPE } from "../../backup/mod.ts";
 import type { RouteDescription } from "../openapi/schema_route.ts";
 import { CacheSchema } from "../openapi/schemas.ts";
@@ -9,7 +9,7 @@ import { json, problemResponse, RoutingHeaders } from "../keys/openapi_keys.ts";
 
 const blocks = (description: string) => ({
   description,
-  content: { [BLOCKS_TYPE]: { schema: z.string().openapi({ format: "binary" }) } },
+  content: { [BLOCKS_TYPE]: { schema: z.string().meta({ format: "binary" }) } },
 });
 const params = z.object({ partition: z.int().min(1) });
 const headers = z.object({ ...RoutingHeaders });
@@ -83,7 +83,7 @@ export const backupDescriptions = {
         expiresAt: z.int().optional().describe("Unix time in ms, instead of `ttl`."),
       }),
       headers,
-      body: { content: { [EDITS_TYPE]: { schema: z.string().openapi({ format: "binary" }) } } },
+      body: { content: { [EDITS_TYPE]: { schema: z.string().meta({ format: "binary" }) } } },
     },
     responses: {
       200: json(

@@ -1,6 +1,6 @@
 // OpenAPI description of `POST /calls`. `call.ts` and `call_batch.ts` validate the requests.
 
-import { z } from "@hono/zod-openapi";
+import { z } from "zod";
 import type { RouteDescription } from "../openapi/schema_route.ts";
 import { problemResponse } from "../keys/openapi_keys.ts";
 
@@ -11,14 +11,14 @@ const LineSchema = z.object({
   calls: z.array(z.array(z.unknown())).describe(
     "[METHOD, TARGET, TIMEOUT_MS, SEQUENCE, ACKNOWLEDGED, BODY, HEADERS] each.",
   ),
-}).openapi("CallsLine");
+}).meta({ id: "CallsLine" });
 
 const ResponsesSchema = z.object({
   line: z.int(),
   answers: z.array(z.array(z.unknown())).describe(
     "One [INDEX, STATUS, APPLIED, BODY, RETRY_AFTER, TEXT] per call, in order of completion.",
   ),
-}).openapi("CallsAnswers");
+}).meta({ id: "CallsAnswers" });
 
 export const callsDescription: RouteDescription = {
   description: "The SDK's batch protocol. Each call means the same as a separate request.",

@@ -1,7 +1,7 @@
 // Handles `POST /rate-limit`: a cluster-wide fixed-window rate limiter, evaluated in one
 // transaction. It shares its counters with the SDK (`base/rate_window.ts`).
 
-import { z } from "@hono/zod-openapi";
+import { z } from "zod";
 import { TTL_MS_MAX } from "../../base/limits.ts";
 import {
   allowFixed,
@@ -41,7 +41,7 @@ const VerdictSchema = z.object({
   retryAfterMs: z.int().describe(
     "Milliseconds until the window ends, or 0 if the request was allowed.",
   ),
-}).openapi("RateLimit");
+}).meta({ id: "RateLimit" });
 
 function toRateLimitResult(
   [counted, , read]: readonly TxnOperationResult[],

@@ -1,7 +1,7 @@
 // OpenAPI descriptions of the `/key` routes. `key_routes.ts` validates the requests by hand, so
 // this module is loaded only with the other schemas.
 
-import { z } from "@hono/zod-openapi";
+import { z } from "zod";
 import {
   IDEMPOTENCY_KEY_SIZE_BYTES_MAX,
   ITEMS_PAGE_MAX,
@@ -25,12 +25,12 @@ import {
 import { IncrementMembers } from "../txn/operations.ts";
 import { SESSION } from "../idempotency.ts";
 
-const IncrementSchema = z.strictObject(IncrementMembers).openapi("Increment");
+const IncrementSchema = z.strictObject(IncrementMembers).meta({ id: "Increment" });
 const IncrementedSchema = z.object({
   ...KeyMembers,
   value: z.string().describe("The new value, as a decimal string."),
   revision: z.int(),
-}).openapi("Incremented");
+}).meta({ id: "Incremented" });
 
 type Responses = RouteDescription["responses"];
 
@@ -161,7 +161,7 @@ const writeResponses: Responses = {
   504: problemResponse("The outcome is unknown."),
 };
 
-const Bytes = z.string().openapi({ format: "binary" });
+const Bytes = z.string().meta({ format: "binary" });
 
 const readResponses: Responses = {
   ...common,

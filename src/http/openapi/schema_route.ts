@@ -4,7 +4,8 @@
 // Hono's validator is not used: its extra request, context and promises add 7 µs to a transaction
 // of four puts, whereas the schema check itself takes 3 µs.
 
-import type { RouteConfig, z } from "@hono/zod-openapi";
+import type { RouteConfig } from "@hono/zod-openapi";
+import type { z } from "zod";
 import type { PartitionId } from "../../base/ids.ts";
 import { roundExactNumber } from "../../base/lossless_json.ts";
 import type { RequestClient } from "../../node/api/response_budget.ts";

@@ -2,7 +2,7 @@
 // `/openapi.json`. Loading zod costs 60 ms and 12 MB, so only lazily loaded modules may import this
 // file.
 
-import { z } from "@hono/zod-openapi";
+import { z } from "zod";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { CACHE_POLICIES } from "../../base/cache_rules.ts";
 import { KEY_SIZE_BYTES_MAX, REPLICATION_MAX } from "../../base/limits.ts";
@@ -16,7 +16,7 @@ export function optionalText(description: string) {
 }
 
 export const ProblemSchema = z.object({
-  type: z.string().openapi({ example: "urn:pontoon:problem:condition-failed" }),
+  type: z.string().meta({ example: "urn:pontoon:problem:condition-failed" }),
   title: z.string(),
   status: z.int().min(300).max(599),
   detail: z.string(),
@@ -42,7 +42,7 @@ export const ProblemSchema = z.object({
   leader: optionalText("For not-leader: URL of the leader."),
   epoch: z.int().optional().describe("For not-leader: epoch of the node's cluster map."),
   operation: z.int().optional().describe("Zero-based index of the failed operation in its branch."),
-}).openapi("Problem");
+}).meta({ id: "Problem" });
 
 export const KeyMembers = {
   key: optionalText("Absent if the key is not UTF-8."),
@@ -67,39 +67,41 @@ export const RecordSchema = z.object({
     "For a page: the `after` cursor of the next page, or null on the last page.",
   ),
   ...RecordMetadata,
-}).openapi("Record");
+}).meta({ id: "Record" });
 
-export const KeyRecordSchema = z.object({ ...KeyMembers, ...RecordMetadata }).openapi("KeyRecord");
+export const KeyRecordSchema = z.object({ ...KeyMembers, ...RecordMetadata }).meta({
+  id: "KeyRecord",
+});
 
 export const WrittenSchema = z.object({
   ...KeyMembers,
   revision: z.int(),
   created: z.boolean(),
-}).openapi("Written");
+}).meta({ id: "Written" });
 
 export const DeletedSchema = z.object({
   ...KeyMembers,
   deleted: z.literal(true),
   revision: z.int(),
-}).openapi("Deleted");
+}).meta({ id: "Deleted" });
 
 export const TouchedSchema = z.object({
   ...KeyMembers,
   revision: z.int(),
-}).openapi("Touched");
+}).meta({ id: "Touched" });
 
 export const TimeToLiveSchema = z.strictObject({
   ttl: z.number().min(TTL_SECONDS_MIN).max(TTL_SECONDS_MAX).nullable().describe(
     "TTL in seconds from now, or null to remove the TTL.",
   ),
-}).openapi("TimeToLive");
+}).meta({ id: "TimeToLive" });
 
 const NodeName = z.string().min(1).max(255);
 
 function memberAction<Verb extends string>(operation: Verb, description: string) {
   return z.strictObject({
     action: z.literal(operation),
-    node: NodeName.openapi({ description, example: "n3" }),
+    node: NodeName.meta({ description, example: "n3" }),
   });
 }
 
@@ -108,7 +110,7 @@ const ZoneLabel = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/);
 export const MemberChangeSchema = z.discriminatedUnion("action", [
   z.strictObject({
     action: z.literal("add"),
-    peer: z.string().max(300).regex(/^[^\s/@]+:\d{1,5}$/, "must be host:port").openapi({
+    peer: z.string().max(300).regex(/^[^\s/@]+:\d{1,5}$/, "must be host:port").meta({
       description: "Peer address of a running node that belongs to no cluster.",
       example: "127.0.0.1:7104",
     }),
@@ -121,32 +123,32 @@ export const MemberChangeSchema = z.discriminatedUnion("action", [
     node: NodeName.describe("Member whose zone changes."),
     zone: ZoneLabel.nullable().describe("The zone, or null for none."),
   }),
-]).openapi("MemberChange");
+]).meta({ id: "MemberChange" });
 
 export const LevelSchema = z.strictObject({
   action: z.literal("raise").describe(
     "Raises the feature level to the highest that every member supports. Nodes cannot be downgraded afterwards.",
   ),
-}).openapi("LevelChange");
+}).meta({ id: "LevelChange" });
 
 const PlacementSettingSchema = z.enum(["auto", "gathered", "spread"]).describe(
   "`gathered` gives the partitions of a replica set one leader. `spread` gives every node its share. With `auto`, a new cluster gathers its leaders while every voting node stores every partition.",
 );
 
 export const PlacementSchema = z.strictObject({ placement: PlacementSettingSchema })
-  .openapi("LeaderPlacementChange");
+  .meta({ id: "LeaderPlacementChange" });
 
 export const CacheSchema = z.strictObject({
   prefix: z.string().refine(
     (text) => text.isWellFormed() && utf8Bytes(text).length <= KEY_SIZE_BYTES_MAX,
     "must be well-formed text, no longer than a key",
-  ).openapi({ description: "Key prefix, which may be empty.", example: "cache:" }),
+  ).meta({ description: "Key prefix, which may be empty.", example: "cache:" }),
   policy: z.enum(CACHE_POLICIES).nullable().describe("Null removes the rule."),
   redisOnly: z.boolean().optional().describe("Evict only values that Redis clients wrote."),
-}).openapi("CacheRule");
+}).meta({ id: "CacheRule" });
 
 export const CopiesSchema = z.strictObject({
-  replicas: z.int().min(1).max(REPLICATION_MAX).optional().openapi({
+  replicas: z.int().min(1).max(REPLICATION_MAX).optional().meta({
     description: "Replication factor of each data partition. Required unless `copies` is given. " +
       "Replicas beyond the number of members are created when new members join.",
     example: 5,
@@ -158,27 +160,27 @@ export const CopiesSchema = z.strictObject({
 }).refine(({ replicas, copies }) => (replicas === undefined) !== (copies === undefined), {
   path: ["replicas"],
   message: "specify either replicas or its alias copies, but not both",
-}).openapi("Copies", { example: { replicas: 5 } });
+}).meta({ id: "Copies", example: { replicas: 5 } });
 
 export const MoveSchema = z.strictObject({
   from: NodeName.describe("Name or nodeId of the node that loses its replica."),
   to: NodeName.describe("Name or nodeId of the node that receives the replica."),
-}).openapi("Move");
+}).meta({ id: "Move" });
 
 export const HandOverSchema = z.strictObject({
   to: NodeName.describe("Name or nodeId of the new leader."),
-}).openapi("HandOver");
+}).meta({ id: "HandOver" });
 
 export const ZoneSchema = z.strictObject({
   preferredZone: ZoneLabel.nullable().describe(
     "Zone to which leadership moves if it contains a voter, or null for no preference.",
   ),
-}).openapi("PreferredZone");
+}).meta({ id: "PreferredZone" });
 
 export const TransferSchema = z.strictObject({
   partition: z.int().min(0),
   to: NodeName.describe("Name or nodeId of the new leader."),
-}).openapi("Transfer");
+}).meta({ id: "Transfer" });
 
 export const AcceptedSchema = z.object({
   accepted: z.literal(true),
@@ -190,17 +192,17 @@ export const AcceptedSchema = z.object({
   survives: z.int().optional().describe(
     "Number of node failures that a partition tolerates with this replication factor.",
   ),
-}).openapi("Accepted");
+}).meta({ id: "Accepted" });
 
 export const StoppableSchema = z.object({ stoppable: z.boolean(), reason: z.string() })
-  .openapi("Stoppable");
+  .meta({ id: "Stoppable" });
 
 const MarginSchema = z.object({
   failures: z.int().describe(
     "Units that can fail in any combination, or -1 if a partition is unavailable.",
   ),
   limit: z.string().describe("An example of one failure more."),
-}).openapi("Margin");
+}).meta({ id: "Margin" });
 
 export const StatusSchema = z.object({
   tolerates: z.object({
@@ -254,7 +256,7 @@ export const StatusSchema = z.object({
   settingHashes: z.record(z.string(), z.int()).optional().describe(
     "Checksums of the responding node's settings that should be equal on all members.",
   ),
-}).openapi("Status");
+}).meta({ id: "Status" });
 
 export const SettingsSchema = z.object({
   name: z.string(),
@@ -262,7 +264,7 @@ export const SettingsSchema = z.object({
     z.string(),
     z.union([z.string(), z.number(), z.boolean(), z.array(z.string()), z.null()]),
   ).describe("The values by flag, with the defaults filled in."),
-}).openapi("Settings");
+}).meta({ id: "Settings" });
 
 export const HealthSchema = z.object({
   ready: z.boolean(),
@@ -271,7 +273,7 @@ export const HealthSchema = z.object({
     code: z.enum(["disk-full", "disk-slow", "memory-full", "no-leader", "value-damaged"]),
     detail: z.string(),
   })).optional(),
-}).openapi("Health");
+}).meta({ id: "Health" });
 
 const ReplicaSchema = z.object({
   replicaId: z.int(),
@@ -285,7 +287,7 @@ const ReplicaSchema = z.object({
   copyAgeMs: z.int().optional().describe(
     "Age of the oldest entry of a data partition that a read replica lacks, or 0 if it lacks none.",
   ),
-}).openapi("Replica");
+}).meta({ id: "Replica" });
 
 export const HashesSchema = z.object({
   node: z.string().describe("nodeId"),
@@ -294,7 +296,7 @@ export const HashesSchema = z.object({
     applied: z.int().describe("Log index at which the hash was computed."),
     hash: z.string().describe("16 hex digits."),
   })),
-}).openapi("Hashes");
+}).meta({ id: "Hashes" });
 
 export const ClusterSchema = z.object({
   clusterId: z.string(),
@@ -317,7 +319,7 @@ export const ClusterSchema = z.object({
     raisesInMs: z.int().optional().describe(
       "Milliseconds until the level is raised automatically.",
     ),
-  }).openapi("FeatureLevel"),
+  }).meta({ id: "FeatureLevel" }),
   tiering: z.object({
     state: z.enum(["off", "waiting", "on"]).describe(
       "`waiting`: `--tiering` is set, but the feature level is too low.",
@@ -369,7 +371,7 @@ export const ClusterSchema = z.object({
         logBytes: z.number(),
         diskFreeBytes: z.number(),
       }).optional(),
-    }).openapi("Member"),
+    }).meta({ id: "Member" }),
   ),
   partitions: z.array(
     z.object({
@@ -395,7 +397,7 @@ export const ClusterSchema = z.object({
       logBytes: z.number().describe("Log bytes since the last snapshot."),
       snapshotBytes: z.number(),
       health: z.string(),
-    }).openapi("Partition"),
+    }).meta({ id: "Partition" }),
   ),
   routing: z.array(
     z.object({
@@ -411,7 +413,7 @@ export const ClusterSchema = z.object({
       ),
       leader: optionalText("Absent while the leader is unknown."),
       preferredZone: z.string().optional(),
-    }).openapi("Routing"),
+    }).meta({ id: "Routing" }),
   ).describe("Routing table for clients, with one entry per data partition."),
   moves: z.array(
     z.object({
@@ -427,7 +429,7 @@ export const ClusterSchema = z.object({
         lag: z.int().describe("Number of log entries that the replica is behind."),
       })).optional().describe("Reported only by the partition's leader."),
       waitingFor: z.string().optional(),
-    }).openapi("MoveUnderWay"),
+    }).meta({ id: "MoveUnderWay" }),
   ),
   plan: z.object({
     waiting: z.int().describe("Number of moves queued behind those in progress."),
@@ -435,4 +437,4 @@ export const ClusterSchema = z.object({
       z.object({ partition: z.int(), reason: z.string(), missingBytes: z.int().optional() }),
     ),
   }).optional().describe("Reported only by the meta group's leader."),
-}).openapi("Cluster");
+}).meta({ id: "Cluster" });

@@ -1,6 +1,7 @@
 // Generates the OpenAPI document for the whole API. Like the schemas, it is loaded on first use.
 
-import { OpenAPIHono, type RouteConfig, z } from "@hono/zod-openapi";
+import { OpenAPIHono, type RouteConfig } from "@hono/zod-openapi";
+import { z } from "zod";
 import { backupDescriptions } from "../backup/openapi_backup.ts";
 import { callsDescription } from "../calls/openapi_calls.ts";
 import { clusterDescriptions } from "../cluster_routes.ts";

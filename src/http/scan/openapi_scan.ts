@@ -1,6 +1,6 @@
 // OpenAPI descriptions of the `/keys` routes. Their handlers validate the requests by hand.
 
-import { z } from "@hono/zod-openapi";
+import { z } from "zod";
 import { SCAN_LIMIT_MAX, STALENESS_MS_MAX } from "../../base/limits.ts";
 import {
   bytes,
@@ -47,7 +47,7 @@ const PageSchema = z.union([
     ...SnapshotFields,
   }),
   z.object({ count: z.int(), watchCursor: WatchCursor, applied: Applied, ...SnapshotFields }),
-]).openapi("Page");
+]).meta({ id: "Page" });
 
 const scan: RouteDescription = {
   description:
@@ -74,7 +74,7 @@ const scan: RouteDescription = {
     }),
     headers: z.object({
       ...RoutingHeaders,
-      "Pontoon-Min-Applied": z.string().optional().openapi({
+      "Pontoon-Min-Applied": z.string().optional().meta({
         description: "For stale scans: the log index that each replica must have applied.",
         example: "1:20,2:7",
       }),
@@ -123,7 +123,7 @@ const clear: RouteDescription = {
             applied: Applied.optional().describe(
               "With `Accept: application/json; applied=true`: for each partition, a log index at which the deletion was complete.",
             ),
-          }).openapi("Cleared"),
+          }).meta({ id: "Cleared" }),
         },
       },
     },

@@ -1,6 +1,6 @@
 // OpenAPI descriptions of the `/watch` routes. `watch_route.ts` validates the requests.
 
-import { z } from "@hono/zod-openapi";
+import { z } from "zod";
 import type { RouteDescription } from "../openapi/schema_route.ts";
 import { optionalText } from "../openapi/schemas.ts";
 import { bytes, Consistency, problemResponse, RoutingHeaders } from "../keys/openapi_keys.ts";

@@ -10,6 +10,7 @@ import {
   TXN_RANGE_COMPARES_MAX,
   TXN_REQUEST_COMPARES_MAX,
 } from "../base/limits.ts";
+import { sleep } from "../base/sleep.ts";
 import { describeOtherKeys, missingRole, type Principal } from "../auth/mod.ts";
 import { Audit, forbidden, requiredPermissions } from "./access/mod.ts";
 import type { ApiDocument } from "./openapi/docs_page.ts";
@@ -31,10 +32,12 @@ const TXN_COMPARES = {
   describeLimits: describeTxnLimits,
 };
 
+type OpenApiGenerator = typeof import("./openapi/spec.ts");
+
 // The lazily loaded modules are shared by the whole process.
 let documents: ReadonlyMap<Route, (host: RouteHost) => SchemaRoute> | undefined;
 let loading: Promise<void> | undefined;
-let generator: Promise<typeof import("./openapi/spec.ts")> | undefined;
+let generator: Promise<OpenApiGenerator> | undefined;
 
 /** Loads the schemas that validate requests, unless they are already loaded. */
 export function loadSchemas(): Promise<void> {
@@ -50,7 +53,7 @@ async function loadDocuments(): Promise<void> {
 }
 
 /** Loads the generator of the OpenAPI document. It takes 3 MiB, and most nodes never need it. */
-function loadGenerator(): NonNullable<typeof generator> {
+function loadGenerator(): Promise<OpenApiGenerator> {
   return generator ??= import("./openapi/spec.ts");
 }
 
@@ -78,15 +81,25 @@ export class JsonRoutes implements ApiDescription {
   }
 
   async page(): Promise<string> {
-    return this.#page ??= (await loadGenerator()).docsPage(await this.#describe());
+    return this.#page ??= (await this.#loadGenerator()).docsPage(await this.#describe());
   }
 
   async #describe(): Promise<ApiDocument> {
     const routes = await this.#load();
-    const { describeApi, toRouteConfigs } = await loadGenerator();
+    const { describeApi, toRouteConfigs } = await this.#loadGenerator();
     return describeApi(
       ROUTES.flatMap((one) => toRouteConfigs(one, routes.get(one)?.description)),
     );
+  }
+
+  /** Loads the generator. Loading and generating both block, so heartbeats get a turn between. */
+  async #loadGenerator(): Promise<OpenApiGenerator> {
+    if (generator === undefined) {
+      await loadGenerator();
+      // Unlike deferred work, a timer lets the event loop poll the sockets.
+      await sleep(this.#host().clock, 1);
+    }
+    return await loadGenerator();
   }
 
   /** Handles a POST to `route`. Rejects with `RequestError`. */

@@ -2,13 +2,10 @@
 // the role. Nothing may be disclosed, and nothing may change.
 
 import { assert, assertEquals } from "@std/assert";
-import { preloadSchemaRoutes } from "../../src/http/app.ts";
 import { ROUTES } from "../../src/http/routes.ts";
 import { OPERATIONS } from "../../src/http/txn/operations.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { DENO_KV, GuardedNode, RW } from "./harness.ts";
-
-await preloadSchemaRoutes();
 
 const TOKENS = {
   foreign: { roles: RW, prefixes: ["{v}own/", "own/", "{deno/own}", "{lock/own}"] },

@@ -4,12 +4,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { REVOCATION_POLL_MS } from "../../src/auth/mod.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
-import { preloadSchemaRoutes } from "../../src/http/app.ts";
 import { ROUTES } from "../../src/http/routes.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { GuardedNode, RW } from "./harness.ts";
-
-await preloadSchemaRoutes();
 
 /** Starts a POST whose body the test writes. */
 function openRequest(node: GuardedNode, target: string) {

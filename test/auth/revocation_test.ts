@@ -4,13 +4,10 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { REVOCATION_POLL_MS } from "../../src/auth/mod.ts";
-import { preloadSchemaRoutes } from "../../src/http/app.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { EventStream } from "../http/event_stream.ts";
 import { replies } from "../redis/client.ts";
 import { DENO_KV, GuardedNode, RW, type Tokens } from "./harness.ts";
-
-await preloadSchemaRoutes();
 
 const BEFORE: Tokens = { app: { roles: RW } };
 const CHANGES: Record<string, Tokens> = {

@@ -2,12 +2,9 @@
 // by one token.
 
 import { assert, assertEquals } from "@std/assert";
-import { preloadSchemaRoutes } from "../../src/http/app.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { GuardedNode, RW } from "./harness.ts";
 import { LIBRARIES_KEY, toLibraryKey } from "../../src/base/library_keys.ts";
-
-await preloadSchemaRoutes();
 
 Deno.test("the dashboard names locked keys only to a token that may read all keys", async () => {
   await using node = await GuardedNode.open({ app: { roles: RW, prefixes: ["a/"] } });

@@ -3,7 +3,6 @@
 
 import { connect, type ConnectOptions, type Kv } from "../../src/client/mod.ts";
 import type { ClusterDocument } from "../../src/client/calls/routing.ts";
-import { preloadSchemaRoutes } from "../../src/http/app.ts";
 import { Level } from "../../src/base/levels.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { Api } from "../http/harness.ts";
@@ -73,8 +72,6 @@ export class FakeCluster {
     options: ConnectOptions = {},
     urls: readonly string[] = this.urls,
   ): Promise<Kv> {
-    // Load the routes first, because on a busy machine loading them can exceed a call's timeout.
-    await preloadSchemaRoutes();
     return await connect(urls, { timeoutMs: 2000, fetch: this.fetch, ...options });
   }
 

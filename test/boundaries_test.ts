@@ -140,6 +140,12 @@ Deno.test("findViolations() reports modules that reach the outside world", () =>
   one('import { Hono } from "hono";');
 });
 
+Deno.test("findViolations() reports a schema that loads the OpenAPI generator", () => {
+  const source = 'import { z } from "@hono/zod-openapi";';
+  assertEquals(messages("src/http/x.ts", source).length, 1);
+  assertEquals(messages("src/http/x.ts", source.replace("import", "import type")), []);
+});
+
 Deno.test("findViolations() reports promises in pure folders", () => {
   for (const folder of ["raft", "store", "partition", "base"]) {
     assertEquals(messages(`src/${folder}/x.ts`, "export async function f() {}").length, 1);

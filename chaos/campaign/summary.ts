@@ -49,7 +49,7 @@ export interface CampaignSummary {
   readonly shrunk: { command: string; runs: number; of: number } | undefined;
   /** Sentences about the runs that keep the campaign from holding. */
   readonly doubts: readonly string[];
-  /** Sentences about what was not tested. */
+  /** Sentences about the cases that were not tested. */
   readonly notes: readonly string[];
 }
 

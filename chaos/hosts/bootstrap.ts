@@ -10,7 +10,7 @@ import type { SshSession } from "./ssh_session.ts";
 import { localPath, ROOT } from "../systems/deno_command.ts";
 
 const AGENT = localPath("./agent.ts", import.meta.url);
-/** Time for the host to answer, or to take one chunk of a file. */
+/** Time for the host to respond, or to accept one chunk of a file. */
 const STEP_TIMEOUT_MS = 30_000;
 const CHUNK_BYTES = 256 * 1024;
 
@@ -54,7 +54,7 @@ exit
 `;
 }
 
-/** Starts the agent `id` at the far end of `session`. Rejects with what the host lacks. */
+/** Starts the agent `id` at the far end of `session`. Rejects if the host lacks a requirement. */
 export async function startAgent(session: SshSession, id: string): Promise<void> {
   const agent = await bundleProgram(AGENT, ROOT);
   const ready = Promise.withResolvers<void>();

@@ -19,7 +19,7 @@ export const KILOBYTES_MAX: Readonly<Record<string, number>> = {
 
 export interface Script {
   readonly protocol: "http" | "redis";
-  /** Stores what the clients read. */
+  /** Stores the value that the clients read. */
   prepare?(): Promise<unknown>;
   /** The request with which each client starts to listen. */
   readonly greeting?: Uint8Array;

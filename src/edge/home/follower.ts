@@ -16,9 +16,9 @@ import { PrefixReader } from "./prefix_reader.ts";
 import { FollowError, OutrunError, REMEDIES, toFollowError } from "./problems.ts";
 import type { Upstream } from "./upstream.ts";
 
-/** Time for which home holds a poll without changes. Gateways and routers allow 30 s or more. */
+/** Time for which the cluster holds a poll without changes. Gateways allow 30 s or more. */
 const WAIT_MS = 20_000;
-/** Interval at which a load polls between its pages, so that home's history does not outrun it. */
+/** Interval at which a load polls between its pages, before the cluster's history expires. */
 const LOAD_POLL_INTERVAL_MS = 1000;
 /** The delay of a retry is a share of the time since the first failure, within bounds. */
 const RETRY_SHARE = 1 / 4;
@@ -26,7 +26,7 @@ const RETRY_MS_MIN = 200;
 const RETRY_MS_MAX = 5000;
 /** The same bound for a failure that needs an operator. Each such attempt costs a TLS handshake. */
 const LASTING_RETRY_MS_MAX = 30_000;
-/** Time to rest after work that did not fit, as a multiple of the time that the work took. */
+/** Backoff after work that did not fit, as a multiple of the time that the work took. */
 const REST_FACTOR = 10;
 /** Interval at which a lasting problem is logged again. */
 const REMINDER_MS = 600_000;
@@ -34,7 +34,7 @@ const REMINDER_MS = 600_000;
 /** The state of a follower whose draft does not fit in memory or on the disk. */
 interface Overflow {
   error: FollowError;
-  /** The room that the draft lacked memory in. */
+  /** The memory that was available when the draft did not fit. */
   readonly roomBytes: number;
   /** The earliest times to store the draft again, and to load the prefix anew. */
   storeAtMs: number;
@@ -64,7 +64,7 @@ export class Follower {
   #polledMs = -Infinity;
   /** Whether the published contents cannot be followed any more. */
   #needsLoad = false;
-  /** Whether the last request has left no change at home, so that the next is not urgent. */
+  /** Whether the last request has fetched all changes, so that the next one may wait. */
   #isCurrent = false;
   #overflow: Overflow | undefined;
   #failingSinceMs: number | undefined;
@@ -220,7 +220,7 @@ export class Follower {
         overflow.storeAtMs = startedMs + REST_FACTOR * (this.#clock.monotonicMs() - startedMs);
       }
     }
-    // This poll also tells home about the overflow.
+    // This poll also reports the overflow to the cluster.
     const request = { after: overflow.unchangedAfter, isPeek: true, signal: this.#deps.stopping };
     try {
       const poll = await this.#withHome((link, home) => this.#reader.poll(link, home, request));

@@ -402,20 +402,24 @@ class Checker {
       ? undefined
       : part.search.problem.operations[part.search.blocked];
     const full = this.#options.minimize === "full";
-    const counterexample = explain(this.#model, { operations, ids }, {
-      partition: part.key,
-      guess: blocked?.return ?? NaN,
-      minimize: this.#options.minimize !== "none",
-      proof: isProof ? { operations: reduced.operations, ids: idsOf(conflict!) } : undefined,
-      search: part.search,
-      budget: {
-        stepsLeft: full
-          ? Infinity
-          : Math.max(MINIMIZE_STEPS_MIN, part.steps * MINIMIZE_STEPS_FACTOR),
-        sizeBytesMax: this.#memoryBytes(),
-        expired: () => this.#timeIsUp(),
+    const counterexample = explain(
+      this.#model,
+      { operations, ids },
+      {
+        partition: part.key,
+        guess: blocked?.return ?? NaN,
+        minimize: this.#options.minimize !== "none",
+        proof: isProof ? { operations: reduced.operations, ids: idsOf(conflict!) } : undefined,
+        search: part.search,
+        budget: {
+          stepsLeft: full
+            ? Infinity
+            : Math.max(MINIMIZE_STEPS_MIN, part.steps * MINIMIZE_STEPS_FACTOR),
+          sizeBytesMax: this.#memoryBytes(),
+          expired: () => this.#timeIsUp(),
+        },
       },
-    });
+    );
     const about = reduced?.about;
     if (about === undefined) return counterexample;
     const { states, explanation } = counterexample;

@@ -89,8 +89,8 @@ function renderMatrix(campaign: Campaign): string {
   return `<h2>Workloads by nemesis</h2>
 <p class="lead">Each cell links to its report and shows the number of successful operations.</p>
 <div class="card scroll"><table class="matrix"><thead><tr><td></td>${
-    head.join("")
-  }</tr></thead><tbody>${body.join("\n")}</tbody></table></div>`;
+  head.join("")
+}</tr></thead><tbody>${body.join("\n")}</tbody></table></div>`;
 }
 
 /** Renders a grid of labelled cells, for a campaign with only one workload or only one nemesis. */
@@ -193,14 +193,14 @@ ${renderList("Not tested", omissions, "skipped")}
 <div class="card">
 <div class="bar">
 <label>Verdict <select id="state"><option value="">all</option>${
-      options(runs.map(({ state }) => state))
-    }</select></label>
+  options(runs.map(({ state }) => state))
+}</select></label>
 <label>Workload <select id="workload"><option value="">all</option>${
-      options(runs.map(({ workload }) => workload))
-    }</select></label>
+  options(runs.map(({ workload }) => workload))
+}</select></label>
 <label>Nemesis <select id="nemesis"><option value="">all</option>${
-      options(runs.map(({ nemesis }) => nemesis))
-    }</select></label>
+  options(runs.map(({ nemesis }) => nemesis))
+}</select></label>
 <label>Search <input type="search" id="search" placeholder="system, seed, reason…"></label>
 <span class="grow"></span><span id="shown"></span>
 </div>

@@ -93,8 +93,8 @@ Workloads: ${WORKLOAD_NAMES.join(", ")};
            for Maelstrom: ${MESSAGE_WORKLOAD_NAMES.join(", ")}
 Nemeses:   ${NEMESIS_NAMES.join(", ")};
            for etcd: ${
-    findDeclarations("etcd").faults.map(({ name }) => name).join(", ")
-  }; and those that a module declares
+             findDeclarations("etcd").faults.map(({ name }) => name).join(", ")
+           }; and those that a module declares
 
 ${MAELSTROM_HELP}
 

@@ -45,14 +45,17 @@ export class HostTable {
   async replaceRules({ counters, sshPorts, rules }: FilterRules): Promise<void> {
     const ports = `{ ${[...new Set(sshPorts)].join(", ")} }`;
     const all = [`tcp dport ${ports} accept`, `tcp sport ${ports} accept`, ...rules];
-    await this.#execute(["-f", "-"], [
-      `table ${this.#name} {`,
-      ...counters.map((name) => `counter ${name} { }`),
-      CHAIN,
-      "}",
-      `flush chain ${this.#name} input`,
-      ...all.map((rule) => `add rule ${this.#name} input ${rule}`),
-    ]);
+    await this.#execute(
+      ["-f", "-"],
+      [
+        `table ${this.#name} {`,
+        ...counters.map((name) => `counter ${name} { }`),
+        CHAIN,
+        "}",
+        `flush chain ${this.#name} input`,
+        ...all.map((rule) => `add rule ${this.#name} input ${rule}`),
+      ],
+    );
   }
 
   listCounters(): Promise<string> {

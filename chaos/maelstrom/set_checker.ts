@@ -79,11 +79,13 @@ export function checkElements(
     for (const text of seen) {
       const element = elements.get(text);
       if (element !== undefined) element.knownMs = Math.min(element.knownMs, call.doneMs!);
-      else {violations.push({
+      else {
+        violations.push({
           anomaly: "value never written",
           message: `${call.node} returned ${text}, which no client sent`,
           calls: [call.call],
-        });}
+        });
+      }
     }
   }
   for (const { call, elements: seen } of reads) {

@@ -59,8 +59,8 @@ function chart(
     .map((atMs) => label(xOf(record, atMs), height + 16, seconds(atMs), "middle"));
   return `<h2>${title}</h2>\n<p class="lead">${lead}</p>
 <div class="card"><svg id="${id}" role="img" aria-label="${title}" viewBox="0 0 ${WIDTH} ${
-    height + AXIS_HEIGHT
-  }">${shades.join("")}${pauses.join("")}${body}${ticks.join("")}</svg></div>`;
+  height + AXIS_HEIGHT
+}">${shades.join("")}${pauses.join("")}${body}${ticks.join("")}</svg></div>`;
 }
 
 function nodeOutcomes(record: RunRecord): string {

@@ -98,12 +98,12 @@ function account({ account }: ReportData): string {
   ).join("\n");
   return `<h2>${escapeHtml(counterexampleTitle(account))}</h2>
 <p class="lead">${
-    account.omitted
-      ? `The last calls of the counterexample. The checker’s chart has all ${
-        account.rows.length + account.omitted
-      }.`
-      : "Minimal counterexample: these calls alone contradict each other."
-  }</p>
+  account.omitted
+    ? `The last calls of the counterexample. The checker’s chart has all ${
+      account.rows.length + account.omitted
+    }.`
+    : "Minimal counterexample: these calls alone contradict each other."
+}</p>
 <div class="card scroll"><table id="account"><thead><tr><th class="num">At</th><th>Node</th><th class="num">Client</th>
 <th>Request</th><th>Response</th><th>Explanation</th></tr></thead><tbody>${rows}</tbody></table></div>`;
 }
@@ -125,13 +125,13 @@ function proof(data: ReportData, checkerPage: string | undefined): string {
       : "Checker result"
   }</h2>
 <p class="lead">${
-    violated
-      ? "The part of the history that cannot be linearized, as found by knossos-ts."
-      : valid === false
-      ? "The line through the dots is an order that the model accepts. The violation was found by another check and is described at the top of this page."
-      : "Each row shows one client’s operations on the selected key. The line through the dots is an order that explains every response. " +
-        "Hover to see the state after each operation."
-  }</p>
+  violated
+    ? "The part of the history that cannot be linearized, as found by knossos-ts."
+    : valid === false
+    ? "The line through the dots is an order that the model accepts. The violation was found by another check and is described at the top of this page."
+    : "Each row shows one client’s operations on the selected key. The line through the dots is an order that explains every response. " +
+      "Hover to see the state after each operation."
+}</p>
 <div class="card"><iframe class="proof" id="proof" title="The checker’s page"></iframe></div>
 <script type="application/json" id="proof-page">${scriptJson(framed(checkerPage))}</script>`;
 }
@@ -182,11 +182,11 @@ function workloadCode({ results: { workloads = [] } }: ReportData): string {
   );
   return `<h2>The workload’s code</h2>
 <p class="lead">Its files and libraries.${
-    sources.length > 0 ? "" : " --include-source adds the source."
-  }</p>
+  sources.length > 0 ? "" : " --include-source adds the source."
+}</p>
 <div class="card scroll" id="code"><table><tbody>${rows.join("\n")}</tbody></table>${
-    sources.join("")
-  }</div>
+  sources.join("")
+}</div>
 `;
 }
 
@@ -210,8 +210,8 @@ function again(data: ReportData): string {
 <button class="chip" id="copy">Copy</button></div>
 <div class="files">${files}</div></div>
 ${workloadCode(data)}${recheck}<footer>${escapeHtml(reported)}${reported === "" ? "" : " · "}${
-    escapeHtml(data.results.startedAt)
-  }</footer>`;
+  escapeHtml(data.results.startedAt)
+}</footer>`;
 }
 
 /**
@@ -238,8 +238,8 @@ export function reportPage(
     `${data.word}: ${data.title}`,
     `<header>
 <div class="over">${LOGO}<span>Pontoon chaos runner</span><span class="right">${
-      escapeHtml(data.results.startedAt.slice(0, 16).replace("T", " "))
-    } UTC</span></div>
+  escapeHtml(data.results.startedAt.slice(0, 16).replace("T", " "))
+} UTC</span></div>
 <div class="verdict ${tone}">${sign(tone)}${data.word}</div>
 <h1>${escapeHtml(data.headline).replaceAll(" × ", "&nbsp;×&nbsp;")}</h1>
 <p class="sub">${escapeHtml(data.subtitle)}</p>

@@ -60,11 +60,11 @@ export function renderTransactions(
   const cycle = evidence && findCycle(evidence);
   return `<style>${STYLE}</style><h2>The transactions of the anomaly</h2>
 <p class="lead">${
-    cycle ? "Each arrow says which transaction must come first, and the arrows form a cycle." : ""
-  }</p>
+  cycle ? "Each arrow says which transaction must come first, and the arrows form a cycle." : ""
+}</p>
 <div class="card scroll">${cycle ? `<div id="cycle">${drawCycle(cycle)}</div>` : ""}
 <table id="transactions"><thead><tr><th></th><th>Node</th><th class="num">Time</th><th>Outcome</th>
 <th>Steps</th>${hasStatements ? "<th>Statements</th>" : ""}</tr></thead><tbody>${
-    rows.join("\n")
-  }</tbody></table></div>`;
+  rows.join("\n")
+}</tbody></table></div>`;
 }

@@ -88,10 +88,11 @@ async function probeIncrement({ key, ask, fault }: Probe): Promise<void> {
 }
 
 async function probeSteps({ key, ask, fault }: Probe): Promise<void> {
-  const steps = [{ op: "put", key, value: "1 " }, { op: "append", key, value: "2 " }, {
-    op: "get",
-    key,
-  }];
+  const steps = [
+    { op: "put", key, value: "1 " },
+    { op: "append", key, value: "2 " },
+    { op: "get", key },
+  ];
   const response = await ask("POST", "/steps", { steps: steps as Json });
   const { values } = asObject(response.json);
   if (Array.isArray(values) && values[2] === "1 2 ") return;

@@ -104,19 +104,20 @@ class TtlRun implements WorkloadRun {
         ttlMs,
         untilMs: now + ttlMs + this.#times.lateMs + READ_AFTER_DEADLINE_MS,
       });
-      return kvCall({ f: "put", key, value, ttl: ttlMs }, {
-        kind: "lease",
-        ttlSeconds: ttlMs / 1000,
-      });
+      return kvCall(
+        { f: "put", key, value, ttl: ttlMs },
+        { kind: "lease", ttlSeconds: ttlMs / 1000 },
+      );
     }
     const { key } = lease;
     if (dice > (this.#takes < EARLY_TAKES ? 0.88 : 0.97)) {
       this.#takes++;
       // Try to take the key, as if it were an expired lock. It is no longer tracked after this.
       this.#leases.splice(this.#leases.indexOf(lease), 1);
-      return kvCall({ f: "put", key, value: ++this.#lastValue, ifNoneMatch: "*" }, {
-        kind: "take",
-      });
+      return kvCall(
+        { f: "put", key, value: ++this.#lastValue, ifNoneMatch: "*" },
+        { kind: "take" },
+      );
     }
     return kvCall({ f: "get", key }, { kind: "read" });
   }

@@ -36,30 +36,28 @@ export function renderPage(
 <body>
 <header>
 <h1><span class="badge ${data.verdict}">${verdictText[data.verdict]}</span> ${
-    escapeHtml(title)
-  }</h1>
+  escapeHtml(title)
+}</h1>
 ${
-    data.headline === undefined
-      ? ""
-      : `<div class="why"><b>${escapeHtml(data.headline)}</b>${
-        data.counts === undefined ? "" : `<br>${escapeHtml(data.counts)}`
-      }${
-        data.explanation === undefined
-          ? ""
-          : `<details><summary>Why no order exists</summary>${
-            escapeHtml(data.explanation)
-          }</details>`
-      }</div>`
-  }
+  data.headline === undefined
+    ? ""
+    : `<div class="why"><b>${escapeHtml(data.headline)}</b>${
+      data.counts === undefined ? "" : `<br>${escapeHtml(data.counts)}`
+    }${
+      data.explanation === undefined
+        ? ""
+        : `<details><summary>Why no order exists</summary>${escapeHtml(data.explanation)}</details>`
+    }</div>`
+}
 <p class="summary">${escapeHtml(data.summary)}${
-    data.omitted === undefined ? "" : ` ${escapeHtml(data.omitted)}`
-  }</p>
+  data.omitted === undefined ? "" : ` ${escapeHtml(data.omitted)}`
+}</p>
 ${data.reason === undefined ? "" : `<p class="why">${escapeHtml(data.reason)}</p>`}
 </header>
 <nav>
 <label>${
-    escapeHtml(data.noun[0]!.toUpperCase() + data.noun.slice(1))
-  } <select id="part"></select></label>
+  escapeHtml(data.noun[0]!.toUpperCase() + data.noun.slice(1))
+} <select id="part"></select></label>
 <label class="choice"><input type="checkbox" id="only"> only the counterexample</label>
 <label>Search <input type="search" id="search" placeholder="key, value, client…"></label>
 <button id="previous" title="previous match">‹</button><button id="next" title="next match">›</button>

@@ -34,9 +34,12 @@ export function checkSet(model: AnyModel, operations: readonly Operation[]): Zon
     const output = operations[read.operation]!.output as readonly Json[];
     if (!Array.isArray(output) || output.length <= read.elements.size) continue;
     const unseen = new Set(read.elements);
-    return proof(operations, adds, [read], [
-      output.map(canonical).find((element) => !unseen.delete(element))!,
-    ]);
+    return proof(
+      operations,
+      adds,
+      [read],
+      [output.map(canonical).find((element) => !unseen.delete(element))!],
+    );
   }
   const callOf = (operation: number) => operations[operation]!.call;
   reads.sort((a, b) =>
@@ -61,10 +64,12 @@ export function checkSet(model: AnyModel, operations: readonly Operation[]): Zon
       // The previous read is no larger but has an element that this read lacks, so neither includes
       // the other.
       const before = reads[i - 1]!;
-      return proof(operations, adds, [before, reads[i]!], [
-        missing(before.elements, elements),
-        missing(elements, before.elements),
-      ]);
+      return proof(
+        operations,
+        adds,
+        [before, reads[i]!],
+        [missing(before.elements, elements), missing(elements, before.elements)],
+      );
     }
     appendAdds(first);
     order.push(operation);
@@ -112,10 +117,12 @@ function swapped(
   }
   // Both operations are adds, so some read contains the first element but not the second.
   const [element, other] = [elementOf(earlier), elementOf(later)];
-  return proof(operations, adds, [reads.find(({ elements }) => elements.has(element))!], [
-    element,
-    other,
-  ]);
+  return proof(
+    operations,
+    adds,
+    [reads.find(({ elements }) => elements.has(element))!],
+    [element, other],
+  );
 }
 
 /**

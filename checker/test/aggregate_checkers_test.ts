@@ -59,9 +59,10 @@ Deno.test("counter: every read must lie between the acknowledged and the attempt
 });
 
 Deno.test("total-queue: lost and unexpected elements are reported after a drain", () => {
-  const put = edn(["0 enqueue 1 -> 1", "1 enqueue 2 -> 2", "2 enqueue 3 -> ?"], [
-    "0 dequeue nil -> 2",
-  ]);
+  const put = edn(
+    ["0 enqueue 1 -> 1", "1 enqueue 2 -> 2", "2 enqueue 3 -> ?"],
+    ["0 dequeue nil -> 2"],
+  );
   const drained = (list: string) =>
     judge(`${put}\n${edn([`3 drain nil -> ${list}`])}`, "total-queue");
   assertEquals(judge(put, "total-queue"), "linearizable ");
@@ -72,10 +73,13 @@ Deno.test("total-queue: lost and unexpected elements are reported after a drain"
 });
 
 Deno.test("long fork: reads that see two writes in different orders violate snapshot isolation", () => {
-  const text = edn(["0 write [[:w 1 1]] -> [[:w 1 1]]", "1 write [[:w 2 1]] -> [[:w 2 1]]"], [
-    "2 read [[:r 1 nil] [:r 2 nil]] -> [[:r 1 1] [:r 2 nil]]",
-    "3 read [[:r 1 nil] [:r 2 nil]] -> [[:r 1 nil] [:r 2 1]]",
-  ]);
+  const text = edn(
+    ["0 write [[:w 1 1]] -> [[:w 1 1]]", "1 write [[:w 2 1]] -> [[:w 2 1]]"],
+    [
+      "2 read [[:r 1 nil] [:r 2 nil]] -> [[:r 1 1] [:r 2 nil]]",
+      "3 read [[:r 1 nil] [:r 2 nil]] -> [[:r 1 nil] [:r 2 1]]",
+    ],
+  );
   const reader = new TransactionReader("rw-register");
   reader.push(new TextEncoder().encode(text));
   const { verdict, anomalyTypes } = checkTransactions(reader.end(), {

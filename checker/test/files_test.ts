@@ -178,8 +178,7 @@ Deno.test("Jepsen logs parse identically with any line prefix and with tabs or s
 });
 
 Deno.test("history.txt is interpreted with the same defaults as history.edn", () => {
-  const text = (seen: string) =>
-    `0\t:invoke\t:write\t[3 1]
+  const text = (seen: string) => `0\t:invoke\t:write\t[3 1]
 0\t:ok\t:write\t[3 1]
 :nemesis\t:info\t:start-partition\t:majority
 1\t:invoke\t:read\t[3 nil]

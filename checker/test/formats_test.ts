@@ -31,13 +31,10 @@ Deno.test("parseHistory() reads NDJSON events in record order", () => {
   assertEquals(format, "ndjson");
   assertEquals(operations.length, 3);
   const [write, read, open] = operations;
-  assertEquals([write!.call, write!.return, write!.applied, write!.partition, write!.line], [
-    0,
-    2,
-    4,
-    2,
-    1,
-  ]);
+  assertEquals(
+    [write!.call, write!.return, write!.applied, write!.partition, write!.line],
+    [0, 2, 4, 2, 1],
+  );
   assertEquals(read!.output, { a: [1, null] });
   assertEquals(open!.return, undefined);
   assertEquals(check(operations, register()).verdict, "linearizable");
@@ -184,11 +181,10 @@ Deno.test("validateOperations() rejects overlapping calls of one process and ret
   const input = { f: "read" };
   assertThrows(
     () =>
-      validateOperations([{ process: 1, call: 0, return: 5, input }, {
-        process: 1,
-        call: 3,
-        input,
-      }]),
+      validateOperations([
+        { process: 1, call: 0, return: 5, input },
+        { process: 1, call: 3, input },
+      ]),
     HistoryError,
     "still open",
   );
@@ -237,10 +233,8 @@ Deno.test("parseModelReference() accepts unquoted names", () => {
 Deno.test("a write that completes with a different value is treated as writing that value", () => {
   const red = '{:value "red" :version 1}';
   const events = (...calls: [f: string, call: string, end: string][]) =>
-    calls.map(([f, call, end]) =>
-      `{:process 0 :type :invoke :f :${f} :value ${call}}
-{:process 0 :type :ok :f :${f} :value ${end}}`
-    ).join("\n");
+    calls.map(([f, call, end]) => `{:process 0 :type :invoke :f :${f} :value ${call}}
+{:process 0 :type :ok :f :${f} :value ${end}}`).join("\n");
   const verdict = (text: string) => check(parseHistory(text).operations, casRegister()).verdict;
   const cas = `[${red} "blue"]`;
   const blue = '{:value "blue" :version 2}';

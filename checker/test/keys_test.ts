@@ -35,8 +35,7 @@ Deno.test("keys of different types are different keys", () => {
 });
 
 Deno.test("two processes can hold different locks but not the same lock", () => {
-  const both = (other: string) =>
-    `{"process":0,"type":"invoke","f":"acquire","key":"a"}
+  const both = (other: string) => `{"process":0,"type":"invoke","f":"acquire","key":"a"}
 {"process":0,"type":"ok"}
 {"process":1,"type":"invoke","f":"acquire","key":"${other}"}
 {"process":1,"type":"ok"}`;
@@ -47,8 +46,7 @@ Deno.test("two processes can hold different locks but not the same lock", () => 
 });
 
 Deno.test("Jepsen's independent [key value] tuples are split into key and value", () => {
-  const history = (seen: string) =>
-    `{:type :invoke, :f :write, :value [7 1], :process 0}
+  const history = (seen: string) => `{:type :invoke, :f :write, :value [7 1], :process 0}
 {:type :ok, :f :write, :value [7 1], :process 0}
 {:type :invoke, :f :write, :value [8 2], :process 0}
 {:type :ok, :f :write, :value [8 2], :process 0}
@@ -66,10 +64,11 @@ Deno.test("Jepsen's independent [key value] tuples are split into key and value"
 
 Deno.test("independent tuples also work for locks, sets and queues", () => {
   const history = (...calls: [f: string, call: string, end: string][]) =>
-    calls.map(([f, call, end], process) =>
-      `{:process ${process} :type :invoke :f :${f} :value ${call}}
-{:process ${process} :type :ok :f :${f} :value ${end}}`
-    ).join("\n");
+    calls.map((
+      [f, call, end],
+      process,
+    ) => `{:process ${process} :type :invoke :f :${f} :value ${call}}
+{:process ${process} :type :ok :f :${f} :value ${end}}`).join("\n");
   const locks = history(["acquire", "[1 nil]", "[1 nil]"], ["acquire", "[2 nil]", "[2 nil]"]);
   assertEquals(verdictOf(locks, "mutex"), "linearizable");
   assertEquals(verdictOf(locks.replaceAll("[2 ", "[1 "), "mutex"), "illegal");
@@ -147,8 +146,9 @@ Deno.test("the report states how null was interpreted and how to change that", (
 });
 
 Deno.test("multi-register groups with different keys are independent", () => {
-  const history = (seen: number) =>
-    `{"process":0,"type":"invoke","f":"txn","key":"a","value":[["write","x",1]]}
+  const history = (
+    seen: number,
+  ) => `{"process":0,"type":"invoke","f":"txn","key":"a","value":[["write","x",1]]}
 {"process":0,"type":"ok","value":[["write","x",1]]}
 {"process":0,"type":"invoke","f":"txn","key":"b","value":[["write","x",2]]}
 {"process":0,"type":"ok","value":[["write","x",2]]}

@@ -17,8 +17,9 @@ function verdictOf(text: string, model = "register") {
 }
 
 Deno.test("reading a large value that differs from the written one in its last digit is illegal", () => {
-  const history = (seen: string) =>
-    `{"process":1,"type":"invoke","f":"write","value":9007199254740992}
+  const history = (
+    seen: string,
+  ) => `{"process":1,"type":"invoke","f":"write","value":9007199254740992}
 {"process":1,"type":"ok"}
 {"process":1,"type":"invoke","f":"read"}
 {"process":1,"type":"ok","value":${seen}}`;
@@ -31,8 +32,9 @@ Deno.test("reading a large value that differs from the written one in its last d
 });
 
 Deno.test("operations with times in nanoseconds keep their order", () => {
-  const history = (start: string) =>
-    `{"process":1,"call":1700000000000000001,"return":1700000000000000002,"input":{"f":"write","value":1}}
+  const history = (
+    start: string,
+  ) => `{"process":1,"call":1700000000000000001,"return":1700000000000000002,"input":{"f":"write","value":1}}
 {"process":1,"call":1700000000000000003,"return":1700000000000000004,"input":{"f":"write","value":2}}
 {"process":2,"call":${start},"return":1700000000000000009,"input":{"f":"read"},"output":1}`;
   // A read of 1 is stale only if it was called after the write of 2 returned.
@@ -74,16 +76,18 @@ Deno.test("large values and times stay distinct in transactional histories", () 
     reader.push(new TextEncoder().encode(text));
     return checkTransactions(reader.end(), { model: "rw-register", startsEmpty: true });
   };
-  const read = (value: string) =>
-    `{"process":0,"type":"invoke","f":"txn","value":[["w","x",9007199254740992]]}
+  const read = (
+    value: string,
+  ) => `{"process":0,"type":"invoke","f":"txn","value":[["w","x",9007199254740992]]}
 {"process":0,"type":"ok","f":"txn","value":[["w","x",9007199254740992]]}
 {"process":0,"type":"invoke","f":"txn","value":[["r","x",null]]}
 {"process":0,"type":"ok","f":"txn","value":[["r","x",${value}]]}`;
   assertEquals(check(read("9007199254740992")).verdict, "legal");
   // This value was never written.
   assertEquals(check(read("9007199254740993")).verdict, "illegal");
-  const timed = (call: string) =>
-    `{"process":0,"call":1700000000000000001,"return":1700000000000000002,"input":{"f":"txn","value":[["w","x",1]]},"output":[["w","x",1]]}
+  const timed = (
+    call: string,
+  ) => `{"process":0,"call":1700000000000000001,"return":1700000000000000002,"input":{"f":"txn","value":[["w","x",1]]},"output":[["w","x",1]]}
 {"process":1,"call":${call},"return":1700000000000000009,"input":{"f":"txn","value":[["r","x",null]]},"output":[["r","x",null]]}`;
   assertEquals(check(timed("1700000000000000003")).verdict, "illegal");
   assertEquals(check(timed("1700000000000000002")).verdict, "legal");

@@ -172,10 +172,11 @@ function compare(
   }
 }
 
-const ORDERS = [["serializable", "none"], ["strong-session-serializable", "process"], [
-  "strict-serializable",
-  "realtime",
-]] as const;
+const ORDERS = [
+  ["serializable", "none"],
+  ["strong-session-serializable", "process"],
+  ["strict-serializable", "realtime"],
+] as const;
 
 Deno.test("list-append: the checker agrees with the reference on random histories", () => {
   const random = randomFrom(SEED);

@@ -21,11 +21,10 @@ Deno.test("a cycle is reported as a dependency from each transaction to the next
   assertEquals(anomalies.length, 1);
   const [{ cycle, transactions, smallest }] = anomalies as [(typeof anomalies)[number]];
   assertEquals(smallest, true);
-  assertEquals(transactions.map(({ process, call, end }) => [process, call, end]), [[1, 0, 2], [
-    2,
-    1,
-    3,
-  ]]);
+  assertEquals(transactions.map(({ process, call, end }) => [process, call, end]), [
+    [1, 0, 2],
+    [2, 1, 3],
+  ]);
   assertEquals(cycle, [
     {
       type: "rw",

@@ -111,10 +111,13 @@ Deno.test("an unread write of unknown outcome is retained if a 200, 404 or 412 n
   const replaced = op(2, 1, 2, { f: "put", key: "k", value: 2 }, { status: 200, revision: 9 });
   assertEquals(check([put, replaced], kv()).verdict, "linearizable");
   assertEquals(check([replaced], kv()).verdict, "illegal");
-  const exists = op(2, 1, 2, { f: "put", key: "k", value: 2, ifNoneMatch: "*" }, {
-    status: 412,
-    revision: 3,
-  });
+  const exists = op(
+    2,
+    1,
+    2,
+    { f: "put", key: "k", value: 2, ifNoneMatch: "*" },
+    { status: 412, revision: 3 },
+  );
   assertEquals(check([put, exists], kv()).verdict, "linearizable");
   assertEquals(check([exists], kv()).verdict, "illegal");
   const gone = op(3, 3, 4, { f: "get", key: "k" }, { status: 404 });
@@ -126,10 +129,14 @@ Deno.test("an unread write of unknown outcome is retained if a 200, 404 or 412 n
 
 Deno.test("the applied order is accepted if it is valid, and otherwise the search runs", () => {
   const put = (process: number, at: number, value: number, revision: number, applied: number) =>
-    op(process, at, at + 1, { f: "put", key: "k", value }, {
-      status: revision === 1 ? 201 : 200,
-      revision,
-    }, applied);
+    op(
+      process,
+      at,
+      at + 1,
+      { f: "put", key: "k", value },
+      { status: revision === 1 ? 201 : 200, revision },
+      applied,
+    );
   const right = [put(1, 0, 1, 1, 1), put(2, 2, 2, 2, 2)];
   assertEquals(check(right, kv()).partitions[0]!.method, "witness");
   // The applied positions are wrong, but the search still finds a linearization.
@@ -176,10 +183,11 @@ Deno.test("a hard partition does not hide a violation in an easy one", async () 
   const model = modelNamed({ name: "append-kv" });
   const options = { stepsMax: 2_000_000, minimize: "none" } as const;
   assertEquals(check(hardAndEasy(), model, options).verdict, "illegal");
-  const { verdict } = await checkParallel(hardAndEasy(), { name: "append-kv" }, {
-    ...options,
-    jobs: 2,
-  });
+  const { verdict } = await checkParallel(
+    hardAndEasy(),
+    { name: "append-kv" },
+    { ...options, jobs: 2 },
+  );
   assertEquals(verdict, "illegal");
 });
 
@@ -324,20 +332,18 @@ Deno.test("parseArguments() parses valid options and rejects invalid ones", () =
   );
   assert(options !== "help");
   assertEquals(options.model, { name: "cas-register", init: 5 });
-  assertEquals([options.timeoutMs, options.memoryBytes, options.jobs, options.json], [
-    120_000,
-    2e9,
-    3,
-    true,
-  ]);
+  assertEquals(
+    [options.timeoutMs, options.memoryBytes, options.jobs, options.json],
+    [120_000, 2e9, 3, true],
+  );
   for (
-    const bad of [["x"], ["--model", "kv"], ["x", "--model", "no"], [
-      "x",
-      "--model",
-      "kv",
-      "--timeout",
-      "9",
-    ], ["x", "--odd"]]
+    const bad of [
+      ["x"],
+      ["--model", "kv"],
+      ["x", "--model", "no"],
+      ["x", "--model", "kv", "--timeout", "9"],
+      ["x", "--odd"],
+    ]
   ) {
     let error: unknown;
     try {

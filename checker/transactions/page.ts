@@ -36,8 +36,8 @@ export function renderTransactionsPage(verdict: TransactionVerdict, title = "His
 <header>
 <h1><span class="badge ${verdict.verdict}">${escapeHtml(heading)}</span> ${escapeHtml(title)}</h1>
 <p class="summary">${transactionCount} transactions, ${failedCount} failed, ${unknownOutcomeCount} of unknown outcome, model ${verdict.model}. Strongest models not ruled out: ${
-    strongest.join(", ") || "none"
-  }.</p>
+  strongest.join(", ") || "none"
+}.</p>
 ${verdict.verdict === "legal" ? `<p>${escapeHtml(describePass(verdict))}</p>` : ""}
 ${first === undefined ? "" : `<p class="why"><b>${first.type}:</b> ${escapeHtml(first.text)}</p>`}
 ${remarks.map(({ text }) => `<p class="why">${escapeHtml(text)}</p>`).join("\n")}
@@ -77,8 +77,8 @@ function section(anomaly: Anomaly, { anomalies, counts }: TransactionVerdict, at
   );
   return `<section><h2${id}>${type}${ofAll}</h2><p>${escapeHtml(text)}${cut}</p>
 ${
-    cycle === undefined
-      ? `<ul class="steps">${list.join("\n")}</ul>`
-      : drawCycle({ ...anomaly, cycle })
-  }</section>`;
+  cycle === undefined
+    ? `<ul class="steps">${list.join("\n")}</ul>`
+    : drawCycle({ ...anomaly, cycle })
+}</section>`;
 }

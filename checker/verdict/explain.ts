@@ -246,9 +246,8 @@ function relatives(
   const inside = new Set(subHistory.ids);
   const found = whole.operations.filter((operation, i) =>
     !inside.has(whole.ids[i]!) && operation.call < (own!.return ?? Infinity) &&
-    !model.observes?.(operation) && model.tokens!(operation)?.some((token) =>
-      tokens.includes(token)
-    )
+    !model.observes?.(operation) &&
+    model.tokens!(operation)?.some((token) => tokens.includes(token))
   );
   if (found.length === 0) return [];
   const named = found.slice(-RELATIVES_SHOWN_MAX).map((operation) =>

@@ -55,8 +55,8 @@ listen pontoon
   bind 127.0.0.1:${port}
   ${mode === "http" ? "option httpchk GET /health/ready" : ""}
 ${settings.map((line) => `  ${line}\n`).join("")}${
-    nodes.map((node, i) => `  server n${i + 1} ${node} check`).join("\n")
-  }
+  nodes.map((node, i) => `  server n${i + 1} ${node} check`).join("\n")
+}
 `;
 }
 

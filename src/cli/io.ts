@@ -64,9 +64,11 @@ export function outputTo(file: FileLike): Output {
         } catch (cause) {
           if (cause instanceof Deno.errors.BrokenPipe) closed = true;
           else if (cause instanceof Deno.errors.WouldBlock) waitSync(FULL_PIPE_WAIT_MS);
-          else {throw new OutputError(`Cannot write the output: ${osErrorMessage(cause)}`, {
+          else {
+            throw new OutputError(`Cannot write the output: ${osErrorMessage(cause)}`, {
               cause,
-            });}
+            });
+          }
         }
       }
     },

@@ -133,11 +133,11 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
       up: body !== undefined,
       state: member?.state ?? "-",
       leads: led.length,
-      holds: (newest?.routing ?? []).filter(({ replicas, readers = [] }) =>
-        member !== undefined && [...replicas, ...readers].includes(member.nodeId)
-      ).length,
-      entriesPerSecond: led.reduce((sum, row) =>
-        sum + row.entriesPerSecond, 0),
+      holds:
+        (newest?.routing ?? []).filter(({ replicas, readers = [] }) =>
+          member !== undefined && [...replicas, ...readers].includes(member.nodeId)
+        ).length,
+      entriesPerSecond: led.reduce((sum, row) => sum + row.entriesPerSecond, 0),
       load: sumRates(rates.filter(({ nodeId }) => nodeId === body?.nodeId)),
       answerMs: durationMs,
     };

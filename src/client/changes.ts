@@ -49,31 +49,36 @@ export async function poll(
   const partition = partitionOfPrefix(caller.routing, prefix);
   const { partialNodes } = caller;
   let responder: PooledNode;
-  const response = await caller.call({
-    method: "GET",
-    route: "/watch",
-    target: withQuery("/watch", [
-      keys,
-      ["until", "now"],
-      ["after", after],
-      ["keysOnly", keysOnly ? "true" : undefined],
-    ]),
-    partition,
-    forward: true,
-    kind: "read",
-    isBackground,
-    listAccesses: listNoAccesses,
-    pageType: isPaged ? "text/event-stream" : undefined,
-    avoided: partialNodes,
-    judge: (response, node) => {
-      responder = node;
-      // A node whose replica lags reports the error only at the end of the body.
-      const at = response.text.lastIndexOf("event: error\ndata: ");
-      const error = at >= 0 && cutShort(new EventParser().push(response.text.slice(at)).pop());
-      if (error && error.retryable) return { kind: "retry", where: "other", waitMs: 0, error };
-      return classifyResponse(response, false);
+  const response = await caller.call(
+    {
+      method: "GET",
+      route: "/watch",
+      target: withQuery("/watch", [
+        keys,
+        ["until", "now"],
+        ["after", after],
+        ["keysOnly", keysOnly ? "true" : undefined],
+      ]),
+      partition,
+      forward: true,
+      kind: "read",
+      isBackground,
+      listAccesses: listNoAccesses,
+      pageType: isPaged ? "text/event-stream" : undefined,
+      avoided: partialNodes,
+      judge: (response, node) => {
+        responder = node;
+        // A node whose replica lags reports the error only at the end of the body.
+        const at = response.text.lastIndexOf("event: error\ndata: ");
+        const error = at >= 0 && cutShort(new EventParser().push(response.text.slice(at)).pop());
+        if (error && error.retryable) {
+          return { kind: "retry", where: "other", waitMs: 0, error };
+        }
+        return classifyResponse(response, false);
+      },
     },
-  }, { timeoutMs, signal });
+    { timeoutMs, signal },
+  );
   const events = new EventParser().push(response.text);
   const end = events.pop();
   if (end?.event !== "end" || end.id === undefined) throw cutShort(end);

@@ -158,9 +158,10 @@ export class RequestDispatcher {
   async #runCatching({ route, request, host, context }: Exchange): Promise<Response> {
     const { method } = request;
     try {
-      const response = await ("handle" in route
-        ? route.handle(request, host, context)
-        : host.documents.post(route, request, context));
+      const response =
+        await ("handle" in route
+          ? route.handle(request, host, context)
+          : host.documents.post(route, request, context));
       // nginx would otherwise hold back the results of a batch until its slowest call ends.
       if (route.carries) {
         response.headers.set("x-accel-buffering", "no");

@@ -156,12 +156,15 @@ export class Sentinel {
     const atMs = this.#clock.monotonicMs();
     const last = this.#query;
     if (last?.leader === leader && atMs - last.atMs < QUERY_INTERVAL_MS) return last.done;
-    const found = this.#channels.peers.find({ sentinel: true, isInUse: this.isInUse }, {
-      accepts: (state: SentinelState) => {
-        this.#others.set(state.nodeId, state);
-        return state.nodeId === leader;
+    const found = this.#channels.peers.find(
+      { sentinel: true, isInUse: this.isInUse },
+      {
+        accepts: (state: SentinelState) => {
+          this.#others.set(state.nodeId, state);
+          return state.nodeId === leader;
+        },
       },
-    });
+    );
     const isOwn = leader === this.#service.cluster().nodeId;
     this.#query = { leader, atMs, done: isOwn ? Promise.resolve() : found };
     return this.#query.done;

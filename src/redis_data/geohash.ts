@@ -135,10 +135,17 @@ function estimateLevel({ latitude }: Point, shape: Shape): number {
 }
 
 /** Offsets of a cell and its neighbours, in the order in which Redis returns unsorted matches. */
-const NEIGHBOURHOOD = [[0, 0], [0, 1], [0, -1], [1, 0], [-1, 0], [1, 1], [-1, 1], [1, -1], [
-  -1,
-  -1,
-]];
+const NEIGHBOURHOOD = [
+  [0, 0],
+  [0, 1],
+  [0, -1],
+  [1, 0],
+  [-1, 0],
+  [1, 1],
+  [-1, 1],
+  [1, -1],
+  [-1, -1],
+];
 
 /** Returns disjoint half-open ranges of scores that contain every point of the shape. */
 export function coverShape(center: Point, shape: Shape): [from: number, to: number][] {

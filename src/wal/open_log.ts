@@ -89,12 +89,11 @@ export function openLog(options: OpenLogOptions): OpenedLog {
   if (options.isShortOfRoom) makeRoom(disk, folder);
   const scan = scanLog(disk, folder);
   try {
-    const opened = rewriteTail(scan, { ...options, folder }, {
-      disk,
-      folder,
-      random,
-      nodeId: scan.nodeId ?? hexFromBytes(random.bytes(16)),
-    });
+    const opened = rewriteTail(
+      scan,
+      { ...options, folder },
+      { disk, folder, random, nodeId: scan.nodeId ?? hexFromBytes(random.bytes(16)) },
+    );
     for (const damage of scan.damages) {
       log.log("error", "acknowledged data is damaged", { event: "wal.damaged", damage });
     }

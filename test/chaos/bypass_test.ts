@@ -18,11 +18,14 @@ Deno.test({
       const pids = new Map([["n1", []], ["n2", [child.pid]], ["n3", []]]);
       const find = (from) =>
         findDirectConnection(pids, [{ from, to: "n1", listen: `127.0.0.1:${port}` }]);
-      assertEquals([await find("n2"), await find("n3"), await find("client")], [
-        undefined,
-        "n2 connected to n1 through the proxy of n3",
-        "n2 connected to n1 through the proxy of the clients",
-      ]);
+      assertEquals(
+        [await find("n2"), await find("n3"), await find("client")],
+        [
+          undefined,
+          "n2 connected to n1 through the proxy of n3",
+          "n2 connected to n1 through the proxy of the clients",
+        ],
+      );
     } finally {
       await child.stdin.close();
       await child.status;

@@ -267,10 +267,10 @@ Deno.test("--consistency selects the workloads that can violate the model", () =
 
 Deno.test("another system gets all its workloads without faults, and a note with other faults", () => {
   const { runs, note } = runsOf("--system mariadb --nemesis none");
-  assertEquals([runs[0]!.workload, note], [
-    "register+durability+txn+list-append+counter",
-    undefined,
-  ]);
+  assertEquals(
+    [runs[0]!.workload, note],
+    ["register+durability+txn+list-append+counter", undefined],
+  );
   assert(runsOf("--system ./store.ts --nemesis none").runs[0]!.choosesWorkloads);
   assertStringIncludes(runsOf("--system etcd --nemesis kill").note!, "Only the workload register");
 });

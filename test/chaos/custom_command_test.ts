@@ -16,9 +16,10 @@ function arena(dataDir: string): NemesisContext {
 Deno.test("a custom fault runs its inject and heal commands for the target node", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon chaos " });
   const names = () => [...Deno.readDirSync(dir)].map(({ name }) => name);
-  const [nemesis] = findNemeses(["rules"], [
-    `rules: touch '{data}/{name} {port}' / rm '{data}/{name} {port}'`,
-  ]);
+  const [nemesis] = findNemeses(
+    ["rules"],
+    [`rules: touch '{data}/{name} {port}' / rm '{data}/{name} {port}'`],
+  );
   const fault = await nemesis!.inject(arena(dir));
   assertEquals([fault!.targets, names()], [["n1"], ["n1 7"]]);
   assertEquals((await fault!.verify()).bit, true);

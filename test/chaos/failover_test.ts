@@ -108,10 +108,10 @@ Deno.test("without a reported leader, the nodes are taken in turn until writes s
     onTurnEnd: () => isOver = true,
     stopped: () => isOver,
   });
-  assertEquals(faults.map(({ targets, failover }) => [...targets, failover]), [["n1", true], [
-    "n2",
-    true,
-  ]]);
+  assertEquals(faults.map(({ targets, failover }) => [...targets, failover]), [
+    ["n1", true],
+    ["n2", true],
+  ]);
   assertStringIncludes(faults[0]!.detail, "taken in turn");
 });
 
@@ -145,9 +145,13 @@ Deno.test("the headline is the proven loss, and the counterexample shows its cal
   const put = (key: string) => ["n1", "write", { f: "put", key, value: 1 }, {}] as const;
   const miss = (node: string, key: string) =>
     [node, "read", { f: "get", key }, { status: 404 }] as const;
-  const calls = callsOf([...put("a")], [...miss("n2", "a")], [...put("b")], [...miss("n2", "b")], [
-    ...miss("n3", "b"),
-  ]);
+  const calls = callsOf(
+    [...put("a")],
+    [...miss("n2", "a")],
+    [...put("b")],
+    [...miss("n2", "b")],
+    [...miss("n3", "b")],
+  );
   const checked = await checkRun(start("register"), { calls, faults: [], elections: [] }, false);
   const judgement = focusOnAnomaly({ ...checked, finalFrom: 6 }, calls);
   const { headline, calls: cited } = summarizeAnomalies(judgement, calls, [])!;

@@ -80,13 +80,16 @@ Deno.test("a run's folder is checked without flags, and never passes if the run 
     line.replace('"value":1,"revision"', '"value":7,"revision"')
   );
   const outside = [{ history: "../history.ndjson", model: "kv" }];
-  assertEquals([
-    await checkFolder("register", recorded(), true),
-    await checkFolder("register", stale, false),
-    await checkFolder("register", recorded(), false),
-    await checkFolder("lock", recorded(), true),
-    await checkFolder("register", stale, false, outside),
-  ], [0, 1, 2, 2, 2]);
+  assertEquals(
+    [
+      await checkFolder("register", recorded(), true),
+      await checkFolder("register", stale, false),
+      await checkFolder("register", recorded(), false),
+      await checkFolder("lock", recorded(), true),
+      await checkFolder("register", stale, false, outside),
+    ],
+    [0, 1, 2, 2, 2],
+  );
 });
 
 Deno.test("the checker reads the same recorded history from NDJSON and from EDN", () => {

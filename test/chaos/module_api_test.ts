@@ -127,9 +127,10 @@ Deno.test("a client's own helpers named transact, lock and watch are not taken f
 Deno.test("a module that declares its interfaces gets exactly those", async () => {
   for (const [declared, expected] of [[undefined, [200, 200]], [["lock"], [501, 200]]] as const) {
     const { send } = await connectGateway(memoryClient(), declared && [...declared]);
-    assertEquals([await send("/txn", {}), await send("/lock", { name: "a", ttl: 1 })], [
-      ...expected,
-    ]);
+    assertEquals(
+      [await send("/txn", {}), await send("/lock", { name: "a", ttl: 1 })],
+      [...expected],
+    );
   }
 });
 

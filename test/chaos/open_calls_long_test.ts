@@ -68,10 +68,10 @@ const DELIBERATE = {
 
 for (const [name, workload] of Object.entries(DELIBERATE)) {
   Deno.test(`a workload with ${name} tells a correct store from a broken one`, async () => {
-    assertEquals([await judge(workload, false), await judge(workload, true)], [
-      "held",
-      "violation",
-    ]);
+    assertEquals(
+      [await judge(workload, false), await judge(workload, true)],
+      ["held", "violation"],
+    );
   });
 }
 

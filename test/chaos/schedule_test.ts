@@ -118,9 +118,10 @@ Deno.test("nemeses are resolved by name and matched to a system's abilities", ()
     findNemeses(["kill", "power-cut"]),
     new Set(["processes"]),
   );
-  assertEquals([can, cannot].map((list) => list.map(({ name }) => name)), [["kill"], [
-    "power-cut",
-  ]]);
+  assertEquals([can, cannot].map((list) => list.map(({ name }) => name)), [
+    ["kill"],
+    ["power-cut"],
+  ]);
 });
 
 Deno.test("a sequential schedule repeats a fault that had no effect, but not for ever", async () => {
@@ -153,10 +154,10 @@ Deno.test("a fault that stops a node has no effect if the node answers a call me
       stopped: () => recorder.heals > 0,
       listAnswering: () => answering,
     });
-    assertEquals([fault.bit, /n1 kept answering/.test(fault.detail)], [
-      !answering[0],
-      !!answering[0],
-    ]);
+    assertEquals(
+      [fault.bit, /n1 kept answering/.test(fault.detail)],
+      [!answering[0], !!answering[0]],
+    );
   }
 });
 

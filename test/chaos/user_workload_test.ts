@@ -59,11 +59,11 @@ Deno.test("the key API goes to a system's gateway, and every other path to the s
   const [address, gateway] = [own, front].map(({ addr }) => `127.0.0.1:${addr.port}`);
   const perform = async ({ f }, node) => [(await node.request("POST", f)).text, node.port];
   for (const [f, server] of [["/key/a", "gateway"], ["/v3/kv/put", "own"], ["/txn", "own"]]) {
-    const { outcome } = await performOperation({ perform }, { f }, {
-      name: "n1",
-      address,
-      gateway,
-    });
+    const { outcome } = await performOperation(
+      { perform },
+      { f },
+      { name: "n1", address, gateway },
+    );
     assertEquals(outcome.output, [server, own.addr.port]);
   }
 });

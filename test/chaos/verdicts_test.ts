@@ -211,11 +211,14 @@ Deno.test("ttl: under faults, expiry is late once an acknowledged write shows th
   const put = (key: string, more: object = {}) => ({ f: "put", key, value: 1, ...more });
   const violations = (writtenMs: number, kind = "kill") =>
     runOf("ttl").violations!({
-      calls: callsOf([
-        ["lease", put("t1", { ttl: 1000 }), ok({ status: 201 })],
-        ["lease", put("t2", { ttl: 1000 }), ok({ status: 201 })],
-        ["read", { f: "get", key: "t1" }, ok({ status: 200, value: 1 })],
-      ], [[0, 10], [writtenMs, writtenMs + 5], [4100, 4110]]),
+      calls: callsOf(
+        [
+          ["lease", put("t1", { ttl: 1000 }), ok({ status: 201 })],
+          ["lease", put("t2", { ttl: 1000 }), ok({ status: 201 })],
+          ["read", { f: "get", key: "t1" }, ok({ status: 200, value: 1 })],
+        ],
+        [[0, 10], [writtenMs, writtenMs + 5], [4100, 4110]],
+      ),
       faults: [{ ...KILL, kind, atMs: 500, untilMs: 3500 }],
       elections: [],
     }).map(({ message }) => message);
@@ -234,28 +237,33 @@ Deno.test("ttl: a system whose leaders renew all TTLs is judged from its last el
       ...{ promisesApplied: false, hasIdempotency: false },
       leases: { ttlMs: [1000], lateMs: 500, isRenewedByElections },
     }).violations!({
-      calls: callsOf([
-        ["lease", { f: "put", key: "t", value: 1, ttl: 1000 }, ok({ status: 201 })],
-        ["read", { f: "get", key: "t" }, ok({ status: 200, value: 1 })],
-      ], [[0, 10], [5000, 5010]]),
+      calls: callsOf(
+        [
+          ["lease", { f: "put", key: "t", value: 1, ttl: 1000 }, ok({ status: 201 })],
+          ["read", { f: "get", key: "t" }, ok({ status: 200, value: 1 })],
+        ],
+        [[0, 10], [5000, 5010]],
+      ),
       faults: [],
       elections: [{ atMs: electedMs, partition: "1", term: 2, leader: "n1" }],
     }).length;
-  assertEquals([violations(4000, true), violations(3000, true), violations(4000, false)], [
-    0,
-    1,
-    1,
-  ]);
+  assertEquals(
+    [violations(4000, true), violations(3000, true), violations(4000, false)],
+    [0, 1, 1],
+  );
 });
 
 Deno.test("ttl: a read of a later writer's value is not checked against the original TTL", () => {
   const put = (value: number, more: object) => ({ f: "put", key: "t1", value, ...more });
   const read = (value: number): RecordedCall[] => {
-    const calls = callsOf([
-      ["lease", put(1, { ttl: 1500 }), ok({ status: 201, revision: 1 })],
-      ["take", put(2, { ifNoneMatch: "*" }), ok({ status: 201, revision: 2 })],
-      ["read", { f: "get", key: "t1" }, ok({ status: 200, revision: value, value })],
-    ], [[0, 10], [2901, 2929], [2900, 2930]]);
+    const calls = callsOf(
+      [
+        ["lease", put(1, { ttl: 1500 }), ok({ status: 201, revision: 1 })],
+        ["take", put(2, { ifNoneMatch: "*" }), ok({ status: 201, revision: 2 })],
+        ["read", { f: "get", key: "t1" }, ok({ status: 200, revision: value, value })],
+      ],
+      [[0, 10], [2901, 2929], [2900, 2930]],
+    );
     // The last two calls overlap.
     return [calls[0]!, calls[1]!, { ...calls[2]!, call: calls[1]!.call - 0.5 }];
   };

@@ -68,11 +68,10 @@ Deno.test("etcd and Consul exports keep their bytes, and name what is not kept",
   ]));
   assertEquals(fromEtcd.pairs, [["\xff\0", "\x80"], ["leased", ""]]);
   assertMatch(fromEtcd.warnings, /1 key is among those that had an etcd lease.*: leased/);
-  const entries = [{ key: "a/", flags: 0, value: "" }, {
-    key: "a/b",
-    flags: 4,
-    value: base64("x"),
-  }];
+  const entries = [
+    { key: "a/", flags: 0, value: "" },
+    { key: "a/b", flags: 4, value: base64("x") },
+  ];
   const fromConsul = await read(JSON.stringify(entries, null, "\t"));
   assertEquals(fromConsul.pairs, [["a/", ""], ["a/b", "x"]]);
   assertMatch(fromConsul.warnings, /1 key is among those that had Consul flags.*: a\/b/);

@@ -38,11 +38,12 @@ Deno.test("changes have no cursor of their own, and exclude progress and unknown
 });
 
 Deno.test("a prefix without a hash tag is complete only with every partition", async () => {
-  const cases = [["a", [1, 2], false], ["a", [1, 2, 3], true], ["{a}", [3], true], [
-    "{a}",
-    [],
-    false,
-  ]];
+  const cases = [
+    ["a", [1, 2], false],
+    ["a", [1, 2, 3], true],
+    ["{a}", [3], true],
+    ["{a}", [], false],
+  ];
   for (const [prefix, partitions, expected] of cases) {
     const applied = JSON.stringify(Object.fromEntries(partitions.map((id) => [id, 9])));
     const { caller } = scripted(callResponse(END.replace('{"1":9}', applied)));

@@ -75,10 +75,10 @@ Deno.test("view() accepts only a response that lists members", async () => {
 Deno.test("a new replication factor is forced only on request, and returns its tolerance", async () => {
   const tolerance = { missing: 1, survives: 0 };
   for (
-    const [options, body] of [[undefined, '{"copies":2}'], [
-      { force: false },
-      '{"copies":2,"force":false}',
-    ]]
+    const [options, body] of [
+      [undefined, '{"copies":2}'],
+      [{ force: false }, '{"copies":2,"force":false}'],
+    ]
   ) {
     const { request, result } = await capture((admin) => admin.setCopies(2, options), tolerance);
     assertEquals([request.body, result], [body, tolerance]);

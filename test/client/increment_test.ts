@@ -60,9 +60,10 @@ Deno.test("a transaction returns a key's previous state on request", async () =>
   );
   assertEquals(held, [[1, { n: 1 }], [2, [2]], [0, undefined]]);
   await kv.set("b", '{"n": 1}', { contentType: "application/json" });
-  const texts = await kv.txn({ then: [{ op: "delete", key: "b", previous: true }] }, {
-    json: "text",
-  });
+  const texts = await kv.txn(
+    { then: [{ op: "delete", key: "b", previous: true }] },
+    { json: "text" },
+  );
   const [removed] = texts.results;
   assertEquals(removed.op === "delete" && removed.previous?.entry?.value, '{"n": 1}');
 });
@@ -70,11 +71,10 @@ Deno.test("a transaction returns a key's previous state on request", async () =>
 Deno.test("an increment sends only the options that are set, with its numbers as strings", () => {
   const cases = [
     [{}, {}],
-    [{ initial: 0, min: -(2n ** 63n), max: 9 }, {
-      initial: "0",
-      min: "-9223372036854775808",
-      max: "9",
-    }],
+    [
+      { initial: 0, min: -(2n ** 63n), max: 9 },
+      { initial: "0", min: "-9223372036854775808", max: "9" },
+    ],
     [{ beyond: "wrap", ttlMs: 1500 }, { beyond: "wrap", ttl: 1.5 }],
     [{ ttlMs: null }, { ttl: null }],
   ];

@@ -53,12 +53,10 @@ Deno.test("later pages use the snapshot of the first, and a complete list releas
     page("b", null, { moment: "s" }),
   );
   const list = new PagedList(caller, {}, { snapshot: true, pageSize: 1 });
-  assertEquals([list.snapshot, await keysOf(list), list.snapshot, list.moment], [
-    undefined,
-    "ab",
-    "s",
-    "s",
-  ]);
+  assertEquals(
+    [list.snapshot, await keysOf(list), list.snapshot, list.moment],
+    [undefined, "ab", "s", "s"],
+  );
   assertEquals(targets(sent), ["/keys?moment=new&limit=1", "/keys?moment=s&limit=1&cursor=1"]);
 });
 

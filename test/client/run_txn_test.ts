@@ -35,9 +35,13 @@ Deno.test("a transaction's request lists its partitions and is deduplicated only
 });
 
 Deno.test("a comparison or operation is routed by its key, prefix or start, as text or base64", async () => {
-  const parts = [{ key64: "_-8" }, { prefix: "ab" }, { prefix64: "_-8" }, { start: "ab" }, {
-    start64: "_-8",
-  }];
+  const parts = [
+    { key64: "_-8" },
+    { prefix: "ab" },
+    { prefix64: "_-8" },
+    { start: "ab" },
+    { start64: "_-8" },
+  ];
   for (const part of parts) assertEquals((await run({ if: [part] })).request.partition, 2);
   const range = { start: "{t}", end64: base64UrlOfLatin1("{t}\xff"), others: false };
   assertEquals((await run({ if: [range] })).request.partitions, undefined);

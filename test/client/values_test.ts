@@ -52,9 +52,16 @@ Deno.test("with strict, a value whose content JSON would lose is rejected at any
     ...[new Map([[1, 2]]), new Set([1]), new WeakMap(), runInNewContext("new Map([[1, 2]])")],
     ...[Promise.resolve(1), /a/, Object.assign(new Error("a"), { code: 1 }), new Secretive()],
     ...[new Headers({ a: "b" }), new URLSearchParams("a=b"), new Response(), [1].values()],
-    ...[[Float32Array.of(1)], NaN, Infinity, [() => {}], [Symbol()], { a: BYTES }, [BYTES.buffer], [
-      new Blob(),
-    ]],
+    ...[
+      [Float32Array.of(1)],
+      NaN,
+      Infinity,
+      [() => {}],
+      [Symbol()],
+      { a: BYTES },
+      [BYTES.buffer],
+      [new Blob()],
+    ],
   ];
   for (const value of lossy.flatMap((value) => [value, { a: [value] }])) {
     await assertRejects(() => kv.set("a", value), TypeError, "would lose");

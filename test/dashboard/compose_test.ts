@@ -102,25 +102,27 @@ Deno.test("composeView() ignores stale reports", () => {
     { routing: [{ partition: 1, slots: [[0, 16384]], replicas: NODES }] },
     { b: 6000 },
   ));
-  assertEquals([row.leader, row.replicas[1].behind, row.replicas[1].unapplied], [
-    undefined,
-    undefined,
-    undefined,
-  ]);
+  assertEquals(
+    [row.leader, row.replicas[1].behind, row.replicas[1].unapplied],
+    [undefined, undefined, undefined],
+  );
   assertEquals([members[0].uptimeMs, members[1].uptimeMs], [10, undefined]);
 });
 
 Deno.test("composeView() reports a move's snapshot progress", () => {
-  const parts = partsOf({ a: replica({ role: "leader", behind: { k: 500 } }) }, {
-    moves: [{
-      partition: 1,
-      beganEpoch: 4,
-      adding: ["k"],
-      removing: ["c"],
-      phase: "learning",
-      cancelled: false,
-    }],
-  });
+  const parts = partsOf(
+    { a: replica({ role: "leader", behind: { k: 500 } }) },
+    {
+      moves: [{
+        partition: 1,
+        beganEpoch: 4,
+        adding: ["k"],
+        removing: ["c"],
+        phase: "learning",
+        cancelled: false,
+      }],
+    },
+  );
   const { report } = parts.reports.get("a")!;
   const sends = [{ partition: 1, to: "k", sentBytes: 5, sizeBytes: 20 }];
   const reports = new Map([["a", { ageMs: 0, report: { ...report, sends } }]]);

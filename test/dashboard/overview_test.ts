@@ -102,11 +102,10 @@ Deno.test("Overview reads a peer's events incrementally and starts over after th
   state.response = () => reportOf(1, { changes: 4, happenings: [event] });
   overview.follow(() => {});
   await pass(1500);
-  assertEquals(asked.slice(0, 2), [{ to: "b", boots: 0, change: 0 }, {
-    to: "b",
-    boots: 1,
-    change: 4,
-  }]);
+  assertEquals(asked.slice(0, 2), [
+    { to: "b", boots: 0, change: 0 },
+    { to: "b", boots: 1, change: 4 },
+  ]);
   assertEquals(overview.happenings(), [event]);
   const reborn = { ...event, atMs: 20 };
   state.response = () => reportOf(2, { changes: 1, happenings: [reborn] });

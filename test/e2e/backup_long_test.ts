@@ -49,11 +49,10 @@ class Writer {
       const method = i % 5 === 0 ? "DELETE" : "PUT";
       const response = await fetch(url, { method, body: method === "PUT" ? `new${i}` : undefined });
       await response.body?.cancel();
-      const then = [{ op: "increment", key: "account/a", by: i }, {
-        op: "increment",
-        key: `account/${i % 7}`,
-        by: -i,
-      }];
+      const then = [
+        { op: "increment", key: "account/a", by: i },
+        { op: "increment", key: `account/${i % 7}`, by: -i },
+      ];
       const transfer = await fetch(`http://${nodes[i % nodes.length].http}/txn`, {
         method: "POST",
         headers: { "content-type": "application/json" },

@@ -99,11 +99,10 @@ Deno.test("the peer secret is rotated under load without a failed request", asyn
     isDone = true;
     await load;
   }
-  assertEquals([failures, cluster.nodes.map((n) => count(n, "peer.connection_rejected"))], [[], [
-    0,
-    0,
-    0,
-  ]]);
+  assertEquals(
+    [failures, cluster.nodes.map((n) => count(n, "peer.connection_rejected"))],
+    [[], [0, 0, 0]],
+  );
   assert(written > 0);
   write("n4", "old", "");
   cluster.join("n4", n1);

@@ -218,10 +218,11 @@ Deno.test({
       for (const end of ["key", "pem"]) Deno.copyFileSync(`${path}.${end}`, `${node}.${end}`);
     };
     const serialKept = await serial(http);
-    const flaws = [[expired, "has expired"], [foreign, "no valid chain"], [
-      serverOnly,
-      "servers only",
-    ]];
+    const flaws = [
+      [expired, "has expired"],
+      [foreign, "no valid chain"],
+      [serverOnly, "servers only"],
+    ];
     for (const [path, reason] of flaws) {
       install(path);
       await until(reason, 10_000, () => Deno.readTextFileSync(logFile).includes(reason));

@@ -159,12 +159,10 @@ shopTest(
   {},
   async (shop) => {
     const key = "prices/{l}";
-    const { json } = await shop.txn([{ op: "grant", key, ttl: 3 }, {
-      op: "put",
-      key,
-      value: "held",
-      lease: "new",
-    }]);
+    const { json } = await shop.txn([
+      { op: "grant", key, ttl: 3 },
+      { op: "put", key, value: "held", lease: "new" },
+    ]);
     let isHeld = true;
     const renewing = (async () => {
       for (; isHeld; await sleep(1000)) {
@@ -324,16 +322,16 @@ shopTest("damage is logged, and leaves an earlier state or a new load", {}, asyn
   shop.setCut(true);
   shop.edge.disk.rot(path, new TextDecoder("latin1").decode(bytes).indexOf("second"), 1);
   await shop.restart();
-  assertEquals([
-    (await shop.stale("prices/a")).json.value,
-    shop.findLogged("edge.copy_truncated").length,
-  ], ["first", 1]);
+  assertEquals(
+    [(await shop.stale("prices/a")).json.value, shop.findLogged("edge.copy_truncated").length],
+    ["first", 1],
+  );
   shop.edge.disk.rot(path, 30, 1);
   await shop.restart();
-  assertEquals([(await shop.health()).ready, shop.findLogged("edge.copy_damaged").length], [
-    false,
-    1,
-  ]);
+  assertEquals(
+    [(await shop.health()).ready, shop.findLogged("edge.copy_damaged").length],
+    [false, 1],
+  );
   assertEquals((await shop.stale("prices/a")).status, 503);
   shop.setCut(false);
   await shop.open();

@@ -10,10 +10,10 @@ const read = (more: string) =>
 
 Deno.test("addresses become URLs, and prefixes bytes", () => {
   const { upstreams, prefixes, memoryMaxBytes } = read("--prefix= --memory-max 2M").config;
-  assertEquals([upstreams, prefixes, memoryMaxBytes], [["http://a:1", "https://b/kv"], [
-    "\xc3\xa9/",
-    "",
-  ], 2 << 20]);
+  assertEquals(
+    [upstreams, prefixes, memoryMaxBytes],
+    [["http://a:1", "https://b/kv"], ["\xc3\xa9/", ""], 2 << 20],
+  );
 });
 
 Deno.test("a proxy does not start if it would show protected keys to anyone by accident", () => {

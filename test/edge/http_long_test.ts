@@ -113,11 +113,10 @@ shopTest("only the API's headers go home, and no response names a node", {
     });
     assertEquals([reply.status, reply.headers.has("pontoon-applied")], [201, true]);
   }
-  assertEquals([...forwarded[0].headers.keys()], [
-    "accept-encoding",
-    "if-none-match",
-    "pontoon-cluster",
-  ]);
+  assertEquals(
+    [...forwarded[0].headers.keys()],
+    ["accept-encoding", "if-none-match", "pontoon-cluster"],
+  );
   // Home must still see the headers that it rejects.
   assertEquals(
     (await shop.atShop("/key/a", { ...PUT, headers: { "content-range": "bytes 0-0/9" } })).status,
@@ -176,11 +175,10 @@ shopTest(
     const lost = shop.atShop("/key/a", PUT);
     await sleep(30);
     shop.edge.reset();
-    assertEquals([(await lost).status, (await lost).json.outcome, forwarded.length], [
-      504,
-      "unknown",
-      1,
-    ]);
+    assertEquals(
+      [(await lost).status, (await lost).json.outcome, forwarded.length],
+      [504, "unknown", 1],
+    );
     shop.edge.intercept = (_, { method }) =>
       method === "PUT" ? new Response("<h1>503</h1>", { status: 503 }) : undefined;
     assertEquals((await shop.atShop("/key/a", PUT)).json.outcome, "unknown");
@@ -193,11 +191,10 @@ shopTest(
     await shop.awaitProblem("unreachable");
     const startedMs = shop.nowMs;
     const refused = await shop.atShop("/key/c", PUT);
-    assertEquals([refused.status, refused.json.outcome, shop.nowMs - startedMs < 1000], [
-      503,
-      "none",
-      true,
-    ]);
+    assertEquals(
+      [refused.status, refused.json.outcome, shop.nowMs - startedMs < 1000],
+      [503, "none", true],
+    );
     shop.setCut(false);
     await sleep(1500);
     assertEquals(

@@ -85,11 +85,14 @@ shopTest(
         words.join(" "),
       );
     }
-    assertEquals([
-      await edge("EXISTS", "p:huge"),
-      await edge("TYPE", "p:huge"),
-      (await shop.health()).uncopied,
-    ], [1, "hash", 1]);
+    assertEquals(
+      [
+        await edge("EXISTS", "p:huge"),
+        await edge("TYPE", "p:huge"),
+        (await shop.health()).uncopied,
+      ],
+      [1, "hash", 1],
+    );
     for (const words of split("MULTI; GET p:a; SET p:a 1")) await edge(...words);
     assertMatch(String(await edge("EXEC")), /^error: EXECABORT/);
     assertEquals([await home("GET", "p:a"), await home("EXISTS", "p:huge")], [null, 1]);

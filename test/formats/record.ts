@@ -114,16 +114,22 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
   ];
   const document = { if: [{ prefix: key("x"), exists: false }], then: computed };
   // Cache one result under an idempotency key and another under a session.
-  await post(node, "/txn", { ...document, onFailure: "continue" }, {
-    "idempotency-key": `${tag}-txn`,
-  });
+  await post(
+    node,
+    "/txn",
+    { ...document, onFailure: "continue" },
+    { "idempotency-key": `${tag}-txn` },
+  );
   const leased = [
     { op: "grant", key: key(""), ttl: FAR_SECONDS },
     { op: "put", key: key("leased"), value: "1", lease: "new" },
   ];
-  await post(node, "/txn", { then: leased }, {
-    "pontoon-session": `${tag.padEnd(32, "0")};seq=1;ack=0`,
-  });
+  await post(
+    node,
+    "/txn",
+    { then: leased },
+    { "pontoon-session": `${tag.padEnd(32, "0")};seq=1;ack=0` },
+  );
   await post(node, "/lock", { name: tag, ttl: FAR_SECONDS });
   for (let i = 0; i < 20; i++) await put(node, `${tag}-old-${i}`, "to be cleared");
   // A cross-partition transaction.

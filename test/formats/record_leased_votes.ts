@@ -36,8 +36,8 @@ commit(1, { kind: "delete", key: "leased" }, put("refused"));
 commit(2, { kind: "get", key: "leased" }, put("guarded"));
 apply(txn(put("{order}2"), put("charged")), bareKey("b3JkZXI.2"));
 apply(
-  txn({ kind: "deleteRange", start: "{order}", end: "{order}2" }, {
-    ...put("last"),
-    previous: true,
-  }),
+  txn(
+    { kind: "deleteRange", start: "{order}", end: "{order}2" },
+    { ...put("last"), previous: true },
+  ),
 );

@@ -23,10 +23,10 @@ function apply(command) {
 
 function writeOnce(key, sequence) {
   const request = requestOf(sequence);
-  return txn([{ target: "unanswered", key, request }], [
-    put(key),
-    { kind: "receipt", key, request, response: `wrote ${key}`, numberCount: 2 },
-  ]);
+  return txn(
+    [{ target: "unanswered", key, request }],
+    [put(key), { kind: "receipt", key, request, response: `wrote ${key}`, numberCount: 2 }],
+  );
 }
 
 print({ level: Level.OneServer });

@@ -42,11 +42,10 @@ Deno.test("reads are not cacheable by default, and only batches of calls disable
   }, [
     [["GET", "/health/live"], ["no-store", undefined, undefined]],
     [["HEAD", "/health/live"], ["no-store", undefined, "13"]],
-    [["GET", "/keys", { accept: "application/ndjson" }], [
-      "no-store, no-transform",
-      undefined,
-      undefined,
-    ]],
+    [
+      ["GET", "/keys", { accept: "application/ndjson" }],
+      ["no-store, no-transform", undefined, undefined],
+    ],
     [["DELETE", "/keys?prefix=a"], [undefined, undefined, undefined]],
     [["POST", "/calls", ...calls], [undefined, "no", undefined]],
   ]);

@@ -9,15 +9,18 @@ const CHUNK_BYTES = 1024;
 class EndlessBody {
   chunksSent = 0;
   cancelled = false;
-  readonly stream = new ReadableStream<Uint8Array>({
-    pull: (controller) => {
-      this.chunksSent++;
-      controller.enqueue(new Uint8Array(CHUNK_BYTES));
+  readonly stream = new ReadableStream<Uint8Array>(
+    {
+      pull: (controller) => {
+        this.chunksSent++;
+        controller.enqueue(new Uint8Array(CHUNK_BYTES));
+      },
+      cancel: () => {
+        this.cancelled = true;
+      },
     },
-    cancel: () => {
-      this.cancelled = true;
-    },
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
 }
 
 /** Returns a body stream that the test writes to. */

@@ -38,9 +38,15 @@ Deno.test("each call gets the same result as a separate request", async () => {
   const api = new Api();
   const responses = await ask(api, [
     ["PUT", "/key/a", 1000, 1, 0, "ü"],
-    ["PUT", "/key/b?ttl=5", 1000, 2, 0, { base64: "/w==" }, {
-      "content-type": "application/octet-stream",
-    }],
+    [
+      "PUT",
+      "/key/b?ttl=5",
+      1000,
+      2,
+      0,
+      { base64: "/w==" },
+      { "content-type": "application/octet-stream" },
+    ],
     ["PUT", "/key/c", 1000, 3, 0, "[1, 2]", JSON_BODY],
     ["PUT", "/key/a", 1000, 4, 0, "x", { "if-none-match": "*" }],
     ["DELETE", "/key/none", 1000, 5, 0],
@@ -310,12 +316,15 @@ Deno.test("the node stops reading from a client that does not read its results",
   let sent = 0;
   const calls = Array.from({ length: 10 }, () => '["GET","/key/a",100]').join();
   const line = new TextEncoder().encode(`{"calls":[${calls}]}\n`);
-  const body = new ReadableStream<Uint8Array>({
-    pull: (controller) => {
-      sent++;
-      controller.enqueue(line);
+  const body = new ReadableStream<Uint8Array>(
+    {
+      pull: (controller) => {
+        sent++;
+        controller.enqueue(line);
+      },
     },
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
   const init = { method: "POST", headers: HEADERS, body };
   const response = await api.app.fetch(new Request("http://127.0.0.1:7001/calls", init));
   for (let i = 0; i < 200; i++) await new Promise((resolve) => setTimeout(resolve, 0));

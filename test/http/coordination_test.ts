@@ -98,13 +98,10 @@ Deno.test("/lock/wait returns when no entry is ahead", async () => {
   const api = new Api();
   const prefix = "{lock/n}/";
   const take = async () => {
-    const then = [{ op: "grant", key: prefix, ttl: 9 }, {
-      op: "putStamped",
-      prefix,
-      suffix: "/x",
-      json: null,
-      lease: "new",
-    }];
+    const then = [
+      { op: "grant", key: prefix, ttl: 9 },
+      { op: "putStamped", prefix, suffix: "/x", json: null, lease: "new" },
+    ];
     return (await post(api, "/txn", { then })).json.revision as number;
   };
   const wait = (token: number, wait: number) =>

@@ -92,11 +92,10 @@ Deno.test("a rate limit bursts for one second, and for one request at a rate bel
     const principal = { name: `${requestsPerSecond}`, requestsPerSecond } as never;
     return Array.from({ length }, () => limiter.begin(principal)?.retryAfterSeconds ?? 0).join();
   };
-  assertEquals([waitsAt(0, 2, 3), waitsAt(500, 2, 2), waitsAt(9000, 2, 3)], [
-    "0,0,1",
-    "0,1",
-    "0,0,1",
-  ]);
+  assertEquals(
+    [waitsAt(0, 2, 3), waitsAt(500, 2, 2), waitsAt(9000, 2, 3)],
+    ["0,0,1", "0,1", "0,0,1"],
+  );
   const slow = [10_000, 11_000, 14_000, 99_000].map((nowMs) => waitsAt(nowMs, 0.25, 2));
   assertEquals(slow, ["0,4", "3,3", "0,4", "0,4"]);
 });

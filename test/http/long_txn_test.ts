@@ -39,11 +39,11 @@ Deno.test("the largest transaction with the most comparisons fits into a log ent
 
 Deno.test("validation in time slices agrees with the schema, and pauses between elements", async () => {
   const body = {
-    if: [{ key: "a", revision: 1 }, { key: "a", lease: 2 }, {
-      start: "a",
-      end: "b",
-      others: false,
-    }],
+    if: [
+      { key: "a", revision: 1 },
+      { key: "a", lease: 2 },
+      { start: "a", end: "b", others: false },
+    ],
     then: [{ op: "get", key: "a" }],
     onFailure: "continue",
   };

@@ -123,16 +123,22 @@ Deno.test("the index, health and cluster routes support GET and HEAD", async () 
   assertEquals((await api.get("/health/stoppable")).json, { stoppable: true, reason: "ok" });
   api.node.isReady = false;
   const kept = await api.app.fetch(new Request("http://127.0.0.1/health/stoppable"));
-  assertEquals([kept.status, await kept.json()], [503, {
-    stoppable: false,
-    reason: "partition 7 would lose its majority",
-  }]);
+  assertEquals(
+    [kept.status, await kept.json()],
+    [503, {
+      stoppable: false,
+      reason: "partition 7 would lose its majority",
+    }],
+  );
   assertEquals((await api.app.fetch(new Request("http://127.0.0.1/health"))).status, 503);
   const unready = await api.app.fetch(new Request("http://127.0.0.1/health/ready"));
-  assertEquals([unready.status, await unready.json()], [503, {
-    ready: false,
-    reason: "no leader",
-  }]);
+  assertEquals(
+    [unready.status, await unready.json()],
+    [503, {
+      ready: false,
+      reason: "no leader",
+    }],
+  );
   assertEquals(
     (await api.get("/cluster")).json,
     JSON.parse(JSON.stringify({ ...api.node.cluster(), caches: [] })),
@@ -148,10 +154,12 @@ Deno.test("POST /cluster/members adds, removes, drains and activates members", a
   const api = new Api();
   const added = await post(api, "/cluster/members", { action: "add", peer: "127.0.0.1:7104" });
   assertEquals([added.status, added.json], [200, { accepted: true, epoch: 4 }]);
-  const removed = await post(api, "/cluster/members", { action: "remove", node: "n3" }, {
-    "content-type": "application/json; charset=utf-8",
-    "pontoon-timeout-ms": "123",
-  });
+  const removed = await post(
+    api,
+    "/cluster/members",
+    { action: "remove", node: "n3" },
+    { "content-type": "application/json; charset=utf-8", "pontoon-timeout-ms": "123" },
+  );
   assertEquals(removed.status, 200);
   assertEquals(api.node.lastOptions, { forward: "forward", timeoutMs: 123 });
   for (const action of ["drain", "activate"] as const) {

@@ -23,11 +23,10 @@ Deno.test("a snapshot is pinned until its last page, which can be read again", a
   await api.put("/key/far", "now");
   const target = `/keys?moment=${moment}&cursor=${cursor}`;
   const last = (await api.get(target)).json;
-  assertEquals([last.cursor, last.keys[0].value, api.node.pinnedViews.pinned.length], [
-    null,
-    "then",
-    0,
-  ]);
+  assertEquals(
+    [last.cursor, last.keys[0].value, api.node.pinnedViews.pinned.length],
+    [null, "then", 0],
+  );
   assertEquals((await api.get(target)).json, last);
   assertEquals((await api.get(`/key/far?limit=10&moment=${moment}`)).json.value, "then");
 });

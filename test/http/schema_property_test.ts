@@ -59,9 +59,10 @@ function allMeet(
   return Object.entries(values).every(([name, text]) => {
     const member = shape[name];
     return member === undefined ? !closed : meets(member, text);
-  }) && Object.entries(shape).every(([name, member]) =>
-    name in values || member.safeParse(undefined).success
-  );
+  }) &&
+    Object.entries(shape).every(([name, member]) =>
+      name in values || member.safeParse(undefined).success
+    );
 }
 
 const keyRouteConfigs = ROUTES.filter(({ path }) => path === KEY_PATH)

@@ -11,9 +11,10 @@ const port = globalThis as unknown as {
 
 port.onmessage = async ({ data: way }) => {
   const session = {
-    stream: new ReadableStream({
-      pull: (controller) => controller.enqueue(new Uint8Array(40_000)),
-    }, { highWaterMark: 0 }),
+    stream: new ReadableStream(
+      { pull: (controller) => controller.enqueue(new Uint8Array(40_000)) },
+      { highWaterMark: 0 },
+    ),
   };
   const shared = new MultiplexedStream(() => {});
   shared.add("w", session as never);

@@ -132,10 +132,13 @@ Deno.test("a read-only cross-partition transaction sees one consistent state", a
       else: [{ op: "get", key: "a" }],
     });
   const { status, json } = await read("1");
-  assertEquals([status, json.succeeded, json.revision, json.applied], [200, true, 0, {
-    7: 2,
-    8: 2,
-  }]);
+  assertEquals(
+    [status, json.succeeded, json.revision, json.applied],
+    [200, true, 0, {
+      7: 2,
+      8: 2,
+    }],
+  );
   assertEquals(json.results.map((one: { revision: number }) => one.revision), [2, 0, 1]);
   assertEquals([json.results[0].record.value, json.results[1].record], ["2", null]);
   const other = await read("2");

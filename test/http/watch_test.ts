@@ -26,9 +26,12 @@ Deno.test("a watch sends its start position and then every change to its keys", 
   await api.put("/key/a1", "before");
   const stream = await watch(api, "prefix=a");
   const begin = await stream.next();
-  assertEquals([begin?.event, begin?.data], ["progress", {
-    applied: { [PARTITION]: 1, [FAR]: 1 },
-  }]);
+  assertEquals(
+    [begin?.event, begin?.data],
+    ["progress", {
+      applied: { [PARTITION]: 1, [FAR]: 1 },
+    }],
+  );
   await api.put("/key/b", "not watched");
   await api.put("/key/a1", "v", { "content-type": "text/plain" });
   await api.put("/key/a2?ttl=2", '{"x":\n[1]}', { "content-type": "application/json" });
@@ -36,21 +39,27 @@ Deno.test("a watch sends its start position and then every change to its keys", 
   api.node.timeMs = 2000;
   await api.put("/key/a2", "\xff", { "content-type": "application/octet-stream" });
   const [first, second, third, fourth, fifth] = await stream.changes(5);
-  assertEquals([first.event, first.data], ["put", {
-    partition: PARTITION,
-    key: "a1",
-    value: "v",
-    contentType: "text/plain",
-    revision: 3,
-    createRevision: 1,
-  }]);
+  assertEquals(
+    [first.event, first.data],
+    ["put", {
+      partition: PARTITION,
+      key: "a1",
+      value: "v",
+      contentType: "text/plain",
+      revision: 3,
+      createRevision: 1,
+    }],
+  );
   assertEquals(second.data.value, { x: [1] });
   assertEquals(second.data.ttlMs, 2000);
-  assertEquals([third.event, third.data], ["delete", {
-    partition: PARTITION,
-    key: "a1",
-    revision: 5,
-  }]);
+  assertEquals(
+    [third.event, third.data],
+    ["delete", {
+      partition: PARTITION,
+      key: "a1",
+      revision: 5,
+    }],
+  );
   assertEquals([fourth.event, fourth.data.key, fourth.data.revision], ["expire", "a2", 6]);
   assertEquals([fifth.event, fifth.data.value, fifth.data.encoding], ["put", "w78=", "base64"]);
   await stream.cancel();
@@ -225,11 +234,10 @@ Deno.test("a client that stops reading is disconnected and can resume without lo
     events.push(event);
   }
   const last = events.at(-1)!;
-  assertEquals([last.event, last.data.code, last.data.retryable], [
-    "error",
-    "watch-too-slow",
-    true,
-  ]);
+  assertEquals(
+    [last.event, last.data.code, last.data.retryable],
+    ["error", "watch-too-slow", true],
+  );
   const puts = events.filter(({ event }) => event === "put");
   assert(puts.length > 0 && puts.length < 10, `${puts.length} of 10 events were queued`);
   const rest = await watch(api, "prefix=", { "last-event-id": last.id });

@@ -45,11 +45,10 @@ Deno.test("a node outside a cluster opens no database", async () => {
 
 Deno.test("the node itself creates the generation of a new or restored database", async () => {
   for (
-    const [stored, revision, generation] of [[undefined, 0, 0], [
-      { value: "3 old", revision: 2 },
-      2,
-      4,
-    ]]
+    const [stored, revision, generation] of [
+      [undefined, 0, 0],
+      [{ value: "3 old", revision: 2 }, 2, 4],
+    ]
   ) {
     const { node, databases } = setUp();
     const scoped = new ScriptedNode();
@@ -60,12 +59,23 @@ Deno.test("the node itself creates the generation of a new or restored database"
       repeat(2, { generation, clusterId: "c" }),
     );
     const key = GENERATION_KEY;
-    assertEquals([scoped.writes, node.writes.map(({ command }) => command)], [[], [{
-      kind: "txn",
-      compares: [{ target: "revision", key, operator: "=", revision }],
-      then: [{ kind: "put", key, value: utf8Bytes(`${generation} c`), contentType: "text/plain" }],
-      else: [{ kind: "get", key }],
-    }]]);
+    assertEquals(
+      [scoped.writes, node.writes.map(({ command }) => command)],
+      [
+        [],
+        [{
+          kind: "txn",
+          compares: [{ target: "revision", key, operator: "=", revision }],
+          then: [{
+            kind: "put",
+            key,
+            value: utf8Bytes(`${generation} c`),
+            contentType: "text/plain",
+          }],
+          else: [{ kind: "get", key }],
+        }],
+      ],
+    );
   }
 });
 
@@ -96,11 +106,10 @@ Deno.test("single keys are looked up, empty ranges are skipped, and results keep
     "a",
     "c",
   ]);
-  assertEquals([found.partition, found.appliedIndex, found.ranges[5][0].versionstamp], [
-    7,
-    8,
-    encodeVersionstamp(3, 5),
-  ]);
+  assertEquals(
+    [found.partition, found.appliedIndex, found.ranges[5][0].versionstamp],
+    [7, 8, encodeVersionstamp(3, 5)],
+  );
   assertEquals(node.reads, [{
     keys: [GENERATION_KEY, DB.key("x"), DB.key("c")],
     ranges: [range(DB.key("b"), DB.key("z"), 5), range(DB.key("a"), DB.key("a\0"), 1, true)],
@@ -200,10 +209,12 @@ Deno.test("a write that the partition rejects may be retried only if the cause p
 });
 
 Deno.test("a failed comparison is a failed check only if the generation is confirmed", async () => {
-  const others = [{ record: { value: "4 c" } }, { record: { value: "3 other" } }, {}, {
-    ...CURRENT,
-    omitted: true,
-  }];
+  const others = [
+    { record: { value: "4 c" } },
+    { record: { value: "3 other" } },
+    {},
+    { ...CURRENT, omitted: true },
+  ];
   for (const got of [CURRENT, ...others]) {
     const { node, databases } = setUp();
     node.results.push(unmet(got));
@@ -217,11 +228,10 @@ Deno.test("a failed comparison is a failed check only if the generation is confi
 
 Deno.test("a check from another generation fails without a write, unless the cache is stale", async () => {
   for (
-    const [stored, expected, writeCount] of [["3 c", undefined, 0], [
-      "4 c",
-      encodeVersionstamp(4, 9),
-      1,
-    ]]
+    const [stored, expected, writeCount] of [
+      ["3 c", undefined, 0],
+      ["4 c", encodeVersionstamp(4, 9), 1],
+    ]
   ) {
     const { node, databases } = setUp();
     await databases.open(DB);
@@ -241,10 +251,10 @@ Deno.test("a plain sum is conditional on the revision that it read, and retried 
   const write = atomic(["k", "new"].map((key) => mutation(MutationType.Sum, { key })));
   assertEquals([await databases.write(DB, write), node.writes.length], [undefined, 2]);
   const { compares, then } = node.writes[0].command;
-  assertEquals(compares.slice(1).map(({ key, revision }) => [key, revision]), [[DB.key("k"), 5], [
-    DB.key("new"),
-    0,
-  ]]);
+  assertEquals(compares.slice(1).map(({ key, revision }) => [key, revision]), [
+    [DB.key("k"), 5],
+    [DB.key("new"), 0],
+  ]);
   assertEquals(then.map(({ value }) => deserializeV8(value)), [3, 1]);
 });
 

@@ -34,20 +34,19 @@ Deno.test("a versionstamp yields its revision only in its own generation", () =>
 
 Deno.test("a database name has 1 to 64 plain characters", () => {
   const longest = "a".repeat(64);
-  assertEquals([databaseTag("A-z_0.9"), databaseTag(longest)], [
-    "{deno/A-z_0.9}",
-    `{deno/${longest}}`,
-  ]);
+  assertEquals(
+    [databaseTag("A-z_0.9"), databaseTag(longest)],
+    ["{deno/A-z_0.9}", `{deno/${longest}}`],
+  );
   for (const name of ["", `${longest}a`, "a}", "a/b"]) {
     assertEquals(databaseTag(name), undefined);
     assertThrows(() => new Database(name), RangeError);
   }
   const database = new Database("db");
-  assertEquals([database.name, database.key("k"), database.generationKey], [
-    "db",
-    "{deno/db}:k",
-    "{deno/db}!",
-  ]);
+  assertEquals(
+    [database.name, database.key("k"), database.generationKey],
+    ["db", "{deno/db}:k", "{deno/db}!"],
+  );
 });
 
 Deno.test("only the header of V8 format 16 is relabelled, in a copy of the stored value", () => {
@@ -56,10 +55,10 @@ Deno.test("only the header of V8 format 16 is relabelled, in a copy of the store
     const record = { key: "{deno/db}:k", contentType: CONTENT_TYPES[Encoding.V8], revision: 1 };
     const read = (fields) => new Database("db").entry({ ...record, ...fields }, 0).value();
     const commandValue = bytesFromLatin1(stored);
-    assertEquals([read({ value: stored }), read({ commandValue })], [
-      served,
-      bytesFromLatin1(served),
-    ]);
+    assertEquals(
+      [read({ value: stored }), read({ commandValue })],
+      [served, bytesFromLatin1(served)],
+    );
     assertEquals(commandValue, bytesFromLatin1(stored));
   }
 });
@@ -84,10 +83,11 @@ Deno.test("a generation record is a number and a cluster ID, and anything else i
 
 Deno.test("generations start at 0 and stop at the largest that a versionstamp holds", () => {
   for (
-    const [found, generation] of [[undefined, 0], [{ generation: 0 }, 1], [
-      { generation: 0xffff },
-      0xffff,
-    ]]
+    const [found, generation] of [
+      [undefined, 0],
+      [{ generation: 0 }, 1],
+      [{ generation: 0xffff }, 0xffff],
+    ]
   ) {
     assertEquals(nextGeneration(found, "c"), { generation, clusterId: "c" });
   }

@@ -83,16 +83,10 @@ Deno.test("entries are written with key, value, encoding and versionstamp", () =
   };
   const written = [0x0a, 2, 2, 0x61, 0x12, 2, 0xc3, 0xbc, 0x18, 3, 0x22, 10, ...Array(10).fill(1)];
   const head = [0x0a, written.length + 2, 0x0a, written.length];
-  assertEquals([...snapshotReadOutput([[entry], []]).next().value], [
-    ...head,
-    ...written,
-    0x0a,
-    0,
-    0x20,
-    1,
-    0x40,
-    1,
-  ]);
+  assertEquals(
+    [...snapshotReadOutput([[entry], []]).next().value],
+    [...head, ...written, 0x0a, 0, 0x20, 1, 0x40, 1],
+  );
 });
 
 Deno.test("a watch frame marks every key as changed, because Deno treats unmarked keys as deleted", () => {

@@ -58,10 +58,10 @@ function setUp({ node = new ScriptedNode(), ...options } = {}) {
 async function assertText(promise, status, text) {
   const response = await promise;
   assertStringIncludes(await response.text(), text);
-  assertEquals([response.status, response.headers.get("content-type")], [
-    status,
-    "text/plain; charset=utf-8",
-  ]);
+  assertEquals(
+    [response.status, response.headers.get("content-type")],
+    [status, "text/plain; charset=utf-8"],
+  );
   assertEquals(response.headers.get("connection"), status === 408 ? "close" : null);
 }
 
@@ -107,12 +107,10 @@ Deno.test("an internal error is logged, and reported as an unknown outcome", asy
 });
 
 Deno.test("the metadata has the best common version and echoes the token", async () => {
-  const rows = [[VERSIONS, { authorization: "bearer  t" }, 3, "t"], [
-    '{"supportedVersions":[2]}',
-    {},
-    2,
-    "none",
-  ]];
+  const rows = [
+    [VERSIONS, { authorization: "bearer  t" }, 3, "t"],
+    ['{"supportedVersions":[2]}', {}, 2, "none"],
+  ];
   for (const [body, headers, ...expected] of rows) {
     const { version, token } = await (await setUp().post("db", body, headers)).json();
     assertEquals([version, token], expected);
@@ -121,10 +119,14 @@ Deno.test("the metadata has the best common version and echoes the token", async
 
 Deno.test("an eventual endpoint is offered on request and by a read replica", async () => {
   const [plain, eventual] = ["/kv/db", "/kv/db:eventual"];
-  const rows = [["db", false, [plain]], ["db", true, [plain, eventual]], ["db:eventual", false, [
-    eventual,
-    eventual,
-  ]]];
+  const rows = [
+    ["db", false, [plain]],
+    ["db", true, [plain, eventual]],
+    ["db:eventual", false, [
+      eventual,
+      eventual,
+    ]],
+  ];
   for (const [path, isReadReplica, urls] of rows) {
     const { post } = setUp({ node: Object.assign(new ScriptedNode(), { isReadReplica }) });
     const { endpoints } = await (await post(path, VERSIONS)).json();
@@ -196,11 +198,10 @@ Deno.test("a stopping node ends a watch cleanly", async () => {
   const reader = (await post("db/watch", WATCH)).body.getReader();
   assertEquals((await reader.read()).value, watchFrame([undefined]));
   for (const stop of node.stopListeners) stop();
-  assertEquals([(await reader.read()).done, node.stopListeners.size, budget.sizeBytes], [
-    true,
-    0,
-    0,
-  ]);
+  assertEquals(
+    [(await reader.read()).done, node.stopListeners.size, budget.sizeBytes],
+    [true, 0, 0],
+  );
 });
 
 largeTest(

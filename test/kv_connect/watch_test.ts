@@ -91,10 +91,14 @@ Deno.test("an idle watch sends a keep-alive every 5 s", async () => {
 });
 
 Deno.test("a failed wait or read is retried after 100 ms, and a trimmed history at once", async () => {
-  const rows = [["history-gone", [], 0], ["no-leader", [], 100], ["history-gone", [
-    new Error(),
-    new Error(),
-  ], 200]];
+  const rows = [
+    ["history-gone", [], 0],
+    ["no-leader", [], 100],
+    ["history-gone", [
+      new Error(),
+      new Error(),
+    ], 200],
+  ];
   for (const [code, errors, delayMs] of rows) {
     const { clock, waits, frames, consume } = await watch(...errors, snapshotAt(2));
     consume();

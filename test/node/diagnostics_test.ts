@@ -14,10 +14,14 @@ function createSlowLog(slowMs?: number) {
   clock.nowMs = 100;
   const { log, lines } = createFieldLog();
   const batch = { appendedMs: 11.26, durableMs: 31.26, committedMs: 41.26, appliedMs: 91.26 };
-  const batches = new Map([[4, { ...batch, appendedMs: 2 }], [5, batch], [6, {
-    ...batch,
-    durableMs: NaN,
-  }]]);
+  const batches = new Map([
+    [4, { ...batch, appendedMs: 2 }],
+    [5, batch],
+    [6, {
+      ...batch,
+      durableMs: NaN,
+    }],
+  ]);
   const times = {
     findBatch: (index: number) => batches.get(index),
     longestRoundMs: (fromMs) => fromMs === 10 ? 7.04 : undefined,
@@ -123,11 +127,10 @@ Deno.test("state hashes skip damaged replicas and wait for the requested index",
     const response = await scheduler.settle(stateHashes(sources, query, options));
     return response.ok ? response.partitions.map((one) => one.hash + one.applied) : response.code;
   };
-  assertEquals([await hash(), await hash(1), await hash(9)], [
-    ["m3", "d108"],
-    "conflict",
-    "conflict",
-  ]);
+  assertEquals(
+    [await hash(), await hash(1), await hash(9)],
+    [["m3", "d108"], "conflict", "conflict"],
+  );
   assertEquals([await hash(0, 4), scheduler.nowMs], ["unavailable", 100]);
   clock.setTimer(50, () => meta.appliedIndex = 4);
   assertEquals(await hash(0, 4), ["m4"]);

@@ -104,11 +104,11 @@ const override = (object, name, value) =>
 
 Deno.test("a member whose role differs from its configuration ends the process", async () => {
   const reader = "read-replica";
-  const rows = [[undefined, reader, [reader]], [reader, undefined, ["voter"]], [
-    reader,
-    reader,
-    [],
-  ]];
+  const rows = [
+    [undefined, reader, [reader]],
+    [reader, undefined, ["voter"]],
+    [reader, reader, []],
+  ];
   for (const [configured, role, expected] of rows) {
     const roles = [];
     const process = { fatal: (reason) => roles.push(reason.split(" ").at(-1)) };
@@ -124,10 +124,13 @@ Deno.test("a starting node is ready for stale reads before it has settled", asyn
   assertEquals(node.api.ready(true), { ready: false, reason: "loading its data" });
   startAlone();
   await scheduler.runUntil("settling", 10_000, () => node.api.ready().reason === "settling");
-  assertEquals([node.api.ready().ready, node.api.ready(true)], [false, {
-    ready: true,
-    reason: "ok",
-  }]);
+  assertEquals(
+    [node.api.ready().ready, node.api.ready(true)],
+    [false, {
+      ready: true,
+      reason: "ok",
+    }],
+  );
 });
 
 Deno.test("a slow disk is a warning, while a stalled disk or a handover ends readiness", async () => {
@@ -142,10 +145,10 @@ Deno.test("a slow disk is a warning, while a stalled disk or a handover ends rea
 });
 
 Deno.test("only a read replica pauses for a full disk", async () => {
-  const rows = [["read-replica", "replication is paused: the disk is full"], [
-    undefined,
-    "loading its data",
-  ]];
+  const rows = [
+    ["read-replica", "replication is paused: the disk is full"],
+    [undefined, "loading its data"],
+  ];
   for (const [role, reason] of rows) {
     const { node, wal } = await createNode("a", { config: { role } });
     override(wal, "isExhausted", true);

@@ -204,11 +204,10 @@ Deno.test("a follower serves only reads of a view that it has pinned", async () 
   const { state, ask } = createNode();
   state.result = FAILURE;
   const read = (snapshotId) => ask(encodePageRequest(FOLLOWED, { ...PAGE_QUERY, snapshotId }));
-  assertEquals([await read("cut"), await read("other"), await read()], [
-    FAILURE,
-    REDIRECT,
-    REDIRECT,
-  ]);
+  assertEquals(
+    [await read("cut"), await read("other"), await read()],
+    [FAILURE, REDIRECT, REDIRECT],
+  );
 });
 
 Deno.test("a watch needs a replica, and needs admission only if it waits", async () => {

@@ -33,9 +33,10 @@ Deno.test("watch history is shortened when memory is short, and dropped when it 
   };
   assertEquals(trim(MEMORY_SHORT_SHARE - 0.001), []);
   assertEquals(trim(MEMORY_SHORT_SHARE), [HISTORY_BYTES_SHORT]);
-  assertEquals([trim(MEMORY_RESUME_SHARE), trim(0, PARTITION_FILL_MAX), trim(0, 0, true)], [[0], [
-    0,
-  ], [0]]);
+  assertEquals(
+    [trim(MEMORY_RESUME_SHARE), trim(0, PARTITION_FILL_MAX), trim(0, 0, true)],
+    [[0], [0], [0]],
+  );
   assertEquals(trim(1, 0, false, 2 * TRIMS_BEGUN_MAX, 3).length, TRIMS_BEGUN_MAX + 3);
   // A long history is only halved, which may be enough.
   historicValueBytes = 40 * HISTORY_BYTES_SHORT;

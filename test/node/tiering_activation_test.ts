@@ -25,11 +25,10 @@ function createActivation(isConfigured) {
 
 Deno.test("a raised feature level does not turn tiering on", () => {
   const { observe, events } = createActivation(false);
-  assertEquals([observe(1, 0), observe(1, 60_000), observe(Level.Tiering, 70_000)], [
-    "off",
-    "off",
-    "off",
-  ]);
+  assertEquals(
+    [observe(1, 0), observe(1, 60_000), observe(Level.Tiering, 70_000)],
+    ["off", "off", "off"],
+  );
   assertEquals(events, []);
 });
 

@@ -10,11 +10,11 @@ import { responded } from "./doubles.ts";
 const QUERY = { partition: 0, key: "k", revision: 5 };
 
 Deno.test("a repair asks connected peers first, once the map allows tiering", async () => {
-  const rows = [[Level.Tiering, 0, "cb"], [Level.Tiering, 1, ""], [
-    Level.Tiering - 1,
-    0,
-    "",
-  ]] as const;
+  const rows = [
+    [Level.Tiering, 0, "cb"],
+    [Level.Tiering, 1, ""],
+    [Level.Tiering - 1, 0, ""],
+  ] as const;
   for (const [level, partition, expected] of rows) {
     const asked: string[] = [];
     const replicas = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
@@ -24,10 +24,10 @@ Deno.test("a repair asks connected peers first, once the map allows tiering", as
     };
     const topology = { map: { level, partitions: [{ replicas }] } };
     const repair = new PeerRepair({ nodeId: "a", topology, transport } as never);
-    assertEquals([await repair.fetch(partition, QUERY as never), asked.join("")], [
-      "unavailable",
-      expected,
-    ]);
+    assertEquals(
+      [await repair.fetch(partition, QUERY as never), asked.join("")],
+      ["unavailable", expected],
+    );
   }
 });
 

@@ -270,9 +270,11 @@ Deno.test("deleted data that a stuck replica still holds does not block its repa
   for (
     const [leaderMiB, isLeader, fits] of [[1, true, true], [1, false, false], [99, true, false]]
   ) {
-    const sizes = [{ dataBytes: 100 * MiB }, { dataBytes: leaderMiB * MiB, isLeader }, {
-      dataBytes: MiB,
-    }];
+    const sizes = [
+      { dataBytes: 100 * MiB },
+      { dataBytes: leaderMiB * MiB, isLeader },
+      { dataBytes: MiB },
+    ];
     const reports = model.nodes.map((n) => [nodeId(n), {
       diskRoomBytes: model.limits[n - 1] * MiB,
       replicas: new Map(n > 3 ? [] : [[1, { keys: 1, ...sizes[n - 1] }]]),

@@ -29,9 +29,8 @@ function hasHostMajority(map, nodeIds) {
 function planVoters(map, status = ALL_HEALTHY) {
   const { steps } = planMoves(map, status);
   return map.partitions.map(({ partition, replicas }) => {
-    const { add = [], remove = [] } = steps.find(({ command }) =>
-      command.partition === partition
-    )?.command ?? {};
+    const { add = [], remove = [] } =
+      steps.find(({ command }) => command.partition === partition)?.command ?? {};
     const kept = replicas.filter(({ replicaId }) => !remove.includes(replicaId));
     return [...kept.map(({ nodeId }) => nodeId), ...add];
   });

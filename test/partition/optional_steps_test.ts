@@ -60,10 +60,10 @@ Deno.test("a repair changes nothing but the dead voter", () => {
 Deno.test("a drain does not wait for new members to be proven", () => {
   const map = drain(drain(join(createCluster(3, 4), 4, 5), 1), 2);
   const { steps, blocked } = planMoves(map, createStatus({ unproven: [4, 5] }));
-  assertEquals([steps.map(({ command }) => command.remove.length), blocked], [
-    Array(5).fill(2),
-    [],
-  ]);
+  assertEquals(
+    [steps.map(({ command }) => command.remove.length), blocked],
+    [Array(5).fill(2), []],
+  );
 });
 
 Deno.test("a drain uses a proven member where the majority would otherwise be new", () => {
@@ -268,7 +268,7 @@ Deno.test("no plan costs a majority that the proven, working members had", async
       const status = createStatus({ [isDead ? "dead" : "down"]: lost, unproven });
       const survives = (voters) =>
         2 * voters.filter((ref) => !toSet([...lost, ...unproven]).has(ref.nodeId)).length >
-          voters.length;
+        voters.length;
       for (const { command } of planMoves(map, status).steps) {
         const after = mustApply(map, command).partitions[command.partition];
         assert(

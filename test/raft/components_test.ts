@@ -120,15 +120,10 @@ Deno.test("Progress.canBumpCommit() is false when the follower's commit index ca
 Deno.test("a majority commits the index that a quorum has, and an empty majority commits all", () => {
   const acked = new Map([[1, 10], [2, 8], [3, 5], [4, 7]]);
   const of = (...ids: number[]) => majorityCommittedIndex(ids, (id) => acked.get(id));
-  assertEquals([of(), of(1), of(1, 2), of(1, 2, 3), of(1, 2, 3, 4), of(1, 2, 9), of(1, 8, 9)], [
-    Infinity,
-    10,
-    8,
-    8,
-    7,
-    8,
-    0,
-  ]);
+  assertEquals(
+    [of(), of(1), of(1, 2), of(1, 2, 3), of(1, 2, 3, 4), of(1, 2, 9), of(1, 8, 9)],
+    [Infinity, 10, 8, 8, 7, 8, 0],
+  );
   const joint = { incoming: [1, 2, 3], outgoing: [3, 4] };
   assertEquals(jointCommittedIndex(joint, (id) => acked.get(id)), 5);
 });

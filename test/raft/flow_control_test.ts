@@ -199,11 +199,10 @@ Deno.test("replicas that are reported alive keep their leader, but commit nothin
     }
   };
   tick(true);
-  assertEquals([cluster.leaders(), cluster.raw(2).leader, leader.raw.committed], [
-    [1],
-    1,
-    committed,
-  ]);
+  assertEquals(
+    [cluster.leaders(), cluster.raw(2).leader, leader.raw.committed],
+    [[1], 1, committed],
+  );
   tick(false);
   assertEquals(cluster.leaders(), []);
 });

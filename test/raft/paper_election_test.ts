@@ -134,22 +134,20 @@ Deno.test("§5.2 a replica votes once per term, first come first served", () => 
     const member = new Member(1, storage);
     member.raw.step(message(MessageType.Vote, 1, asking, { term: 2, index: 1, logTerm: 1 }));
     const [response] = member.drain();
-    assertEquals([response.type, response.to, response.reject], [
-      MessageType.VoteResponse,
-      asking,
-      reject,
-    ]);
+    assertEquals(
+      [response.type, response.to, response.reject],
+      [MessageType.VoteResponse, asking, reject],
+    );
   }
 });
 
 Deno.test("§5.2 a candidate becomes a follower when it discovers a leader in its term", () => {
   const candidate = memberAs(Role.Candidate, 2);
   candidate.raw.step(message(MessageType.Append, 1, 2, { term: 2, index: 1, logTerm: 1 }));
-  assertEquals([candidate.raw.role, candidate.raw.leader, candidate.raw.term], [
-    Role.Follower,
-    2,
-    2,
-  ]);
+  assertEquals(
+    [candidate.raw.role, candidate.raw.leader, candidate.raw.term],
+    [Role.Follower, 2, 2],
+  );
 });
 
 Deno.test("§5.2 election timeouts are randomized over [T, 2T)", () => {
@@ -247,11 +245,10 @@ Deno.test("D§9.6 a granted pre-vote changes neither term nor vote", () => {
   const member = new Member(1, newStorage(confState([1, 2, 3])), { preVote: true });
   member.raw.step(message(MessageType.PreVote, 1, 2, { term: 2, index: 1, logTerm: 1 }));
   const [response] = member.drain();
-  assertEquals([response.type, response.term, response.reject], [
-    MessageType.PreVoteResponse,
-    2,
-    false,
-  ]);
+  assertEquals(
+    [response.type, response.term, response.reject],
+    [MessageType.PreVoteResponse, 2, false],
+  );
   assertEquals(member.storage.initialState().hardState, { term: 1, vote: 0, commit: 1 });
 });
 

@@ -265,10 +265,7 @@ Deno.test("§7 a follower too far behind gets a snapshot, then entries", () => {
   cluster.pump();
   assertEquals(cluster.get(3).appliedText(), ["d"]);
   const progress = leader.raw.status().progress[2];
-  assertEquals([progress.state, progress.match], [
-    ProgressState.Replicate,
-    leader.raw.lastIndex,
-  ]);
+  assertEquals([progress.state, progress.match], [ProgressState.Replicate, leader.raw.lastIndex]);
 });
 
 function text3(cluster: Cluster): string {

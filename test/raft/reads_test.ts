@@ -108,11 +108,10 @@ Deno.test("a follower's read is forwarded and comes back with its own context", 
   assert(cluster.raw(3).readIndex(9));
   cluster.pump();
   const expected = [{ index: leader.raw.committed, context: 9 }];
-  assertEquals([cluster.get(2).reads, cluster.get(3).reads, leader.reads], [
-    expected,
-    expected,
-    [],
-  ]);
+  assertEquals(
+    [cluster.get(2).reads, cluster.get(3).reads, leader.reads],
+    [expected, expected, []],
+  );
 });
 
 Deno.test("a read is rejected immediately without a leader or beyond maxPendingReads", () => {

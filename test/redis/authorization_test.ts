@@ -48,11 +48,11 @@ Deno.test("a token is accepted under its own name or the default user, and witho
   const open = { access: OPEN_ACCESS };
   login(createClient().client, open, "default", "any");
   for (
-    const [target, user, token] of [[server, "other", "t"], [server, "app", "wrong"], [
-      open,
-      "app",
-      "t",
-    ]]
+    const [target, user, token] of [
+      [server, "other", "t"],
+      [server, "app", "wrong"],
+      [open, "app", "t"],
+    ]
   ) {
     assertThrows(() => login(createClient().client, target, user, token), CommandError, WRONG_PASS);
   }
@@ -66,11 +66,10 @@ Deno.test("a loss of rights aborts what the client has open, and nothing else", 
     }
     tokens.set("reader", createPrincipal("read"));
     login(client, server, undefined, "reader");
-    assertEquals([client.transaction?.isBroken ?? false, client.isUnwatched, client.isLeaving], [
-      hasState,
-      hasState,
-      hasState,
-    ]);
+    assertEquals(
+      [client.transaction?.isBroken ?? false, client.isUnwatched, client.isLeaving],
+      [hasState, hasState, hasState],
+    );
     assertEquals([server.channels.leave.calls.length, server.tracking.end.calls.length], [1, 1]);
   }
 });
@@ -79,11 +78,10 @@ Deno.test("a removed token keeps its principal for commands in flight, and a cha
   const { tokens, server, client } = createSession();
   const wider = createPrincipal("read write admin");
   tokens.set("t", wider);
-  assertEquals([isAuthenticated(client, server), client.principal, server.tracking.end.calls], [
-    true,
-    wider,
-    [],
-  ]);
+  assertEquals(
+    [isAuthenticated(client, server), client.principal, server.tracking.end.calls],
+    [true, wider, []],
+  );
   tokens.clear();
   assertEquals([isAuthenticated(client, server), client.principal], [false, wider]);
 });
@@ -135,11 +133,10 @@ Deno.test("a command needs exactly the roles that its kind implies", () => {
 
 Deno.test("a command counts against its token's limits, unless it needs no authentication", () => {
   const { tokens, server, admitLine } = createSession({ begin: spy(undefined, "slow down") });
-  assertEquals([admitLine("get k"), admitLine("auth t"), server.access.begin.calls], [
-    APP,
-    undefined,
-    [[APP]],
-  ]);
+  assertEquals(
+    [admitLine("get k"), admitLine("auth t"), server.access.begin.calls],
+    [APP, undefined, [[APP]]],
+  );
   assertThrows(() => admitLine("get k"), CommandError, "TRYAGAIN slow down");
   tokens.clear();
   assertThrows(() => admitLine("get k"), CommandError, NO_AUTH);

@@ -163,9 +163,11 @@ Deno.test("blocking commands do not block inside a transaction", async () => {
     ["EXEC"],
   ]);
   assertEquals(replies.at(-1), [null, 2, "b"]);
-  const rejected = await client.pipeline([["MULTI"], ["BLMOVE", "a", "b", "LEFT", "LEFT", -1], [
-    "EXEC",
-  ]]);
+  const rejected = await client.pipeline([
+    ["MULTI"],
+    ["BLMOVE", "a", "b", "LEFT", "LEFT", -1],
+    ["EXEC"],
+  ]);
   assertEquals(String((rejected.at(-1) as unknown[])[0]), "ServerError: ERR timeout is negative");
 });
 

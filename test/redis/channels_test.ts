@@ -41,11 +41,11 @@ Deno.test("a message reaches the subscribers on every node, in order", async () 
   assertEquals(await takePushes(near), [["subscribe", "news", 1]]);
   assertEquals(await takePushes(far), [["psubscribe", "n*", 1]]);
   assertEquals(
-    await sender.pipeline([["PUBLISH", "news", "1"], ["PUBLISH", "other", "x"], [
-      "PUBLISH",
-      "news",
-      "2",
-    ]]),
+    await sender.pipeline([
+      ["PUBLISH", "news", "1"],
+      ["PUBLISH", "other", "x"],
+      ["PUBLISH", "news", "2"],
+    ]),
     [2, 0, 2],
   );
   assertEquals(await takePushes(near), [["message", "news", "1"], ["message", "news", "2"]]);

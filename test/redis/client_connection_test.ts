@@ -79,11 +79,14 @@ Deno.test("a large reply is written a piece per turn, and an oversized one becom
   });
   await socket.receive(`sized ${REDIS_REPLY_PIECE_SIZE_BYTES + 1}\r\n`);
   await socket.receive(`sized ${REDIS_REPLY_SIZE_BYTES_MAX + 1}\r\n`);
-  assertEquals([socket.written, clock.deferCount], [[
-    REDIS_REPLY_PIECE_SIZE_BYTES,
-    "x",
-    `-${REPLY_TOO_LARGE.text}\r\n`,
-  ], 1]);
+  assertEquals(
+    [socket.written, clock.deferCount],
+    [[
+      REDIS_REPLY_PIECE_SIZE_BYTES,
+      "x",
+      `-${REPLY_TOO_LARGE.text}\r\n`,
+    ], 1],
+  );
 });
 
 Deno.test("an incomplete request can stall only beyond the size of one read", async () => {
@@ -110,10 +113,13 @@ Deno.test("requests that arrive during a blocking command are counted and execut
   connection.client.endWait(1);
   await runTurns();
   for (let i = 0; i < 2; i++) await socket.receive("PING\r\n");
-  assertEquals([socket.written.slice(1), context.stats.counts.readBytes], [[
-    ":1\r\n",
-    ...Array(3).fill("+PONG\r\n"),
-  ], 35]);
+  assertEquals(
+    [socket.written.slice(1), context.stats.counts.readBytes],
+    [[
+      ":1\r\n",
+      ...Array(3).fill("+PONG\r\n"),
+    ], 35],
+  );
 });
 
 Deno.test("at shutdown, a last read has 20 ms, and a request that it returns is answered", async () => {

@@ -17,11 +17,10 @@ Deno.test("a known address outlasts a missing report, but not a report without o
   ) {
     node.reportCollector.reports = () => reports;
     await topology.refresh();
-    assertEquals([topology.masters().length, clock.nowMs, topology.moved("far")], [
-      count,
-      0,
-      undefined,
-    ]);
+    assertEquals(
+      [topology.masters().length, clock.nowMs, topology.moved("far")],
+      [count, 0, undefined],
+    );
   }
 });
 

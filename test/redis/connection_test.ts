@@ -300,9 +300,12 @@ Deno.test("commands reject values above the cluster's size limit", async () => {
   assertStringIncludes(huge.message, "bytes for a value (--value-size-max)");
   await assertErrorReply(client.call("GETSET", "a", long), error);
   await assertErrorReply(client.call("APPEND", "a", long), error.split(":")[0]);
-  const replies = await client.pipeline([["MULTI"], ["MSET", "a", long, "b", 1], ["INCR", "n"], [
-    "EXEC",
-  ]]);
+  const replies = await client.pipeline([
+    ["MULTI"],
+    ["MSET", "a", long, "b", 1],
+    ["INCR", "n"],
+    ["EXEC"],
+  ]);
   const [first, second] = replies.at(-1) as unknown[];
   assertEquals([(first as Error).message, second], [error, 1]);
   assertEquals(await client.call("EXISTS", "a", "b"), 0);

@@ -166,9 +166,13 @@ Deno.test("a queued command runs in the database that was selected when it was q
   await zero.call("MSET", "a", "zero", "b", "zero");
   await one.call("SET", "c", "one");
   const inZero = async (...command: (string | number)[]) => {
-    const replies = await one.pipeline([["MULTI"], ["SELECT", 0], command, ["SELECT", 1], [
-      "EXEC",
-    ]]);
+    const replies = await one.pipeline([
+      ["MULTI"],
+      ["SELECT", 0],
+      command,
+      ["SELECT", 1],
+      ["EXEC"],
+    ]);
     return (replies.at(-1) as unknown[])[1];
   };
   assertEquals(await inZero("DBSIZE"), 2);

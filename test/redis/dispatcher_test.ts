@@ -25,9 +25,13 @@ function createClientWith(state = {}) {
 
 Deno.test("a client's mode decides whether its requests are forwarded, on every path", async () => {
   for (
-    const [state, forward] of [[{}, "forward"], [{ isClusterMode: true }, "never"], [{
-      readsLocally: true,
-    }, "local-reads"]]
+    const [state, forward] of [
+      [{}, "forward"],
+      [{ isClusterMode: true }, "never"],
+      [{
+        readsLocally: true,
+      }, "local-reads"],
+    ]
   ) {
     const { context, node } = await openContext();
     const client = createClientWith(state);
@@ -67,30 +71,30 @@ Deno.test("the cluster-mode port serves only the partitions that this node leads
   });
   assertEquals(
     [false, true].map((isClusterMode) => context.dispatcher.partitionsFor({ isClusterMode })),
-    [[
-      7,
-      8,
-    ], [8]],
+    [[7, 8], [8]],
   );
 });
 
 Deno.test("only a cluster-mode client of another leader is redirected, after a refresh of the topology", async () => {
   for (
-    const [isClusterMode, code, isMoved] of [[true, "not-leader", true], [true, "timeout", false], [
-      false,
-      "not-leader",
-      false,
-    ]]
+    const [isClusterMode, code, isMoved] of [
+      [true, "not-leader", true],
+      [true, "timeout", false],
+      [false, "not-leader", false],
+    ]
   ) {
     const { context, node } = await openContext();
     const client = createClientWith({ isClusterMode });
     Object.assign(context.topology, { refresh: asyncSpy(), moved: () => "moved" });
     node.nextFailure = failureOf(code);
     const result = await context.dispatcher.submit(client, 7, { operations: [get()] });
-    assertEquals([
-      context.failureToReply(client, result, "k") === "moved",
-      context.topology.refresh.calls.length > 0,
-    ], [isMoved, isMoved]);
+    assertEquals(
+      [
+        context.failureToReply(client, result, "k") === "moved",
+        context.topology.refresh.calls.length > 0,
+      ],
+      [isMoved, isMoved],
+    );
   }
 });
 
@@ -106,10 +110,10 @@ Deno.test("a client is the author of exactly the writes that have taken effect",
   node.nextFailure = failureOf("timeout");
   await context.dispatcher.submit(client, 7, { operations: [put()] });
   await context.dispatcher.speculate(client, 7, writing("b"));
-  assertEquals([authors.record.calls.map(([, ...change]) => change), authors.expect.calls.length], [
-    [["a", 1], ["b", 2]],
-    3,
-  ]);
+  assertEquals(
+    [authors.record.calls.map(([, ...change]) => change), authors.expect.calls.length],
+    [[["a", 1], ["b", 2]], 3],
+  );
 });
 
 Deno.test("a client's keys are confined to its token, and a revocation stops a long request", async () => {
@@ -127,18 +131,19 @@ Deno.test("a client's keys are confined to its token, and a revocation stops a l
     (txn) => (txn.operate([put()]), access.find = () => undefined, 1),
     { isLong: true },
   );
-  assertEquals([(await context.dispatcher.speculate(client, 7, revoking)).code, node.writes], [
-    "forbidden",
-    [],
-  ]);
+  assertEquals(
+    [(await context.dispatcher.speculate(client, 7, revoking)).code, node.writes],
+    ["forbidden", []],
+  );
 });
 
 Deno.test("a request that removes data marks its values as draining from that feature level on", async () => {
   for (
-    const [level, isDraining, isOutgrowing] of [[Level.Reservations - 1], [
-      Level.Reservations,
-      true,
-    ], [Level.Defaults, true, true]]
+    const [level, isDraining, isOutgrowing] of [
+      [Level.Reservations - 1],
+      [Level.Reservations, true],
+      [Level.Defaults, true, true],
+    ]
   ) {
     const { context, node } = await openContext();
     node.level = level;

@@ -23,13 +23,16 @@ function listTypes(count) {
       [["ZADD", "k", ...items.flatMap((item, i) => [i === 0 ? "-inf" : i % 7 / 3, item])]],
       ["ZRANGE", 0, -1, "WITHSCORES"],
     ],
-    [[
-      ...items.map((item, i) => ["XADD", "k", `${i + 1}-1`, "f", item]),
-      ...["g", "idle"].map((group) => ["XGROUP", "CREATE", "k", group, 0]),
-      ["XREADGROUP", "GROUP", "g", "a", "COUNT", 1, "STREAMS", "k", ">"],
-      ["XREADGROUP", "GROUP", "g", "b", "STREAMS", "k", ">"],
-      ["XDEL", "k", "2-1"],
-    ], ["XINFO STREAM", "FULL", "COUNT", 0]],
+    [
+      [
+        ...items.map((item, i) => ["XADD", "k", `${i + 1}-1`, "f", item]),
+        ...["g", "idle"].map((group) => ["XGROUP", "CREATE", "k", group, 0]),
+        ["XREADGROUP", "GROUP", "g", "a", "COUNT", 1, "STREAMS", "k", ">"],
+        ["XREADGROUP", "GROUP", "g", "b", "STREAMS", "k", ">"],
+        ["XDEL", "k", "2-1"],
+      ],
+      ["XINFO STREAM", "FULL", "COUNT", 0],
+    ],
     [[["XGROUP", "CREATE", "k", "g", 0, "MKSTREAM"]], ["XINFO STREAM", "FULL"]],
   ];
 }

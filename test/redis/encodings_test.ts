@@ -7,17 +7,17 @@ import { MeteredEditBuilder } from "../../src/redis_data/large_collections.ts";
 
 Deno.test("a setting takes integers only, under its current or its legacy name", () => {
   const encodings = new Encodings();
-  const attempts = [["hash-max-ziplist-value", "3"], ["hash-max-listpack-value", "1.5"], [
-    "other",
-    "1",
-  ]];
+  const attempts = [
+    ["hash-max-ziplist-value", "3"],
+    ["hash-max-listpack-value", "1.5"],
+    ["other", "1"],
+  ];
   assertEquals(attempts.map(([name, text]) => encodings.set(name, text)), [true, false, false]);
   const settings = encodings.settings();
-  assertEquals([
-    settings["hash-max-listpack-value"],
-    settings["hash-max-ziplist-value"],
-    "other" in settings,
-  ], [3, 3, false]);
+  assertEquals(
+    [settings["hash-max-listpack-value"], settings["hash-max-ziplist-value"], "other" in settings],
+    [3, 3, false],
+  );
 });
 
 Deno.test("a stream without a limit on its nodes is one piece", () => {

@@ -19,10 +19,14 @@ Deno.test("a failure stops a flush, which may have had an effect only if a write
   const [rejected, unknown] = [failureOf("timeout"), failureOf("timeout", "unknown")];
   const page = { ok: true, records: [record("k")] };
   for (
-    const [found, written, expected] of [[rejected, undefined, [rejected, true]], [page, rejected, [
-      rejected,
-      true,
-    ]], [page, unknown, [unknown, false]]]
+    const [found, written, expected] of [
+      [rejected, undefined, [rejected, true]],
+      [page, rejected, [
+        rejected,
+        true,
+      ]],
+      [page, unknown, [unknown, false]],
+    ]
   ) {
     assertEquals(
       await flush({

@@ -246,10 +246,10 @@ Deno.test("a renamed large collection is no longer visible under its old key", a
     ["HSETNX", "h", "a", 3],
   ]);
   assertEquals(replies, [1, 0, "OK", 0, 1]);
-  assertEquals([await client.call("HGET", "m", "a"), await client.call("HGET", "h", "a")], [
-    "1",
-    "3",
-  ]);
+  assertEquals(
+    [await client.call("HGET", "m", "a"), await client.call("HGET", "h", "a")],
+    ["1", "3"],
+  );
 });
 
 Deno.test("large collections can be combined with keys of other partitions", async () => {
@@ -428,9 +428,11 @@ Deno.test("a node without a replica forwards scripts on large collections to the
   await client.pipeline([["RPUSH", "l", text], ["RPUSH", "l", text]]); // Exceeds the value size limit.
   const digest = await user.call("SCRIPT", "LOAD", "return redis.call('RPUSH', KEYS[1], ARGV[1])");
   assertEquals(await user.call("EVALSHA", digest as string, 1, "l", "a"), 3);
-  const replies = await user.pipeline([["MULTI"], ["evalsha", digest as string, 1, "l", "b"], [
-    "EXEC",
-  ]]);
+  const replies = await user.pipeline([
+    ["MULTI"],
+    ["evalsha", digest as string, 1, "l", "b"],
+    ["EXEC"],
+  ]);
   assertEquals(replies.at(-1), [4]);
   assertEquals(await user.call("LRANGE", "l", 2, -1), ["a", "b"]);
 });

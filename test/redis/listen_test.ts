@@ -36,10 +36,13 @@ Deno.test("a port that is taken is logged, and only the standalone port is indis
       address,
       reason: `Cannot listen on ${address}: address in use`,
     };
-    assertEquals([running?.announced, log.calls], [announced, [[
-      "warn",
-      "cannot open Redis port",
-      fields,
-    ]]]);
+    assertEquals(
+      [running?.announced, log.calls],
+      [announced, [[
+        "warn",
+        "cannot open Redis port",
+        fields,
+      ]]],
+    );
   }
 });

@@ -39,10 +39,10 @@ Deno.test("a monitor sees commands and those of scripts, quoted as Redis quotes 
   assertEquals(lines.at(-1), '[2 lua] "... (more commands)"');
   assertEquals(await monitor.call("RESET"), "RESET");
   await client.call("PING");
-  assertEquals([await monitor.call("ECHO", "quiet"), test.door.monitors.isActive], [
-    "quiet",
-    false,
-  ]);
+  assertEquals(
+    [await monitor.call("ECHO", "quiet"), test.door.monitors.isActive],
+    ["quiet", false],
+  );
 });
 
 Deno.test("only an administrator that may read all keys monitors, and sees no token", async () => {

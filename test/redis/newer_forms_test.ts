@@ -88,11 +88,12 @@ Deno.test("a command that an older node lacks is rejected until the level is rai
 Deno.test("monitoring tools find their commands and counts of errors", async () => {
   await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
-  await client.pipeline([["SET", "k", "v"], ["LLEN", "k"], ["NOPE"], [
-    "EVAL",
-    "return {err='MINE x'}",
-    0,
-  ]]);
+  await client.pipeline([
+    ["SET", "k", "v"],
+    ["LLEN", "k"],
+    ["NOPE"],
+    ["EVAL", "return {err='MINE x'}", 0],
+  ]);
   assertEquals(
     await client.call("INFO", "errorstats"),
     "# Errorstats\r\nerrorstat_WRONGTYPE:count=1\r\nerrorstat_ERR:count=2\r\n",

@@ -77,10 +77,10 @@ Deno.test("parsing does not depend on chunk boundaries", async () => {
 });
 
 Deno.test("inline requests support whitespace, quotes and escapes", () => {
-  assertEquals(wordsIn('\r\n  \r\nSET a "two words"\r\nget\ta\n'), [["SET", "a", "two words"], [
-    "get",
-    "a",
-  ]]);
+  assertEquals(wordsIn('\r\n  \r\nSET a "two words"\r\nget\ta\n'), [
+    ["SET", "a", "two words"],
+    ["get", "a"],
+  ]);
   assertEquals(wordsIn(String.raw`echo "\x41\n\q" 'a\'b\n' c"d"` + "\r\n"), [
     ["echo", "A\nq", "a'b\\n", "cd"],
   ]);

@@ -9,10 +9,13 @@ Deno.test("redis.log writes its arguments to the node's log at the matching leve
   const client = await test.client();
   await client.call("EVAL", "redis.log(redis.LOG_WARNING, 'a', 1) redis.log(0, 'b')", 0);
   // A script that is executed again logs again.
-  assertEquals([...new Set(test.logged)], [
-    'warn: Redis script log message {"event":"redis.script_log","text":"a 1"}',
-    'debug: Redis script log message {"event":"redis.script_log","text":"b"}',
-  ]);
+  assertEquals(
+    [...new Set(test.logged)],
+    [
+      'warn: Redis script log message {"event":"redis.script_log","text":"a 1"}',
+      'debug: Redis script log message {"event":"redis.script_log","text":"b"}',
+    ],
+  );
 });
 
 Deno.test("an error names a line of the script only if the script is still on the stack", async () => {

@@ -85,11 +85,10 @@ Deno.test("stopping closes the listeners, refuses clients, and leaves no timer b
   void context.topology.refresh();
   await server.stop(100);
   await clock.advance(1000);
-  assertEquals([
-    listeners.map(({ close }) => close.calls.length),
-    clock.timerCount,
-    node.followers.size,
-  ], [[1, 1], 0, 0]);
+  assertEquals(
+    [listeners.map(({ close }) => close.calls.length), clock.timerCount, node.followers.size],
+    [[1, 1], 0, 0],
+  );
   assertEquals([(await connect()).isClosed, context.isStopping], [true, true]);
 });
 

@@ -48,12 +48,13 @@ Deno.test("a client receives one invalidation for each key that it has read", as
     const put = { kind: "put", key, value: new Uint8Array(1), contentType: "x" } as const;
     await test.node.write(put, undefined, { forward: "forward", timeoutMs: 1000 });
   }
-  await expectPushes(client, [["invalidate", ["script"]], ["invalidate", ["multi"]], [
-    "invalidate",
-    [
+  await expectPushes(client, [
+    ["invalidate", ["script"]],
+    ["invalidate", ["multi"]],
+    ["invalidate", [
       "one",
-    ],
-  ]]);
+    ]],
+  ]);
   await client.call("GET", "a");
   assertEquals(await client.call("CLIENT", "TRACKING", "OFF"), "OK");
   await other.call("FLUSHALL");
@@ -116,9 +117,13 @@ Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT control which invalidations a clien
   await optin.call("CLIENT", "CACHING", "YES");
   await optin.call("GET", "b");
   await optin.call("GET", "c");
-  await optin.pipeline([["CLIENT", "CACHING", "YES"], ["MULTI"], ["GET", "d"], ["GET", "e"], [
-    "EXEC",
-  ]]);
+  await optin.pipeline([
+    ["CLIENT", "CACHING", "YES"],
+    ["MULTI"],
+    ["GET", "d"],
+    ["GET", "e"],
+    ["EXEC"],
+  ]);
   const optout = await caching(test, "OPTOUT");
   await optout.call("CLIENT", "CACHING", "NO");
   await optout.call("GET", "a");
@@ -158,11 +163,10 @@ Deno.test("subscribers receive keyspace and keyevent notifications", async () =>
   client.pushes.splice(0);
   await other.pipeline([["SET", "a", 1], ["SET", "b", 1], ["LPUSH", "c", 1]]);
   await other.call("DEL", "a");
-  await expectPushes(client, [["message", "__keyspace@0__:a", "set"], [
-    "message",
-    "__keyspace@0__:a",
-    "del",
-  ]]);
+  await expectPushes(client, [
+    ["message", "__keyspace@0__:a", "set"],
+    ["message", "__keyspace@0__:a", "del"],
+  ]);
 
   assertEquals(await other.call("CONFIG", "GET", "notify-keyspace-events"), [
     "notify-keyspace-events",

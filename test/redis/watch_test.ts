@@ -116,11 +116,13 @@ Deno.test("a write to a watched large collection aborts an EXEC in the same batc
   await client.call("HSET", "stock", "left", 1);
   await client.call("WATCH", "stock");
   const take = ["HINCRBY", "stock", "left", -1];
-  const replies = await client.pipeline([take, ["MULTI"], take, ["EXEC"], [
-    "HGET",
-    "stock",
-    "left",
-  ]]);
+  const replies = await client.pipeline([
+    take,
+    ["MULTI"],
+    take,
+    ["EXEC"],
+    ["HGET", "stock", "left"],
+  ]);
   assertEquals(replies, [0, "OK", "QUEUED", null, "0"]);
 });
 

@@ -404,11 +404,10 @@ Deno.test("StopRequests merges signals within 500 ms and treats later ones as fo
   assertEquals(requests.orphaned(3000), "nothing");
   assertEquals(requests.signal(4000), "force");
   const orphan = new StopRequests();
-  assertEquals([orphan.orphaned(0), orphan.signal(100), orphan.signal(5000)], [
-    "stop",
-    "nothing",
-    "force",
-  ]);
+  assertEquals(
+    [orphan.orphaned(0), orphan.signal(100), orphan.signal(5000)],
+    ["stop", "nothing", "force"],
+  );
 });
 
 Deno.test("programOf() classifies the processes in an npm launcher chain", () => {

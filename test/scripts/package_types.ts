@@ -55,9 +55,9 @@ import type { LocalOptions } from "pontoon/local";
 type Unset<T> = { [Name in keyof T]-?: {} extends Pick<T, Name> ? [undefined] : [T[Name]] };
 type Given<T> = { [Name in keyof Unset<T>]: Unset<T>[Name] extends [infer Value] ? Value : never };
 ${
-    [...names.map((name) => `sdk.${name}`), "LocalOptions"]
-      .map((type) => `(given: Given<${type}>): ${type} => given;`).join("\n")
-  }
+  [...names.map((name) => `sdk.${name}`), "LocalOptions"]
+    .map((type) => `(given: Given<${type}>): ${type} => given;`).join("\n")
+}
 declare const kv: sdk.Kv, lease: sdk.KeyLease | undefined, ttl: number | undefined;
 kv.txn({ then: [{ op: "put", key: "a", value: "", lease, ttl, contentType: undefined }] });
 kv.batch([{ op: "put", key: "a", value: "", lease, ttlMs: ttl }]);

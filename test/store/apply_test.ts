@@ -45,11 +45,10 @@ Deno.test("the fast path replaces and deletes cold keys without reading their va
     { kind: "not-found" },
   ]);
   const { store } = driver;
-  assertEquals([store.get("a").createRevision, store.get("c").createRevision, store.size], [
-    1,
-    6,
-    2,
-  ]);
+  assertEquals(
+    [store.get("a").createRevision, store.get("c").createRevision, store.size],
+    [1, 6, 2],
+  );
 });
 
 Deno.test("a batched entry collects no results unless they are needed", () => {

@@ -90,10 +90,11 @@ Deno.test("one entry commits all members, each at its own revision", () => {
   assertEquals(result.results.map(({ value, revision }) => [value, revision]), expected);
   assertEquals([appliedIndex, driver.store.transactions.locks.size], [5, 0]);
   const events = eventsAfter(driver.store, { revision: 2, subIndex: 0 }, 10);
-  assertEquals(events.map(({ revision, subIndex }) => [revision, subIndex]), [[3, 0], [4, 0], [
-    5,
-    0,
-  ]]);
+  assertEquals(events.map(({ revision, subIndex }) => [revision, subIndex]), [
+    [3, 0],
+    [4, 0],
+    [5, 0],
+  ]);
   driver.reload();
   assertEquals(driver.put("other").result.revision, 6);
   const replay = driver.apply(members[1].txn, 0, members[1].idempotency);

@@ -22,9 +22,8 @@ Deno.test("each operator compares values in byte order, and revisions as numbers
 Deno.test("a collection marker is never compared, and a different length spares decompression", () => {
   const holds = (value, operator) =>
     evaluateRecordCompare(valueIs("k", "x", operator), recordOf("k", value));
-  assertEquals([holds(COLLECTION_MARKER, "!="), holds(PACKED, "!="), holds(PACKED, "=")], [
-    false,
-    true,
-    false,
-  ]);
+  assertEquals(
+    [holds(COLLECTION_MARKER, "!="), holds(PACKED, "!="), holds(PACKED, "=")],
+    [false, true, false],
+  );
 });

@@ -161,10 +161,10 @@ Deno.test("a late result exceeds a quota, but opens no session and replaces no r
 
 Deno.test("a transaction's result counts each operation and its records", () => {
   const table = tableWith();
-  const results = [{ kind: "get", revision: 1, record: recordOf("k") }, {
-    kind: "get",
-    revision: 0,
-  }];
+  const results = [
+    { kind: "get", revision: 1, record: recordOf("k") },
+    { kind: "get", revision: 0 },
+  ];
   table.cacheResult(bareKey("k"), 1, { kind: "txn", results }, 0);
   assertEquals(table.sizeBytes, KEY_BYTES + 2 * 48 + cachedSizeBytes(results));
 });

@@ -153,10 +153,10 @@ Deno.test("session-retention: idle sessions without results are evicted first", 
   for (let i = 0; i < few.sharedSessions; i++) {
     admits(idempotencyTable, inSession(i, 1, i === 0 ? 0 : 1), 0, level);
   }
-  assertEquals([idempotencyTable.outcomeCount, idempotencyTable.purgeCount], [
-    1,
-    few.sharedSessions,
-  ]);
+  assertEquals(
+    [idempotencyTable.outcomeCount, idempotencyTable.purgeCount],
+    [1, few.sharedSessions],
+  );
   const next = inSession(few.sharedSessions, 1);
   const early = IDEMPOTENCY_SPENT_MS_MIN - 1;
   assertEquals(admits(idempotencyTable, next, early, level), "idempotency-table-full");
@@ -200,11 +200,10 @@ Deno.test("session-retention: an idle session expires even before it is purged",
   assertEquals(admits(idempotencyTable, inSession(1, 3), later), "new");
   assertEquals(admits(idempotencyTable, inSession(1, 1), later), "new");
   idempotencyTable.purge(later);
-  assertEquals([
-    idempotencyTable.sessionCount,
-    idempotencyTable.outcomeCount,
-    idempotencyTable.purgeCount,
-  ], [1, 2, 1]);
+  assertEquals(
+    [idempotencyTable.sessionCount, idempotencyTable.outcomeCount, idempotencyTable.purgeCount],
+    [1, 2, 1],
+  );
 });
 
 Deno.test("session-retention: expired results are purged in bounded steps", () => {

@@ -100,11 +100,10 @@ Deno.test("scans stop at the first key of a lease that is past its deadline", ()
     [first("", undefined, false), first("", "l", true), first("k0\0", "k2", false)],
     ["k0", "k2", "k1"],
   );
-  assertEquals([first("", "k2", true), first("", "k0", true), first("l", "m", true)], [
-    "k1",
-    undefined,
-    undefined,
-  ]);
+  assertEquals(
+    [first("", "k2", true), first("", "k0", true), first("l", "m", true)],
+    ["k1", undefined, undefined],
+  );
 });
 
 Deno.test("other leases end on time while one is pinned", () => {
@@ -123,10 +122,10 @@ Deno.test("a lease comparison needs the lease's own key, and a prepare cannot wr
 
 Deno.test("below level 20, leased keys cannot be locked and locks do not delay a lease", () => {
   const { driver, prepare } = setUp(Level.RevisionFloor);
-  assertEquals([prepare(1, [exists("k0")]), prepare(2, [], [put("name")])], [
-    "unprepared",
-    "prepared",
-  ]);
+  assertEquals(
+    [prepare(1, [exists("k0")]), prepare(2, [], [put("name")])],
+    ["unprepared", "prepared"],
+  );
   driver.advance(100);
   assertEquals(driver.store.size, 0);
 });

@@ -158,12 +158,10 @@ Deno.test("a prefix comparison tests whether any live key has the prefix", () =>
     const { result } = driver.apply({ ...txn(), compares });
     return result.kind === "txn" && result.succeeded;
   };
-  assertEquals([asks("a", true), asks("aa", true), asks("aa", false), asks("b", false)], [
-    true,
-    false,
-    true,
-    false,
-  ]);
+  assertEquals(
+    [asks("a", true), asks("aa", true), asks("aa", false), asks("b", false)],
+    [true, false, true, false],
+  );
   driver.timeMs = 1100;
   assertEquals(asks("a", false), true);
 });

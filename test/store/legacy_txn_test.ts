@@ -19,10 +19,11 @@ function withCollection(level) {
 Deno.test("collections and inline values are compared together, and any false comparison counts", () => {
   const driver = withCollection(Level.CollectionDocuments);
   const [inline, long] = [valueIs("inline", "v"), valueIs("long", '["x"]')];
-  const rows = [[inline, long, existsIs("long")], [valueIs("inline", "w"), long], [
-    valueIs("long", "[]"),
-    inline,
-  ]];
+  const rows = [
+    [inline, long, existsIs("long")],
+    [valueIs("inline", "w"), long],
+    [valueIs("long", "[]"), inline],
+  ];
   assertEquals(rows.map((compares) => applyLegacy(driver, [], compares).succeeded), [
     true,
     false,

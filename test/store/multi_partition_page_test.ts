@@ -31,10 +31,10 @@ Deno.test("records are merged in key order, each with its store, up to the limit
   );
   assertEquals([positions, count, left], [[0, 2, 2], 3, [{ stores: [0, 1, 2], after: "c" }]]);
   assertEquals(read(stores, { reverse: true }), ["dcba", undefined]);
-  assertEquals([4, 5].map((sizeBytesMax) => read(stores, { sizeBytesMax })), [["ab", "b"], [
-    "abc",
-    "c",
-  ]]);
+  assertEquals([4, 5].map((sizeBytesMax) => read(stores, { sizeBytesMax })), [
+    ["ab", "b"],
+    ["abc", "c"],
+  ]);
 });
 
 Deno.test("a page stops at the first lock of any store, unless it passes locks", () => {

@@ -173,11 +173,10 @@ Deno.test("a key can be attached only to a lease within the caller's prefixes", 
   const lease = run(driver, { owner: A }, [grant("a/lease")]).revision;
   const attachAs = (prefixes?: string[]) =>
     run(driver, { owner: B, prefixes }, [attach("b/k", lease)]).error;
-  assertEquals([attachAs(["b/"]), attachAs(["b/", "a/"]), attachAs()], [
-    "no-lease",
-    undefined,
-    undefined,
-  ]);
+  assertEquals(
+    [attachAs(["b/"]), attachAs(["b/", "a/"]), attachAs()],
+    ["no-lease", undefined, undefined],
+  );
 });
 
 largeTest("a full quota of leased keys admits a key that it already counts", () => {

@@ -106,10 +106,10 @@ Deno.test("a step keeps expired keys and those written at or after the deletion'
       new LockTable(),
       Level.Unattended,
     );
-  assertEquals([plan(4), plan(5)], [{ doomed: ["4"], next: "7\0" }, {
-    doomed: ["4"],
-    next: undefined,
-  }]);
+  assertEquals(
+    [plan(4), plan(5)],
+    [{ doomed: ["4"], next: "7\0" }, { doomed: ["4"], next: undefined }],
+  );
 });
 
 Deno.test("a full table drops its oldest finished deletion, and others exactly at their time", () => {

@@ -71,10 +71,10 @@ Deno.test("every read gives a leased key its expiry, and renders a collection", 
 
 Deno.test("metadata has the lease's expiry and no value", () => {
   const store = mixed();
-  assertEquals([store.metadata("a"), store.metadata("x")], [
-    recordOf("a", "", 1, { expiresAtMs: 50 }),
-    undefined,
-  ]);
+  assertEquals(
+    [store.metadata("a"), store.metadata("x")],
+    [recordOf("a", "", 1, { expiresAtMs: 50 }), undefined],
+  );
 });
 
 Deno.test("items are paged only for a large collection of a known type", () => {
@@ -83,11 +83,14 @@ Deno.test("items are paged only for a large collection of a known type", () => {
     contentType: TEXT,
   }]);
   const read = (key) => store.readItems({ key, itemsMax: 1 });
-  assertEquals([read("b").record.value, read("b").next], ['["x"]', {
-    list: 0,
-    key: "x",
-    place: 1,
-  }]);
+  assertEquals(
+    [read("b").record.value, read("b").next],
+    ['["x"]', {
+      list: 0,
+      key: "x",
+      place: 1,
+    }],
+  );
   assertEquals(
     [..."cdx"].map(read),
     [recordOf("c"), recordOf("d", COLLECTION_MARKER), undefined].map((record) => ({ record })),

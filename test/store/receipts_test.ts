@@ -21,10 +21,13 @@ function open() {
     driver,
     /** Commits a request that writes `value`, as the leader does. Returns whether it took effect. */
     commit: (request, value) =>
-      transact([{ target: "unanswered", key: "k", request }], [
-        { kind: "put", key: "k", value: utf8Bytes(value), contentType: "text/plain" },
-        { kind: "receipt", key: "k", request, response: `wrote ${value}` },
-      ]).succeeded,
+      transact(
+        [{ target: "unanswered", key: "k", request }],
+        [
+          { kind: "put", key: "k", value: utf8Bytes(value), contentType: "text/plain" },
+          { kind: "receipt", key: "k", request, response: `wrote ${value}` },
+        ],
+      ).succeeded,
     /** Asks for the response, as the sender does. */
     recover: (request) =>
       transact([], [{ kind: "receipt", key: "k", request }]).results[0].response,

@@ -159,11 +159,10 @@ Deno.test("a load that has ended takes no more calls, and only an abort releases
     assert(decoder.sizeBytes > 0);
     decoder[end]();
     decoder.abort();
-    assertEquals([decoder.sizeBytes, store.cold.size, store.values.users.size], [
-      0,
-      coldSize,
-      users,
-    ]);
+    assertEquals(
+      [decoder.sizeBytes, store.cold.size, store.values.users.size],
+      [0, coldSize, users],
+    );
     assertThrows(() => decoder.push(new Uint8Array()), InvariantError);
     assertThrows(() => decoder.finish(), InvariantError);
   }

@@ -142,18 +142,16 @@ Deno.test("txn compares an absent key as revision 0, and its value as unequal to
     false,
     false,
   ]);
-  assertEquals([value("a", "<", "n"), value("a", ">", "mm"), value("a", ">", "")], [
-    true,
-    false,
-    true,
-  ]);
+  assertEquals(
+    [value("a", "<", "n"), value("a", ">", "mm"), value("a", ">", "")],
+    [true, false, true],
+  );
   const revision = (key: string, operator: "=" | "<", expected: number) =>
     holds({ target: "createRevision", key, operator, revision: expected });
-  assertEquals([revision("no", "=", 0), revision("a", "=", 1), revision("a", "<", 1)], [
-    true,
-    true,
-    false,
-  ]);
+  assertEquals(
+    [revision("no", "=", 0), revision("a", "=", 1), revision("a", "<", 1)],
+    [true, true, false],
+  );
 });
 
 largeTest(
@@ -238,10 +236,10 @@ Deno.test("a store's sizes follow its values into the cold tier", () => {
   assertEquals(observe(), [false, 0, HEAP_PAGE_SIZE_BYTES_MIN]);
   driver.evict();
   assertEquals(observe(), [true, 41, 0]);
-  assertEquals([store.sizeBytes, store.dataBytes], [
-    store.hotBytes + store.coldIndexBytes,
-    store.sizeBytes + 41,
-  ]);
+  assertEquals(
+    [store.sizeBytes, store.dataBytes],
+    [store.hotBytes + store.coldIndexBytes, store.sizeBytes + 41],
+  );
 });
 
 Deno.test("nothing is evictable below level Tiering", () => {
@@ -275,11 +273,10 @@ Deno.test("a collection's lists are returned until it expires, and frozen lists 
   run(driver, [editOf("a", SET, '["y"]', false)]);
   assertEquals([frozen[0].size, store.lists("a")[0].size], [1, 2]);
   driver.advance(10);
-  assertEquals([store.lists("a"), store.frozenLists("a"), store.isLong("a")], [
-    undefined,
-    undefined,
-    true,
-  ]);
+  assertEquals(
+    [store.lists("a"), store.frozenLists("a"), store.isLong("a")],
+    [undefined, undefined, true],
+  );
 });
 
 Deno.test("the count of reaped keys survives a snapshot that replaces the state", () => {

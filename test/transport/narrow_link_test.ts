@@ -83,11 +83,10 @@ Deno.test("a link that goes silent within a frame is down in a second, and frees
   await scheduler.runFor(2000);
   link.down.setCut(true);
   await scheduler.runFor(1100);
-  assertEquals([a.transport.isUp("b"), b.transport.isInboundUp("a"), isResumed], [
-    false,
-    false,
-    true,
-  ]);
+  assertEquals(
+    [a.transport.isUp("b"), b.transport.isInboundUp("a"), isResumed],
+    [false, false, true],
+  );
 });
 
 Deno.test("room that was admitted but never used returns", async () => {

@@ -111,10 +111,10 @@ Deno.test("compaction starts above 1.5 times the live bytes, or when forced", as
   const { rig, replica } = await filled(9);
   assert(!replica.values.needsCompaction(true));
   for (const key of ["k0", "k1", "k2"]) replica.cold.delete(key);
-  assertEquals([await replica.values.compact(), replica.values.needsCompaction(true)], [
-    false,
-    true,
-  ]);
+  assertEquals(
+    [await replica.values.compact(), replica.values.needsCompaction(true)],
+    [false, true],
+  );
   replica.cold.delete("k3");
   assert(await rig.settle(replica.values.compact()));
   const { fileBytes, liveBytes, compactedBytes, compactions } = rig.store.stats();

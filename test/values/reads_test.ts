@@ -66,11 +66,10 @@ Deno.test("16 reads are in flight, apply goes first, and background work is not 
   const fetch = (i) => rig.store.createScope().fetch(replica.values, [values[i]], priorities[i]);
   const wanted = [...Array(16).fill(1), 2, ...Array(40).fill(1), 0];
   await rig.settle(Promise.all(wanted.map(fetch)));
-  assertEquals([rig.io.readsMax, order.indexOf("apply"), order.indexOf("background")], [
-    16,
-    16,
-    33,
-  ]);
+  assertEquals(
+    [rig.io.readsMax, order.indexOf("apply"), order.indexOf("background")],
+    [16, 16, 33],
+  );
 });
 
 Deno.test("a value that nothing fetched is a counted blocking read", async () => {

@@ -29,11 +29,10 @@ Deno.test("a sync that does not complete marks the disk as slow", () => {
 Deno.test("a slow disk recovers after one minute without a slow sync", () => {
   const syncs: [number, number][] = [[0, 3000], [10_000, 5], [40_000, 600], [41_000, 5]];
   const pace = paceAfter(...syncs);
-  assertEquals([pace.isSlow(70_000), pace.isSlow(100_000), pace.isSlow(101_000)], [
-    true,
-    true,
-    false,
-  ]);
+  assertEquals(
+    [pace.isSlow(70_000), pace.isSlow(100_000), pace.isSlow(101_000)],
+    [true, true, false],
+  );
 });
 
 Deno.test("a process that lacks CPU time blames the disk only for a very slow sync", () => {
@@ -46,9 +45,8 @@ Deno.test("a process that lacks CPU time blames the disk only for a very slow sy
     }
     return pace.isSlow(9000);
   };
-  assertEquals([isSlowAfter(900, 0.5), isSlowAfter(3000, 1), isSlowAfter(900, 0.05)], [
-    false,
-    true,
-    true,
-  ]);
+  assertEquals(
+    [isSlowAfter(900, 0.5), isSlowAfter(3000, 1), isSlowAfter(900, 0.05)],
+    [false, true, true],
+  );
 });

@@ -55,17 +55,20 @@ function wrapSystemClient(owner: OperationCalls, { client, onClientError }: Clie
       return fail(cause);
     }
   };
-  return new Proxy({}, {
-    get: (_, name) => {
-      const member = Reflect.get(client, name);
-      if (typeof member !== "function") return member;
-      return (...args: unknown[]) => {
-        const calls = findOperation(owner);
-        const start = () => call(calls, () => member.apply(client, args));
-        return calls.track(`${String(name)}()`, start, "system");
-      };
+  return new Proxy(
+    {},
+    {
+      get: (_, name) => {
+        const member = Reflect.get(client, name);
+        if (typeof member !== "function") return member;
+        return (...args: unknown[]) => {
+          const calls = findOperation(owner);
+          const start = () => call(calls, () => member.apply(client, args));
+          return calls.track(`${String(name)}()`, start, "system");
+        };
+      },
     },
-  });
+  );
 }
 
 /** Returns the applied index and the partition of an operation that was one request. */

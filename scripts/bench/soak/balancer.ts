@@ -19,8 +19,7 @@ export interface Entrance {
 const SLOTS = 16;
 
 function formatConfig(entrance: Entrance, adminPort: number): string {
-  const listen = ([name, port]: [string, number]) =>
-    `listen ${name}
+  const listen = ([name, port]: [string, number]) => `listen ${name}
   mode ${name === "http" ? "http" : "tcp"}
   bind 127.0.0.1:${port}
   server-template n ${SLOTS} 127.0.0.1:${adminPort} check disabled on-marked-down shutdown-sessions`;

@@ -288,11 +288,12 @@ export class PrefixCache implements KvCache {
     const contents = new CacheState();
     if (!this.#keepsReads) {
       const since = this.#deps.ages.now();
-      const list = new PagedList(this.#deps.caller, { prefix: keyOfLatin1(this.#prefix) }, {
-        consistency: "stale",
-        json: "text",
-        signal,
-      }, { isBackground: true });
+      const list = new PagedList(
+        this.#deps.caller,
+        { prefix: keyOfLatin1(this.#prefix) },
+        { consistency: "stale", json: "text", signal },
+        { isBackground: true },
+      );
       for await (const entry of list) {
         contents.set(latin1OfKey(entry.key), entry, since);
         this.#checkSize(contents);

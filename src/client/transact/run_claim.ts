@@ -53,22 +53,25 @@ export class RunClaim {
     this.#pin = undefined;
     const { signal, timeoutMs } = this.#remaining();
     try {
-      const { document } = await this.#caller.call({
-        method: "POST",
-        route: "/keys/moment",
-        target: withQuery("/keys/moment", [[
-          "partition",
-          pin === "all" ? undefined : `${pin}`,
-        ]]),
-        // Requests that arrive at the same node share a snapshot.
-        partition: pin === "all" ? this.#caller.routing.partitions[0] : pin,
-        forward: true,
-        kind: "read",
-        listAccesses: listNoAccesses,
-        // A new attempt would lose its place behind the barriers' cooldown, and restart with the
-        // shortest barrier.
-        waitMs: PIN_WAIT_MS,
-      }, { signal, timeoutMs: Math.min(PIN_WAIT_MS, Math.ceil(timeoutMs! / 2)) });
+      const { document } = await this.#caller.call(
+        {
+          method: "POST",
+          route: "/keys/moment",
+          target: withQuery("/keys/moment", [[
+            "partition",
+            pin === "all" ? undefined : `${pin}`,
+          ]]),
+          // Requests that arrive at the same node share a snapshot.
+          partition: pin === "all" ? this.#caller.routing.partitions[0] : pin,
+          forward: true,
+          kind: "read",
+          listAccesses: listNoAccesses,
+          // A new attempt would lose its place behind the barriers' cooldown, and restart with the
+          // shortest barrier.
+          waitMs: PIN_WAIT_MS,
+        },
+        { signal, timeoutMs: Math.min(PIN_WAIT_MS, Math.ceil(timeoutMs! / 2)) },
+      );
       this.#snapshot = (document as { snapshot: string }).snapshot;
     } catch (error) {
       if (!(error instanceof PontoonError)) throw error;

@@ -126,9 +126,7 @@ function MapTable({ view, onOpen }: { view: DashboardView; onOpen: (partition: n
             <tr key={member.nodeId} class={isUnreachable(member) ? "silent" : ""}>
               <th scope="row">{member.name}</th>
               {partitions.map((row) => {
-                const cell = row.replicas.find((replica) =>
-                  replica.member === index
-                );
+                const cell = row.replicas.find((replica) => replica.member === index);
                 if (cell === undefined) {
                   return (
                     <td key={`p${row.partition}`}>

@@ -108,15 +108,16 @@ export class LocalReads {
       isLive,
     });
     try {
-      const response = await (route.path === KEY_PATH
-        ? this.#keys.get(request, service, target)
-        : route.path === SCAN_PATH
-        ? handleScan(request, { ...this.#shared, service }, target)
-        : this.#watches.get(copy)![route.method === "GET" ? "handle" : "add"](
-          request,
-          service,
-          target,
-        ));
+      const response =
+        await (route.path === KEY_PATH
+          ? this.#keys.get(request, service, target)
+          : route.path === SCAN_PATH
+          ? handleScan(request, { ...this.#shared, service }, target)
+          : this.#watches.get(copy)![route.method === "GET" ? "handle" : "add"](
+            request,
+            service,
+            target,
+          ));
       if (route.path === SCAN_PATH && !response.headers.has("cache-control")) {
         response.headers.append("cache-control", "no-store");
       }

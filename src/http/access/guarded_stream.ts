@@ -28,26 +28,29 @@ export function guardStream(response: Response, scope: Scope, onEnd: () => void)
     if (isEventStream) controller.close();
     else controller.error(new Error(scope.revoked().detail));
   };
-  const body = new ReadableStream<Uint8Array>({
-    start(controller) {
-      forgetRevocation = scope.onRevoked(() => revoke(controller));
-      // The source can fail while the client is not reading, for example when it is too slow.
-      reader.closed.catch((cause) => end() && controller.error(cause));
+  const body = new ReadableStream<Uint8Array>(
+    {
+      start(controller) {
+        forgetRevocation = scope.onRevoked(() => revoke(controller));
+        // The source can fail while the client is not reading, for example when it is too slow.
+        reader.closed.catch((cause) => end() && controller.error(cause));
+      },
+      async pull(controller) {
+        try {
+          const { done, value } = await reader.read();
+          if (scope.isRevoked) revoke(controller);
+          else if (done && end()) controller.close();
+          else if (!done && !isOver) controller.enqueue(value);
+        } catch (cause) {
+          if (end()) controller.error(cause);
+        }
+      },
+      cancel(reason) {
+        end();
+        return reader.cancel(reason);
+      },
     },
-    async pull(controller) {
-      try {
-        const { done, value } = await reader.read();
-        if (scope.isRevoked) revoke(controller);
-        else if (done && end()) controller.close();
-        else if (!done && !isOver) controller.enqueue(value);
-      } catch (cause) {
-        if (end()) controller.error(cause);
-      }
-    },
-    cancel(reason) {
-      end();
-      return reader.cancel(reason);
-    },
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
   return new Response(body, response);
 }

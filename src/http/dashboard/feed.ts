@@ -100,23 +100,26 @@ export class DashboardFeed {
   open({ hidesKeys = false } = {}): ReadableStream<Uint8Array> | undefined {
     if (this.#stopped || this.#streams.size >= DASHBOARD_STREAMS_MAX) return undefined;
     let stream: Stream | undefined;
-    const readable = new ReadableStream<Uint8Array>({
-      start: (controller) => {
-        stream = {
-          controller,
-          hidesKeys,
-          sent: undefined,
-          takenMs: this.#clock.monotonicMs(),
-          skipped: false,
-        };
-        this.#streams.add(stream);
+    const readable = new ReadableStream<Uint8Array>(
+      {
+        start: (controller) => {
+          stream = {
+            controller,
+            hidesKeys,
+            sent: undefined,
+            takenMs: this.#clock.monotonicMs(),
+            skipped: false,
+          };
+          this.#streams.add(stream);
+        },
+        pull: () => {
+          if (stream!.skipped) this.#schedule(this.#nextChangeMs());
+        },
+        cancel: () => this.#drop(stream!),
+        // Buffer one event. A slow client skips views and then gets a delta with all missed changes.
       },
-      pull: () => {
-        if (stream!.skipped) this.#schedule(this.#nextChangeMs());
-      },
-      cancel: () => this.#drop(stream!),
-      // Buffer one event. A slow client skips views and then gets a delta with all missed changes.
-    }, { highWaterMark: 1 });
+      { highWaterMark: 1 },
+    );
     this.#begin();
     this.#send(stream!, this.#compose());
     return readable;

@@ -32,11 +32,14 @@ export class MultiplexedStream {
   constructor(onEnd: () => void, beats = false) {
     this.#beats = beats;
     this.#onEnd = onEnd;
-    this.stream = new ReadableStream({
-      start: (controller) => void (this.#controller = controller),
-      pull: () => this.#proceed(),
-      cancel: () => this.#end(),
-    }, { highWaterMark: WATCH_AHEAD_BYTES_MAX, size: (chunk) => chunk!.length });
+    this.stream = new ReadableStream(
+      {
+        start: (controller) => void (this.#controller = controller),
+        pull: () => this.#proceed(),
+        cancel: () => this.#end(),
+      },
+      { highWaterMark: WATCH_AHEAD_BYTES_MAX, size: (chunk) => chunk!.length },
+    );
     this.tick();
   }
 

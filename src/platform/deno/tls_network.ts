@@ -135,9 +135,11 @@ export class TlsNetwork implements Network {
         }
       }
       if (closed) server.close();
-      else {this.#log.log("info", `${this.#who} certificates replaced`, {
+      else {
+        this.#log.log("info", `${this.#who} certificates replaced`, {
           event: "tls.certificates_replaced",
-        });}
+        });
+      }
     }));
     return {
       address: formatAddress({ hostname, port: bound }),

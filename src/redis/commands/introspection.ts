@@ -123,10 +123,11 @@ function buildKeySpecs({ flags }: Command, first: number, last: number, step: nu
           ["type", "range"],
           [
             "spec",
-            new MapReply([["lastkey", last < 0 ? last : last - first], ["keystep", step], [
-              "limit",
-              0,
-            ]]),
+            new MapReply([
+              ["lastkey", last < 0 ? last : last - first],
+              ["keystep", step],
+              ["limit", 0],
+            ]),
           ],
         ]),
       ],

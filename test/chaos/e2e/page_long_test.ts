@@ -262,10 +262,10 @@ Deno.test("a counterexample is described by nodes, times and responses", async (
       "on n2 at 7.028 s, after a crash of n2, <b>.",
   );
   assertEquals(anomalies?.counts, { "stale read": 1 });
-  assertEquals(rows.map(({ node, impossible }) => [node, impossible]), [["n1", false], [
-    "n2",
-    true,
-  ]]);
+  assertEquals(rows.map(({ node, impossible }) => [node, impossible]), [
+    ["n1", false],
+    ["n2", true],
+  ]);
   const restarted = buildResults({ ...record, faults: [FAULT, restart] }).sentence;
   assertStringIncludes(restarted, "after a crash of n2.");
 });

@@ -72,8 +72,7 @@ const COUNTING_CAS = `model: "cas-register(init=0)", kinds: ["cas"], value: 0,
   perform({ value: [from, to] }) {
     return this.value === from ? (this.value = to, 1) : 0;
   }`;
-const withLock = (isFree) =>
-  `model: "mutex", kinds: ["acquire", "release"], perClient: true,
+const withLock = (isFree) => `model: "mutex", kinds: ["acquire", "release"], perClient: true,
   openClient: () => ({}),
   *generate() {
     for (let turn = 0;; turn++) {

@@ -262,10 +262,10 @@ Deno.test("the undo skips equal versions, and does not revive a key past its dea
     const late = await runPrinted(listing);
     assertEquals([late.code, /deadline \S+ has passed/.test(late.err)], [1, true]);
     const { err } = await kv(cluster, "history", path, "coupon");
-    assertEquals([/deadline of revision \d+ has passed/.test(err), /^ {2}kv/m.test(err)], [
-      true,
-      false,
-    ]);
+    assertEquals(
+      [/deadline of revision \d+ has passed/.test(err), /^ {2}kv/m.test(err)],
+      [true, false],
+    );
   } finally {
     Date.now = now;
   }

@@ -133,10 +133,10 @@ Deno.test("the time before a deletion that gaps interrupt precedes all its parts
   const [gap, keys] = [bulk("gap", [""]), names("t/", 200)];
   const parts = [bulk("put", ["x"]), gap, bulk("delete", keys.slice(0, 100)), gap, gap, gap];
   const found = detect([...parts, bulk("delete", names("u/", 100))]);
-  assertEquals(found.map(({ change }) => [change.hasGap, change.beforeMs]), [[true, 1e6], [
-    true,
-    1e6,
-  ]]);
+  assertEquals(found.map(({ change }) => [change.hasGap, change.beforeMs]), [
+    [true, 1e6],
+    [true, 1e6],
+  ]);
 });
 
 Deno.test("a gap at its time, repeated writes and a missing end leave a change in doubt", () => {

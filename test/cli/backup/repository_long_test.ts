@@ -47,10 +47,10 @@ Deno.test("the objects of a generation in a directory form a backup file", async
   await good(source, "backup", url);
   const [{ toMs }, { fromMs }] = (await list(url)).restorable;
   const [before, inside, after] = [toMs, toMs + 1, fromMs].map((ms) => new Date(ms).toISOString());
-  assertEquals([await restoredValue(url, "--at", before), await restoredValue(url)], [
-    "first",
-    "second",
-  ]);
+  assertEquals(
+    [await restoredValue(url, "--at", before), await restoredValue(url)],
+    ["first", "second"],
+  );
   const inGap = await run(["verify", url, "--at", inside]);
   assertEquals([inGap.code, inGap.err.includes(`${before} and ${after}`)], [1, true]);
 
@@ -88,10 +88,10 @@ Deno.test("damage, forgery and a wrong key are named before the first write", as
   const manifestFile = files.at(-1);
   const object = files.findLast((name) => name.includes("/00000001-"));
   for (
-    const [name, other] of [[object, files[0]], [
-      manifestFile,
-      files.find((one) => /json$/.test(one)),
-    ]]
+    const [name, other] of [
+      [object, files[0]],
+      [manifestFile, files.find((one) => /json$/.test(one))],
+    ]
   ) {
     const bytes = Deno.readFileSync(name);
     for (const damaged of [bytes.with(50, bytes[50] ^ 1), Deno.readFileSync(other)]) {
@@ -146,10 +146,10 @@ Deno.test("retention spares foreign files and other clusters, which a restore mu
   Deno.writeTextFileSync(foreign, "mine");
   for (let i = 0; i < 2; i++) await good(source, "backup", folder.path, ...KEEP_NOTHING);
   const { generations, unreadable } = await list(folder.path);
-  assertEquals([generations.map(({ clusterId }) => clusterId), unreadable], [
-    ["lost", "source"],
-    [],
-  ]);
+  assertEquals(
+    [generations.map(({ clusterId }) => clusterId), unreadable],
+    [["lost", "source"], []],
+  );
   assertEquals(readdirSync(folder.file("cluster-source")).length, 2);
   assertEquals(Deno.readTextFileSync(foreign), "mine");
   assertMatch((await kv(source, "restore", folder.path)).err, /several clusters/);

@@ -60,11 +60,10 @@ Deno.test("prune deletes what its dry run lists, and keeps each cluster's last i
     return JSON.parse((await good(source, ...args)).out).deleted.map((one) => one.clusterId);
   };
   assertEquals([await prune("--dry-run"), await count(folder.path)], [["lost", "source"], 5]);
-  assertEquals([await prune("--from", "lost"), await prune(), await prune()], [
-    ["lost"],
-    ["source"],
-    [],
-  ]);
+  assertEquals(
+    [await prune("--from", "lost"), await prune(), await prune()],
+    [["lost"], ["source"], []],
+  );
   const [old, intact] = (await list(folder.path)).generations;
   assertEquals(await restoredValue(folder.path, "--from", old.generation), "40");
   assertEquals(await restoredValue(folder.path, "--from", intact.generation), "20");

@@ -75,12 +75,12 @@ Deno.test("control characters are escaped on a terminal", async () => {
   await run(["put", "binary", "-"], { env, stdin: new Uint8Array([0, 255]) });
   const terminal = { env, terminal: true };
   assertEquals((await run(["get", key], terminal)).out, "a\\x1b]0;title\\x07\n\\u202eb\n");
-  const forms = [["scan"], ["scan", "-o", "json"], ["scan", "-o", "raw"], [
-    "get",
-    "-o",
-    "json",
-    key,
-  ]];
+  const forms = [
+    ["scan"],
+    ["scan", "-o", "json"],
+    ["scan", "-o", "raw"],
+    ["get", "-o", "json", key],
+  ];
   for (const args of forms) {
     const { out } = await run(args, terminal);
     assert(out.includes("evil"), args.join(" "));

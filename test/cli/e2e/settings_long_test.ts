@@ -34,10 +34,10 @@ Deno.test("nodes tell their settings", async (t) => {
       .find(({ name }) => name === "n1");
     const flags = Object.keys(NODE_FLAGS).filter((flag) => !/-ms$|^help$|^version$/.test(flag));
     assertEquals([code, Object.keys(settings).sort()], [0, flags.sort()]);
-    assertEquals([settings["cors-origin"], settings["secret-file"]], [
-      ["https://b.example"],
-      secret,
-    ]);
+    assertEquals(
+      [settings["cors-origin"], settings["secret-file"]],
+      [["https://b.example"], secret],
+    );
     const log = Deno.readTextFileSync(first.logFile);
     const started = log.split("\n").find((line) => line.includes("node.started"));
     assertEquals(JSON.parse(started).settings, settings);

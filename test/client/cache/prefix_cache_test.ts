@@ -269,11 +269,10 @@ Deno.test("a cache that is closed during a reload serves and stores nothing afte
     response.resolve(polled());
     await closing;
     cache.note("c/a", () => record("c/a"), 9, ages.now());
-    assertEquals([cache.get("c/a", {}), cache.list(ALL, {}), cache.size], [
-      undefined,
-      undefined,
-      0,
-    ]);
+    assertEquals(
+      [cache.get("c/a", {}), cache.list(ALL, {}), cache.size],
+      [undefined, undefined, 0],
+    );
   }
 });
 

@@ -27,10 +27,12 @@ Deno.test("a cached list has one page, with a cursor only if keys remain", async
 Deno.test("a linearizable list, a snapshot and the cluster's cursor bypass the caches", () => {
   const registry = registryOf({ list: () => PAGE });
   for (
-    const options of [{}, { ...STALE, cursor: "AQ" }, { ...STALE, snapshot: true }, {
-      ...STALE,
-      moment: "s",
-    }]
+    const options of [
+      {},
+      { ...STALE, cursor: "AQ" },
+      { ...STALE, snapshot: true },
+      { ...STALE, moment: "s" },
+    ]
   ) {
     assertEquals(registry.list({ prefix: "p" }, options, toCluster), [
       { prefix: "p" },

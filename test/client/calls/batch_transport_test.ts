@@ -136,13 +136,16 @@ Deno.test("a separate request delivers each line of its response as it arrives",
   await flush();
   handle.abandon(false);
   assertEquals(events.slice(1), [[[[0]], lines[1]]]);
-  assertEquals({ ...sent, signal: sent.signal.aborted }, {
-    url: `${NODE}/calls`,
-    method: "POST",
-    headers: { "content-type": "application/json" },
-    body: '{"calls":[1,2]}',
-    signal: false,
-  });
+  assertEquals(
+    { ...sent, signal: sent.signal.aborted },
+    {
+      url: `${NODE}/calls`,
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: '{"calls":[1,2]}',
+      signal: false,
+    },
+  );
 });
 
 Deno.test("a separate request reports a rejection, a failure and a malformed body", async () => {

@@ -219,10 +219,13 @@ Deno.test("a call without a response ends exactly at its deadline, and names the
   await runtime.advanceTo(499);
   assertEquals(call.isDone, false);
   await runtime.advanceTo(500);
-  assertEquals([failure(call), call.error.message], [
-    "deadline, unknown",
-    "Deadline exceeded: 1 attempt, last error: http://a did not respond: the attempt timed out",
-  ]);
+  assertEquals(
+    [failure(call), call.error.message],
+    [
+      "deadline, unknown",
+      "Deadline exceeded: 1 attempt, last error: http://a did not respond: the attempt timed out",
+    ],
+  );
 });
 
 Deno.test("a retry that the deadline cuts short neither hides a rejection nor blames its node", async () => {
@@ -250,10 +253,10 @@ Deno.test("a call fails at once if half of Retry-After lies beyond its deadline"
       ]);
       const call = observe(caller.call(READ, { timeoutMs }));
       await flush();
-      assertEquals([deadlines.sleeps, call.error?.code], [
-        sleeps,
-        sleeps[0] ? undefined : "deadline",
-      ]);
+      assertEquals(
+        [deadlines.sleeps, call.error?.code],
+        [sleeps, sleeps[0] ? undefined : "deadline"],
+      );
     }
   }
 });
@@ -282,11 +285,10 @@ Deno.test("an abort in flight blames no node, and makes only a write unknown", a
     const controller = new AbortController();
     const call = caller.call(request, { signal: controller.signal });
     controller.abort(reason);
-    assertEquals([await failureOf(call), a.health.isUp(0), routing.leaderOf(1) === a], [
-      expected,
-      true,
-      true,
-    ]);
+    assertEquals(
+      [await failureOf(call), a.health.isUp(0), routing.leaderOf(1) === a],
+      [expected, true, true],
+    );
   }
 });
 

@@ -61,10 +61,10 @@ Deno.test("the default transport looks up the global fetch for each request", as
   runtime.replace(globalThis, "fetch", () => Promise.resolve("first"));
   const transport = createTransport({});
   globalThis.fetch = (_, { body }) => Promise.resolve(body instanceof Blob);
-  assertEquals([await transport.fetch("", { method: "PUT" }), transport.mayResend()], [
-    true,
-    false,
-  ]);
+  assertEquals(
+    [await transport.fetch("", { method: "PUT" }), transport.mayResend()],
+    [true, false],
+  );
 });
 
 Deno.test("a browser's fetch may resend, unless the option says otherwise", () => {

@@ -43,11 +43,14 @@ Deno.test("under overload, only renewals and reads are still sent just before th
 Deno.test("a deadline error counts the attempts and names the last error", () => {
   const describe = (attempts: number, lastError?: unknown) =>
     abortOrDeadlineError({ attempts, lastError, outcome: { value: "none" } } as never).message;
-  assertEquals([describe(0), describe(1, new Error("reset")), describe(2, "odd")], [
-    "Deadline exceeded: the call was still queued and was never sent",
-    "Deadline exceeded: 1 attempt, last error: reset",
-    "Deadline exceeded: 2 attempts, last error: odd",
-  ]);
+  assertEquals(
+    [describe(0), describe(1, new Error("reset")), describe(2, "odd")],
+    [
+      "Deadline exceeded: the call was still queued and was never sent",
+      "Deadline exceeded: 1 attempt, last error: reset",
+      "Deadline exceeded: 2 attempts, last error: odd",
+    ],
+  );
 });
 
 Deno.test("an error has the call's outcome, and the abort reason or the last error as its cause", () => {

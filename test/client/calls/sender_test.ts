@@ -88,10 +88,14 @@ Deno.test("a batched call has its sequence in place, or in a header if it spans 
     [{}, undefined, call],
     [{ kind: "stale" }, undefined, [...call, 0, 0, null, { "pontoon-min-applied": "7" }]],
     [{}, [1], [...call, 1, 0, null]],
-    [{ headers: { a: "b" } }, [1, 2], [...call, 0, 0, null, {
-      a: "b",
-      "pontoon-session": "id;seq=1;ack=0;scope=all;quick",
-    }]],
+    [
+      { headers: { a: "b" } },
+      [1, 2],
+      [...call, 0, 0, null, {
+        a: "b",
+        "pontoon-session": "id;seq=1;ack=0;scope=all;quick",
+      }],
+    ],
   ];
   for (const [request, partitions, expected] of cases) {
     const { send, lines, session, requests } = setUp();

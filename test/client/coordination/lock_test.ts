@@ -91,16 +91,19 @@ Deno.test("an aborted wait leaves the queue and throws the signal's reason", asy
 Deno.test("tryLock() leaves the queue if another waiter is ahead", async () => {
   using _time = new VirtualTime();
   for (
-    const [joined, token, operations] of [[FIRST, 7, ["grant"]], [QUEUED, undefined, [
-      "grant",
-      "drop",
-    ]]]
+    const [joined, token, operations] of [
+      [FIRST, 7, ["grant"]],
+      [QUEUED, undefined, [
+        "grant",
+        "drop",
+      ]],
+    ]
   ) {
     const kv = { txn: scripted(joined, {}), list: () => [{ key: "other" }] };
-    assertEquals([(await tryLock(kv, "job", {}))?.token, listOperations(kv.txn)], [
-      token,
-      operations,
-    ]);
+    assertEquals(
+      [(await tryLock(kv, "job", {}))?.token, listOperations(kv.txn)],
+      [token, operations],
+    );
   }
 });
 

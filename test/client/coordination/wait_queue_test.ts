@@ -30,11 +30,12 @@ function withoutLeases(code, committed = { ok: true, revision: 7 }) {
 }
 
 Deno.test("a waiter is the head if it found the queue empty or has the oldest entry", async () => {
-  const rows = [[BEHIND, false, false], [[BEHIND[0]], false, true], [[], false, false], [
-    [],
-    true,
-    true,
-  ]];
+  const rows = [
+    [BEHIND, false, false],
+    [[BEHIND[0]], false, true],
+    [[], false, false],
+    [[], true, true],
+  ];
   for (const [entries, isFirst, expected] of rows) {
     assertEquals(await isHead(createWaiter(entries, isFirst), {}), expected);
   }

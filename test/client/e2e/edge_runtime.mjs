@@ -20,8 +20,8 @@ const passed = await runtime.evaluate(`(async () => {
   (() => { ${read("node_modules/pontoon-client/mod.cjs")} })();
   ${read("tour.mjs").replace("export const", "const")}
   const kv = await module.exports.connect(${
-  JSON.stringify(process.argv[2])
-}, { timeoutMs: 60_000 });
+    JSON.stringify(process.argv[2])
+  }, { timeoutMs: 60_000 });
   const { killedNode, ...steps } = TOUR;
   for (const [name, step] of Object.entries(steps)) await step(kv, name + "/");
   await kv.close();

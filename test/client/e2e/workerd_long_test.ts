@@ -18,8 +18,10 @@ function config(variables, [tourPort, examplePort]) {
   const bindings = Object.entries(variables).map(([name, text]) =>
     `(name = "${name}", text = "${text}")`
   );
-  const worker = (name, flags) =>
-    `(name = "${name}", worker = (compatibilityDate = "2025-06-01", compatibilityFlags = [${flags}],
+  const worker = (
+    name,
+    flags,
+  ) => `(name = "${name}", worker = (compatibilityDate = "2025-06-01", compatibilityFlags = [${flags}],
       globalOutbound = "internet", bindings = [${bindings}], modules = [
         (name = "main", esModule = embed "${name}.mjs"),
         (name = "tour.mjs", esModule = embed "tour.mjs"),

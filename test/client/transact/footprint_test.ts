@@ -16,16 +16,19 @@ function plan(runs: Accesses[], { level = NEWEST_LEVEL as number, isContended = 
 
 Deno.test("a writing transaction reserves all that its runs used after two conflicts", () => {
   const runs = [run(["a"], ["p/1"], ["p"]), run(["b"], [], ["q"])];
-  assertEquals(plan(runs), [{ prefetch: ["a"] }, {
-    prefetch: ["b"],
-    reserve: [
-      { key: "b", shared: true },
-      { key: "p/1", shared: false },
-      { key: "a", shared: true },
-      { start64: "cC8", end64: "cDA", shared: false },
-      { start64: "cS8", end64: "cTA", shared: true },
-    ],
-  }]);
+  assertEquals(plan(runs), [
+    { prefetch: ["a"] },
+    {
+      prefetch: ["b"],
+      reserve: [
+        { key: "b", shared: true },
+        { key: "p/1", shared: false },
+        { key: "a", shared: true },
+        { start64: "cC8", end64: "cDA", shared: false },
+        { start64: "cS8", end64: "cTA", shared: true },
+      ],
+    },
+  ]);
   assertEquals(plan(runs, { level: Level.RangeComparisons - 1 })[1], {});
   assertEquals(plan(runs, { level: Level.Reservations - 1 })[1], { prefetch: ["b"] });
   assert(plan(runs, { level: Level.Reservations })[1].reserve);

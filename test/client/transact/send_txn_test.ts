@@ -66,10 +66,10 @@ Deno.test("a read is unlogged from the level of range comparisons, and a write n
 });
 
 Deno.test("an old cluster's rejection names the missing feature and keeps its cause", async () => {
-  const rows = [[{ if: [RANGE] }, "list keys"], [
-    { then: numbered(129).map(() => GET) },
-    "more than 128 keys",
-  ]];
+  const rows = [
+    [{ if: [RANGE] }, "list keys"],
+    [{ then: numbered(129).map(() => GET) }, "more than 128 keys"],
+  ];
   for (const [document, feature] of rows) {
     const cause = sdkError("invalid-body", { outcome: "unknown" });
     const { caller } = scripted([cause], 3);

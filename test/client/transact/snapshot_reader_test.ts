@@ -50,10 +50,10 @@ Deno.test("a run reads keys and lists ranges up to their limits", async () => {
 
 Deno.test("a large read set is validated lazily from the level of range comparisons", async () => {
   for (
-    const [level, since] of [[Level.RangeComparisons, { 2: 4 }], [
-      Level.RangeComparisons - 1,
-      undefined,
-    ]]
+    const [level, since] of [
+      [Level.RangeComparisons, { 2: 4 }],
+      [Level.RangeComparisons - 1, undefined],
+    ]
   ) {
     const { reader, sent } = begin([], {}, level);
     await Promise.all(numbered(33).map((key) => reader.get(key)));

@@ -87,10 +87,10 @@ Deno.test("a writer yields to queued transactions, and commits in its turn witho
   assertEquals([sent, queue.turns[0].writes], [[], ["k"]]);
   turn.resolve();
   await result;
-  assertEquals([sent, queue.turns[0].hasLeft], [
-    [{ if: [], then: [{ op: "delete", key: "k" }] }],
-    true,
-  ]);
+  assertEquals(
+    [sent, queue.turns[0].hasLeft],
+    [[{ if: [], then: [{ op: "delete", key: "k" }] }], true],
+  );
 });
 
 Deno.test("a guard that still holds after a failed commit makes it a conflict of a writer", async () => {

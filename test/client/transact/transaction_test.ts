@@ -124,10 +124,10 @@ Deno.test("an entry has the stored revisions, which are 0 for a key that the run
 
 Deno.test("a list adds, hides and orders the run's own writes", async () => {
   for (
-    const [options, expected] of [[{}, "p1=v p2=mine p4=v"], [
-      { reverse: true, keysOnly: true },
-      "p4= p2= p1=",
-    ]]
+    const [options, expected] of [
+      [{}, "p1=v p2=mine p4=v"],
+      [{ reverse: true, keysOnly: true }, "p4= p2= p1="],
+    ]
   ) {
     const { tx } = begin([page(["p1", "p3", "p4"])]);
     tx.set("p2", "mine");

@@ -12,10 +12,13 @@ Deno.test("events are the same wherever their text is split", () => {
   const text = "watch: w\nevent: put\nid: 1\ndata: a:b\n\ndata:\n\nid: 3\ndata: unfinished\n";
   for (let at = 0; at <= text.length; at++) {
     const parser = new EventParser();
-    assertEquals([...parser.push(text.slice(0, at)), ...parser.push(text.slice(at))], [
-      { event: "put", id: "1", data: "a:b", watch: "w" },
-      { event: "message", id: undefined, data: "" },
-    ]);
+    assertEquals(
+      [...parser.push(text.slice(0, at)), ...parser.push(text.slice(at))],
+      [
+        { event: "put", id: "1", data: "a:b", watch: "w" },
+        { event: "message", id: undefined, data: "" },
+      ],
+    );
   }
 });
 

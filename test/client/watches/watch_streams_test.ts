@@ -159,18 +159,17 @@ Deno.test("closing a watch survives a connection that breaks during the response
 Deno.test("a cursor is a header of the first watch, and a parameter of a later one", async () => {
   const accept = "text/event-stream; heartbeat=true";
   for (
-    const [after, header, parameter] of [["c+", { "last-event-id": "c+" }, "&after=c%2B"], [
-      undefined,
-      {},
-      "",
-    ]]
+    const [after, header, parameter] of [
+      ["c+", { "last-event-id": "c+" }, "&after=c%2B"],
+      [undefined, {}, ""],
+    ]
   ) {
     const { open, cursors, requests } = multiplex();
     for (const key of "ab") await open(key, after);
-    assertEquals([cursors, requests[1]], [
-      [{ accept, ...header }],
-      `POST ?stream=s&name=w2&key=b${parameter}`,
-    ]);
+    assertEquals(
+      [cursors, requests[1]],
+      [[{ accept, ...header }], `POST ?stream=s&name=w2&key=b${parameter}`],
+    );
   }
 });
 
@@ -179,11 +178,10 @@ Deno.test("in a request scope, each watch has its own stream", async () => {
   const { open, requests, sendText } = multiplex();
   const [a, b] = [await open("a"), await open("b")];
   await sendText("data: x\n\n");
-  assertEquals([requests, a.first.isDone, b.first.isDone], [
-    ["GET ?key=a", "GET ?key=b"],
-    false,
-    true,
-  ]);
+  assertEquals(
+    [requests, a.first.isDone, b.first.isDone],
+    [["GET ?key=a", "GET ?key=b"], false, true],
+  );
 });
 
 Deno.test("a watch that is invalid without a name too gets the node's rejection", async () => {
@@ -191,10 +189,13 @@ Deno.test("a watch that is invalid without a name too gets the node's rejection"
     [0, 1].map(() => reject(400, "invalid-parameter")),
   );
   const { first, listeners } = await open("a");
-  assertEquals([first.error.code, requests], ["invalid-parameter", [
-    "GET ?key=a&name=w1",
-    "GET ?key=a",
-  ]]);
+  assertEquals(
+    [first.error.code, requests],
+    ["invalid-parameter", [
+      "GET ?key=a&name=w1",
+      "GET ?key=a",
+    ]],
+  );
   assertEquals([deadlines.pending.size, listeners()], [0, 0]);
 });
 
@@ -212,10 +213,10 @@ Deno.test("only a connection error of the first watch also fails the watches tha
     const [a, b] = [await open("a"), await open("b")];
     fail(response, a);
     await flush();
-    assertEquals([a.first.error.code ?? a.first.error.message, b.first.error?.message], [
-      own,
-      other,
-    ]);
+    assertEquals(
+      [a.first.error.code ?? a.first.error.message, b.first.error?.message],
+      [own, other],
+    );
     assertEquals(requests.slice(1), later);
   }
 });
@@ -234,11 +235,10 @@ Deno.test("a watch that is aborted while it joins leaves the stream again", asyn
   abort();
   joined.resolve();
   await flush();
-  assertEquals([first.error.message, requests.at(-1), listeners()], [
-    "stopped",
-    "DELETE ?stream=s&name=w2",
-    0,
-  ]);
+  assertEquals(
+    [first.error.message, requests.at(-1), listeners()],
+    ["stopped", "DELETE ?stream=s&name=w2", 0],
+  );
 });
 
 Deno.test("a join that the runtime has resent succeeds, and any other rejection is thrown", async () => {
@@ -246,11 +246,10 @@ Deno.test("a join that the runtime has resent succeeds, and any other rejection 
   const { open, send, requests } = multiplex([undefined, resent, reject(403, "forbidden")]);
   const [, b, c] = [await open("a"), await open("b"), await open("c")];
   await send("w2");
-  assertEquals([b.first.value.value.length, c.first.error.code, requests.length], [
-    1,
-    "forbidden",
-    3,
-  ]);
+  assertEquals(
+    [b.first.value.value.length, c.first.error.code, requests.length],
+    [1, "forbidden", 3],
+  );
 });
 
 Deno.test("a stream whose node assigned no ID is not joined", async () => {

@@ -139,10 +139,10 @@ Deno.test("the events before the end of a stream are delivered, and its reason i
     [],
     [deleted("-2")],
   ]);
-  assertEquals([(await events.next()).value.cursor, (await events.next()).value.cursor], [
-    "-1",
-    "-2",
-  ]);
+  assertEquals(
+    [(await events.next()).value.cursor, (await events.next()).value.cursor],
+    ["-1", "-2"],
+  );
   assertEquals(reasons, [
     "StreamEnd: the node closed the stream: stopping",
     "TypeError: reset",

@@ -132,10 +132,10 @@ Deno.test("real clients read from a proxy that was killed and restarted without 
     const io = new Redis(edge.redis);
     const client = await createClient({ url: `redis://127.0.0.1:${edge.redis}` }).connect();
     try {
-      assertEquals(await io.multi().get("prices/29").hgetall("prices/h").exec(), [[null, "149"], [
-        null,
-        { a: "1" },
-      ]]);
+      assertEquals(await io.multi().get("prices/29").hgetall("prices/h").exec(), [
+        [null, "149"],
+        [null, { a: "1" }],
+      ]);
       assertEquals((await Array.fromAsync(client.scanIterator())).flat().length, 31);
       await assertRejects(() => client.set("prices/1", "x"), Error, "READONLY");
     } finally {

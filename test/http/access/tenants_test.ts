@@ -93,10 +93,10 @@ Deno.test("a call in POST /calls has the same owner as a separate request", asyn
   assertEquals(api.node.store.stats().rememberedOutcomes, 2);
   const headers = { "pontoon-session": `${SESSION};seq=1;ack=0;quick` };
   const retry = await send("b", "DELETE /key/shared%2Fk", undefined, headers);
-  assertEquals([retry.headers.get("pontoon-replayed"), retry.headers.get("pontoon-applied")], [
-    "true",
-    "2",
-  ]);
+  assertEquals(
+    [retry.headers.get("pontoon-replayed"), retry.headers.get("pontoon-applied")],
+    ["true", "2"],
+  );
 });
 
 Deno.test("a retry that spans the upgrade takes effect once", async () => {

@@ -193,11 +193,11 @@ Deno.test("a cut lists the index and the time of each partition", () =>
     const { body } = await summarize(routes.cut(createRequest("GET", `/?${query}`), service));
     return body.code ?? body;
   }, [
-    ["", { ok: true, partitions: new Map([[1, { appliedIndex: 9, timeMs: 4 }]]) }, {
-      partitions: [{ partition: 1, applied: 9, timeMs: 4 }],
-      caches: [],
-      epoch: 3,
-    }],
+    [
+      "",
+      { ok: true, partitions: new Map([[1, { appliedIndex: 9, timeMs: 4 }]]) },
+      { partitions: [{ partition: 1, applied: 9, timeMs: 4 }], caches: [], epoch: 3 },
+    ],
     ["", FAILURE, "no-leader"],
     ["a", FAILURE, rejected("invalid-parameter")],
   ]));

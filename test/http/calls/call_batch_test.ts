@@ -35,9 +35,14 @@ async function respond(pending, response) {
 }
 
 Deno.test("a batch needs calls, and a well-formed session, line and forwarding mode", () => {
-  const fields = [{ calls: "a" }, { calls: [] }, { session: [SESSION] }, { session: "a" }, {
-    line: 0.5,
-  }, { line: "1" }];
+  const fields = [
+    { calls: "a" },
+    { calls: [] },
+    { session: [SESSION] },
+    { session: "a" },
+    { line: 0.5 },
+    { line: "1" },
+  ];
   for (const document of [null, ...fields.map((wrong) => ({ calls: [FAST], ...wrong }))]) {
     assertThrows(() => create(document), RequestError, "The body must be");
   }
@@ -65,12 +70,10 @@ Deno.test("a general call becomes a request with the batch's token, session and 
   const call = ["POST", "/txn?a=1", 9, 2, 1, "ü", { accept: "*/*" }];
   const [{ request: full, signal }] =
     begin([call], { request }, { session: SESSION, forward: "never" }).seen.asked;
-  assertEquals([full.method, full.url, await full.text(), signal], [
-    "POST",
-    "http://node/txn?a=1",
-    "ü",
-    "signal",
-  ]);
+  assertEquals(
+    [full.method, full.url, await full.text(), signal],
+    ["POST", "http://node/txn?a=1", "ü", "signal"],
+  );
   assertEquals(Object.fromEntries(full.headers), {
     accept: "*/*",
     authorization: "Bearer t",
@@ -80,10 +83,13 @@ Deno.test("a general call becomes a request with the batch's token, session and 
     "pontoon-timeout-ms": "9",
   });
   const [{ request: plain }] = begin([GENERAL]).seen.asked;
-  assertEquals([plain.url, [...plain.headers]], ["http://node/other", [[
-    "pontoon-timeout-ms",
-    "9",
-  ]]]);
+  assertEquals(
+    [plain.url, [...plain.headers]],
+    ["http://node/other", [[
+      "pontoon-timeout-ms",
+      "9",
+    ]]],
+  );
 });
 
 Deno.test("a malformed call is charged to the token, and may be rate-limited instead", async () => {
@@ -92,12 +98,15 @@ Deno.test("a malformed call is charged to the token, and may be rate-limited ins
   const limited = begin([7], { gate: { countMalformed: () => problem("rate-limited", "why") } });
   await flush();
   const codes = [...lines[0].answers, ...limited.lines[0].answers].map((answer) => answer[3].code);
-  assertEquals([codes, seen.malformed], [[
-    "invalid-body",
-    "invalid-body",
-    "invalid-key",
-    "rate-limited",
-  ], 3]);
+  assertEquals(
+    [codes, seen.malformed],
+    [[
+      "invalid-body",
+      "invalid-body",
+      "invalid-key",
+      "rate-limited",
+    ], 3],
+  );
 });
 
 Deno.test("a response becomes an answer with its index, retry delay and body on one line", async () => {
@@ -127,9 +136,8 @@ Deno.test("an internal error on any path is logged and becomes the result of its
   assertEquals(deferred[0].length, 2000);
   deferred[0].finish();
   await flush();
-  assertEquals([lines[0].answers.map(([, status]) => status), seen.logged], [[500, 500, 500], [
-    "GET",
-    "GET",
-    "GET",
-  ]]);
+  assertEquals(
+    [lines[0].answers.map(([, status]) => status), seen.logged],
+    [[500, 500, 500], ["GET", "GET", "GET"]],
+  );
 });

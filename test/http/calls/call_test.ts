@@ -10,10 +10,13 @@ Deno.test("a call is split at its first question mark, and keeps its sequence an
   const call = parseCall(["PUT", "/a?b?c", REQUEST_TIMEOUT_MS_MAX, last, last, "", {
     "if-match": "*",
   }]);
-  assertEquals([call.path, call.query, call.place], ["/a", "b?c", {
-    sequence: last,
-    acknowledgedThrough: last,
-  }]);
+  assertEquals(
+    [call.path, call.query, call.place],
+    ["/a", "b?c", {
+      sequence: last,
+      acknowledgedThrough: last,
+    }],
+  );
   assertEquals([call.headers.ifMatch, call.headers.contentType], ["*", null]);
 });
 

@@ -87,10 +87,10 @@ Deno.test("a batch with too many JSON values is rejected before it is parsed", a
 
 Deno.test("a stream without a body ends after its greeting", async () => {
   const deps = createDeps();
-  assertEquals([await (await post(deps, { body: null })).text(), deps.stopListeners.size], [
-    GREETING,
-    0,
-  ]);
+  assertEquals(
+    [await (await post(deps, { body: null })).text(), deps.stopListeners.size],
+    [GREETING, 0],
+  );
 });
 
 Deno.test("an unfinished line runs when the request ends, but not when it breaks", async () => {
@@ -99,11 +99,10 @@ Deno.test("an unfinished line runs when the request ends, but not when it breaks
     await send(lineOf(GENERAL) + lineOf(GENERAL).trim());
     upload.controller[end]();
     await flush();
-    assertEquals([seen.asked.length, seen.asked[0].signal.aborted, seen.logged], [
-      count,
-      end === "error",
-      [],
-    ]);
+    assertEquals(
+      [seen.asked.length, seen.asked[0].signal.aborted, seen.logged],
+      [count, end === "error", []],
+    );
   }
 });
 
@@ -120,9 +119,12 @@ Deno.test("a line beyond the limit ends the stream with an error, before its end
 Deno.test("an internal error ends the stream without blaming the client", async () => {
   const { seen, upload, read } = await open();
   upload.controller.enqueue("not bytes");
-  assertEquals([await read(), await read(), seen.malformed, seen.logged], [GREETING, undefined, 0, [
-    "POST",
-  ]]);
+  assertEquals(
+    [await read(), await read(), seen.malformed, seen.logged],
+    [GREETING, undefined, 0, [
+      "POST",
+    ]],
+  );
 });
 
 Deno.test("a client that stops listening aborts its calls and its request, and frees its memory", async () => {
@@ -174,11 +176,11 @@ Deno.test("a long value is serialized only when the client has room, or has gone
 });
 
 Deno.test("a large batch continues as its calls end, unless its client is behind or gone", async () => {
-  const rows = [[() => {}, 1, 1], [({ fillTo }) => fillTo(CALLS_UNREAD_LENGTH_MAX), 0, 1], [
-    ({ reader }) => reader.cancel(),
-    0,
-    0,
-  ]];
+  const rows = [
+    [() => {}, 1, 1],
+    [({ fillTo }) => fillTo(CALLS_UNREAD_LENGTH_MAX), 0, 1],
+    [({ reader }) => reader.cancel(), 0, 0],
+  ];
   for (const [interfere, ...expected] of rows) {
     const stream = await open();
     const { seen, clock, send, read } = stream;

@@ -10,10 +10,13 @@ import { entryOf, post, QueueNode, written } from "./support.ts";
 const JOB = { name: "job" };
 const MINE = { ...JOB, token: 20 };
 const GUARD = { prefix: entryOf(20).key, exists: true };
-const REQUESTS = [["acquire", JOB], ["renew", MINE], ["release", MINE], ["wait", MINE], [
-  "holder",
-  JOB,
-]];
+const REQUESTS = [
+  ["acquire", JOB],
+  ["renew", MINE],
+  ["release", MINE],
+  ["wait", MINE],
+  ["holder", JOB],
+];
 
 /** Sends a request to a node whose queue has `tokens`, and whose writes get `write`. */
 async function send(action, document, tokens = [], ...write) {
@@ -71,10 +74,10 @@ Deno.test("each route redirects to its own path on the leader, but only on reque
       const response = await post(lockRoutes("election", node.host)[action], document, {
         "pontoon-forward": forward,
       });
-      assertEquals([response.status, response.headers.get("location")], [
-        location ? 307 : 421,
-        location,
-      ]);
+      assertEquals(
+        [response.status, response.headers.get("location")],
+        [location ? 307 : 421, location],
+      );
     }
   }
 });

@@ -50,10 +50,11 @@ Deno.test("a write that creates no entry is reported as it is, or with the holde
 Deno.test("a replayed grant is renewed before it counts as held", async () => {
   const lost = { kind: "lost" };
   for (
-    const [renewal, expected] of [[{}, HELD], [{ succeeded: false }, lost], [
-      { kind: "txn-failed" },
-      lost,
-    ]]
+    const [renewal, expected] of [
+      [{}, HELD],
+      [{ succeeded: false }, lost],
+      [{ kind: "txn-failed" }, lost],
+    ]
   ) {
     const { node, acquire } = setUp(20);
     node.scripts.write.push(written({}, true), written(renewal));
@@ -65,20 +66,22 @@ Deno.test("a waiter is renewed three times per TTL, and is told the TTL that rem
   const { node, clock, acquire } = setUp(10, 20);
   const acquired = await acquire(5000);
   for (
-    const [elapsedMs, operations] of [[299, "grant"], [1, "grant,renew"], [299, "grant,renew"], [
-      1,
-      "grant,renew,renew",
-    ]]
+    const [elapsedMs, operations] of [
+      [299, "grant"],
+      [1, "grant,renew"],
+      [299, "grant,renew"],
+      [1, "grant,renew,renew"],
+    ]
   ) {
     await clock.advance(elapsedMs);
     assertEquals(node.operations, operations);
   }
   await clock.advance(50);
   await node.change(20);
-  assertEquals([acquired.value, node.writes[1].options.client], [
-    { ...HELD, ttlMs: 843 },
-    undefined,
-  ]);
+  assertEquals(
+    [acquired.value, node.writes[1].options.client],
+    [{ ...HELD, ttlMs: 843 }, undefined],
+  );
 });
 
 Deno.test("a wait that times out leaves the queue, and then reports the holder", async () => {
@@ -87,10 +90,10 @@ Deno.test("a wait that times out leaves the queue, and then reports the holder",
   await clock.advance(99);
   assertEquals(acquired.isDone, false);
   await clock.advance(1);
-  assertEquals([acquired.value, node.operations], [
-    { kind: "locked", holder: HOLDER },
-    "grant,drop",
-  ]);
+  assertEquals(
+    [acquired.value, node.operations],
+    [{ kind: "locked", holder: HOLDER }, "grant,drop"],
+  );
 });
 
 Deno.test("a failure after the grant has an unknown outcome, and a revoked waiter is removed", async () => {

@@ -138,12 +138,10 @@ Deno.test("a new replica is empty if it lacks the whole log and gets no snapshot
 
 Deno.test("events name members, and former members by the start of their ID", () =>
   assertRows((event) => compose({ happenings: [{ ...event, partitions: [] }] }).happenings[0], [
-    [{ nodeId: "a", to: ["b"], from: ["0123456789"] }, {
-      member: "n1",
-      partitions: [],
-      to: ["n2"],
-      from: ["01234567"],
-    }],
+    [
+      { nodeId: "a", to: ["b"], from: ["0123456789"] },
+      { member: "n1", partitions: [], to: ["n2"], from: ["01234567"] },
+    ],
   ]));
 
 Deno.test("a new replica's lag is unknown until it has joined its group", () =>

@@ -100,9 +100,7 @@ Deno.test("a write has an ETag unless it deleted the key", () => {
       [
         { kind: "deleted", revision: 7 },
         true,
-        expected(200, { deleted: true }, {
-          "pontoon-replayed": "true",
-        }),
+        expected(200, { deleted: true }, { "pontoon-replayed": "true" }),
       ],
     ],
   );

@@ -37,10 +37,15 @@ Deno.test("taking stops at the limit, and with the record that reaches the size"
     const merge = createMerge([[createPage(1, "abcd")]]);
     await merge.fill();
     return [join(merge.take(limit, sizeBytesMax)), merge.done];
-  }, [[3, 99, ["abc", false]], [9, 4, ["ab", false]], [9, 5, ["abc", false]], [4, 99, [
-    "abcd",
-    true,
-  ]]]));
+  }, [
+    [3, 99, ["abc", false]],
+    [9, 4, ["ab", false]],
+    [9, 5, ["abc", false]],
+    [4, 99, [
+      "abcd",
+      true,
+    ]],
+  ]));
 
 Deno.test("an exhausted page is refilled past empty pages before the merge continues", async () => {
   const merge = createMerge([

@@ -74,10 +74,10 @@ Deno.test("a stale scan asks each partition for the highest index that it has se
   const { scan, callsOf } = setUp(["a", "b"]);
   await summarize(scan("consistency=stale&maxStaleness=5"));
   const boundsOf = callsOf("scanPages")[0][3];
-  assertEquals([boundsOf(1), boundsOf(2)], [
-    { maxStalenessMs: 5, minApplied: 2 },
-    { maxStalenessMs: 5 },
-  ]);
+  assertEquals(
+    [boundsOf(1), boundsOf(2)],
+    [{ maxStalenessMs: 5, minApplied: 2 }, { maxStalenessMs: 5 }],
+  );
 });
 
 Deno.test("a count adds up its pages, at the index of the first", async () => {
@@ -151,10 +151,10 @@ Deno.test("a scan without response memory is rejected and releases its new snaps
   const { deps, scan, callsOf } = setUp(["a"]);
   deps.responseBudget = { begin: () => undefined };
   assertEquals(await readVerdict(scan("snapshot=new")), "overloaded");
-  assertEquals([callsOf("releaseSnapshot"), callsOf("scanPages")], [
-    [["releaseSnapshot", "s"]],
-    [],
-  ]);
+  assertEquals(
+    [callsOf("releaseSnapshot"), callsOf("scanPages")],
+    [[["releaseSnapshot", "s"]], []],
+  );
 });
 
 Deno.test("a scan reads nothing if its snapshot fails or a header is malformed", async () => {

@@ -26,9 +26,12 @@ Deno.test("a request that reserves only reads, and has a bounded number of range
     [{ reserve: [{ key: "a" }, ...ranges("end", 0)], then: [{ op: "get" }] }, undefined],
     [{ reserve: ranges("end", 1) }, tooMany],
     [{ reserve: ranges("end64", 1) }, tooMany],
-    ...[{ then: [{ op: "put" }] }, { else: [{ op: "put" }] }, { reservation: "7-1" }, {
-      snapshot: "s",
-    }].map((more) => [{ reserve: [], ...more }, rejected("invalid-body", "can only read")]),
+    ...[
+      { then: [{ op: "put" }] },
+      { else: [{ op: "put" }] },
+      { reservation: "7-1" },
+      { snapshot: "s" },
+    ].map((more) => [{ reserve: [], ...more }, rejected("invalid-body", "can only read")]),
   ]);
 });
 
@@ -42,11 +45,9 @@ Deno.test("keys and ranges are reserved for writing unless they are shared", () 
   }, [
     [{ key: "a" }, { start: "a", isRange: false, writes: true }],
     [{ key64: "YQ", shared: true }, { start: "a", isRange: false, writes: false }],
-    [{ start: "a", end: "b", shared: false }, {
-      start: "a",
-      end: "b",
-      isRange: true,
-      writes: true,
-    }],
+    [
+      { start: "a", end: "b", shared: false },
+      { start: "a", end: "b", isRange: true, writes: true },
+    ],
     [{ start: "a", end: "a" }, rejected("invalid-body", "below its end")],
   ]));

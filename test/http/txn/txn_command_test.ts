@@ -25,12 +25,10 @@ Deno.test("each form of comparison has its own target", () =>
     [{ prefix: "{t}", exists: false }, { target: "prefix", key: "{t}", exists: false }],
     [{ prefix64: "e3R9", exists: true }, { target: "prefix", key: "{t}", exists: true }],
     [{ key: "a", lease: 7 }, { target: "lease", key: "a", lease: 7 }],
-    [{ key: "a", createRevision: 7, op: "<" }, {
-      target: "createRevision",
-      key: "a",
-      operator: "<",
-      revision: 7,
-    }],
+    [
+      { key: "a", createRevision: 7, op: "<" },
+      { target: "createRevision", key: "a", operator: "<", revision: 7 },
+    ],
     [{ key: "a", json: 1 }, { target: "value", key: "a", operator: "=", value: bytes("1") }],
   ]));
 

@@ -102,21 +102,20 @@ Deno.test("only a partition whose cursor is before the end of its range is read"
   for (const [position, until, readCount, next, applied] of rows) {
     const { text, reads } = await pollRanges([{ partition: 7, position, until }], [batchUpTo(3)]);
     const [{ event, id, data }] = new EventParser().push(text);
-    assertEquals([reads.length, event, id], [
-      readCount,
-      "end",
-      `${watchCursor([{ partition: 7, position: next }])}.m`,
-    ]);
+    assertEquals(
+      [reads.length, event, id],
+      [readCount, "end", `${watchCursor([{ partition: 7, position: next }])}.m`],
+    );
     if (applied !== undefined) assertEquals(JSON.parse(data), { applied });
   }
 });
 
 Deno.test("the events before a failure are kept, but no cursor follows them", async () => {
   const { text } = await poll(batchUpTo(2, 2), failureOf("history-gone"));
-  assertEquals(new EventParser().push(text).map(({ event, id }) => [event, id]), [[
-    "delete",
-    undefined,
-  ], ["error", undefined]]);
+  assertEquals(new EventParser().push(text).map(({ event, id }) => [event, id]), [
+    ["delete", undefined],
+    ["error", undefined],
+  ]);
 });
 
 Deno.test("partitions are read concurrently in groups, and reported in order", async () => {

@@ -153,10 +153,10 @@ Deno.test("of two requests for one name, the loser's watch is cancelled or never
   await get("key=k&name=a");
   const add = () => send("add", "stream=01&name=b&key=k");
   const [first, second] = await Promise.allSettled([add(), add()]);
-  assertEquals([first.value.status, second.reason.message], [
-    204,
-    "The stream already has a watch named b",
-  ]);
+  assertEquals(
+    [first.value.status, second.reason.message],
+    [204, "The stream already has a watch named b"],
+  );
   await assertRejects(add, RequestError, "already has a watch named b");
   assertEquals([route.count, scans.length], [2, 3]);
 });
@@ -168,11 +168,10 @@ Deno.test("a watch is rejected while the node has no memory for its connection",
   connections.count("watches", 2 ** 30);
   const { status, headers } = await get("key=a");
   connections.count("watches", -(2 ** 30));
-  assertEquals([status, headers.get("connection"), (await get("key=a")).status], [
-    503,
-    "close",
-    200,
-  ]);
+  assertEquals(
+    [status, headers.get("connection"), (await get("key=a")).status],
+    [503, "close", 200],
+  );
 });
 
 Deno.test("among many watches, a new one reads a further partition only if it is behind", async () => {

@@ -165,10 +165,11 @@ Deno.test("each event has the label, and a cursor of all partitions up to that e
     (await waiting).map(({ watch, id }) => [watch, id]),
     [2, 3].map((revision) => ["w", `${cursorAt(at(revision, 0))}.m`]),
   );
-  assertEquals(reads.map(({ partition, position }) => [partition, position]), [[7, at(1)], [
-    8,
-    at(1),
-  ], [8, at(9)]]);
+  assertEquals(reads.map(({ partition, position }) => [partition, position]), [
+    [7, at(1)],
+    [8, at(1)],
+    [8, at(9)],
+  ]);
   assertEquals([reads[0].filter, reads[0].waits], [{ ...ALL, documents: "all" }, true]);
 });
 
@@ -207,10 +208,10 @@ Deno.test("a waiting client gets the final event at once", async () => {
   const waiting = readChunk();
   await flush();
   session.bye("why");
-  assertEquals([(await waiting).map(({ data }) => data), state.endedCount], [
-    ['{"reason":"why"}'],
-    1,
-  ]);
+  assertEquals(
+    [(await waiting).map(({ data }) => data), state.endedCount],
+    [['{"reason":"why"}'], 1],
+  );
 });
 
 Deno.test("a cancelled watch ends once, frees its queue and sends nothing more", async () => {
@@ -219,11 +220,10 @@ Deno.test("a cancelled watch ends once, frees its queue and sends nothing more",
   session.abandon();
   tickAt(PROGRESS_INTERVAL_MS);
   await respondAt(PROGRESS_INTERVAL_MS, batchUpTo(2, 2));
-  assertEquals([state.endedCount, state.queued, reads.map(({ cancelCount }) => cancelCount)], [
-    1,
-    0,
-    [1],
-  ]);
+  assertEquals(
+    [state.endedCount, state.queued, reads.map(({ cancelCount }) => cancelCount)],
+    [1, 0, [1]],
+  );
 });
 
 Deno.test("a watch that is aborted while it hands over its final event stays aborted", async () => {

@@ -90,11 +90,10 @@ Deno.test("the history is paged within a revision, and polled while its replica 
 Deno.test("a record stays omitted if the history fails, or makes no progress until the deadline", async () => {
   const partial = createPage(5, 0, putAt(5, "a"));
   for (
-    const [page, pollCount, expectedMs] of [[failureOf("history-gone"), 2, 0], [
-      createPage(5, 0),
-      4,
-      30,
-    ]]
+    const [page, pollCount, expectedMs] of [
+      [failureOf("history-gone"), 2, 0],
+      [createPage(5, 0), 4, 30],
+    ]
   ) {
     const { values, polls, waitedMs } = await restore([omittedAt(5)], undefined, partial, page);
     assertEquals([values, polls.length, waitedMs], [["omitted"], pollCount, expectedMs]);

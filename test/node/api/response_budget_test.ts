@@ -191,10 +191,10 @@ Deno.test("a response's signal aborts at its end, and when its producer should f
   assertEquals(signals.map(({ aborted }) => aborted), [false, false]);
   ended.end();
   finished.finish();
-  assertEquals([signals.map(({ aborted }) => aborted), responseBudget.sizeBytes], [
-    [true, true],
-    20,
-  ]);
+  assertEquals(
+    [signals.map(({ aborted }) => aborted), responseBudget.sizeBytes],
+    [[true, true], 20],
+  );
 });
 
 Deno.test("one response produces chunks per turn, unless it opts out or the other has ended", async () => {

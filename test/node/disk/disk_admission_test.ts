@@ -64,11 +64,10 @@ Deno.test("a low disk admits the move of a cold value while it can evict the cop
     const txn = { kind: "txn", compares: [], then, else: [] };
     return !check({ own: "low", isCold: true, fitsEviction }, { txn })[0].rejection;
   };
-  assertEquals([admits(true, move), admits(false, move), admits(true, move, COMMANDS.add)], [
-    true,
-    false,
-    false,
-  ]);
+  assertEquals(
+    [admits(true, move), admits(false, move), admits(true, move, COMMANDS.add)],
+    [true, false, false],
+  );
 });
 
 Deno.test("the disk of a needed follower limits the writes too", () => {

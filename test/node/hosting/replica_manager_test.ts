@@ -130,9 +130,10 @@ Deno.test("a replica that the map removes during its creation is deleted afterwa
 });
 
 Deno.test("an old map neither deletes a newer replica nor recreates a deleted one", async () => {
-  const { calls, manager, start, list } = createManager({ 1: 3, 2: 3 }, {
-    deleted: ["1/3", "2/3"],
-  });
+  const { calls, manager, start, list } = createManager(
+    { 1: 3, 2: 3 },
+    { deleted: ["1/3", "2/3"] },
+  );
   await start([[1, 9]]);
   assertEquals([calls.take(), list()], [[], ["data 1/9"]]);
   assertEquals(manager.unusable(), [{ partition: 2, replicaId: 3 }]);

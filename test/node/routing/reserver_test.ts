@@ -49,10 +49,11 @@ function createReserver() {
   };
   const reserver = new Reserver({ clock, random: { float: () => 0 }, router: { read }, service });
   const acquire = (options = {}) =>
-    reserver.acquire("reserve", { accesses: [writing("2"), writing("1")] }, {
-      timeoutMs: 5000,
-      ...options,
-    });
+    reserver.acquire(
+      "reserve",
+      { accesses: [writing("2"), writing("1")] },
+      { timeoutMs: 5000, ...options },
+    );
   return { clock, reserver, acquire, sent, ...stubs };
 }
 

@@ -85,12 +85,10 @@ Deno.test("a removed node does not forward requests", async () => {
   state.removed = true;
   const response = await router.write(1, ENVELOPE, true, OPTIONS);
   assert(!response.ok);
-  assertEquals([response.code, response.outcome, state.sent, state.nowMs], [
-    "no-leader",
-    "none",
-    0,
-    0,
-  ]);
+  assertEquals(
+    [response.code, response.outcome, state.sent, state.nowMs],
+    ["no-leader", "none", 0, 0],
+  );
 });
 
 Deno.test("a write that was rejected with not-leader is retried", async () => {
@@ -381,10 +379,10 @@ Deno.test("a node rejects requests beyond its limit of requests in flight", asyn
   const { router, write } = createRouter("local");
   const hanging = { partition: 1, local() {} };
   for (let i = 0; i < REQUESTS_IN_FLIGHT_MAX; i++) router.run(hanging, OPTIONS);
-  assertEquals([(await peek(write())).code, router.inFlight], [
-    "overloaded",
-    REQUESTS_IN_FLIGHT_MAX,
-  ]);
+  assertEquals(
+    [(await peek(write())).code, router.inFlight],
+    ["overloaded", REQUESTS_IN_FLIGHT_MAX],
+  );
   const operation = new WriteOperation(1, ENVELOPE, true);
   assertEquals(await peek(router.sendOnce("b", operation, 1000)), undefined);
 });

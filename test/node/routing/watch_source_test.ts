@@ -50,10 +50,11 @@ class Replica {
   }
 
   after(revision: number, filter: WatchFilter = { kind: "prefix", prefix: "" }): LocalEvents {
-    return new LocalEvents(this.hosted, {
-      position: { revision, subIndex: WHOLE_REVISION },
-      filter,
-    }, { defer: (run) => (queueMicrotask(run), { cancel() {} }) });
+    return new LocalEvents(
+      this.hosted,
+      { position: { revision, subIndex: WHOLE_REVISION }, filter },
+      { defer: (run) => (queueMicrotask(run), { cancel() {} }) },
+    );
   }
 }
 

@@ -372,11 +372,10 @@ Deno.test("a repeated commit returns its results until the replica stops", async
     return (await response).applied.result.kind;
   };
   await apply(prepare);
-  assertEquals([await resolve(true), await resolve(true), await resolve(false)], [
-    "txn",
-    "txn",
-    "settled",
-  ]);
+  assertEquals(
+    [await resolve(true), await resolve(true), await resolve(false)],
+    ["txn", "txn", "settled"],
+  );
   partition.stop();
   assertEquals(await resolve(true), "settled");
 });
@@ -477,11 +476,11 @@ for (const [method, query] of Object.entries(READS)) {
 
 Deno.test("a multi-get waits for locks only if its sender could have declined to", async () => {
   const level = Level.BatchedTransactions;
-  const rows = [[level, {}, "pending"], [level - 1, {}, "busy"], [
-    level,
-    { failsFast: true },
-    "busy",
-  ]];
+  const rows = [
+    [level, {}, "pending"],
+    [level - 1, {}, "busy"],
+    [level, { failsFast: true }, "busy"],
+  ];
   for (const [level, options, expected] of rows) {
     const { apply, call } = createPartition({ level });
     await apply(prepare);

@@ -258,11 +258,12 @@ Deno.test("equal tickets are ordered by node, boot and number", async () => {
 
 Deno.test("a prepare yields to a later holder of any size only while that may still wait", async () => {
   const large = ["x", ...repeat(100, (i) => `k${i}`)];
-  const rows = [["x", 800, true], ["x", 799, false], [large, 800, true], [
-    large.slice(1),
-    800,
-    false,
-  ]];
+  const rows = [
+    ["x", 800, true],
+    ["x", 799, false],
+    [large, 800, true],
+    [large.slice(1), 800, false],
+  ];
   for (const [keys, timeMs, yields] of rows) {
     const { locked, commandOf, hold, submit, told } = createQueue();
     locked.add("x");

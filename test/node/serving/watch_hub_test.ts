@@ -60,10 +60,10 @@ Deno.test("a replaced state wakes all waiters once, and a closed hub also the la
   wait("key", key("a"));
   wait("prefix", prefix("a"));
   hub.replaced();
-  assertEquals([woken.splice(0), store.listener], [
-    [["key", undefined], ["prefix", undefined]],
-    undefined,
-  ]);
+  assertEquals(
+    [woken.splice(0), store.listener],
+    [[["key", undefined], ["prefix", undefined]], undefined],
+  );
   wait("new", prefix("a"));
   assertEquals(change("a"), ["new"]);
   wait("before", key("a"));

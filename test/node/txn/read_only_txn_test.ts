@@ -93,10 +93,10 @@ Deno.test("a key that is only read may change all the time", async () => {
 
 Deno.test("one partition is read once if nothing is applied meanwhile", async () => {
   const { run, reads } = setUp();
-  assertEquals([await run([revision("0a", 1)], ["0a", "0b"]), reads()], [
-    [true, "v0", undefined],
-    1,
-  ]);
+  assertEquals(
+    [await run([revision("0a", 1)], ["0a", "0b"]), reads()],
+    [[true, "v0", undefined], 1],
+  );
 });
 
 Deno.test("a range that keeps changing never falls back to locks, but plain keys do", async () => {

@@ -144,10 +144,13 @@ Deno.test("no pool has a partition without a quorum, or with a distant or impair
 Deno.test("a forwarded transaction returns to its sender only if the leader declined it", async () => {
   const unknown = { ...NOT_LEADER, outcome: "unknown" };
   const stopping = failure("stopping", "none", "stopping");
-  const rows = [[undefined], [NOT_LEADER], [stopping], [OVERLOADED, OVERLOADED], [
-    unknown,
-    unknown,
-  ]];
+  const rows = [
+    [undefined],
+    [NOT_LEADER],
+    [stopping],
+    [OVERLOADED, OVERLOADED],
+    [unknown, unknown],
+  ];
   for (const [response, expected] of rows) {
     const { forward, sendOnce } = createDelegation();
     const forwarded = forward({ command: txn([put("k")]), limits: txnLimits() });

@@ -799,11 +799,10 @@ Deno.test("a transaction waits for a missing leader without locks, and then trie
     const { run, prepare, read, write } = createCoordinator({ holdsReads: true });
     const response = run(BOTH);
     await prepare.answer(PREPARED, leaderless);
-    assertEquals([await peek(response), write.open(), prepare.open()], [
-      "pending",
-      ["abort 1"],
-      [],
-    ]);
+    assertEquals(
+      [await peek(response), write.open(), prepare.open()],
+      ["pending", ["abort 1"], []],
+    );
     for (const response of [{ ok: true }, found]) await read.answer(response);
     assertEquals([await peek(response), prepare.open().length], expected);
   }

@@ -66,11 +66,11 @@ Deno.test("a write during every client's retry makes the first retry once more",
 
 Deno.test("a client that leaves passes on an unused wakeup or what it has left", async () => {
   for (
-    const [isWoken, leavesSomething, expected] of [[false, false, []], [false, true, ["b"]], [
-      true,
-      false,
-      ["a", "b"],
-    ]]
+    const [isWoken, leavesSomething, expected] of [
+      [false, false, []],
+      [false, true, ["b"]],
+      [true, false, ["a", "b"]],
+    ]
   ) {
     const { enter, change } = createQueues();
     const [first] = [enter("a"), enter("b")];

@@ -54,12 +54,10 @@ Deno.test("every kind of nil keeps a command waiting, and any other reply ends i
   ) {
     const { clock, client, waiter, reply } = block({ timeoutMs: 50, ...more }, ...replies);
     await runTurns(1);
-    assertEquals([reply.value, waiter.leave.calls, clock.timerCount, client.endWait], [
-      expected,
-      [[{ leavesSomething }]],
-      0,
-      undefined,
-    ]);
+    assertEquals(
+      [reply.value, waiter.leave.calls, clock.timerCount, client.endWait],
+      [expected, [[{ leavesSomething }]], 0, undefined],
+    );
   }
 });
 

@@ -98,10 +98,10 @@ Deno.test("the ends of a list take one round, and many fields of a hash take two
   const rotate = (own) => own.splice(0, 0, ...own.splice(own.size - 1, 1));
   const gets = Array.from({ length: 50 }, (_, i) => (own) => own.get(name(100 * i + i % 2)));
   const costs = [runRemotely(LargeList, list, [rotate]), runRemotely(LargeHash, hash, gets)];
-  assertEquals(costs.map(({ rounds, sizeBytes }) => [rounds, sizeBytes < 2000]), [[1, true], [
-    2,
-    true,
-  ]]);
+  assertEquals(costs.map(({ rounds, sizeBytes }) => [rounds, sizeBytes < 2000]), [
+    [1, true],
+    [2, true],
+  ]);
 });
 
 Deno.test("a request stops asking for a field whose items do not fit in an excerpt", () => {

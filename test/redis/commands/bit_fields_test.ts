@@ -56,6 +56,10 @@ Deno.test("BITFIELD takes a limited number of subcommands", () => {
   assertThrows(() => parse(REDIS_BITFIELD_OPERATIONS_MAX + 1), CommandError, "takes at most");
 });
 
-Deno.test(defineWork("BITFIELD charges each access to a field", [], [
-  ["BITFIELD k GET u8 0 SET u8 0 1", 3 * Cost.search, 0],
-]));
+Deno.test(
+  defineWork(
+    "BITFIELD charges each access to a field",
+    [],
+    [["BITFIELD k GET u8 0 SET u8 0 1", 3 * Cost.search, 0]],
+  ),
+);

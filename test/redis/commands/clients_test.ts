@@ -114,23 +114,25 @@ Deno.test("each state of a connection has its flag, and only subscribers have th
 Deno.test("a token with prefixes lists and kills only its own connections", async () => {
   for (const [prefixes, ids, killed] of [[undefined, "1 2 3 4", [2, 3, 4]], [["a"], "1 3", [3]]]) {
     const [own, other] = ["own", "other"].map((name) => createPrincipal(name, { prefixes }));
-    const { closed, send, list } = createClients({ principal: own }, { principal: other }, {
-      principal: own,
-    }, {});
-    assertEquals([await list("id"), await send("steps", "KILL TYPE normal"), closed], [
-      ids,
-      killed.length,
-      killed,
-    ]);
+    const { closed, send, list } = createClients(
+      { principal: own },
+      { principal: other },
+      { principal: own },
+      {},
+    );
+    assertEquals(
+      [await list("id"), await send("steps", "KILL TYPE normal"), closed],
+      [ids, killed.length, killed],
+    );
   }
 });
 
 Deno.test("CLIENT KILL finds a connection by its address or its user", async () => {
   const { closed, send } = createClients({}, {}, { principal: createPrincipal("ann") });
-  assertEquals([await send("steps", "KILL remote:2"), await send("steps", "KILL USER ann")], [
-    "OK",
-    1,
-  ]);
+  assertEquals(
+    [await send("steps", "KILL remote:2"), await send("steps", "KILL USER ann")],
+    ["OK", 1],
+  );
   assertEquals(closed, [2, 3]);
   await assertRejects(() => send("steps", "KILL ID 2 ADDR"), CommandError, "ERR syntax error");
 });

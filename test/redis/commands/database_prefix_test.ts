@@ -20,17 +20,19 @@ Deno.test("database 0 rejects keys with the prefix of another, but not values", 
 });
 
 Deno.test("operations get the prefix, including the source of a move", () => {
-  const operations = [{ kind: "get", key: "a" }, { kind: "move", key: "b", from: "a" }, {
-    kind: "x",
-  }];
+  const operations = [
+    { kind: "get", key: "a" },
+    { kind: "move", key: "b", from: "a" },
+    { kind: "x" },
+  ];
   const expected = [{ kind: "get", key: A }, { kind: "move", key: B, from: A }, { kind: "x" }];
   assertEquals(adapt({ work: () => ({ operations }) }).work().operations, expected);
   const decide = (_records, _timeMs, listsOf) => ({ operations, lists: listsOf("b") });
   const revision = adapt({ revise: () => ({ keys: ["a"], decide }) }).revise();
-  assertEquals([revision.keys, revision.decide([], 0, (key) => key)], [
-    [A],
-    { operations: expected, lists: B },
-  ]);
+  assertEquals(
+    [revision.keys, revision.decide([], 0, (key) => key)],
+    [[A], { operations: expected, lists: B }],
+  );
 });
 
 Deno.test("a blocked command waits for prefixed keys, and sees them without their prefix", () => {

@@ -70,9 +70,12 @@ Deno.test("a listing reads only the ranges of its database, pattern and token", 
 Deno.test("KEYS and DBSIZE read all pages, and fail with a page that fails", async () => {
   const { node, send } = createKeyspace(KEYS);
   shortenPages(node);
-  assertEquals([await send("KEYS *"), await send("KEYS *2"), await send("DBSIZE")], [VISIBLE, [
-    "far2",
-  ], 7]);
+  assertEquals(
+    [await send("KEYS *"), await send("KEYS *2"), await send("DBSIZE")],
+    [VISIBLE, [
+      "far2",
+    ], 7],
+  );
   node.nextFailure = failureOf("no-leader");
   await assertRejects(() => send("KEYS *"), CommandError, "CLUSTERDOWN");
 });

@@ -114,10 +114,10 @@ Deno.test("only an admin flushes the scripts of other tokens", async () => {
 
 Deno.test("SCRIPT LOAD reports a limit that compiling reaches as its own error", async () => {
   for (
-    const [error, type] of [[new LimitExceeded("time"), CommandError], [
-      new TypeError("t"),
-      TypeError,
-    ]]
+    const [error, type] of [
+      [new LimitExceeded("time"), CommandError],
+      [new TypeError("t"), TypeError],
+    ]
   ) {
     const scripts = {
       digestOf() {},

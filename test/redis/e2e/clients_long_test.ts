@@ -59,11 +59,10 @@ async function runLibraries(t: Deno.TestContext, ports: readonly number[]): Prom
     });
     await keyv.set("a", { n: 1 }, 60_000);
     assertEquals(await keyv.get("a"), { n: 1 });
-    assertEquals([await keyv.has("a"), await keyv.delete("a"), await keyv.has("a")], [
-      true,
-      true,
-      false,
-    ]);
+    assertEquals(
+      [await keyv.has("a"), await keyv.delete("a"), await keyv.has("a")],
+      [true, true, false],
+    );
     for (let i = 0; i < 200; i++) await keyv.set(`n${i}`, i);
     await keyv.clear();
     assertEquals(await keyv.get("n5"), undefined);

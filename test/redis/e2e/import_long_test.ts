@@ -49,11 +49,10 @@ Deno.test("import copies the keys of a running Redis with their values and TTLs"
   const first = await run(some, { env });
   assertEquals([first.code, first.out], [0, ""], first.err);
   assertStringIncludes(first.err, "1 key already existed");
-  assertEquals([await to.get("a:0"), await to.get("text"), await to.dbsize()], [
-    "mine",
-    null,
-    1501,
-  ]);
+  assertEquals(
+    [await to.get("a:0"), await to.get("text"), await to.dbsize()],
+    ["mine", null, 1501],
+  );
 
   const all = await run(["import", "--redis", `redis://127.0.0.1:${sourcePort}`], { env });
   assertEquals(all.code, 1, all.err);
@@ -61,11 +60,10 @@ Deno.test("import copies the keys of a running Redis with their values and TTLs"
     all.err,
     /\n2 keys exceed the size limit .* skipped: (long, longer|longer, long)\n/,
   );
-  assertEquals([await to.get("a:0"), await to.get("text"), await to.dbsize()], [
-    "0",
-    "värde",
-    1510,
-  ]);
+  assertEquals(
+    [await to.get("a:0"), await to.get("text"), await to.dbsize()],
+    ["0", "värde", 1510],
+  );
   assertEquals(await to.getBuffer("a:bytes"), bytes);
   assertEquals(await to.hgetallBuffer("b:hash"), await from.hgetallBuffer("b:hash"));
   assertEquals(await to.lrange("b:list", 0, -1), ["x", "y", "x"]);

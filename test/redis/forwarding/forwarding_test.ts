@@ -69,11 +69,10 @@ Deno.test("a forwarded command runs with its client's protocol, database and pri
   const { run, client, node } = await openForwarding({ probe: { speculate: seen } });
   const principal = { name: "app", roles: new Set(["read", "write"]) };
   Object.assign(client, { resp: 3, principal });
-  assertEquals([await run("set k v", {}, 2), await run("get k"), await run("probe")], [
-    "+OK",
-    "_",
-    ":1",
-  ]);
+  assertEquals(
+    [await run("set k v", {}, 2), await run("get k"), await run("probe")],
+    ["+OK", "_", ":1"],
+  );
   assertEquals(node.store.get("redis-select-2/k").value, "v");
   assertEquals(seen.calls[0][0].client.principal, principal);
 });
@@ -119,9 +118,12 @@ Deno.test("a blocking command makes one attempt, returns its resolved arguments,
   await run("xadd k 1-1 f v");
   assertEquals(await run("xread block 0 streams k $", { noteWords }), "*-1");
   assertEquals(noteWords.calls[0][0].at(-1), "1-1");
-  assertEquals([await run("blpop k 0"), await offload("blpop k 0")], [new ErrorReply(WRONG_TYPE), [
-    DECLINED,
-  ]]);
+  assertEquals(
+    [await run("blpop k 0"), await offload("blpop k 0")],
+    [new ErrorReply(WRONG_TYPE), [
+      DECLINED,
+    ]],
+  );
 });
 
 Deno.test("commands whose response is lost get their replies from their receipts", async () => {

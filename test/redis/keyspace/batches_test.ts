@@ -64,14 +64,18 @@ function createBatcher(overrides = {}, options = {}) {
 
 Deno.test("reads, metadata reads and writes of one turn form one batch each", async () => {
   const { clock, requests, settled, submit } = createBatcher();
-  await submit([[get("a")], [getMetadata("m")], [remove("w"), get("x")], [
-    get("b"),
-    getMetadata("c"),
-  ], [remove("y")]]);
-  assertEquals(requests.map(({ keys, query }) => [keys, query?.ignoresValues]), [["a b c", false], [
-    "m",
-    true,
-  ], ["w x y", undefined]]);
+  await submit([
+    [get("a")],
+    [getMetadata("m")],
+    [remove("w"), get("x")],
+    [get("b"), getMetadata("c")],
+    [remove("y")],
+  ]);
+  assertEquals(requests.map(({ keys, query }) => [keys, query?.ignoresValues]), [
+    ["a b c", false],
+    ["m", true],
+    ["w x y", undefined],
+  ]);
   for (const { respond } of requests) await respond();
   assertEquals([settled, clock.deferCount], [["a", "b c", "m", "w x", "y"], 3]);
 });
@@ -142,10 +146,10 @@ Deno.test("one single read at a time waits for locks in its place, and others wa
   await requests[0].respond(busy(["a"]));
   await submit([[get("d")]]);
   await requests[2].respond(busy(["b"]));
-  assertEquals([listRequests(), settled], [["a waits", "b", "b waits", "c", "d waits"], [
-    "busy",
-    "busy",
-  ]]);
+  assertEquals(
+    [listRequests(), settled],
+    [["a waits", "b", "b waits", "c", "d waits"], ["busy", "busy"]],
+  );
 });
 
 Deno.test("a submission that must not wait for locks gets the failure", async () => {

@@ -33,11 +33,10 @@ Deno.test("only unconditional reads avoid two-phase commit, and both present the
   assertEquals(read, {
     ok: true,
     succeeded: true,
-    results: [{ kind: "get", revision: 1, record: record("a") }, {
-      kind: "get",
-      revision: 0,
-      record: undefined,
-    }],
+    results: [
+      { kind: "get", revision: 1, record: record("a") },
+      { kind: "get", revision: 0, record: undefined },
+    ],
     appliedIndex: 0,
     timeMs: 5,
   });

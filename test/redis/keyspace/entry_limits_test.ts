@@ -40,9 +40,11 @@ Deno.test("a transaction may fill a log entry exactly, in each of its partitions
 
 Deno.test("keys, values and their overhead may fill the size of a log entry exactly", () => {
   const check = (length: number) =>
-    checkEntryLimits([put({ key: "abc", value: { length, plainLength: length } })], [
-      hasRevision("de", 0),
-    ], {});
+    checkEntryLimits(
+      [put({ key: "abc", value: { length, plainLength: length } })],
+      [hasRevision("de", 0)],
+      {},
+    );
   const roomBytes = TXN_SIZE_BYTES_MAX - (64 + 3) - (16 + 2);
   assertEquals(check(roomBytes), undefined);
   assertStringIncludes(check(roomBytes + 1).text, "would write too much");

@@ -17,10 +17,12 @@ Deno.test("a failure is caused by its request only if it had no effect and names
 });
 
 Deno.test("the payload of an operation is its value, its edits or its bytes", () => {
-  const operations = [put(), { kind: "edit", edits: new Uint8Array(2) }, {
-    kind: "append",
-    bytes: new Uint8Array(3),
-  }, get()];
+  const operations = [
+    put(),
+    { kind: "edit", edits: new Uint8Array(2) },
+    { kind: "append", bytes: new Uint8Array(3) },
+    get(),
+  ];
   assertEquals(operations.map(payloadSizeBytes), [1, 2, 3, 0]);
 });
 

@@ -22,10 +22,10 @@ Deno.test("the pages of one revision are fetched in turn and joined", async () =
   const items = new Map();
   const { result, queries } = await fetchPages(items, createPage(["b"], "next"), createPage(["a"]));
   assertEquals([result, items.get("k").revision, items.get("k").lists[0].size], ["fetched", 1, 2]);
-  assertEquals(queries.map(({ after, snapshotId }) => [after, snapshotId]), [[undefined, "s"], [
-    "next",
-    "s",
-  ]]);
+  assertEquals(queries.map(({ after, snapshotId }) => [after, snapshotId]), [
+    [undefined, "s"],
+    ["next", "s"],
+  ]);
 });
 
 Deno.test("a fetch that fails or meets another revision leaves no items of its key", async () => {
@@ -37,10 +37,10 @@ Deno.test("a fetch that fails or meets another revision leaves no items of its k
     ]
   ) {
     const items = new Map([["k", { sizeBytes: 1 }]]);
-    assertEquals([(await fetchPages(items, createPage(["a"], "next"), page)).result, items.size], [
-      expected,
-      0,
-    ]);
+    assertEquals(
+      [(await fetchPages(items, createPage(["a"], "next"), page)).result, items.size],
+      [expected, 0],
+    );
   }
 });
 

@@ -23,9 +23,10 @@ const HALF = REDIS_SCRIPTS_MAX / 2;
 Deno.test("the token with the most scripts loses its oldest, and is reported", () => {
   const { cache, displaced, listCached } = createCache({ a: 1, b: REDIS_SCRIPTS_MAX - 2, c: 1 });
   cache.add("new", "c");
-  assertEquals([listCached("a0", "b0", "b1", "c0"), displaced], [["a0", "b1", "c0"], [
-    "b0 of b by c",
-  ]]);
+  assertEquals(
+    [listCached("a0", "b0", "b1", "c0"), displaced],
+    [["a0", "b1", "c0"], ["b0 of b by c"]],
+  );
 });
 
 Deno.test("of two equal shares, the token that loads a script loses its own", () => {

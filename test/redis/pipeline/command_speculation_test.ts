@@ -72,10 +72,10 @@ Deno.test("the search for a key waits while scripts are paused", () => {
 
 Deno.test("a keyless command replies at once, or runs as a long request if it needs a key or more time", async () => {
   const [context, onDone] = [createContext(), spy()];
-  assertEquals([
-    await executeKeyless({ context }, reporting(toCommand("", () => 1), onDone)),
-    onDone.calls,
-  ], [1, [[0]]]);
+  assertEquals(
+    [await executeKeyless({ context }, reporting(toCommand("", () => 1), onDone)), onDone.calls],
+    [1, [[0]]],
+  );
   for (const command of [UNDECLARED, OVER_BUDGET]) {
     assertEquals(await executeKeyless({ context }, command), "long");
   }
@@ -107,10 +107,10 @@ Deno.test("a request can be offloaded if all its commands behave alike on every 
     "lpop k, hscan h 0",
   ];
   assertEquals([...worth, ...others].filter((lines) => judge(lines)), worth);
-  assertEquals([judge("lpop k", { isForwarded: true }), judge("lpop k", { tracked: {} })], [
-    false,
-    false,
-  ]);
+  assertEquals(
+    [judge("lpop k", { isForwarded: true }), judge("lpop k", { tracked: {} })],
+    [false, false],
+  );
 });
 
 Deno.test("a plain read is read-only and names all its keys", () => {

@@ -151,10 +151,10 @@ Deno.test("a watched absent key is compared with its history from that feature l
 Deno.test("a transaction aborts if the history of a watched absent key is unavailable", async () => {
   const { choose, node } = await openExec();
   node.nextEventsFailure = failureOf("history-gone");
-  assertEquals([await choose(["del k"], { w: { revision: 0, seenAt: 0 } }).steps(), node.writes], [
-    NULL_ARRAY,
-    [],
-  ]);
+  assertEquals(
+    [await choose(["del k"], { w: { revision: 0, seenAt: 0 } }).steps(), node.writes],
+    [NULL_ARRAY, []],
+  );
 });
 
 /** Runs speculative commands with these replies as one transaction. */
@@ -194,10 +194,10 @@ Deno.test("a long transaction encodes a large aggregate early if it is one of ma
     ]
   ) {
     const replies = await runWithReplies(mayYield, sizedReply(earlierBytes), reply);
-    assertEquals([replies[1] instanceof EncodedReply, measureReply(replies, 2)], [
-      isEncoded,
-      4 + earlierBytes + measureReply(reply, 2),
-    ]);
+    assertEquals(
+      [replies[1] instanceof EncodedReply, measureReply(replies, 2)],
+      [isEncoded, 4 + earlierBytes + measureReply(reply, 2)],
+    );
   }
 });
 

@@ -62,19 +62,14 @@ Deno.test("a single command is paced or bisected only if it is divisible and too
       [[createTask(1, DIVISIBLE)], []],
       [[createTask(READ_RECORDS_MAX + 1)], []],
       [[createTask(READ_RECORDS_MAX, DIVISIBLE)], ["split", "read-too-large", "conflict"]],
-      [[createTask(READ_RECORDS_MAX + 1, DIVISIBLE)], [
-        "split",
-        "pace",
-        "read-too-large",
-        "conflict",
-      ]],
-      [[createTask(1), createTask(1)], [
-        "split",
-        "pace",
-        "read-too-large",
-        "conflict",
-        "memory-full",
-      ]],
+      [
+        [createTask(READ_RECORDS_MAX + 1, DIVISIBLE)],
+        ["split", "pace", "read-too-large", "conflict"],
+      ],
+      [
+        [createTask(1), createTask(1)],
+        ["split", "pace", "read-too-large", "conflict", "memory-full"],
+      ],
     ]
   ) {
     const batch = toBatch(...tasks);
@@ -97,10 +92,10 @@ Deno.test("a batch is split at the last command boundary within the count, or el
     [5, 1],
   ]);
   assertEquals(lengthsOf(splitByCommand(batch)), [3, 2, 1]);
-  assertEquals(split(toBatch(createTask(3, DIVISIBLE)), 2).map(({ positions }) => positions), [[
-    0,
-    1,
-  ], [2]]);
+  assertEquals(split(toBatch(createTask(3, DIVISIBLE)), 2).map(({ positions }) => positions), [
+    [0, 1],
+    [2],
+  ]);
   assertEquals(split(toBatch(createTask(3)), 2), undefined);
 });
 

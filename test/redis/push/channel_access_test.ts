@@ -44,9 +44,12 @@ Deno.test("a prefix that covers notification channels grants their messages only
 
 Deno.test("the exceptions for events and failovers apply to channel names, and that for `__key` to patterns", () => {
   const principal = { prefixes: ["app/"] };
-  assertEquals([
-    maySubscribe(principal, "__key*", false),
-    maySubscribe(principal, "+switch-master", true),
-    maySubscribe(principal, "app/*", true),
-  ], [false, false, true]);
+  assertEquals(
+    [
+      maySubscribe(principal, "__key*", false),
+      maySubscribe(principal, "+switch-master", true),
+      maySubscribe(principal, "app/*", true),
+    ],
+    [false, false, true],
+  );
 });

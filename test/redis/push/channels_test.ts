@@ -61,12 +61,11 @@ Deno.test("a message reaches the subscribers of its kind on both nodes, and patt
     1,
     2,
   ]);
-  assertEquals(pushes, [["smessage", "c", "s"], ["message", "c", "m"], [
-    "pmessage",
-    "c",
-    "c",
-    "m",
-  ]]);
+  assertEquals(pushes, [
+    ["smessage", "c", "s"],
+    ["message", "c", "m"],
+    ["pmessage", "c", "c", "m"],
+  ]);
   assertEquals([remote.listeners(true, "c"), remote.listeners(false, "c")], [1, 2]);
   assertEquals(await channels.names("pattern"), ["c", "other"]);
   ask.calls.length = 0;

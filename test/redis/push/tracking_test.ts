@@ -83,11 +83,12 @@ Deno.test("a client without NOLOOP hears of its own writes while another uses it
 
 Deno.test("CLIENT CACHING lasts through client commands and a transaction, and ends with any other command", async () => {
   for (
-    const [name, transaction, keyCount] of [["client|id", undefined, 1], ["multi", undefined, 1], [
-      "ping",
-      {},
-      1,
-    ], ["ping", undefined, 0]]
+    const [name, transaction, keyCount] of [
+      ["client|id", undefined, 1],
+      ["multi", undefined, 1],
+      ["ping", {}, 1],
+      ["ping", undefined, 0],
+    ]
   ) {
     const { tracking, client, read } = await startTracking({ counts: "optin" });
     client.tracked.caching = true;
@@ -105,11 +106,10 @@ Deno.test("the keys of scripts are tracked, but none in broadcast mode, which fo
   client.principal = createPrincipal("read", { prefixes: ["ab", "k"] });
   read();
   for (const key of ["k", "ax", "ab", "ab"]) tracking.changed(putEvent({ key }));
-  assertEquals([script.tracking.keyCount, tracking.keyCount, pushes], [
-    1,
-    0,
-    Array(2).fill(["invalidate", ["ab"]]),
-  ]);
+  assertEquals(
+    [script.tracking.keyCount, tracking.keyCount, pushes],
+    [1, 0, Array(2).fill(["invalidate", ["ab"]])],
+  );
 });
 
 Deno.test("an invalidation during a transaction is repeated only after it", async () => {

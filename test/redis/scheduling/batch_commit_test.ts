@@ -84,11 +84,10 @@ Deno.test("a batch commits its writes on the condition of its reads, and then ru
     reservation: undefined,
     isMerged: true,
   }]);
-  assertEquals([onDone.calls, hooks.onExecuted.calls, hooks.onAttempt.calls.length], [
-    [[9]],
-    [[2]],
-    1,
-  ]);
+  assertEquals(
+    [onDone.calls, hooks.onExecuted.calls, hooks.onAttempt.calls.length],
+    [[[9]], [[2]], 1],
+  );
   assertEquals(keyspace.load.countRead.calls, [["a", record("a")]]);
 });
 
@@ -99,11 +98,10 @@ Deno.test("a read is validated, and after a change it runs again on a confirmed 
       spy(),
     ];
     assertEquals(await createCommitter(keyspace).commit(reporting(reading(), onDone)), ["abc"]);
-    assertEquals([keyspace.log, onDone.calls, keyspace.load.countRead.calls.length], [
-      log,
-      [[0]],
-      1,
-    ]);
+    assertEquals(
+      [keyspace.log, onDone.calls, keyspace.load.countRead.calls.length],
+      [log, [[0]], 1],
+    );
   }
 });
 
@@ -160,12 +158,15 @@ Deno.test("an error is validated only if it is the final reply of a single comma
     ]
   ) {
     const keyspace = new FakeKeyspace();
-    assertEquals([await createCommitter(keyspace).commit(...group), keyspace.log], [{
-      kind: "rejected",
-      count: group.length,
-      reply,
-      blamesLast: true,
-    }, log]);
+    assertEquals(
+      [await createCommitter(keyspace).commit(...group), keyspace.log],
+      [{
+        kind: "rejected",
+        count: group.length,
+        reply,
+        blamesLast: true,
+      }, log],
+    );
   }
 });
 
@@ -196,11 +197,10 @@ Deno.test("a read of an expired key goes through the log unless it is stale, and
     keyspace.script("commit", CONFLICT, CONFLICT, CONFLICT);
     const { committer, commit } = createCommitter(keyspace);
     committer.startReserving();
-    assertEquals([await commit(reading()), keyspace.log, keyspace.load.countRead.calls.length], [
-      [null],
-      log,
-      1,
-    ]);
+    assertEquals(
+      [await commit(reading()), keyspace.log, keyspace.load.countRead.calls.length],
+      [[null], log, 1],
+    );
   }
 });
 
@@ -211,11 +211,14 @@ largeTest("a read whose comparisons exceed one log entry becomes a long request"
     createCommitter(new FakeKeyspace()).commit(
       demanding({ keys: [], execute: (txn) => [readAll.execute(txn), next.execute(txn)] }),
     );
-  assertEquals([await commit(reading("k0")), await commit(reading())], [[[1, null]], {
-    kind: "rerouted",
-    count: 1,
-    reason: "long",
-  }]);
+  assertEquals(
+    [await commit(reading("k0")), await commit(reading())],
+    [[[1, null]], {
+      kind: "rerouted",
+      count: 1,
+      reason: "long",
+    }],
+  );
   assertEquals(await commit(writing()), [[1, "OK"]]);
 });
 
@@ -239,22 +242,24 @@ Deno.test("a writer reserves its keys after repeated conflicts, and waits for th
     "read k",
     "commit k",
   ]);
-  assertEquals([listConflicts(), keyspace.commits.map(({ reservation }) => reservation?.id)], [[
-    "1",
-    "2 k",
-  ], [undefined, undefined, 5]]);
-  assertEquals([committer.isReserving, onDiscarded.calls.length, hooks.onAttempt.calls.length], [
-    true,
-    1,
-    4,
-  ]);
+  assertEquals(
+    [listConflicts(), keyspace.commits.map(({ reservation }) => reservation?.id)],
+    [["1", "2 k"], [undefined, undefined, 5]],
+  );
+  assertEquals(
+    [committer.isReserving, onDiscarded.calls.length, hooks.onAttempt.calls.length],
+    [true, 1, 4],
+  );
   committer.release();
   await commit(writing("next"));
-  assertEquals([keyspace.log, committer.isReserving], [[
-    "release",
-    "reserve next",
-    "commit next",
-  ], true]);
+  assertEquals(
+    [keyspace.log, committer.isReserving],
+    [[
+      "release",
+      "reserve next",
+      "commit next",
+    ], true],
+  );
 });
 
 Deno.test("a batch that reserves in advance reserves again at its first conflict, and can fail there", async () => {
@@ -303,10 +308,13 @@ Deno.test("a batch that may not wait stops at keys that keep changing or whose l
     failure: { ...busy(["k"]), isReserved: true },
   };
   const keyspace = new FakeKeyspace(record("k"));
-  assertEquals([
-    await createCommitter(keyspace, { findContended: () => ["k"] }).commit(writing()),
-    keyspace.log,
-  ], [stopped, []]);
+  assertEquals(
+    [
+      await createCommitter(keyspace, { findContended: () => ["k"] }).commit(writing()),
+      keyspace.log,
+    ],
+    [stopped, []],
+  );
   keyspace.script("commit", changing(keyspace), changing(keyspace));
   assertEquals(await createCommitter(keyspace, { mayWait: false }).commit(writing()), stopped);
 });
@@ -333,41 +341,42 @@ Deno.test("a batch is abandoned when its queue closes or gives up its commands",
   ) {
     const keyspace = new FakeKeyspace().script("commit", CONFLICT);
     const { commit, hooks } = createCommitter(keyspace, overrides);
-    assertEquals([await commit(writing()), keyspace.log, hooks.onAttempt.calls.length], [
-      { kind: "abandoned" },
-      log,
-      attemptCount,
-    ]);
+    assertEquals(
+      [await commit(writing()), keyspace.log, hooks.onAttempt.calls.length],
+      [{ kind: "abandoned" }, log, attemptCount],
+    );
   }
 });
 
 Deno.test("after a conflict, an unmet demand ends the batch", async () => {
   for (
-    const [isMet, expected] of [[true, ["OK"]], [false, {
-      kind: "rerouted",
-      count: 1,
-      reason: "unmet-demand",
-    }], [
-      TIMEOUT,
-      { kind: "failed", count: 1, failure: TIMEOUT },
-    ]]
+    const [isMet, expected] of [
+      [true, ["OK"]],
+      [false, {
+        kind: "rerouted",
+        count: 1,
+        reason: "unmet-demand",
+      }],
+      [TIMEOUT, { kind: "failed", count: 1, failure: TIMEOUT }],
+    ]
   ) {
     const keyspace = new FakeKeyspace().script("commit", CONFLICT).script("check", isMet);
-    assertEquals([await createCommitter(keyspace).commit(demanding(writing())), keyspace.log[1]], [
-      expected,
-      "check false",
-    ]);
+    assertEquals(
+      [await createCommitter(keyspace).commit(demanding(writing())), keyspace.log[1]],
+      [expected, "check false"],
+    );
   }
 });
 
 Deno.test("a batch whose keys keep expiring before its commit becomes a long request", async () => {
   const long = { kind: "rerouted", count: 1, reason: "long" };
   for (
-    const [timeMs, count, expected] of [[110, 2, ["OK"]], [110, 3, long], [109, 3, ["OK"]], [
-      0,
-      3,
-      long,
-    ]]
+    const [timeMs, count, expected] of [
+      [110, 2, ["OK"]],
+      [110, 3, long],
+      [109, 3, ["OK"]],
+      [0, 3, long],
+    ]
   ) {
     const keyspace = new FakeKeyspace(record("k", { expiresAtMs: 110 }));
     keyspace.script("commit", ...Array(count).fill({ ...CONFLICT, timeMs }));
@@ -385,10 +394,10 @@ Deno.test("undeclared keys are read in further rounds, and only a certain foreig
     ]
   ) {
     const keyspace = createRemote(record("a"));
-    assertEquals([await createCommitter(keyspace).commit(toCommand("k", body)), keyspace.log], [
-      expected,
-      log,
-    ]);
+    assertEquals(
+      [await createCommitter(keyspace).commit(toCommand("k", body)), keyspace.log],
+      [expected, log],
+    );
   }
 });
 
@@ -428,11 +437,10 @@ Deno.test("a command whose key names keep changing soon becomes a long request, 
       if (changes) changing(keyspace)();
       return null;
     }));
-    assertEquals([outcome, keyspace.log.length, listConflicts()], [
-      expected,
-      roundCount,
-      conflicts,
-    ]);
+    assertEquals(
+      [outcome, keyspace.log.length, listConflicts()],
+      [expected, roundCount, conflicts],
+    );
   }
 });
 

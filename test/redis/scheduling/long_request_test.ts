@@ -75,11 +75,7 @@ Deno.test("a long request commits or validates, runs its side effects, and frees
     const [keyspace, onDone] = [createRemote(), spy()];
     const turns = new LongTurns(keyspace.clock);
     assertEquals(await run(keyspace, reporting(command, onDone), { turns }), reply);
-    assertEquals([keyspace.log, onDone.calls, turns.size], [
-      log,
-      [[index]],
-      0,
-    ]);
+    assertEquals([keyspace.log, onDone.calls, turns.size], [log, [[index]], 0]);
   }
 });
 
@@ -91,11 +87,10 @@ Deno.test("a long request does not start if its client has gone, the node stops 
     await run(keyspace, writing(), { isStopping: () => true }),
     await run(keyspace, writing("k", { caller })),
   ];
-  assertEquals([results.map(({ code }) => code), keyspace.log], [[
-    "overloaded",
-    "stopping",
-    "forbidden",
-  ], []]);
+  assertEquals(
+    [results.map(({ code }) => code), keyspace.log],
+    [["overloaded", "stopping", "forbidden"], []],
+  );
 });
 
 Deno.test("a long request may use its total time exactly, and is aborted at its next turn after that", async () => {
@@ -155,10 +150,10 @@ Deno.test("keys of a second partition commit across partitions, except in cluste
     const command = { ...writing("far"), keys };
     const keyspace = new FakeKeyspace();
     const confined = Object.assign(new FakeKeyspace(), { isConfined: true });
-    assertEquals([await run(confined, command), await run(keyspace, command)], [
-      "cross-partition",
-      "OK",
-    ]);
+    assertEquals(
+      [await run(confined, command), await run(keyspace, command)],
+      ["cross-partition", "OK"],
+    );
     await run(keyspace, writing());
     assertEquals(keyspace.commits.map(({ partition }) => partition), [CROSS_PARTITION_ID, 7]);
   }
@@ -190,10 +185,10 @@ Deno.test("a writer reserves its keys after one conflict, and fetches all that i
 
 Deno.test("a long request gives up after a bounded number of conflicts", async () => {
   const keyspace = new FakeKeyspace(largeRecord("k"));
-  assertEquals([await run(keyspace, countingSet()), keyspace.log.length], [
-    TOO_MANY_CONFLICTS,
-    REDIS_CONFLICTS_MAX,
-  ]);
+  assertEquals(
+    [await run(keyspace, countingSet()), keyspace.log.length],
+    [TOO_MANY_CONFLICTS, REDIS_CONFLICTS_MAX],
+  );
 });
 
 Deno.test("a reader that fails validation runs again on a snapshot, or without one if there is none", async () => {
@@ -201,14 +196,11 @@ Deno.test("a reader that fails validation runs again on a snapshot, or without o
     const [name, responses, log] of [
       ["pin", [], ["pin 7", "read k a in s", "unpin"]],
       ["pin", [TIMEOUT], ["pin 7", "read k a"]],
-      ["read", [undefined, undefined, GONE], [
-        "pin 7",
-        "read k a in s",
-        "unpin",
-        "pin 7",
-        "read k a in s",
-        "unpin",
-      ]],
+      [
+        "read",
+        [undefined, undefined, GONE],
+        ["pin 7", "read k a in s", "unpin", "pin 7", "read k a in s", "unpin"],
+      ],
     ]
   ) {
     const keyspace = createRemote().script("validate", CHANGED).script(name, ...responses);

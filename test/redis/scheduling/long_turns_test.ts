@@ -37,12 +37,10 @@ Deno.test("the oldest request of a token is killed first, and a killed request s
   const outcomes = ["a", "a", "a", "c"].map((owner) => turns.killOldest(owner));
   assertEquals(outcomes, ["killed", "killed", "committing", "none"]);
   await clock.advance(1000);
-  assertEquals([tickets[0].isOver, started, turns.size, clock.timerCount], [
-    false,
-    [0, 1, 2, 3],
-    3,
-    0,
-  ]);
+  assertEquals(
+    [tickets[0].isOver, started, turns.size, clock.timerCount],
+    [false, [0, 1, 2, 3], 3, 0],
+  );
 });
 
 Deno.test("one long request runs in each turn of the event loop", async () => {

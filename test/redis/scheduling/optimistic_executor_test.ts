@@ -219,11 +219,14 @@ Deno.test("the sorted sets that a long command leaves untidy are collected", asy
 
 Deno.test("commands on a locked key wait in queues of their own, or all do if none names the key", async () => {
   for (
-    const [locked, expected] of [["b", ["a c", "b waits"]], ["other", [
-      "a waits",
-      "b waits",
-      "c waits",
-    ]]]
+    const [locked, expected] of [
+      ["b", ["a c", "b waits"]],
+      ["other", [
+        "a waits",
+        "b waits",
+        "c waits",
+      ]],
+    ]
   ) {
     const keyspace = new FakeKeyspace().script("commit", busy([locked]));
     await createExecutor(keyspace).submitAll(writing("a"), writing("b"), writing("c"));
@@ -277,10 +280,14 @@ Deno.test("a reader that meets a reservation in the log waits for it alone", asy
 Deno.test("any obstacle returns an optional command, together with its successors", async () => {
   const full = failureOf("memory-full");
   for (
-    const [obstacle, commits] of [[failing(REJECTED), []], [failing("long"), []], [writing(), [
-      full,
-      full,
-    ]]]
+    const [obstacle, commits] of [
+      [failing(REJECTED), []],
+      [failing("long"), []],
+      [writing(), [
+        full,
+        full,
+      ]],
+    ]
   ) {
     const keyspace = new FakeKeyspace().script("commit", ...commits);
     const own = { owner: {}, isOptional: true };

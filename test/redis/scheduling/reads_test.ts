@@ -116,16 +116,18 @@ Deno.test("a cold value stays on disk until it is asked for", async () => {
     record("hot"),
   );
   await reads.fetch(["k"], false);
-  assertEquals([reads.has("k"), reads.findColdMetadata("k"), reads.findColdMetadata("hot")], [
-    false,
-    record("k", { value: "" }),
-    undefined,
-  ]);
+  assertEquals(
+    [reads.has("k"), reads.findColdMetadata("k"), reads.findColdMetadata("hot")],
+    [false, record("k", { value: "" }), undefined],
+  );
   await reads.fetch(["k", "hot"], true);
-  assertEquals([reads.has("k"), reads.get("k"), keyspace.log], [true, record("k"), [
-    "confirm 7",
-    "load k",
-  ]]);
+  assertEquals(
+    [reads.has("k"), reads.get("k"), keyspace.log],
+    [true, record("k"), [
+      "confirm 7",
+      "load k",
+    ]],
+  );
 });
 
 Deno.test("keys come from the leader if the replica is late, or stops during a fetch", async () => {
@@ -157,10 +159,10 @@ Deno.test("a read that is too large is halved, down to one key", async () => {
 Deno.test("the fetched values may fill their limit exactly", async () => {
   const huge = record("a", { value: { zstd: { length: REDIS_LONG_HELD_BYTES_MAX } } });
   const { reads } = createReads({ hasReplica: false }, huge, record("b"));
-  assertEquals([await reads.fetch(["a"], true), await reads.fetch(["b"], true)], [
-    undefined,
-    TOO_MUCH_HELD,
-  ]);
+  assertEquals(
+    [await reads.fetch(["a"], true), await reads.fetch(["b"], true)],
+    [undefined, TOO_MUCH_HELD],
+  );
 });
 
 Deno.test("a large collection is frozen when it is read, and other records stay live", async () => {
@@ -172,11 +174,10 @@ Deno.test("a large collection is frozen when it is read, and other records stay 
   await reads.fetch(["k"], false);
   for (const key of ["k", "small"]) reads.get(key);
   keyspace.records.clear();
-  assertEquals([reads.get("k"), reads.lists("k"), reads.get("small")], [
-    largeRecord("k"),
-    "frozen",
-    undefined,
-  ]);
+  assertEquals(
+    [reads.get("k"), reads.lists("k"), reads.get("small")],
+    [largeRecord("k"), "frozen", undefined],
+  );
   assertEquals(keyspace.lists.calls, [[largeRecord("k"), true]]);
 });
 
@@ -212,15 +213,14 @@ Deno.test("reading ahead takes the next cold keys, up to a batch of bytes or 256
 Deno.test("an attempt on a snapshot reads only its partitions, and needs no validation", async () => {
   const snapshot = { id: "s", partitions: new Map([[7, { appliedIndex: 1, timeMs: 50 }]]) };
   const { keyspace, reads } = createReads({ snapshot });
-  assertEquals([await reads.fetch(["k"], false), (await reads.fetch(["far"], false)).code], [
-    undefined,
-    "history-gone",
-  ]);
-  assertEquals([reads.begin().timeMs, await reads.validate(toReadSet("k")), keyspace.log], [
-    50,
-    true,
-    ["read k in s"],
-  ]);
+  assertEquals(
+    [await reads.fetch(["k"], false), (await reads.fetch(["far"], false)).code],
+    [undefined, "history-gone"],
+  );
+  assertEquals(
+    [reads.begin().timeMs, await reads.validate(toReadSet("k")), keyspace.log],
+    [50, true, ["read k in s"]],
+  );
 });
 
 Deno.test("reads are validated unless they saw one unlocked state of one partition", async () => {
@@ -238,10 +238,10 @@ Deno.test("reads are validated unless they saw one unlocked state of one partiti
     reads.get("a");
     await disturb(keyspace, reads);
     reads.get("b");
-    assertEquals([
-      await reads.validate(toReadSet("a")),
-      keyspace.log.includes("validate a"),
-    ], [true, isValidated]);
+    assertEquals(
+      [await reads.validate(toReadSet("a")), keyspace.log.includes("validate a")],
+      [true, isValidated],
+    );
   }
 });
 

@@ -26,15 +26,17 @@ Deno.test("a command fails if it leaves its scope, or runs after a revocation", 
 
 Deno.test("a command is offloaded only if its submitter allows it and its token is valid", () => {
   for (
-    const [isRevoked, isAllowed, expected] of [[false, true, true], [true, true, false], [
-      false,
-      false,
-      false,
-    ]]
+    const [isRevoked, isAllowed, expected] of [
+      [false, true, true],
+      [true, true, false],
+      [false, false, false],
+    ]
   ) {
-    const { offload, caller } = withScopeCheck({ offload: { isAllowed: () => isAllowed } }, {
-      isRevoked,
-    }, "caller");
+    const { offload, caller } = withScopeCheck(
+      { offload: { isAllowed: () => isAllowed } },
+      { isRevoked },
+      "caller",
+    );
     assertEquals([offload.isAllowed(), caller], [expected, "caller"]);
   }
   assertEquals(withScopeCheck({}, {}, {}).offload, undefined);
@@ -42,10 +44,10 @@ Deno.test("a command is offloaded only if its submitter allows it and its token 
 
 Deno.test("the written keys are reported after the commit, with its revision", () => {
   const [report, txn] = [spy(), createTxn(["a", true], ["b", false], ["a", true])];
-  assertEquals([withWriteReports({ execute: () => 1 }, report).execute(txn), report.calls], [
-    1,
-    [],
-  ]);
+  assertEquals(
+    [withWriteReports({ execute: () => 1 }, report).execute(txn), report.calls],
+    [1, []],
+  );
   txn.afterCommit.calls[0][0](5);
   assertEquals(report.calls, [["a", 5]]);
 });

@@ -16,10 +16,10 @@ Deno.test("a read set treats a key as absent from the moment it expires", () => 
   assertEquals([readSet.needsLogEntry, readSet.sizeBytes], [false, 3]);
   assertEquals(readSet.get("due"), undefined);
   assertEquals([readSet.needsLogEntry, readSet.sizeBytes, readSet.nextExpiryMs], [true, 3, 101]);
-  assertEquals(readSet.listRevisions(), [{ key: "live", revision: 1 }, {
-    key: "due",
-    revision: 0,
-  }]);
+  assertEquals(readSet.listRevisions(), [
+    { key: "live", revision: 1 },
+    { key: "due", revision: 0 },
+  ]);
 });
 
 Deno.test("a read set reports the keys that it lacks, and those that have changed since", () => {
@@ -55,11 +55,10 @@ Deno.test("the metadata of a cold key is readable, and its value is missing unti
   assertThrows(() => readSet.get("k"), MissingKeys);
   assertThrows(() => readSet.need(["k"]), MissingKeys);
   source.set("k", record("k"));
-  assertEquals([readSet.get("k"), readSet.get("k"), readSet.sizeBytes], [
-    record("k"),
-    record("k"),
-    3,
-  ]);
+  assertEquals(
+    [readSet.get("k"), readSet.get("k"), readSet.sizeBytes],
+    [record("k"), record("k"), 3],
+  );
 });
 
 Deno.test("a value that was read stays readable after it has become cold", () => {
@@ -70,11 +69,10 @@ Deno.test("a value that was read stays readable after it has become cold", () =>
     readSet.get(key);
     source.clear();
     readSet.need([key]);
-    assertEquals([readSet.hasMetadata(key), readSet.getMetadata(key), readSet.get(key)], [
-      true,
-      record(key),
-      record(key),
-    ]);
+    assertEquals(
+      [readSet.hasMetadata(key), readSet.getMetadata(key), readSet.get(key)],
+      [true, record(key), record(key)],
+    );
   }
 });
 
@@ -111,11 +109,10 @@ Deno.test("a read set names its locked keys and the first collection without ite
   for (const key of ["a", "b"]) readSet.get(key);
   assertEquals([readSet.locked, readSet.lists("a"), readSet.withoutItems], [["b"], [], undefined]);
   readSet.get("c");
-  assertEquals([readSet.lists("b"), readSet.lists("c"), readSet.withoutItems], [
-    undefined,
-    undefined,
-    largeRecord("b"),
-  ]);
+  assertEquals(
+    [readSet.lists("b"), readSet.lists("c"), readSet.withoutItems],
+    [undefined, undefined, largeRecord("b")],
+  );
 });
 
 Deno.test("a demand needs a log entry", () => {

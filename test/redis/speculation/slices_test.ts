@@ -111,12 +111,10 @@ Deno.test("a bulk command continues after a rest, and starts again after a fetch
     yield;
     return "done";
   }
-  assertEquals([await slices.run(run), startCount, fetch.calls, awaitTurn.calls.length], [
-    "done",
-    2,
-    [[["k"]]],
-    1,
-  ]);
+  assertEquals(
+    [await slices.run(run), startCount, fetch.calls, awaitTurn.calls.length],
+    ["done", 2, [[["k"]]], 1],
+  );
   assertThrows(() => slices.run(() => assert(false, "a bug")), Error, "a bug");
 });
 

@@ -32,11 +32,10 @@ Deno.test("orphans are removed in bounded steps that resume behind the live memb
     2 * REDIS_ITEMS_CHANGED_MAX + 1,
   );
   await Promise.all([gc.begin("z"), gc.begin("z")]);
-  assertEquals([set.hasOrphans, set.size, collections.changed.calls.length], [
-    false,
-    REDIS_ITEMS_CHANGED_MAX,
-    3,
-  ]);
+  assertEquals(
+    [set.hasOrphans, set.size, collections.changed.calls.length],
+    [false, REDIS_ITEMS_CHANGED_MAX, 3],
+  );
 });
 
 Deno.test("a collection stops at a failure, an error or a key without a large set, and can start again", async () => {

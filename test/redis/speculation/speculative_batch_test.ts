@@ -124,10 +124,11 @@ Deno.test("an error names the command that has raised it, unless it arises from 
   const overBudget = toCommand("", () => spend(REDIS_WORK_UNITS_MAX + 1));
   const oversized = toCommand("", () => new DeferredString(REDIS_REPLY_SIZE_BYTES_MAX, spy()));
   for (
-    const [command, reply] of [[failing(REJECTED), REJECTED], [overBudget, "long"], [
-      oversized,
-      "long",
-    ]]
+    const [command, reply] of [
+      [failing(REJECTED), REJECTED],
+      [overBudget, "long"],
+      [oversized, "long"],
+    ]
   ) {
     assertEquals(execute([reading(), command, reading()]), {
       ...reply === "long" ? { kind: "rerouted", reason: reply } : { kind: "rejected", reply },
@@ -144,10 +145,10 @@ Deno.test("an error names the command that has raised it, unless it arises from 
 
 Deno.test("a batch that exceeds a log entry is rejected as a whole", () => {
   const { count, reply } = execute([reading("k".repeat(TXN_SIZE_BYTES_MAX)), writing()]);
-  assertEquals([count, reply.text.startsWith("ERR the transaction would write too much")], [
-    2,
-    true,
-  ]);
+  assertEquals(
+    [count, reply.text.startsWith("ERR the transaction would write too much")],
+    [2, true],
+  );
 });
 
 async function executeLong(execute, overrides = {}) {

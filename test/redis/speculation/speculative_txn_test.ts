@@ -53,11 +53,11 @@ function createTxn(
     lists: (key) => key === "remote" ? undefined : buildLists(editsOfSet("a")),
   };
   const readSet = new ReadTracker(source, 100);
-  return new SpeculativeTxn(readSet, {
-    valueSizeBytesMax: 10_000,
-    documentSizeBytesMax: 100,
-    ...limits,
-  }, { mayYield });
+  return new SpeculativeTxn(
+    readSet,
+    { valueSizeBytesMax: 10_000, documentSizeBytesMax: 100, ...limits },
+    { mayYield },
+  );
 }
 
 function setRecord(key: string, ...members: string[]): RecordView {
@@ -126,10 +126,16 @@ Deno.test("observers add up, and end with their request", () => {
   txn.get("later");
   txn.endCommand();
   txn.get("outside");
-  assertEquals([outer.calls, inner.calls], [[["first", false], ["later", false]], [[
-    "later",
-    false,
-  ]]]);
+  assertEquals(
+    [outer.calls, inner.calls],
+    [
+      [["first", false], ["later", false]],
+      [[
+        "later",
+        false,
+      ]],
+    ],
+  );
 });
 
 Deno.test("a transaction is full at its limit of bytes, of written or open keys, or of read keys", () => {
@@ -253,10 +259,10 @@ Deno.test("a divisible command runs in steps beyond a number of keys, and reads 
     txn.runInSteps(
       toPlan([put(), ...Array(count - 2).fill(getMetadata("other")), last], { divisible }),
     );
-  assertEquals([
-    isSteps(run(REDIS_ROUTED_PER_STEP, true)),
-    isSteps(run(REDIS_ROUTED_PER_STEP + 1, false)),
-  ], [false, false]);
+  assertEquals(
+    [isSteps(run(REDIS_ROUTED_PER_STEP, true)), isSteps(run(REDIS_ROUTED_PER_STEP + 1, false))],
+    [false, false],
+  );
   const count = REDIS_ROUTED_PER_STEP + 1;
   const kinds = finish(run(count, true, getMetadata("cold")));
   assertEquals([kinds.length, kinds[0], kinds.at(-1)], [count, "put", "get"]);
@@ -275,11 +281,10 @@ Deno.test("a command that exceeds a limit of the store has no effect", () => {
     txn.run(toPlan([put({ value: new Uint8Array(10_001) })])),
     valueTooLong(10_000),
   );
-  assertEquals([
-    txn.run(toPlan([put(), get("huge")])),
-    txn.operate([put(), get("huge")]),
-    txn.operations(),
-  ], [TXN_TOO_LARGE, undefined, []]);
+  assertEquals(
+    [txn.run(toPlan([put(), get("huge")])), txn.operate([put(), get("huge")]), txn.operations()],
+    [TXN_TOO_LARGE, undefined, []],
+  );
   const bulk = toPlan(Array(REDIS_ROUTED_PER_STEP + 1).fill(get("huge")), { divisible: true });
   assertEquals(
     assertThrows(() => finish(txn.runInSteps(bulk)), SpeculationError).reply,
@@ -317,21 +322,23 @@ Deno.test("work is charged for keys, for copied and patched values, and for enco
 
 Deno.test("a read-modify-write sees relative TTLs and absent keys, and moves only within a partition", () => {
   for (
-    const [spansPartitions, expected] of [[false, ["touch k", "move to"]], [true, [
-      "delete k",
-      "edit to",
-    ]]]
+    const [spansPartitions, expected] of [
+      [false, ["touch k", "move to"]],
+      [true, [
+        "delete k",
+        "edit to",
+      ]],
+    ]
   ) {
     const txn = createTxn([largeRecord("k")], { spansPartitions });
     txn.operate([touch(AFTER)]);
     const decide = spy(toPlan([{ kind: "move", from: "k", key: "to" }, get()]));
     txn.revise({ keys: ["k", "to"], decide });
     assertEquals(decide.calls[0][0].map((source) => source?.expiry), [AFTER, undefined]);
-    assertEquals([txn.find("k", "set"), txn.find("to", "set").size, listWrites(txn)], [
-      undefined,
-      1,
-      expected,
-    ]);
+    assertEquals(
+      [txn.find("k", "set"), txn.find("to", "set").size, listWrites(txn)],
+      [undefined, 1, expected],
+    );
   }
 });
 
@@ -347,11 +354,10 @@ Deno.test("a write replaces an open collection or string, but a change of the TT
     touch({ kind: "at", timeMs: 1 }, "expired"),
   ]);
   assertThrows(() => txn.find("k", "set"), CommandError, "WRONGTYPE");
-  assertEquals([
-    txn.openString("text").length,
-    txn.find("large", "set").size,
-    txn.find("expired", "set"),
-  ], [1, 2, undefined]);
+  assertEquals(
+    [txn.openString("text").length, txn.find("large", "set").size, txn.find("expired", "set")],
+    [1, 2, undefined],
+  );
 });
 
 Deno.test("an absent key can be opened as a string and then be written as a collection, or the reverse", () => {
@@ -386,10 +392,10 @@ Deno.test("replacing a collection counts as a write, and puts the old value in t
 
 Deno.test("changed bytes are spliced if they lie close together, and keep the content type", () => {
   for (
-    const [last, kind] of [[REDIS_SUFFIX_LENGTH_MIN - 1, "splice"], [
-      REDIS_SUFFIX_LENGTH_MIN,
-      "put",
-    ]]
+    const [last, kind] of [
+      [REDIS_SUFFIX_LENGTH_MIN - 1, "splice"],
+      [REDIS_SUFFIX_LENGTH_MIN, "put"],
+    ]
   ) {
     const txn = createTxn([record("k")]);
     for (const at of [0, last]) setByte(txn, at);
@@ -464,11 +470,11 @@ Deno.test("without large collections, a document may reach the value limit or it
 
 Deno.test("a document from the leader is spliced only if it cannot be a large collection", () => {
   for (
-    const [showsDocuments, documentSizeBytesMax, kind] of [[false, 5000, "splice"], [
-      true,
-      5000,
-      "put",
-    ], [true, Infinity, "splice"]]
+    const [showsDocuments, documentSizeBytesMax, kind] of [
+      [false, 5000, "splice"],
+      [true, 5000, "put"],
+      [true, Infinity, "splice"],
+    ]
   ) {
     const txn = createTxn([setRecord("k", "a".repeat(3000))], {
       showsDocuments,

@@ -34,10 +34,7 @@ async function commit(count: number, overrides = {}) {
 Deno.test("a write-only commit yields before and after a large entry", async () => {
   for (const [count, yieldCount] of [[TXN_OPERATIONS_MAX, 0], [TXN_OPERATIONS_MAX + 1, 2]]) {
     const { result, clock } = await commit(count);
-    assertEquals([result, clock.deferCount], [
-      { ok: true, reply: 5 },
-      yieldCount,
-    ]);
+    assertEquals([result, clock.deferCount], [{ ok: true, reply: 5 }, yieldCount]);
   }
 });
 

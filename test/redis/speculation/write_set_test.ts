@@ -50,10 +50,10 @@ function create(edits = editsOfSet("a"), key = "k") {
 
 Deno.test("a single operation is committed as it is, but without the conditions of a touch", () => {
   for (
-    const [operation, expected] of [[increment(), increment()], [
-      { ...touch(AFTER), only: "later" },
-      touch(AFTER),
-    ]]
+    const [operation, expected] of [
+      [increment(), increment()],
+      [{ ...touch(AFTER), only: "later" }, touch(AFTER)],
+    ]
   ) {
     const { changes, write } = createWriteSet([record("k")]);
     write(operation, record("k"));
@@ -128,12 +128,10 @@ Deno.test("a move follows the writes of its source, replaces those of its target
   assertEquals(changes.operations(), [{ ...create(), expiry: AFTER }, move]);
   const expiries = [record("k"), largeRecord("to", EXPIRING)].map((one) => changes.expiryOf(one));
   assertEquals(expiries, [NONE, AFTER]);
-  assertEquals([changes.has("k"), changes.has("to"), changes.has("other"), changes.keyCount], [
-    true,
-    true,
-    false,
-    2,
-  ]);
+  assertEquals(
+    [changes.has("k"), changes.has("to"), changes.has("other"), changes.keyCount],
+    [true, true, false, 2],
+  );
 });
 
 Deno.test("writes after a move start from the moved record", () => {
@@ -222,10 +220,13 @@ Deno.test("a document becomes a large collection if it is too long, valid, and h
 Deno.test("the first conversion may fill a log entry, and later ones share half of it", () => {
   const { changes, write } = createWriteSet([], { documentSizeBytesMax: 1 });
   write(put({ value: bytesFromLatin1('["a"]'), contentType: SET }), record("k"));
-  assertEquals([changes.roomBytes, changes.operations()], [REDIS_CONVERTED_SIZE_BYTES_MAX, [{
-    ...create(),
-    expiry: NONE,
-  }]]);
+  assertEquals(
+    [changes.roomBytes, changes.operations()],
+    [REDIS_CONVERTED_SIZE_BYTES_MAX, [{
+      ...create(),
+      expiry: NONE,
+    }]],
+  );
   assertEquals(changes.roomBytes, REDIS_CONVERTED_SIZE_BYTES_MAX / 2 - editsOfSet("a").length);
 });
 
@@ -233,9 +234,13 @@ Deno.test("a document is spliced only if it is known to be stored inline and sta
   const toRecord = (...more) =>
     record("k", { contentType: SET, value: JSON.stringify(["a".repeat(3000), ...more]) });
   for (
-    const [overrides, kind] of [[{}, "splice"], [{ maySplice: false }, "put"], [{
-      documentSizeBytesMax: 3000,
-    }, "edit"]]
+    const [overrides, kind] of [
+      [{}, "splice"],
+      [{ maySplice: false }, "put"],
+      [{
+        documentSizeBytesMax: 3000,
+      }, "edit"],
+    ]
   ) {
     const { changes, write } = createWriteSet([toRecord()], overrides);
     write(

@@ -152,10 +152,10 @@ Deno.test({
       assertMatch(removed.output, /^n2 was removed, \d+ moves; /m);
       assertEquals(processesWith(`--data ${tool.dataDir}/n2 `).length, 0);
       const unknown = await member(dir, "remove", "n2");
-      assertEquals([unknown.code, unknown.output], [
-        1,
-        "pontoon: unknown node n2; the nodes are n1, n3, n4\n",
-      ]);
+      assertEquals(
+        [unknown.code, unknown.output],
+        [1, "pontoon: unknown node n2; the nodes are n1, n3, n4\n"],
+      );
       Deno.kill(tool.runner().pid, "SIGINT");
       assertEquals((await tool.ended()).code, 0);
       tool = new ClusterTool("task", ["--port", `${port + 4}`, "--partitions", "2"], dir);

@@ -39,10 +39,10 @@ Deno.test("the pinned commits are fetched once, and their histories get upstream
     const newer = await commit(`${dir}/raft`, { "testdata/a.txt": "new" });
     const read = (path) => Deno.readTextFileSync(`${dir}/out/${path}`);
     await fetchConformanceData(`${dir}/out`, sources);
-    assertEquals([read("etcd-raft/interaction/a.txt"), read("etcd-raft/quorum/b.txt")], [
-      "old",
-      "b",
-    ]);
+    assertEquals(
+      [read("etcd-raft/interaction/a.txt"), read("etcd-raft/quorum/b.txt")],
+      ["old", "b"],
+    );
     assertEquals(read("histories/verdicts.tsv").trim().split("\n").slice(1), [
       "porcupine-etcd/etcd_000.log\tcas-register\tillegal",
       "porcupine-etcd/etcd_012.log\tcas-register\tlinearizable",

@@ -19,10 +19,11 @@ function outcomes(xml: string): [string, string][] {
 }
 
 Deno.test("parseJunit() reads names, outcomes and durations", () => {
-  const xml = file(["a &lt;b&gt; &quot;c&quot; &amp;amp; &#x41;", ""], ["d", FAILURE], [
-    "e",
-    "<skipped/>",
-  ]);
+  const xml = file(
+    ["a &lt;b&gt; &quot;c&quot; &amp;amp; &#x41;", ""],
+    ["d", FAILURE],
+    ["e", "<skipped/>"],
+  );
   assertEquals(outcomes(xml), [['a <b> "c" &amp; A', "passed"], ["d", "failed"], ["e", "skipped"]]);
   assertEquals(parseJunit(xml)[0].durationMs, 250);
 });

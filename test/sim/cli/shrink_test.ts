@@ -37,13 +37,10 @@ Deno.test("shrink() keeps only the faults and options that the failure needs", a
   assertEquals(small.faults.map(({ kind }) => kind), ["crash", "reset"]);
   const { nodes, partitions, lostNode, clients, keys, operationsMax, safetyMs, mix } =
     small.options;
-  assertEquals({ nodes, partitions, lostNode, clients, keys }, {
-    nodes: 3,
-    partitions: 1,
-    lostNode: -1,
-    clients: 1,
-    keys: 1,
-  });
+  assertEquals(
+    { nodes, partitions, lostNode, clients, keys },
+    { nodes: 3, partitions: 1, lostNode: -1, clients: 1, keys: 1 },
+  );
   assert(operationsMax !== undefined && operationsMax >= 7 && operationsMax < 14);
   assert(safetyMs < 200, `the safety phase is still ${safetyMs} ms`);
   assertEquals(Object.entries(mix).filter(([, weight]) => weight > 0).map(([kind]) => kind), [
@@ -73,9 +70,12 @@ Deno.test("shrink() drops the workloads of the general theme, and ends a permane
     stopped: () => false,
     run,
   });
-  assertEquals([faults.length, faults[0].durationMs <= 20, options.general.workloads], [1, true, [
-    "flushes",
-  ]]);
+  assertEquals(
+    [faults.length, faults[0].durationMs <= 20, options.general.workloads],
+    [1, true, [
+      "flushes",
+    ]],
+  );
 });
 
 Deno.test("shrink() stops after runsMax runs and returns the best schedule so far", async () => {

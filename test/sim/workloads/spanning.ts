@@ -80,10 +80,10 @@ export class SpanningWorkload implements BurstWorkload {
     const read = async (key: string, readsLeft: number) => {
       const isDown = this.#listKnownDown();
       const inDoubt = partitions.filter((one) => !wasDown.includes(one) || !isDown.includes(one));
-      const { reply, failure } = await connection.send(["GET", key], [
-        key,
-        ...inDoubt.map((one) => prober.findTag(one)),
-      ]);
+      const { reply, failure } = await connection.send(
+        ["GET", key],
+        [key, ...inDoubt.map((one) => prober.findTag(one))],
+      );
       if (failure === undefined) {
         values.push(reply);
         return void readable.push(key);

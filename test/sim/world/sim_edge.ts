@@ -167,19 +167,22 @@ export class SimEdge {
     const response = await Promise.race([process.handler(request), process.ended]);
     if (response.body === null) return response;
     const reader = response.body.getReader();
-    const carried = new ReadableStream<Uint8Array>({
-      start: (controller) =>
-        init.signal?.addEventListener("abort", () => {
-          controller.error(init.signal!.reason);
-          reader.cancel().catch(() => {});
-        }),
-      async pull(controller) {
-        const { done, value } = await Promise.race([reader.read(), process.ended]);
-        if (done) controller.close();
-        else controller.enqueue(value);
+    const carried = new ReadableStream<Uint8Array>(
+      {
+        start: (controller) =>
+          init.signal?.addEventListener("abort", () => {
+            controller.error(init.signal!.reason);
+            reader.cancel().catch(() => {});
+          }),
+        async pull(controller) {
+          const { done, value } = await Promise.race([reader.read(), process.ended]);
+          if (done) controller.close();
+          else controller.enqueue(value);
+        },
+        cancel: () => reader.cancel(),
       },
-      cancel: () => reader.cancel(),
-    }, { highWaterMark: 0 });
+      { highWaterMark: 0 },
+    );
     return new Response(carried, response);
   };
 

@@ -45,10 +45,10 @@ Deno.test("expired records of several leaves are merged by expiry and key", () =
   const check = (left) => {
     const expiring = left.filter(({ expiresAtMs }) => expiresAtMs !== undefined)
       .sort((a, b) => a.expiresAtMs - b.expiresAtMs);
-    assertEquals([index.nextDueMs, index.expiringCount], [
-      expiring[0]?.expiresAtMs,
-      expiring.length,
-    ]);
+    assertEquals(
+      [index.nextDueMs, index.expiringCount],
+      [expiring[0]?.expiresAtMs, expiring.length],
+    );
     for (const timeMs of [9, 10, 13, 30]) {
       assertEquals(
         keysOf(index.due(timeMs)),

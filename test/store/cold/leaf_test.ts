@@ -32,12 +32,10 @@ Deno.test("an entry stores only the fields that it needs, after its key's suffix
   assertEquals(contentOf(leaf), [...first, ...second]);
   const body = new EntryBody();
   assertEquals(body.read(leaf.bytes, first.length), leaf.used);
-  assertEquals([body.expiresAtMs, body.revision, body.createRevision, body.address], [
-    128,
-    127,
-    1,
-    300,
-  ]);
+  assertEquals(
+    [body.expiresAtMs, body.revision, body.createRevision, body.address],
+    [128, 127, 1, 300],
+  );
 });
 
 Deno.test("only a short uncompressed value is inline", () => {

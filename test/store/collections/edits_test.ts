@@ -22,13 +22,10 @@ function assertFits(expected, rows) {
 
 Deno.test("an edit's header is its list and three varints", () => {
   const header = (...fields) => encoded((writer) => writeEdit(writer, ...fields));
-  assertEquals([header(1, "by-key", 0, 127), header(2, "end", 0, 128)], [[1, 0, 0, 127], [
-    2,
-    1,
-    0,
-    128,
-    1,
-  ]]);
+  assertEquals(
+    [header(1, "by-key", 0, 127), header(2, "end", 0, 128)],
+    [[1, 0, 0, 127], [2, 1, 0, 128, 1]],
+  );
   assertEquals(header(0, 16_382, 1, 0), [0, 128, 128, 1, 1, 0]);
 });
 

@@ -7,12 +7,10 @@ import { times } from "../../support/arrays.ts";
 
 Deno.test("the JSON fits up to exactly its limit", () => {
   const out = new JsonWriter(4).raw("123");
-  assertEquals([out.fits(1), out.fits(2), out.char("4").fits(), out.char("5").fits()], [
-    true,
-    false,
-    true,
-    false,
-  ]);
+  assertEquals(
+    [out.fits(1), out.fits(2), out.char("4").fits(), out.char("5").fits()],
+    [true, false, true, false],
+  );
 });
 
 Deno.test("the JSON equals only the same text, and not a prefix of it", () => {

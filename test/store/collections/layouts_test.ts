@@ -212,9 +212,10 @@ Deno.test("NewItem grows its buffer for every kind of field", () => {
     const item = new NewItem().begin(0).text("p".repeat(padding)).u32(7).u64(8n).score(1)
       .range(bytesFromLatin1(long), 0, long.length).text(long);
     const view = new DataView(item.bytes.buffer, 1 + padding);
-    assertEquals([view.getUint32(0), view.getBigUint64(4), scoreAt(item.bytes, 13 + padding)], [
-      ...[7, 8n, 1],
-    ]);
+    assertEquals(
+      [view.getUint32(0), view.getBigUint64(4), scoreAt(item.bytes, 13 + padding)],
+      [...[7, 8n, 1]],
+    );
     assertEquals(latin1FromRange(item.bytes, 21 + padding, item.end), long + long);
   }
 });
@@ -259,11 +260,11 @@ Deno.test("an item is valid only in its own list and with its type's layout", ()
     [HASH, [[0, "f", "v"]], [[1, "f", "v"]]],
     [SET, [[0, "m", ""]], [[1, "m", ""], [0, "m", "v"]]],
     [LIST, [[0, "", "v"]], [[1, "", "v"], [0, "k", "v"]]],
-    [SORTED_SET, [[0, one, ""], [0, one + "m", ""]], [[0, one, "v"], [0, one.slice(0, 7), ""], [
-      0,
-      nan,
-      "",
-    ]]],
+    [
+      SORTED_SET,
+      [[0, one, ""], [0, one + "m", ""]],
+      [[0, one, "v"], [0, one.slice(0, 7), ""], [0, nan, ""]],
+    ],
     [SORTED_SET, [[1, "m", one]], [[2, "m", one], [1, "m", one + "x"], [1, "m", nan]]],
   ];
   for (const [type, valid, invalid] of rows) {
@@ -285,16 +286,15 @@ Deno.test("scores without a JSON form are written so that they parse back", () =
 
 Deno.test("an unknown content type has no items, pages or JSON", () => {
   const bounds = { itemsMax: 1, sizeBytesMax: 1 };
-  assertEquals([isCollectionType(TEXT), hasKeyedItems(TEXT), mayFitDocument(TEXT, [], 9)], [
-    false,
-    false,
-    false,
-  ]);
+  assertEquals(
+    [isCollectionType(TEXT), hasKeyedItems(TEXT), mayFitDocument(TEXT, [], 9)],
+    [false, false, false],
+  );
   assertEquals(itemsAfter(TEXT, [], undefined, bounds), undefined);
-  assertEquals([parsePageItems(TEXT, "[]"), editsFromJson(TEXT, "[]", true)], [
-    undefined,
-    undefined,
-  ]);
+  assertEquals(
+    [parsePageItems(TEXT, "[]"), editsFromJson(TEXT, "[]", true)],
+    [undefined, undefined],
+  );
 });
 
 Deno.test("a page's items are parsed without derived items, and only from valid JSON", () => {
@@ -305,10 +305,12 @@ Deno.test("a page's items are parsed without derived items, and only from valid 
 
 Deno.test("a page resumes after its last key even if that is gone, and a list after its index", () => {
   const pageAfter = (type, key, place) =>
-    itemsAfter(type, listsFrom(type, '["a","c","d"]'), { list: 0, key, place }, {
-      itemsMax: 9,
-      sizeBytesMax: 99,
-    });
+    itemsAfter(
+      type,
+      listsFrom(type, '["a","c","d"]'),
+      { list: 0, key, place },
+      { itemsMax: 9, sizeBytesMax: 99 },
+    );
   const pages = [[SET, "a", 9], [SET, "b", 9], [SET, "d", 0], [LIST, "", 2]].map((one) =>
     pageAfter(...one)
   );
@@ -353,11 +355,10 @@ Deno.test("the JSON may fit unless the number or the size of the items rules tha
 
 Deno.test("the JSON is rendered up to exactly its limit, also with a missing list", () => {
   const render = (max) => renderCollectionJson(SET, listsFrom(SET, '["a"]'), max);
-  assertEquals([render(4), render(5), renderCollectionJson(SET, [undefined], 2)], [
-    undefined,
-    '["a"]',
-    "[]",
-  ]);
+  assertEquals(
+    [render(4), render(5), renderCollectionJson(SET, [undefined], 2)],
+    [undefined, '["a"]', "[]"],
+  );
 });
 
 Deno.test("JSON is inserted by key only into an existing keyed collection", () => {

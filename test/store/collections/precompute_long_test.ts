@@ -122,10 +122,10 @@ Deno.test("precomputed edits are not used if the entry fails or changes their li
   pair.apply(txn([thin("a")]));
   const whole = create("d");
   pair.apply(txn([{ ...whole, edits: whole.edits.subarray(0, -1) }]));
-  assertEquals([pair.machines[0].store.lists("a")[0].size, pair.machines[0].store.get("d")], [
-    COUNT,
-    undefined,
-  ]);
+  assertEquals(
+    [pair.machines[0].store.lists("a")[0].size, pair.machines[0].store.get("d")],
+    [COUNT, undefined],
+  );
 });
 
 Deno.test("the locks of a large part are taken and released in steps", () => {

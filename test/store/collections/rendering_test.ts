@@ -85,11 +85,10 @@ Deno.test("comparisons use the JSON of a large collection in both entry formats"
       run(driver, then, { compares: [{ target: "value", key: "a", operator, value: plain(text) }] })
         .succeeded;
     assertEquals([holds("=", '["x"]'), holds("=", '["y"]')], [true, false]);
-    assertEquals([holds("!=", "[]"), holds("<", '["y"]'), holds(">", '["y"]')], [
-      true,
-      true,
-      false,
-    ]);
+    assertEquals(
+      [holds("!=", "[]"), holds("<", '["y"]'), holds(">", '["y"]')],
+      [true, true, false],
+    );
   }
 });
 

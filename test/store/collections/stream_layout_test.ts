@@ -105,10 +105,12 @@ Deno.test("a pending entry must be listed for its own consumer in both lists, or
   const pending = [2, [GROUP + ID, ONE + ONE + "c"]];
   const owned = [3, [GROUP + lengthPrefixed("c") + ID, ""]];
   const foreign = [2, [GROUP + ID, ONE + ONE + "d"]];
-  const rows = [[[pending, owned], true], [[], true], [[pending], false], [
-    [foreign, owned],
-    false,
-  ]];
+  const rows = [
+    [[pending, owned], true],
+    [[], true],
+    [[pending], false],
+    [[foreign, owned], false],
+  ];
   for (const [items, agrees] of rows) {
     const lookup = (list, key) => items.find((one) => one[0] === list && one[1][0] === key)?.[1][1];
     assertEquals([pending, owned].map((one) => STREAM.linked.agree(...one, lookup)), [

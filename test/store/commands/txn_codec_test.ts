@@ -21,9 +21,11 @@ const write = (writer, command) => writeExtendedTxn(writer, command, txnLimits(7
 const copied = (command) => roundTrip(write, readExtendedTxn, command);
 
 Deno.test("the failure mode and the caller survive encoding in every combination", () => {
-  const callers = [{}, { caller: { owner: "" } }, {
-    caller: { owner: "12345678", prefixes: ["a"] },
-  }];
+  const callers = [
+    {},
+    { caller: { owner: "" } },
+    { caller: { owner: "12345678", prefixes: ["a"] } },
+  ];
   for (const caller of callers) {
     for (const onFailure of ["undo", "continue"]) {
       const command = txn([getOf("a")], [existsIs("b")], {

@@ -139,11 +139,10 @@ Deno.test("an entry names a key at most once, however the write is encoded", () 
     change({ kind: "delete", key, condition: { kind: "revision", revision: 9 } }),
     change({ kind: "touch", key, ttlMs: 7 }),
     change(put(key), inSession(1, 1)),
-    change({ kind: "delete", key }, {
-      kind: "key",
-      key: "idempotent",
-      fingerprint: new Uint8Array(16).fill(200),
-    }),
+    change(
+      { kind: "delete", key },
+      { kind: "key", key: "idempotent", fingerprint: new Uint8Array(16).fill(200) },
+    ),
   ];
   for (const a of fresh) {
     for (const b of fresh) {

@@ -23,10 +23,10 @@ Deno.test("compaction keeps every live record, and ends at the tolerated garbage
     assert(!compactor.compact(Infinity));
     assertEquals(live.map((slot) => table.revisionOf(slot)), live);
     assert(live.every((slot) => table.pageOf(slot).isResident === (stream === "resident")));
-    assertEquals([table.heap.liveBytes, table.heap.mostWasteful(HEAP_WASTE_BYTES_MIN)], [
-      liveBytes,
-      0,
-    ]);
+    assertEquals(
+      [table.heap.liveBytes, table.heap.mostWasteful(HEAP_WASTE_BYTES_MIN)],
+      [liveBytes, 0],
+    );
     assert(table.heap.heldBytes < heldBytes);
   }
 });

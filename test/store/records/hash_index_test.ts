@@ -60,11 +60,10 @@ Deno.test("a slot that cannot be separated from a full segment is reported as a 
   for (let slot = 0; slot < 870; slot++) index.insert(hashOf(slot), slot);
   assert(!index.mayMiss(0));
   index.insert(hashOf(870), 870);
-  assertEquals([has(index, hashOf(870), 870), index.mayMiss(0), index.mayMiss(1 << 12)], [
-    false,
-    true,
-    false,
-  ]);
+  assertEquals(
+    [has(index, hashOf(870), 870), index.mayMiss(0), index.mayMiss(1 << 12)],
+    [false, true, false],
+  );
   for (let slot = 870; slot > 200; slot--) index.remove(hashOf(slot), slot);
   index.shrink(0);
   assertEquals([has(index, hashOf(200), 200), index.mayMiss(0)], [true, true]);

@@ -72,12 +72,12 @@ Deno.test("an overdue lease blocks reads and prepares of its keys, but no plain 
 
 Deno.test("a scan stops at a lock or at an overdue key, whichever comes first", () => {
   const store = overdueStore();
-  const rows = [["a", "f", "c", "e"], ["d", "h", "e", "g"], ["a", "d", "c", "c"], [
-    "d",
-    "f",
-    "e",
-    "e",
-  ]];
+  const rows = [
+    ["a", "f", "c", "e"],
+    ["d", "h", "e", "g"],
+    ["a", "d", "c", "c"],
+    ["d", "f", "e", "e"],
+  ];
   for (const [start, end, ...expected] of rows) {
     const found = [false, true].map((reverse) => store.firstLockedIn({ start, end, reverse }));
     assertEquals(found, expected);

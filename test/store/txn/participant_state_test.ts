@@ -67,9 +67,10 @@ Deno.test("a clone keeps its commit records and abort markers", () => {
   const clone = state.clone();
   state.forget(attemptOf(1));
   state.markAborted(attemptOf(3));
-  assertEquals([[...clone.committed()], [...clone.abortMarkers()]], [[commitOf(1)], [
-    attemptOf(2),
-  ]]);
+  assertEquals(
+    [[...clone.committed()], [...clone.abortMarkers()]],
+    [[commitOf(1)], [attemptOf(2)]],
+  );
   assertEquals([state.sizeBytes, clone.sizeBytes], [160, 320]);
 });
 

@@ -41,21 +41,24 @@ function createLiveness(labels) {
   };
   const meters = { requestsBegun: 0 };
   const cpuPressure = { ...NO_PRESSURE };
-  const liveness = new Liveness({
-    cpuPressure,
-    platform: { clock, log, random: { int: () => 0 } },
-    record: { nodeId: A, boots: 1 },
-    topology: createTopology(map),
-    hosting: createHosting(hosted),
-    wal,
-    meters,
-    transport: {
-      distanceMs: (nodeId) => distances[nodeId] ?? 0,
-      isConnected: (nodeId) => connected.has(nodeId),
-      isUp: () => false,
-      sendDatagram: (to, bytes) => sent.push({ to, ...decodeEnvelope(bytes) }),
+  const liveness = new Liveness(
+    {
+      cpuPressure,
+      platform: { clock, log, random: { int: () => 0 } },
+      record: { nodeId: A, boots: 1 },
+      topology: createTopology(map),
+      hosting: createHosting(hosted),
+      wal,
+      meters,
+      transport: {
+        distanceMs: (nodeId) => distances[nodeId] ?? 0,
+        isConnected: (nodeId) => connected.has(nodeId),
+        isUp: () => false,
+        sendDatagram: (to, bytes) => sent.push({ to, ...decodeEnvelope(bytes) }),
+      },
     },
-  }, { onStatus: spy("onStatus"), onNewerEpoch: spy("onNewerEpoch") });
+    { onStatus: spy("onStatus"), onNewerEpoch: spy("onNewerEpoch") },
+  );
   liveness.mapChanged(map);
   const tickAt = (nowMs) => {
     clock.nowMs = nowMs;

@@ -102,9 +102,10 @@ Deno.test("the record is sent again until all have stored it, and a rejection is
   const respond = (address) => address === "c:1" ? responses.shift() : { ok: true };
   const { finish, lines } = start("a", respond, { genesis: GENESIS });
   await finish();
-  assertEquals([responses, lines], [[], [
-    ["warn", { event: "bootstrap.genesis_rejected", peer: "c", reason: "taken" }],
-  ]]);
+  assertEquals(
+    [responses, lines],
+    [[], [["warn", { event: "bootstrap.genesis_rejected", peer: "c", reason: "taken" }]]],
+  );
 });
 
 Deno.test("a node adopts one valid record, as often as it is offered", async () => {

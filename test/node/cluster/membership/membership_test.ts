@@ -118,9 +118,12 @@ Deno.test("a node adopts a map only of its own cluster, or of its first", async 
     await adopt(OTHER_CLUSTER, 8),
     refused(`this node belongs to cluster ${CLUSTER_ID}`),
   );
-  assertEquals([topology.epoch, metadata.saved.map(({ clusterId }) => clusterId)], [7, [
-    CLUSTER_ID,
-  ]]);
+  assertEquals(
+    [topology.epoch, metadata.saved.map(({ clusterId }) => clusterId)],
+    [7, [
+      CLUSTER_ID,
+    ]],
+  );
 });
 
 Deno.test("a join gets the map once the meta group has added the node", async () => {
@@ -145,10 +148,11 @@ async function joinAsB(node, state, changes = {}) {
 const ELSEWHERE = { details: { ...createDetails("b"), peer: "new:1" } };
 
 Deno.test("a lost member is removed for a namesake at its address, or once it is dead", async () => {
-  const rows = [[{}, { namesake: B }], [{}, {}], [{ isLost: true }, {
-    ...ELSEWHERE,
-    namesake: "",
-  }]];
+  const rows = [
+    [{}, { namesake: B }],
+    [{}, {}],
+    [{ isLost: true }, { ...ELSEWHERE, namesake: "" }],
+  ];
   for (const [state, changes] of rows) {
     const node = createMembership();
     assertEquals(await joinAsB(node, state, changes), [NAME_TAKEN.detail, true]);
@@ -196,11 +200,12 @@ Deno.test("no member is removed if it is connected, leaving or not the cause of 
 
 Deno.test("a namesake at another address waits, and is passed on once to the meta leader", async () => {
   const reason = "the name b belongs to a member at b:1 until that member is declared dead";
-  const rows = [[C, {}, ["0 join c:1"]], [C, { passedOn: true }, []], [A, {}, []], [
-    undefined,
-    {},
-    [],
-  ]];
+  const rows = [
+    [C, {}, ["0 join c:1"]],
+    [C, { passedOn: true }, []],
+    [A, {}, []],
+    [undefined, {}, []],
+  ];
   for (const [leader, changes, calls] of rows) {
     const node = createMembership();
     assertEquals(await joinAsB(node, { leader }, { ...ELSEWHERE, ...changes }), [reason, false]);

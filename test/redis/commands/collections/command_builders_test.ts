@@ -80,13 +80,19 @@ Deno.test("a sample is limited in its length, and in the members that it reads",
 
 const { element, hashedMember, nestedReply, step } = Cost;
 
-Deno.test(defineWork("shared reads charge each member", ["HSET h a 1 b 2"], [
-  ["HGETALL h", 2 * 2 * step, 1],
-  ["HMGET h a x", 2 * hashedMember, 2],
-  ["HSCAN h 0", 2 * 2 * element, 2],
-  ["HRANDFIELD h 1", 2 * step + hashedMember + 2 * element, 2],
-  ["HRANDFIELD h 1 WITHVALUES", 2 * step + hashedMember + element + 2 * nestedReply, 1],
-]));
+Deno.test(
+  defineWork(
+    "shared reads charge each member",
+    ["HSET h a 1 b 2"],
+    [
+      ["HGETALL h", 2 * 2 * step, 1],
+      ["HMGET h a x", 2 * hashedMember, 2],
+      ["HSCAN h 0", 2 * 2 * element, 2],
+      ["HRANDFIELD h 1", 2 * step + hashedMember + 2 * element, 2],
+      ["HRANDFIELD h 1 WITHVALUES", 2 * step + hashedMember + element + 2 * nestedReply, 1],
+    ],
+  ),
+);
 
 Deno.test("a collection that Redis packs is scanned in one reply, whatever the COUNT", () => {
   const collections = new FakeCollections([["SADD", "s", ...countTo(3)]]);

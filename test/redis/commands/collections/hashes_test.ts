@@ -41,9 +41,9 @@ Deno.test(defineEdits("hash increments reach both ends of 64 bits, and reject in
   ["HINCRBYFLOAT h d 1", "error: ERR increment would produce NaN or Infinity"],
 ]));
 
-Deno.test(defineWork("HSET charges each field", [], [
-  ["HSET h a 1 b 2", 2 * Cost.insertedMember, 0],
-]));
+Deno.test(
+  defineWork("HSET charges each field", [], [["HSET h a 1 b 2", 2 * Cost.insertedMember, 0]]),
+);
 
 Deno.test("HSET can pause after each field once its arguments exceed a step", () => {
   const fieldCount = REDIS_STEP_MEMBERS / 2;

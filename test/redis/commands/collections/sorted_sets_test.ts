@@ -64,9 +64,13 @@ Deno.test(defineEdits("ranks and pops count from the requested end", [
   ["ZMPOP 1 z MIN", null],
 ]));
 
-Deno.test(defineWork("ZADD charges each score and member, and can pause before each member", [], [
-  ["ZADD z 1 a 2 b", 2 * (Cost.readMember + Cost.step + Cost.insertedMember), 2],
-]));
+Deno.test(
+  defineWork(
+    "ZADD charges each score and member, and can pause before each member",
+    [],
+    [["ZADD z 1 a 2 b", 2 * (Cost.readMember + Cost.step + Cost.insertedMember), 2]],
+  ),
+);
 
 Deno.test("ZADD sorts many new members in steps, at its end or before it moves a member", () => {
   const pairs = countTo(REDIS_STEP_MEMBERS + 1).flatMap((n) => [n, n]);

@@ -22,10 +22,13 @@ Deno.test(defineEdits("XADD needs complete pairs, and an ID above the last one",
     "XADD s * f v",
     "error: ERR The stream has exhausted the last possible ID, unable to add more items",
   ],
-  ["XRANGE s - +", [["1-1", ["f", "v"]], ["18446744073709551615-18446744073709551615", [
-    "f",
-    "v",
-  ]]]],
+  ["XRANGE s - +", [
+    ["1-1", ["f", "v"]],
+    ["18446744073709551615-18446744073709551615", [
+      "f",
+      "v",
+    ]],
+  ]],
 ]));
 
 Deno.test(defineEdits("ranges and deletions address entries by ID", [

@@ -80,12 +80,10 @@ export async function withScene(
   const random = new SeededRandom(2);
   const host = { scheduler, network, random, trace: new Trace(false), syncDelayMsMean: 1 };
   const config = { valueSizeBytesMax: 1024 * 1024, snapshotLogBytes: 1024 * 1024 };
-  const target = new Cluster({ ...host, onEnd() {} }, {
-    prefix: "m",
-    nodes: 1,
-    partitions: 1,
-    config,
-  });
+  const target = new Cluster(
+    { ...host, onEnd() {} },
+    { prefix: "m", nodes: 1, partitions: 1, config },
+  );
   const nodes = [...cluster.nodes, ...target.nodes];
   const machine = new Machine({ scheduler, network, random, nodes });
   const process = new Process(machine, "clients", { delayMs: (ms) => ms, breaks: () => false });

@@ -125,11 +125,12 @@ Deno.test("hot keys include every kind of write, and name the members that are m
     const { keys } = await sampling;
     assertEquals(
       new Set(keys.map((hot) => [hot.key, hot.truncated, Math.round(hot.writesPerSecond)])),
-      new Set([["a", undefined, 2], [other, undefined, 1], [binary, undefined, 1], [
-        long.slice(0, 128),
-        true,
-        1,
-      ]]),
+      new Set([
+        ["a", undefined, 2],
+        [other, undefined, 1],
+        [binary, undefined, 1],
+        [long.slice(0, 128), true, 1],
+      ]),
     );
 
     const { api } = cluster.nodes[0];

@@ -267,10 +267,14 @@ Deno.test("READONLY makes a read replica serve Redis reads, including the connec
       ["SET", "brief", 1, "PX", 3000],
     ]);
     await cluster.run(500);
-    const writes = [["READONLY"], ["GET", "a"], ["SET", "a", 4], ["GET", "a"], ["INCR", "b"], [
-      "GET",
-      "b",
-    ]];
+    const writes = [
+      ["READONLY"],
+      ["GET", "a"],
+      ["SET", "a", 4],
+      ["GET", "a"],
+      ["INCR", "b"],
+      ["GET", "b"],
+    ];
     assertEquals(await user.pipeline(writes), ["OK", "1", "OK", "4", 3, "3"]);
 
     cutOff(cluster, edge);

@@ -69,19 +69,21 @@ Deno.test("a meta leader with a stalled disk hands over, and is unready until th
     const other = cluster.nodes.find((node) => node !== victim)!;
     victim.slowSyncs(20_000, 1000);
     await writeFor(cluster, 8000);
-    assertEquals([cluster.leaderCounts()[victim.name], cluster.findLeader(0)! === victim], [
-      0,
-      false,
-    ]);
+    assertEquals(
+      [cluster.leaderCounts()[victim.name], cluster.findLeader(0)! === victim],
+      [0, false],
+    );
     assertEquals(await changeMap(cluster, other), 200);
     const { ready, reason } = nodeOf(victim).api.ready();
     assertEquals([ready, reason], [false, "the disk is stalled"]);
     const user = await RedisUser.connect(cluster, victim);
     const fields = Array.from({ length: 4000 }, (_, i) => `field-number-${i}`);
-    const requests = [["SADD", "s", ...fields], ["SADD", "s", "x"], ["SPOP", "s", 0], [
-      "SCARD",
-      "s",
-    ]];
+    const requests = [
+      ["SADD", "s", ...fields],
+      ["SADD", "s", "x"],
+      ["SPOP", "s", 0],
+      ["SCARD", "s"],
+    ];
     assertEquals(await user.pipeline(requests), [4000, 1, [], 4001], "it still serves Redis");
     await cluster.until("the node is ready", 15_000, () => nodeOf(victim).api.ready().ready);
   });

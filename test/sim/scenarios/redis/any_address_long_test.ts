@@ -180,12 +180,11 @@ Deno.test("a script that EVAL has brought to one node runs by its digest at the 
     const pipeline = [["SET", "hits", 5], ["EVALSHA", digest, 1, "hits"], ["GET", "hits"]];
     assertEquals(await b.pipeline(pipeline), ["OK", 6, "6"]);
     assertEquals(await c.call("SCRIPT", "EXISTS", digest, "other"), [1, 0]);
-    const reload = [["SCRIPT", "FLUSH"], ["SCRIPT", "EXISTS", digest], [
-      "EVAL",
-      COUNT_HITS,
-      1,
-      "n",
-    ]];
+    const reload = [
+      ["SCRIPT", "FLUSH"],
+      ["SCRIPT", "EXISTS", digest],
+      ["EVAL", COUNT_HITS, 1, "n"],
+    ];
     assertEquals(await a.pipeline(reload), ["OK", [0], 1]);
     assertEquals(await b.transaction(reload), ["OK", [0], 2]);
     await cluster.run(100);

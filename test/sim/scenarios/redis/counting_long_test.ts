@@ -134,12 +134,10 @@ const EXPIRING = {
   "a TTL": (kv) => kv.set("brief", "1", { ttlMs: 1000 }),
   "a lease": (kv) =>
     kv.txn({
-      then: [{ op: "grant", key: "brief", ttl: 1 }, {
-        op: "put",
-        key: "brief",
-        value: "1",
-        lease: "new",
-      }],
+      then: [
+        { op: "grant", key: "brief", ttl: 1 },
+        { op: "put", key: "brief", value: "1", lease: "new" },
+      ],
     }),
 };
 

@@ -42,8 +42,9 @@ const PUSH = "return redis.call('RPUSH', 'log', 'third')";
 const SUCCESSORS = {
   "a later segment": () => [["RPUSH", "log", "third"]],
   "a blocking command": () => [["BLMOVE", "{log}spare", "log", "LEFT", "RIGHT", 1]],
-  "a long transaction":
-    () => [["MULTI"], ...range(3000).map(() => ["RPUSH", "log", "third"]), ["EXEC"]],
+  "a long transaction": () => [["MULTI"], ...range(3000).map(() => ["RPUSH", "log", "third"]), [
+    "EXEC",
+  ]],
   "a script's undeclared key": (
     other,
   ) => [["EVAL", `redis.call('GET', KEYS[1]) ${PUSH}`, 1, other]],

@@ -92,10 +92,12 @@ Deno.test("a forwarded EXEC runs its connection commands on the connection's nod
       const user = await RedisUser.connect(cluster, node);
       await user.call("CLIENT", "SETNAME", node.name);
       // The search needs more items than an excerpt has.
-      const requests = [["RPUSH", "list", "a"], ["LPOS", "list", "z"], ["CLIENT", "GETNAME"], [
-        "SELECT",
-        3,
-      ]];
+      const requests = [
+        ["RPUSH", "list", "a"],
+        ["LPOS", "list", "z"],
+        ["CLIENT", "GETNAME"],
+        ["SELECT", 3],
+      ];
       await user.call("WATCH", "list");
       await owner.call("RPUSH", "list", "b");
       assertEquals(await user.transaction(requests), null, node.name);

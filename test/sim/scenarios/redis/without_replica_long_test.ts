@@ -96,12 +96,12 @@ Deno.test("a watched key and a script's error have their usual effects at the le
     for (const [isTouched, expected] of [[true, null], [false, 2]]) {
       await client.call("WATCH", "{h}w");
       if (isTouched) await other.call("SET", "{h}w", 1);
-      const replies = await client.pipeline([["MULTI"], ["EVAL", SUM, 1, "h", ...toFields(10)], [
-        "INCR",
-        "{h}n",
-      ], [
-        "EXEC",
-      ]]);
+      const replies = await client.pipeline([
+        ["MULTI"],
+        ["EVAL", SUM, 1, "h", ...toFields(10)],
+        ["INCR", "{h}n"],
+        ["EXEC"],
+      ]);
       assertEquals(replies.at(-1)?.at(-1) ?? null, expected);
     }
   }));

@@ -81,10 +81,10 @@ Deno.test("CONFIG SET in database 0 evicts what Redis clients wrote, and nothing
     ) await redis.call(...command.split(" "));
 
     const raw = await fetch("http://n0:80/key/r%2Fbits?raw");
-    assertEquals([raw.headers.get("content-type"), await raw.bytes()], [
-      BYTES_TYPE,
-      Uint8Array.of(0, 64),
-    ]);
+    assertEquals(
+      [raw.headers.get("content-type"), await raw.bytes()],
+      [BYTES_TYPE, Uint8Array.of(0, 64)],
+    );
     assertEquals((await kv.get("r/set")).contentType, TEXT_TYPE);
     assertEquals((await firstEvent).value.contentType, TEXT_TYPE);
     await events.return();

@@ -433,10 +433,10 @@ Deno.test("a read survives the loss of leadership during its wait", async () => 
     });
     assert(moved.status < 300, moved.text);
     await cold.run(() => cold.kv.set(KEY, "new"));
-    assertEquals([cold.leaderOf(partition).name, (await cold.run(() => read)).json().value], [
-      successor.name,
-      "new",
-    ]);
+    assertEquals(
+      [cold.leaderOf(partition).name, (await cold.run(() => read)).json().value],
+      [successor.name, "new"],
+    );
   }, { mayElect: true });
 });
 

@@ -46,11 +46,10 @@ async function prepareConsumers(user, a, b, admitsResults) {
         assertEquals(await user.call("LMOVE", `${a}wait`, tag + target, "LEFT", "RIGHT"), JOB);
       }
       await admit(["LPOP", `${a}wait`], ["ZADD", `${tag}reserved`, 1, JOB]);
-      await admit(["LTRIM", `${a}wait`, 15, -1], [
-        "RPUSH",
-        `${tag}batch`,
-        ...createList(15, () => JOB),
-      ]);
+      await admit(
+        ["LTRIM", `${a}wait`, 15, -1],
+        ["RPUSH", `${tag}batch`, ...createList(15, () => JOB)],
+      );
       await admit(["RPOPLPUSH", `${tag}active`, `${tag}active`]);
       await keepResult(pop, ["HSET", `${tag}failed`, "stack", createText(2 * KiB)]);
       for (
@@ -73,11 +72,10 @@ async function prepareConsumers(user, a, b, admitsResults) {
       await admit(["RENAME", `${a}moved`, b + key]);
     }
     await admit(["XREADGROUP", "GROUP", "workers", "w", "STREAMS", `${a}events`, ">"]);
-    await keepResult(["XACK", `${a}events`, "workers", ...ids], [
-      "SET",
-      `${b}acked`,
-      RESULT.repeat(2),
-    ]);
+    await keepResult(
+      ["XACK", `${a}events`, "workers", ...ids],
+      ["SET", `${b}acked`, RESULT.repeat(2)],
+    );
     await keepResult([...pop, 10], ["SET", `${b}popped`, RESULT]);
     assertEquals(await user.call("SET", `${a}lock`, "mine", "EX", 900), "OK");
   };
@@ -157,13 +155,11 @@ class Queue {
         ["XADD", `${a}log`, "*", "event", "active"],
       ];
       assert(await this.run(...claim), "a claim");
-      const finish = [["LPOP", `${b}active`], ["DEL", `${b}claim`], [
-        "XADD",
-        `${a}log`,
-        "*",
-        "event",
-        "done",
-      ]];
+      const finish = [
+        ["LPOP", `${b}active`],
+        ["DEL", `${b}claim`],
+        ["XADD", `${a}log`, "*", "event", "done"],
+      ];
       assert(await this.run(...finish), "the end of a job");
     }
     await this.requireDeletions();
@@ -228,11 +224,10 @@ Deno.test("results are rejected for the short followers that a healthy leader ne
     const [first, second] = cluster.nodes.filter((node) => node !== leader);
     const queue = await Queue.fill(cluster, leader, 100);
     const finish = () =>
-      queue.run(["LPOP", `${queue.a}wait`], [
-        "SET",
-        queue.b + queue.resultCount++,
-        createText(KiB),
-      ]);
+      queue.run(
+        ["LPOP", `${queue.a}wait`],
+        ["SET", queue.b + queue.resultCount++, createText(KiB)],
+      );
     await limitSpace(cluster, [first], 120);
     assert(await finish(), "the group can do without one follower");
     await limitSpace(cluster, [second], 120);
@@ -251,22 +246,18 @@ Deno.test("results that are as small as a claim stop, and tidy workers go on", a
     assert(await queue.keepResults(250, 64) > MiB);
     await queue.requireTidyWorker();
     // A worker that cannot finish its jobs does not get the whole backlog.
-    const claim = [["LMOVE", `${a}other`, `${b}stuck`, "LEFT", "RIGHT"], [
-      "XADD",
-      `${a}log`,
-      "*",
-      "event",
-      "active",
-    ]];
+    const claim = [
+      ["LMOVE", `${a}other`, `${b}stuck`, "LEFT", "RIGHT"],
+      ["XADD", `${a}log`, "*", "event", "active"],
+    ];
     let count = 0;
     while (count < 2000 && await queue.run(...createList(100, () => claim).flat())) count += 100;
     assert(count > 0 && count < 2000, `${count} claims`);
     await queue.requireTidyWorker();
-    const promote = [["LPOP", `${b}stuck`, 5], [
-      "RPUSH",
-      `${a}wait`,
-      ...createList(5, () => "delayed"),
-    ]];
+    const promote = [
+      ["LPOP", `${b}stuck`, 5],
+      ["RPUSH", `${a}wait`, ...createList(5, () => "delayed")],
+    ];
     assert(
       await queue.run(...promote, ["LPOP", `${a}wait`], claim[1]),
       "a claim that promotes jobs",

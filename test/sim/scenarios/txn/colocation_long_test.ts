@@ -59,11 +59,10 @@ Deno.test("unrelated transactions from all nodes share entries, and keep their o
     const command = txn([add(a, 7), add(b, -7)]);
     for (const api of apis) {
       const again = await api.transact(command, bareKey("id7"), OPTIONS);
-      assertEquals([again.replayed, again.result, again.applied], [
-        true,
-        responses[7].result,
-        responses[7].applied,
-      ]);
+      assertEquals(
+        [again.replayed, again.result, again.applied],
+        [true, responses[7].result, responses[7].applied],
+      );
     }
   }));
 

@@ -59,10 +59,13 @@ Deno.test("every write of a transaction honors ifRevision", () =>
         kv.transact((tx) => (tx.set("log", 1), write(tx, { ifRevision })));
       for (const wrong of [outdated, 0]) {
         const { code, outcome, problem } = await assertRejects(() => run(wrong), PontoonError);
-        assertEquals([code, outcome, problem], ["condition-failed", "none", {
-          key: "k",
-          revision,
-        }]);
+        assertEquals(
+          [code, outcome, problem],
+          ["condition-failed", "none", {
+            key: "k",
+            revision,
+          }],
+        );
       }
       assertEquals(await valuesOf(kv, "k", "log"), ["1", null]);
       await run(revision);
@@ -92,10 +95,10 @@ Deno.test("a read-modify-write can keep the TTL, lease, content type and 64-bit 
       assert((await tx.getEntry("k")).ttlMs > 59_000);
     });
     const stored = await kv.get("k", { json: "text" });
-    assertEquals([stored.value, stored.contentType], [
-      '{"id":9007199254740993,"n":2}',
-      contentType,
-    ]);
+    assertEquals(
+      [stored.value, stored.contentType],
+      ['{"id":9007199254740993,"n":2}', contentType],
+    );
     assert(stored.ttlMs > 59_000);
 
     const lease = await kv.lease("{t}");

@@ -207,10 +207,13 @@ Deno.test("below the level of reservations, conflicting calls still commit", () 
           clients[i % 2].transact(async (tx) => [await tx.list("k"), await tx.getEntry("k")]),
         ]),
       );
-      assertEquals([(await clients[0].get("k")).value, counts], ["12", {
-        pins: 0,
-        reservations: 0,
-      }]);
+      assertEquals(
+        [(await clients[0].get("k")).value, counts],
+        ["12", {
+          pins: 0,
+          reservations: 0,
+        }],
+      );
       assertEquals((await clients[0].txn({ reserve: [{ key: "k" }] })).reservation, undefined);
     },
   ));

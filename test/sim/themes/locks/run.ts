@@ -35,11 +35,10 @@ export async function runLocks(schedule: SimSchedule, record: boolean): Promise<
   const onEnd = ({ name }: SimNode, reason: string) =>
     fail("no node ends itself", `${name}: ${reason}`);
   const { syncDelayMsMean, snapshotLogBytes } = options;
-  const cluster = new Cluster({ scheduler, trace, network, random, syncDelayMsMean, onEnd }, {
-    ...options,
-    prefix: "n",
-    config: { snapshotLogBytes, valueSizeBytesMax: 1024 * 1024 },
-  });
+  const cluster = new Cluster(
+    { scheduler, trace, network, random, syncDelayMsMean, onEnd },
+    { ...options, prefix: "n", config: { snapshotLogBytes, valueSizeBytesMax: 1024 * 1024 } },
+  );
   const { nodes, invariants, injector } = cluster;
   // The ledger of versions is for migrations.
   invariants.onReplica = undefined;

@@ -143,9 +143,10 @@ export function checkCopy(scene: Scene, expectation: Expectation): void {
       isCopy(key, original, copies.get(rename(key)!), expectation, slackMs, scene);
     const differs = (items: Items, key: string) =>
       !matches(key, items.get(key)) &&
-      !(reliesOnChecksums && source.ledger.versions(partition).some(({ items: earlier }) =>
-        isSlightRenewal(earlier.get(key), items.get(key)) && matches(key, earlier.get(key))
-      ));
+      !(reliesOnChecksums &&
+        source.ledger.versions(partition).some(({ items: earlier }) =>
+          isSlightRenewal(earlier.get(key), items.get(key)) && matches(key, earlier.get(key))
+        ));
     for (const unit of scope === "key" ? keys.map((key) => [key]) : [keys]) {
       if (states.some((items) => !unit.some((key) => differs(items, key)))) continue;
       const [{ items, wrong }] = states.toReversed()

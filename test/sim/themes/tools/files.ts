@@ -11,14 +11,17 @@ export function streamChunks(
   random: SeededRandom,
   read: (into: Uint8Array) => number | null,
 ): ReadableStream<Uint8Array> {
-  return new ReadableStream({
-    pull(controller) {
-      const chunk = new Uint8Array(random.pick(CHUNK_SIZES_BYTES));
-      const count = read(chunk);
-      if (count === null) controller.close();
-      else controller.enqueue(chunk.subarray(0, count));
+  return new ReadableStream(
+    {
+      pull(controller) {
+        const chunk = new Uint8Array(random.pick(CHUNK_SIZES_BYTES));
+        const count = read(chunk);
+        if (count === null) controller.close();
+        else controller.enqueue(chunk.subarray(0, count));
+      },
     },
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
 }
 
 /** A `Deno.FsFile` whose writes are sometimes short. */

@@ -42,9 +42,11 @@ Deno.test("a key expires neither early nor late, and does not reappear", () => {
 
 Deno.test("WATCH may miss a set and delete only where the feature level allows it", () => {
   for (const mayMissTransients of [false, true]) {
-    const watch: Step = [0, { kind: "watch", watcher: "w", key: "k", mayMissTransients }, {
-      reply: "OK",
-    }];
+    const watch: Step = [
+      0,
+      { kind: "watch", watcher: "w", key: "k", mayMissTransients },
+      { reply: "OK" },
+    ];
     const [set, exec] = [redis(1, "SET k v", "OK"), redis(3, "GET other", null, "w")];
     assertEquals(isLegal(watch, set, redis(2, "DEL k", 1), exec), mayMissTransients);
     assert(!isLegal(watch, set, exec));

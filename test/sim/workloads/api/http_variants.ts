@@ -131,12 +131,10 @@ const streamedScan: Variant = (user, group) => {
     }
     const listed = records.map(({ key }) => key);
     const sorted = allKeys.filter((key) => listed.includes(key));
-    assertEquals([listed, done, count, cursor], [
-      reverse ? sorted.reverse() : sorted,
-      true,
-      listed.length,
-      null,
-    ]);
+    assertEquals(
+      [listed, done, count, cursor],
+      [reverse ? sorted.reverse() : sorted, true, listed.length, null],
+    );
     return allKeys.map((key) => {
       const record = records[listed.indexOf(key)] ?? null;
       if (!keysOnly) return succeeded(showRecord(record));

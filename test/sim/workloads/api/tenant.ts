@@ -96,10 +96,12 @@ export class Tenant {
   async #transact(key: string): Promise<void> {
     const { random } = this.#env;
     // Every range here contains a foreign key, or is inverted and starts at one.
-    const [start, end] = random.pick([["in-", "out-"], ["ex-", "in-own"], [key, "in-own"], [
-      "in",
-      "in.",
-    ]]);
+    const [start, end] = random.pick([
+      ["in-", "out-"],
+      ["ex-", "in-own"],
+      [key, "in-own"],
+      ["in", "in."],
+    ]);
     const body = JSON.stringify(random.pick([
       { if: [{ start, end, others: false }], then: [] },
       { then: [{ op: "deleteRange", start, end }] },

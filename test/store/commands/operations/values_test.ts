@@ -58,10 +58,14 @@ Deno.test("unsigned operations need 8 bytes of their own content type", () => {
   for (const key of ["short", "other"]) {
     assertEquals(operate(driver, sumOf(key, 1n)), failure("wrong-type"));
   }
-  const steps = [[UINT64_MAX, "sum"], [6n, "sum"], [7n, "min"], [4n, "min"], [3n, "max"], [
-    9n,
-    "max",
-  ]];
+  const steps = [
+    [UINT64_MAX, "sum"],
+    [6n, "sum"],
+    [7n, "min"],
+    [4n, "min"],
+    [3n, "max"],
+    [9n, "max"],
+  ];
   const values = steps.map((step) => operate(driver, sumOf("n", ...step)).value);
   assertEquals(values, [`${UINT64_MAX}`, "5", "5", "4", "4", "9"]);
 });

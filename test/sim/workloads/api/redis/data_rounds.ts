@@ -22,17 +22,20 @@ export async function checkTranscript(round: Round, topic: Topic): Promise<void>
   const exchanges = transcript.exchanges.slice(0, end >= 0 ? end : undefined)
     .filter(({ words }) => words.join(" ") !== "script kill");
   const session = await round.connect({ resp: transcript.resp });
-  await replay({ ...transcript, exchanges }, {
-    random,
-    prefix: random.chance(0.3) ? `{${name}}` : `${name}/`,
-    send: (requests) => session.send(requests),
-    throwIfExplained(words, reply) {
-      round.endIfFailed(reply);
-      // A blocking command times out if its partition is slow to respond.
-      const blocks = /^(b[lrz]|x.* block )/.test(words.join(" "));
-      if (blocks && reply === null && !isHealed) throw new Interrupted();
+  await replay(
+    { ...transcript, exchanges },
+    {
+      random,
+      prefix: random.chance(0.3) ? `{${name}}` : `${name}/`,
+      send: (requests) => session.send(requests),
+      throwIfExplained(words, reply) {
+        round.endIfFailed(reply);
+        // A blocking command times out if its partition is slow to respond.
+        const blocks = /^(b[lrz]|x.* block )/.test(words.join(" "));
+        if (blocks && reply === null && !isHealed) throw new Interrupted();
+      },
     },
-  });
+  );
 }
 
 /** Reads a value in the same batch as a write. A replayed result is too small to retain the value. */
@@ -63,10 +66,10 @@ export async function checkLongPipeline(round: Round): Promise<void> {
   const steps: [request: string, reply: unknown][] = [[`INCR ${holder}`, 1]];
   for (let count = 1; steps.length < 30;) {
     for (let reads = random.int(14); reads > 0; reads--) steps.push([`GET ${name}`, value]);
-    steps.push([`RENAME ${holder} ${holder = random.pick(keys)}`, "OK"], [
-      `INCR ${holder}`,
-      ++count,
-    ]);
+    steps.push(
+      [`RENAME ${holder} ${holder = random.pick(keys)}`, "OK"],
+      [`INCR ${holder}`, ++count],
+    );
   }
   await session.expect(...steps, [`DEL ${name} ${holder}`, 2]);
 }
@@ -180,10 +183,10 @@ export async function checkBlockingStreams(round: Round): Promise<void> {
   const keys = ["a", "b", "c"].map((suffix) => name + suffix);
   const session = await round.connect({ resp: 2 });
   for (const key of keys) {
-    await session.expect([`XGROUP CREATE ${key} g 0 MKSTREAM`, "OK"], [
-      `XADD ${key} 1-1 f v`,
-      "1-1",
-    ]);
+    await session.expect(
+      [`XGROUP CREATE ${key} g 0 MKSTREAM`, "OK"],
+      [`XADD ${key} 1-1 f v`, "1-1"],
+    );
   }
   const inGroup = random.chance(0.5);
   const received: string[] = [];

@@ -49,10 +49,10 @@ export async function checkConditionalWrites(round: Round): Promise<void> {
     assertEquals(replies.toSorted(), ["OK", null]);
     value = `${step}.${replies.indexOf("OK")}`;
   }
-  await sessions[1].expect([`SET ${a} x IFNE ${value} GET`, value], [
-    `DELEX ${a} IFNE ${value}`,
-    0,
-  ]);
+  await sessions[1].expect(
+    [`SET ${a} x IFNE ${value} GET`, value],
+    [`DELEX ${a} IFNE ${value}`, 0],
+  );
   assertEquals((await race(() => `DELEX ${a} IFEQ ${value}`)).toSorted(), [0, 1]);
   // The longer value makes a large collection even with the default limits.
   const long = "v".repeat(random.pick([1, 17_000]));
@@ -115,8 +115,7 @@ export async function checkFunctions(round: Round): Promise<void> {
   const { name, isHealed } = round;
   const library = name.replace(/\W/g, "_");
   const [counter, log] = [`{t}a/${name}`, `${name}log`];
-  const toCode = (version: number) =>
-    `#!lua name=${library}
+  const toCode = (version: number) => `#!lua name=${library}
     redis.register_function('${library}_add', function(keys)
       for i = 2, #keys do redis.call('append', keys[i], ${version}) end
       return redis.call('incrby', keys[1], ${version})

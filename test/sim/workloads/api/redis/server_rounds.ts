@@ -138,10 +138,10 @@ async function checkMonitor(round: Round, sender: Session): Promise<void> {
   await monitor.expect(["MONITOR", "OK"]);
   const lines: string[] = [];
   monitor.client.onMessage = (line) => lines.push(String(line));
-  await sender.expect(["HELLO 2 AUTH default root", /^server,redis,/], [
-    `ECHO ${round.name}`,
-    round.name,
-  ]);
+  await sender.expect(
+    ["HELLO 2 AUTH default root", /^server,redis,/],
+    [`ECHO ${round.name}`, round.name],
+  );
   const ending = `] "ECHO" "${round.name}"`;
   await round.waitFor("the monitor saw a command", () => lines.some((one) => one.endsWith(ending)));
   assertEquals(lines.filter((line) => /"(AUTH|HELLO)".*"root"/.test(line)), []);

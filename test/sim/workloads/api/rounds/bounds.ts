@@ -191,13 +191,10 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
     (
       n,
       key,
-    ) => [["HELLO", "3"], [
-      "CLIENT",
-      "TRACKING",
-      "ON",
-      "BCAST",
-      ...times(n, (i) => ["PREFIX", `${key}${i}:`]).flat(),
-    ]],
+    ) => [
+      ["HELLO", "3"],
+      ["CLIENT", "TRACKING", "ON", "BCAST", ...times(n, (i) => ["PREFIX", `${key}${i}:`]).flat()],
+    ],
     100,
   ],
   REDIS_WORDS_MAX: ["# arguments", (n, key) => [["RPUSH", key, ...times(n - 2, () => "1")]], 4096],

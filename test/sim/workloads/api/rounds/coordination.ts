@@ -41,10 +41,10 @@ async function checkHttpLock(round: Round): Promise<void> {
   ]).then(([second, release]) => {
     if (second.status === "rejected") throw second.reason;
     if (release.status === "rejected") throw release.reason;
-    expect([release.value.released, release.value.wasGrantedEarly && !second.value.code], [
-      true,
-      false,
-    ]);
+    expect(
+      [release.value.released, release.value.wasGrantedEarly && !second.value.code],
+      [true, false],
+    );
     return [second.value];
   });
   assert(second.code === undefined || !round.isLast, "a waiter did not get the released lock");

@@ -122,11 +122,10 @@ class ModelledDatabase {
     for (const [i, node] of this.nodes.entries()) {
       const metadata = await node.post(path, { supportedVersions: [1, 2, 3].slice(0, 2 + i) });
       assertMatch(metadata.databaseId, /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/);
-      assertEquals([metadata.version, metadata.databaseId, metadata.endpoints], [
-        2 + i,
-        this.#id ||= metadata.databaseId,
-        [{ url: path, consistency: "strong" }],
-      ]);
+      assertEquals(
+        [metadata.version, metadata.databaseId, metadata.endpoints],
+        [2 + i, this.#id ||= metadata.databaseId, [{ url: path, consistency: "strong" }]],
+      );
     }
   }
 
@@ -171,11 +170,13 @@ class ModelledDatabase {
       const key = mutation.key + (type === "SetStamped" ? `\x02${versionstamp.toHex()}\0` : "");
       const old = this.#rows.get(key)?.[1];
       if (type === "Delete") this.#rows.delete(key);
-      else {this.#rows.set(key, [
+      else {
+        this.#rows.set(key, [
           key,
           /^Set/.test(type) ? mutation.value : combine(mutation, old),
           committed,
-        ]);}
+        ]);
+      }
     }
     this.states.push(this.#showWatched());
   }

@@ -34,11 +34,10 @@ async function checkMetadata({ kv, name }: Round): Promise<void> {
     /condition-failed/,
   );
   const kept = await kv.get(key, { json: "text" }) as Entry;
-  assertEquals([kept.value, kept.contentType, kept.ttlMs !== undefined], [
-    "[[9007199254740993]]",
-    contentType,
-    true,
-  ]);
+  assertEquals(
+    [kept.value, kept.contentType, kept.ttlMs !== undefined],
+    ["[[9007199254740993]]", contentType, true],
+  );
   await kv.transact((tx) => tx.touch(key, null, { ifRevision: kept.revision }));
   assertEquals((await kv.get(key) as Entry).ttlMs, undefined);
 }

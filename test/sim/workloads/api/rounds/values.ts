@@ -134,11 +134,10 @@ export async function checkValues(round: Round): Promise<void> {
   const http = await NodeClient.find(round);
   const path = `/key?key64=${encodeBase64Url(names[at])}`;
   const { bytes, headers } = await http.send({ method: "GET", path: `${path}&raw` }, 200);
-  assertEquals([bytes, headers.get("content-type"), headers.get("etag")], [
-    samples[at].bytes,
-    samples[at].contentType,
-    `"${revisions[at]}"`,
-  ]);
+  assertEquals(
+    [bytes, headers.get("content-type"), headers.get("etag")],
+    [samples[at].bytes, samples[at].contentType, `"${revisions[at]}"`],
+  );
   await checkReplay(http, `/key/${name}`);
 
   // A retry counts only the keys that were left.

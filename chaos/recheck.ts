@@ -1,6 +1,7 @@
 // Entry point of `deno task check`. It is the checker's command, except that a workload module runs in
 // the same kind of host as during its run, and so can import the same libraries.
 
+import "../src/require_deno.ts";
 import { runCommand } from "../checker/cli/main.ts";
 import { checkInProcess, type ModuleChecker } from "../checker/cli/workload.ts";
 

@@ -1,6 +1,7 @@
 // Entry point of `deno task chaos:serve`: a read-only web server, on loopback, that lists and
 // serves the reports in one directory.
 
+import "../src/require_deno.ts";
 import { parseArgs } from "node:util";
 import { type Campaign, decideCampaign, isFinished } from "./campaign/campaign.ts";
 import { loadCampaign } from "./campaign/folder.ts";

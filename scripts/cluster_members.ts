@@ -2,6 +2,7 @@
 // cluster or remove one, and print progress until the replicas have moved. Ctrl-C does not cancel
 // the moves.
 
+import "../src/require_deno.ts";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { connect } from "../src/client/mod.ts";

@@ -1,6 +1,7 @@
 // `deno task token`: creates, lists, rotates and removes the bearer tokens of a node's token file.
 // A token is printed once, and the file stores only its hash.
 
+import "../src/require_deno.ts";
 import { dirname, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { readsAsSubcommand } from "../src/base/slips.ts";

@@ -2,6 +2,7 @@
 // snapshots. Prints the log's contents, its first bad frame, and the decision that recovery would
 // make.
 
+import "../src/require_deno.ts";
 import { type Disk, DiskError } from "../src/platform/ports.ts";
 import { SnapshotFileReader } from "../src/snapshot/file_reader.ts";
 import { FrameType, getU64, NO_GROUP } from "../src/wal/format.ts";

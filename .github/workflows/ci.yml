@@ -18,15 +18,15 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - run: npx -y deno@2.9.6 task ok
-      - run: npx -y deno@2.9.6 task types
-      - run: npx -y deno@2.9.6 task test --full
+      - run: npx -y deno@2.9.11 task ok
+      - run: npx -y deno@2.9.11 task types
+      - run: npx -y deno@2.9.11 task test --full
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: test-logs
           path: out/test/*.log
@@ -43,14 +43,14 @@ jobs:
       matrix:
         shard: [1, 2, 3]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The upgrade tests build earlier releases.
           fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: bash .ci/run test:long --shard ${{ matrix.shard }}/${{ strategy.job-total }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: long-${{ matrix.shard }}-logs
           path: out/test/*.log

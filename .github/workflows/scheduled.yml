@@ -20,21 +20,21 @@ jobs:
       matrix:
         include:
           - name: tests
-            run: npx -y deno@2.9.6 task test --full --new-seed
+            run: npx -y deno@2.9.11 task test --full --new-seed
           - name: simulator
             run: |
               first=$((RANDOM * 32768 + RANDOM + 1))
-              npx -y deno@2.9.6 task sim --minutes 20 --seeds "$first..$((first + 9999))"
+              npx -y deno@2.9.11 task sim --minutes 20 --seeds "$first..$((first + 9999))"
           - name: conformance
-            run: npx -y deno@2.9.6 task conformance
+            run: npx -y deno@2.9.11 task conformance
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: ${{ matrix.run }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.name }}-logs
           path: |
@@ -50,11 +50,11 @@ jobs:
       matrix:
         os: [macos-latest, windows-latest]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - run: npx -y deno@2.9.6 test -A --no-check --lock=deno.lock test/scripts/e2e/any_system_long_test.ts
+      - run: npx -y deno@2.9.11 test -A --no-check --lock=deno.lock test/scripts/e2e/any_system_long_test.ts
       - run: npm pack
 
   suite:
@@ -74,17 +74,17 @@ jobs:
           - name: mutants
             task: mutants --stored --no-shrink
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The upgrade tests build earlier releases.
           fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: bash .ci/run ${{ matrix.task }}
         env:
           # Try every mutant, not only this version's sample.
           PONTOON_TEST_ROTATE: 0
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.name }}-logs
           path: out/test/*.log

@@ -118,10 +118,8 @@ async function* unzipped(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBuffer>
     };
     yield* ReadableStream.from(copies()).pipeThrough(new DecompressionStream("gzip"));
   } catch (error) {
-    // Node 20 throws zlib's own errors instead of a TypeError.
-    const { code = "", message } = error as Error & { readonly code?: string };
-    if (!(error instanceof TypeError) && !code.startsWith("Z_")) throw error;
-    throw new HistoryError(`the gzip file is corrupt or truncated: ${message}`);
+    if (!(error instanceof TypeError)) throw error;
+    throw new HistoryError(`the gzip file is corrupt or truncated: ${error.message}`);
   }
 }
 

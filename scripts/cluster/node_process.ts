@@ -26,7 +26,7 @@ export type ClusterShape =
  * files that its flags name, and its own host.
  */
 export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
-  // Deno 2.9.6 cannot escape a comma in a permission list, so such a directory becomes the cwd.
+  // Deno cannot escape a comma in a permission list, so such a directory becomes the cwd.
   const directory = spec.dataDir.includes(",") ? "." : spec.dataDir;
   const host = spec.http.slice(0, spec.http.lastIndexOf(":"));
   return [

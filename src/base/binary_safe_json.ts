@@ -13,7 +13,6 @@ import {
   utf8Bytes,
   utf8TextOrUndefined,
 } from "./bytes.ts";
-import { parseJson } from "./parse_json.ts";
 
 export type Quote = (text: string) => string;
 
@@ -101,10 +100,10 @@ function asIs(text: string): string {
  */
 export function parseByteJson(document: string): { value: unknown; bytesOf: Quote } {
   // Without non-ASCII escapes, `JSON.parse` passes the bytes of each string through unchanged.
-  if (!WIDE_ESCAPE.test(document)) return { value: parseJson(document), bytesOf: asIs };
+  if (!WIDE_ESCAPE.test(document)) return { value: JSON.parse(document), bytesOf: asIs };
   const text = utf8TextOrUndefined(bytesFromLatin1(document));
   if (text === undefined) throw new SyntaxError("Cannot parse JSON: it is not valid UTF-8");
-  return { value: parseJson(text), bytesOf: unescapeBytes };
+  return { value: JSON.parse(text), bytesOf: unescapeBytes };
 }
 
 // The remaining functions narrow parsed JSON values, and throw `TypeError` on any other type.

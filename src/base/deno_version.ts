@@ -1,20 +1,15 @@
-// Decides which Deno versions can run Pontoon: the current minor version and the two before it.
+// Decides which Deno versions can run Pontoon.
 
-const DENO_VERSION_MIN = "2.7";
-/**
- * Oldest version for a node with TLS. Earlier patches lack parts of `node:tls`: a node cannot listen
- * on 2.7.11, and on 2.7.13 it accepts a peer without a certificate.
- */
-export const TLS_DENO_VERSION_MIN = "2.7.14";
+/** The version that Pontoon is tested with. Earlier ones can confuse field names in `JSON.parse`. */
+export const DENO_VERSION = "2.9.11";
 
 const parseVersion = (version: string) => version.split(".", 3).map((part) => parseInt(part));
 
 /** Returns an error message if Deno `version` is too old, and undefined otherwise. */
-export function checkDenoVersion(version: string, usesTls = false): string | undefined {
-  const oldest = usesTls ? TLS_DENO_VERSION_MIN : DENO_VERSION_MIN;
+export function checkDenoVersion(version: string): string | undefined {
   const parts = parseVersion(version);
-  const differences = parseVersion(oldest).map((least, i) => parts[i] - least);
+  const differences = parseVersion(DENO_VERSION).map((least, i) => parts[i] - least);
   if ((differences.find((difference) => difference !== 0) ?? 0) >= 0) return undefined;
-  return `Deno ${oldest} or later is required${usesTls ? " for TLS" : ""}, but this is Deno ` +
-    `${version}. Run "deno upgrade", or replace "deno" with "npx -y deno@2.9.6"`;
+  return `Deno ${DENO_VERSION} or later is required, but this is Deno ${version}. ` +
+    `Run "deno upgrade", or replace "deno" with "npx -y deno@${DENO_VERSION}"`;
 }

@@ -3,8 +3,6 @@
 // `JSON.parse` rounds numbers with more than 15 significant digits, and turns 1e400 into
 // `Infinity`, which `JSON.stringify` writes as null.
 
-import { parseJson } from "./parse_json.ts";
-
 /** `JSON.rawJSON` (ES2027), which the runtime supports but TypeScript does not declare yet. */
 interface JsonWithSource {
   rawJSON(text: string): unknown;
@@ -28,8 +26,8 @@ function isExact(value: number, source: string): boolean {
  * input.
  */
 export function parseExactJson(text: string): unknown {
-  if (!MAYBE_INEXACT.test(text)) return parseJson(text);
-  return parseJson(text, (value, context) => {
+  if (!MAYBE_INEXACT.test(text)) return JSON.parse(text);
+  return JSON.parse(text, (_name, value: unknown, context?: { readonly source?: string }) => {
     const source = context?.source;
     if (typeof value !== "number" || source === undefined || isExact(value, source)) return value;
     return (JSON as unknown as JsonWithSource).rawJSON(source);

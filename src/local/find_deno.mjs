@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import process from "node:process";
 
-const VERSION = "2.9.6";
+const DENO_VERSION = "2.9.11";
 /**
  * Variables with which tools instrument or control a program. Deno reads them too, and would load
  * their modules, open their channels or move its HTTP server.
@@ -51,5 +51,7 @@ export function findDeno() {
   }
   const found = env.PONTOON_DENO ?? "deno";
   const { stdout } = spawnSync(found, ["--version"], { encoding: "utf8" });
-  return stdout?.startsWith(`deno ${VERSION} `) ? [found] : [...findNpx(), "-y", `deno@${VERSION}`];
+  return stdout?.startsWith(`deno ${DENO_VERSION} `)
+    ? [found]
+    : [...findNpx(), "-y", `deno@${DENO_VERSION}`];
 }

@@ -46,7 +46,7 @@ function denoArguments({ dir, isTemporary, partitions }: LocalNodeOptions): stri
   const program = import.meta.url.endsWith(".ts")
     ? [`--config=${config}`, `--lock=${resolve("../../deno.lock")}`, resolve("./main.ts")]
     : ["--no-config", "--unstable-no-legacy-abort", resolve("./main.js")];
-  // Deno 2.9.6 cannot escape a comma in a permission list, so such a directory becomes the cwd.
+  // Deno cannot escape a comma in a permission list, so such a directory becomes the cwd.
   const allowed = dir.includes(",") ? "." : dir;
   return [
     "run",

@@ -1,21 +1,40 @@
-// Tests which Deno versions Pontoon accepts.
+// Tests which Deno versions Pontoon accepts, and that the repository states only one.
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
-import { checkDenoVersion } from "../../src/base/deno_version.ts";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { globSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { checkDenoVersion, DENO_VERSION } from "../../src/base/deno_version.ts";
 
-Deno.test("checkDenoVersion() accepts 2.7 and later, and otherwise names both versions", () => {
-  for (const version of ["2.7.0", "2.9.6+1a2b3c4", "2.10.0", "3.0.0-rc.1"]) {
+Deno.test("checkDenoVersion() accepts the tested version and later, and otherwise names both", () => {
+  for (const version of [DENO_VERSION, `${DENO_VERSION}+1a2b3c4`, "2.100.0", "9.0.0-rc.1"]) {
     assertEquals(checkDenoVersion(version), undefined);
   }
-  for (const version of ["2.6.10", "2.0.0", "1.46.3"]) {
-    const expected = `Deno 2.7 or later is required, but this is Deno ${version}.`;
+  for (const version of ["2.9.10", "2.9.6", "2.8.30", "1.46.3"]) {
+    const expected = `Deno ${DENO_VERSION} or later is required, but this is Deno ${version}.`;
     assertStringIncludes(checkDenoVersion(version), expected);
   }
 });
 
-Deno.test("TLS requires a version that checks a peer's certificate", () => {
-  for (const version of ["2.7.14", "2.8.0"]) {
-    assertEquals(checkDenoVersion(version, true), undefined);
+Deno.test("the docs, the packages, the image and CI all name that version", () => {
+  const cwd = fileURLToPath(new URL("../../", import.meta.url));
+  const files = globSync([
+    "{README.md,package.json,.ci/run,.github/workflows/*,scripts/deploy/Dockerfile}",
+    "{docs,checker}/**/*.md",
+    "{src,scripts,chaos}/**/*.{ts,mjs}",
+  ], { cwd });
+  const mention = /(?:\bdeno[@:]|\bDeno |"@deno\/[\w-]+": "|DENO_VERSION = ")(\d+\.\d+\.\d+)/g;
+  const stated = files.flatMap((file) =>
+    [...Deno.readTextFileSync(cwd + file).matchAll(mention)].map(([, version]) => ({
+      file,
+      version,
+    }))
+  );
+  for (const file of ["README.md", "package.json", ".ci/run", "src/local/find_deno.mjs"]) {
+    assert(stated.some((found) => found.file === file), file);
   }
-  assertStringIncludes(checkDenoVersion("2.7.13", true), "2.7.14 or later is required for TLS");
+  // The benchmarks name the version with which their figures were measured.
+  const others = stated.filter(({ file, version }) =>
+    version !== DENO_VERSION && !file.endsWith("benchmarks.md")
+  );
+  assertEquals(others, []);
 });

@@ -118,9 +118,7 @@ Deno.test({
     source.change(third);
     await reached(async () => {
       using client = Deno.createHttpClient({ caCerts: [third.cert] });
-      // Deno 2.7 may never answer a connection that the old server has accepted but not yet read.
-      const signal = AbortSignal.timeout(3000);
-      const response = await fetch(`https://${http.address}/`, { client, signal });
+      const response = await fetch(`https://${http.address}/`, { client });
       assertEquals(await response.text(), "here");
     });
     // The dialing side trusts only `third`, and presents it as its client certificate.

@@ -411,7 +411,7 @@ Deno.test("StopRequests merges signals within 500 ms and treats later ones as fo
 });
 
 Deno.test("programOf() classifies the processes in an npm launcher chain", () => {
-  assertEquals(classifyProcess(["npm exec deno@2.9.6 task cluster"]), "launcher");
+  assertEquals(classifyProcess(["npm exec deno@2.9.11 task cluster"]), "launcher");
   assertEquals(classifyProcess(["node", "/usr/bin/npx", "-y", "deno"]), "launcher");
   assertEquals(classifyProcess(["/usr/bin/node", "/npm/bin/npx-cli.js"]), "launcher");
   assertEquals(classifyProcess(["sh", "-c", "'deno' task cluster"]), "shell");

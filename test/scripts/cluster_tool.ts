@@ -5,7 +5,7 @@ import { until } from "../../scripts/support/wait.ts";
 
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** The npx package specifier that the README uses. */
-export const NPX_DENO = "deno@2.9.6";
+export const NPX_DENO = "deno@2.9.11";
 const START_TIMEOUT_MS = 60_000;
 const END_TIMEOUT_MS = 20_000;
 const PEER_PORT_DISTANCE = 1000;

@@ -18,6 +18,7 @@ export const RELEASES = [
   { version: "0.7.0", commit: "059d2d42" },
   { version: "0.8.0", commit: "aa71d6fe" },
   { version: "0.9.0", commit: "d0ef3d43" },
+  { version: "0.10.0", commit: "c6718c3f" },
 ];
 
 /** Runs git and returns its output, or undefined if it fails or is not installed. */

@@ -6,8 +6,8 @@ const soak = "deno test -A --no-check test/scripts/soak_verdict_test.ts";
 
 export const INSTALLATION_MUTANTS: readonly Mutant[] = [
   {
-    name: "deno-without-working-tls-is-accepted",
-    breaks: "TLS works on every Deno that the version check accepts",
+    name: "older-patch-of-deno-is-accepted",
+    breaks: "JSON.parse works on every Deno that the version check accepts",
     recipe: "deno test -A --no-check test/base/deno_version_test.ts",
     file: "src/base/deno_version.ts",
     target: 'version.split(".", 3)',

@@ -42,7 +42,8 @@ export async function startSessions(context: PartContext): Promise<Part> {
 
 export function startPageCache(context: PartContext): Part {
   const store = new KeyvRedis(formatUrl(context));
-  const keyv = new Keyv({ store, namespace: PAGE_PREFIX.slice(0, -1) }).on("error", ignore);
+  const keyv = new Keyv({ store, namespace: PAGE_PREFIX.slice(0, -1) });
+  keyv.on("error", ignore);
   const cache = createCache({ stores: [keyv] });
   context.resources.defer(() => store.disconnect(true));
   return {

@@ -8,7 +8,7 @@ import type { LinkPaths } from "./distance.ts";
 import { split } from "../ports.ts";
 import type { FrameReplayBuffer } from "./frame_replay.ts";
 import { noCounters, type ProxiedLink } from "./messages.ts";
-import { Relay, type RelayLink, resetSocket } from "./relay.ts";
+import { Relay, type RelayLink } from "./relay.ts";
 
 /** Returns the lowercased value of an HTTP request header, or undefined if `chunk` lacks it. */
 function headerIn(chunk: Uint8Array, header: string): string | undefined {
@@ -111,7 +111,7 @@ export class LinkProxy implements RelayLink {
     this.counters.refusedConnections++;
     near.on("error", () => {});
     if (!blackholed) {
-      resetSocket(near);
+      near.resetAndDestroy();
       return;
     }
     this.#stranded.add(near);
@@ -122,7 +122,7 @@ export class LinkProxy implements RelayLink {
   /** Resets the connections that lost bytes, because a TCP stream cannot continue after a gap. */
   #resetTainted(): void {
     for (const relay of [...this.#relays].filter(({ tainted }) => tainted)) this.#reset(relay);
-    for (const near of this.#stranded) resetSocket(near);
+    for (const near of this.#stranded) near.resetAndDestroy();
   }
 
   #resetAll(): void {

@@ -6,12 +6,6 @@ import { connect, type Socket } from "node:net";
 import { DelayQueue, type Direction, isBlackhole, type LaneHost } from "./delay_queue.ts";
 import { DistantStream, type LinkPaths, type Receiver } from "./distance.ts";
 
-/** Closes a socket with a TCP reset. Deno before 2.7.14 cannot send one, and closes it normally. */
-export function resetSocket(socket: Socket): void {
-  if (typeof socket.resetAndDestroy === "function") socket.resetAndDestroy();
-  else socket.destroy();
-}
-
 /** The interface of a link, as seen by its relays. */
 export interface RelayLink
   extends Pick<LaneHost, "effect" | "counters" | "late" | "framed" | "random"> {
@@ -95,8 +89,8 @@ export class Relay implements LaneHost {
     if (this.#closed) return;
     this.#closed = true;
     for (const stage of [...this.#distantStreams, ...this.#lanes]) stage.close();
-    resetSocket(this.#near);
-    resetSocket(this.#far);
+    this.#near.resetAndDestroy();
+    this.#far.resetAndDestroy();
     this.#link.closed(this);
   }
 

@@ -1,6 +1,5 @@
 // Checks with sequential pings that a `POST /calls` stream delivers promptly in both directions.
-// HTTP does not promise that: HAProxy delays each exchange by up to 400 ms, and the HTTP server of
-// Deno 2.8.3 to 2.9.5 stops reading a request once it has written part of the response.
+// HTTP does not promise that: HAProxy delays each exchange by up to 400 ms.
 
 /** Delay, beyond the latency of `fetch`, from which an exchange on the stream counts as slow. */
 const SLOW_MS = 100;

@@ -1,18 +1,15 @@
-// Runs the README's first command, the CLI, `openLocal()` and the SDK tour on older Deno
-// versions from npm, and checks that an unsupported version stops at start.
+// Checks that nodes, proxies and tools stop at start on an older Deno from npm, and that the
+// launcher works with a data directory whose name command lines and permission lists could split.
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { BUILT_VARIABLE } from "../../../scripts/support/node_script.ts";
 import { run } from "../../../scripts/support/run.ts";
 import { until } from "../../../scripts/support/wait.ts";
-import { TLS_DENO_VERSION_MIN } from "../../../src/base/deno_version.ts";
+import { DENO_VERSION } from "../../../src/base/deno_version.ts";
 import { lacks } from "../../support/needs.ts";
 import { freePortRange, processesWith, ROOT } from "../cluster_tool.ts";
 
-const SUPPORTED = [TLS_DENO_VERSION_MIN, "2.8.3", "2.9.0"];
-/** The oldest supported version that npm has. */
-const OLDEST = "2.7.1";
-const UNSUPPORTED = "2.6.8";
+const UNSUPPORTED = "2.9.6";
 const ignore = lacks("node");
 
 /** Returns a runner for Deno `version`, with its own cache of everything except npm packages. */
@@ -44,7 +41,7 @@ async function install(version) {
   };
 }
 
-/** Calls `use` while a cluster runs, with a function that awaits a line. The cluster must stop cleanly. */
+/** Calls `use` while a cluster runs. The cluster must stop cleanly. */
 async function withCluster(deno, options, use) {
   const cluster = deno.command("task", "cluster", ...options).spawn();
   let output = "";
@@ -59,7 +56,7 @@ async function withCluster(deno, options, use) {
   };
   try {
     await prints(/cluster ready/);
-    await use(prints);
+    await use();
   } finally {
     if (!hasEnded) cluster.kill("SIGTERM");
     await ended;
@@ -67,76 +64,27 @@ async function withCluster(deno, options, use) {
   assertMatch(output, /^stopped$/m);
 }
 
-Deno.test(
-  `a distant site survives the death of its node on Deno ${OLDEST}`,
-  { ignore },
-  async () => {
-    using deno = await install(OLDEST);
-    await deno.run("task", "node", "--version");
-    const port = freePortRange(2);
-    const options = ["--port", `${port}`, "--data", deno.data, "--no-redis", "--nodes", "1"];
-    await withCluster(deno, [...options, "--site", "asia=50"], async (prints) => {
-      await deno.run("task", "kv", "put", "greeting", "hello", "-e", `127.0.0.1:${port}`);
-      Deno.kill(processesWith(`${deno.data}/n2`)[0].pid, "SIGKILL");
-      await prints(/n2 died[^]*n2 ready/);
-      const read = await deno.run("task", "kv", "get", "greeting", "-e", `127.0.0.1:${port + 1}`);
-      assertEquals(read.trim(), "hello");
-    });
-  },
-);
-
-for (const version of SUPPORTED) {
-  Deno.test(
-    `a cluster, the CLI, openLocal() and the tour work on Deno ${version}`,
-    { ignore },
-    async (t) => {
-      using deno = await install(version);
-      // Otherwise each of the three nodes would compile the source.
-      await deno.run("task", "node", "--version");
-      const port = freePortRange(3);
-      const options = ["--port", `${port}`, "--data", deno.data, "--no-redis", "--no-restart"];
-      await withCluster(deno, options, async () => {
-        // The value is long enough to be compressed.
-        const body = "hello ".repeat(5000);
-        const put = await fetch(`http://127.0.0.1:${port}/key/greeting`, { method: "PUT", body });
-        assertEquals(put.status, 201, await put.text());
-        const read = await deno.run("task", "kv", "get", "greeting", "-e", `127.0.0.1:${port + 2}`);
-        assertEquals(read.trim(), body.trim());
-        const tour = ["test/client/e2e/tour_main.ts", `127.0.0.1:${port}`, deno.data];
-        assertEquals(await deno.run("run", "--quiet", "-A", ...tour), "lost attempts: 0\n");
-      });
-
-      const program = `
-      import { openLocal } from "pontoon/local";
-      await using kv = await openLocal();
-      await kv.set("version", Deno.version.deno);
-      console.log((await kv.get("version")).value);`;
-      assertEquals(await deno.run("eval", program), `${version}\n`);
-
-      if (version !== TLS_DENO_VERSION_MIN) return;
-      await t.step({
-        name: "TLS works, and requires a peer's certificate",
-        ignore: lacks("openssl"),
-        fn: async () =>
-          void await deno.run(
-            "test",
-            "-A",
-            "--no-check",
-            "test/platform/tls_material_long_test.ts",
-          ),
-      });
-    },
-  );
-}
+Deno.test("a cluster starts in a directory with a space and a comma", { ignore }, async () => {
+  using deno = await install(DENO_VERSION);
+  const port = freePortRange(1);
+  const options = ["--port", `${port}`, "--data", deno.data, "--no-redis", "--nodes", "1"];
+  await withCluster(deno, options, async () => {
+    await deno.run("task", "kv", "put", "greeting", "hello", "-e", `127.0.0.1:${port}`);
+    const read = await deno.run("task", "kv", "get", "greeting", "-e", `127.0.0.1:${port}`);
+    assertEquals(read.trim(), "hello");
+  });
+});
 
 Deno.test(
-  `the launcher, the node and the CLI stop on Deno ${UNSUPPORTED}`,
+  `nodes, proxies and tools stop on Deno ${UNSUPPORTED}`,
   { ignore },
   async () => {
     using deno = await install(UNSUPPORTED);
-    for (const task of ["cluster", "node", "kv"]) {
+    for (
+      const task of ["cluster", "node", "edge", "kv", "token", "chaos", "check", "wal:inspect"]
+    ) {
       const { code, stderr } = await deno.command("task", task, "--help").output();
-      assertMatch(new TextDecoder().decode(stderr), /Deno 2\.7 or later is required/);
+      assertStringIncludes(new TextDecoder().decode(stderr), `Deno ${DENO_VERSION} or later`);
       assertEquals(code, 78);
     }
   },

@@ -651,7 +651,7 @@ Deno.test("the built file includes the CLI and token tool and needs no other mod
 
 Deno.test("the image runs as a non-root user and copies only the files that it needs", () => {
   const stages = instructions("FROM");
-  assertEquals(stages, ["denoland/deno:2.9.6 AS build", "denoland/deno:2.9.6"]);
+  assertEquals(stages, ["denoland/deno:2.9.11 AS build", "denoland/deno:2.9.11"]);
   const last = dockerfile.slice(dockerfile.lastIndexOf(`FROM ${stages[1]}`));
   const user = /^USER (\d+):\d+$/.exec(last.find((line) => line.startsWith("USER")) ?? "");
   assert(user !== null && user[1] !== "0", "the image must not run as root");

@@ -78,7 +78,7 @@ Deno.test("without Deno, the package starts npx's script with Node", { ignore },
       cwd: ROOT,
       env: { ...env, PONTOON_DENO: `${npm}/absent`, npm_execpath: `${npm}/npm-cli.js` },
     });
-    assertEquals(output, "-y deno@2.9.6 task\n");
+    assertEquals(output, "-y deno@2.9.11 task\n");
   } finally {
     Deno.removeSync(npm, { recursive: true });
   }
